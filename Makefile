@@ -113,7 +113,7 @@ endif
 
 test-soak: export WALBRIDGE_TIER := soak
 test-soak: $(if $(call selected,backends),$(BIN)/fake-gcs-server) ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [RUN=regex] [MINUTES=60] [SEED=1]
-	@tools/stage setup $(MAKE) suite-deps
+	@tools/stage setup $(MAKE) suite-deps $(if $(call selected,relay),bin/walbridge-x20)
 	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout $$((240 + 3 * $(MINUTES)))m $(if $(SUITE),$(PACKAGES),./...)
 ifeq ($(WALBRIDGE_RUN)$(SUITE),)
 	@tools/stage race tools/race tools/gotest race -race -timeout 2h ./...
@@ -140,9 +140,9 @@ format: generators ## format the Go, Java and protobuf sources
 	@tools/mvn -q spotless:apply
 	@buf format -w
 
-bench: build ## measure against a baseline [ONLY=relay|clients|gcs|core|restore] [QUICK=1] [OUTPUT=json]
+bench: build ## measure against a baseline [ONLY=relay|daemon|clients|gcs|core|restore] [QUICK=1] [OUTPUT=json]
 	@$(if $(filter-out relay clients restore,$(ONLY)),,$(MAKE) -s agent >&2 && $(HARNESS)/kafka/install $(lastword $(KAFKAS)) >&2)
-	@$(if $(filter-out relay,$(ONLY)),,$(MAKE) -s bin/walbridge-x5)
+	@$(if $(filter-out relay daemon,$(ONLY)),,$(MAKE) -s bin/walbridge-x5)
 	@$(if $(filter-out clients,$(ONLY)),,bench/clients/install $(lastword $(KAFKAS)) >&2)
 	@go build -o bin/bench ./bench
 	@bin/bench $(if $(ONLY),-only $(ONLY)) $(if $(QUICK),-quick) $(if $(OUTPUT),-output $(OUTPUT))

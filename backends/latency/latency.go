@@ -44,6 +44,11 @@ type Profile struct {
 	Put, Get Model
 }
 
+// Medians returns the median latencies of requests that transfer the given number of bytes.
+func (p Profile) Medians(bytes int) (put, get time.Duration) {
+	return p.Put.Median(bytes), p.Get.Median(bytes)
+}
+
 // Scaled returns the profile with all latencies multiplied by a factor, for a time-scaled benchmark.
 func (p Profile) Scaled(factor int) Profile {
 	n := time.Duration(factor)

@@ -57,6 +57,9 @@ func newBucket(ctx context.Context, o Options) (*Bucket, error) {
 	if b.express {
 		b.credentials = newRefresher("session of the directory bucket", b.createSession, o.Logger)
 	}
+	if err := b.resolveEndpoint(ctx); err != nil {
+		return nil, err
+	}
 	b.start()
 	return b, nil
 }

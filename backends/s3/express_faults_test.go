@@ -378,3 +378,18 @@ func TestFakeRejectsInvalidRequests(t *testing.T) {
 		require.Contains(t, violation, "no date", method)
 	}
 }
+
+// A caller that hedges gets a failure at once, but still needs no knowledge of sessions.
+func TestWithoutRetries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, b := openExpress(t, s3test.Options{})
+		mustPut(t, b, "a", []byte("x"))
+		read := func(kind s3test.Kind) error {
+			server.Inject(s3test.Fault{Op: s3test.GetObject, Kind: kind, Times: 1})
+			return b.ReadAt(backends.WithoutRetries(within(t, opTimeout)), "a", make([]byte, 1), 0)
+		}
+		require.ErrorIs(t, read(s3test.SlowDown), backends.ErrThrottled)
+		require.Equal(t, 1, server.Calls(s3test.GetObject))
+		require.NoError(t, read(s3test.SessionEnds))
+	})
+}

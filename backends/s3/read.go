@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net/http"
+	"strconv"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
@@ -48,37 +50,36 @@ func (b *Bucket) checkOffset(ctx context.Context, name string, off int64) error 
 }
 
 func (b *Bucket) get(ctx context.Context, name string, p []byte, off int64) error {
-	key := b.key(name)
 	last := off + int64(len(p)) - 1
-	ranged := fmt.Sprintf("bytes=%d-%d", off, last)
-	out, err := b.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.options.Bucket, Key: &key, Range: &ranged})
+	header := http.Header{"Range": {"bytes=" + strconv.FormatInt(off, 10) + "-" + strconv.FormatInt(last, 10)}}
+	response, err := b.send(ctx, http.MethodGet, b.key(name), header, nil)
 	if err != nil {
 		return err
 	}
 	// If a server sends more than requested, closing early drops the connection.
-	defer out.Body.Close()
-	size, err := contentRange(out, off, last)
+	defer response.Body.Close()
+	size, err := contentRange(response.Header.Get("Content-Range"), off, last)
 	if err != nil {
 		return err
 	}
-	if n, err := io.ReadFull(out.Body, p); err != nil {
+	if n, err := io.ReadFull(response.Body, p); err != nil {
 		return fmt.Errorf("%w, after %d of %d bytes: %w", errShort, n, len(p), err)
 	}
 	if size == int64(len(p)) {
-		return check(out.Metadata[stampKey], p)
+		return check(response.Header.Get(metadataPrefix+stampKey), p)
 	}
 	return nil
 }
 
 // contentRange checks that the response has the requested range, since a server may send another one or everything, and
 // returns the object's size.
-func contentRange(out *s3.GetObjectOutput, off, last int64) (size int64, err error) {
-	if out.ContentRange == nil {
+func contentRange(header string, off, last int64) (size int64, err error) {
+	if header == "" {
 		return 0, errors.New("the store ignores ranges")
 	}
 	var first, end int64
-	if n, _ := fmt.Sscanf(*out.ContentRange, "bytes %d-%d/%d", &first, &end, &size); n != 3 || first != off {
-		return 0, fmt.Errorf("the response has range %q, requested %d-%d", *out.ContentRange, off, last)
+	if n, _ := fmt.Sscanf(header, "bytes %d-%d/%d", &first, &end, &size); n != 3 || first != off {
+		return 0, fmt.Errorf("the response has range %q, requested %d-%d", header, off, last)
 	}
 	if end < last {
 		return 0, fmt.Errorf("%w: the object has %d bytes", backends.ErrRange, size)

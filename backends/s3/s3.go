@@ -73,12 +73,13 @@ type Options struct {
 
 // Bucket is a bucket, or a directory in one, see Open.
 type Bucket struct {
-	options Options
-	express bool
-	client  *s3.Client
-	http    *http.Client
-	clock   *clock
-	config  aws.Config
+	options  Options
+	express  bool
+	client   *s3.Client
+	endpoint endpoint
+	http     *http.Client
+	clock    *clock
+	config   aws.Config
 	// credentials sign object requests. base creates sessions; it may be the same.
 	credentials, base *refresher
 

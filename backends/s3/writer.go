@@ -1,29 +1,27 @@
 package s3
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"strconv"
 	"strings"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/walbridge/walbridge/backends"
 )
 
-// stampKey is the metadata key of an object's stamp, an idempotency token.
-const stampKey = "walbridge"
+const (
+	// stampKey is the metadata key of an object's stamp, an idempotency token.
+	stampKey       = "walbridge"
+	metadataPrefix = "X-Amz-Meta-"
+)
 
 // newStamp returns an idempotency token for one Append: <ulid>-<8 hexadecimal digits>. The digits are the object's
 // CRC-32C, so that reads can verify it on any S3-compatible server.
@@ -41,34 +39,32 @@ func stampedChecksum(stamp string) (crc uint32, ok bool) {
 // put creates the object key. Attempts do not hash p: the store compares it with crc.
 func (b *Bucket) put(ctx context.Context, key string, p []byte, crc uint32) error {
 	stamp := newStamp(crc)
-	in := b.putInput(key, crc, stamp)
 	return b.do(ctx, func(ctx context.Context) error {
-		attempt := in
-		attempt.Body = bytes.NewReader(p)
-		_, err := b.client.PutObject(ctx, &attempt, unsignedPayload)
+		response, err := b.send(ctx, http.MethodPut, key, b.putHeader(crc, stamp), p)
 		if status(err) == http.StatusPreconditionFailed {
 			return b.checkOwnStamp(ctx, key, stamp, int64(len(p)), err)
+		}
+		if err == nil {
+			_ = response.Body.Close()
 		}
 		return err
 	})
 }
 
-func (b *Bucket) putInput(key string, crc uint32, stamp string) s3.PutObjectInput {
-	sum := base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, crc))
-	in := s3.PutObjectInput{
-		Bucket: &b.options.Bucket, Key: &key, IfNoneMatch: aws.String("*"), ChecksumCRC32C: &sum,
-		Metadata: map[string]string{stampKey: stamp},
+func (b *Bucket) putHeader(crc uint32, stamp string) http.Header {
+	header := http.Header{
+		"If-None-Match": {"*"}, "Content-Type": {"application/octet-stream"},
+		"X-Amz-Checksum-Crc32c": {base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, crc))},
 	}
-	maps.Copy(in.Metadata, b.options.Metadata)
+	header.Set(metadataPrefix+stampKey, stamp)
+	for key, value := range b.options.Metadata {
+		header.Set(metadataPrefix+key, value)
+	}
 	if b.options.KMSKey != "" {
-		in.ServerSideEncryption, in.SSEKMSKeyId = types.ServerSideEncryptionAwsKms, &b.options.KMSKey
+		header.Set("X-Amz-Server-Side-Encryption", "aws:kms")
+		header.Set("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", b.options.KMSKey)
 	}
-	return in
-}
-
-// unsignedPayload excludes the body from the signature, which would need its SHA-256. The checksum is signed.
-func unsignedPayload(o *s3.Options) {
-	o.APIOptions = append(o.APIOptions, v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware)
+	return header
 }
 
 // checkOwnStamp returns nil if the object has the stamp: an earlier attempt of this put created it, or the request was

@@ -14,7 +14,11 @@ import (
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
+
+// minBatchSize is about the size of a record batch with one small record.
+const minBatchSize = 100
 
 type savingsOptions struct {
 	kafka         kafkaFlags
@@ -23,6 +27,7 @@ type savingsOptions struct {
 	pricesClass   string
 	latencies     string
 	output        string
+	assumed       savings.Assumptions
 }
 
 func savingsCommand() *cobra.Command {
@@ -44,7 +49,8 @@ early. The cloud is detected from broker.rack. To override its list prices, pass
 entries such as "cross_az_gb: 0.012"; the report lists all price names. cross_az_gb applies to both
 storage classes, and the other prices to --prices-class. A class with unknown prices is left out.
 
-Bucket latencies are assumed, unless --latencies names a file from walbridge doctor --measure --save.`,
+Bucket latencies are assumed, unless --latencies names a file from walbridge doctor --measure --save.
+The number of requests also depends on --batch-size, --replica-fetchers and --burst-factor.`,
 		Example: `  walbridge savings --bootstrap-server broker-1:9092
   walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output json`,
 		Args: exactArgs(0),
@@ -59,6 +65,12 @@ Bucket latencies are assumed, unless --latencies names a file from walbridge doc
 				return usageErrorf("--bootstrap-server is required")
 			case o.pricesClass != string(cost.Zonal) && o.pricesClass != string(cost.Regional):
 				return usageErrorf("--prices-class %q: must be zonal or regional", o.pricesClass)
+			case o.assumed.BatchSize < minBatchSize:
+				return usageErrorf("--batch-size %d: must be %d bytes or more", o.assumed.BatchSize, minBatchSize)
+			case o.assumed.Fetchers < 1:
+				return usageErrorf("--replica-fetchers %d: must be 1 or more", o.assumed.Fetchers)
+			case !(o.assumed.BurstFactor >= 1 && o.assumed.BurstFactor <= 1000):
+				return usageErrorf("--burst-factor %v: must be 1 to 1000", o.assumed.BurstFactor)
 			case o.measure < time.Second:
 				return usageErrorf("--for %v: must be 1s or more", o.measure)
 			}
@@ -76,6 +88,9 @@ Bucket latencies are assumed, unless --latencies names a file from walbridge doc
 	flags.StringVar(&o.prices, "prices", "", "YAML file with price overrides")
 	flags.StringVar(&o.pricesClass, "prices-class", "zonal", "storage class that --prices describes: zonal or regional")
 	flags.StringVar(&o.latencies, "latencies", "", "file with the measured latencies of one storage class")
+	flags.IntVar(&o.assumed.BatchSize, "batch-size", inlinepolicy.DefaultBatchSize, "mean size of a record batch after compression, in bytes")
+	flags.IntVar(&o.assumed.Fetchers, "replica-fetchers", 1, "the brokers' num.replica.fetchers")
+	flags.Float64Var(&o.assumed.BurstFactor, "burst-factor", 1, "rate during bursts of under a second, relative to the mean rate")
 	flags.StringVar(&o.output, "output", "text", "output format: text, json or csv")
 	return cmd
 }
@@ -135,6 +150,7 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if load.Duration == 0 {
 		return nil, err
 	}
+	cluster.Assumptions = o.assumed
 	report := savings.New(cluster, load, cloud, &measured)
 	if err != nil {
 		err = fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), err)

@@ -61,8 +61,8 @@ func TestSavingsEstimate(t *testing.T) {
 		zonal := report.Options[0]
 		assert.Equal(t, "zonal", zonal.Class)
 		assert.Zero(t, zonal.Certain, "certain saving without an explicitly enabled topic")
-		// The estimate assumes that 4% of the bytes still cross AZs.
-		assertNear(t, "dollars saved per month", 0.96*report.Total.Dollars, zonal.Conditional)
+		// The estimate assumes that 2% of the bytes still cross AZs.
+		assertNear(t, "dollars saved per month", 0.98*report.Total.Dollars, zonal.Conditional)
 	})
 	t.Run("azure", func(t *testing.T) {
 		var report struct {

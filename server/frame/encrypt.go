@@ -139,8 +139,8 @@ type Decrypter struct {
 func NewDecrypter(key *Key) *Decrypter { return &Decrypter{aead: key.aead()} }
 
 // Decrypt authenticates consecutive encrypted batches, which start at position in the frame's data, and appends them to
-// dst. The slices must not overlap. It fails with ErrAuthentication.
-func (d *Decrypter) Decrypt(dst, src []byte, position int64) (_ []byte, err error) {
+// dst. It overwrites src, so dst may end anywhere before src in the same array. It fails with ErrAuthentication.
+func (d *Decrypter) Decrypt(dst, src []byte, position int64) ([]byte, error) {
 	for len(src) > 0 {
 		sealed := nextEncrypted(src)
 		if sealed == nil {
@@ -148,12 +148,13 @@ func (d *Decrypter) Decrypt(dst, src []byte, position int64) (_ []byte, err erro
 				ErrAuthentication, position)
 		}
 		binary.BigEndian.PutUint64(d.nonce[nonceSize-8:], uint64(position))
-		if dst, err = d.aead.Open(dst, d.nonce[:], sealed, nil); err != nil {
+		batch, err := d.aead.Open(sealed[:0], d.nonce[:], sealed, nil)
+		if err != nil {
 			return nil, fmt.Errorf("%w: the batch at byte %d of the frame's data does not match its tag",
 				ErrAuthentication, position)
 		}
 		n := lengthSize + len(sealed)
-		src, position = src[n:], position+int64(n)
+		dst, src, position = append(dst, batch...), src[n:], position+int64(n)
 	}
 	return dst, nil
 }

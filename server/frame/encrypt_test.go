@@ -36,7 +36,8 @@ func TestAnyRunOfBatchesCanBeDecrypted(t *testing.T) {
 	stored := len(secretBatch) + EncryptionOverhead
 	for from := range 3 {
 		for to := from + 1; to <= 3; to++ {
-			got, err := NewDecrypter(key).Decrypt(nil, data[from*stored:to*stored], int64(from*stored))
+			src := bytes.Clone(data[from*stored : to*stored])
+			got, err := NewDecrypter(key).Decrypt(src[:0], src, int64(from*stored))
 			require.NoError(t, err)
 			require.Equal(t, slices.Repeat(secretBatch, to-from), got)
 		}
@@ -64,7 +65,7 @@ func TestDecryptRejectsChanges(t *testing.T) {
 		changes = append(changes, changed)
 	}
 	for i, changed := range changes {
-		_, err := NewDecrypter(key).Decrypt(nil, changed, 0)
+		_, err := NewDecrypter(key).Decrypt(nil, bytes.Clone(changed), 0)
 		require.ErrorIs(t, err, ErrAuthentication, "change %d", i)
 	}
 }

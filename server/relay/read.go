@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,8 +17,13 @@ import (
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
-// maxParallelReads bounds the bucket reads of one fetch, excluding hedged ones.
-const maxParallelReads = 16
+const (
+	// maxParallelReads bounds the bucket reads of one fetch, excluding hedged ones.
+	maxParallelReads = 32
+	// drainTimeouts is the lifetime of a request, in multiples of its timeout. A request that is no longer needed runs to
+	// its end, because canceling it closes its connection. On a busy host, the handshakes would cause more timeouts.
+	drainTimeouts = 10
+)
 
 // Read returns the record batches of the pointers, concatenated. It returns within the policy's Timeout. It fails with
 // [buffer.ErrExhausted], [frame.ErrAuthentication] or a bucket's error. The caller must free the buffer.
@@ -48,6 +54,9 @@ type reader struct {
 	memory  *buffer.Budget
 	// partSize is the size of the requests into which a large read is split, in bytes.
 	partSize int
+	// running is canceled by stop, which ends all requests.
+	running context.Context
+	stop    context.CancelFunc
 
 	mu      sync.Mutex
 	latency inlinepolicy.Median
@@ -57,8 +66,9 @@ type reader struct {
 func newReader(opts Options, stats *stats, memory *buffer.Budget) *reader {
 	r := &reader{
 		cluster: opts.ClusterID, buckets: map[string]backends.Bucket{}, policy: opts.Policy,
-		stats: stats, memory: memory, partSize: opts.Policy.ObjectSize(inlinepolicy.Load{Followers: 2}),
+		stats: stats, memory: memory, partSize: opts.Policy.ObjectSize(2),
 	}
+	r.running, r.stop = context.WithCancel(backends.WithoutRetries(context.Background()))
 	for _, z := range opts.Zones {
 		r.buckets[z.Name] = z.Bucket
 	}
@@ -67,61 +77,52 @@ func newReader(opts Options, stats *stats, memory *buffer.Budget) *reader {
 
 // fetch performs the reads, and decrypts their batches in the order of the pointers.
 func (r *reader) fetch(ctx context.Context, pointers []pointer.Pointer, reads []pointer.RangedRead) (*buffer.Buffer, error) {
-	readBytes, size := 0, 0
-	for _, read := range reads {
-		readBytes += read.Length
-	}
-	scratch, err := r.memory.Get(readBytes)
-	if err != nil {
-		return nil, err
-	}
-	defer scratch.Free()
-	targets, stored, free := make([][]byte, len(reads)), make([][]byte, len(pointers)), scratch.Bytes
-	for i, read := range reads {
-		targets[i], free = free[:read.Length], free[read.Length:]
-		for _, j := range read.Covers {
-			stored[j] = targets[i][pointers[j].Position-read.Position:][:pointers[j].Length]
-			size += pointers[j].Length
-		}
+	size := 0
+	for _, p := range pointers {
+		size += p.Length
 	}
 	records, err := r.memory.Get(size)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.readAll(ctx, reads, targets, r.policy.Timeout(readBytes)); err != nil {
-		scratch.Abandon()
+	stored, free := make([][]byte, len(pointers)), records.Bytes
+	for i, p := range pointers {
+		stored[i], free = free[:p.Length], free[p.Length:]
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.policy.Timeout(size))
+	defer cancel()
+	if err = r.readAll(ctx, pointers, reads, stored); err == nil {
+		records.Bytes, err = r.decrypt(records.Bytes[:0], pointers, stored)
+	}
+	if err != nil {
 		records.Free()
 		return nil, err
 	}
-	plain, decrypters := records.Bytes[:0], map[*pointer.Object]*frame.Decrypter{}
-	for i, p := range pointers {
-		if decrypters[p.Object] == nil {
-			decrypters[p.Object] = frame.NewDecrypter(&p.Object.Key)
-		}
-		if plain, err = decrypters[p.Object].Decrypt(plain, stored[i], int64(p.Position)); err != nil {
-			records.Free()
-			return nil, fmt.Errorf("zone %s: object %s: %w", p.Object.Zone, p.Object.ID.Name(r.cluster), err)
-		}
-	}
-	records.Bytes = plain
 	return records, nil
 }
 
-// readAll performs the reads in parallel, each into its target.
-func (r *reader) readAll(ctx context.Context, reads []pointer.RangedRead, targets [][]byte, timeout time.Duration) error {
-	ctx, cancel := backends.WithHiddenTimeout(ctx, timeout)
-	defer cancel()
+// readAll performs the reads in parallel, and copies the bytes of each pointer to its element of stored.
+func (r *reader) readAll(ctx context.Context, pointers []pointer.Pointer, reads []pointer.RangedRead, stored [][]byte) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxParallelReads)
-	for i, read := range reads {
-		p := targets[i]
-		parts := max(1, len(p)/r.partSize)
+	for _, read := range reads {
+		parts := max(1, read.Length/r.partSize)
 		for part := range parts {
-			from, to := len(p)*part/parts, len(p)*(part+1)/parts
+			from, to := read.Position+read.Length*part/parts, read.Position+read.Length*(part+1)/parts
 			request := func() error {
-				return r.readHedged(ctx, read.Object, p[from:to], read.Object.DataPosition+int64(read.Position+from))
+				got, err := r.readHedged(ctx, pointer.Pointer{Object: read.Object, Position: from, Length: to - from})
+				if err != nil {
+					return fmt.Errorf("zone %s: %w", read.Object.Zone, err)
+				}
+				defer got.Free()
+				for _, i := range read.Covers {
+					if p := pointers[i]; p.Position < to && from < p.Position+p.Length {
+						copy(stored[i][max(from-p.Position, 0):], got.Bytes[max(p.Position-from, 0):])
+					}
+				}
+				return nil
 			}
-			if len(reads) == 1 && parts == 1 { // Growing a new stack for the SDK costs a tenth of a follower's CPU.
+			if len(reads) == 1 && parts == 1 {
 				return request()
 			}
 			group.Go(request)
@@ -130,40 +131,78 @@ func (r *reader) readAll(ctx context.Context, reads []pointer.RangedRead, target
 	return group.Wait()
 }
 
-// readHedged fills p. If the request is slow, it starts a second one and uses the first that succeeds.
-func (r *reader) readHedged(ctx context.Context, object *pointer.Object, p []byte, position int64) error {
-	start := time.Now()
+// decrypt appends the batches to plain, which may start where the first of them is stored.
+func (r *reader) decrypt(plain []byte, pointers []pointer.Pointer, stored [][]byte) ([]byte, error) {
+	decrypters := map[*pointer.Object]*frame.Decrypter{}
+	for i, p := range pointers {
+		if decrypters[p.Object] == nil {
+			decrypters[p.Object] = frame.NewDecrypter(&p.Object.Key)
+		}
+		next, err := decrypters[p.Object].Decrypt(plain, stored[i], int64(p.Position))
+		if err != nil {
+			return plain, fmt.Errorf("zone %s: object %s: %w", p.Object.Zone, p.Object.ID.Name(r.cluster), err)
+		}
+		plain = next
+	}
+	return plain, nil
+}
+
+// response is the outcome of one request.
+type response struct {
+	bytes *buffer.Buffer
+	err   error
+}
+
+// readHedged returns a range of an object. If the request is slow or fails, it sends a second one, within the hedge budget.
+// After a throttled request, the second one still waits for the hedge delay.
+func (r *reader) readHedged(ctx context.Context, p pointer.Pointer) (*buffer.Buffer, error) {
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	ctx, abandon := context.WithCancel(ctx)
+	defer abandon()
+	start, responses := time.Now(), make(chan response)
+	send := func() {
+		bytes, err := r.read(p)
+		select {
+		case responses <- response{bytes, err}:
+		case <-ctx.Done():
+			bytes.Free()
+		}
+	}
 	r.mu.Lock()
 	r.hedges = r.hedges.Earn()
-	delay := r.policy.HedgeDelay(time.Duration(r.latency), len(p))
+	hedge := time.NewTimer(r.policy.HedgeDelay(time.Duration(r.latency), p.Length))
 	r.mu.Unlock()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	hedged := make(chan []byte, 1)
-	hedge := time.AfterFunc(delay, func() {
-		defer close(hedged)
-		if !r.spendHedge() || !r.memory.TryAcquire(int64(len(p))) {
-			return
-		}
-		defer r.memory.Release(int64(len(p)))
-		if second := make([]byte, len(p)); r.read(ctx, object, second, position) == nil {
-			hedged <- second
-			cancel()
-		}
-	})
-	err := r.read(ctx, object, p, position)
-	if !hedge.Stop() && err != nil {
-		if second, ok := <-hedged; ok {
-			copy(p, second)
-			err = nil
+	defer hedge.Stop()
+	go send()
+	var err error
+	for pending, isHedged := 1, false; pending > 0 || !isHedged; {
+		select {
+		case got := <-responses:
+			if pending, err = pending-1, got.err; err == nil {
+				r.observe(time.Since(start))
+				return got.bytes, nil
+			}
+			if !isHedged && !errors.Is(err, backends.ErrThrottled) {
+				hedge.Reset(0)
+			}
+		case <-hedge.C:
+			if isHedged = true; r.spendHedge() {
+				pending++
+				go send()
+			}
+		case <-ctx.Done():
+			return nil, cmp.Or(err, ctx.Err())
 		}
 	}
-	if err == nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.latency = r.latency.Observe(time.Since(start))
-	}
-	return err
+	return nil, err
+}
+
+func (r *reader) observe(latency time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.latency = r.latency.Observe(latency)
 }
 
 func (r *reader) spendHedge() (ok bool) {
@@ -174,22 +213,28 @@ func (r *reader) spendHedge() (ok bool) {
 }
 
 // read sends one request.
-func (r *reader) read(ctx context.Context, object *pointer.Object, p []byte, position int64) (err error) {
+func (r *reader) read(p pointer.Pointer) (_ *buffer.Buffer, err error) {
+	bucket := r.buckets[p.Object.Zone]
+	if bucket == nil {
+		return nil, errors.New("it is not configured on this daemon; configure the same zones on every daemon")
+	}
+	bytes, err := r.memory.Get(p.Length)
+	if err != nil {
+		return nil, err
+	}
 	defer func() {
 		if cause := recover(); cause != nil { // The gRPC server's recovery does not cover this goroutine.
 			err = fmt.Errorf("panic: %v", cause)
 		}
+		if err != nil {
+			bytes.Detach() // It is not recycled, because a failed request may still write to it.
+		}
 	}()
-	bucket := r.buckets[object.Zone]
-	if bucket == nil {
-		return fmt.Errorf("zone %q is not configured on this daemon; configure the same zones on every daemon", object.Zone)
+	ctx, cancel := context.WithTimeout(r.running, drainTimeouts*r.policy.Timeout(p.Length))
+	defer cancel()
+	r.stats.addRequest(p.Object.Zone, p.Length)
+	if err = bucket.ReadAt(ctx, p.Object.ID.Name(r.cluster), bytes.Bytes, p.Object.DataPosition+int64(p.Position)); err != nil {
+		return nil, err
 	}
-	r.stats.addRequest(object.Zone, len(p))
-	if err = bucket.ReadAt(ctx, object.ID.Name(r.cluster), p, position); err == nil {
-		return nil
-	}
-	if ctx.Err() != nil {
-		err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
-	}
-	return fmt.Errorf("zone %s: %w", object.Zone, err)
+	return bytes, nil
 }

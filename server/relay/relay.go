@@ -70,14 +70,15 @@ func New(opts Options) *Relay {
 		opts: opts, memory: buffer.NewBudget(opts.BufferSize), changed: make(chan struct{}, 1), needed: make(chan struct{}),
 	}
 	r.markNeeded = sync.OnceFunc(func() { close(r.needed) })
-	r.router.logger, r.reader = opts.Logger, newReader(opts, &r.stats, r.memory)
+	r.router.logger, r.router.policy, r.reader = opts.Logger, opts.Policy, newReader(opts, &r.stats, r.memory)
 	opts.Registerer.MustRegister(&r.stats, trafficCollector{r})
 	r.savings.dollars = promauto.With(opts.Registerer).NewGaugeVec(savingsOpts, nil)
 	return r
 }
 
-// Run updates the health and the savings until ctx is done.
+// Run updates the health and the savings until ctx is done. Reads fail afterwards.
 func (r *Relay) Run(ctx context.Context) {
+	defer r.reader.stop()
 	var wg sync.WaitGroup
 	wg.Go(func() { r.measureSavings(ctx) })
 	r.monitorHealth(ctx)
@@ -123,10 +124,10 @@ func (r *Relay) Write(sections []batchstore.Section) ([]pointer.Pointer, health.
 	return pointers, reason
 }
 
-// measurements returns the inputs of the policy, which are zero while the store is not running.
-func (r *Relay) measurements() (l inlinepolicy.Latency, load inlinepolicy.Load) {
+// plan returns the plan for the topics that are relayed now, and the measured latency.
+func (r *Relay) plan() (_ inlinepolicy.Plan, l inlinepolicy.Latency) {
 	if s := r.store.Load(); s != nil {
-		return s.Measurements()
+		l = s.Latency()
 	}
-	return l, load
+	return r.opts.Policy.Plan(l, r.router.current(time.Now()).load), l
 }

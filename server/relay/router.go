@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
@@ -25,6 +26,7 @@ const (
 // router applies the routing policy to the agent's traffic reports. It is safe for concurrent use.
 type router struct {
 	logger *slog.Logger
+	policy inlinepolicy.Policy
 	table  atomic.Pointer[routingTable]
 }
 
@@ -35,6 +37,8 @@ type routingTable struct {
 	topics  map[routing.TopicID]routing.Route
 	// relayed lists the relayed topics in the order of the report.
 	relayed []*walbridgev1.RelayedTopic
+	// load is the traffic of the relayed topics. candidates also includes those with enough volume to become relayed.
+	load, candidates inlinepolicy.Load
 	// lagging has the relayed topics of which a follower fetches some partitions directly, to catch up.
 	lagging map[laggingKey]bool
 }
@@ -53,8 +57,7 @@ func (r *router) current(now time.Time) *routingTable {
 }
 
 // update replaces the routing table. It returns an error if the report is malformed.
-// minRate is [routing.Policy.MinRate].
-func (r *router) update(now time.Time, md *metadata, report *walbridgev1.TrafficReport, minRate func(float64) float64) error {
+func (r *router) update(now time.Time, md *metadata, report *walbridgev1.TrafficReport) error {
 	producers := map[string]*string{}
 	for _, p := range slices.Backward(report.GetProducers()) {
 		for _, topic := range p.GetTopics() {
@@ -68,15 +71,16 @@ func (r *router) update(now time.Time, md *metadata, report *walbridgev1.Traffic
 		}
 		samples[routing.TopicID(t.GetTopicId())] = routing.Sample{
 			Rule: t.GetRule(), Bytes: t.GetBytes(), EligibleBytes: t.GetEligibleBytes(),
-			Followers:  crossAZFollowers(md, t),
+			EligibleBatches: t.GetEligibleBatches(), Followers: meanFollowers(md, t),
 			Partitions: int(t.GetPartitions()), Producer: producers[t.GetName()],
 			LatencyBound: len(t.GetLatencyBoundPartitions()), LeaderChanges: len(t.GetLeaderChangePartitions()),
 		}
 	}
 	previous := r.current(now)
 	interval := time.Duration(max(1, report.GetIntervalMillis())) * time.Millisecond
-	routes := routing.Policy{Auto: report.GetAutoRouting(), MinRate: minRate}.Decide(previous.topics, samples, interval)
+	routes := routing.Policy{Auto: report.GetAutoRouting(), MinRate: r.minRate(previous.candidates)}.Decide(previous.topics, samples, interval)
 	next := &routingTable{updated: now, report: report, topics: routes, lagging: map[laggingKey]bool{}}
+	var relayed, candidates []inlinepolicy.Flow
 	for _, t := range report.GetTopics() {
 		id := routing.TopicID(t.GetTopicId())
 		route := next.topics[id]
@@ -85,9 +89,16 @@ func (r *router) update(now time.Time, md *metadata, report *walbridgev1.Traffic
 			r.logger.Info("topic route changed", "topic", t.GetName(), "relayed", route.Relayed, "reason", route.Reason,
 				"remedy", route.Remedy)
 		}
-		if !route.Relayed {
+		if !route.IsCandidate {
 			continue
 		}
+		flow := inlinepolicy.Flow{
+			Rate: route.EligibleRate, Batches: route.BatchRate, Partitions: int(t.GetPartitions()), Followers: crossAZFollowers(md, t),
+		}
+		if candidates = append(candidates, flow); !route.Relayed {
+			continue
+		}
+		relayed = append(relayed, flow)
 		next.relayed = append(next.relayed, &walbridgev1.RelayedTopic{Name: t.GetName(), TopicId: t.GetTopicId()})
 		for _, f := range t.GetFollowers() {
 			if len(f.GetLaggingPartitions()) > 0 {
@@ -95,19 +106,41 @@ func (r *router) update(now time.Time, md *metadata, report *walbridgev1.Traffic
 			}
 		}
 	}
+	fetchers := int(report.GetReplicaFetchers())
+	next.load, next.candidates = inlinepolicy.NewLoad(relayed, fetchers), inlinepolicy.NewLoad(candidates, fetchers)
 	r.table.Store(next)
 	return nil
 }
 
-// crossAZFollowers returns a topic's mean number of followers in other racks per partition.
-func crossAZFollowers(md *metadata, t *walbridgev1.TopicTraffic) float64 {
-	var replicas float64
+// minRate returns [routing.Policy.MinRate] for traffic like the load.
+func (r *router) minRate(load inlinepolicy.Load) func(followers float64) float64 {
+	rates := map[float64]float64{}
+	return func(followers float64) float64 {
+		if _, ok := rates[followers]; !ok {
+			load.Followers = followers
+			rates[followers] = r.policy.MinRate(load)
+		}
+		return rates[followers]
+	}
+}
+
+// crossAZFollowers returns how many of a topic's partitions each follower in another rack replicates.
+func crossAZFollowers(md *metadata, t *walbridgev1.TopicTraffic) map[int32]int {
+	followers := map[int32]int{}
 	for _, f := range t.GetFollowers() {
 		if md.isCrossAZ(f.GetBrokerId()) {
-			replicas += float64(max(1, f.GetPartitions()))
+			followers[f.GetBrokerId()] = int(max(1, f.GetPartitions()))
 		}
 	}
-	return replicas / float64(max(1, t.GetPartitions()))
+	return followers
+}
+
+// meanFollowers returns a topic's mean number of followers in other racks per partition.
+func meanFollowers(md *metadata, t *walbridgev1.TopicTraffic) (mean float64) {
+	for _, partitions := range crossAZFollowers(md, t) {
+		mean += float64(partitions)
+	}
+	return mean / float64(max(1, t.GetPartitions()))
 }
 
 // producers returns the connections without headroom, each with its remedy.

@@ -13,7 +13,6 @@ import (
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 const (
@@ -72,15 +71,14 @@ func (r *Relay) pacing() *walbridgev1.SessionResponse {
 	if s := r.store.Load(); s != nil {
 		reason = s.InlineReason()
 	}
-	latency, load := r.measurements()
-	interval := policy.Interval(latency, load)
+	plan, latency := r.plan()
 	return &walbridgev1.SessionResponse{
-		UploadIntervalMicros: uint32(interval.Microseconds()),
-		LatencyMicros:        uint32(max(policy.Target, policy.Added(latency, interval)).Microseconds()),
-		ObjectBytes:          uint32(policy.ObjectSize(load)),
+		UploadIntervalMicros: uint32(plan.Interval.Microseconds()),
+		LatencyMicros:        uint32(max(policy.Target, policy.Added(latency, plan.Interval)).Microseconds()),
+		ObjectBytes:          uint32(plan.ObjectSize),
+		CopyPerReader:        plan.PerReader,
 		WithholdMillis:       uint32(policy.Withhold().Milliseconds()),
 		InlineReason:         string(reason),
-		FetchBytes:           uint32(policy.FetchBytes()),
 	}
 }
 
@@ -119,25 +117,10 @@ func (r *Relay) receive(stream walbridgev1.RelayService_SessionServer) error {
 		r.recordServed(md, m.GetFollowers())
 		if report := m.GetTraffic(); report != nil {
 			r.markNeeded()
-			if err := r.router.update(time.Now(), md, report, r.minRate(md, report)); err != nil {
+			if err := r.router.update(time.Now(), md, report); err != nil {
 				return status.Error(codes.InvalidArgument, fmt.Sprint("traffic: ", err))
 			}
 		}
 		r.notify()
-	}
-}
-
-// minRate returns the routing policy's MinRate for the followers in a report.
-func (r *Relay) minRate(md *metadata, report *walbridgev1.TrafficReport) func(followers float64) float64 {
-	readers := map[int32]bool{}
-	for _, t := range report.GetTopics() {
-		for _, f := range t.GetFollowers() {
-			if md.isCrossAZ(f.GetBrokerId()) {
-				readers[f.GetBrokerId()] = true
-			}
-		}
-	}
-	return func(followers float64) float64 {
-		return r.opts.Policy.MinRate(inlinepolicy.Load{Followers: followers, Reads: float64(len(readers))})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/health"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 // Status returns a snapshot of the relay's health, peers, buckets, routes and savings.
@@ -24,7 +25,7 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 	s.Health.DollarsPerHour, s.Health.Producers = s.Savings.DollarsPerHour, r.router.producers(time.Now())
 	md := r.metadata.Load()
 	if md != nil {
-		s.RoutingConfig = md.routingConfig
+		s.RoutingConfig, s.Sizing = md.routingConfig, r.sizing(md)
 		for id := range md.racks {
 			if _, known := peers[id]; !known && id != r.opts.BrokerID {
 				peers[id] = peerStats{}
@@ -65,4 +66,22 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 		}
 	}
 	return s
+}
+
+// sizing assumes that the other leaders in this zone are like this one. It returns nil without relayed traffic.
+func (r *Relay) sizing(md *metadata) *walbridgev1.RelaySizing {
+	plan, _ := r.plan()
+	if !r.opts.Policy.IsWorthStoring(plan.Second) {
+		return nil
+	}
+	var leaders []inlinepolicy.Plan
+	for id := range md.racks {
+		if md.isSameRack(id) {
+			leaders = append(leaders, plan)
+		}
+	}
+	s := r.opts.Policy.Sizing(leaders, r.opts.BufferSize)
+	return &walbridgev1.RelaySizing{
+		Writes: s.Writes, Reads: s.Reads, WriteLimit: s.WriteLimit, ReadLimit: s.ReadLimit, Cores: s.Cores, Warnings: s.Warnings,
+	}
 }

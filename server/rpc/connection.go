@@ -21,8 +21,8 @@ import (
 const (
 	maxMessageBytes = 4 << 20
 	maxHeaderBytes  = 16 << 10
-	// maxStreams allows a follower's replica fetchers to read at once. The client queues further calls.
-	maxStreams  = 64
+	// maxStreams allows the replica fetchers of a large cluster's follower to read at once. The client queues further calls.
+	maxStreams  = 256
 	windowBytes = 512 << 10
 	// writeBufferBytes lets most fetches leave in one system call.
 	writeBufferBytes = 256 << 10

@@ -25,6 +25,7 @@ const (
 type Logs struct {
 	cluster string
 	broker  int32
+	files   openFiles
 
 	mu    sync.Mutex
 	known map[string]logDir // by path

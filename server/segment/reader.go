@@ -4,10 +4,10 @@ package segment
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -41,18 +41,21 @@ func (r *Reader) Close() {
 // The path must be <log directory>/<topic>-<partition>/<file>.log, with the entry's partition and a log directory of
 // the broker. Symbolic links that lead out of the log directory are rejected.
 //
-// The file is opened every time: after a topic is deleted and created again, the same path is another file, whose
-// batches may look the same.
+// The file stays open for a few seconds. If it no longer has the section, Read opens the path again.
 func (r *Reader) Read(buf []byte, path string, position uint64, entry *framev1.Entry) ([]byte, error) {
-	bytes, err := r.read(buf, path, position, entry)
-	if err == nil {
-		err = check(bytes, entry)
-	}
-	if err != nil {
+	bytes := slices.Grow(buf[:0], int(entry.GetLength()))[:entry.GetLength()]
+	if err := r.read(bytes, path, position, entry); err != nil {
 		return nil, fmt.Errorf("%w: %s-%d, %d bytes at position %d of %.1000q: %w", ErrSource, entry.GetTopic(),
 			entry.GetPartition(), entry.GetLength(), position, path, err)
 	}
 	return bytes, nil
+}
+
+func readSection(bytes []byte, f *os.File, position uint64, entry *framev1.Entry) error {
+	if _, err := f.ReadAt(bytes, int64(position)); err != nil {
+		return err
+	}
+	return check(bytes, entry)
 }
 
 func check(bytes []byte, entry *framev1.Entry) error {
@@ -66,41 +69,49 @@ func check(bytes []byte, entry *framev1.Entry) error {
 	return err
 }
 
-func (r *Reader) read(buf []byte, path string, position uint64, entry *framev1.Entry) ([]byte, error) {
+func (r *Reader) read(bytes []byte, path string, position uint64, entry *framev1.Entry) error {
 	if !filepath.IsAbs(path) || !strings.HasSuffix(path, ".log") {
-		return nil, errors.New("want the absolute path of a .log file")
+		return errors.New("want the absolute path of a .log file")
 	}
+	if want := entry.GetTopic() + "-" + strconv.Itoa(int(entry.GetPartition())); filepath.Base(filepath.Dir(path)) != want {
+		return fmt.Errorf("the partition's directory is %s", want)
+	}
+	key := fileKey{path, string(entry.GetTopicId()), entry.GetLeaderEpoch()}
+	if f := r.logs.files.get(key); f != nil && readSection(bytes, f, position, entry) == nil {
+		return nil
+	}
+	f, size, err := r.openSegment(path)
+	if err != nil {
+		return err
+	}
+	defer r.logs.files.put(key, f)
+	if position > size || uint64(len(bytes)) > size-position {
+		return fmt.Errorf("the file has only %d bytes", size)
+	}
+	return readSection(bytes, f, position, entry)
+}
+
+// openSegment opens a regular file in a log directory of the broker, and returns its size.
+func (r *Reader) openSegment(path string) (*os.File, uint64, error) {
 	partition := filepath.Dir(path)
-	if want := fmt.Sprintf("%s-%d", entry.GetTopic(), entry.GetPartition()); filepath.Base(partition) != want {
-		return nil, fmt.Errorf("the partition's directory is %s", want)
-	}
 	dir, err := r.dir(filepath.Dir(partition))
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	// Non-blocking, since the file may be a pipe.
-	name := filepath.Join(filepath.Base(partition), filepath.Base(path))
-	f, err := dir.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	f, err := dir.OpenFile(filepath.Join(filepath.Base(partition), filepath.Base(path)), os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	defer func() { _ = f.Close() }()
 	info, err := f.Stat()
+	if err == nil && !info.Mode().IsRegular() {
+		err = fmt.Errorf("not a regular file but %v", info.Mode())
+	}
 	if err != nil {
-		return nil, err
+		_ = f.Close()
+		return nil, 0, err
 	}
-	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("not a regular file but %v", info.Mode())
-	}
-	length := entry.GetLength()
-	if size := uint64(info.Size()); position > size || uint64(length) > size-position {
-		return nil, fmt.Errorf("the file has only %d bytes", size)
-	}
-	bytes := slices.Grow(buf[:0], int(length))[:length]
-	if _, err := io.ReadFull(io.NewSectionReader(f, int64(position), int64(length)), bytes); err != nil {
-		return nil, err
-	}
-	return bytes, nil
+	return f, uint64(info.Size()), nil
 }
 
 // dir returns a log directory of the broker, opened.

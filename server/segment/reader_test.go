@@ -10,6 +10,8 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -178,6 +180,7 @@ func TestReadAfterTheDirectoryChanged(t *testing.T) {
 	attempt := func() error {
 		r := logs.Reader()
 		defer r.Close()
+		entry.LeaderEpoch++ // Otherwise the open file would be read.
 		_, err := r.Read(nil, path, 0, proto.CloneOf(entry))
 		return err
 	}
@@ -191,6 +194,34 @@ func TestReadAfterTheDirectoryChanged(t *testing.T) {
 	require.NoError(t, os.Remove(dir))
 	require.NoError(t, os.Symlink(dir+".old", dir)) // Log directories are often symlinks.
 	require.NoError(t, attempt())
+}
+
+// An open file is used only for the same topic and leader epoch, while it has the section, and for a few seconds.
+func TestOpenFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, entry := section()
+		path := segment(t, b)
+		r := NewLogs(cluster, broker).Reader()
+		defer r.Close()
+		attempt := func(position int, topicID byte, leaderEpoch int32) error {
+			e := proto.CloneOf(entry)
+			e.TopicId, e.LeaderEpoch = []byte{topicID}, leaderEpoch
+			_, err := r.Read(nil, path, uint64(position), e)
+			return err
+		}
+		require.NoError(t, attempt(0, 1, 9))
+		require.NoError(t, os.Remove(path))
+		require.NoError(t, attempt(0, 1, 9))
+		require.ErrorIs(t, attempt(0, 2, 9), ErrSource, "a new topic with the same name")
+		require.ErrorIs(t, attempt(0, 1, 10), ErrSource, "the log may have been truncated")
+
+		require.NoError(t, os.WriteFile(path, append([]byte{0}, b...), 0o644))
+		require.NoError(t, attempt(1, 1, 9), "the segment has been replaced")
+		require.NoError(t, os.Remove(path))
+		time.Sleep(openFileTTL)
+		synctest.Wait()
+		require.ErrorIs(t, attempt(1, 1, 9), ErrSource)
+	})
 }
 
 // The check's result and checksum do not depend on how the input is split, for both valid and corrupt input.

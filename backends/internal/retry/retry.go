@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/walbridge/walbridge/backends"
 )
 
 // MaxDuration limits an operation, including all its attempts.
@@ -40,12 +42,17 @@ const (
 //
 // The first attempt gets half of the time, so that a hung request can be retried. Later attempts get all the rest,
 // because more requests do not help a slow service. The service may still execute an attempt that timed out.
+// See also [backends.WithoutRetries].
 func Do(ctx context.Context, attempt func(context.Context) (Class, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, MaxDuration)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
-	attemptCtx, cancelFirst := context.WithTimeout(ctx, time.Until(deadline)/2)
-	defer cancelFirst()
+	attemptCtx, allowsRetries := ctx, backends.AllowsRetries(ctx)
+	if allowsRetries {
+		var cancelFirst context.CancelFunc
+		attemptCtx, cancelFirst = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancelFirst()
+	}
 
 	for backoff, refreshes := minBackoff, 0; ; attemptCtx = ctx {
 		class, err := attempt(attemptCtx)
@@ -57,7 +64,7 @@ func Do(ctx context.Context, attempt func(context.Context) (Class, error)) error
 		case class == StaleCredentials && refreshes < maxRefreshes:
 			refreshes++
 			continue
-		case class == Permanent || class == StaleCredentials:
+		case class == Permanent || class == StaleCredentials || !allowsRetries:
 			return err
 		case class == Throttled:
 			backoff = max(backoff, minThrottledBackoff)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/netns"
@@ -33,8 +34,12 @@ import (
 type Config struct {
 	// Dir holds all logs and data. Its path must be short enough for Unix sockets.
 	Dir string
-	// Zones is the number of zones, each with one broker. Default 3.
+	// Zones is the number of zones. Default 3.
 	Zones int
+	// Brokers are assigned to the zones in turn. Default: one per zone.
+	Brokers int
+	// TimeScale, if set, selects [artifact.ScaledDaemon]. Latency must be scaled by the same factor.
+	TimeScale int
 	// BucketOnlyZones is the number of additional zones that have a bucket but no broker.
 	BucketOnlyZones int
 	// Kafka configures the brokers. The testbed overrides their number, directory and networks.
@@ -114,6 +119,7 @@ type Testbed struct {
 // Start returns once every broker has joined the cluster. The relay is initially disabled; see [Testbed.Relay].
 func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 	cfg.Zones = cmp.Or(cfg.Zones, 3)
+	cfg.Brokers = cmp.Or(cfg.Brokers, cfg.Zones)
 	t := &Testbed{cfg: cfg, proxies: newProxies(cfg.NAT)}
 	defer func() {
 		if err != nil {
@@ -146,7 +152,13 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 		for _, z := range t.Zones {
 			z.Broker.Options = []string{agent}
 		}
-		if err := t.startDaemons(ctx, ""); err != nil {
+		var binary string
+		if cfg.TimeScale > 0 {
+			if binary, err = artifact.ScaledDaemon(cfg.TimeScale); err != nil {
+				return nil, err
+			}
+		}
+		if err := t.startDaemons(ctx, binary); err != nil {
 			return nil, err
 		}
 	}
@@ -174,8 +186,8 @@ func (t *Testbed) createZones() error {
 			return err
 		}
 	}
-	for i := range t.cfg.Zones {
-		z := &Zone{Name: zoneName(i), testbed: t}
+	for i := range t.cfg.Brokers {
+		z := &Zone{Name: zoneName(i % t.cfg.Zones), testbed: t}
 		t.Zones = append(t.Zones, z)
 		if !t.cfg.Namespaces {
 			z.network = kafka.Network{Host: fmt.Sprintf("127.0.%d.1", i+1), ProxyHost: fmt.Sprintf("127.0.%d.2", i+1)}
@@ -203,7 +215,7 @@ func (t *Testbed) createZones() error {
 
 func (t *Testbed) newCluster(ctx context.Context) (*kafka.Cluster, error) {
 	cfg := t.cfg.Kafka
-	cfg.Dir, cfg.Brokers = filepath.Join(t.cfg.Dir, "kafka"), t.cfg.Zones
+	cfg.Dir, cfg.Brokers = filepath.Join(t.cfg.Dir, "kafka"), t.cfg.Brokers
 	if t.cfg.Benchmark {
 		cfg.Options = slices.Concat(kafka.BenchmarkOptions, cfg.Options)
 	} else {

@@ -107,7 +107,7 @@ func (t *Testbed) startDaemons(ctx context.Context, binary string) error {
 			cfg.URLs[name] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", bucket.Bucket(), s3test.Region, bucket.URL())
 		}
 		for i, z := range t.Zones {
-			z.Bucket = t.Buckets[i%len(t.Buckets)]
+			z.Bucket = t.Buckets[i%t.cfg.Zones%len(t.Buckets)]
 		}
 	}
 	if t.cfg.HTTPS != nil {
@@ -124,8 +124,12 @@ func (t *Testbed) startDaemons(ctx context.Context, binary string) error {
 	}
 	cfg.Minimal = t.cfg.Minimal
 	t.daemons = cfg
-	for _, z := range t.Zones {
-		if err := z.startDaemon(ctx, z.Name); err != nil {
+	for i, z := range t.Zones {
+		subdir := z.Name
+		if i >= t.cfg.Zones {
+			subdir += fmt.Sprint("-", z.Broker.ID)
+		}
+		if err := z.startDaemon(ctx, subdir); err != nil {
 			return fmt.Errorf("start the daemon of %s: %w", z.Name, err)
 		}
 	}

@@ -432,9 +432,11 @@ type TrafficReport struct {
 	// Includes idle topics. A topic that is not listed is direct.
 	Topics []*TopicTraffic `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
 	// The 100 busiest connections without headroom.
-	Producers     []*Producer `protobuf:"bytes,6,rep,name=producers,proto3" json:"producers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Producers []*Producer `protobuf:"bytes,6,rep,name=producers,proto3" json:"producers,omitempty"`
+	// This broker's num.replica.fetchers, which its followers are assumed to share.
+	ReplicaFetchers uint32 `protobuf:"varint,7,opt,name=replica_fetchers,json=replicaFetchers,proto3" json:"replica_fetchers,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TrafficReport) Reset() {
@@ -495,6 +497,13 @@ func (x *TrafficReport) GetProducers() []*Producer {
 	return nil
 }
 
+func (x *TrafficReport) GetReplicaFetchers() uint32 {
+	if x != nil {
+		return x.ReplicaFetchers
+	}
+	return 0
+}
+
 type TopicTraffic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 16 bytes.
@@ -502,9 +511,11 @@ type TopicTraffic struct {
 	Name    string    `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Rule    TopicRule `protobuf:"varint,3,opt,name=rule,proto3,enum=walbridge.v1.TopicRule" json:"rule,omitempty"`
 	// Bytes of record batches produced during the interval, and those that did not go to the direct partitions below.
-	Bytes         uint64           `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	EligibleBytes uint64           `protobuf:"varint,10,opt,name=eligible_bytes,json=eligibleBytes,proto3" json:"eligible_bytes,omitempty"`
-	Followers     []*TopicFollower `protobuf:"bytes,6,rep,name=followers,proto3" json:"followers,omitempty"`
+	Bytes         uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	EligibleBytes uint64 `protobuf:"varint,10,opt,name=eligible_bytes,json=eligibleBytes,proto3" json:"eligible_bytes,omitempty"`
+	// The number of appends that eligible_bytes came in. A producer appends one batch at a time.
+	EligibleBatches uint64           `protobuf:"varint,13,opt,name=eligible_batches,json=eligibleBatches,proto3" json:"eligible_batches,omitempty"`
+	Followers       []*TopicFollower `protobuf:"bytes,6,rep,name=followers,proto3" json:"followers,omitempty"`
 	// The number of replicated partitions that this broker leads.
 	Partitions uint32 `protobuf:"varint,8,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// Those that are direct even if the topic is relayed (ADR 25): because latency-bound producers write to them
@@ -576,6 +587,13 @@ func (x *TopicTraffic) GetBytes() uint64 {
 func (x *TopicTraffic) GetEligibleBytes() uint64 {
 	if x != nil {
 		return x.EligibleBytes
+	}
+	return 0
+}
+
+func (x *TopicTraffic) GetEligibleBatches() uint64 {
+	if x != nil {
+		return x.EligibleBatches
 	}
 	return 0
 }
@@ -681,8 +699,9 @@ type SessionResponse struct {
 	WithholdMillis uint32 `protobuf:"varint,4,opt,name=withhold_millis,json=withholdMillis,proto3" json:"withhold_millis,omitempty"`
 	// If set, copies are currently declined for this RelayCause.reason, and nothing is withheld.
 	InlineReason string `protobuf:"bytes,5,opt,name=inline_reason,json=inlineReason,proto3" json:"inline_reason,omitempty"`
-	// The minimum size limit of this broker's relayed fetches.
-	FetchBytes uint32 `protobuf:"varint,6,opt,name=fetch_bytes,json=fetchBytes,proto3" json:"fetch_bytes,omitempty"`
+	// Whether a copy should repeat each entry for each of its readers, so that a reader's entries are contiguous.
+	// object_bytes does not count the repetitions.
+	CopyPerReader bool `protobuf:"varint,8,opt,name=copy_per_reader,json=copyPerReader,proto3" json:"copy_per_reader,omitempty"`
 	// The expected median latency of an acks=all request to a relayed topic.
 	LatencyMicros uint32 `protobuf:"varint,7,opt,name=latency_micros,json=latencyMicros,proto3" json:"latency_micros,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -754,11 +773,11 @@ func (x *SessionResponse) GetInlineReason() string {
 	return ""
 }
 
-func (x *SessionResponse) GetFetchBytes() uint32 {
+func (x *SessionResponse) GetCopyPerReader() bool {
 	if x != nil {
-		return x.FetchBytes
+		return x.CopyPerReader
 	}
-	return 0
+	return false
 }
 
 func (x *SessionResponse) GetLatencyMicros() uint32 {
@@ -1599,7 +1618,9 @@ type RelayStatus struct {
 	// The broker's walbridge.relay.enable.
 	Enabled bool `protobuf:"varint,10,opt,name=enabled,proto3" json:"enabled,omitempty"`
 	// The mean duration of the copies that were stored.
-	MeanWrite     *durationpb.Duration `protobuf:"bytes,11,opt,name=mean_write,json=meanWrite,proto3" json:"mean_write,omitempty"`
+	MeanWrite *durationpb.Duration `protobuf:"bytes,11,opt,name=mean_write,json=meanWrite,proto3" json:"mean_write,omitempty"`
+	// Unset unless this broker leads enough relayed traffic to store it.
+	Sizing        *RelaySizing `protobuf:"bytes,12,opt,name=sizing,proto3" json:"sizing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1704,6 +1725,101 @@ func (x *RelayStatus) GetMeanWrite() *durationpb.Duration {
 	return nil
 }
 
+func (x *RelayStatus) GetSizing() *RelaySizing {
+	if x != nil {
+		return x.Sizing
+	}
+	return nil
+}
+
+// RelaySizing is a forecast for a cluster in which all brokers have this one's relayed traffic.
+type RelaySizing struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Requests per second and their default limits, for a zonal bucket or for one broker's prefix in a regional one.
+	Writes     float64 `protobuf:"fixed64,1,opt,name=writes,proto3" json:"writes,omitempty"`
+	Reads      float64 `protobuf:"fixed64,2,opt,name=reads,proto3" json:"reads,omitempty"`
+	WriteLimit float64 `protobuf:"fixed64,3,opt,name=write_limit,json=writeLimit,proto3" json:"write_limit,omitempty"`
+	ReadLimit  float64 `protobuf:"fixed64,4,opt,name=read_limit,json=readLimit,proto3" json:"read_limit,omitempty"`
+	// The CPU use of one daemon.
+	Cores float64 `protobuf:"fixed64,5,opt,name=cores,proto3" json:"cores,omitempty"`
+	// The limits that would be exceeded, each with its remedy.
+	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RelaySizing) Reset() {
+	*x = RelaySizing{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RelaySizing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RelaySizing) ProtoMessage() {}
+
+func (x *RelaySizing) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RelaySizing.ProtoReflect.Descriptor instead.
+func (*RelaySizing) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *RelaySizing) GetWrites() float64 {
+	if x != nil {
+		return x.Writes
+	}
+	return 0
+}
+
+func (x *RelaySizing) GetReads() float64 {
+	if x != nil {
+		return x.Reads
+	}
+	return 0
+}
+
+func (x *RelaySizing) GetWriteLimit() float64 {
+	if x != nil {
+		return x.WriteLimit
+	}
+	return 0
+}
+
+func (x *RelaySizing) GetReadLimit() float64 {
+	if x != nil {
+		return x.ReadLimit
+	}
+	return 0
+}
+
+func (x *RelaySizing) GetCores() float64 {
+	if x != nil {
+		return x.Cores
+	}
+	return 0
+}
+
+func (x *RelaySizing) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // TopicRoute is the leader's routing decision for a topic. A follower that has fallen back fetches all topics directly.
 type TopicRoute struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1724,7 +1840,7 @@ type TopicRoute struct {
 
 func (x *TopicRoute) Reset() {
 	*x = TopicRoute{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1736,7 +1852,7 @@ func (x *TopicRoute) String() string {
 func (*TopicRoute) ProtoMessage() {}
 
 func (x *TopicRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1749,7 +1865,7 @@ func (x *TopicRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRoute.ProtoReflect.Descriptor instead.
 func (*TopicRoute) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{21}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TopicRoute) GetTopic() string {
@@ -1818,7 +1934,7 @@ type RelaySavings struct {
 
 func (x *RelaySavings) Reset() {
 	*x = RelaySavings{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1830,7 +1946,7 @@ func (x *RelaySavings) String() string {
 func (*RelaySavings) ProtoMessage() {}
 
 func (x *RelaySavings) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1843,7 +1959,7 @@ func (x *RelaySavings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySavings.ProtoReflect.Descriptor instead.
 func (*RelaySavings) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{22}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RelaySavings) GetAvoidedBytes() uint64 {
@@ -1889,7 +2005,7 @@ type RelayTopic struct {
 
 func (x *RelayTopic) Reset() {
 	*x = RelayTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +2017,7 @@ func (x *RelayTopic) String() string {
 func (*RelayTopic) ProtoMessage() {}
 
 func (x *RelayTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +2030,7 @@ func (x *RelayTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayTopic.ProtoReflect.Descriptor instead.
 func (*RelayTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{23}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RelayTopic) GetTopicId() string {
@@ -1968,7 +2084,7 @@ type RelayPeer struct {
 
 func (x *RelayPeer) Reset() {
 	*x = RelayPeer{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2096,7 @@ func (x *RelayPeer) String() string {
 func (*RelayPeer) ProtoMessage() {}
 
 func (x *RelayPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2109,7 @@ func (x *RelayPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPeer.ProtoReflect.Descriptor instead.
 func (*RelayPeer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{24}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RelayPeer) GetBrokerId() int32 {
@@ -2066,7 +2182,7 @@ func (x *RelayPeer) GetReadsFailed() uint64 {
 	return 0
 }
 
-// RelayZone is a bucket for relayed batches. The first healthy one is used.
+// RelayZone is a bucket for relayed batches. The first is used while it is healthy; otherwise the others take turns.
 type RelayZone struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2085,7 +2201,7 @@ type RelayZone struct {
 
 func (x *RelayZone) Reset() {
 	*x = RelayZone{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2213,7 @@ func (x *RelayZone) String() string {
 func (*RelayZone) ProtoMessage() {}
 
 func (x *RelayZone) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2226,7 @@ func (x *RelayZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayZone.ProtoReflect.Descriptor instead.
 func (*RelayZone) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{25}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RelayZone) GetName() string {
@@ -2199,19 +2315,21 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\rRoutingConfig\x12\x18\n" +
 	"\ainclude\x18\x01 \x01(\tR\ainclude\x12\x18\n" +
 	"\aexclude\x18\x02 \x01(\tR\aexclude\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xc5\x01\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xf0\x01\n" +
 	"\rTrafficReport\x12'\n" +
 	"\x0finterval_millis\x18\x01 \x01(\rR\x0eintervalMillis\x12!\n" +
 	"\fauto_routing\x18\x02 \x01(\bR\vautoRouting\x122\n" +
 	"\x06topics\x18\x03 \x03(\v2\x1a.walbridge.v1.TopicTrafficR\x06topics\x124\n" +
-	"\tproducers\x18\x06 \x03(\v2\x16.walbridge.v1.ProducerR\tproducers\"\xf6\x02\n" +
+	"\tproducers\x18\x06 \x03(\v2\x16.walbridge.v1.ProducerR\tproducers\x12)\n" +
+	"\x10replica_fetchers\x18\a \x01(\rR\x0freplicaFetchers\"\xa1\x03\n" +
 	"\fTopicTraffic\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
 	"\x04rule\x18\x03 \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\x12\x14\n" +
 	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12%\n" +
 	"\x0eeligible_bytes\x18\n" +
-	" \x01(\x04R\religibleBytes\x129\n" +
+	" \x01(\x04R\religibleBytes\x12)\n" +
+	"\x10eligible_batches\x18\r \x01(\x04R\x0feligibleBatches\x129\n" +
 	"\tfollowers\x18\x06 \x03(\v2\x1b.walbridge.v1.TopicFollowerR\tfollowers\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\b \x01(\rR\n" +
@@ -2223,15 +2341,14 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x04 \x01(\rR\n" +
-	"partitions\"\xae\x02\n" +
+	"partitions\"\xb5\x02\n" +
 	"\x0fSessionResponse\x12,\n" +
 	"\x06routes\x18\x01 \x01(\v2\x14.walbridge.v1.RoutesR\x06routes\x124\n" +
 	"\x16upload_interval_micros\x18\x02 \x01(\rR\x14uploadIntervalMicros\x12!\n" +
 	"\fobject_bytes\x18\x03 \x01(\rR\vobjectBytes\x12'\n" +
 	"\x0fwithhold_millis\x18\x04 \x01(\rR\x0ewithholdMillis\x12#\n" +
-	"\rinline_reason\x18\x05 \x01(\tR\finlineReason\x12\x1f\n" +
-	"\vfetch_bytes\x18\x06 \x01(\rR\n" +
-	"fetchBytes\x12%\n" +
+	"\rinline_reason\x18\x05 \x01(\tR\finlineReason\x12&\n" +
+	"\x0fcopy_per_reader\x18\b \x01(\bR\rcopyPerReader\x12%\n" +
 	"\x0elatency_micros\x18\a \x01(\rR\rlatencyMicros\"<\n" +
 	"\x06Routes\x122\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1a.walbridge.v1.RelayedTopicR\x06topics\"\x99\x01\n" +
@@ -2291,7 +2408,7 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\apending\x18\x02 \x01(\bR\apending\x12!\n" +
 	"\fneeds_daemon\x18\x03 \x01(\bR\vneedsDaemon\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x121\n" +
-	"\x06status\x18\x05 \x01(\v2\x19.walbridge.v1.RelayStatusR\x06status\"\xf9\x03\n" +
+	"\x06status\x18\x05 \x01(\v2\x19.walbridge.v1.RelayStatusR\x06status\"\xac\x04\n" +
 	"\vRelayStatus\x12-\n" +
 	"\x05peers\x18\x02 \x03(\v2\x17.walbridge.v1.RelayPeerR\x05peers\x12-\n" +
 	"\x05zones\x18\x03 \x03(\v2\x17.walbridge.v1.RelayZoneR\x05zones\x12'\n" +
@@ -2304,7 +2421,17 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\aenabled\x18\n" +
 	" \x01(\bR\aenabled\x128\n" +
 	"\n" +
-	"mean_write\x18\v \x01(\v2\x19.google.protobuf.DurationR\tmeanWrite\"\xe3\x01\n" +
+	"mean_write\x18\v \x01(\v2\x19.google.protobuf.DurationR\tmeanWrite\x121\n" +
+	"\x06sizing\x18\f \x01(\v2\x19.walbridge.v1.RelaySizingR\x06sizing\"\xad\x01\n" +
+	"\vRelaySizing\x12\x16\n" +
+	"\x06writes\x18\x01 \x01(\x01R\x06writes\x12\x14\n" +
+	"\x05reads\x18\x02 \x01(\x01R\x05reads\x12\x1f\n" +
+	"\vwrite_limit\x18\x03 \x01(\x01R\n" +
+	"writeLimit\x12\x1d\n" +
+	"\n" +
+	"read_limit\x18\x04 \x01(\x01R\treadLimit\x12\x14\n" +
+	"\x05cores\x18\x05 \x01(\x01R\x05cores\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"\xe3\x01\n" +
 	"\n" +
 	"TopicRoute\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
@@ -2379,7 +2506,7 @@ func file_walbridge_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_walbridge_v1_relay_proto_goTypes = []any{
 	(TopicRule)(0),                   // 0: walbridge.v1.TopicRule
 	(*SessionRequest)(nil),           // 1: walbridge.v1.SessionRequest
@@ -2403,29 +2530,30 @@ var file_walbridge_v1_relay_proto_goTypes = []any{
 	(*Pointer)(nil),                  // 19: walbridge.v1.Pointer
 	(*AgentResponse)(nil),            // 20: walbridge.v1.AgentResponse
 	(*RelayStatus)(nil),              // 21: walbridge.v1.RelayStatus
-	(*TopicRoute)(nil),               // 22: walbridge.v1.TopicRoute
-	(*RelaySavings)(nil),             // 23: walbridge.v1.RelaySavings
-	(*RelayTopic)(nil),               // 24: walbridge.v1.RelayTopic
-	(*RelayPeer)(nil),                // 25: walbridge.v1.RelayPeer
-	(*RelayZone)(nil),                // 26: walbridge.v1.RelayZone
-	nil,                              // 27: walbridge.v1.SessionRequest.RacksEntry
-	nil,                              // 28: walbridge.v1.ServedTopic.InlineBytesEntry
-	nil,                              // 29: walbridge.v1.RelayPeer.InlineBytesEntry
-	(*Producer)(nil),                 // 30: walbridge.v1.Producer
-	(*RelayHealth)(nil),              // 31: walbridge.v1.RelayHealth
-	(*durationpb.Duration)(nil),      // 32: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),    // 33: google.protobuf.Timestamp
+	(*RelaySizing)(nil),              // 22: walbridge.v1.RelaySizing
+	(*TopicRoute)(nil),               // 23: walbridge.v1.TopicRoute
+	(*RelaySavings)(nil),             // 24: walbridge.v1.RelaySavings
+	(*RelayTopic)(nil),               // 25: walbridge.v1.RelayTopic
+	(*RelayPeer)(nil),                // 26: walbridge.v1.RelayPeer
+	(*RelayZone)(nil),                // 27: walbridge.v1.RelayZone
+	nil,                              // 28: walbridge.v1.SessionRequest.RacksEntry
+	nil,                              // 29: walbridge.v1.ServedTopic.InlineBytesEntry
+	nil,                              // 30: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*Producer)(nil),                 // 31: walbridge.v1.Producer
+	(*RelayHealth)(nil),              // 32: walbridge.v1.RelayHealth
+	(*durationpb.Duration)(nil),      // 33: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),    // 34: google.protobuf.Timestamp
 }
 var file_walbridge_v1_relay_proto_depIdxs = []int32{
-	27, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
+	28, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
 	5,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
 	4,  // 2: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
 	2,  // 3: walbridge.v1.SessionRequest.followers:type_name -> walbridge.v1.FollowerTraffic
 	16, // 4: walbridge.v1.FollowerTraffic.state:type_name -> walbridge.v1.FollowerState
 	3,  // 5: walbridge.v1.FollowerTraffic.topics:type_name -> walbridge.v1.ServedTopic
-	28, // 6: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
+	29, // 6: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
 	6,  // 7: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
-	30, // 8: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.Producer
+	31, // 8: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.Producer
 	0,  // 9: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
 	7,  // 10: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
 	9,  // 11: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.Routes
@@ -2436,26 +2564,27 @@ var file_walbridge_v1_relay_proto_depIdxs = []int32{
 	18, // 16: walbridge.v1.FetchResponseTag.combined_segments:type_name -> walbridge.v1.CombinedSegment
 	19, // 17: walbridge.v1.FetchResponseTag.pointers:type_name -> walbridge.v1.Pointer
 	21, // 18: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
-	25, // 19: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	26, // 20: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	23, // 21: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	24, // 22: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	22, // 23: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	26, // 19: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	27, // 20: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	24, // 21: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	25, // 22: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	23, // 23: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
 	4,  // 24: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	31, // 25: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
-	32, // 26: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
-	29, // 27: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	32, // 28: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	33, // 29: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	1,  // 30: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
-	11, // 31: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
-	8,  // 32: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
-	13, // 33: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
-	32, // [32:34] is the sub-list for method output_type
-	30, // [30:32] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	32, // 25: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
+	33, // 26: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
+	22, // 27: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
+	30, // 28: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	33, // 29: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	34, // 30: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	1,  // 31: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
+	11, // 32: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
+	8,  // 33: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
+	13, // 34: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
+	33, // [33:35] is the sub-list for method output_type
+	31, // [31:33] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }
@@ -2465,14 +2594,14 @@ func file_walbridge_v1_relay_proto_init() {
 	}
 	file_walbridge_v1_health_proto_init()
 	file_walbridge_v1_relay_proto_msgTypes[17].OneofWrappers = []any{}
-	file_walbridge_v1_relay_proto_msgTypes[22].OneofWrappers = []any{}
+	file_walbridge_v1_relay_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_relay_proto_rawDesc), len(file_walbridge_v1_relay_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,5 +1,5 @@
 // Package batchstore writes the record batches of relayed partitions to object storage (ADR 24). Each batch is written
-// once for all followers, and to a single bucket, because Kafka's replication provides the durability. Each frame is
+// to a single bucket, because Kafka's replication provides the durability. Each frame is
 // encrypted with its own key, which exists only in the pointers (ADR 26).
 //
 // A slow write is hedged in another bucket. If it still fails or times out, its batches are sent inline. Repeated
@@ -10,7 +10,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
@@ -45,6 +47,7 @@ type Store struct {
 	opts   Options
 	zones  []*zone
 	writes sync.WaitGroup
+	turns  atomic.Uint64 // of the substitutes for the first zone
 
 	mu      sync.Mutex
 	stopped bool
@@ -55,7 +58,7 @@ type Store struct {
 	hedges         inlinepolicy.HedgeBudget
 
 	writeLatency, round inlinepolicy.Median
-	// uploaded counts each byte once, and demanded once per follower.
+	// uploaded counts the bytes to write, and demanded those that followers read.
 	uploaded, demanded inlinepolicy.Meter
 	// objects counts successful writes, attempts also failed and hedged ones, and reads the followers' requests.
 	objects, attempts, reads inlinepolicy.Meter
@@ -87,29 +90,23 @@ func (s *Store) Run(ctx context.Context) {
 	s.writes.Wait()
 }
 
-// Measurements returns the inputs of the policy, averaged over a few seconds.
-func (s *Store) Measurements() (inlinepolicy.Latency, inlinepolicy.Load) {
+// Latency returns the measured latency, or zero after about 15 s without a write. Otherwise a slow period could keep
+// topics direct indefinitely, because direct topics provide no new samples.
+func (s *Store) Latency() inlinepolicy.Latency {
+	const minWritesPerSecond = 0.05
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := time.Now()
-	return s.latency(now), s.load(now)
-}
-
-// latency returns the measured latency, or zero after about 15 s without a write. Otherwise a slow period could keep
-// topics direct indefinitely, because direct topics provide no new samples. The caller holds mu.
-func (s *Store) latency(now time.Time) inlinepolicy.Latency {
-	const minWritesPerSecond = 0.05
-	if s.objects.Rate(now) < minWritesPerSecond {
+	if s.objects.Rate(time.Now()) < minWritesPerSecond {
 		return inlinepolicy.Latency{}
 	}
 	return inlinepolicy.Latency{Write: time.Duration(s.writeLatency), Round: time.Duration(s.round)}
 }
 
-// load returns the recent traffic. The caller holds mu.
-func (s *Store) load(now time.Time) inlinepolicy.Load {
-	rate := s.uploaded.Rate(now)
-	return inlinepolicy.Load{
-		Rate: rate, Followers: s.demanded.Rate(now) / max(rate, 1),
+// meanUpload returns the recent traffic of the longest upload interval, as one object. The caller holds mu.
+func (s *Store) meanUpload(now time.Time) inlinepolicy.Upload {
+	interval := s.opts.Policy.Target.Seconds()
+	return inlinepolicy.Upload{
+		Bytes: s.uploaded.Rate(now) * interval, Fetched: s.demanded.Rate(now) * interval, Writes: 1,
 		// The constant makes an old ratio decay, so that it cannot prevent writes indefinitely.
 		Reads: s.reads.Rate(now) / (s.objects.Rate(now) + 0.1),
 	}
@@ -127,7 +124,7 @@ func (s *Store) InlineReason() health.Reason {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.chooseZone(time.Now(), nil) == nil:
+	case !slices.ContainsFunc(s.zones, func(z *zone) bool { return !z.state().IsOpen() }):
 		return health.StoreUnavailable
 	case s.bypass:
 		return health.BelowMinSize
@@ -135,10 +132,18 @@ func (s *Store) InlineReason() health.Reason {
 	return ""
 }
 
-// chooseZone returns the first zone without recent failures, or else the first with a closed circuit breaker, or nil.
-// It returns avoid only if there is no alternative.
+// chooseZone returns a zone without recent failures, or else one with a closed circuit breaker, or nil. It returns avoid
+// only if there is no alternative. It prefers the first zone. The others take turns, so that they share the load of a
+// failed bucket.
 func (s *Store) chooseZone(now time.Time, avoid *zone) (best *zone) {
-	for _, z := range s.zones {
+	var turn int
+	for i, z := range s.zones {
+		if i == 1 {
+			turn = int(s.turns.Add(1) % uint64(len(s.zones)-1))
+		}
+		if i > 0 {
+			z = s.zones[1+(turn+i)%(len(s.zones)-1)]
+		}
 		state := z.state()
 		if z != avoid && !state.IsSuspect(now) {
 			return z
@@ -151,7 +156,7 @@ func (s *Store) chooseZone(now time.Time, avoid *zone) (best *zone) {
 }
 
 // ReportReadFailure reports that a follower could not read recent batches. The follower may be at fault, so this triggers
-// a probe of the current bucket instead of counting as a failure.
+// a probe of a current bucket instead of counting as a failure.
 func (s *Store) ReportReadFailure() {
 	if z := s.chooseZone(time.Now(), nil); z != nil {
 		z.markSuspect()

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
@@ -72,7 +71,7 @@ func (s *Store) Write(sections []Section) ([]pointer.Pointer, health.Reason) {
 
 // demand returns the bytes of the sections, and the requests that writing and reading them takes.
 func (s *Store) demand(sections []Section) inlinepolicy.Upload {
-	u, byReader := inlinepolicy.Upload{Writes: 1}, map[int32][]pointer.Pointer{}
+	u, byReader := inlinepolicy.Upload{Writes: 1, Sections: float64(len(sections))}, map[int32][]pointer.Pointer{}
 	for _, section := range sections {
 		p := pointer.Pointer{Position: int(u.Bytes), Length: int(section.Entry.GetLength())}
 		for _, id := range section.Readers {
@@ -82,7 +81,7 @@ func (s *Store) demand(sections []Section) inlinepolicy.Upload {
 	}
 	coalescing := s.opts.Policy.Coalescing()
 	for _, pointers := range byReader {
-		u.Reads += float64(len(coalescing.Reads(pointers)))
+		u.Reads, u.Pointers = u.Reads+float64(len(coalescing.Reads(pointers))), u.Pointers+float64(len(pointers))
 	}
 	return u
 }
@@ -95,7 +94,9 @@ func (s *Store) admit(now time.Time, u inlinepolicy.Upload) (first *zone, hedgeD
 	expected := u // With the measured rate of failed and hedged writes.
 	expected.Attempts = (s.attempts.Rate(now) + 1) / (s.objects.Rate(now) + 1)
 	expected.Writes = max(expected.Attempts, 1)
-	isWorthwhile := s.opts.Policy.IsWorthStoring(expected) && s.opts.Policy.CanAffordHedge(expected, s.load(now))
+	// Near the break-even rate, only occasional uploads are stored, and one hedge can outweigh them all.
+	isWorthwhile := s.opts.Policy.IsWorthStoring(expected) &&
+		(s.opts.Policy.CanAffordHedge(expected) || s.opts.Policy.IsWorthStoring(s.meanUpload(now)))
 	if isWorthwhile {
 		s.lastWorthwhile = now
 	}
@@ -112,7 +113,7 @@ func (s *Store) admit(now time.Time, u inlinepolicy.Upload) (first *zone, hedgeD
 	s.writing++
 	s.writes.Add(1)
 	s.hedges = s.hedges.Earn()
-	if !s.opts.Policy.CanAffordHedge(u, inlinepolicy.Load{}) {
+	if !s.opts.Policy.CanAffordHedge(u) {
 		return first, math.MaxInt64, "" // Only a failed write is repeated.
 	}
 	return first, s.opts.Policy.HedgeDelay(time.Duration(s.writeLatency), int(u.Bytes)), ""
@@ -136,7 +137,7 @@ type stored struct {
 // written. The slower request is not canceled, because its outcome determines its bucket's health.
 func (s *Store) writeHedged(first *zone, f *frame.Frame, size int, hedgeDelay time.Duration, written chan<- stored) {
 	attempt := func(z *zone) error {
-		ctx, cancel := backends.WithHiddenTimeout(context.Background(), s.opts.Policy.Timeout(size))
+		ctx, cancel := withHiddenTimeout(s.opts.Policy.Timeout(size))
 		defer cancel()
 		result, err := z.write(ctx, f)
 		s.mu.Lock()
@@ -163,6 +164,17 @@ func (s *Store) writeHedged(first *zone, f *frame.Frame, size int, hedgeDelay ti
 		hedge.Reset(0)
 	}
 	hedged.Wait()
+}
+
+// withHiddenTimeout returns a context that is canceled after d, with the cause context.DeadlineExceeded, but has no
+// deadline. The combiner would abort an append after half of a deadline in order to retry.
+func withHiddenTimeout(d time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	timer := time.AfterFunc(d, func() { cancel(context.DeadlineExceeded) })
+	return ctx, func() {
+		timer.Stop()
+		cancel(nil)
+	}
 }
 
 func (s *Store) spendHedge() (ok bool) {

@@ -58,9 +58,9 @@ func (b *Budget) Get(n int) (*Buffer, error) {
 	return buf, nil
 }
 
-// Free recycles the buffer, which must not be used afterwards. It does nothing if buf is nil or abandoned.
+// Free recycles the buffer, which must not be used afterwards. It does nothing if buf is nil.
 func (buf *Buffer) Free() {
-	if buf != nil && buf.Bytes != nil {
+	if buf != nil {
 		buf.Detach()
 		class, _ := sizeClass(cap(buf.Bytes))
 		pools[class].Put(buf)
@@ -73,12 +73,6 @@ func (buf *Buffer) Detach() {
 		buf.budget.Release(int64(cap(buf.Bytes)))
 		buf.budget = nil
 	}
-}
-
-// Abandon returns the buffer's budget without recycling it, because a failed operation may still write to it.
-func (buf *Buffer) Abandon() {
-	buf.Detach()
-	buf.Bytes = nil
 }
 
 // Recycle frees a detached buffer, given only its Bytes.

@@ -23,7 +23,7 @@ func TestSizeClass(t *testing.T) {
 func TestBudgetIsReturnedOnce(t *testing.T) {
 	const size = 1 << 20
 	budget := NewBudget(size)
-	for _, release := range []func(*Buffer){(*Buffer).Free, (*Buffer).Detach, (*Buffer).Abandon} {
+	for _, release := range []func(*Buffer){(*Buffer).Free, (*Buffer).Detach} {
 		buf, err := budget.Get(size - 1)
 		require.NoError(t, err)
 		require.Len(t, buf.Bytes, size-1)

@@ -2,6 +2,8 @@ package inlinepolicy
 
 import (
 	"math"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,26 +21,40 @@ var (
 	azure    = New(cost.Storage{Prices: cost.Prices{cost.CrossZone: {}}}, 0, time.Hour)
 )
 
-func TestInterval(t *testing.T) {
-	typical := Latency{Write: 7 * ms, Round: 9 * ms}
+// loadOf returns a load with 16 KB batches and followers in other zones, each of which has some brokers.
+func loadOf(rate float64, zones, brokers int) Load {
+	f := Flow{Rate: rate, Partitions: 333 * brokers, Followers: map[int32]int{}}
+	for id := range int32(zones * brokers) {
+		f.Followers[id] = 333
+	}
+	return NewLoad([]Flow{f}, 1)
+}
+
+func TestPlan(t *testing.T) {
+	typical, smallBatches := Latency{Write: 7 * ms, Round: 9 * ms}, loadOf(30e6, 2, 30)
+	smallBatches.batchesPerByte *= 8
 	for _, c := range []struct {
-		name    string
-		policy  Policy
-		latency Latency
-		load    Load
-		want    time.Duration
+		name      string
+		policy    Policy
+		latency   Latency
+		load      Load
+		interval  time.Duration
+		perReader bool
 	}{
-		{"idle", express, Latency{}, Load{}, 25 * ms},
-		{"lower bound", express, typical, Load{20e6, 2, 2}, 10 * ms},
-		{"fast storage uses the rest of the target", express, Latency{5 * ms, 9 * ms}, Load{20e6, 2, 2}, 12 * ms},
-		{"slow storage", express, Latency{14 * ms, 15 * ms}, Load{20e6, 2, 2}, 10 * ms},
-		{"expensive at a low rate", express, typical, Load{8e6, 2, 2}, 24 * ms},
-		{"expensive with RF=2", express, typical, Load{20e6, 1, 1}, 18700 * time.Microsecond},
-		{"expensive with many readers", express, typical, Load{30e6, 2, 60}, 15700 * time.Microsecond},
-		{"an object fills first", standard, Latency{60 * ms, 60 * ms}, Load{30e6, 2, 2}, 104200 * time.Microsecond},
-		{"cross-AZ traffic is free", azure, typical, Load{20e6, 2, 2}, 25 * ms},
+		{"idle", express, Latency{}, Load{}, 25 * ms, false},
+		{"lower bound", express, typical, loadOf(20e6, 2, 1), 10 * ms, false},
+		{"fast storage uses the rest of the target", express, Latency{5 * ms, 9 * ms}, loadOf(20e6, 2, 1), 12 * ms, false},
+		{"slow storage", express, Latency{14 * ms, 15 * ms}, loadOf(20e6, 2, 1), 10 * ms, false},
+		{"expensive at a low rate", express, typical, loadOf(8e6, 2, 1), 25 * ms, false},
+		{"expensive with RF=2", express, typical, loadOf(20e6, 1, 1), 19 * ms, false},
+		{"expensive with many readers", express, typical, loadOf(30e6, 2, 30), 13 * ms, false},
+		{"many readers of small batches", express, typical, smallBatches, 25 * ms, true},
+		{"an object fills first", standard, Latency{60 * ms, 60 * ms}, loadOf(30e6, 2, 1), 104 * ms, false},
+		{"cross-AZ traffic is free", azure, typical, loadOf(20e6, 2, 1), 25 * ms, false},
 	} {
-		assert.InDelta(t, c.want, c.policy.Interval(c.latency, c.load), float64(ms/10), c.name)
+		plan := c.policy.Plan(c.latency, c.load)
+		assert.InEpsilon(t, c.interval, plan.Interval, 0.05, c.name)
+		assert.Equal(t, c.perReader, plan.PerReader, c.name)
 	}
 }
 
@@ -47,57 +63,77 @@ func TestScaledPolicyKeepsSizes(t *testing.T) {
 	for _, p := range []Policy{express, standard} {
 		scaled := p.Scaled(factor)
 		for _, rate := range []float64{3e6, 10e6, 30e6, 200e6} {
-			load, scaledLoad := Load{rate, 2, 2}, Load{rate / factor, 2, 2}
-			assert.Equal(t, p.ObjectSize(load), scaled.ObjectSize(scaledLoad))
-			assert.InEpsilon(t, factor*p.Interval(Latency{5 * ms, 6 * ms}, load),
-				scaled.Interval(Latency{factor * 5 * ms, factor * 6 * ms}, scaledLoad), 1e-6)
+			plan := p.Plan(Latency{5 * ms, 6 * ms}, loadOf(rate, 2, 4))
+			slow := scaled.Plan(Latency{factor * 5 * ms, factor * 6 * ms}, loadOf(rate/factor, 2, 4))
+			assert.InEpsilon(t, plan.ObjectSize, slow.ObjectSize, 1e-4)
+			assert.InEpsilon(t, factor*plan.Interval, slow.Interval, 1e-4)
 		}
 		assert.Equal(t, p.Coalescing(), scaled.Coalescing())
-		assert.Equal(t, p.FetchBytes(), scaled.FetchBytes())
 		assert.Equal(t, factor*p.Timeout(1e6), scaled.Timeout(1e6))
 		assert.Equal(t, factor*p.HedgeDelay(7*ms, 1e6), scaled.HedgeDelay(factor*7*ms, 1e6))
 		assert.Equal(t, factor*p.Withhold(), scaled.Withhold())
 	}
 }
 
+func upload(bytes, followers, attempts float64) Upload {
+	return Upload{Bytes: bytes, Fetched: bytes * followers, Writes: attempts, Reads: followers, Attempts: attempts}
+}
+
 func TestIsWorthStoring(t *testing.T) {
+	tiny := upload(52e3, 2, 1)
+	tiny.Sections, tiny.Pointers = 250, 500
 	for _, c := range []struct {
 		name   string
 		policy Policy
 		upload Upload
 		want   bool
 	}{
-		{"RF=3", express, Upload{52e3, 104e3, 1, 2, 1}, true},
-		{"RF=3, too small", express, Upload{47e3, 94e3, 1, 2, 1}, false},
-		{"RF=2 needs larger objects", express, Upload{90e3, 90e3, 1, 1, 1}, false},
-		{"failed writes count", express, Upload{52e3, 104e3, 1.2, 2, 1.2}, false},
-		{"S3 Standard needs larger objects", standard, Upload{128 << 10, 256 << 10, 1, 2, 1}, false},
-		{"no followers", express, Upload{1e6, 0, 1, 0, 1}, false},
-		{"cross-AZ traffic is free", azure, Upload{1e9, 2e9, 1, 2, 1}, false},
+		{"RF=3", express, upload(52e3, 2, 1), true},
+		{"RF=3, too small", express, upload(45e3, 2, 1), false},
+		{"RF=2 needs larger objects", express, upload(90e3, 1, 1), false},
+		{"failed writes count", express, upload(52e3, 2, 1.2), false},
+		{"pointers count", express, tiny, false},
+		{"S3 Standard needs larger objects", standard, upload(128<<10, 2, 1), false},
+		{"no followers", express, upload(1e6, 0, 1), false},
+		{"cross-AZ traffic is free", azure, upload(1e9, 2, 1), false},
 	} {
 		assert.Equal(t, c.want, c.policy.IsWorthStoring(c.upload), c.name)
 	}
+	assert.False(t, express.CanAffordHedge(upload(52e3, 2, 1)))
+	assert.True(t, express.CanAffordHedge(upload(100e3, 2, 1)))
 }
 
-func TestCanAffordHedge(t *testing.T) {
-	marginal, large := Upload{52e3, 104e3, 1, 2, 1}, Upload{100e3, 200e3, 1, 2, 1}
-	assert.False(t, express.CanAffordHedge(marginal, Load{1.5e6, 2, 2}))
-	assert.True(t, express.CanAffordHedge(marginal, Load{express.MinRate(Load{Followers: 2}), 2, 2}))
-	assert.True(t, express.CanAffordHedge(large, Load{}))
-}
-
-// The relay guide lists these rates.
+// The sizing guide lists these rates.
 func TestMinRate(t *testing.T) {
-	assert.InDelta(t, 2.9e6, express.MinRate(Load{Followers: 2}), 0.05e6)
-	assert.InDelta(t, 6.9e6, express.MinRate(Load{Followers: 1}), 0.05e6)
-	assert.InDelta(t, 1.1e6, standard.MinRate(Load{Followers: 2}), 0.05e6)
-	assert.InDelta(t, 2.1e6, standard.MinRate(Load{Followers: 1}), 0.05e6)
+	assert.InDelta(t, 2.7e6, express.MinRate(loadOf(1, 2, 1)), 0.1e6)
+	assert.InDelta(t, 6.5e6, express.MinRate(loadOf(1, 1, 1)), 0.1e6)
+	assert.InDelta(t, 2.1e6, standard.MinRate(loadOf(1, 1, 1)), 0.1e6)
 	gcp, err := cost.ListPrices().Cloud("gcp")
 	require.NoError(t, err)
 	rapid := New(cost.Storage{Class: cost.Zonal, Prices: gcp.Prices[cost.Zonal]}, 0, 5*time.Minute)
-	assert.InDelta(t, 7.5e6, rapid.MinRate(Load{Followers: 2}), 0.05e6)
-	assert.InDelta(t, 28e6, rapid.MinRate(Load{Followers: 1}), 0.5e6)
-	assert.True(t, math.IsInf(azure.MinRate(Load{Followers: 2}), 1))
+	assert.InDelta(t, 7.1e6, rapid.MinRate(loadOf(1, 2, 1)), 0.1e6)
+	assert.True(t, math.IsInf(azure.MinRate(loadOf(1, 2, 1)), 1))
+}
+
+func TestSizing(t *testing.T) {
+	for _, c := range []struct {
+		policy  Policy
+		rate    float64
+		brokers int // per zone
+		want    string
+	}{
+		{express, 30e6, 30, ""},
+		{express, 30e6, 50, "while another bucket is down"},
+		{express, 200e6, 30, "times the bucket's default limit"},
+		{express, 300e6, 1, "multiply num.replica.fetchers by 2"},
+		{standard, 30e6, 100, ""},
+		{standard, 100e6, 4, "raise relay.buffer_size to 191MiB"},
+	} {
+		plan := c.policy.Plan(Latency{Write: c.policy.Target / 3, Round: c.policy.Target / 3}, loadOf(c.rate, 2, c.brokers))
+		warnings := c.policy.Sizing(slices.Repeat([]Plan{plan}, c.brokers), DefaultBufferSize).Warnings
+		assert.Contains(t, strings.Join(warnings, ""), c.want)
+		assert.Equal(t, c.want == "", len(warnings) == 0, "%v", warnings)
+	}
 }
 
 func TestHedgeBudget(t *testing.T) {

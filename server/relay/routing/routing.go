@@ -17,9 +17,9 @@ const (
 	// A topic is relayed after enterDelay of sufficient volume, and direct after leaveDelay below half of that volume.
 	enterDelay = 3 * time.Second
 	leaveDelay = 10 * time.Second
-	// minTopicRate is the rate, in bytes per second, below which a topic saves too little to justify delaying its
+	// MinTopicRate is the rate, in bytes per second, below which a topic saves too little to justify delaying its
 	// consumers: $10 a month with RF=3 on AWS.
-	minTopicRate = 0.1e6
+	MinTopicRate = 0.1e6
 
 	selectTopic = "if its clients tolerate the added latency, select the topic"
 )
@@ -39,8 +39,8 @@ type TopicID = [16]byte
 // Sample is a topic's traffic on this leader during one interval.
 type Sample struct {
 	Rule walbridgev1.TopicRule
-	// Bytes were produced. EligibleBytes excludes the partitions that the agent keeps direct.
-	Bytes, EligibleBytes uint64
+	// Bytes were produced. EligibleBytes and EligibleBatches exclude the partitions that the agent keeps direct.
+	Bytes, EligibleBytes, EligibleBatches uint64
 	// Followers is the mean number of followers in other racks per partition.
 	Followers float64
 	// Partitions counts the topic's partitions on this leader. LatencyBound and LeaderChanges count those that the agent
@@ -65,8 +65,10 @@ type Route struct {
 	Explanation
 	// DirectPartitions is the number of partitions that are direct even if the topic is relayed.
 	DirectPartitions int
-	// Rate and eligibleRate are the moving averages of the sampled bytes, per second.
-	Rate, eligibleRate float64
+	// Rate, EligibleRate and BatchRate are the moving averages of the sample's counts, per second.
+	Rate, EligibleRate, BatchRate float64
+	// IsCandidate reports whether the topic is relayed, or would be if the broker had enough such traffic.
+	IsCandidate bool
 
 	// pending is how long the volume has favored the other route.
 	pending time.Duration
@@ -82,7 +84,8 @@ func (p Policy) Decide(previous map[TopicID]Route, samples map[TopicID]Sample, i
 	for id, s := range samples {
 		r := previous[id]
 		r.Rate += weight * (float64(s.Bytes)/interval.Seconds() - r.Rate)
-		r.eligibleRate += weight * (float64(s.EligibleBytes)/interval.Seconds() - r.eligibleRate)
+		r.EligibleRate += weight * (float64(s.EligibleBytes)/interval.Seconds() - r.EligibleRate)
+		r.BatchRate += weight * (float64(s.EligibleBatches)/interval.Seconds() - r.BatchRate)
 		r.DirectPartitions = 0
 		relayed, fixed := p.fixedRoute(s)
 		if fixed.Reason == "" {
@@ -90,9 +93,11 @@ func (p Policy) Decide(previous map[TopicID]Route, samples map[TopicID]Sample, i
 		} else if r.Relayed, r.Explanation, r.pending = relayed, fixed, 0; relayed {
 			r = r.withDirectPartitions(s)
 		}
-		if relayed && r.eligibleRate > 0 || fixed.Reason == "" && r.eligibleRate >= r.threshold()*minTopicRate {
-			total += r.eligibleRate / p.MinRate(s.Followers)
+		counts := relayed && r.EligibleRate > 0 || fixed.Reason == "" && r.EligibleRate >= r.threshold()*MinTopicRate
+		if counts {
+			total += r.EligibleRate / p.MinRate(s.Followers)
 		}
+		r.IsCandidate = counts || r.Relayed
 		routes[id] = r
 	}
 	for _, id := range candidates {
@@ -140,8 +145,8 @@ func (r Route) threshold() float64 {
 func (p Policy) routeByVolume(r Route, s Sample, total float64, interval time.Duration) Route {
 	worthwhile, delay := false, leaveDelay
 	switch need, minRate := r.threshold(), p.MinRate(s.Followers); {
-	case r.eligibleRate < need*minTopicRate:
-		r.Explanation = Explanation{fmt.Sprintf("low volume: below %.2g MB/s", need*minTopicRate/1e6), selectTopic, true}
+	case r.EligibleRate < need*MinTopicRate:
+		r.Explanation = Explanation{fmt.Sprintf("low volume: below %.2g MB/s", need*MinTopicRate/1e6), selectTopic, true}
 	case total < need:
 		r.Explanation = Explanation{
 			Reason: fmt.Sprintf("low volume: this broker's eligible topics total %.2f MB/s, below %.2f MB/s",
@@ -167,7 +172,7 @@ func (r Route) withDirectPartitions(s Sample) Route {
 	r.DirectPartitions = s.LatencyBound + s.LeaderChanges
 	cause := Explanation{"a leader change is expected", "none, or run the pending preferred election or reassignment", false}
 	switch {
-	case r.DirectPartitions == 0 || !r.Relayed && r.Rate < minTopicRate:
+	case r.DirectPartitions == 0 || !r.Relayed && r.Rate < MinTopicRate:
 		return r
 	case s.LatencyBound >= s.LeaderChanges && s.Producer != nil:
 		cause = Explanation{fmt.Sprintf("producer %.64q is latency-bound", *s.Producer), "tune the producer, and select the topic", true}

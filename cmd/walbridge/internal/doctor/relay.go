@@ -13,6 +13,13 @@ func (ck *checker) checkRelay(r *walbridgev1.RelayStatus) {
 	if len(r.GetHealth().GetProblems()) == 0 && r.GetAgentConnected() { // checkBroker reports a missing agent.
 		ck.pass("relay", "%s", health.Describe(r.GetHealth()))
 	}
+	if s := r.GetSizing(); s != nil {
+		ck.pass("sizing", "if all brokers have this load, a bucket gets %.0f of %.0f reads and %.0f of %.0f writes per second, "+
+			"and a daemon needs about %.1f cores", s.GetReads(), s.GetReadLimit(), s.GetWrites(), s.GetWriteLimit(), s.GetCores())
+		for _, warning := range s.GetWarnings() {
+			ck.warn("sizing", "see docs/guides/sizing.md", "%s", warning)
+		}
+	}
 	for _, z := range r.GetZones() {
 		if z.GetError() != "" {
 			ck.warn("relay", "see the zone's findings below; the relay uses another bucket until it recovers",

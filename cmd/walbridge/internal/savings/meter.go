@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 // Cluster holds a cluster's metadata.
@@ -18,6 +20,22 @@ type Cluster struct {
 	DeniedConfigs []string
 	// Offline lists the brokers that have replicas but are not in Brokers.
 	Offline []int32
+	// Assumptions are set by the caller.
+	Assumptions Assumptions
+}
+
+// Assumptions describe what the admin protocol does not expose. Zero values select the defaults.
+type Assumptions struct {
+	// BatchSize is the mean size of a record batch in bytes, and Fetchers is num.replica.fetchers.
+	BatchSize int `json:"batch_size"`
+	Fetchers  int `json:"replica_fetchers"`
+	// BurstFactor is the rate during short bursts, relative to the mean rate.
+	BurstFactor float64 `json:"burst_factor"`
+}
+
+// WithDefaults returns the assumptions without zero values.
+func (a Assumptions) WithDefaults() Assumptions {
+	return Assumptions{cmp.Or(a.BatchSize, inlinepolicy.DefaultBatchSize), cmp.Or(a.Fetchers, 1), cmp.Or(a.BurstFactor, 1)}
 }
 
 // unknownBrokers returns the IDs that are not in Brokers.

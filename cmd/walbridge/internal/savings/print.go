@@ -79,11 +79,16 @@ func (r *Report) Text(w io.Writer) error {
 	})
 	optionRow("bucket latency", "", "", func(o Option) string { return o.BucketLatency })
 	optionRow("estimated added latency", "", "", func(o Option) string { return fmt.Sprintf("%.0f ms", o.AddedMS) })
+	usage := func(n, limit float64) string { return p.Sprintf("%.0f (%.0f %%)", n, 100*n/limit) }
+	optionRow("reads per second (of the bucket's limit)", "", "", func(o Option) string { return usage(o.Reads, o.ReadLimit) })
+	optionRow("writes per second", "", "", func(o Option) string { return usage(o.Writes, o.WriteLimit) })
+	optionRow("cores per daemon", "", "", func(o Option) string { return fmt.Sprintf("%.1f", o.Cores) })
 	if err := t.Flush(); err != nil {
 		return err
 	}
 
-	fmt.Fprintln(w)
+	fmt.Fprintf(w, "\nThe estimate assumes --batch-size %d --replica-fetchers %d --burst-factor %g.\n",
+		r.Assumptions.BatchSize, r.Assumptions.Fetchers, r.Assumptions.BurstFactor)
 	if r.Recommended {
 		best := r.Options[r.Best]
 		_, _ = p.Fprintf(w, "Walbridge saves up to $%.0f a month (%.0f %%), of which $%.0f is certain.\n",

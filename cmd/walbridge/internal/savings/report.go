@@ -12,14 +12,13 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
 const (
 	month = 730 * time.Hour
 	// retention is how long the relay's objects exist with the daemon's defaults.
 	retention = 5 * time.Minute
-	// followerTime is the part of a fetch round outside the bucket read: the follower's append, and the network.
-	followerTime = 3 * time.Millisecond
 	// goodEnough is the fraction of the largest saving that the recommended option must achieve.
 	goodEnough = 0.75
 )
@@ -33,8 +32,6 @@ const scope = "The certain saving comes from topics with " + routingConfig + "=t
 type storageClass struct {
 	name    cost.Class
 	latency latency.Profile
-	// hedged is the fraction of writes that are sent twice.
-	hedged float64
 	// targets are the valid values of relay.latency_target to compare. Zero is the default.
 	targets []time.Duration
 	buckets string
@@ -43,11 +40,11 @@ type storageClass struct {
 // classes is ordered by latency.
 var classes = []storageClass{
 	{
-		cost.Zonal, latency.Express, 0.01, []time.Duration{0, 100 * time.Millisecond},
+		cost.Zonal, latency.Express, []time.Duration{0, 100 * time.Millisecond},
 		"one zonal bucket per AZ (S3 Express One Zone, or GCS Rapid)",
 	},
 	{
-		cost.Regional, latency.Standard, 0.04, []time.Duration{0, 500 * time.Millisecond},
+		cost.Regional, latency.Standard, []time.Duration{0, 500 * time.Millisecond},
 		"one regional bucket (S3 Standard, or GCS with mode=regional)",
 	},
 }
@@ -67,9 +64,10 @@ type Report struct {
 	Topics []Topic  `json:"topics"`
 	Total  Topic    `json:"total"`
 	// Options are ordered by latency target. Best is the index of the first that achieves 75% of the largest saving.
-	Options []Option `json:"options"`
-	Best    int      `json:"best"`
-	Cloud   string   `json:"cloud"`
+	Options     []Option    `json:"options"`
+	Best        int         `json:"best"`
+	Cloud       string      `json:"cloud"`
+	Assumptions Assumptions `json:"assumptions,omitzero"`
 	// Prices holds the prices of the storage classes in Options.
 	Prices map[cost.Class]cost.Prices `json:"prices,omitempty"`
 }
@@ -112,6 +110,20 @@ type Option struct {
 	Saved       float64 `json:"month_usd_saved"`
 	Certain     float64 `json:"month_usd_saved_certain"`
 	Conditional float64 `json:"month_usd_saved_conditional"`
+	// Reads and Writes are the requests per second to the busiest zonal bucket, or to the busiest leader's prefix in a
+	// regional one. The limits are the defaults of S3.
+	Reads      float64 `json:"reads_per_second"`
+	Writes     float64 `json:"writes_per_second"`
+	ReadLimit  float64 `json:"read_limit"`
+	WriteLimit float64 `json:"write_limit"`
+	// FetcherFactor is how many times the assumed num.replica.fetchers the brokers need, and BufferSize the
+	// relay.buffer_size, in bytes.
+	FetcherFactor int   `json:"replica_fetchers_factor"`
+	BufferSize    int64 `json:"buffer_size"`
+	// Warnings lists the limits that would be exceeded, each with its remedy. The saving assumes that they are applied.
+	Warnings []string `json:"warnings,omitempty"`
+	// Cores is the estimated CPU use of the busiest daemon.
+	Cores float64 `json:"daemon_cores"`
 }
 
 func (o Option) target() time.Duration { return time.Duration(o.TargetMS) * time.Millisecond }
@@ -124,6 +136,8 @@ type flow struct {
 	// rate is the produce rate in bytes per second. Each of the followers is in another AZ than the leader.
 	rate      float64
 	followers []int32
+	// isEligible reports whether the topic is enabled, or has enough traffic on this leader for automatic routing.
+	isEligible bool
 }
 
 func (f flow) crossAZRate() float64 { return f.rate * float64(len(f.followers)) }
@@ -154,9 +168,10 @@ func New(c Cluster, l Load, cloud cost.Cloud, measured *Latencies) Report {
 	r := Report{
 		Cluster: c.ID, Seconds: l.Duration.Seconds(), Scope: strings.ReplaceAll(scope, "\n", " "),
 		Cloud: cloud.Name, Prices: map[cost.Class]cost.Prices{}, Coverage: newCoverage(c, l),
+		Assumptions: c.Assumptions.WithDefaults(),
 	}
 	flows := crossAZFlows(c, l)
-	leaders := groupByLeader(flows)
+	leaders := groupByLeader(c, flows, r.Assumptions)
 	var estimates []estimate
 	for _, class := range classes {
 		prices := cloud.Prices[class.name]
@@ -168,7 +183,7 @@ func New(c Cluster, l Load, cloud cost.Cloud, measured *Latencies) Report {
 		r.Prices[class.name] = prices
 		for _, target := range class.targets {
 			policy := inlinepolicy.New(cost.Storage{Class: class.name, Prices: prices}, target, retention)
-			m := model{class: class, policy: policy}
+			m := model{class: class, policy: policy, burstFactor: r.Assumptions.BurstFactor}
 			if measured != nil && measured.Class == class.name {
 				m.measured = measured
 			}
@@ -198,6 +213,17 @@ func crossAZFlows(c Cluster, l Load) (flows []flow) {
 				rate: f.Bytes / l.Duration.Seconds(), followers: followers,
 			})
 		}
+	}
+	type key struct {
+		topic  string
+		leader int32
+	}
+	rates := map[key]float64{}
+	for _, f := range flows {
+		rates[key{f.topic, f.leader}] += f.rate
+	}
+	for i, f := range flows {
+		flows[i].isEligible = f.routing == RoutingEnabled || !f.routing.isDirect() && rates[key{f.topic, f.leader}] >= routing.MinTopicRate
 	}
 	return flows
 }
@@ -249,7 +275,8 @@ func (r *Report) recommend(leaders map[int32]leader, estimates []estimate) {
 	case len(r.Topics) == 0:
 		r.Reason = "no cross-AZ replication was measured"
 	case len(leaders) == 0:
-		r.Reason = "all topics with cross-AZ traffic are internal or have " + routingConfig + "=false"
+		r.Reason = fmt.Sprintf("all topics with cross-AZ traffic are internal, have %s=false, or have less than %s/s per leader",
+			routingConfig, size(routing.MinTopicRate))
 	case math.IsInf(minRate, 1):
 		r.Reason = "at these prices, object storage saves too little at any throughput"
 	default:
@@ -259,6 +286,11 @@ func (r *Report) recommend(leaders map[int32]leader, estimates []estimate) {
 }
 
 func (r *Report) addNotes(c Cluster, l Load) {
+	for _, o := range r.Options {
+		for _, warning := range o.Warnings {
+			r.Notes = append(r.Notes, fmt.Sprintf("with %s %v, %s", o.Class, o.target(), warning))
+		}
+	}
 	if len(l.Unknown) > 0 {
 		r.Notes = append(r.Notes, fmt.Sprintf("topics counted as idle because their logs shrank: %s; measure longer",
 			strings.Join(l.Unknown, ", ")))

@@ -42,6 +42,7 @@ public final class LeaderTraffic {
 
     private static final class Counter {
         final AtomicLong bytes = new AtomicLong();
+        final AtomicLong appends = new AtomicLong();
         final AtomicBoolean hasProtectedAppends = new AtomicBoolean();
         final PartitionRoute route = new PartitionRoute(System.nanoTime());
         volatile Uuid topicId;
@@ -86,6 +87,7 @@ public final class LeaderTraffic {
         }
         int bytes = (int) relay.recordsSize.invokeExact(records);
         counter.bytes.addAndGet(bytes);
+        counter.appends.incrementAndGet();
         ProducerMeter.Topic topic = counter.measured;
         if (requiredAcks == -1 && topic != null && !pipelining.measureAppend(topic, name.partition(), bytes)
                 && topic.isAutomatic()) {
@@ -161,6 +163,7 @@ public final class LeaderTraffic {
                 ? new ProducerMeter.Topic(name.topic(), isAutomatic, topic.share) : null;
         long now = System.nanoTime();
         long bytes = counter.bytes.getAndSet(0);
+        long appends = counter.appends.getAndSet(0);
         traffic.setBytes(traffic.getBytes() + bytes);
         Object registration = topic.assignments.get(name.partition());
         boolean isLatencyBound = counter.route.isLatencyBound(counter.hasProtectedAppends.getAndSet(false), now);
@@ -169,7 +172,8 @@ public final class LeaderTraffic {
         } else if (isLatencyBound && isAutomatic) {
             traffic.addLatencyBoundPartitions(name.partition());
         } else {
-            traffic.setEligibleBytes(traffic.getEligibleBytes() + bytes);
+            traffic.setEligibleBytes(traffic.getEligibleBytes() + bytes)
+                    .setEligibleBatches(traffic.getEligibleBatches() + appends);
         }
     }
 

@@ -124,7 +124,7 @@ final class Followers implements FollowerFetches {
                 return null; // The fetcher has abandoned this request.
             }
             long now = nanoClock.getAsLong();
-            fetcher.begin(request, now);
+            fetcher.begin(request, responseBytes, now);
             follower.meter.confirm(fetcher, true, now);
         }
         Plan plan = index.plan(id.follower(), fetcher, position, responseBytes);
@@ -156,7 +156,7 @@ final class Followers implements FollowerFetches {
         } else {
             boolean readFailed = tag != null && tag.getReadFailed();
             if (fetcher != null) {
-                fetcher.begin(null, now);
+                fetcher.begin(null, 0, now);
                 follower.meter.confirm(fetcher, !readFailed, now);
             }
             for (Served partition : partitions) {
@@ -166,6 +166,9 @@ final class Followers implements FollowerFetches {
                     follower.meter.addDirect(partition.topicId(), partition.bytes());
                 }
             }
+        }
+        if (fetcher != null) {
+            fetcher.served(partitions.stream().mapToLong(Served::bytes).sum());
         }
         if (tag == null) {
             return null;
@@ -189,7 +192,7 @@ final class Followers implements FollowerFetches {
                         partition.bytes());
             }
             for (Run run : runs) {
-                pointers.add(partition.index(), run, read.offset());
+                pointers.add(partition.index(), run, fetcher.id, read.offset());
                 stored.merge(partition.topicId(), (long) run.size(), Long::sum);
             }
         }

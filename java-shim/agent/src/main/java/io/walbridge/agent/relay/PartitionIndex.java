@@ -23,11 +23,12 @@ final class PartitionIndex {
     /**
      * The record batches from one offset to another, exclusive.
      *
-     * @param segment null if they are sent inline, for inlineReason
+     * @param segments their stored copy, by fetcher id; other fetchers get them inline, for inlineReason
      */
-    record Run(long from, long to, int size, RemoteWalLogSegmentMetadata segment, String inlineReason, long addedAt) {
-        boolean isStored() {
-            return segment != null;
+    record Run(long from, long to, int size, Map<Integer, RemoteWalLogSegmentMetadata> segments, String inlineReason,
+            long addedAt) {
+        boolean isStored(int fetcher) {
+            return segments.containsKey(fetcher);
         }
     }
 
@@ -106,7 +107,7 @@ final class PartitionIndex {
      * @param maxBytes limits the runs after the first
      * @param inlineReason if not null, nothing is withheld, for this reason
      */
-    synchronized Plan plan(long offset, int maxBytes, String inlineReason, long now) {
+    synchronized Plan plan(int fetcher, long offset, int maxBytes, String inlineReason, long now) {
         Run first = find(offset);
         if (first != null && now - first.addedAt > TTL.toNanos() || first == null && offset < start) {
             return Plan.inline(Reasons.CATCH_UP);
@@ -114,7 +115,7 @@ final class PartitionIndex {
         if (offset < protectedEnd) {
             return Plan.inline(Reasons.PROTECTED);
         }
-        if (inlineReason != null && (first == null || !first.isStored())) {
+        if (inlineReason != null && (first == null || !first.isStored(fetcher))) {
             return Plan.inline(inlineReason);
         }
         if (first == null) {
@@ -125,12 +126,13 @@ final class PartitionIndex {
         long end = first.to;
         for (Run run = runs.get(end); run != null; run = runs.get(end)) {
             bytes += run.size;
-            if (chain.get(chain.size() - 1).to == end && run.isStored() == first.isStored() && bytes <= maxBytes) {
+            if (chain.get(chain.size() - 1).to == end && run.isStored(fetcher) == first.isStored(fetcher)
+                    && bytes <= maxBytes) {
                 chain.add(run);
             }
             end = run.to;
         }
-        return new Plan(chain, Math.max(end, released), first.inlineReason);
+        return new Plan(chain, Math.max(end, released), first.isStored(fetcher) ? null : first.inlineReason);
     }
 
     /**

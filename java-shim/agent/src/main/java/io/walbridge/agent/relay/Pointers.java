@@ -35,8 +35,8 @@ final class Pointers {
     }
 
     /** Adds a stored run. Its segment's id must be that of the combined segment plus a number, as the upload's are. */
-    void add(int partition, Run run, long fetchOffset) {
-        RemoteWalLogSegmentMetadata segment = run.segment();
+    void add(int partition, Run run, int fetcher, long fetchOffset) {
+        RemoteWalLogSegmentMetadata segment = run.segments().get(fetcher);
         Uuid combinedId = segment.combinedSegmentId().orElseThrow();
         int combined = combinedSegments.computeIfAbsent(combinedId, id -> {
             CombinedSegment.Builder shared = CombinedSegment.newBuilder().setId(ProtoMapping.bytes(id));

@@ -141,7 +141,8 @@ final class Router implements WorkerLoop.Step {
         SessionRequest.Builder next = identity.toBuilder().setEnabled(isEnabled.getAsBoolean()).putAllRacks(racks)
                 .setRoutingConfig(reporter.routingConfig()).addAllFollowers(followers.drain(view::topicName));
         reporter.sample(hasFollowers, Duration.ofNanos(1000L * storage.pacing().getLatencyMicros()))
-                .ifPresent(next::setTraffic);
+                .ifPresent(traffic -> next.setTraffic(
+                        traffic.toBuilder().setReplicaFetchers(view.config().getInt("num.replica.fetchers"))));
         if (isWithdrawn) {
             next.getTrafficBuilder().clearTopics(); // Otherwise the daemon would report the direct fetches as a fault.
         }

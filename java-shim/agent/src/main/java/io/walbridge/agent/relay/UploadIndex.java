@@ -9,9 +9,11 @@ import io.walbridge.agent.upload.RelayIndex;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.WorkerLoop;
 import org.apache.kafka.common.Uuid;
+import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -113,8 +115,9 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
         }
         long now = nanoClock.getAsLong();
         partition.readers.put(follower, new Reader(fetcher, now)); // First, so that the reader misses no event.
+        String reason = fetcher.isCatchingUp() ? Reasons.CATCH_UP : inlineReason();
         return partitions.get(key) != partition ? null
-                : partition.index.plan(position.offset(), maxBytes, inlineReason(), now);
+                : partition.index.plan(fetcher.id, position.offset(), maxBytes, reason, now);
     }
 
     /** Sends all current records of a partition inline. Call it after an append, before Kafka checks delayed fetches. */
@@ -134,6 +137,11 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
     @Override
     public int objectBytes() {
         return storage.pacing().getObjectBytes();
+    }
+
+    @Override
+    public boolean copiesPerReader() {
+        return storage.pacing().getCopyPerReader();
     }
 
     @Override
@@ -166,7 +174,7 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
         if (partition != null && !isSuspended() && partition.index.isAwaited(to)) {
             long since = nanoClock.getAsLong() - readerTimeoutNanos;
             for (Reader reader : partition.readers.values()) {
-                if (reader.readAt - since > 0 && reader.fetcher.acceptsPointers(since)) {
+                if (reader.readAt - since > 0 && reader.fetcher.acceptsPointers(since) && !reader.fetcher.isCatchingUp()) {
                     ids.add(reader.fetcher.id);
                 }
             }
@@ -187,14 +195,19 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
             return; // The log may have been truncated during the copy.
         }
         String reason = result.inlineReason();
-        if (result.segment() == null && reason == null) {
-            boolean isLate = isSuspended() || !partition.index.isAwaited(result.to());
+        if (reason == null) {
+            boolean isLate = result.segments().isEmpty() && (isSuspended() || !partition.index.isAwaited(result.to()));
             reason = isLate ? Reasons.UPLOAD_TIMEOUT : Reasons.CATCH_UP;
         }
-        Run run = new Run(result.from(), result.to(), result.size(), result.segment(), reason, nanoClock.getAsLong());
-        if (partition.index.add(run)) {
+        Map<Integer, RemoteWalLogSegmentMetadata> segments = new HashMap<>(result.segments());
+        for (Reader reader : partition.readers.values()) {
+            if (segments.containsKey(reader.fetcher.id) && !reader.fetcher.addBacklog(result.size())) {
+                segments.remove(reader.fetcher.id);
+            }
+        }
+        if (partition.index.add(new Run(result.from(), result.to(), result.size(), segments, reason, nanoClock.getAsLong()))) {
             changed.add(partition);
-            timeouts = run.isStored() ? 0 : timeouts;
+            timeouts = result.segments().isEmpty() ? timeouts : 0;
         }
     }
 

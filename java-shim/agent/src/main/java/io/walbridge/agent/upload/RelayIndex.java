@@ -6,6 +6,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 
 /** Paces the relay's upload and receives its results. No method may block. */
 public interface RelayIndex {
@@ -13,17 +14,20 @@ public interface RelayIndex {
      * The outcome for the offsets from {@code from} to {@code to}, exclusive.
      *
      * @param size the bytes of their record batches
-     * @param segment null unless they are stored
+     * @param segments their stored copy, by the id of each reader; empty unless they are stored
      * @param inlineReason why they are not stored: a RelayCause.reason, or null if they had no {@link #readers}
      */
-    record Result(LeaderPartition leader, long from, long to, int size, RemoteWalLogSegmentMetadata segment,
-            String inlineReason) {}
+    record Result(LeaderPartition leader, long from, long to, int size,
+            Map<Integer, RemoteWalLogSegmentMetadata> segments, String inlineReason) {}
 
     /** The minimum time from one upload to the next. */
     Duration interval();
 
-    /** The preferred size of one copy. */
+    /** The preferred size of one copy, without repetitions. */
     int objectBytes();
+
+    /** Whether a copy repeats each section for each of its readers. */
+    boolean copiesPerReader();
 
     /** The upload of a partition starts at this offset. */
     void begin(LeaderPartition leader, long start);

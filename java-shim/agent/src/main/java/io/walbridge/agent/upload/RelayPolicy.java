@@ -4,6 +4,7 @@ package io.walbridge.agent.upload;
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.upload.RelayIndex.Result;
+import io.walbridge.agent.upload.SectionUploader.Entry;
 import io.walbridge.shim.CopyDeclinedException;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
@@ -150,27 +151,40 @@ final class RelayPolicy implements UploadPolicy {
 
     @Override
     public boolean uploadOnce(List<WalSection> sections, SectionUploader uploader) throws InterruptedException {
-        Map<WalSection, List<Integer>> readers = new IdentityHashMap<>();
+        List<Entry> entries = new ArrayList<>();
         List<WalSection> needed = new ArrayList<>();
         List<Result> results = new ArrayList<>();
+        boolean isPerReader = index.copiesPerReader();
         for (WalSection section : sections) {
             List<Integer> ids = index.readers(section.partition().leader(), section.to());
             if (ids.isEmpty()) {
-                results.add(result(section, null, null));
+                results.add(result(section, Map.of(), null));
+                continue;
+            }
+            needed.add(section);
+            if (isPerReader) {
+                ids.forEach(id -> entries.add(new Entry(section, List.of(id))));
             } else {
-                needed.add(section);
-                readers.put(section, ids);
+                entries.add(new Entry(section, ids));
             }
         }
+        if (isPerReader) {
+            entries.sort(Comparator.comparing(entry -> entry.readers().get(0)));
+        }
         try {
-            uploader.upload(needed, readers).forEach(one -> results.add(result(one.section(), one.metadata(), null)));
+            Map<WalSection, Map<Integer, RemoteWalLogSegmentMetadata>> stored = new IdentityHashMap<>();
+            for (StoredSection one : uploader.uploadEntries(entries)) {
+                var segments = stored.computeIfAbsent(one.section(), any -> new HashMap<>(4));
+                one.readers().forEach(id -> segments.put(id, one.metadata()));
+            }
+            stored.forEach((section, segments) -> results.add(result(section, segments, null)));
         } catch (CopyDeclinedException e) {
-            needed.forEach(section -> results.add(result(section, null, e.reason())));
+            needed.forEach(section -> results.add(result(section, Map.of(), e.reason())));
         } catch (RemoteStorageException | RuntimeException | Error e) {
             if (Thread.interrupted()) {
                 throw new InterruptedException();
             }
-            needed.forEach(section -> results.add(result(section, null, "store_timeout")));
+            needed.forEach(section -> results.add(result(section, Map.of(), "store_timeout")));
             log.dropped(e);
         } finally {
             index.publish(results);
@@ -178,8 +192,9 @@ final class RelayPolicy implements UploadPolicy {
         return true;
     }
 
-    private static Result result(WalSection section, RemoteWalLogSegmentMetadata segment, String inlineReason) {
-        return new Result(section.partition().leader(), section.from(), section.to(), section.sizeInBytes(), segment,
+    private static Result result(WalSection section, Map<Integer, RemoteWalLogSegmentMetadata> segments,
+            String inlineReason) {
+        return new Result(section.partition().leader(), section.from(), section.to(), section.sizeInBytes(), segments,
                 inlineReason);
     }
 }

@@ -17,12 +17,14 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 import java.util.NavigableMap;
 import java.util.TreeMap;
 
 /** Uploads sections of many partitions as one combined log segment. Thread-safe. */
 final class SectionUploader {
+    /** A section in a copy. For the relay, it has the ids of its readers; see the combined segment's metadata. */
+    record Entry(WalSection section, List<Integer> readers) {}
+
     private final Broker broker;
     private final RemoteWalStorageManager storage;
 
@@ -38,28 +40,27 @@ final class SectionUploader {
      * @return the sections that are now durable
      */
     List<StoredSection> upload(List<WalSection> sections) throws RemoteStorageException {
-        return upload(sections, Map.of());
+        return uploadEntries(sections.stream().map(section -> new Entry(section, List.of())).toList());
     }
 
-    /** @param readers for a copy of the relay, those of every section; see the combined segment's metadata */
-    List<StoredSection> upload(List<WalSection> sections, Map<WalSection, List<Integer>> readers)
-            throws RemoteStorageException {
-        Request request = request(sections, readers);
+    /** Like {@link #upload}. Either all entries have readers or none, and with readers a section may repeat. */
+    List<StoredSection> uploadEntries(List<Entry> entries) throws RemoteStorageException {
+        Request request = request(entries);
         if (request == null) {
             return List.of();
         }
         RemoteWalCombinedLogSegmentMetadataUpdate update = request.send(storage);
-        List<WalSection> included = request.sections;
+        List<Entry> included = request.entries;
         check(request.combined, included, update);
         List<StoredSection> stored = new ArrayList<>(included.size());
         for (int i = 0; i < included.size(); i++) {
-            stored.add(new StoredSection(included.get(i),
+            stored.add(new StoredSection(included.get(i).section, included.get(i).readers,
                     request.segments.get(i).createWithUpdate(sectionUpdate(update, i))));
         }
         return stored;
     }
 
-    private record Request(RemoteWalCombinedLogSegmentMetadata combined, List<WalSection> sections,
+    private record Request(RemoteWalCombinedLogSegmentMetadata combined, List<Entry> entries,
             List<RemoteWalLogSegmentMetadata> segments, List<?> records) {
         RemoteWalCombinedLogSegmentMetadataUpdate send(RemoteWalStorageManager storage) throws RemoteStorageException {
             return storage.copyLogSegmentData(combined, asRecords(records), segments);
@@ -67,19 +68,20 @@ final class SectionUploader {
     }
 
     /** Returns null if this broker no longer leads any of the partitions. */
-    private Request request(List<WalSection> sections, Map<WalSection, List<Integer>> readers) {
+    private Request request(List<Entry> sections) {
         Uuid combinedSegmentId = Uuid.randomUuid();
         long now = System.currentTimeMillis();
         long since = now;
-        List<WalSection> included = new ArrayList<>(sections.size());
+        List<Entry> included = new ArrayList<>(sections.size());
         List<RemoteWalLogSegmentMetadata> segments = new ArrayList<>(sections.size());
         List<RemoteLogSegmentMetadataEntry> entries = new ArrayList<>(sections.size());
         List<Object> records = new ArrayList<>(sections.size());
-        for (WalSection section : sections) {
+        for (Entry entry : sections) {
+            WalSection section = entry.section;
             if (section.partition().leader().isStillLeader()) {
                 RemoteWalLogSegmentMetadata segment = describe(section, now, id(combinedSegmentId, segments.size() + 1))
                         .createWithUpdate(combinedSegmentId);
-                included.add(section);
+                included.add(entry);
                 // A timestamp of 0 skips the daemon's linger, because a producer may be waiting.
                 since = section.partition().hasDurableAcks() ? 0 : Math.min(since, section.since());
                 segments.add(segment);
@@ -92,10 +94,10 @@ final class SectionUploader {
         if (included.isEmpty()) {
             return null;
         }
-        boolean replicated = included.get(0).partition().replicated();
+        boolean replicated = included.get(0).section.partition().replicated();
         return new Request(
                 new RemoteWalCombinedLogSegmentMetadata(combinedSegmentId, entries, broker.id(), since, replicated)
-                        .withReaders(readers.isEmpty() ? List.of() : included.stream().map(readers::get).toList()),
+                        .withReaders(included.stream().map(Entry::readers).filter(ids -> !ids.isEmpty()).toList()),
                 included, segments, records);
     }
 
@@ -128,7 +130,7 @@ final class SectionUploader {
     }
 
     /** Checks that the response has the requested ids and lengths. Encryption may lengthen a copy of the relay. */
-    private static void check(RemoteWalCombinedLogSegmentMetadata combined, List<WalSection> included,
+    private static void check(RemoteWalCombinedLogSegmentMetadata combined, List<Entry> included,
                               RemoteWalCombinedLogSegmentMetadataUpdate update) throws RemoteStorageException {
         List<RemoteLogSegmentMetadataEntry> locations =
                 update == null ? List.of() : update.remoteLogSegmentMetadataEntries();
@@ -137,7 +139,8 @@ final class SectionUploader {
         for (int i = 0; matches && i < locations.size(); i++) {
             RemoteLogSegmentMetadataEntry location = locations.get(i);
             RemoteLogSegmentId requested = combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId();
-            long overhead = location.endFilePosition() - location.startFilePosition() + 1 - included.get(i).sizeInBytes();
+            long overhead = location.endFilePosition() - location.startFilePosition() + 1
+                    - included.get(i).section.sizeInBytes();
             matches = location.remoteLogSegmentId().equals(requested)
                     && (combined.readers().isEmpty() ? overhead == 0 : overhead >= 0);
         }

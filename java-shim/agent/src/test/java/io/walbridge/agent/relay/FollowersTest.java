@@ -90,8 +90,8 @@ class FollowersTest {
         var segment = new RemoteWalLogSegmentMetadata(id, from, partition.end() - 1, -1, 1, -1, -1, 1, Map.of(1, from), -1,
                 Uuid.ZERO_UUID, -1, Optional.empty(), RemoteLogSegmentState.COPY_SEGMENT_FINISHED,
                 Optional.of(new Uuid(uploaded, 4)), 0, bytes.length - 1);
-        return new Result(partition.leader(), from, partition.end(), bytes.length, inlineReason == null ? segment : null,
-                inlineReason);
+        return new Result(partition.leader(), from, partition.end(), bytes.length,
+                inlineReason == null ? Map.of(1, segment) : Map.of(), inlineReason);
     }
 
     private void publish(Result result) {
@@ -186,6 +186,31 @@ class FollowersTest {
         appendAndStore();
         assertEquals("stored", fetch());
         assertEquals(Set.of(Reasons.PROTECTED), served().getInlineBytesMap().keySet());
+    }
+
+    @Test
+    void whatExceedsOneResponseIsSentInline() {
+        assertEquals("withheld", fetch());
+        while (concat(missing()).length < MAX_BYTES / 2) {
+            appendAndStore();
+        }
+        assertEquals("stored", fetch());
+        assertEquals(List.of(), missing());
+
+        while (concat(missing()).length < 3 * MAX_BYTES) {
+            appendAndStore();
+        }
+        partition.append(random, 100);
+        assertEquals(List.of(), index.readers(partition.leader(), partition.end()), "nothing more is stored for it");
+        publish(copy(Reasons.CATCH_UP));
+        assertEquals("stored", fetch());
+        while (!missing().isEmpty()) {
+            assertEquals("inline", fetch());
+        }
+        fetch();
+        appendAndStore();
+        assertEquals("stored", fetch());
+        assertEquals(Set.of(Reasons.CATCH_UP), served().getInlineBytesMap().keySet());
     }
 
     @Test

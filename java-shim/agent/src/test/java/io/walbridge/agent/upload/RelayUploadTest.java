@@ -4,7 +4,6 @@ package io.walbridge.agent.upload;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
@@ -36,6 +35,7 @@ class RelayUploadTest extends UploadTest {
         final BlockingQueue<Result> results = new LinkedBlockingQueue<>();
         volatile List<Integer> readers = List.of(1, 2);
         volatile int objectBytes = 1 << 20;
+        volatile boolean copiesPerReader;
 
         @Override
         public Duration interval() {
@@ -45,6 +45,11 @@ class RelayUploadTest extends UploadTest {
         @Override
         public int objectBytes() {
             return objectBytes;
+        }
+
+        @Override
+        public boolean copiesPerReader() {
+            return copiesPerReader;
         }
 
         @Override
@@ -142,8 +147,19 @@ class RelayUploadTest extends UploadTest {
     void doesNotStoreWhatNobodyReads() throws InterruptedException {
         index.readers = List.of();
         partition.append(random, 100);
-        assertNull(index.results.take().segment());
+        assertEquals(Map.of(), index.results.take().segments());
         assertTrue(storage.stored.isEmpty());
+    }
+
+    @ParameterizedTest
+    @CsvSource({"false, 1", "true, 2"})
+    void storesOneCopyOrOnePerReader(boolean isPerReader, int copies) throws InterruptedException {
+        index.copiesPerReader = isPerReader;
+        partition.append(random, 100);
+        var segments = index.results.take().segments();
+        assertEquals(Set.of(1, 2), segments.keySet());
+        assertEquals(copies, segments.values().stream().map(each -> each.startFilePosition()).distinct().count());
+        assertEquals(copies, storage.stored.size());
     }
 
     /** Each request costs a bucket write. A scan has about 33 kB. */

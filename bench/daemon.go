@@ -1,0 +1,248 @@
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/prometheus/procfs"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/scale"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/testca"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/pointer"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
+)
+
+// daemonGroup measures the daemons of a leader and its followers over HTTPS. Package scale replaces the brokers.
+func daemonGroup(t *trial) []Row {
+	const pause = 500 * time.Millisecond
+	small := runRig(t, scale.Workload{Brokers: 3, Rate: 20e6, Duration: 22 * time.Second}, 0)
+	large := runRig(t, scale.Workload{Brokers: 90, Rate: 30e6, Duration: 5 * time.Second, TimeScale: timeScale}, 0)
+	backlog := runRig(t, scale.Workload{Brokers: 3, Rate: 100e6, Duration: 6 * time.Second, TimeScale: timeScale}, pause)
+	for _, r := range []rigRun{small, large} {
+		assert.GreaterOrEqual(t, r.viaStore(), minViaStore, "%d brokers: the share of the bytes that used the store", r.Brokers)
+	}
+	return []Row{
+		small.row("daemon.cpu", "CPU-s/GB", small.cpu/small.produced()*1e9),
+		small.row("daemon.allocs_per_mb", "allocations", small.allocations/small.produced()*1e6),
+		large.row("daemon.cpu/90-brokers", "CPU-s/GB", large.cpu/large.produced()*1e9),
+		backlog.row("daemon.catch_up_seconds", "s", backlog.Recovery(rigWarmUp, rigWarmUp+pause).Seconds()),
+		backlog.row("daemon.rss", "MiB", max(small.peakRSS, large.peakRSS, backlog.peakRSS)/(1<<20)),
+	}
+}
+
+// rigWarmUp is the unscaled time before the measurement, and before a pause.
+const rigWarmUp = 2 * time.Second
+
+// rig has one daemon in each zone. That of a follower's zone does the work of all followers there.
+type rig struct {
+	*scale.Leader
+	daemons []*daemon.Daemon
+	buckets []*s3test.Server
+	paths   []string // of each partition's segment
+}
+
+// rigRun holds the totals of all daemons after the warm-up, and the highest peak RSS in bytes.
+type rigRun struct {
+	*scale.Leader
+	rigCounters
+	seconds, busy, peakRSS float64
+}
+
+type rigCounters struct{ cpu, allocations, records, inline, writes, reads, connections float64 }
+
+func (r rigRun) produced() float64 { return r.records / crossAZFollowers }
+func (r rigRun) viaStore() float64 { return 1 - r.inline/r.records }
+
+func (r rigRun) row(name, unit string, value float64) Row {
+	return Row{Name: name, Unit: unit, Value: value, Busy: r.busy, Note: fmt.Sprintf(
+		"%.0f MB/s, %.3f via store, %.0f PUT/s, %.0f GET/s, %.0f new connections, p50 %.0f ms", r.produced()/r.seconds/1e6, r.viaStore(),
+		r.writes/r.seconds, r.reads/r.seconds, r.connections, millis(r.Latency(rigWarmUp, r.Duration, 0.5)))}
+}
+
+// runRig runs a workload with new daemons. A follower pauses after the warm-up, if pause is set.
+func runRig(t *trial, w scale.Workload, pause time.Duration) (run rigRun) {
+	t.scope(func(t *trial) {
+		r := startRig(t, scale.NewLeader(w))
+		scaled := func(d time.Duration) time.Duration { return d * time.Duration(r.TimeScale) }
+		t.background(func(ctx context.Context) error { return r.Run(ctx, r) })
+		t.sleep(scaled(rigWarmUp))
+		r.Pause(pause)
+		busy, before := (&machine{}).measureBusy(t), r.counters(t)
+		t.sleep(scaled(r.Duration - rigWarmUp))
+		after := r.counters(t)
+		run = rigRun{Leader: r.Leader, seconds: (r.Duration - rigWarmUp).Seconds(), busy: busy(), rigCounters: rigCounters{
+			after.cpu - before.cpu, after.allocations - before.allocations, after.records - before.records,
+			after.inline - before.inline, after.writes - before.writes, after.reads - before.reads,
+			after.connections - before.connections,
+		}}
+		t.sleep(time.Second) // The followers get the last batches.
+		for _, d := range r.daemons {
+			proc, err := procfs.NewProc(d.PID())
+			require.NoError(t, err)
+			status, err := proc.NewStatus()
+			require.NoError(t, err)
+			run.peakRSS = max(run.peakRSS, float64(status.VmHWM))
+		}
+	})
+	plan, _ := scale.Scenario{}.Policy().Forecast(inlinepolicy.NewLoad(w.Flows(), w.Fetchers), 1, latency.Express.Medians)
+	logf("%d brokers: %.2f cores, against %.2f in the cost model", w.Brokers, run.cpu/run.seconds, plan.Cores())
+	return run
+}
+
+func (r *rig) counters(t *trial) rigCounters {
+	traffic := r.Traffic()
+	c := rigCounters{records: traffic.Records, inline: traffic.Inline}
+	for i, d := range r.daemons {
+		cpu, err := process.CPUTime(d.PID())
+		require.NoError(t, err)
+		allocations, err := d.Metric(t.ctx, "go_memstats_mallocs_total")
+		require.NoError(t, err)
+		c.cpu, c.allocations, c.connections = c.cpu+cpu.Seconds(), c.allocations+allocations, c.connections+float64(r.buckets[i].Connections())
+		c.writes, c.reads = c.writes+float64(r.buckets[i].Calls(s3test.PutObject)), c.reads+float64(r.buckets[i].Calls(s3test.GetObject))
+	}
+	return c
+}
+
+func startRig(t *trial, leader *scale.Leader) *rig {
+	r, dir := &rig{Leader: leader}, t.tempDir(testbed.TmpfsDir())
+	r.writeLogs(t, filepath.Join(dir, "log"))
+	certificate, bundle := testca.New(t).Issue(t, "buckets", "127.0.0.1"), filepath.Join(dir, "buckets.pem")
+	require.NoError(t, os.WriteFile(bundle, certificate.CertPEM, 0o644))
+	cfg := daemon.Config{ClusterID: scale.ClusterID, URLs: map[string]string{}, Env: []string{
+		"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey, "AWS_CA_BUNDLE=" + bundle,
+	}}
+	if r.TimeScale > 1 {
+		var err error
+		cfg.Binary, err = artifact.ScaledDaemon(r.TimeScale)
+		require.NoError(t, err)
+	}
+	for i := range int32(3) {
+		bucket, err := s3test.Start(s3test.Options{
+			Bucket: fmt.Sprintf("walbridge--use1-az%d--x-s3", i+1), Certificate: &certificate.TLS,
+			Profile: latency.Express.Scaled(r.TimeScale), Keep: 256 << 20,
+		})
+		require.NoError(t, err)
+		t.stopWith(bucket.Close)
+		r.buckets = append(r.buckets, bucket)
+		cfg.URLs[scale.Rack(scale.LeaderID+i)] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", bucket.Bucket(), s3test.Region, bucket.URL())
+	}
+	for i := range r.buckets {
+		cfg.BrokerID = scale.LeaderID + i
+		rack := scale.Rack(int32(cfg.BrokerID))
+		cfg.Dir, cfg.YAML = filepath.Join(dir, rack), "local_zone: "+rack+"\n"
+		d, err := daemon.New(t.ctx, cfg)
+		require.NoError(t, err)
+		t.stopWith(d.Close)
+		require.NoError(t, d.Start(t.ctx))
+		r.daemons = append(r.daemons, d)
+	}
+	r.startSession(t)
+	t.sleep(time.Second) // The leader's daemon opens its writers.
+	return r
+}
+
+// writeLogs writes all batches of the run in advance. Each has one record.
+func (r *rig) writeLogs(t *trial, dir string) {
+	require.NoError(t, segmenttest.LogDir(dir, scale.ClusterID, scale.LeaderID))
+	batch := segmenttest.BatchOf(make([]byte, r.BatchSize-segmenttest.Overhead), 0, 1, 0, 0)
+	for partition, count := range r.Batches() {
+		var content []byte
+		for offset := range uint64(count) {
+			content = append(binary.BigEndian.AppendUint64(content, offset), batch[8:]...)
+		}
+		_, topic := r.Topic(partition)
+		path, err := segmenttest.Segment(dir, topic, int32(partition), content)
+		require.NoError(t, err)
+		r.paths = append(r.paths, path)
+	}
+}
+
+// startSession connects the leader to its daemon. A failure shows as inline records.
+func (r *rig) startSession(t *trial) {
+	t.background(func(ctx context.Context) error {
+		stream, err := walbridgev1.NewRelayServiceClient(r.daemons[0].Conn()).Session(ctx)
+		if err != nil {
+			return err
+		}
+		go func() {
+			for request, recvErr := r.Recv(ctx); recvErr == nil && stream.Send(request) == nil; {
+				request, recvErr = r.Recv(ctx)
+			}
+		}()
+		for response, recvErr := stream.Recv(); recvErr == nil && r.Send(response) == nil; {
+			response, recvErr = stream.Recv()
+		}
+		return nil
+	})
+}
+
+// Copy implements [scale.Daemons].
+func (r *rig) Copy(ctx context.Context, sections []scale.Section) (pointers []pointer.Pointer) {
+	type request = walbridgev1.CopyLogSegmentDataRequest
+	anyID, _ := r.Topic(0)
+	header := &walbridgev1.CopyHeader{ClusterId: scale.ClusterID, BrokerId: scale.LeaderID, CombinedSegmentId: anyID}
+	for _, s := range sections {
+		id, topic := r.Topic(s.Partition)
+		header.Readers = append(header.Readers, &walbridgev1.Readers{Ids: s.Readers})
+		header.Sources = append(header.Sources, &walbridgev1.Source{Path: r.paths[s.Partition], Position: uint64(s.From * r.BatchSize)})
+		header.Entries = append(header.Entries, &framev1.Entry{
+			TopicId: id, Topic: topic, Partition: int32(s.Partition), SegmentId: anyID, LogDirId: anyID, Restorable: true,
+			Lineage: []*framev1.EpochStart{{}}, BaseOffset: int64(s.From), LastOffset: int64(s.To - 1),
+			Length: uint32((s.To - s.From) * r.BatchSize), Replicated: true, SegmentBytes: 1 << 30,
+		})
+	}
+	stream, err := r.daemons[0].Client().CopyLogSegmentData(ctx)
+	if err != nil {
+		return nil
+	}
+	// The response has the errors of Send.
+	_ = stream.Send(&request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header}})
+	_ = stream.Send(&request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: &walbridgev1.CopyTrailer{}}})
+	response, err := stream.CloseAndRecv()
+	if err != nil && ctx.Err() == nil {
+		logf("copy: %v", err)
+	}
+	object, err := pointer.ParseObject(response.GetExtent())
+	if err != nil {
+		return nil
+	}
+	for _, e := range response.GetEntries() {
+		pointers = append(pointers, pointer.Pointer{Object: object, Position: int(e.GetPosition()), Length: int(e.GetLength())})
+	}
+	return pointers
+}
+
+// Fetch implements [scale.Daemons].
+func (r *rig) Fetch(ctx context.Context, follower int32, pointers []pointer.Pointer) (int, error) {
+	request, indexes := &walbridgev1.FetchLogSegmentsRequest{}, map[*pointer.Object]uint32{}
+	for _, p := range pointers {
+		if _, ok := indexes[p.Object]; !ok {
+			encoded, err := p.Object.Marshal()
+			if err != nil {
+				return 0, err
+			}
+			indexes[p.Object], request.Objects = uint32(len(request.Objects)), append(request.Objects, encoded)
+		}
+		request.Entries = append(request.Entries, &walbridgev1.StoredEntry{
+			Object: indexes[p.Object], Position: uint32(p.Position), Length: uint32(p.Length),
+		})
+	}
+	d := r.daemons[int(follower-scale.LeaderID)%len(r.daemons)]
+	response, err := walbridgev1.NewRelayServiceClient(d.Conn()).FetchLogSegments(ctx, request)
+	return len(response.GetRecords()), err
+}
