@@ -20,10 +20,10 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// TestTwelveBrokers runs twelve brokers in three zones, slowed down by a factor of 20, and compares their requests with
+// TestTwelveBrokers runs twelve brokers in three zones, slowed down by a factor of 40, and compares their requests with
 // the simulation's. The topic has Kafka's own placement.
 func TestTwelveBrokers(t *testing.T) {
-	const timeScale, topic = 20, "events"
+	const timeScale, topic = 40, "events"
 	w := scale.Workload{Brokers: 12, Rate: 8e6, Partitions: 20, BatchSize: 16_000, Duration: 20 * time.Second}
 	simulated := scale.Simulate(t, scale.Scenario{Workload: w}).Between(1, 20)
 
@@ -36,8 +36,9 @@ func TestTwelveBrokers(t *testing.T) {
 	require.NoError(t, c.AwaitInSync(t.Context(), topic))
 	require.NoError(t, c.SetRelay(t.Context(), true))
 	producer := c.produce(t, load.SteadyConfig{
-		Topic: topic, Partitions: w.Brokers * w.Partitions, Producers: 6, Bytes: w.BatchSize, Poisson: true, Pipelined: true,
-		Rate: float64(w.Brokers) * w.Rate / timeScale / float64(w.BatchSize), Client: append(c.Client(), kgo.ProducerLinger(0)),
+		Topic: topic, Partitions: w.Brokers * w.Partitions, Producers: 6, Bytes: w.BatchSize, Poisson: true, Scatter: true,
+		Pipelined: true, Rate: float64(w.Brokers) * w.Rate / timeScale / float64(w.BatchSize),
+		Client: append(c.Client(), kgo.ProducerLinger(0)),
 	})
 
 	// measure returns the share of the replicated bytes that used a bucket, and the requests per produced MB.

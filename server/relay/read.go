@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,7 +23,7 @@ const (
 	maxParallelReads = 32
 	// drainTimeouts is the lifetime of a request, in multiples of its timeout. A request that is no longer needed runs to
 	// its end, because canceling it closes its connection. On a busy host, the handshakes would cause more timeouts.
-	drainTimeouts = 10
+	drainTimeouts = 5
 )
 
 // Read returns the record batches of the pointers, concatenated. It returns within the policy's Timeout. It fails with
@@ -147,6 +148,12 @@ func (r *reader) decrypt(plain []byte, pointers []pointer.Pointer, stored [][]by
 	return plain, nil
 }
 
+var (
+	errUnknownZone = errors.New("it is not configured on this daemon; configure the same zones on every daemon")
+	// permanentErrors would recur in a second request.
+	permanentErrors = []error{errUnknownZone, buffer.ErrExhausted, backends.ErrNotFound, backends.ErrRange, backends.ErrDenied}
+)
+
 // response is the outcome of one request.
 type response struct {
 	bytes *buffer.Buffer
@@ -180,11 +187,14 @@ func (r *reader) readHedged(ctx context.Context, p pointer.Pointer) (*buffer.Buf
 	for pending, isHedged := 1, false; pending > 0 || !isHedged; {
 		select {
 		case got := <-responses:
-			if pending, err = pending-1, got.err; err == nil {
+			switch pending, err = pending-1, cmp.Or(err, got.err); {
+			case got.err == nil:
 				r.observe(time.Since(start))
 				return got.bytes, nil
-			}
-			if !isHedged && !errors.Is(err, backends.ErrThrottled) {
+			case isHedged || errors.Is(err, backends.ErrThrottled):
+			case slices.ContainsFunc(permanentErrors, func(permanent error) bool { return errors.Is(err, permanent) }):
+				return nil, err
+			default:
 				hedge.Reset(0)
 			}
 		case <-hedge.C:
@@ -216,7 +226,7 @@ func (r *reader) spendHedge() (ok bool) {
 func (r *reader) read(p pointer.Pointer) (_ *buffer.Buffer, err error) {
 	bucket := r.buckets[p.Object.Zone]
 	if bucket == nil {
-		return nil, errors.New("it is not configured on this daemon; configure the same zones on every daemon")
+		return nil, errUnknownZone
 	}
 	bytes, err := r.memory.Get(p.Length)
 	if err != nil {

@@ -20,6 +20,8 @@ const (
 	// then tell a hung daemon from a slow bucket. Otherwise they are rare, because wakeups dominate an idle daemon's CPU.
 	activeHeartbeat, idleHeartbeat = 100 * time.Millisecond, time.Second
 	activePeriod                   = 3 * time.Second
+	// maxFetchBytes bounds a relayed fetch. A fetcher has one in flight, and at 200 MB/s it has about 10 MB.
+	maxFetchBytes = 32 << 20
 )
 
 // metadata is an immutable snapshot of the agent's state. It is nil while no agent is connected.
@@ -79,6 +81,7 @@ func (r *Relay) pacing() *walbridgev1.SessionResponse {
 		CopyPerReader:        plan.PerReader,
 		WithholdMillis:       uint32(policy.Withhold().Milliseconds()),
 		InlineReason:         string(reason),
+		FetchBytes:           uint32(min(r.opts.BufferSize/4, maxFetchBytes)),
 	}
 }
 

@@ -80,7 +80,7 @@ func (r *Relay) sizing(md *metadata) *walbridgev1.RelaySizing {
 			leaders = append(leaders, plan)
 		}
 	}
-	s := r.opts.Policy.Sizing(leaders, r.opts.BufferSize)
+	s := r.opts.Policy.Sizing([][]inlinepolicy.Plan{leaders}, r.opts.BufferSize)
 	return &walbridgev1.RelaySizing{
 		Writes: s.Writes, Reads: s.Reads, WriteLimit: s.WriteLimit, ReadLimit: s.ReadLimit, Cores: s.Cores, Warnings: s.Warnings,
 	}

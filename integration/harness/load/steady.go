@@ -35,6 +35,8 @@ type SteadyConfig struct {
 	Burst int
 	// Poisson sends the bursts at random times, like independent users, instead of at a fixed interval.
 	Poisson bool
+	// Scatter sends each record to a random partition.
+	Scatter bool
 	// Sticky sends all records of a burst to the same partition.
 	Sticky bool
 	// Pipelined sends a burst without waiting for the previous one. Otherwise a stall lowers the rate.
@@ -230,7 +232,9 @@ func (s *Steady) newBurst(p *steadyProducer, n int) (first int, records []*kgo.R
 	first = len(s.history[p.id])
 	for sequence := first; sequence < first+n; sequence++ {
 		turn := p.id + sequence*s.cfg.Producers
-		if s.cfg.Sticky {
+		if s.cfg.Scatter {
+			turn = rand.Int()
+		} else if s.cfg.Sticky {
 			turn = p.id + p.bursts
 		} else if n > 1 {
 			turn = p.id + sequence

@@ -699,6 +699,8 @@ type SessionResponse struct {
 	WithholdMillis uint32 `protobuf:"varint,4,opt,name=withhold_millis,json=withholdMillis,proto3" json:"withhold_millis,omitempty"`
 	// If set, copies are currently declined for this RelayCause.reason, and nothing is withheld.
 	InlineReason string `protobuf:"bytes,5,opt,name=inline_reason,json=inlineReason,proto3" json:"inline_reason,omitempty"`
+	// The minimum size limit of this broker's relayed fetches.
+	FetchBytes uint32 `protobuf:"varint,6,opt,name=fetch_bytes,json=fetchBytes,proto3" json:"fetch_bytes,omitempty"`
 	// Whether a copy should repeat each entry for each of its readers, so that a reader's entries are contiguous.
 	// object_bytes does not count the repetitions.
 	CopyPerReader bool `protobuf:"varint,8,opt,name=copy_per_reader,json=copyPerReader,proto3" json:"copy_per_reader,omitempty"`
@@ -771,6 +773,13 @@ func (x *SessionResponse) GetInlineReason() string {
 		return x.InlineReason
 	}
 	return ""
+}
+
+func (x *SessionResponse) GetFetchBytes() uint32 {
+	if x != nil {
+		return x.FetchBytes
+	}
+	return 0
 }
 
 func (x *SessionResponse) GetCopyPerReader() bool {
@@ -2341,13 +2350,15 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x04 \x01(\rR\n" +
-	"partitions\"\xb5\x02\n" +
+	"partitions\"\xd6\x02\n" +
 	"\x0fSessionResponse\x12,\n" +
 	"\x06routes\x18\x01 \x01(\v2\x14.walbridge.v1.RoutesR\x06routes\x124\n" +
 	"\x16upload_interval_micros\x18\x02 \x01(\rR\x14uploadIntervalMicros\x12!\n" +
 	"\fobject_bytes\x18\x03 \x01(\rR\vobjectBytes\x12'\n" +
 	"\x0fwithhold_millis\x18\x04 \x01(\rR\x0ewithholdMillis\x12#\n" +
-	"\rinline_reason\x18\x05 \x01(\tR\finlineReason\x12&\n" +
+	"\rinline_reason\x18\x05 \x01(\tR\finlineReason\x12\x1f\n" +
+	"\vfetch_bytes\x18\x06 \x01(\rR\n" +
+	"fetchBytes\x12&\n" +
 	"\x0fcopy_per_reader\x18\b \x01(\bR\rcopyPerReader\x12%\n" +
 	"\x0elatency_micros\x18\a \x01(\rR\rlatencyMicros\"<\n" +
 	"\x06Routes\x122\n" +

@@ -156,10 +156,16 @@ func (s *Store) chooseZone(now time.Time, avoid *zone) (best *zone) {
 }
 
 // ReportReadFailure reports that a follower could not read recent batches. The follower may be at fault, so this triggers
-// a probe of a current bucket instead of counting as a failure.
+// a probe of the buckets in use instead of counting as a failure.
 func (s *Store) ReportReadFailure() {
-	if z := s.chooseZone(time.Now(), nil); z != nil {
-		z.markSuspect()
+	inUse := s.zones[1:]
+	if s.chooseZone(time.Now(), nil) == s.zones[0] {
+		inUse = s.zones[:1]
+	}
+	for _, z := range inUse {
+		if !z.state().IsOpen() {
+			z.markSuspect()
+		}
 	}
 }
 

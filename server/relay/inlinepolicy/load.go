@@ -38,7 +38,7 @@ func NewLoad(flows []Flow, fetchers int) Load {
 	var fetched, batches float64
 	brokers := map[int32]bool{}
 	for _, f := range flows {
-		if f.Rate <= 0 {
+		if f.Rate < 1 { // The moving average of an idle topic would underflow.
 			continue
 		}
 		count, own := float64(max(f.Partitions, 1)), cmp.Or(f.Batches, f.Rate/DefaultBatchSize)

@@ -83,6 +83,7 @@ func (p Policy) cheaperLayout(load Load, plan func(perReader bool) Plan) Plan {
 }
 
 func (p Policy) plan(load Load, interval time.Duration, objectSize float64, perReader bool) Plan {
+	objectSize = min(objectSize, maxObjectSize)
 	uploads, bytes := 1/interval.Seconds(), load.Rate*interval.Seconds()
 	f, objects, copies := load.fanOut(bytes), max(1, math.Round(bytes/objectSize)), 1.0
 	objects = min(objects, f.sections) // A section is never split.
@@ -91,7 +92,7 @@ func (p Policy) plan(load Load, interval time.Duration, objectSize float64, perR
 	}
 	attempts := 1 + p.class.hedged
 	return Plan{
-		Interval: interval, ObjectSize: min(int(objectSize), maxObjectSize), PerReader: perReader,
+		Interval: interval, ObjectSize: int(objectSize), PerReader: perReader,
 		Fetches: uploads * f.zones * f.readers, fetcherRate: load.Rate / min(f.fetchers, load.partitionCount()),
 		transferRate: load.Rate * (copies + load.Followers),
 		Second: Upload{

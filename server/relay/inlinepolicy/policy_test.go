@@ -130,7 +130,7 @@ func TestSizing(t *testing.T) {
 		{standard, 100e6, 4, "raise relay.buffer_size to 191MiB"},
 	} {
 		plan := c.policy.Plan(Latency{Write: c.policy.Target / 3, Round: c.policy.Target / 3}, loadOf(c.rate, 2, c.brokers))
-		warnings := c.policy.Sizing(slices.Repeat([]Plan{plan}, c.brokers), DefaultBufferSize).Warnings
+		warnings := c.policy.Sizing([][]Plan{{}, slices.Repeat([]Plan{plan}, c.brokers)}, DefaultBufferSize).Warnings
 		assert.Contains(t, strings.Join(warnings, ""), c.want)
 		assert.Equal(t, c.want == "", len(warnings) == 0, "%v", warnings)
 	}

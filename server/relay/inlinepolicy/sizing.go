@@ -39,18 +39,21 @@ type Sizing struct {
 	Warnings []string
 }
 
-// Sizing returns the needs of the leaders in one zone. A zonal bucket has one limit for all of them. The limit of a
-// regional bucket applies to each prefix, and so to each leader. bufferSize is the configured relay.buffer_size.
-func (p Policy) Sizing(leaders []Plan, bufferSize int64) Sizing {
+// Sizing returns the highest needs of the leaders, which are grouped by zone. A zonal bucket has one limit for the leaders
+// in its zone. The limit of a regional bucket applies to each prefix, and so to each leader. bufferSize is the configured
+// relay.buffer_size.
+func (p Policy) Sizing(zones [][]Plan, bufferSize int64) Sizing {
 	s := Sizing{FetcherFactor: 1, WriteLimit: p.class.writeLimit, ReadLimit: p.class.readLimit}
-	for _, plan := range leaders {
-		s.Cores = max(s.Cores, plan.Cores())
-		s.FetcherFactor = max(s.FetcherFactor, int(math.Ceil(plan.fetcherRate/p.class.maxFetcherRate)))
-		s.BufferSize = max(s.BufferSize, int64(plan.transferRate*2*p.Target.Seconds()))
-		if u := plan.Second; p.class.isZonal {
-			s.Writes, s.Reads = s.Writes+u.Writes, s.Reads+u.Reads
-		} else {
-			s.Writes, s.Reads = max(s.Writes, u.Writes), max(s.Reads, u.Reads)
+	for _, leaders := range zones {
+		var writes, reads float64
+		for _, plan := range leaders {
+			if !p.class.isZonal {
+				writes, reads = 0, 0
+			}
+			writes, reads = writes+plan.Second.Writes, reads+plan.Second.Reads
+			s.Writes, s.Reads, s.Cores = max(s.Writes, writes), max(s.Reads, reads), max(s.Cores, plan.Cores())
+			s.FetcherFactor = max(s.FetcherFactor, int(math.Ceil(plan.fetcherRate/p.class.maxFetcherRate)))
+			s.BufferSize = max(s.BufferSize, int64(plan.transferRate*2*p.Target.Seconds()))
 		}
 	}
 	const substitute = 1.5 // Two buckets share the load of a third.

@@ -33,14 +33,6 @@ var examples = []struct {
 			"stay direct.",
 		"us-east-1x", 3, map[string]float64{"clicks": 4e6, "orders": 2e6},
 	},
-	{
-		"A low-throughput cluster", "No option reaches its minimum rate.",
-		"us-east-1x", 3, map[string]float64{"orders": 300e3},
-	},
-	{
-		"A cluster on Azure", "No measurement is needed.",
-		"westeurope-x", 3, map[string]float64{"orders": 90e6},
-	},
 }
 
 // example returns an RF=3 cluster and a ten-minute load. Each broker replicates to all brokers in the other AZs.

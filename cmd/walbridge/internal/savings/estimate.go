@@ -106,16 +106,9 @@ func (m model) estimate(leaders map[int32]leader) estimate {
 	if writes > 0 {
 		e.ObjectBytes = int64(math.Round(written / writes))
 	}
-	for _, rack := range slices.Sorted(maps.Keys(byRack)) {
-		s := m.policy.Sizing(byRack[rack], inlinepolicy.DefaultBufferSize)
-		e.FetcherFactor, e.BufferSize = max(e.FetcherFactor, s.FetcherFactor), max(e.BufferSize, s.BufferSize)
-		e.Writes, e.Reads, e.Cores = max(e.Writes, s.Writes), max(e.Reads, s.Reads), max(e.Cores, s.Cores)
-		if len(s.Warnings) > len(e.Warnings) {
-			e.Warnings = s.Warnings
-		}
-	}
-	limits := m.policy.Sizing(nil, 0)
-	e.WriteLimit, e.ReadLimit = limits.WriteLimit, limits.ReadLimit
+	s := m.policy.Sizing(slices.Collect(maps.Values(byRack)), inlinepolicy.DefaultBufferSize)
+	e.Reads, e.Writes, e.ReadLimit, e.WriteLimit, e.Cores = s.Reads, s.Writes, s.ReadLimit, s.WriteLimit, s.Cores
+	e.FetcherFactor, e.BufferSize, e.Warnings = s.FetcherFactor, s.BufferSize, s.Warnings
 	return e
 }
 

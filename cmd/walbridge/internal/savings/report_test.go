@@ -2,6 +2,7 @@ package savings_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -45,7 +46,7 @@ func TestOptions(t *testing.T) {
 	require.Equal(t, []string{"zonal 25", "zonal 100", "regional 250", "regional 500"}, names)
 	require.Zero(t, r.Best)
 	for i, want := range map[int]struct{ objectBytes, addedMS, costRatio float64 }{
-		0: {300_000, 28.6, 0.2588}, 2: {3_125_000, 195.7, 0.0917},
+		0: {300_000, 28.33, 0.2292}, 2: {3_125_000, 195.7, 0.06194},
 	} {
 		require.InEpsilon(t, want.objectBytes, r.Options[i].ObjectBytes, 0.001, names[i])
 		require.InEpsilon(t, want.addedMS, r.Options[i].AddedMS, 0.002, names[i])
@@ -75,13 +76,14 @@ func TestMeasuredLatencies(t *testing.T) {
 	require.Greater(t, savings.New(c, l, aws(t), measured).Options[2].AddedMS, 2*assumed[2].AddedMS)
 }
 
-// A leader at 150 MB/s uploads 1.5 MB every 10 ms, as five objects.
+// A leader at 150 MB/s uploads 1.5 MB every 10 ms, as five objects if it has that many partitions.
 func TestLargeUploadsAreSplit(t *testing.T) {
-	c, l := example("us-east-1x", 3, map[string]float64{"bulk": 450e6})
+	c, l := example("us-east-1x", 3, map[string]float64{"bulk": 45e6})
+	l.Flows = slices.Repeat(l.Flows, 10)
 	require.EqualValues(t, 300_000, savings.New(c, l, aws(t), nil).Options[0].ObjectBytes)
 }
 
-// With zonal buckets and the default target, automatic routing needs 2.9 MB/s per leader, and an upload is worth
+// With zonal buckets and the default target, automatic routing needs 2.7 MB/s per leader, and an upload is worth
 // storing from 1.7 MB/s.
 func TestCertainSaving(t *testing.T) {
 	for _, tc := range []struct {
@@ -111,6 +113,18 @@ func TestCertainSaving(t *testing.T) {
 			require.InDelta(t, r.Total.Stock-r.Total.Walbridge[0], o.Certain+o.Conditional, 0.01)
 		})
 	}
+}
+
+func TestSizing(t *testing.T) {
+	c, l := example("us-east-1x", 90, map[string]float64{"bulk": 90 * 200e6})
+	l.Flows = slices.Repeat(l.Flows, 10)
+	for i := range l.Flows {
+		l.Flows[i].Bytes /= 10
+	}
+	o := savings.New(c, l, aws(t), nil).Options[0]
+	require.Greater(t, o.Reads, o.ReadLimit)
+	require.InDelta(t, 30*600, o.Writes, 1000, "a zone has 30 leaders")
+	require.Contains(t, text(t, c, l), "Note: with zonal 25ms, the requests are")
 }
 
 func TestClassWithUnknownPricesIsLeftOut(t *testing.T) {
@@ -193,7 +207,7 @@ func TestNoSavings(t *testing.T) {
 		want  string
 	}{
 		{"idle", 0, aws(t), "no cross-AZ replication"},
-		{"quiet", 600e3, aws(t), "too low: the busiest leader receives 200 KB/s, but at least 556 KB/s"},
+		{"quiet", 600e3, aws(t), "too low: the busiest leader receives 200 KB/s, but at least 550 KB/s"},
 		{"busy", 90e6, aws(t), ""},
 		{"expensive storage", 90e6, expensive, "saves too little at any throughput"},
 	} {

@@ -84,11 +84,15 @@ func logPeriod(t *testing.T, s *scale.Simulation, p scale.Period) {
 // A backlog is read in whole objects. What does not fit into one response is sent inline.
 func testPause(t *testing.T) {
 	for _, c := range []struct {
-		rate      float64
-		pause     time.Duration
-		maxInline float64 // in multiples of the bytes produced during the pause
-	}{{100e6, 200 * time.Millisecond, 0}, {100e6, 500 * time.Millisecond, 2}, {200e6, 500 * time.Millisecond, 3}} {
-		w := scale.Workload{Brokers: 3, Rate: c.rate, Duration: 5 * time.Second}
+		rate       float64
+		partitions int
+		pause      time.Duration
+		maxInline  float64 // in multiples of the bytes produced during the pause
+	}{
+		{100e6, 333, 200 * time.Millisecond, 0}, {100e6, 333, 500 * time.Millisecond, 2}, {100e6, 12, 500 * time.Millisecond, 2},
+		{200e6, 333, 500 * time.Millisecond, 3},
+	} {
+		w := scale.Workload{Brokers: 3, Rate: c.rate, Partitions: c.partitions, Duration: 5 * time.Second}
 		s := scale.Simulate(t, scale.Scenario{Workload: w, Script: func(second int, s *scale.Simulation) {
 			if second == 2 {
 				s.Pause(c.pause)

@@ -42,8 +42,6 @@ final class LocalFetchers implements ReplicaFetchers {
     private static final Pattern THREAD = Pattern.compile("ReplicaFetcherThread-(-?\\d+)-(\\d+)");
     /** This many consecutive failed reads start a cooldown. */
     private static final int MAX_FAILURES = 3;
-    /** The minimum size limit of a relayed fetch. One fetch is in flight, and at 200 MB/s a round has about 10 MB. */
-    private static final int FETCH_BYTES = 32 << 20;
 
     private static final Logger LOG = LoggerFactory.getLogger(LocalFetchers.class);
 
@@ -115,7 +113,7 @@ final class LocalFetchers implements ReplicaFetchers {
         if (!state.fetcher.isRelayed()) {
             data.setMaxWaitMs(state.longPoll.maxWaitMs(data.maxWaitMs(), System.nanoTime()));
         } else if (!state.readFailed && !routing.relayedTopics(leader).isEmpty()) {
-            data.setRackId(FollowerFetches.MARK).setMaxBytes(Math.max(data.maxBytes(), FETCH_BYTES));
+            data.setRackId(FollowerFetches.MARK).setMaxBytes(Math.max(data.maxBytes(), storage.pacing().getFetchBytes()));
         }
     }
 
