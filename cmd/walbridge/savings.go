@@ -67,16 +67,21 @@ The number of requests also depends on --batch-size, --replica-fetchers and --bu
 				return usageErrorf("--prices-class %q: must be zonal or regional", o.pricesClass)
 			case o.assumed.BatchSize < minBatchSize:
 				return usageErrorf("--batch-size %d: must be %d bytes or more", o.assumed.BatchSize, minBatchSize)
-			case o.assumed.Fetchers < 1:
-				return usageErrorf("--replica-fetchers %d: must be 1 or more", o.assumed.Fetchers)
-			case !(o.assumed.BurstFactor >= 1 && o.assumed.BurstFactor <= 1000):
-				return usageErrorf("--burst-factor %v: must be 1 to 1000", o.assumed.BurstFactor)
+			case o.assumed.Fetchers < 1 || o.assumed.Fetchers > 128:
+				return usageErrorf("--replica-fetchers %d: must be 1 to 128", o.assumed.Fetchers)
+			case !(o.assumed.BurstFactor >= 1 && o.assumed.BurstFactor <= 20):
+				return usageErrorf("--burst-factor %v: must be 1 to 20", o.assumed.BurstFactor)
 			case o.measure < time.Second:
 				return usageErrorf("--for %v: must be 1s or more", o.measure)
 			}
 			report, err := o.run(cmd.Context(), cmd.ErrOrStderr())
 			if report == nil {
 				return err
+			}
+			if o.output == "csv" { // It has no place for them.
+				for _, note := range report.Notes {
+					fmt.Fprintf(cmd.ErrOrStderr(), "Note: %s.\n", note)
+				}
 			}
 			return errors.Join(printReport(report, cmd.OutOrStdout()), err, report.Err())
 		},

@@ -109,12 +109,15 @@ func TestSavingsPartial(t *testing.T) {
 
 func TestSavingsUsage(t *testing.T) {
 	for args, want := range map[string]string{
-		"":                                    "--bootstrap-server is required",
-		"--bootstrap-server broker":           "must be host:port",
-		"--bootstrap-server b:1 --for 1ms":    "1s or more",
-		"--bootstrap-server b:1 --output xml": "text, json or csv",
-		"--bootstrap-server b:1 --prices-class cold": "zonal or regional",
-		"--bootstrap-server b:1 --cloud aws-mars-1":  `--cloud "aws-mars-1": must be one of aws-us-east-1`,
+		"":                                               "--bootstrap-server is required",
+		"--bootstrap-server broker":                      "must be host:port",
+		"--bootstrap-server b:1 --for 1ms":               "1s or more",
+		"--bootstrap-server b:1 --output xml":            "text, json or csv",
+		"--bootstrap-server b:1 --batch-size 0":          "100 bytes or more",
+		"--bootstrap-server b:1 --replica-fetchers 1000": "1 to 128",
+		"--bootstrap-server b:1 --burst-factor NaN":      "1 to 20",
+		"--bootstrap-server b:1 --prices-class cold":     "zonal or regional",
+		"--bootstrap-server b:1 --cloud aws-mars-1":      `--cloud "aws-mars-1": must be one of aws-us-east-1`,
 	} {
 		expect(t, exitUsage, want, strings.Fields("savings "+args)...)
 	}

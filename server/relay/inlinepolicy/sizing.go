@@ -66,7 +66,7 @@ func (p Policy) Sizing(zones [][]Plan, bufferSize int64) Sizing {
 	}
 	if s.FetcherFactor > 1 {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("a replica fetcher cannot read more than about %.0f MB/s from the bucket; "+
-			"multiply num.replica.fetchers by %d", p.class.maxFetcherRate/1e6, s.FetcherFactor))
+			"multiply num.replica.fetchers by %d, and have enough partitions for them", p.class.maxFetcherRate/1e6, s.FetcherFactor))
 	}
 	if s.BufferSize > bufferSize {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("the daemon needs more memory; raise relay.buffer_size to %dMiB", s.BufferSize>>20+1))

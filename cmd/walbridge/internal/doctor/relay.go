@@ -14,8 +14,9 @@ func (ck *checker) checkRelay(r *walbridgev1.RelayStatus) {
 		ck.pass("relay", "%s", health.Describe(r.GetHealth()))
 	}
 	if s := r.GetSizing(); s != nil {
-		ck.pass("sizing", "if all brokers have this load, a bucket gets %.0f of %.0f reads and %.0f of %.0f writes per second, "+
-			"and a daemon needs about %.1f cores", s.GetReads(), s.GetReadLimit(), s.GetWrites(), s.GetWriteLimit(), s.GetCores())
+		ck.pass("sizing", "if all brokers have this load, a zonal bucket, or a broker's prefix in a regional one, gets "+
+			"%.0f of %.0f reads and %.0f of %.0f writes per second, and a daemon needs about %.1f cores",
+			s.GetReads(), s.GetReadLimit(), s.GetWrites(), s.GetWriteLimit(), s.GetCores())
 		for _, warning := range s.GetWarnings() {
 			ck.warn("sizing", "see docs/guides/sizing.md", "%s", warning)
 		}

@@ -79,9 +79,9 @@ func (r *Report) Text(w io.Writer) error {
 	})
 	optionRow("bucket latency", "", "", func(o Option) string { return o.BucketLatency })
 	optionRow("estimated added latency", "", "", func(o Option) string { return fmt.Sprintf("%.0f ms", o.AddedMS) })
-	usage := func(n, limit float64) string { return p.Sprintf("%.0f (%.0f %%)", n, 100*n/limit) }
-	optionRow("reads per second (of the bucket's limit)", "", "", func(o Option) string { return usage(o.Reads, o.ReadLimit) })
-	optionRow("writes per second", "", "", func(o Option) string { return usage(o.Writes, o.WriteLimit) })
+	usage := func(n, limit float64) string { return p.Sprintf("%.0f of %.0f", n, limit) }
+	optionRow("reads/s per zonal bucket or regional prefix", "", "", func(o Option) string { return usage(o.Reads, o.ReadLimit) })
+	optionRow("writes/s, likewise", "", "", func(o Option) string { return usage(o.Writes, o.WriteLimit) })
 	optionRow("cores per daemon", "", "", func(o Option) string { return fmt.Sprintf("%.1f", o.Cores) })
 	if err := t.Flush(); err != nil {
 		return err

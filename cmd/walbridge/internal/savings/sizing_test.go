@@ -70,6 +70,7 @@ func TestSizingGuide(t *testing.T) {
 		{"narrow placement", scale.Workload{Brokers: 90, Rate: 30e6, Narrow: 2}},
 		{"2 KB batches, 1,333 partitions", scale.Workload{Brokers: 90, Rate: 30e6, BatchSize: 2000, Partitions: 1333}},
 		{"RF=2, where stock Kafka costs $0.02", scale.Workload{Brokers: 3, Rate: 30e6, RF: 2}},
+		{"`num.replica.fetchers=4`", scale.Workload{Brokers: 3, Rate: 30e6, Fetchers: 4}},
 		{"200 MB/s", scale.Workload{Brokers: 90, Rate: 200e6}},
 		{"200 MB/s", scale.Workload{Brokers: 3, Rate: 200e6}},
 		{"200 MB/s, `num.replica.fetchers=4`", scale.Workload{Brokers: 3, Rate: 200e6, Fetchers: 4}},
