@@ -143,12 +143,15 @@ func (p Policy) Forecast(load Load, burstFactor float64, medians Medians) (Plan,
 	plan := p.Plan(latency(size, size), load)
 	load.Rate *= burstFactor // The daemon plans for the mean rate.
 	plan = p.plan(load, plan.Interval, float64(plan.ObjectSize), plan.PerReader)
-	u := &plan.Second
-	for _, n := range []*float64{&plan.Fetches, &u.Bytes, &u.Fetched, &u.Sections, &u.Pointers, &u.Writes, &u.Reads} {
-		*n /= burstFactor
+	u, share := &plan.Second, 1/burstFactor
+	if p.Saved(*u) <= 0 {
+		return Plan{}, 0
 	}
 	if !p.IsWorthStoring(*u) {
-		return Plan{}, 0
+		share /= 2 // Sizes vary, so the larger uploads are still stored.
+	}
+	for _, n := range []*float64{&plan.Fetches, &u.Bytes, &u.Fetched, &u.Sections, &u.Pointers, &u.Writes, &u.Reads} {
+		*n *= share
 	}
 	return plan, p.Added(latency(u.ObjectBytes(), u.Fetched*u.Attempts/u.Reads), plan.Interval)
 }

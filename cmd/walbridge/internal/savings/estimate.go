@@ -54,15 +54,15 @@ type model struct {
 type plan struct {
 	inlinepolicy.Plan
 	added time.Duration
-	// saved is the monthly saving in USD.
-	saved float64
+	// saved is the monthly saving in USD, on a load with this cross-AZ rate in bytes per second.
+	saved, crossAZRate float64
 	// isAutomatic reports whether the load includes the topics without an explicit setting.
 	isAutomatic bool
 }
 
 func (m model) plan(load inlinepolicy.Load) (p plan) {
 	p.Plan, p.added = m.policy.Forecast(load, m.burstFactor, m.medians)
-	p.saved = m.policy.Saved(p.Second) * month.Seconds()
+	p.saved, p.crossAZRate = m.policy.Saved(p.Second)*month.Seconds(), load.Rate*load.Followers
 	return p
 }
 
@@ -118,5 +118,5 @@ func (e estimate) saved(f flow) float64 {
 	if p.saved == 0 || !f.isEligible || f.routing != RoutingEnabled && !p.isAutomatic {
 		return 0
 	}
-	return p.saved * f.crossAZRate() / p.Second.Fetched
+	return p.saved * f.crossAZRate() / p.crossAZRate
 }
