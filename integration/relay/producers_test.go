@@ -245,6 +245,11 @@ func (c cluster) testDefaultProducers(t *testing.T) {
 		c.produceWith(t, franzGoClient, light("franz-go")),
 		c.produceWith(t, saramaClient(false), light("sarama")),
 	}
+	// A producer counts as synchronous until two of its requests overlap; see the relay guide. With franz-go's linger, that
+	// takes a slow response, which an idle machine may not cause for minutes.
+	require.NoError(t, c.Zones[1].Broker.Pause())
+	time.Sleep(500 * time.Millisecond)
+	require.NoError(t, c.Zones[1].Broker.Resume())
 	c.awaitFullyRelayed(t, "java", "librdkafka", "franz-go", "sarama")
 	var shares []func() float64
 	for _, w := range workloads {

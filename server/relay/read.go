@@ -80,6 +80,9 @@ func newReader(opts Options, stats *stats, memory *buffer.Budget) *reader {
 func (r *reader) fetch(ctx context.Context, pointers []pointer.Pointer, reads []pointer.RangedRead) (*buffer.Buffer, error) {
 	size := 0
 	for _, p := range pointers {
+		if r.buckets[p.Object.Zone] == nil {
+			return nil, fmt.Errorf("zone %q is not configured on this daemon; configure the same zones on every daemon", p.Object.Zone)
+		}
 		size += p.Length
 	}
 	records, err := r.memory.Get(size)
@@ -148,11 +151,8 @@ func (r *reader) decrypt(plain []byte, pointers []pointer.Pointer, stored [][]by
 	return plain, nil
 }
 
-var (
-	errUnknownZone = errors.New("it is not configured on this daemon; configure the same zones on every daemon")
-	// permanentErrors would recur in a second request.
-	permanentErrors = []error{errUnknownZone, buffer.ErrExhausted, backends.ErrNotFound, backends.ErrRange, backends.ErrDenied}
-)
+// permanentErrors would recur in a second request.
+var permanentErrors = []error{buffer.ErrExhausted, backends.ErrNotFound, backends.ErrRange, backends.ErrDenied}
 
 // response is the outcome of one request.
 type response struct {
@@ -224,10 +224,6 @@ func (r *reader) spendHedge() (ok bool) {
 
 // read sends one request.
 func (r *reader) read(p pointer.Pointer) (_ *buffer.Buffer, err error) {
-	bucket := r.buckets[p.Object.Zone]
-	if bucket == nil {
-		return nil, errUnknownZone
-	}
 	bytes, err := r.memory.Get(p.Length)
 	if err != nil {
 		return nil, err
@@ -243,7 +239,8 @@ func (r *reader) read(p pointer.Pointer) (_ *buffer.Buffer, err error) {
 	ctx, cancel := context.WithTimeout(r.running, drainTimeouts*r.policy.Timeout(p.Length))
 	defer cancel()
 	r.stats.addRequest(p.Object.Zone, p.Length)
-	if err = bucket.ReadAt(ctx, p.Object.ID.Name(r.cluster), bytes.Bytes, p.Object.DataPosition+int64(p.Position)); err != nil {
+	name := p.Object.ID.Name(r.cluster)
+	if err = r.buckets[p.Object.Zone].ReadAt(ctx, name, bytes.Bytes, p.Object.DataPosition+int64(p.Position)); err != nil {
 		return nil, err
 	}
 	return bytes, nil
