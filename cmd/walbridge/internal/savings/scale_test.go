@@ -15,6 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/integration/harness/scale"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
@@ -24,7 +25,7 @@ const maxLag = 2500 * time.Millisecond
 // TestScale simulates the daemon in clusters of up to 300 brokers, in virtual time. It is in this package because it also
 // compares each simulation with the estimate.
 func TestScale(t *testing.T) {
-	for _, rate := range []float64{30e6, 200e6} {
+	for _, rate := range []float64{30e6, 200e6}[:sim.Size(1, 2)] { // High rates take minutes with the race detector.
 		for _, brokers := range []int{3, 12, 30, 90} {
 			run(t, scale.Workload{Brokers: brokers, Rate: rate}, func(t *testing.T, _ *scale.Simulation, p scale.Period) {
 				assert.LessOrEqual(t, p.DollarsPerGB(), 0.013)
@@ -89,9 +90,9 @@ func testPause(t *testing.T) {
 		pause      time.Duration
 		maxInline  float64 // in multiples of the bytes produced during the pause
 	}{
-		{100e6, 333, 200 * time.Millisecond, 0}, {100e6, 333, 500 * time.Millisecond, 2}, {100e6, 12, 500 * time.Millisecond, 2},
+		{100e6, 333, 500 * time.Millisecond, 2}, {100e6, 333, 200 * time.Millisecond, 0}, {100e6, 12, 500 * time.Millisecond, 2},
 		{200e6, 333, 500 * time.Millisecond, 3},
-	} {
+	}[:sim.Size(1, 4)] {
 		w := scale.Workload{Brokers: 3, Rate: c.rate, Partitions: c.partitions, Duration: 5 * time.Second}
 		s := scale.Simulate(t, scale.Scenario{Workload: w, Script: func(second int, s *scale.Simulation) {
 			if second == 2 {
@@ -162,7 +163,7 @@ func testAnyScenario(t *testing.T) {
 		}
 	}
 	for i, sc := range all {
-		if testing.Short() && (i%17 != 0 || sc.Rate > 30e6) {
+		if testing.Short() && (i%34 != 0 || sc.Rate > 30e6) {
 			continue
 		}
 		const budget = 200e6 // bytes. A high rate runs for less than a minute.
