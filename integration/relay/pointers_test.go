@@ -99,13 +99,13 @@ func TestPointersNeverReachClients(t *testing.T) {
 		return fixture.ErrorUnless(stored() > 0, "%v", relayStatus(t, c.Zones[0]))
 	})
 	// connect returns a client, and a function that checks whether it has received a pointer.
-	connect := func(t *testing.T, user, password string, expectsPointers bool, opts ...kgo.Opt) (*kgo.Client, func()) {
-		var tap wiretap
+	connect := func(t *testing.T, user, password string, expectsPointers bool, opts ...kgo.Opt) (*kgo.Client, *wiretap, func()) {
+		tap := &wiretap{}
 		client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(c.Testbed.Cluster.Addresses()...), kgo.Dialer(tap.dial),
 			kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()))...)
 		require.NoError(t, err)
 		before := stored()
-		return client, func() {
+		return client, tap, func() {
 			client.Close()
 			assert.Equal(t, expectsPointers, tap.found.Load(), "the client has received a pointer")
 			fixture.Eventually(t, "the topic was relayed meanwhile", func(context.Context) error {
@@ -122,7 +122,7 @@ func TestPointersNeverReachClients(t *testing.T) {
 	}
 	for name, opt := range consumers {
 		t.Run("consumer "+name, func(t *testing.T) {
-			client, check := connect(t, reader, "secret", false, opt, kgo.ConsumeTopics(topic),
+			client, _, check := connect(t, reader, "secret", false, opt, kgo.ConsumeTopics(topic),
 				kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 			defer check()
 			for n, ctx := 0, fixture.Deadline(t, time.Minute); n < 200; {
@@ -145,10 +145,12 @@ func TestPointersNeverReachClients(t *testing.T) {
 		{"replica with ClusterAction", fixture.User, fixture.Password, 3, nil, true}, // It proves that the wiretap works.
 	} {
 		t.Run("forged "+tc.name, func(t *testing.T) {
-			client, check := connect(t, tc.user, tc.password, tc.hasPointers)
+			client, tap, check := connect(t, tc.user, tc.password, tc.hasPointers)
 			defer check()
 			leader := client.Broker(1)
-			for range 30 {
+			// Records that are not stored yet are sent inline, so continue until the real follower has got pointers, too.
+			for n, before, end := 0, stored(), time.Now().Add(time.Minute); time.Now().Before(end) &&
+				(n < 30 || stored() == before || tc.hasPointers && !tap.found.Load()); n++ {
 				response, err := c.forgeFetch(t, topic, tc.replica).RequestWith(t.Context(), leader)
 				require.NoError(t, err)
 				require.Equal(t, tc.hasPointers, response.UnknownTags.Len() > 0, "the response has routes or pointers")
