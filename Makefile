@@ -96,7 +96,7 @@ ifneq ($(PLATFORM_TEST),)
 else
 	@$(MAKE) -s build agent
 	@$(HARNESS)/kafka/install
-	@$(if $(call selected,relay),$(HARNESS)/librdkafka/install && $(HARNESS)/frameworks/install)
+	@$(if $(call selected,relay),$(HARNESS)/librdkafka/install && $(HARNESS)/frameworks/install && $(HARNESS)/upstream/install)
 	@$(if $(call selected,daemon),tools/need prometheus promtool systemd-analyze)
 	@$(if $(call selected,daemon packaging),tools/need curl dpkg-deb && $(MAKE) -s tools)
 	@$(if $(call selected,packaging),$(MAKE) -s package-tools)

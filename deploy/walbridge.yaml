@@ -31,8 +31,7 @@ zones:
 # socket:
 #   mode: "0660"
 #   group: walbridge
-#   allow_users: []              # names or numbers; if neither list is set, the file mode alone decides
-#   allow_groups: []
+#   broker_user: kafka           # other members of the group can only read the status
 
 # limits:
 #   inflight_bytes: 128MiB       # all in-flight upload requests

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -86,6 +87,9 @@ func loadConfig(ctx context.Context, o Options) (aws.Config, error) {
 		config.WithHTTPClient(client))
 	if err != nil {
 		return aws.Config{}, err
+	}
+	if err := o.checkName(cfg.Region); err != nil && o.Endpoint == "" {
+		return aws.Config{}, fmt.Errorf("the environment's %w; add ?region=… to the zone's URL", err)
 	}
 	if cfg.Region == "" && o.Endpoint != "" {
 		cfg.Region = anyRegion

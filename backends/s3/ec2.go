@@ -23,7 +23,7 @@ import (
 )
 
 // instance is the location of an EC2 instance's primary network interface.
-type instance struct{ region, vpc, subnet string }
+type instance struct{ region, zoneID, vpc, subnet string }
 
 func describeInstance(ctx context.Context, cfg aws.Config, timeout time.Duration) (instance, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -48,7 +48,10 @@ func describeInstance(ctx context.Context, cfg aws.Config, timeout time.Duration
 		return string(value)
 	}
 	nic := "network/interfaces/macs/" + get("mac")
-	i := instance{region: get("placement/region"), vpc: get(nic + "/vpc-id"), subnet: get(nic + "/subnet-id")}
+	i := instance{
+		region: get("placement/region"), zoneID: get("placement/availability-zone-id"),
+		vpc: get(nic + "/vpc-id"), subnet: get(nic + "/subnet-id"),
+	}
 	if err != nil {
 		return instance{}, fmt.Errorf("this is not an EC2 instance, or its metadata is inaccessible: %w", err)
 	}

@@ -47,15 +47,19 @@ func resolveEndpoint(ctx context.Context, o Options, cfg aws.Config) (*url.URL, 
 // VPC endpoint. It reads the route table of the primary network interface's subnet with the host's own credentials,
 // which need ec2:DescribeRouteTables and ec2:DescribeManagedPrefixLists. If that fails, the finding is a warning with
 // the cause. It takes at most 5 seconds, or 1 second outside EC2, and makes no requests for a server outside AWS.
-func DiagnoseRoute(ctx context.Context, o Options) backends.Finding {
+//
+// If isLocal is set, a directory bucket must also be in the instance's AZ.
+func DiagnoseRoute(ctx context.Context, o Options, isLocal bool) backends.Finding {
 	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 	defer cancel()
-	return diagnoseRoute(ctx, o, net.DefaultResolver.LookupNetIP, metadataTimeout)
+	return diagnoseRoute(ctx, o, isLocal, net.DefaultResolver.LookupNetIP, metadataTimeout)
 }
 
 type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-func diagnoseRoute(ctx context.Context, o Options, lookup lookupFunc, imdsTimeout time.Duration) backends.Finding {
+func diagnoseRoute(
+	ctx context.Context, o Options, isLocal bool, lookup lookupFunc, imdsTimeout time.Duration,
+) backends.Finding {
 	cfg, err := loadConfig(ctx, o)
 	if err != nil {
 		return routeFinding(backends.Warning, "", "not checked: %v", err)
@@ -77,6 +81,10 @@ func diagnoseRoute(ctx context.Context, o Options, lookup lookupFunc, imdsTimeou
 		return routeFinding(backends.Warning, "use a bucket in the host's region",
 			"the bucket is in %s and this host in %s: gateway endpoints do not cross regions, and every GB is charged",
 			cfg.Region, p.instance.region)
+	}
+	if err == nil && isLocal && o.ZoneID() != "" && o.ZoneID() != p.instance.zoneID {
+		return routeFinding(backends.Problem, "give each zone the bucket with its AZ ID; AZ names differ between accounts",
+			"the local zone's bucket is in %s, but this host is in %s", o.ZoneID(), p.instance.zoneID)
 	}
 	if err == nil {
 		err = p.describe(ctx, cfg, host, lookup)

@@ -93,8 +93,8 @@ func (f *fakeEC2) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	const nic = "/latest/meta-data/network/interfaces/macs/0e:01"
 	value, isMetadata := map[string]string{
 		"/latest/api/token": "token", "/latest/meta-data/mac": "0e:01",
-		"/latest/meta-data/placement/region": "us-east-1",
-		nic + "/vpc-id":                      "vpc-1", nic + "/subnet-id": cmp.Or(f.subnet, "subnet-a"),
+		"/latest/meta-data/placement/region": "us-east-1", "/latest/meta-data/placement/availability-zone-id": "use1-az4",
+		nic + "/vpc-id": "vpc-1", nic + "/subnet-id": cmp.Or(f.subnet, "subnet-a"),
 	}[r.URL.Path]
 	body, _ := io.ReadAll(r.Body)
 	form, _ := url.ParseQuery(string(body))
@@ -160,6 +160,7 @@ func TestDiagnoseRoute(t *testing.T) {
 			url: "s3://wal", address: netip.MustParseAddr("10.0.0.5"), verdict: backends.Warning,
 			want: "interface endpoint",
 		},
+		"other AZ":     {url: "s3://wal--use1-az5--x-s3", verdict: backends.Problem, want: "this host is in use1-az4"},
 		"other region": {url: "s3://wal?region=eu-west-1", verdict: backends.Warning, want: "do not cross regions"},
 		"route tables denied": {
 			url: express, ec2: &fakeEC2{deniedAction: "DescribeRouteTables"}, verdict: backends.Warning,
@@ -198,7 +199,7 @@ func TestDiagnoseRoute(t *testing.T) {
 			if ec2.hangs {
 				imdsTimeout = time.Millisecond
 			}
-			f := diagnoseRoute(t.Context(), o, func(context.Context, string, string) ([]netip.Addr, error) {
+			f := diagnoseRoute(t.Context(), o, true, func(context.Context, string, string) ([]netip.Addr, error) {
 				return []netip.Addr{cmp.Or(c.address, publicAddress)}, nil
 			}, imdsTimeout)
 			require.Equal(t, c.verdict, f.Verdict, f.Detail)

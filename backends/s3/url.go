@@ -1,10 +1,12 @@
 package s3
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -77,6 +79,9 @@ func (o *Options) validate() error {
 	if o.Bucket == "" {
 		return errors.New("no bucket")
 	}
+	if err := o.checkName(o.Region); err != nil {
+		return err
+	}
 	if err := backends.CheckDir(o.Prefix); err != nil {
 		return fmt.Errorf("prefix: %w", err)
 	}
@@ -111,10 +116,33 @@ func printable(s string) bool {
 
 // ZoneID returns the id of the zone of an S3 Express bucket, such as use1-az4. It is empty for other buckets.
 func (o Options) ZoneID() string {
-	base, express := strings.CutSuffix(o.Bucket, "--x-s3")
-	at := strings.LastIndex(base, "--")
-	if !express || at < 1 {
-		return ""
+	name, _ := backends.ParseS3Name(o.Bucket) // An invalid name has no zone.
+	return name.ZoneID
+}
+
+// awsPlace matches a region or zone ID in an AWS host name or ARN.
+var awsPlace = regexp.MustCompile(`[a-z]{2}(-gov)?-[a-z]+-\d+|[a-z]+\d+-([a-z]+\d+-)?az\d+`)
+
+// checkName compares the facts in the bucket's name with the other options, and with a region from any source.
+func (o Options) checkName(region string) error {
+	name, err := backends.ParseS3Name(o.Bucket)
+	if err != nil {
+		return err
 	}
-	return base[at+2:]
+	places := map[string][]string{"region": {region}, "kms_key": awsPlace.FindAllString(o.KMSKey, 1)}
+	if strings.Contains(o.Endpoint, ".amazonaws.com") {
+		// The ID of a VPC endpoint precedes the service's name.
+		_, service, _ := strings.Cut(o.Endpoint, "s3")
+		places["endpoint"] = awsPlace.FindAllString(service, -1)
+	}
+	if !strings.HasPrefix(o.KMSKey, "arn:") {
+		delete(places, "kms_key")
+	}
+	for _, parameter := range slices.Sorted(maps.Keys(places)) {
+		if i := slices.IndexFunc(places[parameter], name.Contradicts); i >= 0 {
+			return fmt.Errorf("%s names %s, but the bucket's name says %s", parameter, places[parameter][i],
+				cmp.Or(name.ZoneID, name.RegionCode))
+		}
+	}
+	return nil
 }

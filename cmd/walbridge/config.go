@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -85,11 +86,12 @@ func loadConfig(path string) (*config.Config, error) {
 }
 
 // openZones returns lazily opened buckets for commands that access storage without a daemon.
-func openZones(zones []config.Zone) []backends.Zone {
+func openZones(ctx context.Context, zones []config.Zone) []backends.Zone {
 	var opened []backends.Zone
 	for _, z := range zones {
 		bucket := registry.OpenLazy(z.URL, time.Minute, slog.New(slog.DiscardHandler))
 		opened = append(opened, backends.Zone{Name: z.Name, Bucket: bucket})
+		go watchBucket(ctx, opened[len(opened)-1])
 	}
 	return opened
 }

@@ -59,7 +59,7 @@ func (k *kafkaFlags) addFlags(cmd *cobra.Command) {
 }
 
 func (k *kafkaFlags) newClient() (*kgo.Client, error) {
-	client, err := kafkaclient.New(k.bootstrap, k.properties)
+	client, err := kafkaclient.New(k.bootstrap, k.properties, kgo.WithHooks(&brokerWatcher{warnf: warnf}))
 	if err != nil {
 		return nil, exitError{exitUsage, err}
 	}

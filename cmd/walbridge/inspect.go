@@ -98,6 +98,7 @@ func inspect(ctx context.Context, w io.Writer, target string, output outputForma
 		return err
 	}
 	defer bucket.Close()
+	go watchBucket(ctx, backends.Zone{Name: backends.RedactURL(bucketURL), Bucket: bucket})
 	objects, corrupt, skipped := 0, 0, 0
 	report := func(name string) error {
 		r, err := inspectObject(ctx, bucket, name, depth)

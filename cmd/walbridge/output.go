@@ -72,6 +72,8 @@ func size[N int64 | uint64](n N) string {
 	return fmt.Sprintf("%d bytes", n)
 }
 
+const eraseLine = "\r\x1b[2K"
+
 // showProgress redraws a status line until stop is called. It has no effect unless w is a terminal.
 func showProgress(w io.Writer, line func() string) (stop func()) {
 	f, ok := w.(*os.File)
@@ -82,7 +84,6 @@ func showProgress(w io.Writer, line func() string) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		const eraseLine = "\r\x1b[2K"
 		for tick := time.NewTicker(500 * time.Millisecond); ; {
 			select {
 			case <-ctx.Done():

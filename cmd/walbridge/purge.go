@@ -76,7 +76,7 @@ func (o *purgeOptions) run(ctx context.Context, w io.Writer) error {
 		}
 		before = time.Now().AddDate(1, 0, 0) // The broker's clock may have been ahead.
 	}
-	opts := gc.Options{ClusterID: c.ClusterID, BrokerID: o.broker, Quorum: c.Quorum, Zones: openZones(c.Buckets())}
+	opts := gc.Options{ClusterID: c.ClusterID, BrokerID: o.broker, Quorum: c.Quorum, Zones: openZones(ctx, c.Buckets())}
 	for _, z := range opts.Zones {
 		defer z.Bucket.Close()
 	}

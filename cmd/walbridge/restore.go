@@ -9,7 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/recovery"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
@@ -120,7 +122,8 @@ func (f *recoveryFlags) addFlags(cmd *cobra.Command) {
 func (f *recoveryFlags) load(ctx context.Context, stderr io.Writer) (recovery.Job, error) {
 	c, err := f.config.load(ctx)
 	progress := func(line func() string) func() { return showProgress(stderr, line) }
-	return recovery.Job{Config: c, Open: openZones, Progress: progress, LeaderEpochs: f.leaderEpochs}, err
+	open := func(zones []config.Zone) []backends.Zone { return openZones(ctx, zones) }
+	return recovery.Job{Config: c, Open: open, Progress: progress, LeaderEpochs: f.leaderEpochs}, err
 }
 
 // finishRecovery prints the result of a restore or export and returns the command's error.

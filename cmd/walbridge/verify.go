@@ -74,7 +74,7 @@ func (o *verifyOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	buckets := openZones(c.Buckets())
+	buckets := openZones(cmd.Context(), c.Buckets())
 	for _, z := range buckets {
 		defer z.Bucket.Close()
 	}

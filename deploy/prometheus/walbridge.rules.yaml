@@ -36,6 +36,19 @@ groups:
         labels: {severity: info}
         annotations: {summary: "The broker at {{ $labels.instance }} is stopped, or its agent is not connected"}
 
+      # Compares the avoided share with that of the past day. A broker whose traffic has fallen may stop relaying.
+      - alert: WalbridgeSavingLost
+        expr: |
+          1 - sum by (instance) (rate(walbridge_relay_cross_az_bytes_total[10m]))
+                / sum by (instance) (rate(walbridge_relay_replicated_bytes_total[10m]))
+            < 0.5 * (1 - sum by (instance) (rate(walbridge_relay_cross_az_bytes_total[1d]))
+                / sum by (instance) (rate(walbridge_relay_replicated_bytes_total[1d])) > 0.2)
+          and sum by (instance) (rate(walbridge_relay_replicated_bytes_total[10m]))
+            > 0.5 * sum by (instance) (rate(walbridge_relay_replicated_bytes_total[1d]))
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The broker at {{ $labels.instance }} has lost over half of its saving"}
+
       - alert: WalbridgeNegativeSavings
         expr: -sum(walbridge_relay_saved_dollars_per_hour) > 0
         for: 1h

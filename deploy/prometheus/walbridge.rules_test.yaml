@@ -10,6 +10,10 @@ tests:
       - {series: 'walbridge_quorum_breaker_open{instance="a", zone="zone-b"}', values: '0x120'}
       - {series: 'walbridge_relay_record_bytes_total{path="store"}', values: '0+48000x120'}
       - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="store_timeout"}', values: '0+12000x120'}
+      - {series: 'walbridge_relay_replicated_bytes_total{instance="a"}', values: '0+1000x120'}
+      - {series: 'walbridge_relay_cross_az_bytes_total{instance="a"}', values: '0+10x80 1800+1000x39'}
+      - {series: 'walbridge_relay_replicated_bytes_total{instance="b"}', values: '0+1000x120'}
+      - {series: 'walbridge_relay_cross_az_bytes_total{instance="b"}', values: '0+1000x120'}
       - {series: 'walbridge_relay_failing{instance="a"}', values: '1x120'}
       - {series: 'walbridge_relay_failing{instance="b"}', values: '0x120'}
       - {series: 'walbridge_relay_agent_connected{instance="a"}', values: '0x120'}
@@ -64,6 +68,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: info, instance: a}
             exp_annotations: {summary: "The broker at a is stopped, or its agent is not connected"}
+      - alertname: WalbridgeSavingLost
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations: {summary: "The broker at a has lost over half of its saving"}
       - alertname: WalbridgeNegativeSavings
         eval_time: 2h
         exp_alerts:

@@ -3,20 +3,29 @@
 package daemon_test
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
+	"runtime"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
-	"github.com/walbridge/walbridge/integration/harness/socketdir"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/rpc"
 )
 
 // nobody is the uid and gid of an unprivileged user.
@@ -35,28 +44,64 @@ func TestSocketLifecycle(t *testing.T) {
 	require.NoFileExists(t, d.Socket())
 }
 
-func TestPeerCredentials(t *testing.T) {
+// dialAs connects with a user's credentials, and as a member of the socket's group.
+func dialAs(t *testing.T, uid uintptr, socket string) *grpc.ClientConn {
+	dial := func(context.Context, string) (conn net.Conn, err error) {
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			runtime.LockOSThread() // The raw calls change only this thread, which ends with the goroutine.
+			_, _, _ = syscall.RawSyscall(syscall.SYS_SETRESGID, nobody, nobody, nobody)
+			_, _, _ = syscall.RawSyscall(syscall.SYS_SETRESUID, uid, uid, uid)
+			conn, err = net.Dial("unix", socket)
+		}()
+		<-done
+		return conn, err
+	}
+	conn, err := grpc.NewClient("passthrough:///daemon", grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	require.NoError(t, err)
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+// TestSocketAuthorization calls every method of the daemon as the broker, as root and as a monitoring user.
+func TestSocketAuthorization(t *testing.T) {
 	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("requires root to connect as another user")
 	}
-	// The repository may not be readable by other users.
-	binary := filepath.Join(socketdir.New(t), "walbridge")
-	fixture.Run(t, "install", "--mode=755", daemonBinary(t), binary)
-	d := startDaemon(t, fmt.Sprintf("socket: {mode: \"0660\", group: %d, allow_users: [4711]}\n", nobody))
-	statusAsNobody := func(exitCode int) {
-		t.Helper()
-		cmd := exec.CommandContext(t.Context(), binary, statusCommand(d.Target())...)
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
-		out, err := cmd.CombinedOutput()
-		require.Equal(t, exitCode, cmd.ProcessState.ExitCode(), "%v: %s", err, out)
+	const broker, getStatus = 4711, walbridgev1.WalService_GetStatus_FullMethodName
+	d := startDaemon(t, fmt.Sprintf("socket: {mode: \"0660\", group: %d, broker_user: \"%d\"}\n", nobody, broker))
+	call := func(ctx context.Context, conn *grpc.ClientConn, method string) codes.Code {
+		return status.Code(conn.Invoke(ctx, method, &emptypb.Empty{}, &emptypb.Empty{}))
 	}
-	statusAsNobody(1)
-	awaitLog(t, d, "connection rejected", fmt.Sprintf(`peer="uid %d"`, nobody), "reason=not_allowed")
+	var methods []string
+	for _, file := range []protoreflect.FileDescriptor{walbridgev1.File_walbridge_v1_wal_proto, walbridgev1.File_walbridge_v1_relay_proto} {
+		service := file.Services().Get(0)
+		for i := range service.Methods().Len() {
+			methods = append(methods, fmt.Sprintf("/%s/%s", service.FullName(), service.Methods().Get(i).Name()))
+		}
+	}
+	ctx := fixture.Deadline(t, 2*time.Minute)
+	for _, uid := range []uintptr{nobody, broker, 0} {
+		conn := dialAs(t, uid, d.Socket())
+		for _, method := range methods {
+			code := call(ctx, conn, method)
+			require.NotEqual(t, codes.Unavailable, code, "uid %d calls %s", uid, method)
+			require.Equal(t, uid == nobody && method != getStatus, code == codes.PermissionDenied, "uid %d calls %s: %v", uid, method, code)
+		}
+	}
+	monitor := dialAs(t, nobody, d.Socket())
+	require.Equal(t, codes.OK, call(ctx, monitor, getStatus))
+	require.Equal(t, codes.OK, call(ctx, monitor, "/grpc.health.v1.Health/Check"))
+	require.Equal(t, codes.PermissionDenied, call(metadata.AppendToOutgoingContext(ctx, rpc.BrokerKey, ""), monitor, getStatus),
+		"a status request must not set the daemon's identity")
 
-	editConfig(t, d, "allow_users: [4711]", fmt.Sprintf("allow_groups: [%d]", nobody))
-	reload(t, d, "socket.allow_groups socket.allow_users")
-	statusAsNobody(0)
+	editConfig(t, d, fmt.Sprintf(`"%d"`, broker), fmt.Sprintf(`"%d"`, nobody))
+	reload(t, d, "socket.broker_user")
+	const report = walbridgev1.WalService_ReportAgent_FullMethodName
+	require.Equal(t, codes.PermissionDenied, call(ctx, dialAs(t, broker, d.Socket()), report))
+	require.NotEqual(t, codes.PermissionDenied, call(ctx, dialAs(t, nobody, d.Socket()), report))
 }
 
 func TestProfilesAreOnlyOnAdminSocket(t *testing.T) {

@@ -29,7 +29,7 @@ import (
 )
 
 func TestFailover(t *testing.T) {
-	w := startWorkload(t, kafka.Config{OneController: true}, 1, 1)
+	w := startWorkload(t, testbed.Config{Kafka: kafka.Config{OneController: true}}, 1, 1)
 	first, second, third := w.Zones[0], w.Zones[1], w.Zones[2]
 	all := func(z *testbed.Zone) []int { return slices.Repeat([]int{z.Broker.ID}, len(w.partitions)) }
 	for _, topic := range workloadTopics { // This common default takes effect while a partition has two replicas.
@@ -74,7 +74,13 @@ func TestFailover(t *testing.T) {
 
 	w.run(t, "broker without durable acks", func(t *testing.T) {
 		first.Broker.Properties[durableAcksKey] = "false"
-		start(t, first)
+		require.NoError(t, first.Daemon.Start(t.Context()))
+		require.Error(t, first.Broker.Start(t.Context()), "it would skip the recovery of its logs")
+		require.Positive(t, countLogged(t, first.Broker, "this-log-requires-walbridge-durable-acks"))
+		for _, marker := range logFiles(t, first, "*", markerFile) {
+			require.NoError(t, os.Remove(marker))
+		}
+		require.NoError(t, first.Broker.Start(t.Context()))
 		_, err := w.failover(t.Context(), second, "--to=1")
 		require.ErrorContains(t, err, "target 1 is not a live broker that runs the agent")
 		fixture.Eventually(t, "status reports the broker", func(ctx context.Context) error {
@@ -134,7 +140,7 @@ func (w *workload) awaitPartitions(ctx context.Context, expected func(kadm.Parti
 
 // TestEmptyDiskRecovery wipes the disks of a combined broker and controller, which must recover without an operator.
 func TestEmptyDiskRecovery(t *testing.T) {
-	w := startWorkload(t, kafka.Config{LogDirs: 2}, 1, 1, 2)
+	w := startWorkload(t, testbed.Config{Kafka: kafka.Config{LogDirs: 2}}, 1, 1, 2)
 	z := w.Zones[0]
 	w.run(t, "all disks", func(t *testing.T) { restartWithout(t, z, z.Broker.LogDirs...) })
 	w.run(t, "one JBOD disk", func(t *testing.T) { restartWithout(t, z, z.Broker.LogDirs[1]) })
@@ -144,7 +150,10 @@ func TestEmptyDiskRecovery(t *testing.T) {
 // TestDurabilityChaos injects every fault once in random order, and repeats this for MINUTES in the soak tier. One
 // bucket is unreachable during every other fault, and one loses its contents. All brokers are controllers too.
 func TestDurabilityChaos(t *testing.T) {
-	c := chaos{startWorkload(t, kafka.Config{LogDirs: 2}, 1, 2, 3), rand.New(rand.NewPCG(sim.Seed(t), 0))}
+	cfg := testbed.Config{Kafka: kafka.Config{LogDirs: 2}, DaemonYAML: "retention: 1m\n", Prepare: withStallAgent(t)}
+	c := chaos{startWorkload(t, cfg, 1, 2, 3), rand.New(rand.NewPCG(sim.Seed(t), 0)), new(int64)}
+	require.NoError(t, c.CreateTopicOn(t.Context(), expiringTopic, map[string]string{"retention.ms": "1000"}, []int32{1}))
+	c.expireLog(t, nil)
 	faults := []struct {
 		name   string
 		inject func(*testing.T, *testbed.Zone)
@@ -155,6 +164,9 @@ func TestDurabilityChaos(t *testing.T) {
 		{"reassignment", c.reassign},
 		{"failover", c.failOver},
 		{"dynamic configuration", c.reconfigure},
+		{"expired log", c.expireLog},
+		{"deselected topics", c.deselect},
+		{"failback with stalled metadata", c.stallMetadata},
 	}
 	c.awaitRebuild(t)
 	end := time.Now()
@@ -177,15 +189,18 @@ func TestDurabilityChaos(t *testing.T) {
 			require.NoError(t, c.ExitErr())
 		}
 	}
+	c.expireLog(t, nil)
 	c.verify(t)
 	c.awaitRebuild(t)
 }
 
-const diskLoss = "disk loss"
+const diskLoss, expiringTopic = "disk loss", "durable-expiring"
 
 type chaos struct {
 	*workload
 	random *rand.Rand
+	// expiringEnd is the end offset of expiringTopic.
+	expiringEnd *int64
 }
 
 // randomLeader returns the zone that leads a random partition.
@@ -295,4 +310,34 @@ func (c chaos) reconfigure(t *testing.T, z *testbed.Zone) {
 		time.Sleep(time.Duration(c.random.Int64N(int64(2 * time.Second))))
 	}
 	z.Broker.Properties[enableKey], z.Broker.Properties[topicsKey] = "false", ""
+}
+
+// expireLog appends to a log, and waits until it is empty. The faults that follow must not reset its offsets.
+func (c chaos) expireLog(t *testing.T, _ *testbed.Zone) {
+	const records = 10
+	produceAt(t, newClient(t, c.Cluster), expiringTopic, *c.expiringEnd, records)
+	*c.expiringEnd += records
+	fixture.Eventually(t, "the records have expired", func(ctx context.Context) error {
+		starts, err := c.Admin().ListStartOffsets(ctx, expiringTopic)
+		return cmp.Or(err, fixture.ErrorUnless(starts[expiringTopic][0].Offset == *c.expiringEnd, "%v", starts))
+	})
+}
+
+// deselect ends durable acks for a while, and waits until the records of that time are backfilled.
+func (c chaos) deselect(t *testing.T, z *testbed.Zone) {
+	for _, topics := range []string{"other", "durable-.*"} {
+		require.NoError(t, kafka.Configure(t.Context(), c.Admin(), []kadm.AlterConfig{kafka.Setting(topicsKey, topics)}))
+		awaitMarker(t, z, "durable-*", topics != "other")
+		awaitProgress(t, c.producers...)
+	}
+	for _, each := range c.Zones {
+		awaitBackfill(t, each)
+	}
+}
+
+func (c chaos) stallMetadata(t *testing.T, z *testbed.Zone) {
+	target := c.Zones[z.Broker.ID%len(c.Zones)]
+	c.failOverAndBack(t, z, target, func() { awaitProgress(t, c.producers...) })
+	time.Sleep(3 * time.Second)
+	start(t, target)
 }

@@ -33,6 +33,9 @@ import (
 const (
 	durableAcksKey  = "walbridge.durable.acks.enable"
 	maxBacklogBytes = 4 << 20
+	markerFile      = "this-log-requires-walbridge-durable-acks.txnindex"
+	// shortRetention lets GC delete the sections of expired records after about two minutes.
+	shortRetention = "retention: 1m\npool: {max_item_age: 1s}\ncombine: {object_age: 1s}\ntimeouts: {copy: 5s}\n"
 )
 
 // outage makes a bucket reset every connection until it is healed.
@@ -101,7 +104,13 @@ func stopAndVerify(t *testing.T, producers ...*load.Steady) {
 // awaitSessionExpiry waits until the controller has fenced the broker.
 func awaitSessionExpiry(t *testing.T, c *fixture.Cluster, b *kafka.Broker) {
 	t.Helper()
-	client, err := kafka.NewClient([]string{peerOf(c, b).Address()})
+	awaitFenced(t, peerOf(c, b), b)
+}
+
+// awaitFenced waits until the witness's metadata omits a broker.
+func awaitFenced(t *testing.T, witness, b *kafka.Broker) {
+	t.Helper()
+	client, err := kafka.NewClient([]string{witness.Address()})
 	require.NoError(t, err)
 	defer client.Close()
 	seed := client.SeedBrokers()[0]

@@ -63,6 +63,7 @@ func TestRecoveryAfterRestart(t *testing.T) {
 		}
 	})
 	t.Run("all segments are empty", func(t *testing.T) { testEmptySegments(t, n) })
+	t.Run("a repair that loses records saves them", func(t *testing.T) { testSavedSegments(t, n) })
 	t.Run("an operator accepts a loss", func(t *testing.T) { testAcceptedLoss(t, n) })
 	t.Run("slow start with dynamic topics", func(t *testing.T) {
 		n.configure(t, topicsKey, "durable-.*")
@@ -92,7 +93,7 @@ func TestRecoveryAfterRestart(t *testing.T) {
 		n.configure(t, topicsKey, "none")
 		n.checkRejected(t, topics[1])
 		n.checkRejected(t, elected)
-		require.FileExists(t, filepath.Join(n.broker.LogDirs[0], elected+"-0", "walbridge-durable-acks"))
+		require.FileExists(t, filepath.Join(n.broker.LogDirs[0], elected+"-0", markerFile))
 		n.configure(t, lingerKey, "10")
 		n.checkRecovered(t, topics)
 	})
@@ -159,6 +160,35 @@ func testEmptySegments(t *testing.T, n *node) {
 		require.NoError(t, fetches.Err())
 		require.Equal(t, offset, fetches.Records()[0].Offset)
 	}
+}
+
+// testSavedSegments damages the first segment of a log whose last records only the broker has.
+func testSavedSegments(t *testing.T, n *node) {
+	const topic = "durable-saved"
+	ctx, z := fixture.Deadline(t, 3*time.Minute), n.cluster.Zones[0]
+	createTopic(t, n.cluster, topic, 1)
+	producer := newClient(t, n.cluster, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DisableIdempotentWrite())
+	for i := range 2 * acked {
+		if i == acked {
+			n.configure(t, topicsKey, "none")
+			awaitMarker(t, z, topic, false)
+		}
+		require.NoError(t, producer.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: make([]byte, 300_000)}).FirstErr())
+	}
+	n.daemon.Kill()
+	n.configure(t, topicsKey, "durable-.*")
+	awaitMarker(t, z, topic, true)
+	require.NoError(t, n.broker.Stop(ctx)) // The high watermark is in its checkpoint.
+	segments := logFiles(t, z, topic+"-0", "*.log")
+	last := fixture.ReadFile(t, segments[len(segments)-1])
+	require.NoError(t, errors.Join(os.Truncate(segments[0], 0), n.daemon.Start(ctx), n.broker.Start(ctx)))
+
+	setting := n.awaitBlocked(t, `offsets 10 to 19 .* set (\S+)=(\S+)`)
+	n.configure(t, setting[1], setting[2])
+	n.checkRecovered(t, []string{topic})
+	saved := logFiles(t, z, topic+"-0", "walbridge-discarded-*/*.log")
+	require.Len(t, saved, len(segments)-1)
+	require.True(t, last == fixture.ReadFile(t, saved[len(saved)-1]), "the last segment is intact")
 }
 
 // testAcceptedLoss forges a claim whose high watermark is above the stored records, as after an incomplete backfill.

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -22,7 +23,6 @@ import (
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
-	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
@@ -59,10 +59,13 @@ func (c checksums) add(r *kgo.Record) bool {
 }
 
 // startWorkload starts the cluster and its clients. Each topic has one partition per given leader.
-func startWorkload(t *testing.T, cfg kafka.Config, leaders ...int32) *workload {
-	cfg.Properties = map[string]string{durableAcksKey: "true", "broker.heartbeat.interval.ms": "500"}
+func startWorkload(t *testing.T, cfg testbed.Config, leaders ...int32) *workload {
+	cfg.Upload, cfg.Kafka.Properties = "durable-.*", map[string]string{
+		durableAcksKey: "true", "broker.heartbeat.interval.ms": "500",
+		"log.retention.check.interval.ms": "1000", "log.initial.task.delay.ms": "1000",
+	}
 	w := &workload{
-		Cluster:    fixture.Start(t, testbed.Config{Upload: "durable-.*", Kafka: cfg}),
+		Cluster:    fixture.Start(t, cfg),
 		partitions: load.Partitions(len(leaders), workloadTopics...), consumed: checksums{},
 	}
 	for _, topic := range workloadTopics {
@@ -140,9 +143,11 @@ func (w *workload) failover(ctx context.Context, from *testbed.Zone, args ...str
 	cmd := exec.CommandContext(ctx, binary, "failover", "--output", "json", "--timeout", "2m",
 		"--broker", strconv.Itoa(from.Broker.ID), "--bootstrap-server", peerOf(w.Cluster, from.Broker).Address())
 	cmd.Args = append(cmd.Args, args...)
-	out, err := cmd.CombinedOutput() // It is valid JSON only if there is no progress output.
+	var warnings strings.Builder
+	cmd.Stderr = &warnings
+	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s", err, out)
+		return nil, fmt.Errorf("%w: %s%s", err, out, &warnings)
 	}
 	var report struct{ Partitions []struct{ Target int } }
 	err = json.Unmarshal(out, &report)

@@ -167,10 +167,11 @@ func (s *noHarmSuite) testDynamicTopics(t *testing.T) {
 	require.Equal(t, []string{"wal-.*"}, awaitIdle(t, s.Cluster, rf1Topic, rf2Topic).Topics)
 }
 
-// testInvalidConfig requires the agent to ignore an invalid value, and Kafka to apply the rest of the same request.
+// testInvalidConfig requires the agent to ignore an invalid value, and Kafka to apply the rest of the same request. A
+// value that refers to a config provider is not validated in advance.
 func (s *noHarmSuite) testInvalidConfig(t *testing.T) {
-	const message = "keeping the previous one: Invalid value a(b for configuration " + topicsKey
-	s.alterConfig(t, topicsKey+"=a(b", "log.cleaner.threads=2")
+	const message = "keeping the previous one: Invalid value ${a(b for configuration " + topicsKey
+	s.alterConfig(t, topicsKey+"=${a(b", "log.cleaner.threads=2")
 	defer s.alterConfig(t, topicsKey, "log.cleaner.threads")
 	awaitLogLines(t, s.leader, message, 1)
 	produce(t, s.Cluster, rf1Topic)

@@ -55,10 +55,9 @@ const ArchiveName = "archive"
 
 // Socket configures access to a unix socket.
 type Socket struct {
-	Mode        Mode     `yaml:"mode"`
-	Group       string   `yaml:"group"`
-	AllowUsers  []string `yaml:"allow_users"`
-	AllowGroups []string `yaml:"allow_groups"`
+	Mode       Mode   `yaml:"mode"`
+	Group      string `yaml:"group"`
+	BrokerUser string `yaml:"broker_user"`
 }
 
 // Limits bounds the daemon's memory and connections.

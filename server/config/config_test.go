@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -68,6 +69,23 @@ func TestOnlyZonesAreRequired(t *testing.T) {
 	require.Equal(t, "us-east-1a", c.ZoneOf("us-east-1b"))
 }
 
+func TestBucketNamesMatchTheZones(t *testing.T) {
+	for zones, want := range map[string]string{
+		"use1-az4 a--use1-az4--x-s3 use1-az5 b--use1-az4--x-s3":        "a bucket in use1-az5, but its name says use1-az4",
+		"use1-az4 a--use1-az5--x-s3 use1-az5 b--use1-az4--x-s3":        "a bucket in use1-az4",
+		"a a--usw2-lax1-az1--x-s3 b b--usw2-lax1-az1--xa-s3":           "both are in usw2-lax1-az1",
+		"us-west-2a a--use1-az4--x-s3 b b":                             "a bucket in us-west-2a",
+		"a a--use1-az4--x-s3 b b-111122223333-eu-west-1-an":            "in the same region as the bucket of a",
+		"a arn:aws:s3express:us-east-1:1:bucket/a--use1-az4--x-s3 b b": "not its ARN",
+	} {
+		f := strings.Fields(zones)
+		_, err := parse(fmt.Sprintf(`zones: [{name: %s, url: "s3://%s"}, {name: %s, url: "s3://%s"}]`, f[0], f[1], f[2], f[3]))
+		require.ErrorContains(t, err, want, zones)
+	}
+	_, err := parse(valid + "archive: s3://a--use1-az4--x-s3\n")
+	require.ErrorContains(t, err, "a regional bucket")
+}
+
 func TestEnvironmentOverrides(t *testing.T) {
 	shared := valid[strings.Index(valid, "listen:"):] // without the identity
 	c := mustParse(t, shared, "WALBRIDGE_CLUSTER_ID=other", "WALBRIDGE_BROKER_ID=7", "WALBRIDGE_LOCAL_ZONE=b")
@@ -127,8 +145,8 @@ func TestParseErrors(t *testing.T) {
 		{"integer overflow", replace("broker_id: 1", "broker_id: 99999999999"),
 			[]string{"w.yaml:2:12", "broker_id", "0 or more"}},
 		{"list instead of scalar", add("log: {level: [debug]}"), []string{"w.yaml:3:14", "log.level", "debug, info"}},
-		{"scalar instead of list", add("socket: {allow_users: kafka}"),
-			[]string{"w.yaml:3:23", "socket.allow_users", `"kafka"`, "a list of user names"}},
+		{"list instead of scalar", add("socket: {broker_user: [a]}"),
+			[]string{"w.yaml:3:23", "socket.broker_user", "a user's name"}},
 		{"scalar instead of section", add("pool: 4"), []string{"w.yaml:3:7", "pool", `"4"`, "min_depth, max_depth"}},
 		{"a key without its section", replace("combine:\n", ""), []string{"w.yaml:11:3", "such as combine:"}},
 		{"duplicate key", add("broker_id: 2"), []string{"w.yaml:3:1", "broker_id"}},
@@ -165,8 +183,6 @@ func TestParseErrors(t *testing.T) {
 			[]string{"w.yaml:3:9", "listen", "at most 107 bytes, this one has 108"}},
 		{"admin socket path too long", add("admin_listen: unix:///" + strings.Repeat("x", 107)),
 			[]string{"w.yaml:3:15", "admin_listen", "at most 107 bytes, this one has 108"}},
-		{"invalid list item", add("socket:\n  allow_users:\n    - kafka\n    - {a: b}"),
-			[]string{"w.yaml:6:", "socket.allow_users", "a list of user names"}},
 		{"listen on TCP", replace("unix:///tmp/w.sock", "tcp://127.0.0.1:1"), []string{"w.yaml:3:9", "unix:///absolute/path"}},
 		{"world-writable socket", add("socket: {mode: 0666}"), []string{"w.yaml:3:16", "0666", "others"}},
 		{"socket mode in letters", add("socket: {mode: rw}"), []string{"w.yaml:3:16", "octal"}},

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"regexp"
-	"strings"
 )
 
 var clusterIDs = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
@@ -26,7 +25,7 @@ func (c *Config) ZoneOf(rack string) (name string) {
 		if z.Name == rack || len(c.Zones) == 1 {
 			return z.Name
 		}
-		if rack != "" && strings.Contains(z.URL, "--"+rack+"--x-s3") {
+		if rack != "" && s3Name(z.URL).ZoneID == rack {
 			name = z.Name
 		}
 	}

@@ -66,10 +66,9 @@ var Keys = []Key{
 		Doc: "The file mode of the `listen` socket. With socket activation, it must equal the unit's `SocketMode=`."},
 	{Path: "socket.group", Valid: "a group's name or number, or empty for the daemon's own",
 		Doc: "The socket's group. The broker's user must be a member. With socket activation, also set the unit's `SocketGroup=`."},
-	{Path: "socket.allow_users", Default: "[]", Valid: "a list of user names or numbers", Reload: true,
-		Doc: "Users that may connect. If both lists are empty, only the file mode restricts access."},
-	{Path: "socket.allow_groups", Default: "[]", Valid: "a list of group names or numbers", Reload: true,
-		Doc: "Primary groups that may connect, in addition to `socket.allow_users`."},
+	{Path: "socket.broker_user", Default: "kafka", Valid: "a user's name in /etc/passwd, or number", Reload: true,
+		Doc: "The broker's user. Other members of the socket's group can only read the status. Root and the daemon's " +
+			"user have full access."},
 
 	{Path: "limits.inflight_bytes", Default: "128MiB", Valid: "at least limits.copy_bytes",
 		Doc: "The maximum total size of in-flight upload requests. At the limit, a new request is rejected, or " +

@@ -81,8 +81,8 @@ func TestSecretsFromTheEnvironment(t *testing.T) {
 
 func TestChanges(t *testing.T) {
 	text := strings.Replace(valid, "linger: 0s", "linger: 1ms", 1)
-	text += "log: {level: debug}\nsocket: {allow_users: [kafka]}\n"
+	text += "log: {level: debug}\nsocket: {broker_user: cp-kafka}\n"
 	applied, needRestart := Changes(mustParse(t, valid), mustParse(t, text))
-	require.Equal(t, []string{"log.level", "socket.allow_users"}, applied)
+	require.Equal(t, []string{"log.level", "socket.broker_user"}, applied)
 	require.Equal(t, []string{"combine.linger"}, needRestart)
 }

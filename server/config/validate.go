@@ -84,17 +84,47 @@ func (v *validator) checkZones(c *Config) {
 			"a bucket that no other zone uses, so that zones fail independently")
 		names[envName(z.Name)] = true
 	}
+	v.checkPlacement(c.Zones)
 	if c.Archive != "" {
 		v.checkBucket("$.archive", c.Archive, buckets, "a bucket that no zone uses")
+		v.require(s3Name(c.Archive).ZoneID == "", "$.archive", backends.RedactURL(c.Archive),
+			"a regional bucket: the archive has the only copy, and a directory bucket does not survive the loss of its AZ")
 	}
 	local := func(z Zone) bool { return z.Name == c.LocalZone }
 	v.require(c.LocalZone == "" || len(c.Zones) == 0 || slices.ContainsFunc(c.Zones, local), "$.local_zone", c.LocalZone)
+}
+
+// checkPlacement compares the AZ and the region in each bucket's name with its zone's name and the other buckets.
+func (v *validator) checkPlacement(zones []Zone) {
+	for i, z := range zones {
+		name := s3Name(z.URL)
+		at, shown := fmt.Sprintf("$.zones[%d].url", i), backends.RedactURL(z.URL)
+		v.require(!name.Contradicts(z.Name), at, shown,
+			fmt.Sprintf("a bucket in %s, but its name says %s", z.Name, cmp.Or(name.ZoneID, name.RegionCode)))
+		for _, earlier := range zones[:i] {
+			other := s3Name(earlier.URL)
+			v.require(name.ZoneID == "" || name.ZoneID != other.ZoneID, at, shown, fmt.Sprintf(
+				"in another AZ than the bucket of %s, so that zones fail independently; both are in %s", earlier.Name, name.ZoneID))
+			v.require(name.RegionCode == "" || other.RegionCode == "" || name.RegionCode == other.RegionCode, at, shown,
+				fmt.Sprintf("in the same region as the bucket of %s: traffic between regions is charged", earlier.Name))
+		}
+	}
+}
+
+// s3Name returns the facts in the name of an S3 bucket, and none for any other URL.
+func s3Name(bucketURL string) (name backends.S3Name) {
+	if u, err := url.Parse(bucketURL); err == nil && u.Scheme == "s3" {
+		name, _ = backends.ParseS3Name(u.Host) // checkBucket reports the error.
+	}
+	return name
 }
 
 // checkBucket validates a bucket URL and appends its failure domain to used.
 func (v *validator) checkBucket(at, storeURL string, used []string, uniqueHint string) []string {
 	u, err := url.Parse(storeURL)
 	shown := backends.RedactURL(storeURL)
+	v.require(!strings.HasPrefix(strings.TrimPrefix(storeURL, "s3://"), "arn:"), at, shown,
+		"s3:// and the name or alias of a bucket or access point, not its ARN")
 	v.require(err == nil && u.Scheme != "", at, shown)
 	if err != nil {
 		return used

@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/daemon/socketauth"
 )
 
 // openListener returns the socket from systemd, or opens the configured one.
@@ -145,23 +144,14 @@ func removeStaleSocket(path string) error {
 	return os.Remove(path)
 }
 
-// ResolveAllowList resolves the names of users and groups that may connect.
-func ResolveAllowList(s config.Socket) (a socketauth.Allow, err error) {
-	for _, name := range s.AllowUsers {
-		id, err := lookupUserID(name)
-		if err != nil {
-			return socketauth.Allow{}, fmt.Errorf("socket.allow_users: %w", err)
-		}
-		a.UIDs = append(a.UIDs, id)
+// LookupBrokerUID resolves socket.broker_user. It returns root's ID if the default user does not exist, as in a container
+// whose broker has the daemon's user.
+func LookupBrokerUID(s config.Socket) (uint32, error) {
+	uid, err := lookupUserID(s.BrokerUser)
+	if err != nil && s.BrokerUser != config.Default().Socket.BrokerUser {
+		return 0, fmt.Errorf("socket.broker_user: %w", err)
 	}
-	for _, name := range s.AllowGroups {
-		id, err := LookupGroupID(name)
-		if err != nil {
-			return socketauth.Allow{}, fmt.Errorf("socket.allow_groups: %w", err)
-		}
-		a.GIDs = append(a.GIDs, id)
-	}
-	return a, nil
+	return uid, nil
 }
 
 func lookupUserID(name string) (uint32, error) {

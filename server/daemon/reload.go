@@ -41,24 +41,21 @@ func (r *reloader) run(ctx context.Context) {
 
 // reload applies all reloadable keys, or none if the file is invalid.
 func (r *reloader) reload() {
-	c, allow, err := r.read()
+	c, brokerUID, err := r.read()
 	if err != nil {
 		r.logger.Error("reload failed; keeping the current configuration", "err", err)
 		return
 	}
 	applied, needRestart := config.Changes(&r.running, c)
-	r.running.Log.Level, r.running.Socket.AllowUsers, r.running.Socket.AllowGroups =
-		c.Log.Level, c.Socket.AllowUsers, c.Socket.AllowGroups
+	r.running.Log.Level, r.running.Socket.BrokerUser = c.Log.Level, c.Socket.BrokerUser
 	r.level.Set(parseLevel(c.Log))
-	r.listener.SetAllow(allow)
+	r.listener.SetBrokerUID(brokerUID)
 	r.logger.Info("reloaded", "applied", strings.Join(applied, " "), "wait_for_restart", strings.Join(needRestart, " "))
 }
 
-func (r *reloader) read() (*config.Config, socketauth.Allow, error) {
-	c, err := r.load()
-	if err != nil {
-		return nil, socketauth.Allow{}, err
+func (r *reloader) read() (c *config.Config, brokerUID uint32, err error) {
+	if c, err = r.load(); err == nil {
+		brokerUID, err = LookupBrokerUID(c.Socket)
 	}
-	allow, err := ResolveAllowList(c.Socket)
-	return c, allow, err
+	return c, brokerUID, err
 }

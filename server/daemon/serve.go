@@ -58,7 +58,7 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 	if err != nil {
 		return err
 	}
-	allow, err := ResolveAllowList(c.Socket)
+	brokerUID, err := LookupBrokerUID(c.Socket)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
@@ -86,7 +86,7 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 		return err
 	}
 	l := socketauth.Listen(inner, socketauth.Options{
-		Allow: allow, Max: c.Limits.Connections, Logger: logger, Registerer: registry,
+		BrokerUID: brokerUID, Max: c.Limits.Connections, Logger: logger, Registerer: registry,
 	})
 	openBucket := func(z config.Zone, timeout time.Duration) backends.Bucket {
 		b := metered.Wrap(env.OpenBucket(z.URL, timeout, logger.With("zone", z.Name)), z.Name, registry)

@@ -83,6 +83,30 @@ func TestReadTails(t *testing.T) {
 	require.True(t, recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 11}).last.GetDone(), "the acceptance is stored")
 }
 
+// Once durable acks have ended, only the leader's disk has the whole log.
+func TestReadTailsAfterRelease(t *testing.T) {
+	r, s := start(t, nil), section(100)
+	recoverLog := func(l *walbridgev1.LocalLog) tail { return r.tails(t, l)[0] }
+	newDisk := func(epoch int32) tail {
+		return recoverLog(&walbridgev1.LocalLog{LeaderEpoch: epoch, Release: true, OnlyIfClaimed: true})
+	}
+	require.True(t, newDisk(9).last.GetDone(), "the partition has never had durable acks")
+	require.True(t, recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 4}).last.GetDone(), "that check has fenced nothing")
+	h := header(s)
+	h.Entries[0].BrokerEpoch = 9
+	_, err := r.copySections(t.Context(), h, 100, s)
+	require.NoError(t, err)
+
+	require.Equal(t, s, newDisk(5).batches, "the topic was deselected while its broker was down")
+	require.Empty(t, newDisk(6).batches, "durable acks have ended")
+	require.True(t, recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 7, EndOffset: 110}).last.GetDone())
+	require.Equal(t, s, newDisk(8).batches, "they had begun again")
+
+	got := recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 10, HasStaleReplica: true, StaleReplicaLacksDurableAcks: true})
+	require.True(t, got.last.GetDataLoss())
+	require.Contains(t, got.last.GetError(), "offsets 110 to 110 (and possibly later ones")
+}
+
 // An accepted gap in the middle of a log must never be taken for an upload that was in flight, which would end the log.
 func TestReadTailsAfterAcceptedGap(t *testing.T) {
 	r, s := start(t, nil), section(100)

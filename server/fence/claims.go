@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// concurrency limits the partitions whose claims are read or written at once.
-const concurrency = 32
+// Concurrency limits the partitions whose claims are read or written at once.
+const Concurrency = 32
 
 // ErrStaleLeader means that a later leader has claimed the partition.
 var ErrStaleLeader = errors.New("the leader epoch is fenced")
@@ -37,7 +37,10 @@ type Claim struct {
 	HighWatermark int64
 }
 
-const claimFormat, acceptedFormat = "%010d-%d-%d-%d", "%010d-accepted-%d"
+const (
+	claimFormat, acceptedFormat   = "%010d-%d-%d-%d", "%010d-accepted-%d"
+	releasedFormat, resumedFormat = "released-%d-%d", "resumed-%d"
+)
 
 func (c Claim) name() string {
 	return fmt.Sprintf(claimFormat, c.LeaderEpoch, c.Broker, c.BrokerEpoch, c.HighWatermark)
@@ -55,7 +58,14 @@ type History struct {
 	Accepted int32
 	// Committed is the high watermark that remained after that loss. It replaces those of all earlier claims.
 	Committed int64
+	// ReleasedBy is the last broker that ended durable acks. It is only valid if IsReleased.
+	ReleasedBy int32
+	// released and resumed count how often durable acks have ended, and have begun again afterwards.
+	released, resumed int64
 }
+
+// IsReleased reports whether a leader may have acknowledged records without durable acks since the last recovery.
+func (h History) IsReleased() bool { return h.released > h.resumed }
 
 // Check returns an error that wraps ErrStaleLeader if there is a claim after c.
 func (h History) Check(c Claim) error {
@@ -70,13 +80,15 @@ func (b Broker) partitionDir(p Partition) string {
 	return path.Join(b.Cluster, "partitions", p.String())
 }
 
-func (b Broker) history(ctx context.Context, p Partition) (History, error) {
+// History lists the directory of a partition.
+func (b Broker) History(ctx context.Context, p Partition) (History, error) {
 	h := History{Accepted: -1}
 	for object, err := range b.Zones.List(ctx, b.partitionDir(p)) {
 		if err != nil {
 			return History{}, fmt.Errorf("list the claims of partition %s: %w", p, err)
 		}
 		var c Claim
+		var count int64
 		name := path.Base(object.Name)
 		n, _ := fmt.Sscanf(name, claimFormat, &c.LeaderEpoch, &c.Broker, &c.BrokerEpoch, &c.HighWatermark)
 		if n == 4 {
@@ -84,6 +96,10 @@ func (b Broker) history(ctx context.Context, p Partition) (History, error) {
 		} else if n, _ = fmt.Sscanf(name, acceptedFormat, &c.LeaderEpoch, &c.HighWatermark); n == 2 &&
 			cmp.Or(cmp.Compare(c.LeaderEpoch, h.Accepted), cmp.Compare(c.HighWatermark, h.Committed)) > 0 {
 			h.Accepted, h.Committed = c.LeaderEpoch, c.HighWatermark
+		} else if n, _ = fmt.Sscanf(name, releasedFormat, &count, &c.Broker); n == 2 && count > h.released {
+			h.released, h.ReleasedBy = count, c.Broker
+		} else if n, _ = fmt.Sscanf(name, resumedFormat, &count); n == 1 {
+			h.resumed = max(h.resumed, count)
 		}
 	}
 	slices.SortFunc(h.Claims, Claim.compare)
@@ -108,13 +124,13 @@ func (g *Guard) Claim(ctx context.Context, claims map[Partition]Claim) (map[Part
 	}
 	histories, earlier := map[Partition]History{}, map[int32]bool{}
 	group, groupCtx := errgroup.WithContext(ctx)
-	group.SetLimit(concurrency)
+	group.SetLimit(Concurrency)
 	for p, own := range claims {
 		group.Go(func() error {
 			if err := mark(groupCtx, g.Zones, path.Join(g.partitionDir(p), own.name()), g.owner); err != nil {
 				return err
 			}
-			h, err := g.history(groupCtx, p)
+			h, err := g.History(groupCtx, p)
 			if err == nil {
 				err = g.checkHost(groupCtx, p, h, own.BrokerEpoch)
 			}
@@ -159,4 +175,15 @@ func (g *Guard) checkHost(ctx context.Context, p Partition, h History, epoch int
 func (g *Guard) AcceptLoss(ctx context.Context, p Partition, leaderEpoch int32, committed int64) error {
 	name := fmt.Sprintf(acceptedFormat, leaderEpoch, committed)
 	return mark(ctx, g.Zones, path.Join(g.partitionDir(p), name), g.owner)
+}
+
+// Release records that the local broker ends a partition's durable acks. h is the result of its last claim.
+func (g *Guard) Release(ctx context.Context, p Partition, h History) error {
+	name := fmt.Sprintf(releasedFormat, max(h.released, h.resumed)+1, g.ID)
+	return mark(ctx, g.Zones, path.Join(g.partitionDir(p), name), g.owner)
+}
+
+// Resume records that a released partition has durable acks again. h is the result of the local broker's last claim.
+func (g *Guard) Resume(ctx context.Context, p Partition, h History) error {
+	return mark(ctx, g.Zones, path.Join(g.partitionDir(p), fmt.Sprintf(resumedFormat, h.released)), g.owner)
 }

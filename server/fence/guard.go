@@ -127,11 +127,11 @@ func (g *Guard) renewView(ctx context.Context, atLeast int64) error {
 
 func (g *Guard) checkEntries(ctx context.Context, v *view, entries []*framev1.Entry) error {
 	var group errgroup.Group
-	group.SetLimit(concurrency)
+	group.SetLimit(Concurrency)
 	for _, e := range entries {
 		if _, ok := v.histories.Load(partitionOf(e)); !ok {
 			group.Go(func() error {
-				h, err := g.history(ctx, partitionOf(e))
+				h, err := g.History(ctx, partitionOf(e))
 				if err == nil {
 					h.Claims = h.Claims[max(len(h.Claims)-1, 0):] // Only the last one can fence an upload.
 					v.histories.Store(partitionOf(e), h)

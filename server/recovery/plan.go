@@ -19,6 +19,10 @@ type localLog struct {
 	isFirstClaim bool
 	// isTakeover is set if another replica was the leader and is still assigned, as during a failover.
 	isTakeover bool
+	// mayLackAcks is set if the previous leader is known to have run without durable acks.
+	mayLackAcks bool
+	// isReleased is set if durable acks have ended since the last recovery, so that the store may lack any later record.
+	isReleased bool
 }
 
 // storedLog describes the stored records of a partition. The zero value is an empty store.
@@ -43,6 +47,8 @@ type plan struct {
 	lost, durable storedlog.Ranges
 	// acked is set if records below it may have been acknowledged, although the store does not show that.
 	acked int64
+	// isOpenEnded is set if only the previous leader's disk shows whether there are records after end.
+	isOpenEnded bool
 }
 
 // reconcile is the recovery policy: the history with the highest leader epoch wins, as between Kafka's replicas.
@@ -58,9 +64,6 @@ func reconcile(local localLog, stored storedLog) plan {
 			break
 		}
 	}
-	if local.isTakeover && local.isFirstClaim && local.end == 0 && len(stored.offsets) == 0 {
-		p.acked, stored.committed = 1, max(stored.committed, 1) // Only the other replica knows whether there are records.
-	}
 	epochs := local.usedEpochs()
 	common := commonEnd(epochs, local.end, stored.epochs)
 	p.from, p.end = local.end, local.end
@@ -71,6 +74,13 @@ func reconcile(local localLog, stored storedLog) plan {
 		}
 		p.appendTail(stored)
 		common = p.end
+	}
+	neverStored := local.isFirstClaim && local.end == 0 && len(stored.offsets) == 0
+	p.isOpenEnded = local.isTakeover && (local.mayLackAcks || neverStored) ||
+		local.isReleased && local.end == 0 && (local.isTakeover || p.end > 0)
+	if p.isOpenEnded {
+		p.acked = max(p.acked, p.end+1)
+		stored.committed = max(stored.committed, p.acked)
 	}
 	if p.end < stored.committed {
 		p.lost = p.lost.Add(storedlog.Range{First: p.end, Last: stored.committed - 1})

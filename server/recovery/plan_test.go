@@ -29,9 +29,22 @@ func TestReconcile(t *testing.T) {
 	}{
 		"new partition": {},
 		"failover from a leader without durable acks": {
-			local: localLog{isTakeover: true, isFirstClaim: true}, want: plan{lost: offsets(0, 1), acked: 1},
+			local: localLog{isTakeover: true, isFirstClaim: true}, want: plan{lost: offsets(0, 1), acked: 1, isOpenEnded: true},
 		},
-		"failover of an empty partition": {local: localLog{isTakeover: true}},
+		"failover with only the pin of a leader without durable acks": {
+			localLog{isTakeover: true, isFirstClaim: true}, storedLog{start: 500},
+			plan{from: 500, restart: true, end: 500, lost: offsets(500, 501), acked: 501, isOpenEnded: true},
+		},
+		"failover after durable acks have ended": {
+			localLog{isTakeover: true, mayLackAcks: true}, storedLog{epochs: first, offsets: all, committed: 100},
+			plan{end: 100, tail: all, lost: offsets(100, 101), acked: 101, isOpenEnded: true},
+		},
+		"new log after durable acks have ended": {
+			localLog{isReleased: true}, storedLog{epochs: first, offsets: all},
+			plan{end: 100, tail: all, lost: offsets(100, 101), acked: 101, isOpenEnded: true},
+		},
+		"empty partition after durable acks have ended": {local: localLog{isReleased: true}},
+		"failover of an empty partition":                {local: localLog{isTakeover: true}},
 		"empty disk": {
 			stored: storedLog{epochs: first, offsets: all, durable: offsets(0, 90), committed: 50},
 			want:   plan{end: 100, tail: all, durable: offsets(0, 90)},

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/walbridge/walbridge/backends"
@@ -53,7 +54,7 @@ func New(opts Options) *Recoverer {
 	return &Recoverer{opts, semaphore.NewWeighted(maxScans)}
 }
 
-// Send passes a response to the agent.
+// Send passes a response to the agent. It must be safe for concurrent use.
 type Send func(*walbridgev1.ReadTailsResponse) error
 
 // scope is the set of objects that may have records which a local log lacks.
@@ -80,12 +81,13 @@ type job struct {
 	// unread has the records that remain to be sent.
 	unread   catalog.Selection
 	finished bool
+	// isWaiting is set if the job has succeeded, and its last response waits for the record of a release or resumption.
+	isWaiting bool
 }
 
 // Recover implements ReadTails of wal.proto. Every topic_id must have 16 bytes.
 func (r *Recoverer) Recover(ctx context.Context, logs []*walbridgev1.LocalLog, send Send) error {
 	var jobs []*job
-	claims := map[fence.Partition]fence.Claim{}
 	for i, l := range logs {
 		j := &job{
 			LocalLog: l, index: uint32(i), send: send,
@@ -95,7 +97,15 @@ func (r *Recoverer) Recover(ctx context.Context, logs []*walbridgev1.LocalLog, s
 				HighWatermark: l.GetHighWatermark(),
 			},
 		}
-		jobs, claims[j.partition] = append(jobs, j), j.claim
+		jobs = append(jobs, j)
+	}
+	jobs, err := r.skipUnclaimed(ctx, jobs)
+	if err != nil {
+		return err
+	}
+	claims := map[fence.Partition]fence.Claim{}
+	for _, j := range jobs {
+		claims[j.partition] = j.claim
 	}
 	histories, err := r.opts.Guard.Claim(ctx, claims)
 	if err != nil {
@@ -107,11 +117,52 @@ func (r *Recoverer) Recover(ctx context.Context, logs []*walbridgev1.LocalLog, s
 	}
 	for s := noObjects; s <= allObjects; s++ {
 		batch := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.scope != s })
-		if err := r.recoverBatch(quorum.Bulk(ctx), s, batch); err != nil {
+		if err := errors.Join(r.recoverBatch(quorum.Bulk(ctx), s, batch), r.finishWaiting(ctx, batch)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// skipUnclaimed finishes the optional jobs whose partitions have no durable acks, and returns the others.
+func (r *Recoverer) skipUnclaimed(ctx context.Context, jobs []*job) ([]*job, error) {
+	err := forEach(jobs, func(j *job) error {
+		if !j.GetOnlyIfClaimed() {
+			return nil
+		}
+		h, err := r.opts.Guard.History(ctx, j.partition)
+		if j.finished = err == nil && (len(h.Claims) == 0 || h.IsReleased() && !j.GetHasStaleReplica()); j.finished {
+			return j.sendDone()
+		}
+		return err
+	})
+	return slices.DeleteFunc(jobs, func(j *job) bool { return j.finished }), err
+}
+
+// finishWaiting records that durable acks end or begin again, and then sends the last responses.
+func (r *Recoverer) finishWaiting(ctx context.Context, jobs []*job) error {
+	return forEach(jobs, func(j *job) error {
+		record := r.opts.Guard.Resume
+		if !j.isWaiting {
+			return nil
+		} else if j.GetRelease() {
+			record = r.opts.Guard.Release
+		}
+		if err := record(ctx, j.partition, j.history); err != nil {
+			return err
+		}
+		return j.sendDone()
+	})
+}
+
+// forEach runs a step that makes bucket requests for several jobs at once, and returns the first error.
+func forEach(jobs []*job, step func(*job) error) error {
+	var group errgroup.Group
+	group.SetLimit(fence.Concurrency)
+	for _, j := range jobs {
+		group.Go(func() error { return step(j) })
+	}
+	return group.Wait()
 }
 
 func (j *job) isFirstClaim() bool {
@@ -196,6 +247,8 @@ func (j *job) local() localLog {
 	l := localLog{
 		start: j.GetStartOffset(), end: j.GetEndOffset(), durableEnd: j.GetCheckpoint().GetMatchingEndOffset(),
 		isFirstClaim: j.isFirstClaim(), isTakeover: j.GetHasStaleReplica() && j.GetLeaderEpoch() > 0,
+		mayLackAcks: j.GetStaleReplicaLacksDurableAcks() || j.history.IsReleased() && j.history.ReleasedBy != j.claim.Broker,
+		isReleased:  j.history.IsReleased(),
 	}
 	for _, e := range j.GetLineage() {
 		l.epochs = append(l.epochs, storedlog.Epoch{Epoch: e.GetEpoch(), Start: e.GetStartOffset()})
@@ -210,8 +263,8 @@ func (j *job) local() localLog {
 func (r *Recoverer) begin(ctx context.Context, j *job) error {
 	p, err := j.plan, j.history.Check(j.claim)
 	reason := "not stored"
-	if p.end == 0 {
-		reason = "and possibly later ones: no record was found, so the previous leader may not have had durable acks"
+	if p.isOpenEnded || p.end == 0 {
+		reason = "and possibly later ones: the previous leader may not have had durable acks"
 	}
 	for _, lost := range p.lost {
 		if err == nil {
@@ -221,8 +274,9 @@ func (r *Recoverer) begin(ctx context.Context, j *job) error {
 	if err == nil {
 		err = r.checkReplacement(ctx, j)
 	}
-	if errors.Is(err, errLoss) && j.isFirstClaim() && p.acked > j.claim.HighWatermark {
-		// The next leader epoch's claim is not the first, and must not take these records for unacknowledged.
+	isTransient := j.isFirstClaim() || j.GetStaleReplicaLacksDurableAcks()
+	if errors.Is(err, errLoss) && isTransient && p.acked > j.claim.HighWatermark {
+		// The next leader epoch lacks this evidence, and must not take these records for unacknowledged.
 		claim := j.claim
 		claim.HighWatermark = p.acked
 		if _, failure := r.opts.Guard.Claim(ctx, map[fence.Partition]fence.Claim{j.partition: claim}); failure != nil {
@@ -310,14 +364,20 @@ func (r *Recoverer) sendChunk(ctx context.Context, j *job, c catalog.Chunk) erro
 	return nil
 }
 
-// finish sends the last response for a log. It returns an error only if that fails.
+// finish sends the last response for a log, or leaves that to finishWaiting. It returns an error only if sending fails.
 func (j *job) finish(failure error) error {
 	j.finished = true
-	m := &walbridgev1.ReadTailsResponse{Log: j.index, Done: failure == nil}
 	if failure != nil {
-		m.Error, m.DataLoss = failure.Error(), errors.Is(failure, errLoss)
-		return j.send(m)
+		return j.send(&walbridgev1.ReadTailsResponse{Log: j.index, Error: failure.Error(), DataLoss: errors.Is(failure, errLoss)})
 	}
+	if j.isWaiting = j.GetRelease() || j.history.IsReleased(); j.isWaiting {
+		return nil
+	}
+	return j.sendDone()
+}
+
+func (j *job) sendDone() error {
+	m := &walbridgev1.ReadTailsResponse{Log: j.index, Done: true}
 	for _, d := range j.plan.durable[:min(len(j.plan.durable), maxRanges)] {
 		m.Durable = append(m.Durable, &walbridgev1.OffsetRange{First: d.First, Last: d.Last})
 	}

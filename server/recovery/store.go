@@ -63,7 +63,7 @@ func (s *scan) describe(j *job) (stored storedLog) {
 		stored = storedLog{
 			epochs: l.Epochs, start: l.Start, released: l.Released, offsets: l.Stored(), durable: l.Durable(),
 		}
-	} else if pin.GetLeaderEpoch() >= lastEpoch(j.local().epochs) { // All records may have expired.
+	} else if pin.GetLeaderEpoch() >= lastEpoch(j.local().usedEpochs()) { // All records may have expired.
 		stored.start = pin.GetLogStartOffset()
 	}
 	stored.committed = j.history.Committed

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/tap"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/daemon/socketauth"
 )
 
 // Per-connection limits. gRPC buffers a whole message before the handler can validate it, so these bound the memory of
@@ -40,6 +41,7 @@ const (
 // connection holds the per-connection limits, which keep one client from monopolizing the daemon. Listeners limit the
 // number of connections.
 type connection struct {
+	peer             socketauth.Peer
 	receiving, reads chan struct{}
 	unary            atomic.Int32
 	// incoming has the uploads that are still arriving, oldest first, and their total size; guarded by inflight's lock.
@@ -64,20 +66,34 @@ func connectionOf(ctx context.Context) *connection {
 // connectionTagger attaches its connection to every request. It implements stats.Handler.
 type connectionTagger struct{}
 
-func (connectionTagger) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
-	return context.WithValue(ctx, connectionKey{}, newConnection())
+func (connectionTagger) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.Context {
+	c := newConnection()
+	c.peer, _ = info.RemoteAddr.(socketauth.Peer) // Only tests use other listeners.
+	return context.WithValue(ctx, connectionKey{}, c)
 }
 
 func (connectionTagger) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
 func (connectionTagger) HandleRPC(context.Context, stats.RPCStats)                       {}
 func (connectionTagger) HandleConn(context.Context, stats.ConnStats)                     {}
 
-// admit rejects a unary request, before its message is received, if its connection has too many.
+// isReadOnly reports whether a call neither changes anything nor returns records. A broker's identity is a change.
+func isReadOnly(info *tap.Info) bool {
+	method := info.FullMethodName
+	return len(info.Header.Get(BrokerKey)) == 0 && (method == walbridgev1.WalService_GetStatus_FullMethodName ||
+		strings.HasPrefix(method, "/grpc.health.") || strings.HasPrefix(method, "/grpc.reflection."))
+}
+
+// admit rejects a call before its message is received: if its user is not authorized, or if it is unary and its
+// connection has too many.
 func admit(ctx context.Context, info *tap.Info) (context.Context, error) {
+	c := connectionOf(ctx)
+	if c.peer.IsReadOnly && !isReadOnly(info) {
+		return nil, status.Errorf(codes.PermissionDenied,
+			"%v may only read the status; run as root, or set the daemon's socket.broker_user if this is the broker", c.peer)
+	}
 	if isStreaming(info.FullMethodName) || info.FullMethodName == walbridgev1.RelayService_FetchLogSegments_FullMethodName {
 		return ctx, nil // All fetchers of a broker read at once, within the relay's own memory limit.
 	}
-	c := connectionOf(ctx)
 	if c.unary.Add(1) > maxUnary {
 		c.unary.Add(-1)
 		return nil, status.Errorf(codes.ResourceExhausted, "%s: connection already has %d requests in flight",

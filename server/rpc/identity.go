@@ -24,7 +24,7 @@ const BrokerKey = "walbridge-broker-bin"
 
 // waitingForAgent completes "waiting for".
 const waitingForAgent = "the broker's agent to report the cluster id, node id and rack; " +
-	"start the broker with -javaagent, as a member of the socket's group"
+	"start the broker with -javaagent, as socket.broker_user and a member of the socket's group"
 
 // Identity identifies the broker that a daemon serves. Unknown fields are empty, or -1 for BrokerID.
 type Identity struct {

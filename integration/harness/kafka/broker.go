@@ -79,6 +79,9 @@ func (b *Broker) Replacement(network Network) (*Broker, error) {
 // Address returns the broker's address for clients.
 func (b *Broker) Address() string { return b.at(b.port) }
 
+// ControllerAddress returns the address of the node's controller, if it has that role.
+func (b *Broker) ControllerAddress() string { return b.at(b.controller) }
+
 // InterBrokerPort returns the port that the other brokers connect to.
 func (b *Broker) InterBrokerPort() int {
 	if b.network.ProxyHost == "" {

@@ -1783,10 +1783,16 @@ type LocalLog struct {
 	Checkpoint *UploadCheckpoint `protobuf:"bytes,54,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// Whether an operator has accepted the loss of committed records in this leader epoch.
 	AcceptLoss bool `protobuf:"varint,55,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
-	// Whether other replicas are assigned and none of them is in the ISR, as during a failover.
+	// Whether an earlier leader may still be assigned and is not in the ISR, as during a failover.
 	HasStaleReplica bool `protobuf:"varint,56,opt,name=has_stale_replica,json=hasStaleReplica,proto3" json:"has_stale_replica,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Whether such a broker last registered without durable acks, or is not registered.
+	StaleReplicaLacksDurableAcks bool `protobuf:"varint,57,opt,name=stale_replica_lacks_durable_acks,json=staleReplicaLacksDurableAcks,proto3" json:"stale_replica_lacks_durable_acks,omitempty"`
+	// Whether durable acks end with this recovery. The buckets record that before it is done.
+	Release bool `protobuf:"varint,58,opt,name=release,proto3" json:"release,omitempty"`
+	// With release: skip the recovery unless the buckets show that the partition still has durable acks.
+	OnlyIfClaimed bool `protobuf:"varint,59,opt,name=only_if_claimed,json=onlyIfClaimed,proto3" json:"only_if_claimed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LocalLog) Reset() {
@@ -1899,6 +1905,27 @@ func (x *LocalLog) GetAcceptLoss() bool {
 func (x *LocalLog) GetHasStaleReplica() bool {
 	if x != nil {
 		return x.HasStaleReplica
+	}
+	return false
+}
+
+func (x *LocalLog) GetStaleReplicaLacksDurableAcks() bool {
+	if x != nil {
+		return x.StaleReplicaLacksDurableAcks
+	}
+	return false
+}
+
+func (x *LocalLog) GetRelease() bool {
+	if x != nil {
+		return x.Release
+	}
+	return false
+}
+
+func (x *LocalLog) GetOnlyIfClaimed() bool {
+	if x != nil {
+		return x.OnlyIfClaimed
 	}
 	return false
 }
@@ -3034,7 +3061,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12*\n" +
-	"\x04logs\x18\x04 \x03(\v2\x16.walbridge.v1.LocalLogR\x04logsJ\x04\b\x03\x10\x04R\roldest_extent\"\xe8\x03\n" +
+	"\x04logs\x18\x04 \x03(\v2\x16.walbridge.v1.LocalLogR\x04logsJ\x04\b\x03\x10\x04R\roldest_extent\"\xf2\x04\n" +
 	"\bLocalLog\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x128\n" +
@@ -3051,7 +3078,10 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"checkpoint\x12\x1f\n" +
 	"\vaccept_loss\x187 \x01(\bR\n" +
 	"acceptLoss\x12*\n" +
-	"\x11has_stale_replica\x188 \x01(\bR\x0fhasStaleReplica\"7\n" +
+	"\x11has_stale_replica\x188 \x01(\bR\x0fhasStaleReplica\x12F\n" +
+	" stale_replica_lacks_durable_acks\x189 \x01(\bR\x1cstaleReplicaLacksDurableAcks\x12\x18\n" +
+	"\arelease\x18: \x01(\bR\arelease\x12&\n" +
+	"\x0fonly_if_claimed\x18; \x01(\bR\ronlyIfClaimed\"7\n" +
 	"\vOffsetRange\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\"\xbf\x01\n" +

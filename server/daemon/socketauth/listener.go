@@ -13,19 +13,19 @@ import (
 
 // Options configure a Listener. All are required.
 type Options struct {
-	Allow Allow
-	// Max is the maximum number of connections; one peer gets at most half of them.
+	BrokerUID uint32
+	// Max is the maximum number of connections. One user gets at most half of them, and so do all read-only users together.
 	Max        int
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
 
-// Listener closes unauthorized and excess connections in Accept. It is safe for concurrent use.
+// Listener closes unidentified and excess connections in Accept. It is safe for concurrent use.
 type Listener struct {
 	net.Listener
 	opts     Options
 	self     uint32
-	allow    atomic.Pointer[Allow]
+	broker   atomic.Uint32
 	rejected *prometheus.CounterVec
 
 	mu      sync.Mutex
@@ -38,10 +38,10 @@ type Listener struct {
 // Listen wraps l with the rules of opts.
 func Listen(l net.Listener, opts Options) *Listener {
 	p := &Listener{Listener: l, opts: opts, self: uint32(os.Getuid()), perPeer: map[string]int{}}
-	p.SetAllow(opts.Allow)
+	p.SetBrokerUID(opts.BrokerUID)
 	p.rejected = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "walbridge_server_connections_rejected_total",
-		Help: "Connections rejected as unauthorized or over the limit.",
+		Help: "Connections rejected as unidentified or over the limit.",
 	}, []string{"reason"})
 	opts.Registerer.MustRegister(p.rejected, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "walbridge_server_connections", Help: "Open client connections.",
@@ -53,8 +53,8 @@ func Listen(l net.Listener, opts Options) *Listener {
 	return p
 }
 
-// SetAllow replaces the allow list. Open connections are not affected.
-func (l *Listener) SetAllow(a Allow) { l.allow.Store(&a) }
+// SetBrokerUID changes the broker's user. Open connections are not affected.
+func (l *Listener) SetBrokerUID(uid uint32) { l.broker.Store(uid) }
 
 // Accept implements net.Listener.
 func (l *Listener) Accept() (net.Conn, error) {
@@ -65,7 +65,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 		}
 		p, reason := l.admit(c)
 		if reason == "" {
-			return &conn{Conn: c, release: sync.OnceFunc(func() { l.release(p.Name) })}, nil
+			return &conn{Conn: c, peer: p, release: sync.OnceFunc(func() { l.release(quotaOf(p)) })}, nil
 		}
 		l.reject(p, reason)
 		_ = c.Close()
@@ -78,20 +78,26 @@ func (l *Listener) admit(c net.Conn) (p Peer, reason string) {
 	if err != nil {
 		return p, "unknown"
 	}
-	if !l.allow.Load().permits(p, l.self) {
-		return p, "not_allowed"
-	}
+	p.IsReadOnly = !isPrivileged(p.UID, l.broker.Load(), l.self)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.total >= l.opts.Max:
 		return p, "too_many"
-	case l.perPeer[p.Name] >= l.opts.Max/2:
+	case l.perPeer[quotaOf(p)] >= l.opts.Max/2:
 		return p, "too_many_of_peer"
 	}
 	l.total++
-	l.perPeer[p.Name]++
+	l.perPeer[quotaOf(p)]++
 	return p, ""
+}
+
+// quotaOf returns the name of the connection limit that a peer counts towards.
+func quotaOf(p Peer) string {
+	if p.IsReadOnly {
+		return "read-only"
+	}
+	return p.Name
 }
 
 func (l *Listener) release(name string) {
@@ -120,8 +126,11 @@ func (l *Listener) reject(p Peer, reason string) {
 // conn releases its slot when it is closed.
 type conn struct {
 	net.Conn
+	peer    Peer
 	release func()
 }
+
+func (c *conn) RemoteAddr() net.Addr { return c.peer }
 
 func (c *conn) Close() error {
 	c.release()

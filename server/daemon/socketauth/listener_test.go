@@ -15,25 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestPermits(t *testing.T) {
-	kafka := Peer{UID: 1000, GID: 200}
-	for _, tc := range []struct {
-		name  string
-		allow Allow
-		peer  Peer
-		want  bool
-	}{
-		{"no lists", Allow{}, kafka, true},
-		{"listed user", Allow{UIDs: []uint32{7, 1000}}, kafka, true},
-		{"listed group", Allow{UIDs: []uint32{7}, GIDs: []uint32{200}}, kafka, true},
-		{"neither", Allow{UIDs: []uint32{200}, GIDs: []uint32{1000}}, kafka, false},
-		{"root", Allow{UIDs: []uint32{7}}, Peer{UID: 0}, true},
-		{"the daemon's user", Allow{UIDs: []uint32{7}}, Peer{UID: 50}, true},
-	} {
-		require.Equal(t, tc.want, tc.allow.permits(tc.peer, 50), tc.name)
-	}
-}
-
 func listen(t *testing.T, opts Options) (l *Listener, dial func() net.Conn) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "s")

@@ -1,34 +1,29 @@
-// Package socketauth authorizes Unix socket clients by their peer credentials, and limits connections per client.
+// Package socketauth identifies Unix socket clients by their peer credentials, and limits their connections.
 package socketauth
 
 import (
 	"errors"
 	"net"
-	"slices"
 )
 
-// Peer is the other end of a connection.
+// Peer is the other end of a connection, and the connection's RemoteAddr.
 type Peer struct {
 	// Name identifies the peer, also in logs: "uid 1000".
 	Name string
 	// UID, GID and PID are those of the process.
 	UID, GID uint32
 	PID      int32
+	// IsReadOnly is set unless the user is the broker's, the daemon's or root.
+	IsReadOnly bool
 }
 
-// Allow lists the users and groups that may connect to a unix socket. The zero value allows all.
-type Allow struct {
-	UIDs, GIDs []uint32
-}
+// Network implements net.Addr.
+func (Peer) Network() string { return "unix" }
 
-// permits reports whether p may connect. Root and the daemon's own user (self) are always allowed,
-// because they could bypass the check.
-func (a Allow) permits(p Peer, self uint32) bool {
-	if len(a.UIDs)+len(a.GIDs) == 0 || p.UID == 0 || p.UID == self {
-		return true
-	}
-	return slices.Contains(a.UIDs, p.UID) || slices.Contains(a.GIDs, p.GID)
-}
+func (p Peer) String() string { return p.Name }
+
+// isPrivileged reports whether a user may change anything. Root and the daemon's own user (self) could bypass the check.
+func isPrivileged(uid, broker, self uint32) bool { return uid == 0 || uid == broker || uid == self }
 
 var errNoCredentials = errors.New("peer credentials are unavailable")
 

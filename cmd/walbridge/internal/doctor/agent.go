@@ -38,7 +38,7 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 	}
 	if report == nil {
 		if s.GetIdentityMismatch() == "" && len(s.GetUnsupportedFeatures()) == 0 {
-			ck.warn("broker", "start the broker with KAFKA_OPTS=-javaagent:"+ck.AgentJar,
+			ck.warn("broker", "start the broker as socket.broker_user, with KAFKA_OPTS=-javaagent:"+ck.AgentJar,
 				"no agent has reported to the daemon")
 		}
 		return

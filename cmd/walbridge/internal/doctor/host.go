@@ -38,8 +38,8 @@ func (ck *checker) checkHost() {
 
 // checkAccess checks the socket and its users and groups.
 func (ck *checker) checkAccess() {
-	if _, err := daemon.ResolveAllowList(ck.config.Socket); err != nil {
-		ck.fail("socket", "create the user or group, or correct the name", "%v", err)
+	if _, err := daemon.LookupBrokerUID(ck.config.Socket); err != nil {
+		ck.fail("socket", "create the user, or correct the name", "%v", err)
 	}
 	if ck.config.Socket.Group != "" {
 		if _, err := daemon.LookupGroupID(ck.config.Socket.Group); err != nil {

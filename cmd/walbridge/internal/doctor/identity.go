@@ -28,7 +28,7 @@ func (ck *checker) checkDaemonIdentity(s *walbridgev1.GetStatusResponse) {
 			"serving broker %d of cluster %s, which differs from the configuration", s.GetBrokerId(), s.GetClusterId())
 		return
 	}
-	c.ClusterID, c.BrokerID = s.GetClusterId(), s.GetBrokerId()
+	c.ClusterID, c.BrokerID, c.LocalZone = s.GetClusterId(), s.GetBrokerId(), s.GetLocalZone()
 	ck.pass("identity", "broker %d of cluster %s, local zone %s", c.BrokerID, c.ClusterID,
 		cmp.Or(s.GetLocalZone(), "none"))
 	if s.GetRack() != "" && s.GetLocalZone() == "" && c.ZoneOf(s.GetRack()) == "" {

@@ -1,6 +1,8 @@
 package doctor
 
 import (
+	"strings"
+
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
@@ -19,6 +21,12 @@ func (ck *checker) checkRelay(r *walbridgev1.RelayStatus) {
 			s.GetReads(), s.GetReadLimit(), s.GetWrites(), s.GetWriteLimit(), s.GetCores())
 		for _, warning := range s.GetWarnings() {
 			ck.warn("sizing", "see docs/guides/sizing.md", "%s", warning)
+		}
+	}
+	for _, route := range r.GetRoutes() {
+		if strings.HasPrefix(route.GetReason(), "remote.wal.storage.enable=") {
+			ck.warn("topics", "use walbridge.topics.include or exclude, unless only MirrorMaker 2 copies its configuration",
+				"%s has %s, which a cluster without the agent rejects", route.GetTopic(), route.GetReason())
 		}
 	}
 	for _, z := range r.GetZones() {

@@ -17,7 +17,9 @@ func (ck *checker) startRouteChecks(ctx context.Context) (wait func()) {
 	findings := make([][]backends.Finding, len(buckets))
 	var group sync.WaitGroup
 	for i, z := range buckets {
-		group.Go(func() { findings[i] = diagnoseRoute(ctx, z.URL) })
+		group.Go(func() {
+			findings[i] = diagnoseRoute(ctx, z.URL, z.Name == ck.config.LocalZone && len(ck.config.Zones) > 1)
+		})
 	}
 	return func() {
 		group.Wait()
@@ -30,9 +32,9 @@ func (ck *checker) startRouteChecks(ctx context.Context) (wait func()) {
 }
 
 // diagnoseRoute also checks the route if there is a proxy, because the daemon's environment may differ.
-func diagnoseRoute(ctx context.Context, bucketURL string) (findings []backends.Finding) {
+func diagnoseRoute(ctx context.Context, bucketURL string, isLocal bool) (findings []backends.Finding) {
 	if o, err := s3.ParseURL(bucketURL); err == nil {
-		findings = append(findings, s3.DiagnoseRoute(ctx, o))
+		findings = append(findings, s3.DiagnoseRoute(ctx, o, isLocal))
 	}
 	location, _ := registry.Parse(bucketURL) // validated by config.Load
 	if proxy := location.Proxy(ctx); proxy != "" {

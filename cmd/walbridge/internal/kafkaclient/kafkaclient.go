@@ -18,12 +18,12 @@ import (
 // file is a client.properties, or empty for a cluster without TLS and authentication. Only its security settings are
 // used, with the JAAS file and default truststore from $KAFKA_OPTS. A valid setting that this package does not
 // implement is an error that contains "not supported".
-func New(servers, file string) (*kgo.Client, error) {
+func New(servers, file string, opts ...kgo.Opt) (*kgo.Client, error) {
 	seeds, err := parseServers(servers)
 	if err != nil {
 		return nil, err
 	}
-	opts := []kgo.Opt{kgo.ClientID("walbridge"), kgo.SeedBrokers(seeds...)}
+	opts = append(opts, kgo.ClientID("walbridge"), kgo.SeedBrokers(seeds...))
 	if file == "" {
 		return kgo.NewClient(opts...)
 	}

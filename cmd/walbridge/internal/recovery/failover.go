@@ -18,9 +18,8 @@ import (
 )
 
 const (
-	// topicsKey is the broker property that selects the topics with durable acks. DescribeConfigs returns its value
-	// only if the broker runs the agent with durable acks.
-	topicsKey = "walbridge.upload.topics"
+	// These broker properties enable durable acks. DescribeConfigs returns their values only if the agent runs.
+	acksKey, uploadKey, topicsKey = "walbridge.durable.acks.enable", "remote.log.wal.storage.system.enable", "walbridge.upload.topics"
 	// noTarget is the target of a partition that no broker can recover.
 	noTarget = -1
 
@@ -147,12 +146,15 @@ func (f *Failover) findTargets(ctx context.Context, cluster *clusterState) error
 	}
 	f.selections = map[int32]*regexp.Regexp{}
 	for _, id := range cluster.brokers {
-		topics := configValue(configs, fmt.Sprint(id), topicsKey)
-		if topics == nil || len(f.Targets) > 0 && !slices.Contains(f.Targets, id) {
+		acks, upload := findConfig(configs, fmt.Sprint(id), acksKey), findConfig(configs, fmt.Sprint(id), uploadKey)
+		if !isTrue(acks) || acks.Source != kmsg.ConfigSourceStaticBrokerConfig || !isTrue(upload) ||
+			len(f.Targets) > 0 && !slices.Contains(f.Targets, id) {
 			continue
 		}
-		// Like Kafka's lists, the value may have spaces around its commas.
-		alternatives := regexp.MustCompile(`\s*,\s*`).ReplaceAllString(strings.TrimSpace(*topics), ")|(?:")
+		topics := findConfig(configs, fmt.Sprint(id), topicsKey)
+		// The list may be in brackets, and have spaces around its commas.
+		list := inBrackets.ReplaceAllString(strings.TrimSpace(topics.MaybeValue()), "$1")
+		alternatives := regexp.MustCompile(`\s*,\s*`).ReplaceAllString(list, ")|(?:")
 		if f.selections[id], err = regexp.Compile("^(?:(?:" + alternatives + "))$"); err != nil {
 			return fmt.Errorf("%s of broker %d must be valid in RE2 syntax: %w", topicsKey, id, err)
 		}
@@ -169,13 +171,18 @@ func (f *Failover) findTargets(ctx context.Context, cluster *clusterState) error
 	return nil
 }
 
-func configValue(configs kadm.ResourceConfigs, resource, key string) *string {
+var inBrackets = regexp.MustCompile(`^\[((?:[^\[\]]|\[[^\]]*\])*)\]$`)
+
+// findConfig returns the zero value if the key is not set.
+func findConfig(configs kadm.ResourceConfigs, resource, key string) kadm.Config {
 	found, _ := configs.On(resource, nil) // An unknown resource has no values.
 	if i := slices.IndexFunc(found.Configs, func(c kadm.Config) bool { return c.Key == key }); i >= 0 {
-		return found.Configs[i].Value
+		return found.Configs[i]
 	}
-	return nil
+	return kadm.Config{}
 }
+
+func isTrue(c kadm.Config) bool { return strings.EqualFold(strings.TrimSpace(c.MaybeValue()), "true") }
 
 // needsFailover reports whether p is an RF=1 partition of the broker that is offline or not completely moved.
 func (p partitionState) needsFailover(broker int32) bool {
@@ -206,7 +213,7 @@ func (f *Failover) plan(ctx context.Context, cluster *clusterState) ([]Move, err
 	f.load, f.compacted, f.moves = map[int32]int{}, map[string]bool{}, map[string]*Move{}
 	moves := make([]Move, len(partitions))
 	for i, p := range partitions {
-		policy := configValue(configs, p.Topic, "cleanup.policy")
+		policy := findConfig(configs, p.Topic, "cleanup.policy").Value
 		f.compacted[p.Topic] = policy == nil || strings.Contains(*policy, "compact")
 		moves[i] = Move{Topic: p.Topic, Partition: p.Partition, Target: f.chooseTarget(p, cluster.brokers)}
 		f.moves[p.String()] = &moves[i]

@@ -296,10 +296,18 @@ func (r *Report) addNotes(c Cluster, l Load) {
 			strings.Join(l.Unknown, ", ")))
 	}
 	unknown := 0
+	var configured []string
 	for _, t := range r.Topics {
+		if t.Routing == RoutingEnabled || t.Routing == RoutingDisabled {
+			configured = append(configured, t.Name)
+		}
 		if t.Routing == RoutingUnknown {
 			unknown++
 		}
+	}
+	if len(configured) > 0 {
+		r.Notes = append(r.Notes, fmt.Sprintf("a cluster without the agent rejects a copy of %s, so prefer "+
+			"walbridge.topics.include and exclude for: %s", routingConfig, strings.Join(configured, ", ")))
 	}
 	if unknown > 0 {
 		r.Notes = append(r.Notes, fmt.Sprintf("cannot read %s of %d of the topics, so their saving is not certain; "+

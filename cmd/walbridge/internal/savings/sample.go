@@ -107,7 +107,11 @@ func sampleBroker(
 ) (sizes, ends map[Partition]int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	response, err := broker.RetriableRequest(ctx, kmsg.NewPtrDescribeLogDirsRequest())
+	// The client's own retries would spend the whole timeout on a broker that refuses connections.
+	response, err := broker.Request(ctx, kmsg.NewPtrDescribeLogDirsRequest())
+	if err != nil { // The connection may have been closed since the last sample.
+		response, err = broker.Request(ctx, kmsg.NewPtrDescribeLogDirsRequest())
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
+import io.walbridge.agent.kafka.BrokerKeys;
 import io.walbridge.agent.kafka.BrokerLifecycle;
 import io.walbridge.agent.kafka.KafkaTransformer;
 import io.walbridge.agent.kafka.KafkaVersion;
@@ -35,6 +36,11 @@ final class AgentLifecycle implements BrokerLifecycle {
                 || Agent.mayBeEnabled(command, KafkaVersion.ALLOW_UNTESTED, KafkaVersion.ALLOW_UNTESTED);
         return new KafkaTransformer.Selection(isAllowed && !Agent.isOnlyController(command),
                 isAllowed && Agent.mayHaveDurableAcks(command));
+    }
+
+    @Override
+    public BrokerKeys keys() {
+        return AgentKeys.ALL;
     }
 
     /** Starts the agent asynchronously. */

@@ -25,8 +25,8 @@ final class DaemonProcess implements AutoCloseable {
             "If set, the agent runs this command as a child process and restarts it when it exits. Arguments are "
                     + "split at whitespace, without quoting.")
             .define(RelayClient.DAEMON_USER, Type.STRING, RelayClient.DEFAULT_DAEMON_USER, Importance.LOW,
-                    "The name or uid of the daemon's user. The relay trusts only a daemon of this user, the "
-                            + "broker's own user and root. Otherwise fetches stay direct.");
+                    "The name or uid of the daemon's user. The agent connects only to a daemon of this user, the "
+                            + "broker's own user or root.");
 
     private static final Duration MAX_BACKOFF = Duration.ofSeconds(30);
     /** The container exits with the broker, so give the daemon time to delete its unused objects. */

@@ -9,6 +9,7 @@ import io.walbridge.agent.upload.RemoteWalManagerConfig;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.UnsupportedFeature;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
+import io.walbridge.shim.RelayClient;
 import io.walbridge.shim.WalClient;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
@@ -70,6 +71,8 @@ final class FeatureReporter {
         try (WalClient daemon = new WalClient(new GrpcRemoteWalStorageManagerConfig(Map.of(
                 GrpcRemoteWalStorageManagerConfig.TARGET, Objects.toString(properties.get("rwsm.config." + GrpcRemoteWalStorageManagerConfig.TARGET),
                         GrpcRemoteWalStorageManagerConfig.DEFAULT_TARGET),
+                GrpcRemoteWalStorageManagerConfig.DAEMON_USER,
+                Objects.toString(properties.get(RelayClient.DAEMON_USER), RelayClient.DEFAULT_DAEMON_USER),
                 GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, identity.getClusterId(),
                 GrpcRemoteWalStorageManagerConfig.BROKER_ID, identity.getBrokerId(),
                 GrpcRemoteWalStorageManagerConfig.BROKER_RACK, rack), false), THREAD)) {

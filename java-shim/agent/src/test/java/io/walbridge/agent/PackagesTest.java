@@ -29,7 +29,7 @@ class PackagesTest {
             "checkpoint", Set.of("kafka", "worker"),
             "relay", Set.of("kafka", "upload", "worker"),
             "upload", Set.of("kafka", "worker", "checkpoint"),
-            "agent", Set.of("kafka", "relay", "upload", "worker"));
+            "agent", Set.of("kafka", "relay", "selector", "upload", "worker"));
 
     @Test
     void dependenciesAreAcyclic() throws IOException {

@@ -8,6 +8,7 @@ import org.apache.kafka.common.config.ConfigDef.Importance;
 import org.apache.kafka.common.config.ConfigDef.Type;
 import org.apache.kafka.common.config.ConfigException;
 
+import java.nio.file.attribute.UserPrincipal;
 import java.time.Duration;
 import java.util.Map;
 import java.util.TreeSet;
@@ -17,7 +18,7 @@ import java.util.TreeSet;
  * have the prefix {@code remote.log.wal.storage.manager.impl.prefix}. The agent adds {@code cluster.id},
  * {@code broker.id} and {@code broker.rack}.
  */
-public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
+public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
 
     public static final String TARGET = "target";
     public static final String DEFAULT_TARGET = "unix:///run/walbridge/walbridge.sock";
@@ -84,6 +85,11 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
 
     Target target() {
         return Target.parse(getString(TARGET));
+    }
+
+    /** Whether a user may serve the socket. The broker appends the records that the daemon returns. */
+    boolean trusts(UserPrincipal peer) {
+        return DaemonUserCheck.isTrusted(peer, getString(DAEMON_USER));
     }
 
     Duration copyTimeout() {

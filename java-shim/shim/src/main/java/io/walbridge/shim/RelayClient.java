@@ -20,15 +20,12 @@ import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.nio.file.attribute.UserPrincipal;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
-import java.util.function.Predicate;
 
 /**
- * A client for the daemon's RelayService. Followers append the records that it returns, so only root, this process's
- * user and the daemon's user may serve the socket. Connects lazily. Thread-safe.
+ * A client for the daemon's RelayService. Connects lazily. Thread-safe.
  */
 public final class RelayClient implements AutoCloseable {
 
@@ -45,17 +42,10 @@ public final class RelayClient implements AutoCloseable {
 
     private final GrpcRemoteWalStorageManagerConfig config;
     private final Target target;
-    private final Predicate<UserPrincipal> trusted;
     private volatile WalChannel channel;
 
     public RelayClient(GrpcRemoteWalStorageManagerConfig config) {
-        this(config, peer ->
-                DaemonUserCheck.isTrusted(peer, config.getString(GrpcRemoteWalStorageManagerConfig.DAEMON_USER)));
-    }
-
-    RelayClient(GrpcRemoteWalStorageManagerConfig config, Predicate<UserPrincipal> trusted) {
         this.config = config;
-        this.trusted = trusted;
         target = config.target();
     }
 
@@ -124,7 +114,7 @@ public final class RelayClient implements AutoCloseable {
 
     private synchronized WalChannel channel() {
         if (channel == null) {
-            channel = new WalChannel(target, config.broker(), trusted, MAX_MESSAGE_BYTES, "walbridge-relay-io");
+            channel = new WalChannel(config, MAX_MESSAGE_BYTES, "walbridge-relay-io");
         }
         return channel;
     }

@@ -17,13 +17,10 @@ import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
 import io.grpc.netty.shaded.io.netty.util.internal.logging.InternalLoggerFactory;
 import io.grpc.netty.shaded.io.netty.util.internal.logging.JdkLoggerFactory;
 import io.grpc.stub.MetadataUtils;
-import io.walbridge.proto.v1.BrokerIdentity;
 
 import java.net.UnixDomainSocketAddress;
-import java.nio.file.attribute.UserPrincipal;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.function.Predicate;
 
 /**
  * A lazy connection to the daemon with its own event loop thread. While the daemon is down, calls fail fast and trigger
@@ -50,18 +47,14 @@ final class WalChannel extends Channel implements AutoCloseable {
         InternalLoggerFactory.setDefaultFactory(JdkLoggerFactory.INSTANCE);
     }
 
-    /**
-     * @param broker is sent with every call
-     * @param trusted the users that may serve the socket
-     */
-    WalChannel(Target target, BrokerIdentity broker, Predicate<UserPrincipal> trusted, int maxMessageBytes,
-            String threadName) {
+    /** Every call identifies the broker in the configuration, and fails unless a trusted user serves the socket. */
+    WalChannel(GrpcRemoteWalStorageManagerConfig config, int maxMessageBytes, String threadName) {
         thread = new MultiThreadIoEventLoopGroup(1, new DefaultThreadFactory(threadName, true),
                 NioIoHandler.newFactory());
         Metadata headers = new Metadata();
-        headers.put(BROKER, broker.toByteArray());
-        channel = NettyChannelBuilder.forAddress(UnixDomainSocketAddress.of(target.path()))
-                .channelFactory(() -> DaemonUserCheck.newChannel(trusted), UnixDomainSocketAddress.class)
+        headers.put(BROKER, config.broker().toByteArray());
+        channel = NettyChannelBuilder.forAddress(UnixDomainSocketAddress.of(config.target().path()))
+                .channelFactory(() -> DaemonUserCheck.newChannel(config::trusts), UnixDomainSocketAddress.class)
                 // gRPC sets this by default, and Netty warns that Unix sockets do not support it.
                 .withOption(ChannelOption.SO_KEEPALIVE, null)
                 // Fits a typical upload request in one write. Linux caps it at net.core.wmem_max.

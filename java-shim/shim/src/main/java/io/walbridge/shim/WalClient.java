@@ -65,7 +65,7 @@ public final class WalClient implements AutoCloseable {
     /** @param threadName the name of the connection's event loop thread */
     public WalClient(GrpcRemoteWalStorageManagerConfig config, String threadName) {
         daemon = "daemon at " + config.target();
-        channel = new WalChannel(config.target(), config.broker(), user -> true, config.maxMessageBytes(), threadName);
+        channel = new WalChannel(config, config.maxMessageBytes(), threadName);
         this.config = config;
     }
 

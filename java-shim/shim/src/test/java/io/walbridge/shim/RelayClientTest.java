@@ -11,8 +11,10 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.grpc.Status;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
+import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
+import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -27,6 +29,7 @@ import java.nio.channels.ServerSocketChannel;
 import java.nio.file.FileSystems;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.attribute.UserPrincipal;
 import java.time.Duration;
 import java.util.concurrent.ExecutionException;
 
@@ -73,7 +76,20 @@ class RelayClientTest {
 
     @Test
     void sendsNothingToAnUntrustedUser() throws Exception {
-        try (var client = new RelayClient(config, user -> false)) {
+        var distrustful = new GrpcRemoteWalStorageManagerConfig(config.originals()) {
+            @Override
+            boolean trusts(UserPrincipal peer) {
+                return false;
+            }
+        };
+        try (var wal = new WalClient(distrustful)) {
+            assertThrows(RemoteStorageException.class,
+                    () -> wal.report(ReportAgentRequest.getDefaultInstance(), Duration.ofSeconds(20)));
+            try (var connection = server.accept()) {
+                assertEquals(-1, connection.read(ByteBuffer.allocate(1)));
+            }
+        }
+        try (var client = new RelayClient(distrustful)) {
             Status rejected = statusError(client, Duration.ofSeconds(20));
             assertEquals(Status.Code.UNAVAILABLE, rejected.getCode());
             assertTrue(rejected.getCause().getMessage().contains(RelayClient.DAEMON_USER), rejected.toString());

@@ -3,13 +3,11 @@ package io.walbridge.agent.kafka;
 
 import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
 
+import java.io.File;
 import java.time.Duration;
-import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.locks.LockSupport;
-import java.util.regex.Pattern;
-import java.util.stream.Collectors;
 
 /** Entry points for the durable acks advice. Public because the advice is inlined into Kafka's classes. */
 public final class AckEvents {
@@ -70,13 +68,17 @@ public final class AckEvents {
     }
 
     /**
-     * Returns the value of a configuration for DescribeConfigs. Kafka hides the values of unknown keys, so a visible
-     * {@link #TOPICS} tells a client that this broker provides durable acks, and for which topics.
+     * Returns the result of a waiting produce request, a tuple of whether it is replicated and its error. It fails while
+     * the log is recovering: Kafka compares only offsets, and the recovery may replace the request's records.
      */
-    public static String describeConfig(String name, String value) {
+    public static Object produceResult(Object partition, Object result) {
         DurableAcks current = acks;
-        List<Pattern> topics = current != null && TOPICS.equals(name) ? current.availableTopics() : null;
-        return topics == null ? value : topics.stream().map(Pattern::pattern).collect(Collectors.joining(","));
+        return current != null && current.isRecovering(partition) ? current.notLeaderResult() : result;
+    }
+
+    /** Whether a file in a partition's directory is a {@link DurableMarker} that this broker honors. */
+    public static boolean isMarker(File file) {
+        return acks != null && file.getName().equals(DurableMarker.NAME);
     }
 
     /**

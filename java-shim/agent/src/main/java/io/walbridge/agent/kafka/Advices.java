@@ -6,14 +6,18 @@ import net.bytebuddy.implementation.bytecode.assign.Assigner;
 import org.apache.kafka.clients.ClientResponse;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.message.BrokerRegistrationRequestData;
+import org.apache.kafka.common.message.DescribeConfigsResponseData.DescribeConfigsResourceResult;
 import org.apache.kafka.common.network.KafkaChannel;
 import org.apache.kafka.common.network.Selector;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.requests.FetchRequest;
 
+import java.io.File;
 import java.util.Collection;
 import java.util.Deque;
+import java.util.Map;
 import java.util.Optional;
 
 /** Byte Buddy advice, which is inlined into the broker methods listed in {@link KafkaHooks}. */
@@ -127,14 +131,24 @@ final class Advices {
         }
     }
 
-    /** For DescribeConfigsResourceResult.setValue. */
-    static final class DescribingConfig {
-        private DescribingConfig() {}
+    /** For Partition.checkEnoughReplicasReachOffset, which decides whether a waiting produce request completes. */
+    static final class Acknowledging {
+        private Acknowledging() {}
 
-        @Advice.OnMethodEnter(suppress = Throwable.class)
-        static void enter(@Advice.FieldValue("name") String name,
-                          @Advice.Argument(value = 0, readOnly = false) String value) {
-            value = AckEvents.describeConfig(name, value);
+        @Advice.OnMethodExit
+        static void exit(@Advice.This Object partition,
+                         @Advice.Return(readOnly = false, typing = Assigner.Typing.DYNAMIC) Object result) {
+            result = AckEvents.produceResult(partition, result);
+        }
+    }
+
+    /** For LogFileUtils.isIndexFile. */
+    static final class LoadingFile {
+        private LoadingFile() {}
+
+        @Advice.OnMethodExit
+        static void exit(@Advice.Argument(0) File file, @Advice.Return(readOnly = false) boolean isIndex) {
+            isIndex = isIndex && !AckEvents.isMarker(file);
         }
     }
 
@@ -296,7 +310,52 @@ final class Advices {
     static final class Defined {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.FieldValue("CONFIG") ConfigDef settings) {
-            FetcherEvents.topicConfigsDefined(settings);
+            ConfigEvents.topicConfigsDefined(settings);
+        }
+    }
+
+    /** For KafkaConfig.configType. */
+    static final class FindingType {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Argument(0) String name,
+                         @Advice.Return(readOnly = false, typing = Assigner.Typing.DYNAMIC) Object type)
+                throws ReflectiveOperationException {
+            type = ConfigEvents.type(name, type);
+        }
+    }
+
+    /** For ConfigHelper.createBrokerConfigEntry. */
+    static final class BrokerConfigDescribed {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Argument(2) boolean includeDocumentation,
+                         @Advice.Return DescribeConfigsResourceResult entry) {
+            ConfigEvents.brokerConfigDescribed(entry, includeDocumentation);
+        }
+    }
+
+    /** For ConfigHelper.createTopicConfigEntry. */
+    static final class TopicConfigDescribed {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Return DescribeConfigsResourceResult entry) {
+            ConfigEvents.topicConfigDescribed(entry);
+        }
+    }
+
+    /** For ConfigAdminManager.validateBrokerConfigChange. A LinkageError must not block Kafka's own changes. */
+    static final class Altering {
+        @Advice.OnMethodEnter(suppress = LinkageError.class)
+        static void enter(@Advice.Argument(0) Object resource) {
+            ConfigEvents.altering(resource);
+        }
+    }
+
+    /** For both overloads of ControllerConfigurationValidator.validate. */
+    static final class Validating {
+        @Advice.OnMethodEnter(suppress = LinkageError.class)
+        static void enter(@Advice.Argument(0) ConfigResource resource,
+                          @Advice.Argument(value = 1, optional = true) Map<String, String> after,
+                          @Advice.Argument(value = 2, optional = true) Map<String, String> before) {
+            ConfigEvents.validating(resource, after, before);
         }
     }
 

@@ -3,6 +3,9 @@ package io.walbridge.agent.kafka;
 
 /** Receives the broker's startup and shutdown events, one at a time. */
 public interface BrokerLifecycle {
+    /** Returns the agent's broker properties. Called on any thread, also on controllers, but never from a transformer. */
+    BrokerKeys keys();
+
     /** Called after the ReplicaManager's constructor, with its arguments. */
     void created(Object replicaManager, Object[] arguments);
 

@@ -7,6 +7,7 @@ import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigResource;
 
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -61,6 +62,17 @@ class BrokerMetadata {
             return state == null || ((int[]) (Object) hooks.replicas.invokeExact(state)).length <= 1 + Math.max(
                     ((int[]) (Object) hooks.addingReplicas.invokeExact(state)).length,
                     ((int[]) (Object) hooks.removingReplicas.invokeExact(state)).length);
+        });
+    }
+
+    /** The partition's replicas, except this broker and those that an ongoing reassignment adds. */
+    List<Integer> otherOriginalReplicas(TopicPartition name) {
+        return HookCallException.call(() -> {
+            Object state = registration(name.topic(), name.partition());
+            int[] adding = (int[]) (Object) hooks.addingReplicas.invokeExact(state);
+            return Arrays.stream((int[]) (Object) hooks.replicas.invokeExact(state))
+                    .filter(id -> id != brokerId() && Arrays.stream(adding).noneMatch(added -> added == id))
+                    .boxed().toList();
         });
     }
 

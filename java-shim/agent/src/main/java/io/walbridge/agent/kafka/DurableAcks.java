@@ -3,11 +3,13 @@ package io.walbridge.agent.kafka;
 
 import io.walbridge.agent.kafka.AckState.Phase;
 import io.walbridge.agent.kafka.Broker.Backpressure;
+import io.walbridge.agent.kafka.LeaderPartition.RecoveryGoal;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.TopicConfig;
 import org.apache.kafka.common.errors.NotEnoughReplicasException;
 import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
+import org.apache.kafka.common.protocol.Errors;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -46,6 +48,7 @@ final class DurableAcks {
     private final DurableTopics topics;
     /** The limit of a log whose high watermark must not move. */
     private final Object frozen;
+    private final Object notLeaderResult;
     /** By UnifiedLog. */
     private final Map<Object, LogState> states = Collections.synchronizedMap(new WeakHashMap<>());
     private volatile boolean uploading;
@@ -63,12 +66,15 @@ final class DurableAcks {
         volatile boolean marked;
         /** Whether the marker survives a power failure. Guarded by this object's lock. */
         boolean synced;
+        /** Whether the log is known not to depend on the WAL, unless it is marked. */
+        volatile boolean released;
         /** Whether the high watermark was held back since the last release. */
         volatile boolean heldBack;
 
-        LogState(TopicPartition name, boolean marked) {
+        LogState(TopicPartition name, Path directory) {
             this.name = name;
-            this.marked = marked;
+            marked = DurableMarker.exists(directory);
+            released = DurableMarker.isReleased(directory);
         }
     }
 
@@ -80,10 +86,17 @@ final class DurableAcks {
         topics = new DurableTopics(metadata);
         forAcks = new KafkaHooks.ForAcks(replicaManager.getClass().getClassLoader());
         frozen = HookCallException.call(() -> (Object) forAcks.unknownOffset.invokeExact());
+        notLeaderResult = HookCallException.call(() -> forAcks.tuple.getConstructor(Object.class, Object.class)
+                .newInstance(false, Errors.NOT_LEADER_OR_FOLLOWER));
     }
 
     BrokerMetadata metadata() {
         return metadata;
+    }
+
+    /** The result with which Kafka fails a waiting produce request after a leader change. */
+    Object notLeaderResult() {
+        return notLeaderResult;
     }
 
     /** The patterns of the topics with durable acks, or null if they are unknown. */
@@ -113,6 +126,9 @@ final class DurableAcks {
                     throttleMarkers();
                 }
                 return blockedError(state(log).name);
+            }
+            if (fromClient && isRefused(log)) {
+                return new NotEnoughReplicasException(state(log).name + ": " + LeaderPartition.TIERED);
             }
             boolean rejects = backpressure == Backpressure.REJECT_ALL
                     || backpressure == Backpressure.REJECT_ACKS_ALL && requiredAcks == ACKS_ALL;
@@ -176,7 +192,21 @@ final class DurableAcks {
         int epoch = (int) hooks.getLeaderEpoch.invokeExact(partition);
         // The first condition only saves the cost of the others.
         return acks.observe(epoch, acks.isRecoveredIn(epoch) || mayBeRequired(log)
-                || state.marked && isOnlyCopy(state));
+                || (state.marked || mayBeLost(state, log, epoch)) && isOnlyCopy(state));
+    }
+
+    /**
+     * Whether the log is empty for an unknown reason. A new disk or replica has no marker, although its partition may
+     * have had durable acks until the broker started or was elected.
+     */
+    private boolean mayBeLost(LogState state, Object log, int epoch) throws Throwable {
+        return !state.released && epoch > 0 && (long) hooks.logEndOffset.invokeExact(log) == 0
+                && !state.name.topic().startsWith("__");
+    }
+
+    /** See {@link LeaderPartition#isRefused}. */
+    boolean isRefused(Object log) throws Throwable {
+        return (boolean) hooks.remoteLogEnabled.invokeExact(log) && isRequired(log);
     }
 
     /**
@@ -192,7 +222,7 @@ final class DurableAcks {
      */
     boolean isBlocked(Object partition, Object log) throws Throwable {
         Phase phase = observe(partition, log).phase();
-        return phase == Phase.RECOVERING || phase != Phase.UNGUARDED && !isAvailable();
+        return phase == Phase.RECOVERING || phase != Phase.UNGUARDED && (!isAvailable() || isRefused(log));
     }
 
     /** Whether a Partition, or the partition of a UnifiedLog, is led by this broker and awaits recovery. */
@@ -209,13 +239,8 @@ final class DurableAcks {
         }
     }
 
-    /** The patterns of the topics for which durable acks work right now, or null. */
-    List<Pattern> availableTopics() {
-        return uploading ? topics() : null;
-    }
-
     private boolean isAvailable() {
-        return availableTopics() != null;
+        return uploading && topics() != null;
     }
 
     /** See {@link LeaderPartition#requiresDurableAcks}. */
@@ -250,9 +275,7 @@ final class DurableAcks {
         if (state != null) {
             return state;
         }
-        LogState created =
-                new LogState((TopicPartition) (Object) forAcks.logName.invokeExact(log),
-                        DurableMarker.exists(directory(log)));
+        LogState created = new LogState((TopicPartition) (Object) forAcks.logName.invokeExact(log), directory(log));
         BrokerEvents.deltaApplied(); // A log that has moved to another directory needs recovery, without any event.
         return states.computeIfAbsent(log, key -> created);
     }
@@ -262,7 +285,7 @@ final class DurableAcks {
         return (long) forAcks.nextOffset.invokeExact(segment);
     }
 
-    private Path directory(Object log) throws Throwable {
+    Path directory(Object log) throws Throwable {
         return ((File) (Object) forAcks.logDirectory.invokeExact(log)).toPath();
     }
 
@@ -281,13 +304,15 @@ final class DurableAcks {
     }
 
     /** See {@link LeaderPartition#markRecovering}. */
-    void markRecovering(Object log) throws Throwable {
+    RecoveryGoal markRecovering(Object log) throws Throwable {
         LogState state = state(log);
         boolean required = isRequired(log);
         synchronized (state) {
             if (required || state.marked) {
                 syncMarker(log);
             }
+            return required || mayBeRequired(log) ? RecoveryGoal.GUARD
+                    : state.marked ? RecoveryGoal.RELEASE : RecoveryGoal.RELEASE_IF_CLAIMED;
         }
     }
 
@@ -306,7 +331,7 @@ final class DurableAcks {
             try {
                 Object log = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
                 if ((boolean) hooks.isDefined.invokeExact(log)) {
-                    markIfRequired((Object) hooks.get.invokeExact(log));
+                    mark(partition, (Object) hooks.get.invokeExact(log));
                 }
             } catch (Throwable e) {
                 LOG.debug("Cannot mark a log", e); // Its recovery retries, and reports the error.
@@ -316,12 +341,20 @@ final class DurableAcks {
         seenPatterns = patterns;
     }
 
-    private void markIfRequired(Object log) throws Throwable {
+    private void mark(Object partition, Object log) throws Throwable {
         LogState state = state(log);
         if (!state.marked && isRequired(log)) {
             synchronized (state) {
                 state.marked = true;
                 DurableMarker.create(directory(log));
+            }
+        } else if (!state.marked && !state.released && (int) hooks.getLeaderEpoch.invokeExact(partition) == 0
+                && metadata.isUnreplicated(state.name)) {
+            synchronized (state) {
+                if (!state.marked) { // A new partition has no history, so it needs no daemon after a restart.
+                    state.released = true;
+                    DurableMarker.release(directory(log));
+                }
             }
         }
     }
@@ -343,11 +376,26 @@ final class DurableAcks {
         if (!metadata.hasStarted() || mayBeRequired(log) || needsRecovery(partition, log)) {
             return;
         }
-        synchronized (state) {
-            if (state.marked) {
+        if (state.marked && isOnlyCopy(state)) {
+            state.acks.set(AckState.UNGUARDED); // The marker now requires a recovery, which stores the release.
+        } else {
+            open(partition, log, state.marked);
+        }
+    }
+
+    /** See {@link LeaderPartition#markReleased}. */
+    void markReleased(Object partition, Object log) throws Throwable {
+        open(partition, log, true);
+    }
+
+    private void open(Object partition, Object log, boolean releasesMarker) throws Throwable {
+        LogState state = state(log);
+        if (releasesMarker) {
+            synchronized (state) {
                 forAcks.flush.invokeExact(log, false); // Acknowledged records no longer depend on recovery.
                 state.synced = false;
-                DurableMarker.delete(directory(log));
+                DurableMarker.release(directory(log));
+                state.released = true;
                 state.marked = false;
             }
         }
@@ -379,6 +427,15 @@ final class DurableAcks {
     private boolean isLogOf(Object partition, Object log) throws Throwable {
         Object current = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
         return (boolean) hooks.isDefined.invokeExact(current) && (Object) hooks.get.invokeExact(current) == log;
+    }
+
+    /**
+     * Marks the log, which is no longer empty afterwards, and fails the waiting produce requests. Kafka fails them
+     * only when it becomes a follower, which it skips if it loses and regains leadership in one metadata delta.
+     */
+    void prepareTruncation(Object partition, Object log) throws Throwable {
+        syncMarker(log);
+        forAcks.completeDelayedRequests.invokeExact(partition);
     }
 
     interface Change {

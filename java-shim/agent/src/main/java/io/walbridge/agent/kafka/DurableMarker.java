@@ -7,12 +7,16 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 
-/**
- * An empty file in a partition's directory. It exists while the WAL may hold acknowledged records that the log lacks
- * or has not flushed, so that the next start recovers the log even if its topic is no longer selected.
- */
+/** Empty files in a partition's directory that record whether its log depends on the WAL (ADR 31). */
 final class DurableMarker {
-    private static final String NAME = "walbridge-durable-acks";
+    /**
+     * Exists while the WAL may hold acknowledged records that the log lacks or has not flushed, so that the next start
+     * recovers the log even if its topic is no longer selected. A hook hides it from Kafka. A broker without that hook
+     * would skip the recovery; it takes the file for an index, and fails to start with the name in its error.
+     */
+    static final String NAME = "this-log-requires-walbridge-durable-acks.txnindex";
+    /** Tells a log that is known to be empty from one that a new disk or a new replica has created. */
+    private static final String RELEASED = "walbridge-no-durable-acks";
 
     private DurableMarker() {}
 
@@ -21,9 +25,13 @@ final class DurableMarker {
         return !Files.notExists(partitionDirectory.resolve(NAME));
     }
 
+    static boolean isReleased(Path partitionDirectory) {
+        return Files.exists(partitionDirectory.resolve(RELEASED));
+    }
+
     /** Leaves an existing marker unchanged. */
     static Path create(Path partitionDirectory) throws IOException {
-        return Files.write(partitionDirectory.resolve(NAME), new byte[0], StandardOpenOption.CREATE);
+        return touch(partitionDirectory.resolve(NAME));
     }
 
     /** The marker survives a power failure once this returns. */
@@ -33,11 +41,17 @@ final class DurableMarker {
         sync(partitionDirectory.getParent());
     }
 
-    static void delete(Path partitionDirectory) throws IOException {
+    /** Records that the log does not depend on the WAL. */
+    static void release(Path partitionDirectory) throws IOException {
+        touch(partitionDirectory.resolve(RELEASED));
         Files.deleteIfExists(partitionDirectory.resolve(NAME));
     }
 
-    private static void sync(Path path) throws IOException {
+    private static Path touch(Path file) throws IOException {
+        return Files.write(file, new byte[0], StandardOpenOption.CREATE);
+    }
+
+    static void sync(Path path) throws IOException {
         try (FileChannel channel = FileChannel.open(path, StandardOpenOption.READ)) {
             channel.force(true);
         }

@@ -2,7 +2,6 @@
 package io.walbridge.agent.kafka;
 
 import org.apache.kafka.clients.ClientResponse;
-import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.apache.kafka.common.requests.FetchResponse;
 
@@ -86,15 +85,6 @@ public final class FetcherEvents {
         if (current != null) {
             current.record(partition, records, requiredAcks);
         }
-    }
-
-    /** Registers the KIP's topic configuration, which Kafka would otherwise reject or drop as unknown. */
-    public static void topicConfigsDefined(ConfigDef settings) {
-        // Not a BOOLEAN: DescribeConfigs would then show true or false for a topic that is routed automatically.
-        settings.define(TopicRules.TOPIC_KEY, ConfigDef.Type.STRING, TopicRules.AUTO,
-                (name, value) -> TopicRules.parseSetting(value), ConfigDef.Importance.MEDIUM,
-                "Whether this topic replicates through Walbridge's object storage: true, false or auto. False also "
-                        + "stops its WAL upload, unless it has durable acks.");
     }
 
     /** Records that a class could not be instrumented. Running with only some hooks is unsafe. */

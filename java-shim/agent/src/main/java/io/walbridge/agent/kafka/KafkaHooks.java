@@ -42,6 +42,18 @@ final class KafkaHooks extends HookResolver {
             // A leader has appended records.
             new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Advices.Appended.class));
 
+    /** For {@link ConfigEvents}, on brokers and controllers. No feature depends on them. */
+    static final List<WovenMethod> CONFIG = List.of(
+            // Kafka defines the settings of topics.
+            new WovenMethod("org.apache.kafka.storage.internals.log.LogConfig", "<clinit>", Advices.Defined.class),
+            // A client describes a configuration.
+            new WovenMethod("kafka.server.KafkaConfig$", "configType", Advices.FindingType.class),
+            new WovenMethod("kafka.server.ConfigHelper", "createBrokerConfigEntry", Advices.BrokerConfigDescribed.class),
+            new WovenMethod("kafka.server.ConfigHelper", "createTopicConfigEntry", Advices.TopicConfigDescribed.class),
+            // A broker or a controller validates a change.
+            new WovenMethod("kafka.server.ConfigAdminManager", "validateBrokerConfigChange", Advices.Altering.class),
+            new WovenMethod("kafka.server.ControllerConfigurationValidator", "validate", Advices.Validating.class));
+
     // Their hooks are null unless the feature is supported.
     final HookResolver relayOnly = deferring();
     final HookResolver uploadOnly = deferring();
@@ -200,10 +212,12 @@ final class KafkaHooks extends HookResolver {
                 // The broker reports the log directories of its replicas.
                 new WovenMethod("org.apache.kafka.server.AssignmentsManager", "sendAssignments",
                         Advices.AssigningDirectories.class),
-                // A client describes the broker's configuration.
-                new WovenMethod(
-                        "org.apache.kafka.common.message.DescribeConfigsResponseData$DescribeConfigsResourceResult",
-                        "setValue", Advices.DescribingConfig.class),
+                // A waiting produce request may complete.
+                new WovenMethod("kafka.cluster.Partition", "checkEnoughReplicasReachOffset",
+                        Advices.Acknowledging.class),
+                // The broker loads a log directory with a DurableMarker.
+                new WovenMethod("org.apache.kafka.storage.internals.log.LogFileUtils", "isIndexFile",
+                        Advices.LoadingFile.class),
                 // The broker may have been unfenced, or its configuration may have changed.
                 new WovenMethod("kafka.server.metadata.BrokerMetadataPublisher", "onMetadataUpdate",
                         Advices.MetadataPublished.class),
@@ -253,15 +267,17 @@ final class KafkaHooks extends HookResolver {
         final MethodHandle assignEpochStart =
                 method(unifiedLog, "assignEpochStartOffset", void.class, int.class, long.class);
         final MethodHandle completeDelayedRequests = method(partition, "tryCompleteDelayedRequests", void.class);
+        final Class<?> tuple = type("scala.Tuple2");
 
         /** @throws HookMismatchException naming the first hook that is not as expected */
         ForAcks(ClassLoader loader) throws HookMismatchException {
             super(loader);
-            woven(WOVEN.subList(0, 6));
+            woven(WOVEN.subList(0, 7));
             woven(List.of(new WovenMethod(unifiedLog.getName(), "appendAsLeader", Advices.Modifying.class)));
             restart = method(partition, "truncateFullyAndStartAt", void.class, long.class, boolean.class,
                     unifiedLog.getName().startsWith("kafka.") ? type("scala.Option") : Optional.class);
             method(unifiedLog, HIGH_WATERMARK, Object.class, logOffset);
+            method(partition, "checkEnoughReplicasReachOffset", tuple, long.class);
             // The remaining instrumented methods, in the classes that this version has.
             woven(wovenIn(type("org.apache.kafka.common.requests.BrokerRegistrationRequest$Builder")));
             woven(wovenIn(
@@ -277,9 +293,6 @@ final class KafkaHooks extends HookResolver {
 
     /** The hooks for the relay. */
     static final class ForRelay extends HookResolver {
-        /** Kafka defines the settings of topics. Controllers and the WAL upload need this hook too. */
-        static final WovenMethod TOPIC_CONFIG =
-                new WovenMethod("org.apache.kafka.storage.internals.log.LogConfig", "<clinit>", Advices.Defined.class);
         /** A replica fetcher copies the backoff of a partition. The class exists from Kafka 4.1. */
         static final WovenMethod BACKOFF =
                 new WovenMethod("org.apache.kafka.server.PartitionFetchState", "delay", Advices.CopyingBackoff.class);
@@ -297,7 +310,7 @@ final class KafkaHooks extends HookResolver {
                 new WovenMethod("kafka.server.KafkaApis", "<init>", Advices.ApisCreated.class),
                 // A leader has appended a produce request's records.
                 new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Advices.Produced.class),
-                TOPIC_CONFIG, BACKOFF);
+                BACKOFF);
 
         // A fetch on the leader. The class of its parameters moved in 4.0.
         private final Class<?> params = type("org.apache.kafka.server.storage.log.FetchParams",

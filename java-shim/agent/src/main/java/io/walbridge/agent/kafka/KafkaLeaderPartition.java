@@ -8,10 +8,12 @@ import org.apache.kafka.common.config.TopicConfig;
 
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Path;
 import java.util.Collection;
 import java.util.List;
 import java.util.NavigableMap;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.TreeMap;
 
 /** Wraps a kafka.cluster.Partition and its UnifiedLog. */
@@ -253,12 +255,27 @@ final class KafkaLeaderPartition implements LeaderPartition {
     }
 
     @Override
-    public void markRecovering() {
+    public RecoveryGoal markRecovering() {
+        return HookCallException.call(() -> acks.markRecovering(log));
+    }
+
+    @Override
+    public void markReleased() {
         try {
-            acks.markRecovering(log);
+            acks.markReleased(partition, log);
         } catch (Throwable e) {
             throw HookCallException.rethrow(e);
         }
+    }
+
+    @Override
+    public boolean isRefused() {
+        return acks != null && HookCallException.call(() -> acks.isRefused(log));
+    }
+
+    @Override
+    public List<Integer> staleReplicas() {
+        return hasReplicaInSync() ? List.of() : acks.metadata().otherOriginalReplicas(id.topicPartition());
     }
 
     @Override
@@ -297,7 +314,17 @@ final class KafkaLeaderPartition implements LeaderPartition {
     }
 
     @Override
+    public Optional<Path> saveSegments(long offset) {
+        return HookCallException.call(() -> DiscardedSegments.save(acks.directory(log), offset));
+    }
+
+    @Override
     public void truncate(long offset, boolean restart) {
+        try {
+            acks.prepareTruncation(partition, log);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
         acks.change(this, partition, log, forAcks -> {
             if (restart) {
                 Object sameLogStart = (Object) forAcks.sameLogStart.invokeExact(partition);

@@ -16,7 +16,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
     private static final String MAIN = "kafka.Kafka";
 
     /**
-     * The optional hooks to apply. Those of the WAL upload and of the topic configuration are always applied.
+     * The optional hooks to apply. Those of the WAL upload and of the configuration are always applied.
      *
      * @param relay also selects those of produce pipelining
      */
@@ -25,16 +25,21 @@ public final class KafkaTransformer implements ClassFileTransformer {
     /** Without a transformer, as in tests, no feature is refused for its selection. */
     private static volatile Selection selection = new Selection(true, true);
 
-    private final BrokerLifecycle lifecycle;
+    private static volatile BrokerLifecycle lifecycle;
+
     private volatile boolean off;
 
     public KafkaTransformer(BrokerLifecycle lifecycle, Selection hooks) {
-        this.lifecycle = lifecycle;
+        KafkaTransformer.lifecycle = lifecycle;
         selection = hooks;
     }
 
     static Selection selection() {
         return selection;
+    }
+
+    static BrokerKeys keys() {
+        return lifecycle.keys();
     }
 
     @Override
@@ -45,6 +50,8 @@ public final class KafkaTransformer implements ClassFileTransformer {
         }
         String name = className.replace('/', '.');
         byte[] woven = off ? null : weave(loader, name, classFile);
+        byte[] forConfig = weaveForConfig(loader, name, woven == null ? classFile : woven);
+        woven = forConfig == null ? woven : forConfig;
         byte[] forRelay = weaveForRelay(loader, name, woven == null ? classFile : woven);
         woven = forRelay == null ? woven : forRelay;
         byte[] forAcks = weaveForAcks(loader, name, woven == null ? classFile : woven);
@@ -74,9 +81,19 @@ public final class KafkaTransformer implements ClassFileTransformer {
         }
     }
 
+    private static byte[] weaveForConfig(ClassLoader loader, String name, byte[] classFile) {
+        List<WovenMethod> methods = of(name, KafkaHooks.CONFIG);
+        try {
+            return methods.isEmpty() ? null : Weaver.weave(loader, name, classFile, methods);
+        } catch (RuntimeException | Error e) {
+            LoggerFactory.getLogger(KafkaTransformer.class)
+                    .error("Kafka does not know Walbridge's configuration: cannot instrument {}", name, e);
+            return null;
+        }
+    }
+
     private static byte[] weaveForRelay(ClassLoader loader, String name, byte[] classFile) {
-        List<WovenMethod> methods =
-                of(name, selection.relay() ? KafkaHooks.ForRelay.WOVEN : List.of(KafkaHooks.ForRelay.TOPIC_CONFIG));
+        List<WovenMethod> methods = of(name, selection.relay() ? KafkaHooks.ForRelay.WOVEN : List.of());
         try {
             // This also loads FetcherEvents early. Inside the advice, a failure to load it would be suppressed.
             return methods.isEmpty() || FetcherEvents.isBroken() ? null

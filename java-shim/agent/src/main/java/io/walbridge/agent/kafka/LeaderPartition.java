@@ -6,7 +6,10 @@ import org.apache.kafka.common.Uuid;
 
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Path;
+import java.util.List;
 import java.util.NavigableMap;
+import java.util.Optional;
 
 /**
  * A partition that this broker leads, bound to one leader epoch and one log. Instances are equal if all three match.
@@ -15,6 +18,20 @@ import java.util.NavigableMap;
  * <p>A thread that reads or modifies the log must never be interrupted: that would close the segment's file channel.
  */
 public interface LeaderPartition {
+    /** The reason for {@link #isRefused}. */
+    String TIERED = "durable acks do not support tiered storage; remove the topic from " + AckEvents.TOPICS
+            + ", or disable its remote.storage.enable";
+
+    /** What follows a recovery. */
+    enum RecoveryGoal {
+        /** Durable acks. */
+        GUARD,
+        /** Kafka's own acks, once the buckets record that durable acks have ended. */
+        RELEASE,
+        /** The same, for an empty log that may never have had durable acks. */
+        RELEASE_IF_CLAIMED
+    }
+
     /**
      * Complete record batches of the current leader epoch in the active segment.
      *
@@ -75,9 +92,22 @@ public interface LeaderPartition {
     void markDurable(long offset);
 
     /**
-     * Restores Kafka's own acks, unless the log requires durable acks or needs recovery. May flush the log.
+     * Ends durable acks, unless the log requires them or needs recovery. The only copy of a log then needs recovery;
+     * any other gets Kafka's own acks at once. May flush the log.
      */
     void releaseAcks();
+
+    /** Restores Kafka's own acks after a recovery whose goal was a release. Flushes the log. */
+    void markReleased();
+
+    /** Whether producers are rejected, because the log requires durable acks and uses tiered storage. */
+    boolean isRefused();
+
+    /**
+     * The other replicas that may have led the partition, if none of them is in the ISR, as during a failover. Requires
+     * durable acks.
+     */
+    List<Integer> staleReplicas();
 
     /** Whether durable acks are configured for the topic, and it has RF=1 before or after any ongoing reassignment. */
     boolean requiresDurableAcks();
@@ -89,7 +119,7 @@ public interface LeaderPartition {
     boolean needsRecovery();
 
     /** Keeps the log closed until it is recovered, even if its configuration or replicas change. Syncs a file. */
-    void markRecovering();
+    RecoveryGoal markRecovering();
 
     /** Records that the log was reconciled with the WAL. This holds for this leader epoch. */
     void markRecovered();
@@ -100,9 +130,12 @@ public interface LeaderPartition {
     /** The offsets that are missing between segments, from start to exclusive end. */
     NavigableMap<Long, Long> gaps();
 
+    /** Saves the segments with the records from offset on. Returns their directory, or empty if there are none. */
+    Optional<Path> saveSegments(long offset);
+
     /**
-     * Truncates the log to offset, or deletes it and starts it there if restart is set. Like the next two methods, it
-     * throws unless this leader's log is under recovery.
+     * Fails the waiting produce requests. Then truncates the log to offset, or deletes it and starts it there if restart
+     * is set. Like the next two methods, it throws unless this leader's log is under recovery.
      */
     void truncate(long offset, boolean restart);
 

@@ -29,7 +29,7 @@ final class PinReporter {
 
     /** When each topic was first found missing, or null while it exists. */
     private final Map<Uuid, Long> missingSince = new LinkedHashMap<>();
-    /** The highest first required offset that was reported since the log was last uploaded from its start. */
+    /** The highest first required offset at a report since the log was last uploaded from its start. */
     private final Map<TopicIdPartition, Long> released = new HashMap<>();
 
     /** Returns empty while the broker is fenced, because its metadata may be stale. */
@@ -43,13 +43,17 @@ final class PinReporter {
             if (leader.needsRecovery()) {
                 continue;
             }
+            // A recovery cannot read tiered storage, so the WAL keeps what was acknowledged before it was enabled.
+            boolean durable = leader.requiresDurableAcks();
+            long firstRequired = leader.firstRequiredOffset();
             Pin pin = Pin.newBuilder().setTopicId(ProtoMapping.bytes(leader.id().topicId()))
                     .setPartition(leader.id().partition()).setLeaderEpoch(leader.leaderEpoch())
-                    .setLogStartOffset(leader.logStartOffset()).setFirstRequiredOffset(leader.firstRequiredOffset())
-                    .setHighWatermark(leader.requiresDurableAcks() ? leader.highWatermark() : 0).build();
+                    .setLogStartOffset(leader.logStartOffset())
+                    .setFirstRequiredOffset(durable ? leader.logStartOffset() : firstRequired)
+                    .setHighWatermark(durable ? leader.highWatermark() : 0).build();
             if (leader.isStillLeader()) {
                 pins.addPartitions(pin);
-                released.merge(leader.id(), pin.getFirstRequiredOffset(), Math::max);
+                released.merge(leader.id(), firstRequired, Math::max);
             }
         }
         Set<Uuid> topics = broker.topicIds();

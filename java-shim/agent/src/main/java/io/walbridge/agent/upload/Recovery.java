@@ -6,6 +6,7 @@ import io.walbridge.agent.checkpoint.UploadPosition;
 import io.walbridge.agent.kafka.AckEvents;
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.LeaderPartition;
+import io.walbridge.agent.kafka.LeaderPartition.RecoveryGoal;
 import io.walbridge.agent.kafka.RecordBatches;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.LogThrottle;
@@ -77,6 +78,14 @@ final class Recovery {
      */
     record Request(LeaderPartition leader, UploadPosition position, ByteString extent) {}
 
+    /**
+     * A completed recovery.
+     *
+     * @param isReleased whether the buckets record that the log has no durable acks
+     * @param durable the offsets that need no upload
+     */
+    record Result(boolean isReleased, List<OffsetRange> durable) {}
+
     /** @param executor its threads must never be interrupted */
     Recovery(Broker broker, Store store, Executor executor, Runnable onRecovered, LogThrottle throttle) {
         this.broker = broker;
@@ -115,14 +124,14 @@ final class Recovery {
         }
     }
 
-    /** Returns the offsets of a recovered log that need no upload, or null if it is not recovered yet. */
-    synchronized List<OffsetRange> result(LeaderPartition leader) {
+    /** Returns the result of a log once, or null if it is not recovered yet. */
+    synchronized Result take(LeaderPartition leader) {
         Task task = tasks.get(leader);
-        return task == null ? null : task.durable;
+        return task == null || task.result == null ? null : tasks.remove(leader).result;
     }
 
     synchronized List<BlockedPartition> blocked() {
-        return tasks.values().stream().filter(task -> task.durable == null).map(Task::status).toList();
+        return tasks.values().stream().filter(task -> task.result == null).map(Task::status).toList();
     }
 
     private synchronized boolean isTracked(Task task) {
@@ -170,7 +179,7 @@ final class Recovery {
         /** Whether the log is empty although the partition has had an earlier leader. */
         private final boolean isEmptyLog;
         private volatile boolean running;
-        private volatile List<OffsetRange> durable;
+        private volatile Result result;
         private volatile String error = "";
         private volatile boolean dataLoss;
         private long retryNanos = createdNanos;
@@ -178,6 +187,8 @@ final class Recovery {
 
         // The state of the current attempt.
         private boolean finished;
+        private RecoveryGoal goal;
+        private boolean acceptsLoss;
         private long initialEnd;
         private ByteString partialBatch;
 
@@ -190,7 +201,7 @@ final class Recovery {
         boolean isDue(long nowNanos) {
             boolean isBatching = isEmptyLog && nowNanos - lastEmptyLogNanos < QUIET_PERIOD.toNanos()
                     && nowNanos - createdNanos < MAX_BATCHING_DELAY.toNanos();
-            return !running && durable == null && !isBatching
+            return !running && result == null && !isBatching
                     && (nowNanos - retryNanos >= 0 || dataLoss && leader.isLossAccepted());
         }
 
@@ -207,15 +218,19 @@ final class Recovery {
         /** Begins an attempt, and describes the log. */
         LocalLog begin() {
             finished = false;
-            leader.markRecovering();
+            goal = leader.markRecovering();
+            acceptsLoss = leader.isLossAccepted();
+            List<Integer> stale = leader.staleReplicas();
             partialBatch = ByteString.EMPTY;
             initialEnd = leader.logEndOffset();
             long start = leader.firstRequiredOffset();
             LocalLog.Builder log = LocalLog.newBuilder().setTopicId(ProtoMapping.bytes(leader.id().topicId()))
                     .setPartition(leader.id().partition()).setLeaderEpoch(leader.leaderEpoch())
                     .setBrokerEpoch(broker.epoch()).setStartOffset(start).setEndOffset(initialEnd)
-                    .setHighWatermark(leader.highWatermark()).setAcceptLoss(leader.isLossAccepted())
-                    .setHasStaleReplica(leader.isReplicated() && !leader.hasReplicaInSync());
+                    .setHighWatermark(leader.highWatermark()).setAcceptLoss(acceptsLoss)
+                    .setHasStaleReplica(!stale.isEmpty())
+                    .setStaleReplicaLacksDurableAcks(!stale.stream().allMatch(broker::supportsDurableAcks))
+                    .setRelease(goal != RecoveryGoal.GUARD).setOnlyIfClaimed(goal == RecoveryGoal.RELEASE_IF_CLAIMED);
             leader.epochHistory().forEach(
                     (epoch, offset) -> log.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(offset)));
             leader.gaps().forEach((from, to) -> log.addGaps(OffsetRange.newBuilder().setFirst(from).setLast(to - 1)));
@@ -235,6 +250,10 @@ final class Recovery {
                 return;
             }
             if (response.hasStartOffset()) {
+                if (acceptsLoss && (response.getRestart() || response.getStartOffset() < initialEnd)) {
+                    leader.saveSegments(response.getRestart() ? -1 : response.getStartOffset()).ifPresent(directory ->
+                            LOG.warn("Saved the segments that the recovery of {} discards in {}", leader, directory));
+                }
                 leader.truncate(response.getStartOffset(), response.getRestart());
             }
             append(response.getChunk());
@@ -243,7 +262,7 @@ final class Recovery {
                 LOG.info("Recovered {} from the WAL: the log end offset moved from {} to {}", leader, initialEnd,
                         leader.logEndOffset());
                 finished = true;
-                durable = response.getDurableList();
+                result = new Result(goal != RecoveryGoal.GUARD, response.getDurableList());
                 onRecovered.run();
             }
         }

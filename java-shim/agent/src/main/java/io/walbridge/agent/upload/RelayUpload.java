@@ -3,7 +3,6 @@ package io.walbridge.agent.upload;
 
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.worker.LogThrottle;
-import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.Uuid;
@@ -62,13 +61,9 @@ public final class RelayUpload implements AutoCloseable {
      */
     public static Optional<RelayClient> newDaemonClient(Broker broker, Map<String, ?> properties) {
         RemoteWalManagerConfig config = storageConfig(properties);
-        return usesDaemon(config) ? Optional.of(new RelayClient(
+        return config.usesDaemon() ? Optional.of(new RelayClient(
                 new GrpcRemoteWalStorageManagerConfig(StorageManagerLoader.properties(config, broker), false)))
                 : Optional.empty();
-    }
-
-    private static boolean usesDaemon(RemoteWalManagerConfig config) {
-        return config.getString(RemoteWalManagerConfig.CLASS_NAME).equals(GrpcRemoteWalStorageManager.class.getName());
     }
 
     /** Keeps only the storage manager's properties, so that an invalid one of the WAL upload cannot stop the relay. */
@@ -76,12 +71,9 @@ public final class RelayUpload implements AutoCloseable {
         String prefix = Objects.toString(properties.get(RemoteWalManagerConfig.IMPL_PREFIX),
                 RemoteWalManagerConfig.DEFAULT_IMPL_PREFIX).trim();
         Set<String> keys = Set.of(RemoteWalManagerConfig.CLASS_NAME, RemoteWalManagerConfig.CLASS_PATH,
-                RemoteWalManagerConfig.IMPL_PREFIX);
+                RemoteWalManagerConfig.IMPL_PREFIX, RelayClient.DAEMON_USER);
         Map<String, Object> own = new HashMap<>(properties);
         own.keySet().removeIf(key -> !keys.contains(key) && !key.startsWith(prefix));
-        if (usesDaemon(new RemoteWalManagerConfig(own)) && properties.containsKey(RelayClient.DAEMON_USER)) {
-            own.put(prefix + GrpcRemoteWalStorageManagerConfig.DAEMON_USER, properties.get(RelayClient.DAEMON_USER));
-        }
         return new RemoteWalManagerConfig(own);
     }
 

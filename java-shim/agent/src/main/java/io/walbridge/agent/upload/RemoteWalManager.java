@@ -182,7 +182,7 @@ final class RemoteWalManager {
     }
 
     Stream<BlockedPartition> blocked() {
-        return recovery.blocked().stream();
+        return Stream.concat(recovery.blocked().stream(), partitions.refused());
     }
 
     /** Returns the retention pins, or empty if they are unknown. */

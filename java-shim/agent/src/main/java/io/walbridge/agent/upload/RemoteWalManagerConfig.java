@@ -3,6 +3,9 @@ package io.walbridge.agent.upload;
 
 import io.walbridge.agent.kafka.AckEvents;
 import io.walbridge.agent.kafka.TopicRules;
+import io.walbridge.shim.GrpcRemoteWalStorageManager;
+import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
+import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
@@ -19,7 +22,7 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
     static final String CLASS_NAME = "remote.log.wal.storage.manager.class.name";
     static final String CLASS_PATH = "remote.log.wal.storage.manager.class.path";
     static final String IMPL_PREFIX = "remote.log.wal.storage.manager.impl.prefix";
-    static final String DEFAULT_IMPL_PREFIX = "rwsm.config.";
+    public static final String DEFAULT_IMPL_PREFIX = "rwsm.config.";
     static final String TOPICS = AckEvents.TOPICS;
     static final String THREADS = "remote.wal.log.manager.thread.pool.size";
     static final String COMBINER_THREADS = "remote.wal.log.manager.combiner.thread.pool.size";
@@ -121,7 +124,17 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
         return getList(TOPICS);
     }
 
+    /** Whether the storage manager is the built-in one. */
+    boolean usesDaemon() {
+        return getString(CLASS_NAME).equals(GrpcRemoteWalStorageManager.class.getName());
+    }
+
     Map<String, Object> storageManagerConfig() {
-        return originalsWithPrefix(getString(IMPL_PREFIX));
+        Map<String, Object> properties = originalsWithPrefix(getString(IMPL_PREFIX));
+        Object daemonUser = originals().get(RelayClient.DAEMON_USER);
+        if (usesDaemon() && daemonUser != null) {
+            properties.put(GrpcRemoteWalStorageManagerConfig.DAEMON_USER, daemonUser);
+        }
+        return properties;
     }
 }

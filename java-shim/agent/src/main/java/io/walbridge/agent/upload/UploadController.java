@@ -99,7 +99,7 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
         return RemoteWalManagerConfig.DEFINITION.names();
     }
 
-    /** Accepts everything, because a rejection would also discard Kafka's own changes in the same update (ADR 5). */
+    /** Accepts everything: Kafka also calls this for committed changes, and would discard its own with ours (ADR 5). */
     @Override
     public void validateReconfiguration(Map<String, ?> configs) {}
 

@@ -10,6 +10,7 @@ import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.Broker.Backpressure;
 import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.kafka.TopicRules;
+import io.walbridge.proto.v1.BlockedPartition;
 import io.walbridge.proto.v1.OffsetRange;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
@@ -27,6 +28,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.Executor;
+import java.util.stream.Stream;
 
 /** Maintains a {@link WalPartition} for each selected partition that this broker leads. Thread-safe. */
 final class UploadRegistry {
@@ -87,6 +89,14 @@ final class UploadRegistry {
     /** The topics that are excluded, but are uploaded because they have durable acks. */
     Set<String> conflicts() {
         return conflicts;
+    }
+
+    /** The uploaded partitions that reject their producers because of their configuration. */
+    Stream<BlockedPartition> refused() {
+        return current.stream().map(WalPartition::leader).filter(LeaderPartition::isRefused)
+                .map(leader -> BlockedPartition.newBuilder().setTopic(leader.id().topic())
+                        .setPartition(leader.id().partition()).setLeaderEpoch(leader.leaderEpoch())
+                        .setLogEndOffset(leader.logEndOffset()).setError(LeaderPartition.TIERED).build());
     }
 
     /** Changes the topic selection, effective at the next refresh. */
@@ -164,16 +174,20 @@ final class UploadRegistry {
         if (existing != null && !canContinue) {
             stop(existing); // First, so that its in-flight requests cannot move the high watermark.
         }
-        List<OffsetRange> recovered = needsRecovery ? recovery.result(leader) : null;
-        if (needsRecovery && recovered == null) {
-            unrecovered.add(recoveryRequest(leader));
-            return false;
-        }
-        if (needsRecovery) {
+        Recovery.Result result = needsRecovery ? recovery.take(leader) : null;
+        List<OffsetRange> recovered = null;
+        if (result != null && result.isReleased()) {
+            leader.markReleased();
+        } else if (result != null) {
             leader.markRecovered();
+            recovered = result.durable();
         }
         if (!durable) {
             leader.releaseAcks();
+        }
+        if (leader.needsRecovery()) {
+            unrecovered.add(recoveryRequest(leader));
+            return false;
         }
         return canContinue || selected && begin(leader, replicated, durable, recovered);
     }

@@ -13,6 +13,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
+import java.util.Optional;
 import java.util.Random;
 import java.util.Set;
 import java.util.TreeMap;
@@ -421,7 +422,29 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public void markRecovering() {}
+        public RecoveryGoal markRecovering() {
+            return partition.requiresDurableAcks ? RecoveryGoal.GUARD : RecoveryGoal.RELEASE;
+        }
+
+        @Override
+        public void markReleased() {
+            markRecovered();
+        }
+
+        @Override
+        public boolean isRefused() {
+            return false;
+        }
+
+        @Override
+        public List<Integer> staleReplicas() {
+            return List.of();
+        }
+
+        @Override
+        public Optional<Path> saveSegments(long offset) {
+            return Optional.empty();
+        }
 
         @Override
         public boolean isLossAccepted() {

@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.walbridge.agent.kafka.LeaderPartition.RecoveryGoal;
 import net.bytebuddy.ByteBuddy;
 import net.bytebuddy.asm.Advice;
 import net.bytebuddy.dynamic.scaffold.subclass.ConstructorStrategy;
@@ -41,6 +42,7 @@ class HighWatermarkTest {
     private static final URLClassLoader KAFKA = StockKafka.cached().get(0).loader();
 
     private final Map<String, Object> partitionResults = new HashMap<>();
+    private final Map<String, Object> logResults = new HashMap<>();
     private final List<String> calls = new ArrayList<>();
     @TempDir
     private Path directory;
@@ -63,9 +65,10 @@ class HighWatermarkTest {
         frozen = offset.getField("UNKNOWN_OFFSET_METADATA").get(null);
         Object logConfig =
                 stub("org.apache.kafka.storage.internals.log.LogConfig", Map.of("getList", List.of("delete")));
-        log = stub("org.apache.kafka.storage.internals.log.UnifiedLog", Map.of("topicPartition", NAME,
+        logResults.putAll(Map.of("topicPartition", NAME,
                 "maybeConvertToOffsetMetadata", stored, "dir", directory.toFile(), "config", logConfig, "flush",
-                "void"));
+                "void", "logEndOffset", 9L, "remoteLogEnabled", false));
+        log = stub("org.apache.kafka.storage.internals.log.UnifiedLog", logResults);
         // Under min ISR, Kafka's maybeIncrementLeaderHW returns before it touches anything else.
         partitionResults.putAll(Map.of("topicPartition", NAME, "leaderLogIfLocal", some(log), "getLeaderEpoch", 1,
                 "isUnderMinIsr", true, "trace", "void"));
@@ -163,7 +166,6 @@ class HighWatermarkTest {
         acks.release(partition, log);
         assertBlocked();
         assertFalse(acks.isRecovering(partition), "consumers may still read");
-        assertNull(acks.availableTopics());
         acks.setUploading(true);
         assertAccepts(stored);
     }
@@ -188,12 +190,70 @@ class HighWatermarkTest {
         restart();
         acks.release(partition, log);
         assertBlocked();
-        acks.markRecovered(log, 1);
+        assertEquals(RecoveryGoal.RELEASE, acks.markRecovering(log));
         assertFalse(calls.contains("flush"));
-        acks.release(partition, log);
+        acks.markReleased(partition, log);
         assertTrue(calls.contains("flush"));
         restart();
         assertAccepts(logEnd);
+    }
+
+    @Test
+    void endsDurableAcksOnlyOnceTheReleaseIsStored() throws Throwable {
+        acknowledge();
+        config = config(AckEvents.TOPICS, "other");
+        acks.release(partition, log);
+        assertBlocked();
+        acks.markReleased(partition, log);
+        assertAccepts(logEnd);
+        config = config(AckEvents.TOPICS, "t");
+        assertBlocked();
+    }
+
+    @Test
+    void checksAnEmptyLogOfAnUnselectedTopicOnce() throws Throwable {
+        config = config(AckEvents.TOPICS, "other");
+        logResults.put("logEndOffset", 0L);
+        acks.markLeaders();
+        assertBlocked();
+        assertEquals(RecoveryGoal.RELEASE_IF_CLAIMED, acks.markRecovering(log));
+        acks.markReleased(partition, log);
+        restart();
+        assertAccepts(logEnd);
+    }
+
+    @Test
+    void neverChecksALogThatItHasLedSinceItsCreation() throws Throwable {
+        config = config(AckEvents.TOPICS, "other");
+        logResults.put("logEndOffset", 0L);
+        partitionResults.put("getLeaderEpoch", 0);
+        acks.markLeaders();
+        partitionResults.put("getLeaderEpoch", 2);
+        restart();
+        assertAccepts(logEnd);
+    }
+
+    @Test
+    void refusesTieredStorage() throws Throwable {
+        acknowledge();
+        logResults.put("remoteLogEnabled", true);
+        assertTrue(acks.appendError(partition, true, 1).getMessage().contains(LeaderPartition.TIERED));
+        assertNull(acks.appendError(partition, false, -1), "open transactions can end");
+    }
+
+    @Test
+    void savesTheSegmentsThatATruncationChanges() throws Exception {
+        for (int base : List.of(0, 10, 20)) {
+            Files.writeString(directory.resolve("%020d.log".formatted(base)), "from " + base);
+        }
+        Path saved = DiscardedSegments.save(directory, 15).orElseThrow();
+        Files.writeString(directory.resolve("%020d.log".formatted(10)), "");
+        Files.delete(directory.resolve("%020d.log".formatted(20)));
+        assertEquals(2, saved.toFile().list().length);
+        for (int base : List.of(10, 20)) {
+            assertEquals("from " + base, Files.readString(saved.resolve("%020d.log".formatted(base))));
+        }
+        assertEquals(Optional.empty(), DiscardedSegments.save(directory, 10));
     }
 
     @Test

@@ -76,12 +76,12 @@ class KafkaHooksTest {
         List<StockKafka> cached = StockKafka.cached();
         return cached.stream().map(kafka -> DynamicTest.dynamicTest(kafka.version(), () -> {
             try (var loader = kafka.loader()) {
-                for (WovenMethod method : Stream.of(KafkaHooks.WOVEN, KafkaHooks.ForRelay.WOVEN,
+                for (WovenMethod method : Stream.of(KafkaHooks.WOVEN, KafkaHooks.CONFIG, KafkaHooks.ForRelay.WOVEN,
                         KafkaHooks.ForPipelining.WOVEN).flatMap(List::stream).toList()) {
                     boolean exists = method != KafkaHooks.ForRelay.BACKOFF || !kafka.version().matches("(3|4\\.0)\\..*");
                     assertEquals(exists, canBeWoven(loader, method), method.toString());
                 }
-                assertEquals(kafka.version().matches("(3\\.9|4\\.[012])\\..*") ? 10 : 11,
+                assertEquals(kafka.version().startsWith("3.") ? 10 : kafka.version().matches("4\\.[012]\\..*") ? 11 : 12,
                         KafkaHooks.ForAcks.WOVEN.stream().filter(method -> canBeWoven(loader, method)).count(),
                         "all except those of moved classes and, before 4.3, KRaftMetadataCache");
             }

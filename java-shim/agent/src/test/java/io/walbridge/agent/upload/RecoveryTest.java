@@ -82,15 +82,15 @@ class RecoveryTest {
     }
 
     private void assertRecovered() {
-        assertEquals(DURABLE, recovery.result(partition.leader()));
         assertEquals(List.of(), recovery.blocked());
+        assertEquals(DURABLE, recovery.take(partition.leader()).durable());
         assertArrayEquals(whole.stream().map(Batch::bytes).toArray(),
                 partition.batches().stream().map(Batch::bytes).toArray());
         assertEquals(partition.end(), partition.leader().epochHistory().get(3));
     }
 
     private void assertBlocked(String reason) {
-        assertNull(recovery.result(partition.leader()));
+        assertNull(recovery.take(partition.leader()));
         assertTrue(recovery.blocked().get(0).getError().contains(reason), recovery.blocked().toString());
     }
 
@@ -98,8 +98,8 @@ class RecoveryTest {
     void restoresTheMissingTailOnce() {
         assertBlocked("");
         attemptAfter(0);
-        assertRecovered();
         attemptAfter(5);
+        assertRecovered();
         assertEquals(1, requests.size());
     }
 
@@ -142,7 +142,7 @@ class RecoveryTest {
         partition.appendFailures = 1;
         attemptAfter(1);
         assertBlocked("injected");
-        assertEquals(DURABLE, recovery.result(other.leader()));
+        assertEquals(DURABLE, recovery.take(other.leader()).durable());
         attemptAfter(5);
         assertEquals(1, requests.get(1).size(), "a recovered log must not be requested again");
         assertRecovered();

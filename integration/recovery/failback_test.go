@@ -1,0 +1,243 @@
+//go:build integration
+
+package recovery_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/server/frame"
+)
+
+// stallFile stops a broker from applying metadata while it exists. It requires [withStallAgent].
+func stallFile(z *testbed.Zone) string {
+	return filepath.Join(filepath.Dir(z.Broker.LogFile()), "stall")
+}
+
+func withStallAgent(t *testing.T) func(*testbed.Zone) error {
+	jar := fixture.JavaAgent(t, "StallMetadata")
+	return func(z *testbed.Zone) error {
+		z.Broker.Options = append(z.Broker.Options, "-javaagent:"+jar+"="+stallFile(z))
+		return nil
+	}
+}
+
+// failOverAndBack moves a broker's partitions to a target, calls onTarget, kills the target and moves them back. The
+// broker applies no metadata until two seconds after the return, and then both elections at once.
+func (w *workload) failOverAndBack(t *testing.T, z, target *testbed.Zone, onTarget func()) {
+	witness := w.Zones[slices.IndexFunc(w.Zones, func(o *testbed.Zone) bool { return o != z && o != target })].Broker
+	client, err := kafka.NewClient([]string{witness.Address()})
+	require.NoError(t, err)
+	defer client.Close()
+	seed, id := client.SeedBrokers()[0], int32(z.Broker.ID)
+	ledBy := func(ctx context.Context) (led kadm.TopicsSet, err error) {
+		metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, seed)
+		if err != nil {
+			return nil, err
+		}
+		for _, topic := range metadata.Topics {
+			for _, p := range topic.Partitions {
+				if p.Leader == id && !topic.IsInternal {
+					led.Add(*topic.Topic, p.Partition)
+				}
+			}
+		}
+		return led, nil
+	}
+	moved, err := ledBy(t.Context())
+	require.NoError(t, err)
+
+	require.NoError(t, os.WriteFile(stallFile(z), nil, 0o644))
+	time.Sleep(time.Second)
+	require.NoError(t, z.Broker.Pause())
+	w.requireFailover(t, z, "--to="+strconv.Itoa(target.Broker.ID))
+	onTarget()
+	kill(target)
+	require.NoError(t, z.Broker.Resume())
+
+	// These are the requests of `walbridge failover`, which would wait for the stalled broker.
+	assign := &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 5000, AllowReplicationFactorChange: true}
+	elect := &kmsg.ElectLeadersRequest{ElectionType: 1, TimeoutMillis: 5000}
+	for topic, partitions := range moved {
+		for p := range partitions {
+			assign.Topics = append(assign.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{
+				Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: p, Replicas: []int32{id}}},
+			})
+		}
+	}
+	for _, topic := range moved.Sorted() {
+		elect.Topics = append(elect.Topics, kmsg.ElectLeadersRequestTopic{Topic: topic.Topic, Partitions: topic.Partitions})
+	}
+	awaitFenced(t, witness, target.Broker)
+	fixture.Eventually(t, "the partitions are back", func(ctx context.Context) error {
+		led, listErr := ledBy(ctx)
+		isBack := listErr == nil
+		moved.Each(func(topic string, p int32) { isBack = isBack && led.Lookup(topic, p) })
+		_, assignErr := seed.Request(ctx, assign) // Once the broker leads, this completes the reassignment.
+		_, electErr := seed.Request(ctx, elect)
+		return errors.Join(listErr, assignErr, electErr, fixture.ErrorUnless(isBack, "it leads %v of %v", led, moved))
+	})
+	time.AfterFunc(2*time.Second, func() { _ = os.Remove(stallFile(z)) })
+}
+
+// A leader that loses and regains a partition in one metadata delta never becomes a follower. Its recovery truncates a
+// record whose produce request is still waiting for the high watermark.
+func TestFailbackInOneMetadataDelta(t *testing.T) {
+	const topic = "durable"
+	w := &workload{Cluster: fixture.Start(t, testbed.Config{
+		Upload: topic, Prepare: withStallAgent(t),
+		Kafka: kafka.Config{OneController: true, Properties: map[string]string{durableAcksKey: "true"}},
+	})}
+	createTopic(t, w.Cluster, topic, 1)
+	sent := checksums{}
+	send := func(client *kgo.Client, value string) {
+		r, err := client.ProduceSync(fixture.Deadline(t, time.Minute), &kgo.Record{Topic: topic, Value: []byte(value)}).First()
+		require.NoError(t, err)
+		require.True(t, sent.add(r), "%q reuses offset %d", value, r.Offset)
+	}
+	producer := newClient(t, w.Cluster, kgo.ProduceRequestTimeout(30*time.Second)) // It keeps sending to broker 1.
+	send(producer, "before")
+	w.failOverAndBack(t, w.Zones[0], w.Zones[1], func() {
+		other := newClient(t, w.Cluster)
+		for range 3 {
+			send(other, "to broker 2")
+		}
+	})
+	send(producer, "to the stale leader")
+	require.Positive(t, countLogged(t, w.Zones[0].Broker, "moved from 2 to 4"), "the stale leader had appended the record")
+
+	log := checksums{}
+	require.NoError(t, load.Read(fixture.Deadline(t, time.Minute), w.Client(), load.Partitions(1, topic),
+		func(r *kgo.Record) { log.add(r) }))
+	require.Equal(t, sent, log)
+}
+
+// TestFailoverOfExpiredAndDeselectedTopics fails over partitions whose records have all expired, that had durable acks
+// only for their first records, and that had them again later. A new disk then finds its topic deselected.
+func TestFailoverOfExpiredAndDeselectedTopics(t *testing.T) {
+	const expired, deselected, reselected = "expired", "deselected", "reselected"
+	ctx := t.Context()
+	c := fixture.Start(t, testbed.Config{
+		Zones: 2, BucketOnlyZones: 1, Upload: ".*", DaemonYAML: shortRetention,
+		Kafka: kafka.Config{Properties: map[string]string{
+			durableAcksKey: "true", "log.retention.check.interval.ms": "1000", "log.initial.task.delay.ms": "1000",
+		}},
+	})
+	first, second := c.Zones[0], c.Zones[1]
+	client := newClient(t, c)
+	selectTopics := func(topics string) {
+		require.NoError(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{kafka.Setting(topicsKey, topics)}))
+		fixture.Eventually(t, "broker 2 has the selection", func(ctx context.Context) error {
+			configs, err := c.Admin().DescribeBrokerConfigs(ctx, 2)
+			hasIt := func(c kadm.Config) bool { return c.Key == topicsKey && c.MaybeValue() == topics }
+			return cmp.Or(err, fixture.ErrorUnless(len(configs) > 0 && slices.ContainsFunc(configs[0].Configs, hasIt), "not yet"))
+		})
+	}
+
+	require.NoError(t, c.CreateTopicOn(ctx, expired, map[string]string{"retention.ms": "1000"}, []int32{1}))
+	produceAt(t, client, expired, 0, 100)
+	require.NoError(t, await.Until(ctx, 4*time.Minute, "GC has deleted the expired records", func(context.Context) error {
+		time.Sleep(2 * time.Second)
+		err := fixture.Walbridge(t, "gc", "--target", first.Daemon.Target()).Run()
+		isData := func(key string) bool { _, _, parseErr := frame.ParseName(key); return parseErr == nil }
+		for _, bucket := range c.Buckets {
+			err = cmp.Or(err, fixture.ErrorUnless(!slices.ContainsFunc(bucket.Keys(), isData), "data objects remain"))
+		}
+		return err
+	}))
+
+	for _, topic := range []string{deselected, reselected} {
+		createTopic(t, c, topic, 1)
+		produceAt(t, client, topic, 0, 100)
+	}
+	selectTopics(expired)
+	for _, topic := range []string{deselected, reselected} {
+		awaitMarker(t, first, topic, false)
+		produceAt(t, client, topic, 100, 900)
+	}
+	selectTopics(expired + "," + reselected)
+	awaitMarker(t, first, reselected, true)
+	produceAt(t, client, reselected, 1000, 1)
+	awaitBackfill(t, first)
+	require.NoError(t, first.Broker.Stop(ctx))
+	awaitSessionExpiry(t, c, first.Broker)
+	selectTopics(".*")
+
+	_, err := (&workload{Cluster: c}).failover(ctx, first, "--timeout=10s")
+	require.Error(t, err, "the target must not serve a stale log")
+	produceAt(t, client, expired, 100, 1)
+	produceAt(t, client, reselected, 1001, 1)
+	(&node{daemon: second.Daemon}).awaitBlocked(t, deselected+"-0 .* offsets 100 to 100 .* may not have had durable acks")
+
+	// The documented way back.
+	require.NoError(t, first.Broker.Start(ctx))
+	require.NoError(t, kafka.ConfigureTopic(ctx, c.Admin(), deselected, kafka.Setting("unclean.leader.election.enable", "true")))
+	require.NoError(t, c.StartReassignment(ctx, deselected, func(int32) []int32 { return nil }))
+	produceAt(t, client, deselected, 1000, 1)
+	awaitBackfill(t, first)
+
+	kill(first)
+	awaitSessionExpiry(t, c, first.Broker)
+	selectTopics(expired)
+	restartWithout(t, first, first.Broker.LogDirs...)
+	produceAt(t, client, deselected, 1001, 1)
+	awaitMarker(t, first, deselected, false)
+}
+
+// produceAt sends records to partition 0, which must append them from an offset.
+func produceAt(t *testing.T, client *kgo.Client, topic string, offset int64, count int) {
+	t.Helper()
+	var records []*kgo.Record
+	for range count {
+		records = append(records, &kgo.Record{Topic: topic, Value: []byte("value")})
+	}
+	ctx := fixture.Deadline(t, 5*time.Minute)
+	defer context.AfterFunc(ctx, client.Close)() // An idempotent producer ignores ctx once a record is in flight.
+	require.NoError(t, client.ProduceSync(ctx, records...).FirstErr())
+	require.Equal(t, offset, records[0].Offset, "the next offset of %s", topic)
+}
+
+// awaitMarker waits until the broker has begun or ended durable acks for a topic's partitions.
+func awaitMarker(t *testing.T, z *testbed.Zone, topic string, exists bool) {
+	t.Helper()
+	fixture.Eventually(t, "durable acks of "+topic+" have changed", func(context.Context) error {
+		found := logFiles(t, z, topic+"-[0-9]", markerFile)
+		return fixture.ErrorUnless(len(found) > 0 == exists, "markers: %q", found)
+	})
+}
+
+// logFiles returns the files of a broker's partitions that match a pattern.
+func logFiles(t *testing.T, z *testbed.Zone, partitions, pattern string) []string {
+	found, err := filepath.Glob(filepath.Join(filepath.Dir(z.Broker.LogDirs[0]), "log-*", partitions, pattern))
+	require.NoError(t, err)
+	return found
+}
+
+// awaitBackfill waits until the buckets have the whole logs of a broker. The agent reports a change within a second.
+func awaitBackfill(t *testing.T, z *testbed.Zone) {
+	t.Helper()
+	since := time.Now()
+	fixture.Eventually(t, "the logs are uploaded", func(ctx context.Context) error {
+		status, err := z.Status(ctx)
+		agent := status.GetAgent()
+		return cmp.Or(err, fixture.ErrorUnless(agent.GetTime().AsTime().After(since) &&
+			len(agent.GetReport().GetUnrestorable())+len(agent.GetReport().GetBlockedPartitions()) == 0, "%v", agent))
+	})
+}
