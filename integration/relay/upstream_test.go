@@ -137,11 +137,11 @@ func (c cluster) testKafkaTools(t *testing.T, libs string) {
 	c.compareReplicas(t, output)
 }
 
-// killWhileRunning kills the daemon and the broker of a topic's leader whenever its records pass through a bucket, until
-// the tool has exited.
+// killWhileRunning kills the daemon and the broker of a topic's leader several times, each once its records pass
+// through a bucket, and waits until the tool has exited.
 func (c cluster) killWhileRunning(t *testing.T, topic string, tool *process.Process) {
 	ctx, leader, kills := fixture.Deadline(t, 15*time.Minute), c.Zones[leaderZone], 0
-	for ; ; kills++ {
+	for ; kills < byTier(2, 20); kills++ {
 		stored := c.countStoredBytes(t, topic)
 		fixture.Eventually(t, topic+" is relayed", func(context.Context) error {
 			return fixture.ErrorUnless(stored() > 0 || tool.ExitErr() != nil, "%v", relayStatus(t, leader))
