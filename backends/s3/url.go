@@ -129,14 +129,14 @@ func (o Options) checkName(region string) error {
 	if err != nil {
 		return err
 	}
-	places := map[string][]string{"region": {region}, "kms_key": awsPlace.FindAllString(o.KMSKey, 1)}
+	places := map[string][]string{"region": {region}}
 	if strings.Contains(o.Endpoint, ".amazonaws.com") {
 		// The ID of a VPC endpoint precedes the service's name.
 		_, service, _ := strings.Cut(o.Endpoint, "s3")
 		places["endpoint"] = awsPlace.FindAllString(service, -1)
 	}
-	if !strings.HasPrefix(o.KMSKey, "arn:") {
-		delete(places, "kms_key")
+	if strings.HasPrefix(o.KMSKey, "arn:") {
+		places["kms_key"] = awsPlace.FindAllString(o.KMSKey, 1)
 	}
 	for _, parameter := range slices.Sorted(maps.Keys(places)) {
 		if i := slices.IndexFunc(places[parameter], name.Contradicts); i >= 0 {
