@@ -42,11 +42,11 @@ linters:
             - {pkg: github.com/walbridge/walbridge/backends/, desc: the server depends on the Bucket interface; only cmd selects backends}
         frame:
           list-mode: lax
-          files: ["${base-path}/server/frame/**", "!$test"]
+          files: ["${base-path}/server/format/frame/**", "!$test"]
           allow:
             - github.com/walbridge/walbridge/backends$
             - github.com/walbridge/walbridge/proto/walbridge/frame
-            - github.com/walbridge/walbridge/server/recordbatch
+            - github.com/walbridge/walbridge/server/format/recordbatch
           deny:
             - {pkg: github.com/walbridge/walbridge, desc: the storage format is independent of the daemon}
             - {pkg: google.golang.org/grpc, desc: the storage format does no I/O}

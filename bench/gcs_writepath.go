@@ -12,8 +12,8 @@ import (
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 	"github.com/walbridge/walbridge/pool"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/combine"
-	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/combine"
 )
 
 // gcsWritePath is Walbridge's combiner and writer pool, in this process, with one bucket and no linger.

@@ -17,11 +17,11 @@ import (
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/gcs"
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
-	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/internal/sim"
 	"github.com/walbridge/walbridge/pool"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/combine"
-	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/combine"
 )
 
 // Many more writers than a connection has streams are open at once, while reads and appends continue. A writer beyond

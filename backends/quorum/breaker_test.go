@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/internal/sim"
 )
 
 var rule = breakerRule{failures: 3, interval: time.Second}

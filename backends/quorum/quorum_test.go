@@ -19,7 +19,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
-	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/internal/sim"
 )
 
 func zonesOf(names ...string) []backends.Zone {

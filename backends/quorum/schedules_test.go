@@ -19,7 +19,7 @@ import (
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
-	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/internal/sim"
 )
 
 // TestSchedules runs thousands of short simulations, each with its own zones, options, latencies, faults, outages and

@@ -24,7 +24,7 @@ import (
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/s3"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/internal/sim"
 )
 
 // opTimeout is the deadline of an operation. An attempt that hangs takes half of it.

@@ -11,7 +11,7 @@ import (
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/daemonclient"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/segment"
+	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // configFlags locate the configuration and the identity for commands that access the buckets without a daemon.

@@ -16,7 +16,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/registry"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/format/frame"
 )
 
 func inspectCommand() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/server/lifecycle/gc"
+	"github.com/walbridge/walbridge/server/wal/gc"
 )
 
 // activeWindow is how long after its last write a broker's daemon is assumed to be running.

@@ -12,7 +12,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/recovery"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 type restoreOptions struct {

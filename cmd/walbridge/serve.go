@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/fence"
+	"github.com/walbridge/walbridge/server/wal/rf1/fence"
 )
 
 // hostOS is replaced in tests. The daemon authenticates its clients with SO_PEERCRED, which is specific to Linux.

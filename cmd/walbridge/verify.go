@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/verify"
-	"github.com/walbridge/walbridge/server/verify/topics"
+	"github.com/walbridge/walbridge/server/wal/verify"
+	"github.com/walbridge/walbridge/server/wal/verify/topics"
 )
 
 type verifyOptions struct {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/file"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 func TestStatus(t *testing.T) {

@@ -24,11 +24,11 @@ import (
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/chart"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
-	"github.com/walbridge/walbridge/integration/harness/fakeagent"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 const alertRules = "deploy/prometheus/walbridge.rules.yaml"
@@ -100,9 +100,9 @@ func startRelayTraffic(t *testing.T) (buckets []*s3test.Server, metricsAddresses
 		urls[zone] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", bucket.Bucket(), s3test.Region, bucket.URL())
 		metricsAddresses = append(metricsAddresses, freeAddress(t))
 	}
-	var agents []fakeagent.Agent
+	var agents []agenttest.Agent
 	for i, zone := range zones {
-		agent := fakeagent.Agent{Cluster: "dashboard", Broker: int32(i + 1)}
+		agent := agenttest.Agent{Cluster: "dashboard", Broker: int32(i + 1)}
 		d, err := daemon.New(t.Context(), daemon.Config{
 			Dir: socketdir.New(t), ClusterID: agent.Cluster, BrokerID: i + 1, Zones: zones, URLs: urls,
 			Env:  []string{"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey},
@@ -132,9 +132,9 @@ func startRelayTraffic(t *testing.T) (buckets []*s3test.Server, metricsAddresses
 }
 
 // replicate relays one batch, and returns the leader's report.
-func replicate(ctx context.Context, leader fakeagent.Agent, followers []fakeagent.Agent) *walbridgev1.SessionRequest {
+func replicate(ctx context.Context, leader agenttest.Agent, followers []agenttest.Agent) *walbridgev1.SessionRequest {
 	const size = 200_000
-	stored, err := leader.Copy(ctx, fakeagent.Batch(size))
+	stored, err := leader.Copy(ctx, agenttest.Batch(size))
 	var traffic []*walbridgev1.FollowerTraffic
 	for _, f := range followers {
 		topic := &walbridgev1.ServedTopic{DirectBytes: size / 20}

@@ -21,9 +21,9 @@ import (
 	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
-	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/internal/sim"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 func TestUploadSurvivesCrashAndBucketLoss(t *testing.T) {

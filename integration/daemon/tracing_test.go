@@ -10,9 +10,9 @@ import (
 	tracev1 "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/walbridge/walbridge/integration/harness/collector"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/daemon/tracing/tracingtest"
 )
 
 const uploadSpan = "walbridge.v1.WalService/CopyLogSegmentData"
@@ -43,16 +43,16 @@ func TestTracePropagation(t *testing.T) {
 }
 
 // startCollector returns a collector and a daemon configuration that exports only traces sampled by the caller.
-func startCollector(t *testing.T) (spans *collector.Collector, yaml string) {
+func startCollector(t *testing.T) (spans *tracingtest.Collector, yaml string) {
 	t.Helper()
-	spans, err := collector.Start()
+	spans, err := tracingtest.Start()
 	require.NoError(t, err)
 	t.Cleanup(spans.Close)
 	return spans, fmt.Sprintf("tracing: {endpoint: %q, sample_ratio: 0}\n", spans.Endpoint())
 }
 
 // requireSpanPath requires a chain of nested spans below parentID, the last of which identifies an object.
-func requireSpanPath(t *testing.T, spans *collector.Collector, parentID []byte, names ...string) {
+func requireSpanPath(t *testing.T, spans *tracingtest.Collector, parentID []byte, names ...string) {
 	t.Helper()
 	var span *tracev1.Span
 	for _, name := range names {

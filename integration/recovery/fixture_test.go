@@ -27,7 +27,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/server/restore"
+	"github.com/walbridge/walbridge/server/wal/restore"
 )
 
 const (

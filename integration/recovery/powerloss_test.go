@@ -21,8 +21,8 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
-	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/internal/sim"
 )
 
 func TestPowerLoss(t *testing.T) {

@@ -25,9 +25,9 @@ import (
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
-	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/integration/harness/testca"
+	"github.com/walbridge/walbridge/internal/sim"
 )
 
 const (

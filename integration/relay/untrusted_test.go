@@ -16,9 +16,9 @@ import (
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/incarnation"
-	"github.com/walbridge/walbridge/server/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/incarnation"
+	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 const (

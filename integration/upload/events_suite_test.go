@@ -19,10 +19,10 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
-	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/integration/harness/upload"
+	"github.com/walbridge/walbridge/internal/sim"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 

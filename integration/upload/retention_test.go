@@ -23,10 +23,10 @@ import (
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/load"
-	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/internal/sim"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/format/frame"
 )
 
 const (

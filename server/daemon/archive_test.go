@@ -13,7 +13,7 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/format/frame"
 )
 
 // After a restart, the agent validates its checkpoint by fetching the last extent. If that failed for archived data,

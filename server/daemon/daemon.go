@@ -21,18 +21,18 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
-	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/fence"
-	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/incarnation"
-	"github.com/walbridge/walbridge/server/lifecycle/archive"
-	"github.com/walbridge/walbridge/server/recovery"
+	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/rpc"
+	"github.com/walbridge/walbridge/server/wal/rf1/archive"
+	"github.com/walbridge/walbridge/server/wal/rf1/fence"
+	"github.com/walbridge/walbridge/server/wal/rf1/recovery"
+	"github.com/walbridge/walbridge/server/write/combine"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // Options hold the configuration and dependencies of [Run].

@@ -19,8 +19,8 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 func TestCopyAndFetch(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // GC deletes an earlier incarnation's expired replicated data, and retains its RF=1 data.

@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/connlimit"
+	"github.com/walbridge/walbridge/server/daemon/connlimit"
 )
 
 // maxScrapers bounds the connections to metrics_listen, none of which is authenticated.

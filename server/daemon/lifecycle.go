@@ -7,12 +7,12 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/incarnation"
-	"github.com/walbridge/walbridge/server/lifecycle/compact"
-	"github.com/walbridge/walbridge/server/lifecycle/gc"
-	"github.com/walbridge/walbridge/server/lifecycle/repair"
+	"github.com/walbridge/walbridge/server/wal/catalog"
+	"github.com/walbridge/walbridge/server/wal/gc"
+	"github.com/walbridge/walbridge/server/wal/rf1/compact"
+	"github.com/walbridge/walbridge/server/wal/rf1/repair"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // maxOpenTime bounds the time from an object's creation until its last append has completed.

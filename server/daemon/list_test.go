@@ -15,8 +15,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // windowOnlyBucket rejects listings broader than one window, which could return millions of objects.

@@ -4,9 +4,9 @@ import (
 	"os"
 	"runtime/debug"
 
-	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/lifecycle/compact"
+	"github.com/walbridge/walbridge/server/wal/catalog"
+	"github.com/walbridge/walbridge/server/wal/rf1/compact"
 )
 
 // ballast counts as live heap, but is never written and so uses no physical memory.

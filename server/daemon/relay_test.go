@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends/faulty"
-	"github.com/walbridge/walbridge/integration/harness/fakeagent"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 type sessionResponse = walbridgev1.SessionResponse
@@ -23,14 +23,14 @@ type sessionResponse = walbridgev1.SessionResponse
 // relayFixture is a daemon in virtual time that relays a topic to broker 2, and reads its own objects.
 type relayFixture struct {
 	*testDaemon
-	fakeagent.Agent
+	agenttest.Agent
 	session walbridgev1.RelayService_SessionClient
 }
 
 func withRelay(t *testing.T, test func(*testing.T, relayFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := relayFixture{testDaemon: startOn(t, bufconn.Listen(1<<20), nil)}
-		f.Agent = fakeagent.Agent{Conn: f.conn, Cluster: cluster, Broker: broker}
+		f.Agent = agenttest.Agent{Conn: f.conn, Cluster: cluster, Broker: broker}
 		var err error
 		f.session, err = walbridgev1.NewRelayServiceClient(f.conn).Session(t.Context())
 		require.NoError(t, err)
@@ -62,7 +62,7 @@ func (f relayFixture) awaitResponse(t *testing.T, matches func(*sessionResponse)
 
 func TestRelayRoundTrip(t *testing.T) {
 	withRelay(t, func(t *testing.T, f relayFixture) {
-		batches := [][]byte{fakeagent.Batch(300_000), fakeagent.Batch(100)}
+		batches := [][]byte{agenttest.Batch(300_000), agenttest.Batch(100)}
 		stored := f.store(t, batches...)
 		slices.Reverse(stored.Entries)
 		slices.Reverse(batches)
@@ -71,7 +71,7 @@ func TestRelayRoundTrip(t *testing.T) {
 		require.True(t, bytes.Equal(slices.Concat(batches...), got))
 		require.Equal(t, 1, f.plans[0].Count(faulty.Read)-f.plans[1].Count(faulty.Read), "adjacent entries share a read")
 
-		small, err := f.Copy(t.Context(), fakeagent.Batch(100))
+		small, err := f.Copy(t.Context(), agenttest.Batch(100))
 		require.NoError(t, err)
 		require.Equal(t, "below_min_size", small.GetInlineReason())
 	})
@@ -79,7 +79,7 @@ func TestRelayRoundTrip(t *testing.T) {
 
 func TestRelayRejectsBadFetches(t *testing.T) {
 	withRelay(t, func(t *testing.T, f relayFixture) {
-		stored := f.store(t, fakeagent.Batch(300_000))
+		stored := f.store(t, agenttest.Batch(300_000))
 		for name, tc := range map[string]struct {
 			change func(*copyResponse)
 			code   codes.Code
@@ -105,7 +105,7 @@ func TestRelayRejectsBadFetches(t *testing.T) {
 
 func TestRelayReadIsHedgedAndTimesOut(t *testing.T) {
 	withRelay(t, func(t *testing.T, f relayFixture) {
-		stored := f.store(t, fakeagent.Batch(300_000))
+		stored := f.store(t, agenttest.Batch(300_000))
 		f.plans[0].Set(faulty.Faults{Hang: 1}, faulty.Read)
 		start := time.Now()
 		_, err := f.Fetch(t.Context(), stored)
@@ -121,22 +121,22 @@ func TestRelayReadIsHedgedAndTimesOut(t *testing.T) {
 func TestRelaySession(t *testing.T) {
 	withRelay(t, func(t *testing.T, f relayFixture) {
 		hasRoutes := func(r *sessionResponse) bool { return r.Routes != nil }
-		require.Equal(t, fakeagent.Topic, f.awaitResponse(t, hasRoutes).GetRoutes().GetTopics()[0].GetName())
+		require.Equal(t, agenttest.Topic, f.awaitResponse(t, hasRoutes).GetRoutes().GetTopics()[0].GetName())
 		require.Empty(t, f.awaitResponse(t, hasRoutes).GetRoutes().GetTopics(), "the traffic report has expired")
 
 		for range 50 {
-			f.store(t, fakeagent.Batch(300_000))
+			f.store(t, agenttest.Batch(300_000))
 		}
 		for _, plan := range f.plans {
 			plan.Outage(faulty.Faults{Fail: 1})
 		}
 		for range 10 {
-			_, err := f.Copy(t.Context(), fakeagent.Batch(300_000))
+			_, err := f.Copy(t.Context(), agenttest.Batch(300_000))
 			require.NoError(t, err)
 		}
 		f.awaitResponse(t, func(r *sessionResponse) bool { return r.InlineReason == "store_unavailable" })
 
-		require.NoError(t, f.session.Send(fakeagent.Agent{Cluster: cluster, Broker: broker + 1}.Report()))
+		require.NoError(t, f.session.Send(agenttest.Agent{Cluster: cluster, Broker: broker + 1}.Report()))
 		_, err := receiveAll(f.session, nil)
 		require.Equal(t, codes.FailedPrecondition, status.Code(err), err)
 	})

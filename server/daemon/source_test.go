@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 // writeSegment writes a log segment with b after another batch, and returns b's position.

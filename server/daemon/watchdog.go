@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/walbridge/walbridge/server/combine"
+	"github.com/walbridge/walbridge/server/write/combine"
 )
 
 // stuckAfter is how long a writer may exceed the upload timeout before it counts as stuck. This happens if a backend

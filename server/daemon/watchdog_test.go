@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/write/combine"
 )
 
 // Heartbeats pause only while a writer is stuck.

@@ -11,10 +11,10 @@ import (
 	"github.com/walbridge/walbridge/pool"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/combine"
-	"github.com/walbridge/walbridge/server/fence"
-	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/wal/rf1/fence"
+	"github.com/walbridge/walbridge/server/write/combine"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // writers routes uploads by kind. Replicated and RF=1 data never share an object, because their retention differs.

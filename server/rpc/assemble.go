@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/segment"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // assembler splits the chunks of an upload into its sections, without copying them. It verifies each section against

@@ -9,12 +9,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/server/catalog"
-	"github.com/walbridge/walbridge/server/combine"
-	"github.com/walbridge/walbridge/server/fence"
-	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
-	"github.com/walbridge/walbridge/server/segment"
+	"github.com/walbridge/walbridge/server/wal/catalog"
+	"github.com/walbridge/walbridge/server/wal/rf1/fence"
+	"github.com/walbridge/walbridge/server/write/combine"
+	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // Domain is the domain of the google.rpc.ErrorInfo in every error of the service.

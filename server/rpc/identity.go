@@ -13,10 +13,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/relay"
-	"github.com/walbridge/walbridge/server/segment"
+	"github.com/walbridge/walbridge/server/wal/catalog"
+	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // BrokerKey is the metadata key in which the agent sends a walbridge.v1.BrokerIdentity with every call.

@@ -27,12 +27,12 @@ import (
 
 	"github.com/walbridge/walbridge/backends/quorum"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/catalog"
-	"github.com/walbridge/walbridge/server/combine"
-	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/lifecycle/gc"
-	"github.com/walbridge/walbridge/server/recovery"
-	"github.com/walbridge/walbridge/server/segment"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/wal/catalog"
+	"github.com/walbridge/walbridge/server/wal/gc"
+	"github.com/walbridge/walbridge/server/wal/rf1/recovery"
+	"github.com/walbridge/walbridge/server/write/combine"
+	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // Copier stores sections durably. It is implemented by *combine.Combiner.

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/catalog"
-	"github.com/walbridge/walbridge/server/fence"
-	"github.com/walbridge/walbridge/server/recovery"
+	"github.com/walbridge/walbridge/server/wal/catalog"
+	"github.com/walbridge/walbridge/server/wal/rf1/fence"
+	"github.com/walbridge/walbridge/server/wal/rf1/recovery"
 )
 
 const keepaliveInterval = 10 * time.Second

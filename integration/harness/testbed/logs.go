@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/walbridge/walbridge/server/recordbatch"
+	"github.com/walbridge/walbridge/server/format/recordbatch"
 )
 
 // CompareLogs compares the record batches in two partition directories, starting at the higher of their first offsets.

@@ -107,6 +107,7 @@ type SessionRequest struct {
 	RoutingConfig *RoutingConfig `protobuf:"bytes,6,opt,name=routing_config,json=routingConfig,proto3" json:"routing_config,omitempty"`
 	// The followers that have fetched from this broker in the last five seconds.
 	Followers     []*FollowerTraffic `protobuf:"bytes,7,rep,name=followers,proto3" json:"followers,omitempty"`
+	Clients       *ClientTraffic     `protobuf:"bytes,8,opt,name=clients,proto3" json:"clients,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -186,6 +187,13 @@ func (x *SessionRequest) GetRoutingConfig() *RoutingConfig {
 func (x *SessionRequest) GetFollowers() []*FollowerTraffic {
 	if x != nil {
 		return x.Followers
+	}
+	return nil
+}
+
+func (x *SessionRequest) GetClients() *ClientTraffic {
+	if x != nil {
+		return x.Clients
 	}
 	return nil
 }
@@ -359,8 +367,7 @@ func (x *ServedTopic) GetDirectBytes() uint64 {
 	return 0
 }
 
-// RoutingConfig holds the broker's routing properties for display. Kafka treats unknown properties as sensitive, so
-// DescribeConfigs does not return them.
+// RoutingConfig holds the broker's routing properties for display.
 type RoutingConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// walbridge.topics.include and walbridge.topics.exclude, unparsed.
@@ -1525,8 +1532,53 @@ func (x *Pointer) GetFetchOffset() int64 {
 	return 0
 }
 
-// AgentResponse is the tagged field 1176 of a DescribeCluster response. The agent adds it if the request has an empty
-// field with that tag.
+// AgentRequest is the tagged field 1176 of a DescribeCluster request.
+type AgentRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Requests the traffic account instead of the status.
+	Account       bool `protobuf:"varint,1,opt,name=account,proto3" json:"account,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AgentRequest) Reset() {
+	*x = AgentRequest{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AgentRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AgentRequest) ProtoMessage() {}
+
+func (x *AgentRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AgentRequest.ProtoReflect.Descriptor instead.
+func (*AgentRequest) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *AgentRequest) GetAccount() bool {
+	if x != nil {
+		return x.Account
+	}
+	return false
+}
+
+// AgentResponse is the tagged field 1176 of the response.
 type AgentResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The client lacks Describe on the cluster. No other field is set.
@@ -1536,15 +1588,18 @@ type AgentResponse struct {
 	// Whether the broker has the relay enabled, and uses a daemon for it.
 	NeedsDaemon bool `protobuf:"varint,3,opt,name=needs_daemon,json=needsDaemon,proto3" json:"needs_daemon,omitempty"`
 	// Why there is no status.
-	Error         string       `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	Status        *RelayStatus `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`
+	Error  string       `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	Status *RelayStatus `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`
+	// Set with or without a status. It needs no daemon.
+	Clients       *ClientTraffic  `protobuf:"bytes,6,opt,name=clients,proto3" json:"clients,omitempty"`
+	Account       *TrafficAccount `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AgentResponse) Reset() {
 	*x = AgentResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1556,7 +1611,7 @@ func (x *AgentResponse) String() string {
 func (*AgentResponse) ProtoMessage() {}
 
 func (x *AgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1569,7 +1624,7 @@ func (x *AgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentResponse.ProtoReflect.Descriptor instead.
 func (*AgentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AgentResponse) GetDenied() bool {
@@ -1607,6 +1662,20 @@ func (x *AgentResponse) GetStatus() *RelayStatus {
 	return nil
 }
 
+func (x *AgentResponse) GetClients() *ClientTraffic {
+	if x != nil {
+		return x.Clients
+	}
+	return nil
+}
+
+func (x *AgentResponse) GetAccount() *TrafficAccount {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
 // RelayStatus describes replication through this daemon. Counters start at zero on startup.
 type RelayStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1629,14 +1698,16 @@ type RelayStatus struct {
 	// The mean duration of the copies that were stored.
 	MeanWrite *durationpb.Duration `protobuf:"bytes,11,opt,name=mean_write,json=meanWrite,proto3" json:"mean_write,omitempty"`
 	// Unset unless this broker leads enough relayed traffic to store it.
-	Sizing        *RelaySizing `protobuf:"bytes,12,opt,name=sizing,proto3" json:"sizing,omitempty"`
+	Sizing *RelaySizing `protobuf:"bytes,12,opt,name=sizing,proto3" json:"sizing,omitempty"`
+	// From the agent's latest request, or the sum over all brokers with `status --cluster`.
+	Clients       *ClientTraffic `protobuf:"bytes,13,opt,name=clients,proto3" json:"clients,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RelayStatus) Reset() {
 	*x = RelayStatus{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1648,7 +1719,7 @@ func (x *RelayStatus) String() string {
 func (*RelayStatus) ProtoMessage() {}
 
 func (x *RelayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1661,7 +1732,7 @@ func (x *RelayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayStatus.ProtoReflect.Descriptor instead.
 func (*RelayStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RelayStatus) GetPeers() []*RelayPeer {
@@ -1741,6 +1812,13 @@ func (x *RelayStatus) GetSizing() *RelaySizing {
 	return nil
 }
 
+func (x *RelayStatus) GetClients() *ClientTraffic {
+	if x != nil {
+		return x.Clients
+	}
+	return nil
+}
+
 // RelaySizing is a forecast for a cluster in which all brokers have this one's relayed traffic.
 type RelaySizing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1759,7 +1837,7 @@ type RelaySizing struct {
 
 func (x *RelaySizing) Reset() {
 	*x = RelaySizing{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1771,7 +1849,7 @@ func (x *RelaySizing) String() string {
 func (*RelaySizing) ProtoMessage() {}
 
 func (x *RelaySizing) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1784,7 +1862,7 @@ func (x *RelaySizing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySizing.ProtoReflect.Descriptor instead.
 func (*RelaySizing) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{21}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RelaySizing) GetWrites() float64 {
@@ -1849,7 +1927,7 @@ type TopicRoute struct {
 
 func (x *TopicRoute) Reset() {
 	*x = TopicRoute{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1861,7 +1939,7 @@ func (x *TopicRoute) String() string {
 func (*TopicRoute) ProtoMessage() {}
 
 func (x *TopicRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1874,7 +1952,7 @@ func (x *TopicRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRoute.ProtoReflect.Descriptor instead.
 func (*TopicRoute) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{22}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TopicRoute) GetTopic() string {
@@ -1943,7 +2021,7 @@ type RelaySavings struct {
 
 func (x *RelaySavings) Reset() {
 	*x = RelaySavings{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1955,7 +2033,7 @@ func (x *RelaySavings) String() string {
 func (*RelaySavings) ProtoMessage() {}
 
 func (x *RelaySavings) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1968,7 +2046,7 @@ func (x *RelaySavings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySavings.ProtoReflect.Descriptor instead.
 func (*RelaySavings) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{23}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RelaySavings) GetAvoidedBytes() uint64 {
@@ -2014,7 +2092,7 @@ type RelayTopic struct {
 
 func (x *RelayTopic) Reset() {
 	*x = RelayTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2104,7 @@ func (x *RelayTopic) String() string {
 func (*RelayTopic) ProtoMessage() {}
 
 func (x *RelayTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2117,7 @@ func (x *RelayTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayTopic.ProtoReflect.Descriptor instead.
 func (*RelayTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{24}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RelayTopic) GetTopicId() string {
@@ -2093,7 +2171,7 @@ type RelayPeer struct {
 
 func (x *RelayPeer) Reset() {
 	*x = RelayPeer{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2105,7 +2183,7 @@ func (x *RelayPeer) String() string {
 func (*RelayPeer) ProtoMessage() {}
 
 func (x *RelayPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2118,7 +2196,7 @@ func (x *RelayPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPeer.ProtoReflect.Descriptor instead.
 func (*RelayPeer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{25}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RelayPeer) GetBrokerId() int32 {
@@ -2210,7 +2288,7 @@ type RelayZone struct {
 
 func (x *RelayZone) Reset() {
 	*x = RelayZone{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[26]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2222,7 +2300,7 @@ func (x *RelayZone) String() string {
 func (*RelayZone) ProtoMessage() {}
 
 func (x *RelayZone) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[26]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2235,7 +2313,7 @@ func (x *RelayZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayZone.ProtoReflect.Descriptor instead.
 func (*RelayZone) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{26}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RelayZone) GetName() string {
@@ -2291,7 +2369,7 @@ var File_walbridge_v1_relay_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
-	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19walbridge/v1/health.proto\"\x97\x03\n" +
+	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19walbridge/v1/health.proto\x1a\x1awalbridge/v1/traffic.proto\"\xce\x03\n" +
 	"\x0eSessionRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -2300,7 +2378,8 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x05racks\x18\x04 \x03(\v2'.walbridge.v1.SessionRequest.RacksEntryR\x05racks\x125\n" +
 	"\atraffic\x18\x05 \x01(\v2\x1b.walbridge.v1.TrafficReportR\atraffic\x12B\n" +
 	"\x0erouting_config\x18\x06 \x01(\v2\x1b.walbridge.v1.RoutingConfigR\rroutingConfig\x12;\n" +
-	"\tfollowers\x18\a \x03(\v2\x1d.walbridge.v1.FollowerTrafficR\tfollowers\x1a8\n" +
+	"\tfollowers\x18\a \x03(\v2\x1d.walbridge.v1.FollowerTrafficR\tfollowers\x125\n" +
+	"\aclients\x18\b \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\x1a8\n" +
 	"\n" +
 	"RacksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
@@ -2413,13 +2492,17 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"baseOffset\x12*\n" +
 	"\x11last_offset_delta\x18\t \x01(\x03R\x0flastOffsetDelta\x12!\n" +
 	"\ffetch_offset\x18\n" +
-	" \x01(\x03R\vfetchOffset\"\xad\x01\n" +
+	" \x01(\x03R\vfetchOffset\"(\n" +
+	"\fAgentRequest\x12\x18\n" +
+	"\aaccount\x18\x01 \x01(\bR\aaccount\"\x9c\x02\n" +
 	"\rAgentResponse\x12\x16\n" +
 	"\x06denied\x18\x01 \x01(\bR\x06denied\x12\x18\n" +
 	"\apending\x18\x02 \x01(\bR\apending\x12!\n" +
 	"\fneeds_daemon\x18\x03 \x01(\bR\vneedsDaemon\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x121\n" +
-	"\x06status\x18\x05 \x01(\v2\x19.walbridge.v1.RelayStatusR\x06status\"\xac\x04\n" +
+	"\x06status\x18\x05 \x01(\v2\x19.walbridge.v1.RelayStatusR\x06status\x125\n" +
+	"\aclients\x18\x06 \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\x126\n" +
+	"\aaccount\x18\a \x01(\v2\x1c.walbridge.v1.TrafficAccountR\aaccount\"\xe3\x04\n" +
 	"\vRelayStatus\x12-\n" +
 	"\x05peers\x18\x02 \x03(\v2\x17.walbridge.v1.RelayPeerR\x05peers\x12-\n" +
 	"\x05zones\x18\x03 \x03(\v2\x17.walbridge.v1.RelayZoneR\x05zones\x12'\n" +
@@ -2433,7 +2516,8 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	" \x01(\bR\aenabled\x128\n" +
 	"\n" +
 	"mean_write\x18\v \x01(\v2\x19.google.protobuf.DurationR\tmeanWrite\x121\n" +
-	"\x06sizing\x18\f \x01(\v2\x19.walbridge.v1.RelaySizingR\x06sizing\"\xad\x01\n" +
+	"\x06sizing\x18\f \x01(\v2\x19.walbridge.v1.RelaySizingR\x06sizing\x125\n" +
+	"\aclients\x18\r \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\"\xad\x01\n" +
 	"\vRelaySizing\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x01R\x06writes\x12\x14\n" +
 	"\x05reads\x18\x02 \x01(\x01R\x05reads\x12\x1f\n" +
@@ -2517,7 +2601,7 @@ func file_walbridge_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_walbridge_v1_relay_proto_goTypes = []any{
 	(TopicRule)(0),                   // 0: walbridge.v1.TopicRule
 	(*SessionRequest)(nil),           // 1: walbridge.v1.SessionRequest
@@ -2539,63 +2623,70 @@ var file_walbridge_v1_relay_proto_goTypes = []any{
 	(*FetchResponseTag)(nil),         // 17: walbridge.v1.FetchResponseTag
 	(*CombinedSegment)(nil),          // 18: walbridge.v1.CombinedSegment
 	(*Pointer)(nil),                  // 19: walbridge.v1.Pointer
-	(*AgentResponse)(nil),            // 20: walbridge.v1.AgentResponse
-	(*RelayStatus)(nil),              // 21: walbridge.v1.RelayStatus
-	(*RelaySizing)(nil),              // 22: walbridge.v1.RelaySizing
-	(*TopicRoute)(nil),               // 23: walbridge.v1.TopicRoute
-	(*RelaySavings)(nil),             // 24: walbridge.v1.RelaySavings
-	(*RelayTopic)(nil),               // 25: walbridge.v1.RelayTopic
-	(*RelayPeer)(nil),                // 26: walbridge.v1.RelayPeer
-	(*RelayZone)(nil),                // 27: walbridge.v1.RelayZone
-	nil,                              // 28: walbridge.v1.SessionRequest.RacksEntry
-	nil,                              // 29: walbridge.v1.ServedTopic.InlineBytesEntry
-	nil,                              // 30: walbridge.v1.RelayPeer.InlineBytesEntry
-	(*Producer)(nil),                 // 31: walbridge.v1.Producer
-	(*RelayHealth)(nil),              // 32: walbridge.v1.RelayHealth
-	(*durationpb.Duration)(nil),      // 33: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),    // 34: google.protobuf.Timestamp
+	(*AgentRequest)(nil),             // 20: walbridge.v1.AgentRequest
+	(*AgentResponse)(nil),            // 21: walbridge.v1.AgentResponse
+	(*RelayStatus)(nil),              // 22: walbridge.v1.RelayStatus
+	(*RelaySizing)(nil),              // 23: walbridge.v1.RelaySizing
+	(*TopicRoute)(nil),               // 24: walbridge.v1.TopicRoute
+	(*RelaySavings)(nil),             // 25: walbridge.v1.RelaySavings
+	(*RelayTopic)(nil),               // 26: walbridge.v1.RelayTopic
+	(*RelayPeer)(nil),                // 27: walbridge.v1.RelayPeer
+	(*RelayZone)(nil),                // 28: walbridge.v1.RelayZone
+	nil,                              // 29: walbridge.v1.SessionRequest.RacksEntry
+	nil,                              // 30: walbridge.v1.ServedTopic.InlineBytesEntry
+	nil,                              // 31: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*ClientTraffic)(nil),            // 32: walbridge.v1.ClientTraffic
+	(*Producer)(nil),                 // 33: walbridge.v1.Producer
+	(*TrafficAccount)(nil),           // 34: walbridge.v1.TrafficAccount
+	(*RelayHealth)(nil),              // 35: walbridge.v1.RelayHealth
+	(*durationpb.Duration)(nil),      // 36: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),    // 37: google.protobuf.Timestamp
 }
 var file_walbridge_v1_relay_proto_depIdxs = []int32{
-	28, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
+	29, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
 	5,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
 	4,  // 2: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
 	2,  // 3: walbridge.v1.SessionRequest.followers:type_name -> walbridge.v1.FollowerTraffic
-	16, // 4: walbridge.v1.FollowerTraffic.state:type_name -> walbridge.v1.FollowerState
-	3,  // 5: walbridge.v1.FollowerTraffic.topics:type_name -> walbridge.v1.ServedTopic
-	29, // 6: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
-	6,  // 7: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
-	31, // 8: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.Producer
-	0,  // 9: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
-	7,  // 10: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
-	9,  // 11: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.Routes
-	10, // 12: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
-	12, // 13: walbridge.v1.FetchLogSegmentsRequest.entries:type_name -> walbridge.v1.StoredEntry
-	16, // 14: walbridge.v1.FetchRequestTag.state:type_name -> walbridge.v1.FollowerState
-	9,  // 15: walbridge.v1.FetchResponseTag.routes:type_name -> walbridge.v1.Routes
-	18, // 16: walbridge.v1.FetchResponseTag.combined_segments:type_name -> walbridge.v1.CombinedSegment
-	19, // 17: walbridge.v1.FetchResponseTag.pointers:type_name -> walbridge.v1.Pointer
-	21, // 18: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
-	26, // 19: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	27, // 20: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	24, // 21: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	25, // 22: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	23, // 23: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	4,  // 24: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	32, // 25: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
-	33, // 26: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
-	22, // 27: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
-	30, // 28: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	33, // 29: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	34, // 30: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	1,  // 31: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
-	11, // 32: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
-	8,  // 33: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
-	13, // 34: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
-	33, // [33:35] is the sub-list for method output_type
-	31, // [31:33] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	32, // 4: walbridge.v1.SessionRequest.clients:type_name -> walbridge.v1.ClientTraffic
+	16, // 5: walbridge.v1.FollowerTraffic.state:type_name -> walbridge.v1.FollowerState
+	3,  // 6: walbridge.v1.FollowerTraffic.topics:type_name -> walbridge.v1.ServedTopic
+	30, // 7: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
+	6,  // 8: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
+	33, // 9: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.Producer
+	0,  // 10: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
+	7,  // 11: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
+	9,  // 12: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.Routes
+	10, // 13: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
+	12, // 14: walbridge.v1.FetchLogSegmentsRequest.entries:type_name -> walbridge.v1.StoredEntry
+	16, // 15: walbridge.v1.FetchRequestTag.state:type_name -> walbridge.v1.FollowerState
+	9,  // 16: walbridge.v1.FetchResponseTag.routes:type_name -> walbridge.v1.Routes
+	18, // 17: walbridge.v1.FetchResponseTag.combined_segments:type_name -> walbridge.v1.CombinedSegment
+	19, // 18: walbridge.v1.FetchResponseTag.pointers:type_name -> walbridge.v1.Pointer
+	22, // 19: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
+	32, // 20: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
+	34, // 21: walbridge.v1.AgentResponse.account:type_name -> walbridge.v1.TrafficAccount
+	27, // 22: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	28, // 23: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	25, // 24: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	26, // 25: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	24, // 26: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	4,  // 27: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	35, // 28: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
+	36, // 29: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
+	23, // 30: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
+	32, // 31: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
+	31, // 32: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	36, // 33: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	37, // 34: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	1,  // 35: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
+	11, // 36: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
+	8,  // 37: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
+	13, // 38: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
+	37, // [37:39] is the sub-list for method output_type
+	35, // [35:37] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }
@@ -2604,15 +2695,16 @@ func file_walbridge_v1_relay_proto_init() {
 		return
 	}
 	file_walbridge_v1_health_proto_init()
+	file_walbridge_v1_traffic_proto_init()
 	file_walbridge_v1_relay_proto_msgTypes[17].OneofWrappers = []any{}
-	file_walbridge_v1_relay_proto_msgTypes[23].OneofWrappers = []any{}
+	file_walbridge_v1_relay_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_relay_proto_rawDesc), len(file_walbridge_v1_relay_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

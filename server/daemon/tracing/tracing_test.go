@@ -16,11 +16,11 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/mem"
-	"github.com/walbridge/walbridge/integration/harness/collector"
+	"github.com/walbridge/walbridge/server/daemon/tracing/tracingtest"
 )
 
 func TestSpansReachTheCollector(t *testing.T) {
-	got, err := collector.Start()
+	got, err := tracingtest.Start()
 	require.NoError(t, err)
 	t.Cleanup(got.Close)
 	tracer, err := New(t.Context(), Options{

@@ -16,11 +16,11 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // Objects configures object naming and rotation. Zero values select the defaults of packages pool and combine.

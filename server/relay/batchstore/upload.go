@@ -8,11 +8,11 @@ import (
 	"time"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/combine"
-	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/pointer"
+	"github.com/walbridge/walbridge/server/write/combine"
 )
 
 // bypassDelay is how long uploads may be too small before followers stop waiting for them.

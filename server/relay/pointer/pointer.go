@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/format/frame"
 )
 
 // Object is an encrypted frame in one zone's bucket.

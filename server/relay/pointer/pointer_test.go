@@ -6,7 +6,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/format/frame"
 )
 
 func FuzzParseObject(f *testing.F) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/segment"
+	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // maxReportAge is the age at which an agent's report is stale. Agents report every 10 seconds.

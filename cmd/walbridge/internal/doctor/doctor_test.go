@@ -19,7 +19,7 @@ import (
 	"github.com/walbridge/walbridge/backends/registry"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 // runWithZones runs all checks on file buckets named a, b, ..., and returns one line per finding.

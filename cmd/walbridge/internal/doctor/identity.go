@@ -16,8 +16,8 @@ import (
 	"github.com/walbridge/walbridge/backends/registry"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/fence"
-	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/wal/rf1/fence"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // checkDaemonIdentity compares the daemon's identity with the configured one, and completes the latter.

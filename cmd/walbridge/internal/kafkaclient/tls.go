@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/internal/keystore"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/kafkaclient/keystore"
 )
 
 // dialTimeout includes the TLS handshake. It is franz-go's default.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walbridge/walbridge/server/catalog"
+	"github.com/walbridge/walbridge/server/wal/catalog"
 )
 
 // errBrokerAlive indicates that the controller has not fenced a broker.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/walbridge/walbridge/server/catalog"
-	"github.com/walbridge/walbridge/server/restore"
+	"github.com/walbridge/walbridge/server/wal/catalog"
+	"github.com/walbridge/walbridge/server/wal/restore"
 )
 
 // ExportOptions select the records to export.

@@ -11,10 +11,10 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/lifecycle/archive"
-	"github.com/walbridge/walbridge/server/restore"
+	"github.com/walbridge/walbridge/server/wal/catalog"
+	"github.com/walbridge/walbridge/server/wal/restore"
+	"github.com/walbridge/walbridge/server/wal/rf1/archive"
 )
 
 // Job holds the dependencies of a restore or export. All fields but LeaderEpochs are required.

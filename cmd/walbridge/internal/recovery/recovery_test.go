@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walbridge/walbridge/server/catalog"
-	"github.com/walbridge/walbridge/server/restore"
+	"github.com/walbridge/walbridge/server/wal/catalog"
+	"github.com/walbridge/walbridge/server/wal/restore"
 )
 
 func TestOpenTransactionFailsRestoreButNotExport(t *testing.T) {

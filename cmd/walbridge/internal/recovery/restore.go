@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/backends/quorum"
-	"github.com/walbridge/walbridge/server/catalog"
-	"github.com/walbridge/walbridge/server/fence"
-	"github.com/walbridge/walbridge/server/incarnation"
-	"github.com/walbridge/walbridge/server/restore"
+	"github.com/walbridge/walbridge/server/wal/catalog"
+	"github.com/walbridge/walbridge/server/wal/restore"
+	"github.com/walbridge/walbridge/server/wal/rf1/fence"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // RestoreOptions describe the broker to restore.

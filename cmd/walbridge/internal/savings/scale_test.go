@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/integration/harness/scale"
-	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/internal/sim"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 

@@ -1,0 +1,47 @@
+package catalog
+
+import (
+	"context"
+	"fmt"
+	"path"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/wal/catalog/storedlog"
+)
+
+// FindBatches returns record batches that were uploaded to object and may have been moved by compaction since. They are
+// identified by partition, offsets and length in bytes. It fails with backends.ErrNotFound if no section contains them.
+func FindBatches(
+	ctx context.Context, store Store, object string, topic TopicID, partition int32, offsets storedlog.Range,
+	length int64,
+) ([]byte, error) {
+	w, err := ListWindow(ctx, store, path.Dir(object))
+	if err != nil {
+		return nil, err
+	}
+	var candidates []storedlog.Section
+	_, _, err = w.scan(ctx, store, func(o backends.Object, f frame.Scanned) error {
+		for _, e := range f.Index.GetEntries() {
+			if e.GetRestorable() && TopicID(e.GetTopicId()) == topic && e.GetPartition() == partition &&
+				e.GetBaseOffset() <= offsets.First && e.GetLastOffset() >= offsets.Last {
+				candidates = storedlog.Append(candidates, e, o.Name, f.Position)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range candidates { // Several leaders may have written the offsets.
+		stored, err := readSection(ctx, store, &s)
+		if err != nil {
+			return nil, err
+		}
+		if found, _ := selectBatches(stored, offsets); int64(len(found)) == length {
+			return found, nil
+		}
+	}
+	return nil, fmt.Errorf("offsets %d to %d of partition %d of topic id %s, stored in %s: %w",
+		offsets.First, offsets.Last, partition, topic, object, backends.ErrNotFound)
+}

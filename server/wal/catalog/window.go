@@ -1,0 +1,151 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/format/frame"
+)
+
+// Window is the listing of a time window. It omits foreign objects.
+type Window struct {
+	Dir string
+	// Objects are the data objects, sorted by name, that is, oldest first. frame.ParseName accepts every name.
+	Objects []backends.Object
+	// Summaries may include stale ones.
+	Summaries []backends.Object
+}
+
+// ListWindow lists a window's directory.
+func ListWindow(ctx context.Context, b backends.Bucket, dir string) (*Window, error) {
+	w := &Window{Dir: dir}
+	for o, err := range b.List(ctx, dir) {
+		if err != nil {
+			return nil, err
+		}
+		if isSummary(o.Name) {
+			w.Summaries = append(w.Summaries, o)
+		} else if IsWindowObject(o.Name) {
+			w.Objects = append(w.Objects, o)
+		}
+	}
+	slices.SortFunc(w.Objects, func(x, y backends.Object) int { return strings.Compare(x.Name, y.Name) })
+	w.Objects = slices.CompactFunc(w.Objects, func(x, y backends.Object) bool { return x.Name == y.Name })
+	return w, nil
+}
+
+// IsWindowObject reports whether an object in a window's directory is a data object or a summary.
+func IsWindowObject(name string) bool {
+	_, _, err := frame.ParseName(name)
+	return err == nil || isSummary(name)
+}
+
+func isSummary(name string) bool { return strings.HasPrefix(path.Base(name), summaryPrefix) }
+
+// Names returns the names of the data objects and summaries.
+func (w *Window) Names() (names []string) {
+	for _, o := range slices.Concat(w.Objects, w.Summaries) {
+		names = append(names, o.Name)
+	}
+	return names
+}
+
+// Bytes returns the total size of the data objects.
+func (w *Window) Bytes() (bytes int64) {
+	for _, o := range w.Objects {
+		bytes += o.Size
+	}
+	return bytes
+}
+
+// scan calls visit for the index of every frame; the calls are serialized. Corruption is reported in problems and is
+// not an error. unchanged reports whether exactly the objects in w were scanned.
+//
+// Compaction writes new objects and then deletes the old ones, so a concurrent listing can miss both. The window is
+// therefore listed again after the scan, and whenever a listed object turns out to be deleted.
+func (w *Window) scan(
+	ctx context.Context, store Store, visit func(backends.Object, frame.Scanned) error,
+) (problems []Problem, unchanged bool, err error) {
+	s := &windowScan{store: store, visit: visit, visited: map[string]bool{}}
+	if err := s.scanNew(ctx, w); err != nil {
+		return nil, false, err
+	}
+	var latest *Window
+	for deleted := -1; deleted < s.deleted; {
+		deleted = s.deleted
+		if latest, err = ListWindow(ctx, store, w.Dir); err == nil {
+			err = s.scanNew(ctx, latest)
+		}
+		if err != nil {
+			return nil, false, err
+		}
+	}
+	return s.problems, s.deleted == 0 && latest.SummaryName() == w.SummaryName(), nil
+}
+
+type windowScan struct {
+	store   Store
+	visited map[string]bool
+
+	mu       sync.Mutex
+	visit    func(backends.Object, frame.Scanned) error
+	problems []Problem
+	// deleted counts the objects that were deleted after they were listed.
+	deleted int
+}
+
+// scanNew scans the objects that have not been visited.
+func (s *windowScan) scanNew(ctx context.Context, w *Window) error {
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(objectConcurrency)
+	for _, o := range w.Objects {
+		if s.visited[o.Name] || groupCtx.Err() != nil {
+			continue
+		}
+		s.visited[o.Name] = true
+		group.Go(func() error {
+			err := s.scanObject(groupCtx, o)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			switch {
+			case errors.Is(err, backends.ErrNotFound):
+				s.deleted++
+			case errors.Is(err, backends.ErrChecksum), errors.Is(err, frame.ErrVersion):
+				s.problems = append(s.problems, Problem{o.Name, err.Error()})
+			default:
+				return err
+			}
+			return nil
+		})
+	}
+	return errors.Join(group.Wait(), ctx.Err())
+}
+
+func (s *windowScan) scanObject(ctx context.Context, o backends.Object) error {
+	cluster, id, _ := frame.ParseName(o.Name)
+	for f, err := range Frames(ctx, s.store, o, frame.IndexOnly) {
+		if err != nil {
+			return err
+		}
+		x := f.Index
+		if x.GetClusterId() != cluster || x.GetBrokerId() != id.Broker || x.GetIncarnation() != id.Incarnation {
+			return fmt.Errorf("%w: frame at %d belongs to broker %d, incarnation %d, cluster %s", backends.ErrChecksum,
+				f.Position, x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId())
+		}
+		s.mu.Lock()
+		err := s.visit(o, f)
+		s.mu.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

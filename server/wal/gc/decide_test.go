@@ -1,0 +1,133 @@
+package gc
+
+import (
+	"cmp"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/server/write/incarnation"
+)
+
+// at parses a time of day on a fixed date.
+func at(clock string) time.Time {
+	t, err := time.Parse("2006-01-02 15:04", "2027-01-01 "+clock)
+	if err != nil {
+		panic(err)
+	}
+	return t
+}
+
+// incarnationAt returns the number that a daemon claims at that time of day.
+func incarnationAt(clock string) uint32 {
+	return uint32(at(clock).Sub(incarnation.Time(0)) / time.Second)
+}
+
+func TestDecide(t *testing.T) {
+	own, before, earlier := incarnationAt("12:00"), incarnationAt("10:00"), incarnationAt("09:00")
+	window := func(n uint32, clock string) Window { return Window{n, at(clock)} }
+	for name, tc := range map[string]struct {
+		now           string
+		kind          incarnation.Kind // Default: replicated.
+		pastRetention map[uint32]time.Time
+		windows       []Window
+		expired       []bool
+		reason        string // of the first
+	}{
+		"retention expired": {
+			now: "13:34", windows: []Window{window(own, "12:30"), window(own, "12:31")}, expired: []bool{true, false},
+			reason: "retention expired",
+		},
+		"an object may have been open for three minutes": {
+			now: "13:33", windows: []Window{window(own, "12:30")}, expired: []bool{false}, reason: "only 59m0s old",
+		},
+		"relayed data expires within minutes": {
+			now: "12:35", kind: incarnation.Relayed, windows: []Window{window(own, "12:30"), window(own, "12:31")},
+			expired: []bool{true, false}, reason: "retention expired",
+		},
+		"quick restart": {
+			now: "12:34", windows: []Window{window(before, "11:30"), window(before, "11:31"), window(before, "11:59")},
+			expired: []bool{true, false, false},
+		},
+		"an outage does not count": {
+			now: "12:34", windows: []Window{window(before, "10:30"), window(before, "11:00")}, expired: []bool{true, false},
+		},
+		"a forward clock step does not count": {
+			now: "12:10", windows: []Window{window(before, "10:30"), window(before, "11:00")}, expired: []bool{false, false},
+		},
+		"a clock that was ahead": {
+			now: "12:10", windows: []Window{window(before, "11:00"), window(before, "15:00")}, expired: []bool{true, false},
+		},
+		"a clock that was ahead, when this daemon has run for the retention": {
+			now: "13:03", windows: []Window{window(before, "15:00")}, expired: []bool{true},
+		},
+		"a clock that was years behind for a while": {
+			now: "13:05", windows: []Window{window(earlier, "09:58"), {before, at("00:00").AddDate(-20, 0, 0)}},
+			expired: []bool{true, true},
+		},
+		"past retention is remembered": {
+			now: "12:34", pastRetention: map[uint32]time.Time{before: at("10:50")},
+			windows: []Window{window(before, "10:50"), window(before, "10:51")}, expired: []bool{true, false},
+		},
+		"newer incarnation": {
+			now: "15:00", windows: []Window{window(own+1, "12:00")}, expired: []bool{false}, reason: "newer daemon",
+		},
+		"unreadable claim": {
+			now: "15:00", windows: []Window{window(1, "12:30")}, expired: []bool{false}, reason: "cannot be read",
+		},
+		"RF=1 does not expire by age": {
+			now: "15:00", kind: incarnation.Unreplicated, windows: []Window{window(own, "12:30")},
+			expired: []bool{false}, reason: "may be the only copy",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := State{
+				Now: at(tc.now), Started: at("12:00"), Incarnations: []uint32{own}, Retention: time.Hour,
+				MaxOpenTime:   3 * time.Minute,
+				PastRetention: tc.pastRetention, Kinds: map[uint32]incarnation.Kind{},
+			}
+			for _, n := range []uint32{own, before, earlier} {
+				f.Kinds[n] = cmp.Or(tc.kind, incarnation.Replicated)
+			}
+			got := Decide(f, tc.windows)
+			for i, d := range got {
+				require.Equal(t, tc.windows[i], d.Window)
+				require.Equal(t, tc.expired[i], d.Expired, "%v: %s", d.Window, d.Reason)
+			}
+			require.Contains(t, got[0].Reason, tc.reason)
+		})
+	}
+}
+
+func TestCheckNotSuperseded(t *testing.T) {
+	unreachable := listing{err: errDown}
+	withClaims := func(numbers ...uint32) listing {
+		l := listing{claims: map[uint32]int64{}}
+		for _, n := range numbers {
+			l.claims[n] = 1
+		}
+		return l
+	}
+	for name, tc := range map[string]struct {
+		listings []listing
+		want     string
+	}{
+		"newest incarnation":      {[]listing{withClaims(1, 7), withClaims(7, 8), withClaims(8)}, ""},
+		"one bucket unreachable":  {[]listing{withClaims(8), unreachable, withClaims(8)}, ""},
+		"two buckets unreachable": {[]listing{withClaims(8), unreachable, unreachable}, "too few reachable"},
+		"failed claim":            {[]listing{withClaims(8, 9), withClaims(8), withClaims(8)}, ""},
+		"newer incarnation":       {[]listing{withClaims(8, 9), withClaims(8), withClaims(9)}, "incarnation 9, running 8"},
+		"possibly superseded":     {[]listing{withClaims(8, 9), withClaims(8), unreachable}, "incarnation 9, running 8"},
+		"two failed claims":       {[]listing{withClaims(8, 9), withClaims(8, 10), withClaims(8)}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			err := checkNotSuperseded(tc.listings, []uint32{7, 8}, 2)
+			if tc.want == "" {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, tc.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,353 @@
+package gc
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/internal/sim"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/incarnation"
+	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
+)
+
+var errDown = errors.New("down")
+
+const (
+	zoneCount   = 3
+	quorumSize  = 2
+	retention   = 4 * time.Minute
+	maxOpenTime = 90 * time.Second
+)
+
+// The simulation combines daemon restarts, clock steps, bucket failures, delayed writes and missing agent reports. GC
+// must never delete pinned or unexpired data, and must eventually delete all other data.
+func TestRandomSchedules(t *testing.T) {
+	n := sim.Size(20, 3000)
+	var written, deleted, pinned int
+	all := sim.Run(t, n, func(t *testing.T, seed uint64) {
+		m := newModel(t, seed)
+		m.run()
+		written, deleted, pinned = written+len(m.frames), deleted+m.deleted, pinned+m.kept
+	})
+	if !all || testing.Short() {
+		return
+	}
+	t.Logf("%d frames written, %d objects deleted, %d frames were pinned past retention", written, deleted, pinned)
+	if written < 10*n || deleted < 10*n || pinned < n {
+		t.Error("insufficient simulation coverage")
+	}
+}
+
+// model simulates a broker, its agent and successive daemons.
+type model struct {
+	t               *testing.T
+	fixture         *fixture
+	zones           []*checkedBucket
+	plans           []*faulty.Plan
+	delayed         sync.WaitGroup // delayed writes
+	daemon          *daemon
+	lastIncarnation uint32        // the last incarnation
+	skew            time.Duration // of the wall clock
+	steps           int           // number of clock steps
+
+	mu     sync.Mutex
+	random *rand.Rand
+	frames []*ackedFrame
+	// starts has the first required offset of each RF=1 partition. A frame's offset is its index in frames.
+	starts  [2]int64
+	deleted int
+	kept    int
+}
+
+// ackedFrame is a frame that was acknowledged.
+type ackedFrame struct {
+	object       string
+	at           time.Time
+	unreplicated bool
+	partition    int32
+	steps        int
+}
+
+// checkedBucket validates every delete against the model.
+type checkedBucket struct {
+	*mem.Bucket
+	m *model
+}
+
+func newModel(t *testing.T, seed uint64) *model {
+	m := &model{t: t, fixture: newFixture(t, false), random: rand.New(rand.NewPCG(seed, 0))}
+	for i := range zoneCount {
+		m.zones = append(m.zones, &checkedBucket{mem.New(mem.Options{}), m})
+		m.plans = append(m.plans, faulty.NewPlan(m.random.Uint64()))
+		m.fixture.Buckets[i] = m.zones[i]
+	}
+	return m
+}
+
+func (m *model) intN(n int) int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.random.IntN(n)
+}
+
+func (m *model) duration(limit time.Duration) time.Duration {
+	return time.Duration(m.intN(int(limit) + 1))
+}
+
+func (m *model) run() {
+	time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)) + m.duration(time.Hour))
+	m.start()
+	for range 20 + m.intN(40) {
+		switch m.intN(12) {
+		case 0:
+			m.daemon.stop()
+			if m.intN(3) == 0 {
+				time.Sleep(m.duration(2 * retention))
+			}
+			if m.intN(2) == 0 {
+				m.steps++
+				m.skew += m.duration(4*time.Hour) - 2*time.Hour
+			}
+			m.start()
+		case 1:
+			m.injectFault()
+		case 2, 3:
+			m.release()
+		case 4:
+			m.report()
+		default:
+			m.write()
+		}
+		time.Sleep(m.duration(time.Minute))
+		m.checkPinned()
+	}
+	m.finish()
+}
+
+func (m *model) isPinned(offset int) bool {
+	return m.frames[offset].unreplicated && int64(offset) >= m.starts[m.frames[offset].partition]
+}
+
+func (m *model) checkPinned() {
+	stored := m.fixture.offsets()
+	for offset, f := range m.frames {
+		if m.isPinned(offset) {
+			assert.Contains(m.t, stored[f.partition], int64(offset), "pinned RF=1 data of %s was deleted", f.object)
+		}
+	}
+}
+
+// finish clears all faults and pins, and checks that only the current claims remain.
+func (m *model) finish() {
+	m.delayed.Wait()
+	for _, p := range m.plans {
+		p.Set(faulty.Faults{})
+	}
+	m.daemon.stop()
+	m.start()
+	for offset, f := range m.frames {
+		if m.isPinned(offset) && time.Since(f.at) > retention+maxOpenTime+2*Interval {
+			m.kept++
+		}
+	}
+	m.starts = [...]int64{int64(len(m.frames)), int64(len(m.frames))}
+	m.report()
+	// A clock that was ahead by up to the retention period is undetectable, so wait for two periods.
+	time.Sleep(2*(retention+maxOpenTime) + 2*time.Minute)
+	time.Sleep(2*Interval + time.Second)
+	m.daemon.stop()
+	for _, z := range m.zones {
+		require.Subset(m.t, m.daemon.claims(), names(m.t, z, frame.Dir(cluster, broker)))
+	}
+}
+
+// daemon is one daemon process.
+type daemon struct {
+	m       *model
+	clock   incarnation.Clock
+	numbers map[bool]uint32 // incarnations, keyed by whether they hold RF=1 data
+	stop    func()
+	open    []*object
+
+	pins atomic.Pointer[framev1.PinSet]
+}
+
+func (d *daemon) claims() (names []string) {
+	for _, n := range d.numbers {
+		names = append(names, incarnation.ClaimName(cluster, broker, n))
+	}
+	return names
+}
+
+func (m *model) start() {
+	wall := time.Now().Add(m.skew)
+	d := &daemon{m: m, clock: incarnation.NewClock(wall), numbers: map[bool]uint32{}}
+	own := map[uint32]incarnation.Kind{}
+	for _, unreplicated := range []bool{false, true} {
+		// As incarnation.Claim does, but by the model's clock.
+		m.lastIncarnation = max(m.lastIncarnation+1, uint32(wall.Sub(incarnation.Time(0))/time.Second))
+		d.numbers[unreplicated] = m.lastIncarnation
+		kind := map[bool]incarnation.Kind{false: incarnation.Replicated, true: incarnation.Unreplicated}[unreplicated]
+		own[m.lastIncarnation] = kind
+		skipZone := m.intN(2 * zoneCount) // A quorum has the claim, and perhaps all.
+		for i, z := range m.zones {
+			if i != skipZone {
+				z.put(m.t, incarnation.ClaimName(cluster, broker, m.lastIncarnation), fmt.Sprintf(`{"kind":%q}`, kind))
+			}
+		}
+	}
+	opts := m.fixture.options(func(b backends.Bucket) backends.Bucket {
+		return faulty.Wrap(b, m.plans[slices.Index(m.zones, b.(*checkedBucket))])
+	})
+	opts.Clock, opts.Incarnations, opts.Retention, opts.MaxOpenTime = d.clock, own, retention, maxOpenTime
+	opts.Report = func() Report { return Report{Pins: d.pins.Load()} }
+	ctx, cancel := context.WithCancel(m.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { New(opts).Run(ctx) })
+	d.stop = func() {
+		cancel()
+		running.Wait()
+	}
+	m.daemon = d
+}
+
+// object is open for appends until its deadline.
+type object struct {
+	id           frame.ObjectID
+	unreplicated bool
+	until        time.Time
+	in           []backends.Writer
+}
+
+// write stores a frame, in an open object or a new one. Some objects are never used.
+func (m *model) write() {
+	d, now := m.daemon, time.Now()
+	d.open = slices.DeleteFunc(d.open, func(o *object) bool { return now.After(o.until) })
+	if len(d.open) < 3 || m.intN(3) == 0 {
+		o := &object{unreplicated: m.intN(2) == 0, until: now.Add(maxOpenTime)}
+		o.id = frame.ObjectID{Broker: broker, Incarnation: d.numbers[o.unreplicated]}
+		o.id.ULID = ulid.MustNew(ulid.Timestamp(d.clock.Now()), ulid.DefaultEntropy())
+		zone := m.intN(zoneCount)
+		for i, z := range m.zones {
+			if !o.unreplicated && i != zone {
+				continue // Relayed batches have one replica.
+			}
+			w, err := z.Create(m.t.Context(), o.id.Name(cluster))
+			require.NoError(m.t, err)
+			o.in = append(o.in, w)
+		}
+		d.open = append(d.open, o)
+	}
+	o := d.open[m.intN(len(d.open))]
+	partition, offset := int32(m.intN(len(m.starts))), int64(len(m.frames))
+	// Expired batches of partition 1 are large enough to make a compaction worthwhile.
+	batch := segmenttest.BatchOf(make([]byte, 1+partition<<17), offset, 1, 0, 5)
+	section := m.fixture.Section(partition, batch, offset, offset)
+	section.Entry.Replicated = !o.unreplicated
+	writer := frame.Identity{ClusterID: cluster, BrokerID: broker, Incarnation: o.id.Incarnation}
+	f, err := frame.Encode(writer, []frame.Section{section})
+	require.NoError(m.t, err)
+	if i := m.intN(len(o.in)); len(o.in) > quorumSize && m.intN(2) == 0 { // One bucket misses all further frames.
+		if o.in = slices.Delete(o.in, i, i+1); m.intN(4) == 0 {
+			m.delayWrite(m.zones[i], o)
+		}
+	}
+	for _, w := range o.in {
+		require.NoError(m.t, w.Append(m.t.Context(), f.Bytes, f.CRC32C), "an open object was deleted")
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.frames = append(m.frames, &ackedFrame{o.id.Name(cluster), now, o.unreplicated, partition, m.steps})
+}
+
+// delayWrite completes an abandoned write at a random later time.
+func (m *model) delayWrite(z *checkedBucket, o *object) {
+	after := m.duration(2 * retention)
+	id := o.id
+	id.ULID = ulid.MustNew(id.ULID.Time(), ulid.DefaultEntropy())
+	m.delayed.Go(func() {
+		time.Sleep(after)
+		z.put(m.t, id.Name(cluster), "late")
+	})
+}
+
+func (z *checkedBucket) put(t *testing.T, name, content string) {
+	if err := backends.Write(t.Context(), z, name, []byte(content)); err != nil {
+		t.Errorf("put %s: %v", name, err)
+	}
+}
+
+// injectFault sets a random fault in one bucket.
+func (m *model) injectFault() {
+	f := faulty.Faults{Err: cmp.Or([]error{nil, backends.ErrThrottled, backends.ErrDenied}[m.intN(3)], errDown)}
+	chance := float64(m.intN(100)) / 100
+	switch m.intN(5) {
+	case 0:
+		f.Fail = chance
+	case 1:
+		f.Torn = chance
+	case 2:
+		f.LostAck = chance
+	case 3:
+		f.Hang = chance
+	}
+	m.plans[m.intN(zoneCount)].Set(f, []faulty.Op{faulty.Delete, faulty.List, faulty.Read}[m.intN(3)])
+}
+
+// release advances a log start offset.
+func (m *model) release() {
+	partition := m.intN(len(m.starts))
+	m.starts[partition] = max(m.starts[partition], int64(m.intN(len(m.frames)+1)))
+}
+
+// report sends the agent's current pins to the daemon.
+func (m *model) report() { m.daemon.pins.Store(pins(0, m.starts[:]...)) }
+
+// checkEmpty checks that an incarnation has no data, the precondition for deleting its claim.
+func (m *model) checkEmpty(number string) {
+	for _, z := range m.zones {
+		dirs, err := z.Bucket.Dirs(m.t.Context(), frame.Dir(cluster, broker)+"/"+number)
+		if err != nil || len(dirs) > 0 {
+			m.t.Errorf("the claim of %s is deleted before %q, %v", number, dirs, err)
+		}
+	}
+}
+
+// Delete fails the test if an object is within retention.
+func (z *checkedBucket) Delete(ctx context.Context, names []string) ([]string, error) {
+	z.m.mu.Lock()
+	for _, f := range z.m.frames {
+		if name := f.object; slices.Contains(names, name) {
+			age := time.Since(f.at)
+			// Each clock step may shorten the retention by up to one window.
+			if minAge := retention - time.Duration(z.m.steps-f.steps)*time.Minute; age < minAge {
+				z.m.t.Errorf("%s is deleted after %v, want %v", name, age, minAge)
+			}
+		}
+	}
+	for _, name := range names {
+		if n, claim := strings.CutPrefix(name, frame.Dir(cluster, broker)+"/incarnations/"); claim {
+			z.m.checkEmpty(n)
+		}
+	}
+	z.m.deleted += len(names)
+	z.m.mu.Unlock()
+	return z.Bucket.Delete(ctx, names)
+}

@@ -1,0 +1,73 @@
+package combine
+
+import (
+	"cmp"
+	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/format/frame"
+)
+
+// Options configures a Combiner. The zero value of a field is its default.
+type Options struct {
+	// Identity is written into every frame. Required.
+	Identity frame.Identity
+	// Objects supplies the writers with open objects. Required.
+	Objects Source
+	// Caps are those of the objects' bucket. Required.
+	Caps backends.Caps
+
+	// Writers is how many frames are written in parallel. Default 4.
+	Writers int
+	// Linger is how long the first upload of a frame waits for others to share it. Default 0: queued uploads are
+	// written as soon as a writer is free.
+	Linger time.Duration
+	// MaxFrameBytes is the size at which a frame is written without waiting. Only a single larger upload exceeds it.
+	// Default 4 MiB; at most the maximum append.
+	MaxFrameBytes int64
+	// MaxCopyBytes is the maximum total size of an upload's sections. Default 64 MiB.
+	MaxCopyBytes int64
+	// MaxQueued is the maximum number of uploads waiting for a writer; others fail with ErrFull. The caller limits
+	// their bytes. Default 4096.
+	MaxQueued int
+	// Rotation controls when a writer switches to a new object.
+	Rotation Rotation
+
+	// AttemptTimeout limits one append, so that there is time for another attempt. Default 3 seconds; less if the
+	// frame's uploads have less time.
+	AttemptTimeout time.Duration
+	// FrameTimeout limits all attempts to write a frame, even if its uploads have more time. Default 30 seconds.
+	FrameTimeout time.Duration
+
+	// Logger receives background errors. Default: none.
+	Logger *slog.Logger
+	// Registerer registers the walbridge_combine_* metrics. Default: none.
+	Registerer prometheus.Registerer
+}
+
+// Rotation holds the limits at which a writer switches to a new object. The zero value of a field selects its default.
+type Rotation struct {
+	// Appends is the maximum number of frames per object. Default 1; at most what the bucket supports.
+	Appends int
+	// Bytes is the length at which an object gets no more frames. Default 64 MiB.
+	Bytes int64
+	// Age is how long a writer keeps an object, whether used or not. Default 1 minute.
+	Age time.Duration
+}
+
+func (o Options) withDefaults() Options {
+	o.Writers = cmp.Or(o.Writers, 4)
+	o.MaxFrameBytes = min(cmp.Or(o.MaxFrameBytes, 4<<20), o.Caps.MaxAppend)
+	o.MaxCopyBytes = cmp.Or(o.MaxCopyBytes, 64<<20)
+	o.MaxQueued = cmp.Or(o.MaxQueued, 4096)
+	o.Rotation.Appends = min(cmp.Or(o.Rotation.Appends, 1), o.Caps.Appends)
+	o.Rotation.Bytes = cmp.Or(o.Rotation.Bytes, 64<<20)
+	o.Rotation.Age = cmp.Or(o.Rotation.Age, time.Minute)
+	o.AttemptTimeout = cmp.Or(o.AttemptTimeout, 3*time.Second)
+	o.FrameTimeout = cmp.Or(o.FrameTimeout, 30*time.Second)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	return o
+}
