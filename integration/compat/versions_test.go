@@ -70,7 +70,7 @@ func TestUnsupportedKafka(t *testing.T) {
 			cfg := kafka.Config{Version: kafka.Newest, Libs: tc.rename.kafkaLibs(t, kafka.Newest)}
 			n := startWithRecords(t, cfg, agentOption(t))
 			if tc.name != "class" { // Without that class, no code of the agent runs in the broker.
-				n.awaitUnsupported(t, "relay", "produce pipelining", "WAL upload (enabled)", "durable acks")
+				n.awaitUnsupported(t, "traffic accounting", "replica selector", "relay", "produce pipelining", "WAL upload (enabled)", "durable acks")
 			}
 			n.stopCleanly(t)
 			stored, err := upload.Stored(t.Context(), n.zone.Daemon)
@@ -89,7 +89,7 @@ func TestUntestedKafka(t *testing.T) {
 	libs := relabeledLibs(t, version)
 	t.Run("default", func(t *testing.T) {
 		n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
-		n.awaitUnsupported(t, "relay", "produce pipelining", "durable acks")
+		n.awaitUnsupported(t, "traffic accounting", "replica selector", "relay", "produce pipelining", "durable acks")
 		require.NoError(t, upload.AwaitEnd(t.Context(), n.zone.Daemon, n.Admin(), allPartitions))
 		require.Contains(t, strings.Join(n.agentLog(t), "\n"), "The relay is disabled: Kafka "+version+" is untested")
 	})
@@ -145,7 +145,7 @@ func TestBrokenAgentJar(t *testing.T) {
 	jar, err := artifact.AgentJar()
 	require.NoError(t, err)
 	jar = rewriteJar(t, jar, func(name string, class []byte) (string, []byte) {
-		if strings.HasPrefix(name, "io/walbridge/agent/kafka/BrokerEvents") {
+		if strings.HasPrefix(name, "io/walbridge/agent/broker/BrokerEvents") {
 			return name, nil
 		}
 		return name, class

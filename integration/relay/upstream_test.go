@@ -202,7 +202,7 @@ func testKafkaTests(t *testing.T, libs string) {
 	stock := run("stock")
 	hooked := run("agent", "-javaagent:"+fixture.JavaAgent(t, "AsBroker")+"="+fixture.TempFile(t, "walbridge.durable.acks.enable=true"),
 		agent, "-Xlog:class+load:file="+classes+"::filecount=0")
-	require.True(t, strings.Contains(fixture.ReadFile(t, classes), "io.walbridge.agent.kafka.Weaver"), "the agent was active")
+	require.True(t, strings.Contains(fixture.ReadFile(t, classes), "io.walbridge.agent.hook.Weaver"), "the agent was active")
 	require.False(t, strings.Contains(fixture.ReadFile(t, filepath.Join(dir, "agent.log")), "cannot instrument"))
 	counts := map[string]int{}
 	for name, result := range stock {

@@ -52,7 +52,7 @@ public final class Agent {
         }
     }
 
-    /** Like BrokerEvents.hasDurableAcks, for when that hook does not run. */
+    /** Like Feature.hasDurableAcks, for when that hook does not run. */
     static boolean mayHaveDurableAcks(String command) {
         // A controller that shares the brokers' configuration acknowledges no records.
         return !isOnlyController(command) && mayBeEnabled(command, DURABLE_ACKS, "durable.acks.enable");

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
-import io.walbridge.agent.kafka.AckEvents;
-import io.walbridge.agent.kafka.BrokerKeys;
-import io.walbridge.agent.kafka.KafkaVersion;
+import io.walbridge.agent.config.BrokerKeys;
+import io.walbridge.agent.durable.AckEvents;
+import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.relay.RelayConfig;
-import io.walbridge.agent.selector.ZoneReplicaSelector;
+import io.walbridge.agent.selector.Zones;
 import io.walbridge.agent.upload.RemoteWalManagerConfig;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import org.apache.kafka.common.config.ConfigDef;
@@ -23,13 +23,13 @@ final class AgentKeys {
 
     private static BrokerKeys collect() {
         Map<String, ConfigDef.ConfigKey> keys = new HashMap<>(DaemonProcess.DEFINITION.configKeys());
-        keys.putAll(ZoneReplicaSelector.DEFINITION.configKeys());
         keys.putAll(new ConfigDef().define(KafkaVersion.ALLOW_UNTESTED, ConfigDef.Type.BOOLEAN, false,
                 ConfigDef.Importance.LOW, "Whether all features may run on an untested Kafka version.").configKeys());
         Set<String> staticKeys = new HashSet<>(keys.keySet());
         staticKeys.add(AckEvents.ENABLE);
         keys.remove(DaemonProcess.COMMAND); // It may contain secrets, so it stays hidden.
         keys.putAll(RemoteWalManagerConfig.DEFINITION.configKeys());
+        keys.putAll(Zones.DEFINITION.configKeys());
         keys.putAll(RelayConfig.DEFINITION.configKeys());
         GrpcRemoteWalStorageManagerConfig.DEFINITION.configKeys().forEach((name, key) -> {
             if (key.hasDefault() && !key.internalConfig) { // The agent sets the others.

@@ -1,20 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
-import io.walbridge.agent.kafka.BrokerKeys;
-import io.walbridge.agent.kafka.BrokerLifecycle;
-import io.walbridge.agent.kafka.KafkaTransformer;
-import io.walbridge.agent.kafka.KafkaVersion;
-import io.walbridge.agent.upload.UploadController;
+import io.walbridge.agent.broker.BrokerLifecycle;
+import io.walbridge.agent.config.ConfigAdvice;
+import io.walbridge.agent.durable.AckEvents;
+import io.walbridge.agent.hook.HookMismatchException;
+import io.walbridge.agent.hook.KafkaVersion;
+import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.metrics.Metrics;
 import org.slf4j.LoggerFactory;
 
 import java.lang.instrument.Instrumentation;
 import java.time.Duration;
+import java.util.Arrays;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * Starts and stops the {@link AgentRuntime} with the broker. It is created in premain, so it must not load Kafka's
@@ -23,11 +27,19 @@ import java.util.concurrent.TimeoutException;
 final class AgentLifecycle implements BrokerLifecycle {
     private static final Duration START_WAIT = Duration.ofSeconds(1);
 
-    private CompletableFuture<Optional<AgentRuntime>> started;
+    private final KafkaTransformer.Selection woven;
+    private final AtomicBoolean hasFailed = new AtomicBoolean();
+    private volatile CompletableFuture<Optional<AgentRuntime>> started;
+
+    private AgentLifecycle(KafkaTransformer.Selection woven) {
+        this.woven = woven;
+    }
 
     /** @param command the broker's command line */
     static void install(Instrumentation jvm, String command) {
-        jvm.addTransformer(new KafkaTransformer(new AgentLifecycle(), selectHooks(command, KafkaVersion.get())));
+        KafkaTransformer.Selection selection = selectHooks(command, KafkaVersion.get());
+        ConfigAdvice.setKeys(() -> AgentKeys.ALL);
+        jvm.addTransformer(new KafkaTransformer(new AgentLifecycle(selection), selection));
     }
 
     /** Returns the hooks of the features that this node can enable without a restart. */
@@ -38,14 +50,16 @@ final class AgentLifecycle implements BrokerLifecycle {
                 isAllowed && Agent.mayHaveDurableAcks(command));
     }
 
-    @Override
-    public BrokerKeys keys() {
-        return AgentKeys.ALL;
-    }
-
-    /** Starts the agent asynchronously. */
+    /** Enables durable acks, if they are configured, and starts the other features asynchronously. */
     @Override
     public void created(Object replicaManager, Object[] arguments) {
+        AbstractConfig config = find(arguments, AbstractConfig.class);
+        if (config != null && Feature.hasDurableAcks(config.originals())) {
+            enableDurableAcks(replicaManager, config);
+        }
+        if (hasFailed.get()) {
+            return;
+        }
         CompletableFuture<Optional<AgentRuntime>> starting = new CompletableFuture<>();
         started = starting;
         Thread thread = new Thread(() -> starting.complete(start(replicaManager, arguments)), "walbridge-start");
@@ -53,9 +67,35 @@ final class AgentLifecycle implements BrokerLifecycle {
         thread.start();
     }
 
-    private static Optional<AgentRuntime> start(Object replicaManager, Object[] arguments) {
+    /** Enables durable acks or halts the broker. Kept outside {@link AckEvents}, which may fail to link. */
+    private void enableDurableAcks(Object replicaManager, AbstractConfig config) {
+        String reason;
         try {
-            return AgentRuntime.start(replicaManager, arguments);
+            reason = Feature.DURABLE_ACKS.unsupportedReason(replicaManager.getClass().getClassLoader(), woven, config)
+                    .orElse(null);
+            if (reason == null) {
+                AckEvents.enable(replicaManager);
+                return;
+            }
+        } catch (HookMismatchException | RuntimeException | Error e) {
+            reason = "the agent failed with " + e;
+        }
+        // Without the hooks appends cannot be rejected, and would reuse acknowledged offsets.
+        try {
+            LoggerFactory.getLogger(AgentLifecycle.class).error("Durable acks are not supported; halting the broker. Use "
+                    + "a Kafka version that supports them, or set {}=false. Cause: {}", AckEvents.ENABLE, reason);
+        } finally {
+            Runtime.getRuntime().halt(1);
+        }
+    }
+
+    private static <T> T find(Object[] arguments, Class<T> type) {
+        return Arrays.stream(arguments).filter(type::isInstance).map(type::cast).findFirst().orElse(null);
+    }
+
+    private Optional<AgentRuntime> start(Object replicaManager, Object[] arguments) {
+        try {
+            return AgentRuntime.start(replicaManager, woven, find(arguments, AbstractConfig.class), find(arguments, Metrics.class));
         } catch (Throwable e) {
             LoggerFactory.getLogger(AgentLifecycle.class).error("Walbridge is disabled: the agent failed to start", e);
             return Optional.empty();
@@ -98,13 +138,10 @@ final class AgentLifecycle implements BrokerLifecycle {
         }
     }
 
-    @Override
-    public void failed(Throwable reason) {
-        Agent.reportDisabled(reason);
-    }
-
-    @Override
-    public void unsupported() {
-        Agent.haltIfDurableAcks();
+    /** Called if a class that all features need cannot be instrumented. Loading further agent classes may fail too. */
+    void failed(Throwable reason) {
+        if (hasFailed.compareAndSet(false, true)) {
+            Agent.reportDisabled(reason);
+        }
     }
 }

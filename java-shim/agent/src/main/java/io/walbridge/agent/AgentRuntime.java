@@ -1,13 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
-import io.walbridge.agent.kafka.BrokerEvents;
-import io.walbridge.agent.kafka.Feature;
-import io.walbridge.agent.kafka.HookMismatchException;
+import io.walbridge.agent.accounting.Accounting;
+import io.walbridge.agent.hook.HookMismatchException;
+import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.kafka.KafkaBroker;
-import io.walbridge.agent.kafka.KafkaVersion;
 import io.walbridge.agent.relay.Relay;
+import io.walbridge.agent.relay.hooks.ClusterView;
+import io.walbridge.agent.selector.SelectorEvents;
+import io.walbridge.agent.selector.Zones;
 import io.walbridge.agent.upload.UploadController;
+import io.walbridge.proto.v1.AgentResponse;
+import io.walbridge.proto.v1.ClientTraffic;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigException;
@@ -17,43 +21,50 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
+import java.io.IOException;
 import java.lang.management.ManagementFactory;
 import java.security.CodeSource;
 import java.time.Duration;
 import java.util.ArrayDeque;
-import java.util.Arrays;
 import java.util.Deque;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import javax.management.JMException;
 import javax.management.ObjectName;
 
-/** Connects the upload and the relay, which are independent, to the broker's configuration, metrics and JMX. */
+/** Connects the features, which are independent, to the broker's configuration, metrics and JMX. */
 final class AgentRuntime {
     private static final String MBEAN = "walbridge:type=RemoteWalManager";
     private static final String RELAY_MBEAN = "walbridge:type=Relay";
 
     private static final Logger LOG = LoggerFactory.getLogger(AgentRuntime.class);
 
+    private final Object replicaManager;
     private final KafkaBroker broker;
+    private final Zones zones = new Zones();
     private final UploadController upload;
     /** Run in reverse order of registration. */
-    private final Deque<Cleanup> cleanups = new ArrayDeque<>();
+    private final Deque<Action> cleanups = new ArrayDeque<>();
     /** Null unless the relay has started. */
-    private Relay relay;
+    private volatile Relay relay;
 
-    private interface Cleanup {
-        void run() throws JMException;
+    /** Null unless the traffic accounting has started. */
+    private volatile Accounting accounting;
+
+    private interface Action {
+        void run() throws JMException, HookMismatchException;
     }
 
-    private AgentRuntime(KafkaBroker broker, Metrics metrics, boolean canUpload) throws JMException {
-        this.broker = broker;
+    private AgentRuntime(Object replicaManager, Metrics metrics) throws JMException, HookMismatchException, IOException {
+        this.replicaManager = replicaManager;
+        broker = KafkaBroker.of(replicaManager);
         upload = new UploadController(broker);
         try {
-            if (canUpload) {
-                register(upload, MBEAN);
-            }
+            register(upload, MBEAN);
+            register(zones);
             BrokerMetrics brokerMetrics = new BrokerMetrics(metrics, upload);
             cleanups.push(brokerMetrics::close);
         } catch (JMException | RuntimeException | Error e) {
@@ -62,56 +73,54 @@ final class AgentRuntime {
         }
     }
 
-    /**
-     * Starts the features that this broker supports, and logs and reports the others. Returns empty if there are none.
-     *
-     * @param arguments the ReplicaManager's constructor arguments, which include the configuration and the metrics
-     */
-    static Optional<AgentRuntime> start(Object replicaManager, Object[] arguments) throws Exception {
-        Map<Feature, String> unsupported = unsupportedFeatures(replicaManager, arguments);
+    /** Starts the features that this broker supports, and logs and reports the others. Returns empty if there are none. */
+    static Optional<AgentRuntime> start(Object replicaManager, KafkaTransformer.Selection woven, AbstractConfig config,
+            Metrics metrics) throws JMException, HookMismatchException, IOException {
+        Map<Feature, String> unsupported = unsupportedFeatures(replicaManager, woven, config);
         if (!unsupported.isEmpty()) {
-            FeatureReporter.start(unsupported, find(arguments, AbstractConfig.class));
+            FeatureReporter.start(unsupported, config);
         }
-        String noRelay = unsupported.get(Feature.RELAY);
-        String noUpload = unsupported.get(Feature.WAL_UPLOAD);
-        if (noRelay != null && noUpload != null) {
-            LOG.error("Walbridge is disabled: {}", noRelay);
+        if (unsupported.containsKey(Feature.WAL_UPLOAD)) { // It needs only what all features need.
+            LOG.error("Walbridge is disabled: {}", unsupported.get(Feature.WAL_UPLOAD));
             return Optional.empty();
         }
-        AgentRuntime runtime =
-                new AgentRuntime(KafkaBroker.of(replicaManager), find(arguments, Metrics.class), noUpload == null);
+        AgentRuntime runtime = new AgentRuntime(replicaManager, metrics);
         runtime.startDaemon();
-        if (noUpload == null) {
-            // Read the configuration after registering for changes, so that none is missed.
-            runtime.upload.configureInitial(runtime.broker.config());
-        } else {
-            LOG.error("The WAL upload is not supported: {}", noUpload);
-        }
-        if (noRelay == null) {
-            runtime.startRelay();
-        } else {
-            LOG.error("The relay is disabled: {}", noRelay);
-        }
+        // Read the configuration after registering for changes, so that none is missed.
+        runtime.upload.configureInitial(runtime.broker.config());
+        runtime.zones.configureInitial(runtime.broker.config());
+        start(Feature.ACCOUNTING, unsupported, runtime::startAccounting);
+        start(Feature.SELECTOR, unsupported, runtime::startSelector);
+        start(Feature.RELAY, unsupported, runtime::startRelay);
         return Optional.of(runtime);
     }
 
-    private static Map<Feature, String> unsupportedFeatures(Object replicaManager, Object[] arguments) {
-        if (BrokerEvents.usesZooKeeper(arguments)) {
-            return Feature.all(BrokerEvents.ZOOKEEPER);
-        }
+    private static Map<Feature, String> unsupportedFeatures(Object replicaManager, KafkaTransformer.Selection woven,
+            AbstractConfig config) {
         if (shippedByKafka()) {
-            return Feature.all("Kafka " + KafkaVersion.get() + " ships its own KIP-1176 classes");
+            return Stream.of(Feature.values()).collect(Collectors.toMap(feature -> feature,
+                    feature -> "Kafka " + KafkaVersion.get() + " ships its own KIP-1176 classes"));
         }
-        Map<String, ?> properties = BrokerEvents.properties(arguments);
-        if (!KafkaVersion.isTested(KafkaVersion.get()) && KafkaVersion.allowsUntested(properties)) {
+        if (!KafkaVersion.isTested(KafkaVersion.get()) && KafkaVersion.allowsUntested(config.originals())) {
             LOG.warn("Running on the untested Kafka {}, because {} is true", KafkaVersion.get(),
                     KafkaVersion.ALLOW_UNTESTED);
         }
-        return Feature.unsupported(replicaManager.getClass().getClassLoader(), properties);
+        return Feature.unsupported(replicaManager.getClass().getClassLoader(), woven, config);
     }
 
-    private static <T> T find(Object[] arguments, Class<T> type) {
-        return Arrays.stream(arguments).filter(type::isInstance).map(type::cast).findFirst().orElseThrow();
+    /** A failure does not affect the other features. */
+    private static void start(Feature feature, Map<Feature, String> unsupported, Action start) {
+        try {
+            if (unsupported.containsKey(feature)) {
+                LOG.error("The {} is disabled: {}", feature, unsupported.get(feature));
+            } else {
+                start.run();
+            }
+        } catch (ConfigException e) {
+            LOG.error("The {} is disabled: {}", feature, e.getMessage());
+        } catch (HookMismatchException | JMException | RuntimeException | Error e) {
+            LOG.error("The {} is disabled: it failed to start", feature, e);
+        }
     }
 
     /** Starts the daemon as a child process, if configured. */
@@ -125,24 +134,34 @@ final class AgentRuntime {
         cleanups.push(daemon::close);
     }
 
-    /** A failure leaves fetches direct and does not affect the upload. */
-    private void startRelay() {
-        try {
-            relay = new Relay(broker, broker.clusterView(), broker.config());
-            cleanups.push(relay::close);
-            register(relay, RELAY_MBEAN);
-            relay.configureInitial(broker.config());
-        } catch (ConfigException e) {
-            LOG.error("The relay is disabled: {}", e.getMessage());
-        } catch (HookMismatchException | JMException | RuntimeException | Error e) {
-            LOG.error("The relay is disabled: it failed to start", e);
-        }
+    private void startAccounting() throws HookMismatchException {
+        accounting = new Accounting(broker.hooks(), replicaManager, zones, () -> relay == null
+                ? AgentResponse.newBuilder().setError("its relay is not supported, or has not started").build() : relay.status());
+        cleanups.push(accounting::close);
     }
 
-    /** Registers a component for dynamic reconfiguration and with JMX. */
-    private void register(Reconfigurable component, String mbean) throws JMException {
+    private void startSelector() throws HookMismatchException {
+        SelectorEvents.install(replicaManager.getClass().getClassLoader(), zones);
+        cleanups.push(SelectorEvents::uninstall);
+    }
+
+    private void startRelay() throws HookMismatchException, JMException {
+        relay = new Relay(broker, new ClusterView(broker.hooks(), replicaManager), broker.config(),
+                accounting == null ? ClientTraffic::getDefaultInstance : accounting::clients);
+        cleanups.push(relay::close);
+        register(relay, RELAY_MBEAN);
+        relay.configureInitial(broker.config());
+    }
+
+    /** Registers a component for dynamic reconfiguration. */
+    private void register(Reconfigurable component) {
         broker.addReconfigurable(component);
         cleanups.push(() -> broker.removeReconfigurable(component));
+    }
+
+    /** Also registers it with JMX. */
+    private void register(Reconfigurable component, String mbean) throws JMException {
+        register(component);
         ObjectName name = new ObjectName(mbean);
         ManagementFactory.getPlatformMBeanServer().registerMBean(component, name);
         cleanups.push(() -> ManagementFactory.getPlatformMBeanServer().unregisterMBean(name));
@@ -173,7 +192,7 @@ final class AgentRuntime {
         while (!cleanups.isEmpty()) {
             try {
                 cleanups.pop().run();
-            } catch (JMException | RuntimeException e) {
+            } catch (JMException | HookMismatchException | RuntimeException e) {
                 LOG.warn("Cannot unregister a Walbridge component from the broker", e);
             }
         }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
-import io.walbridge.agent.kafka.AckEvents;
-import io.walbridge.agent.kafka.Feature;
-import io.walbridge.agent.kafka.MetaProperties;
+import io.walbridge.agent.broker.MetaProperties;
+import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.agent.relay.RelayConfig;
+import io.walbridge.agent.selector.Zones;
 import io.walbridge.agent.upload.RemoteWalManagerConfig;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.UnsupportedFeature;
@@ -100,6 +100,8 @@ final class FeatureReporter {
 
     private static boolean isEnabled(Feature feature, Map<String, ?> properties) {
         return switch (feature) {
+            case ACCOUNTING -> false; // It has no setting.
+            case SELECTOR -> isTrue(properties.get(Zones.SELECTOR), false);
             case RELAY -> isTrue(properties.get(RelayConfig.ENABLE), false);
             case PRODUCE_PIPELINING ->
                     isEnabled(Feature.RELAY, properties) && isTrue(properties.get(RelayConfig.PIPELINING), true);

@@ -142,7 +142,7 @@ class AgentJarIT {
     @Test
     void haltsABrokerWithDurableAcksIfTheirHooksCannotBeLinked() throws Exception {
         try (FileSystem content = FileSystems.newFileSystem(copy)) {
-            Files.delete(content.getPath("io/walbridge/agent/kafka/AckEvents.class"));
+            Files.delete(content.getPath("io/walbridge/agent/durable/AckEvents.class"));
         }
         String path = classPath(CommonClientConfigs.class);
         assertEquals("served", java(0, "-cp", path, "-Dacks=false", "kafka.Kafka").strip());
@@ -154,7 +154,7 @@ class AgentJarIT {
     @Test
     void haltsABrokerWithDurableAcksIfTheAgentIsDisabled() throws Exception {
         try (FileSystem content = FileSystems.newFileSystem(copy)) {
-            Files.delete(content.getPath("io/walbridge/agent/kafka/BrokerEvents.class"));
+            Files.delete(content.getPath("io/walbridge/agent/broker/BrokerEvents.class"));
         }
         Path properties = Files.writeString(dir.resolve("server.properties"), "walbridge.durable.acks.enable=true");
         assertEquals("", java(1, "-cp", classPath(), "kafka.Kafka", properties.toString()));

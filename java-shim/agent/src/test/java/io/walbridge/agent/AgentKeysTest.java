@@ -14,6 +14,8 @@ class AgentKeysTest {
             walbridge.relay.enable          | off       | true or false
             walbridge.relay.enabled         | false     | walbridge.relay.enable,
             remote.wal.storage.enable       | false     | Unknown configuration
+            walbridge.subnets               | ::1/8=a   | has host bits set
+            walbridge.selector.enable       | on        | true or false
             walbridge.relay.cooldown.ms     | 0         | at least 1
             walbridge.topics.exclude        | a,*-pii   | regular expression
             walbridge.upload.topics         | a(b       | regular expression

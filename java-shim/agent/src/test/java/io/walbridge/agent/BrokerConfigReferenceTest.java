@@ -3,10 +3,10 @@ package io.walbridge.agent;
 
 import static org.junit.jupiter.api.Assertions.assertIterableEquals;
 
-import io.walbridge.agent.kafka.ConfigEvents;
-import io.walbridge.agent.kafka.KafkaVersion;
+import io.walbridge.agent.config.ConfigEvents;
+import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.relay.RelayConfig;
-import io.walbridge.agent.selector.ZoneReplicaSelector;
+import io.walbridge.agent.selector.Zones;
 import io.walbridge.agent.upload.RemoteWalManagerConfig;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import org.apache.kafka.common.config.ConfigDef;
@@ -33,6 +33,11 @@ class BrokerConfigReferenceTest {
             value, as they do one from a config provider. Lists do not support the operations APPEND and SUBTRACT.
             Set the properties of a third-party storage manager in `server.properties`.
 
+            ## Zones and the replica selector
+
+            Both are dynamic.
+
+            %s
             ## Relay
 
             All relay properties are dynamic.
@@ -63,11 +68,6 @@ class BrokerConfigReferenceTest {
             `%s=true` in `server.properties` allows all features on an [untested
             version](kafka-versions.md#untested-versions). It requires a broker restart.
 
-            ## Fetch from follower
-
-            Requires `replica.selector.class=%s` and a broker restart.
-
-            %s
             ## Topic configuration
 
             %s""";
@@ -76,11 +76,10 @@ class BrokerConfigReferenceTest {
     void referenceIsUpToDate() throws IOException {
         ConfigDef topic = new ConfigDef();
         ConfigEvents.topicConfigsDefined(topic);
-        String page = TEMPLATE.formatted(table("", RelayConfig.DEFINITION),
+        String page = TEMPLATE.formatted(table("", Zones.DEFINITION), table("", RelayConfig.DEFINITION),
                 table("", RemoteWalManagerConfig.DEFINITION),
                 table("rwsm.config.", GrpcRemoteWalStorageManagerConfig.DEFINITION),
-                table("", DaemonProcess.DEFINITION), KafkaVersion.ALLOW_UNTESTED, ZoneReplicaSelector.class.getName(),
-                table("", ZoneReplicaSelector.DEFINITION), table("", topic));
+                table("", DaemonProcess.DEFINITION), KafkaVersion.ALLOW_UNTESTED, table("", topic));
         if (Boolean.getBoolean("update")) {
             Files.writeString(PAGE, page);
         }

@@ -5,7 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.kafka.FakeBroker;
+import io.walbridge.agent.broker.FakeBroker;
 import io.walbridge.agent.upload.UploadController;
 import org.apache.kafka.common.MetricName;
 import org.apache.kafka.common.metrics.Metrics;

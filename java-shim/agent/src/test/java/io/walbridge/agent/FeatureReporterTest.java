@@ -4,7 +4,6 @@ package io.walbridge.agent;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertNull;
 
-import io.walbridge.agent.kafka.Feature;
 import io.walbridge.agent.relay.RelayConfig;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;

@@ -19,28 +19,37 @@ import java.util.stream.Stream;
 
 class PackagesTest {
     private static final Path AGENT = Path.of("src", "main", "java", "io", "walbridge", "agent");
-    private static final Pattern IMPORT = Pattern.compile("import io\\.walbridge\\.agent\\.(\\w+)\\.\\w+;");
+    private static final Pattern IMPORT = Pattern.compile("import io\\.walbridge\\.agent\\.([a-z.]+)\\.[A-Z][\\w.]*;");
 
     /** The allowed dependencies of each package. */
-    private static final Map<String, Set<String>> IMPORTS = Map.of(
-            "kafka", Set.of(),
-            "worker", Set.of(),
-            "selector", Set.of(),
-            "checkpoint", Set.of("kafka", "worker"),
-            "relay", Set.of("kafka", "upload", "worker"),
-            "upload", Set.of("kafka", "worker", "checkpoint"),
-            "agent", Set.of("kafka", "relay", "selector", "upload", "worker"));
+    private static final Map<String, Set<String>> IMPORTS = Map.ofEntries(
+            Map.entry("hook", Set.of()),
+            Map.entry("worker", Set.of()),
+            Map.entry("broker", Set.of("hook")),
+            Map.entry("selector", Set.of("hook", "broker")),
+            Map.entry("accounting", Set.of("hook", "broker", "selector", "worker")),
+            Map.entry("durable", Set.of("hook", "broker")),
+            Map.entry("config", Set.of("hook", "broker", "durable")),
+            Map.entry("kafka", Set.of("hook", "broker", "durable")),
+            Map.entry("checkpoint", Set.of("broker", "worker")),
+            Map.entry("upload", Set.of("hook", "broker", "checkpoint", "durable", "worker")),
+            Map.entry("pipelining", Set.of("hook", "broker")),
+            Map.entry("relay.hooks", Set.of("hook", "broker", "pipelining")),
+            Map.entry("relay", Set.of("broker", "pipelining", "relay.hooks", "upload", "worker")));
 
     @Test
     void dependenciesAreAcyclic() throws IOException {
         Map<String, Set<String>> imports = new HashMap<>();
         for (Path file : sources()) {
-            Set<String> some = imports.computeIfAbsent(file.getParent().getFileName().toString(), k -> new HashSet<>());
+            String name = AGENT.relativize(file.getParent()).toString().replace('/', '.');
+            Set<String> some = imports.computeIfAbsent(name, k -> new HashSet<>());
             Matcher matcher = IMPORT.matcher(Files.readString(file));
             while (matcher.find()) {
                 some.add(matcher.group(1));
             }
+            some.remove(name);
         }
+        imports.remove(""); // The top-level package connects all others.
         assertEquals(IMPORTS, imports);
     }
 

@@ -1,6 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.BrokerEvents;
+import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.MetaProperties;
+import io.walbridge.agent.durable.AckEvents;
+import io.walbridge.agent.durable.DurableAcks;
+import io.walbridge.agent.hook.HookCallException;
+import io.walbridge.agent.hook.HookMismatchException;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.TopicPartition;
@@ -18,7 +28,7 @@ import java.util.Set;
 
 /** Implements {@link Broker} on top of kafka.server.ReplicaManager. */
 public final class KafkaBroker implements Broker {
-    private final KafkaHooks hooks;
+    private final BrokerHooks hooks;
     private final Object replicaManager;
     private final String clusterId;
     private final int id;
@@ -31,7 +41,7 @@ public final class KafkaBroker implements Broker {
     private Object seenConfigs;
     private long configChanges;
 
-    private KafkaBroker(KafkaHooks hooks, Object replicaManager) throws IOException {
+    private KafkaBroker(BrokerHooks hooks, Object replicaManager) throws IOException {
         this.hooks = hooks;
         this.replicaManager = replicaManager;
         metadata = acks == null ? new BrokerMetadata(hooks, replicaManager) : acks.metadata();
@@ -47,7 +57,7 @@ public final class KafkaBroker implements Broker {
      * @throws IOException if the cluster's id cannot be read
      */
     public static KafkaBroker of(Object replicaManager) throws HookMismatchException, IOException {
-        return new KafkaBroker(new KafkaHooks(replicaManager.getClass().getClassLoader()), replicaManager);
+        return new KafkaBroker(new BrokerHooks(replicaManager.getClass().getClassLoader()), replicaManager);
     }
 
     /**
@@ -73,10 +83,8 @@ public final class KafkaBroker implements Broker {
                 hooks.removeReconfigurable.invoke(hooks.config.invoke(replicaManager), reconfigurable));
     }
 
-    /** Requires {@link Feature#RELAY}. */
-    public ClusterView clusterView() throws HookMismatchException {
-        KafkaHooks.ForRelay relay = new KafkaHooks.ForRelay(replicaManager.getClass().getClassLoader());
-        return new ClusterView(hooks, relay, replicaManager);
+    public BrokerHooks hooks() {
+        return hooks;
     }
 
     @Override
@@ -177,7 +185,7 @@ public final class KafkaBroker implements Broker {
 
     @Override
     public boolean supportsDurableAcks(int broker) {
-        return metadata.supportsDurableAcks(broker);
+        return metadata.supportsFeature(broker, AckEvents.FEATURE);
     }
 
     @Override

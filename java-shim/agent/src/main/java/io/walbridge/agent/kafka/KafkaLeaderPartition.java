@@ -1,6 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import io.walbridge.agent.broker.BrokerEvents;
+import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.durable.AckEvents;
+import io.walbridge.agent.durable.DiscardedSegments;
+import io.walbridge.agent.durable.DurableAcks;
+import io.walbridge.agent.hook.HookCallException;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
@@ -18,7 +25,7 @@ import java.util.TreeMap;
 
 /** Wraps a kafka.cluster.Partition and its UnifiedLog. */
 final class KafkaLeaderPartition implements LeaderPartition {
-    private final KafkaHooks hooks;
+    private final BrokerHooks hooks;
     private final Object partition;
     private final Object log;
     private final TopicIdPartition id;
@@ -27,7 +34,7 @@ final class KafkaLeaderPartition implements LeaderPartition {
     private final DurableAcks acks;
     private volatile ReadEnd readEnd;
 
-    KafkaLeaderPartition(KafkaHooks hooks, Object partition, Object log, TopicIdPartition id, int leaderEpoch,
+    KafkaLeaderPartition(BrokerHooks hooks, Object partition, Object log, TopicIdPartition id, int leaderEpoch,
                       DurableAcks acks) {
         this.hooks = hooks;
         this.partition = partition;
@@ -146,7 +153,7 @@ final class KafkaLeaderPartition implements LeaderPartition {
      * @param records the FileRecords slice that was read, which starts at file position {@code begin}
      */
     private record ReadEnd(Object records, int begin, long segment, int position, long offset) {
-        ReadEnd movedTo(KafkaHooks hooks, Object end) throws Throwable {
+        ReadEnd movedTo(BrokerHooks hooks, Object end) throws Throwable {
             return new ReadEnd(records, begin, segment, (int) hooks.positionInSegment.invokeExact(end),
                     (long) hooks.messageOffset.invokeExact(end));
         }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import io.walbridge.agent.kafka.FollowerFetches;
 import io.walbridge.agent.relay.PartitionIndex.Plan;
 import io.walbridge.agent.relay.PartitionIndex.Run;
+import io.walbridge.agent.relay.hooks.FollowerFetches;
 import io.walbridge.proto.v1.FetchRequestTag;
 import io.walbridge.proto.v1.FetchResponseTag;
 import io.walbridge.proto.v1.FollowerTraffic;

@@ -3,11 +3,11 @@ package io.walbridge.agent.relay;
 
 import com.google.protobuf.InvalidProtocolBufferException;
 import io.grpc.Status;
-import io.walbridge.agent.kafka.FetchPath;
-import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
-import io.walbridge.agent.kafka.FollowerFetches;
-import io.walbridge.agent.kafka.ReplicaFetchers;
-import io.walbridge.agent.kafka.TaggedField;
+import io.walbridge.agent.broker.TaggedField;
+import io.walbridge.agent.relay.hooks.FetchPath;
+import io.walbridge.agent.relay.hooks.FetcherPool.FetcherThread;
+import io.walbridge.agent.relay.hooks.FollowerFetches;
+import io.walbridge.agent.relay.hooks.ReplicaFetchers;
 import io.walbridge.proto.v1.FetchRequestTag;
 import io.walbridge.proto.v1.FetchResponseTag;
 import io.walbridge.proto.v1.Routes;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import io.walbridge.agent.kafka.FetcherPool;
-import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
-import io.walbridge.agent.kafka.FetcherPool.PartitionFilter;
+import io.walbridge.agent.relay.hooks.FetcherPool;
+import io.walbridge.agent.relay.hooks.FetcherPool.FetcherThread;
+import io.walbridge.agent.relay.hooks.FetcherPool.PartitionFilter;
 import io.walbridge.agent.worker.WorkerLoop;
 
 import java.time.Duration;

@@ -2,7 +2,7 @@
 package io.walbridge.agent.relay;
 
 import com.google.protobuf.ByteString;
-import io.walbridge.agent.kafka.RecordBatches;
+import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.relay.PartitionIndex.Run;
 import io.walbridge.proto.v1.CombinedSegment;
 import io.walbridge.proto.v1.FetchResponseTag;

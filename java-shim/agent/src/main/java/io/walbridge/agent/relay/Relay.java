@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import io.walbridge.agent.kafka.Broker;
-import io.walbridge.agent.kafka.ClusterView;
-import io.walbridge.agent.kafka.FetchPath;
-import io.walbridge.agent.kafka.FetcherEvents;
-import io.walbridge.agent.kafka.LeaderPartition;
-import io.walbridge.agent.kafka.LeaderTraffic;
-import io.walbridge.agent.kafka.ProducePipelining;
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.pipelining.ProducePipelining;
+import io.walbridge.agent.relay.hooks.ClusterView;
+import io.walbridge.agent.relay.hooks.FetchPath;
+import io.walbridge.agent.relay.hooks.FetcherEvents;
+import io.walbridge.agent.relay.hooks.LeaderTraffic;
 import io.walbridge.agent.upload.RelayUpload;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
+import io.walbridge.proto.v1.AgentResponse;
+import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.SessionRequest;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.Uuid;
@@ -24,6 +26,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Semaphore;
 import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
 
 /**
  * The broker's side of the relay (ADR 11). As a leader it uploads the relayed topics, and answers their followers with
@@ -58,9 +61,10 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
      * Starts the relay's threads. All fetches are direct until it is configured.
      *
      * @param properties the broker's configuration at startup
+     * @param clients is passed on to the daemon, for its status and metrics
      * @throws ConfigException if a property of the storage manager is invalid
      */
-    public Relay(Broker broker, ClusterView view, Map<String, ?> properties) {
+    public Relay(Broker broker, ClusterView view, Map<String, ?> properties, Supplier<ClientTraffic> clients) {
         this.broker = broker;
         storage = RelayUpload.newDaemonClient(broker, properties)
                 .<Storage>map(daemon -> new DaemonSession(daemon, this::wake)).orElseGet(ThirdPartyStorage::new);
@@ -74,19 +78,23 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         LeaderTraffic traffic = view.newLeaderTraffic(broker.id(), pipelining, index::release);
         reporter = new TrafficReporter(traffic, pipelining, progressTimeout);
         SessionRequest self = SessionRequest.newBuilder().setClusterId(broker.clusterId()).setBrokerId(broker.id()).build();
-        router = new Router(self, view, storage, upload, followers, reporter, pipelining::setRoutes,
+        router = new Router(() -> self.toBuilder().setClients(clients.get()), view, storage, upload, followers, reporter, pipelining::setRoutes,
                 this::isEnabled, routerWakeup);
-        FetchPath path = view.newFetchPath(followers, router::status);
+        FetchPath path = view.newFetchPath(followers);
 
         routing = new RoutingTable(router::failure, this::wake, System::nanoTime);
         PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);
         reader = new SegmentReader(upload::storage, storage);
         fetchers = new LocalFetchers(routing, storage, reader, view::topicName, path::setRecords, mover::pauseForHandoff);
-        if (FetcherEvents.enable(fetchers, path, traffic)) {
-            start("walbridge-relay", router);
-            start("walbridge-relay-index", index);
-            start("walbridge-relay-mover", mover);
-        }
+        FetcherEvents.enable(fetchers, path, traffic);
+        start("walbridge-relay", router);
+        start("walbridge-relay-index", index);
+        start("walbridge-relay-mover", mover);
+    }
+
+    /** Returns the response to {@code walbridge status --cluster}. It does not block. */
+    public AgentResponse status() {
+        return router.status();
     }
 
     /**

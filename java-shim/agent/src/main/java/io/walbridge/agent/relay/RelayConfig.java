@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import io.walbridge.agent.kafka.TopicRules;
+import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.worker.Backoff;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;

@@ -2,7 +2,7 @@
 package io.walbridge.agent.relay;
 
 import com.google.protobuf.ByteString;
-import io.walbridge.agent.kafka.ClusterView;
+import io.walbridge.agent.relay.hooks.ClusterView;
 import io.walbridge.agent.upload.RelayUpload;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.AgentResponse;
@@ -27,6 +27,7 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
 /** Reports the leader's traffic to the {@link Storage}, and applies its routes to the upload and the followers. */
@@ -37,7 +38,7 @@ final class Router implements WorkerLoop.Step {
 
     private static final Logger LOG = LoggerFactory.getLogger(Router.class);
 
-    private final SessionRequest identity;
+    private final Supplier<SessionRequest.Builder> newRequest;
     private final ClusterView view;
     private final Storage storage;
     private final RelayUpload upload;
@@ -55,13 +56,13 @@ final class Router implements WorkerLoop.Step {
     private String loggedFailure;
 
     /**
-     * @param identity has the cluster id and the broker id
+     * @param newRequest returns a request with the fields that do not concern the relay
      * @param onRoutes receives the relayed topics that this broker leads, whenever they change
      * @param wakeup a permit makes it apply the routes
      */
-    Router(SessionRequest identity, ClusterView view, Storage storage, RelayUpload upload, Followers followers,
-            TrafficReporter reporter, Consumer<Routes> onRoutes, BooleanSupplier isEnabled, Semaphore wakeup) {
-        this.identity = identity;
+    Router(Supplier<SessionRequest.Builder> newRequest, ClusterView view, Storage storage, RelayUpload upload,
+            Followers followers, TrafficReporter reporter, Consumer<Routes> onRoutes, BooleanSupplier isEnabled, Semaphore wakeup) {
+        this.newRequest = newRequest;
         this.view = view;
         this.storage = storage;
         this.upload = upload;
@@ -138,7 +139,7 @@ final class Router implements WorkerLoop.Step {
         if (racks.isEmpty()) {
             return; // The metadata is not loaded yet.
         }
-        SessionRequest.Builder next = identity.toBuilder().setEnabled(isEnabled.getAsBoolean()).putAllRacks(racks)
+        SessionRequest.Builder next = newRequest.get().setEnabled(isEnabled.getAsBoolean()).putAllRacks(racks)
                 .setRoutingConfig(reporter.routingConfig()).addAllFollowers(followers.drain(view::topicName));
         reporter.sample(hasFollowers, Duration.ofNanos(1000L * storage.pacing().getLatencyMicros()))
                 .ifPresent(traffic -> next.setTraffic(
@@ -170,7 +171,7 @@ final class Router implements WorkerLoop.Step {
             onRoutes.accept(relayed);
             applied = relayed;
         }
-        followers.setRoutes(byFollower(relayed, state.getTraffic(), state.getRacksMap(), identity.getBrokerId()));
+        followers.setRoutes(byFollower(relayed, state.getTraffic(), state.getRacksMap(), state.getBrokerId()));
     }
 
     /** Returns the routes of the followers in other racks. */

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import io.walbridge.agent.kafka.LeaderTraffic;
-import io.walbridge.agent.kafka.ProducePipelining;
-import io.walbridge.agent.kafka.TopicRules;
+import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.agent.pipelining.ProducePipelining;
+import io.walbridge.agent.relay.hooks.LeaderTraffic;
 import io.walbridge.proto.v1.RoutingConfig;
 import io.walbridge.proto.v1.TopicRule;
 import io.walbridge.proto.v1.TrafficReport;

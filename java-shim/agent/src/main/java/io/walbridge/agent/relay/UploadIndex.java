@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import io.walbridge.agent.kafka.FollowerFetches.Position;
-import io.walbridge.agent.kafka.LeaderPartition;
+import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.relay.PartitionIndex.Plan;
 import io.walbridge.agent.relay.PartitionIndex.Run;
+import io.walbridge.agent.relay.hooks.FollowerFetches.Position;
 import io.walbridge.agent.upload.RelayIndex;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.WorkerLoop;

@@ -11,9 +11,9 @@ import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Maps IP addresses to racks by longest prefix match. Immutable. */
+/** Maps IP addresses to zones by longest prefix match. Immutable. */
 final class Subnets {
-    static final String FORM = "a list of SUBNET=RACK, such as 10.0.0.0/20=zone-a,2001:db8:1::/48=zone-b";
+    static final String FORM = "a list of SUBNET=ZONE, such as 10.0.0.0/20=zone-a,2001:db8:1::/48=zone-b";
 
     private static final Pattern ENTRY = Pattern.compile("([^/=]+)/(\\d{1,3})=(.+)");
 
@@ -35,17 +35,25 @@ final class Subnets {
     String rack(InetAddress address) {
         byte[] bytes = address.getAddress();
         for (Subnet subnet : longestFirst) {
-            if (Arrays.equals(masked(bytes, subnet.prefix), subnet.first)) {
+            if (subnet.contains(bytes)) {
                 return subnet.rack;
             }
         }
         return null;
     }
 
+    boolean hasRack(String rack) {
+        return longestFirst.stream().anyMatch(subnet -> subnet.rack.equals(rack));
+    }
+
+    private static byte masked(byte[] address, int bits, int index) {
+        return (byte) (address[index] & (0xff00 >> Math.max(0, Math.min(8, bits - 8 * index))));
+    }
+
     private static byte[] masked(byte[] address, int bits) {
         byte[] masked = new byte[address.length];
         for (int i = 0; i < masked.length; i++) {
-            masked[i] = (byte) (address[i] & 0xff00 >> Math.max(0, Math.min(8, bits - 8 * i)));
+            masked[i] = masked(address, bits, i);
         }
         return masked;
     }
@@ -56,7 +64,7 @@ final class Subnets {
         static Subnet parse(String entry) {
             Matcher parts = ENTRY.matcher(entry);
             if (!parts.matches()) {
-                throw new IllegalArgumentException("\"" + entry + "\" is not SUBNET=RACK");
+                throw new IllegalArgumentException("\"" + entry + "\" is not SUBNET=ZONE");
             }
             byte[] address = address(parts.group(1));
             int prefix = Integer.parseInt(parts.group(2));
@@ -70,6 +78,14 @@ final class Subnets {
                         + subnet.name());
             }
             return subnet;
+        }
+
+        boolean contains(byte[] address) {
+            boolean matches = address.length == first.length;
+            for (int i = 0; matches && i < first.length; i++) {
+                matches = masked(address, prefix, i) == first[i];
+            }
+            return matches;
         }
 
         String name() {

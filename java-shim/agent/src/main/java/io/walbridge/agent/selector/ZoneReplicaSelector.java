@@ -2,58 +2,31 @@
 package io.walbridge.agent.selector;
 
 import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.config.AbstractConfig;
-import org.apache.kafka.common.config.ConfigDef;
-import org.apache.kafka.common.config.ConfigDef.Importance;
-import org.apache.kafka.common.config.ConfigDef.Type;
-import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.common.replica.ClientMetadata;
 import org.apache.kafka.common.replica.PartitionView;
 import org.apache.kafka.common.replica.ReplicaSelector;
 import org.apache.kafka.common.replica.ReplicaView;
 
-import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.SplittableRandom;
 import java.util.function.BooleanSupplier;
 
 /**
- * A {@code replica.selector.class} (KIP-392) that redirects consumers to a replica in their own AZ. A consumer's rack
+ * A replica selector (KIP-392) that redirects consumers to a replica in their own AZ. A consumer's rack
  * is its {@code client.rack} or, if that is unset, the rack of its subnet. Kafka only offers in-sync replicas that have
  * the requested offset.
  */
-public final class ZoneReplicaSelector implements ReplicaSelector {
-    static final String SUBNETS = "walbridge.selector.subnets";
-
-    public static final ConfigDef DEFINITION = new ConfigDef().define(SUBNETS, Type.LIST, List.of(), Importance.HIGH,
-            "The racks of consumers that do not set client.rack: " + Subnets.FORM + ". The longest prefix wins.");
-
+final class ZoneReplicaSelector implements ReplicaSelector {
     /** Much stricter than the ISR's 30 s, so that consumers avoid a dead broker long before its session expires. */
     static final long MAX_LAG_MS = 2_000;
 
     private final BooleanSupplier shouldRedirect;
-    private Subnets subnets = new Subnets(List.of());
-
-    public ZoneReplicaSelector() {
-        this(ZoneReplicaSelector::isRedirectSlice);
-    }
+    private final Zones zones;
 
     /** @param shouldRedirect whether consumers are currently redirected to followers */
-    ZoneReplicaSelector(BooleanSupplier shouldRedirect) {
+    ZoneReplicaSelector(Zones zones, BooleanSupplier shouldRedirect) {
+        this.zones = zones;
         this.shouldRedirect = shouldRedirect;
-    }
-
-    /** @throws ConfigException if the subnets are invalid, which fails broker startup */
-    @Override
-    public void configure(Map<String, ?> broker) {
-        List<String> entries = new AbstractConfig(DEFINITION, broker, false).getList(SUBNETS);
-        try {
-            subnets = new Subnets(entries);
-        } catch (IllegalArgumentException e) {
-            throw new ConfigException(SUBNETS, String.join(",", entries),
-                    e.getMessage() + "; expected " + Subnets.FORM);
-        }
     }
 
     @Override
@@ -73,7 +46,7 @@ public final class ZoneReplicaSelector implements ReplicaSelector {
     /** The client's rack; null if it is unknown. */
     private String rack(ClientMetadata client) {
         String rack = client.rackId();
-        return rack == null || rack.isEmpty() ? subnets.rack(client.clientAddress()) : rack;
+        return rack == null || rack.isEmpty() ? zones.of(client.clientAddress()) : rack;
     }
 
     /**
@@ -81,7 +54,7 @@ public final class ZoneReplicaSelector implements ReplicaSelector {
      * would starve, so only one in ten 100 ms slices redirects. Other clients move within about a second and keep the
      * replica for minutes.
      */
-    private static boolean isRedirectSlice() {
+    static boolean isRedirectSlice() {
         return new SplittableRandom(System.currentTimeMillis() / 100).nextInt(10) == 0;
     }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.Broker;
-import io.walbridge.agent.kafka.KafkaVersion;
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.IneligiblePartition;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.Broker;
-import io.walbridge.agent.kafka.LeaderPartition;
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.v1.RetentionPins;
 import io.walbridge.shim.ProtoMapping;

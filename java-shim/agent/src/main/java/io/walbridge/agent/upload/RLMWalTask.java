@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.LeaderPartition;
-import io.walbridge.agent.kafka.RecordBatches;
+import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.worker.LogThrottle;
 import org.apache.kafka.common.errors.OffsetOutOfRangeException;
 import org.slf4j.Logger;

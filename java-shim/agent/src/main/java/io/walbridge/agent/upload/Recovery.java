@@ -2,12 +2,12 @@
 package io.walbridge.agent.upload;
 
 import com.google.protobuf.ByteString;
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.LeaderPartition.RecoveryGoal;
+import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.checkpoint.UploadPosition;
-import io.walbridge.agent.kafka.AckEvents;
-import io.walbridge.agent.kafka.Broker;
-import io.walbridge.agent.kafka.LeaderPartition;
-import io.walbridge.agent.kafka.LeaderPartition.RecoveryGoal;
-import io.walbridge.agent.kafka.RecordBatches;
+import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.proto.frame.v1.EpochStart;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.Broker;
-import io.walbridge.agent.kafka.LeaderPartition;
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.upload.RelayIndex.Result;
 import io.walbridge.agent.upload.SectionUploader.Entry;
 import io.walbridge.shim.CopyDeclinedException;

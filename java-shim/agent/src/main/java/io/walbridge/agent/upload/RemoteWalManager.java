@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.checkpoint.CheckpointVerifier;
 import io.walbridge.agent.checkpoint.Checkpointer;
 import io.walbridge.agent.checkpoint.UploadPosition;
 import io.walbridge.agent.checkpoint.UploadPositions;
-import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.Threads;
 import io.walbridge.agent.worker.WorkerLoop;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.AckEvents;
-import io.walbridge.agent.kafka.TopicRules;
+import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import io.walbridge.shim.RelayClient;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.Broker;
-import io.walbridge.agent.kafka.LeaderPartition;
-import io.walbridge.agent.kafka.RecordBatches;
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.RecordBatches;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;

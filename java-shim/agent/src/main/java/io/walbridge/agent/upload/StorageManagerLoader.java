@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.AckEvents;
-import io.walbridge.agent.kafka.Broker;
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;

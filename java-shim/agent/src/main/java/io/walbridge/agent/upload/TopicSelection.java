@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.TopicRules;
-import io.walbridge.agent.kafka.TopicRules.Rule;
+import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.agent.broker.TopicRules.Rule;
 
 import java.util.List;
 import java.util.Map;

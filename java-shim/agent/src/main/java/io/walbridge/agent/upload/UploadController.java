@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.checkpoint.UploadPositions;
-import io.walbridge.agent.kafka.AckEvents;
-import io.walbridge.agent.kafka.Broker;
+import io.walbridge.agent.durable.AckEvents;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;

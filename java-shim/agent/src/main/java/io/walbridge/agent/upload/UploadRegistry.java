@@ -2,14 +2,15 @@
 package io.walbridge.agent.upload;
 
 import com.google.protobuf.ByteString;
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.Broker.Backpressure;
+import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.checkpoint.CheckpointVerifier;
 import io.walbridge.agent.checkpoint.ResumePoint;
 import io.walbridge.agent.checkpoint.UploadPosition;
 import io.walbridge.agent.checkpoint.UploadPositions;
-import io.walbridge.agent.kafka.Broker;
-import io.walbridge.agent.kafka.Broker.Backpressure;
-import io.walbridge.agent.kafka.LeaderPartition;
-import io.walbridge.agent.kafka.TopicRules;
+import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.proto.v1.BlockedPartition;
 import io.walbridge.proto.v1.OffsetRange;
 import org.apache.kafka.common.TopicIdPartition;
@@ -96,7 +97,7 @@ final class UploadRegistry {
         return current.stream().map(WalPartition::leader).filter(LeaderPartition::isRefused)
                 .map(leader -> BlockedPartition.newBuilder().setTopic(leader.id().topic())
                         .setPartition(leader.id().partition()).setLeaderEpoch(leader.leaderEpoch())
-                        .setLogEndOffset(leader.logEndOffset()).setError(LeaderPartition.TIERED).build());
+                        .setLogEndOffset(leader.logEndOffset()).setError(AckEvents.TIERED).build());
     }
 
     /** Changes the topic selection, effective at the next refresh. */

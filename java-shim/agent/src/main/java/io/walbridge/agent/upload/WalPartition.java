@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.checkpoint.ResumePoint;
 import io.walbridge.agent.checkpoint.UploadPosition;
-import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.proto.v1.OffsetRange;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.LeaderPartition;
-import io.walbridge.agent.kafka.RecordBatches;
+import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.RecordBatches;
 
 /**
  * Complete record batches of one partition that are waiting for upload.

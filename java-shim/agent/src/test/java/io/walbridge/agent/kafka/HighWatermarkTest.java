@@ -7,7 +7,18 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.kafka.LeaderPartition.RecoveryGoal;
+import io.walbridge.agent.broker.BrokerAdvice;
+import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.LeaderPartition.RecoveryGoal;
+import io.walbridge.agent.durable.AckAdvice;
+import io.walbridge.agent.durable.AckEvents;
+import io.walbridge.agent.durable.AckHooks;
+import io.walbridge.agent.durable.DiscardedSegments;
+import io.walbridge.agent.durable.DurableAcks;
+import io.walbridge.agent.durable.DurableMarker;
+import io.walbridge.agent.durable.ReplicaMetadata;
+import io.walbridge.agent.hook.StockKafka;
 import net.bytebuddy.ByteBuddy;
 import net.bytebuddy.asm.Advice;
 import net.bytebuddy.dynamic.scaffold.subclass.ConstructorStrategy;
@@ -84,7 +95,7 @@ class HighWatermarkTest {
     void adviceCapsTheHighWatermarkAtTheDurableOffset() throws Throwable {
         // The stub returns the argument that Kafka's method would receive.
         String hook = "maybeIncrementHighWatermark";
-        Class<?> advice = KafkaHooks.ForAcks.WOVEN.stream().filter(method -> method.name().equals(hook))
+        Class<?> advice = AckAdvice.MODULE.methods().stream().filter(method -> method.name().equals(hook))
                 .findAny().orElseThrow().advice();
         log = allocate(new ByteBuddy().subclass(log.getClass(), ConstructorStrategy.Default.NO_CONSTRUCTORS)
                 .method(ElementMatchers.named(hook))
@@ -237,7 +248,7 @@ class HighWatermarkTest {
     void refusesTieredStorage() throws Throwable {
         acknowledge();
         logResults.put("remoteLogEnabled", true);
-        assertTrue(acks.appendError(partition, true, 1).getMessage().contains(LeaderPartition.TIERED));
+        assertTrue(acks.appendError(partition, true, 1).getMessage().contains(AckEvents.TIERED));
         assertNull(acks.appendError(partition, false, -1), "open transactions can end");
     }
 
@@ -306,14 +317,6 @@ class HighWatermarkTest {
         assertAccepts(logEnd);
     }
 
-    @Test
-    void anInvalidValueDoesNotDisableDurableAcks() {
-        assertTrue(BrokerEvents.hasDurableAcks(Map.of(AckEvents.ENABLE, "yes")));
-        assertTrue(BrokerEvents.hasDurableAcks(Map.of("remote.log.wal.durable.acks.enable", "true")));
-        assertFalse(BrokerEvents.hasDurableAcks(Map.of(AckEvents.ENABLE, " False ")));
-        assertFalse(BrokerEvents.hasDurableAcks(BrokerEvents.properties(new Object[] {config})));
-    }
-
     private void acknowledge() throws Throwable {
         acks.markRecovered(log, 1);
         acks.markDurable(partition, log, 1, 5);
@@ -336,35 +339,35 @@ class HighWatermarkTest {
 
     /** Keeps only the state on disk. The upload is off afterwards. */
     private void restart() throws Exception {
-        Object replicaManager = stub(KafkaHooks.REPLICA_MANAGER, Map.of("onlinePartition", some(partition)));
-        acks = new DurableAcks(new KafkaHooks(KAFKA), replicaManager, new BrokerMetadata(null, null) {
+        Object replicaManager = stub(BrokerAdvice.REPLICA_MANAGER, Map.of("onlinePartition", some(partition)));
+        acks = new DurableAcks(new BrokerHooks(KAFKA), new AckHooks(KAFKA), replicaManager, new ReplicaMetadata(null, null, null) {
             @Override
-            AbstractConfig config() {
+            public AbstractConfig config() {
                 return config;
             }
 
             @Override
-            Object topics() {
+            public Object topics() {
                 return NAME;
             }
 
             @Override
-            List<Object> leaderPartitions() {
+            public List<Object> leaderPartitions() {
                 return List.of(partition);
             }
 
             @Override
-            boolean hasStarted() {
+            public boolean hasStarted() {
                 return started;
             }
 
             @Override
-            boolean isUnreplicated(TopicPartition name) {
+            public boolean isUnreplicated(TopicPartition name) {
                 return unreplicated;
             }
 
             @Override
-            boolean hasFollowerInSync(TopicPartition name) {
+            public boolean hasFollowerInSync(TopicPartition name) {
                 return followerInSync;
             }
         });

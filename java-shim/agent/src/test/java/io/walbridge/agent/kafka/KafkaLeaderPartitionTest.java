@@ -3,6 +3,8 @@ package io.walbridge.agent.kafka;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
+import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.hook.StockKafka;
 import org.junit.jupiter.api.Test;
 
 import java.util.List;
@@ -17,7 +19,7 @@ class KafkaLeaderPartitionTest {
             Object log = HighWatermarkTest.allocate(loader.loadClass("kafka.log.UnifiedLog"));
             log.getClass().getMethod("leaderEpochCache_$eq", loader.loadClass("scala.Option"))
                     .invoke(log, loader.loadClass("scala.None$").getField("MODULE$").get(null));
-            var leader = new KafkaLeaderPartition(new KafkaHooks(loader), null, log, null, 1, null);
+            var leader = new KafkaLeaderPartition(new BrokerHooks(loader), null, log, null, 1, null);
             assertEquals(Map.of(), leader.epochHistory());
         }
     }

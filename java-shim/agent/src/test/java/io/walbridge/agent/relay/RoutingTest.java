@@ -7,7 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
+import io.walbridge.agent.relay.hooks.FetcherPool.FetcherThread;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.proto.v1.RelayedTopic;
 import io.walbridge.proto.v1.Routes;

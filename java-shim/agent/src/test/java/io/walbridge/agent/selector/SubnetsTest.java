@@ -34,9 +34,9 @@ class SubnetsTest {
 
     @ParameterizedTest
     @CsvSource({
-        "10.0.0.0=a,                  \"10.0.0.0=a\" is not SUBNET=RACK",
-        "10.0.0.0/20,                 \"10.0.0.0/20\" is not SUBNET=RACK",
-        "10.0.0.0/20=,                \"10.0.0.0/20=\" is not SUBNET=RACK",
+        "10.0.0.0=a,                  \"10.0.0.0=a\" is not SUBNET=ZONE",
+        "10.0.0.0/20,                 \"10.0.0.0/20\" is not SUBNET=ZONE",
+        "10.0.0.0/20=,                \"10.0.0.0/20=\" is not SUBNET=ZONE",
         "10.0.0.0/33=a,               longer than 32 bits",
         "2001:db8::/129=a,            longer than 128 bits",
         "10.0.0/20=a,                 \"10.0.0\" is not an IP address",

@@ -2,13 +2,11 @@
 package io.walbridge.agent.selector;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import kafka.server.share.DelayedShareFetch;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.common.replica.ClientMetadata.DefaultClientMetadata;
 import org.apache.kafka.common.replica.PartitionView.DefaultPartitionView;
 import org.apache.kafka.common.replica.ReplicaView;
@@ -28,11 +26,12 @@ class ZoneReplicaSelectorTest {
     private final ReplicaView follower = replica(2, "b", 100, 500);
 
     private boolean shouldRedirect = true;
-    private final ZoneReplicaSelector selector = new ZoneReplicaSelector(() -> shouldRedirect);
+    private final Zones zones = new Zones();
+    private final ZoneReplicaSelector selector = new ZoneReplicaSelector(zones, () -> shouldRedirect);
 
     @BeforeEach
     void configure() {
-        selector.configure(Map.of("walbridge.selector.subnets", "10.0.0.0/20=a, 10.0.16.0/20=b, 10.0.32.0/20=c",
+        zones.reconfigure(Map.of("walbridge.subnets", "10.0.0.0/20=a, 10.0.16.0/20=b, 10.0.32.0/20=c",
                 "broker.rack", "a"));
     }
 
@@ -79,8 +78,7 @@ class ZoneReplicaSelectorTest {
     void redirectsOnlyPartOfTheTime() throws Exception {
         shouldRedirect = false;
         assertEquals(leader, selected("", IN_B, leader, follower));
-        ZoneReplicaSelector real = new ZoneReplicaSelector();
-        real.configure(Map.of("walbridge.selector.subnets", "10.0.16.0/20=b"));
+        ZoneReplicaSelector real = new ZoneReplicaSelector(zones, ZoneReplicaSelector::isRedirectSlice);
         long end = System.nanoTime() + 20_000_000_000L;
         boolean toLeader = false;
         boolean toFollower = false;
@@ -102,18 +100,16 @@ class ZoneReplicaSelectorTest {
 
     @Test
     void needsNoSubnets() throws Exception {
-        selector.configure(Map.of());
+        zones.reconfigure(Map.of());
         assertEquals(leader, selected("", IN_B, leader, follower));
         assertEquals(follower, selected("b", IN_B, leader, follower));
     }
 
     @Test
-    void errorNamesTheKeyValueAndFormat() {
-        Exception e = assertThrows(ConfigException.class,
-                () -> selector.configure(Map.of("walbridge.selector.subnets", "10.0.0.0/20=a,10.0.17.0/20=b")));
-        assertEquals("Invalid value 10.0.0.0/20=a,10.0.17.0/20=b for configuration walbridge.selector.subnets: "
-                + "\"10.0.17.0/20=b\" has host bits set; the subnet is 10.0.16.0/20; expected a list of SUBNET=RACK, "
-                + "such as 10.0.0.0/20=zone-a,2001:db8:1::/48=zone-b", e.getMessage());
+    void keepsTheSubnetsIfTheNewOnesAreInvalid() throws Exception {
+        zones.reconfigure(Map.of(Zones.SUBNETS, "10.0.17.0/20=c", Zones.SELECTOR, "true"));
+        assertEquals(follower, selected("", IN_B, leader, follower));
+        assertTrue(zones.isSelectorEnabled());
     }
 
     private ReplicaView selected(String rack, String address, ReplicaView... replicas) throws Exception {

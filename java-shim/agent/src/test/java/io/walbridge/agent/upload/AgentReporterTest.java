@@ -4,7 +4,7 @@ package io.walbridge.agent.upload;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.kafka.FakeBroker.FakePartition;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.proto.v1.AgentReport;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;

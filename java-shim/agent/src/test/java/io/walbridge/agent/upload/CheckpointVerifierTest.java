@@ -7,14 +7,14 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.walbridge.agent.broker.FakeBroker;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.checkpoint.CheckpointVerifier;
 import io.walbridge.agent.checkpoint.ResumePoint;
 import io.walbridge.agent.checkpoint.Sections;
 import io.walbridge.agent.checkpoint.UploadPosition;
 import io.walbridge.agent.checkpoint.UploadPositions;
-import io.walbridge.agent.kafka.FakeBroker;
-import io.walbridge.agent.kafka.FakeBroker.FakePartition;
-import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.worker.LogThrottle;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;

@@ -3,7 +3,7 @@ package io.walbridge.agent.upload;
 
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.kafka.FakeBroker;
+import io.walbridge.agent.broker.FakeBroker;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 

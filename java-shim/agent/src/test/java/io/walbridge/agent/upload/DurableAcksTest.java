@@ -4,8 +4,8 @@ package io.walbridge.agent.upload;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.kafka.Broker.Backpressure;
-import io.walbridge.agent.kafka.FakeBroker.FakePartition;
+import io.walbridge.agent.broker.Broker.Backpressure;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;

@@ -9,9 +9,9 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.google.protobuf.ByteString;
 import io.walbridge.agent.Simulation;
-import io.walbridge.agent.kafka.FakeBroker;
-import io.walbridge.agent.kafka.FakeBroker.Batch;
-import io.walbridge.agent.kafka.FakeBroker.FakePartition;
+import io.walbridge.agent.broker.FakeBroker;
+import io.walbridge.agent.broker.FakeBroker.Batch;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.proto.v1.LocalLog;
 import io.walbridge.proto.v1.OffsetRange;

@@ -6,8 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.kafka.FakeBroker.FakePartition;
-import io.walbridge.agent.kafka.LeaderPartition;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.broker.LeaderPartition;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;

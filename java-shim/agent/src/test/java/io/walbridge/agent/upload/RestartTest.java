@@ -4,9 +4,9 @@ package io.walbridge.agent.upload;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import io.walbridge.agent.Simulation;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.agent.checkpoint.Checkpoints;
 import io.walbridge.agent.checkpoint.UploadPosition;
-import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import org.apache.kafka.common.Uuid;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;

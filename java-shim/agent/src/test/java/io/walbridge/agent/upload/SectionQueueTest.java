@@ -6,7 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.kafka.RecordBatches;
+import io.walbridge.agent.broker.RecordBatches;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 

@@ -6,8 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Simulation;
-import io.walbridge.agent.kafka.FakeBroker.Batch;
-import io.walbridge.agent.kafka.FakeBroker.FakePartition;
+import io.walbridge.agent.broker.FakeBroker.Batch;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.v1.RetentionPins;
 import org.apache.kafka.common.Uuid;

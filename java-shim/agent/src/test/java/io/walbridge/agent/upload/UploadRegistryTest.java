@@ -8,13 +8,13 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Simulation;
+import io.walbridge.agent.broker.FakeBroker;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.checkpoint.CheckpointVerifier;
 import io.walbridge.agent.checkpoint.Sections;
 import io.walbridge.agent.checkpoint.UploadPosition;
 import io.walbridge.agent.checkpoint.UploadPositions;
-import io.walbridge.agent.kafka.FakeBroker;
-import io.walbridge.agent.kafka.FakeBroker.FakePartition;
-import io.walbridge.agent.kafka.TopicRules;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.proto.v1.OffsetRange;
 import io.walbridge.proto.v1.ReadTailsResponse;

@@ -6,11 +6,11 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Simulation;
+import io.walbridge.agent.broker.FakeBroker;
+import io.walbridge.agent.broker.FakeBroker.Batch;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.checkpoint.UploadPositions;
-import io.walbridge.agent.kafka.FakeBroker;
-import io.walbridge.agent.kafka.FakeBroker.Batch;
-import io.walbridge.agent.kafka.FakeBroker.FakePartition;
-import io.walbridge.agent.kafka.RecordBatches;
 import io.walbridge.agent.upload.FakeStorage.Stored;
 import org.apache.kafka.common.TopicIdPartition;
 import org.junit.jupiter.api.AfterEach;

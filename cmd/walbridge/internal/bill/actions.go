@@ -1,0 +1,399 @@
+package bill
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
+	"github.com/walbridge/walbridge/server/relay/routing"
+)
+
+const (
+	// minShare is the fraction of the bill below which an action is not listed. An action leaves out the clients and topics
+	// below minItemShare.
+	minShare, minItemShare = 0.01, 0.001
+	// most is the fraction from which a topic counts as relayed, or as fed from one zone.
+	most = 0.9
+	// minCompressible is the fraction of its bytes that compression must save a producer.
+	minCompressible = 0.2
+)
+
+// The broker properties that actions set.
+const (
+	relayKey    = "walbridge.relay.enable"
+	selectorKey = "walbridge.selector.enable"
+	includeKey  = "walbridge.topics.include"
+)
+
+// Action is one way to reduce the bill.
+type Action struct {
+	// Kind is relay, selector, rack_aware, compression or leaders.
+	Kind  string  `json:"kind"`
+	Title string  `json:"title"`
+	Saved float64 `json:"month_usd_saved"`
+	// Caveat is what the action costs, or what its saving depends on.
+	Caveat string `json:"caveat"`
+	Steps  []Step `json:"steps"`
+}
+
+// Step is an instruction, a shell command, or a change of a client's configuration.
+type Step struct {
+	Text    string `json:"text,omitempty"`
+	Command string `json:"command,omitempty"`
+	// Client is the client id to which Text or Settings apply. If Zone is set, they apply to its instances in that zone.
+	Client   *string  `json:"client_id,omitempty"`
+	Zone     string   `json:"zone,omitempty"`
+	Settings []string `json:"settings,omitempty"`
+}
+
+// String returns the step in one line.
+func (s Step) String() string {
+	if s.Client == nil {
+		return cmp.Or(s.Command, s.Text)
+	}
+	who := fmt.Sprintf("producer %q", *s.Client)
+	if s.Zone != "" {
+		who += " in " + s.Zone
+	}
+	return who + ": " + cmp.Or(s.Text, strings.Join(s.Settings, " "))
+}
+
+// ToolOptions are the values of --bootstrap-server and, unless it is empty, --command-config.
+type ToolOptions struct{ Bootstrap, Properties string }
+
+func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+
+// command returns a call of one of Kafka's tools, given its flag for the properties.
+func (o ToolOptions) command(tool, propertiesFlag, args string) Step {
+	tool += " --bootstrap-server " + quote(o.Bootstrap)
+	if o.Properties != "" {
+		tool += " " + propertiesFlag + " " + quote(o.Properties)
+	}
+	return Step{Command: tool + " " + args}
+}
+
+func (o ToolOptions) set(key, value string) Step {
+	return o.command("kafka-configs.sh", "--command-config",
+		"--alter --entity-type brokers --entity-default --add-config "+quote(key+"="+value))
+}
+
+// planner finds the actions. Each of its action methods changes the streams that it is given as the action would.
+type planner struct {
+	Cluster
+	meter *Meter
+	// minItem is minItemShare in dollars.
+	minItem float64
+	// producers sums the produce streams by topic and client, and feeds by topic and zone.
+	producers map[string]map[string]counters
+	feeds     map[string]map[string]float64
+	// replicated sums the cross-AZ replication by topic.
+	replicated map[string]counters
+}
+
+func newPlanner(c Cluster, m *Meter, streams []stream) *planner {
+	p := &planner{
+		Cluster: c, meter: m, minItem: minItemShare * c.cost(streams...), producers: map[string]map[string]counters{},
+		feeds: map[string]map[string]float64{}, replicated: map[string]counters{},
+	}
+	for _, s := range streams {
+		if s.direction == Replicate && s.crossing() > 0 {
+			p.replicated[s.topic] = p.replicated[s.topic].plus(s.rates, 1)
+		}
+		if s.direction != Produce || s.topic == "" {
+			continue
+		}
+		if p.producers[s.topic] == nil {
+			p.producers[s.topic], p.feeds[s.topic] = map[string]counters{}, map[string]float64{}
+		}
+		p.producers[s.topic][s.client] = p.producers[s.topic][s.client].plus(s.rates, 1)
+		p.feeds[s.topic][s.zone] += s.rates[bytes]
+	}
+	return p
+}
+
+// plan takes the action with the largest saving, and repeats that on the remaining traffic. No byte is saved twice.
+func (p *planner) plan(streams []stream) (actions []Action, after []stream) {
+	actions, minSaved := []Action{}, minShare*p.cost(streams...)
+	for open := []func([]stream) Action{p.relay, p.selector, p.rackAware, p.compression, p.leaders}; ; {
+		var best Action
+		chosen := -1
+		for i, take := range open {
+			changed := slices.Clone(streams)
+			a := take(changed)
+			if a.Saved = p.cost(streams...) - p.cost(changed...); a.Saved > max(best.Saved, minSaved) {
+				best, chosen, after = a, i, changed
+			}
+		}
+		if chosen < 0 {
+			return actions, streams
+		}
+		actions, streams, open = append(actions, best), after, slices.Delete(open, chosen, chosen+1)
+	}
+}
+
+func (p *planner) isEnabled(key string) bool {
+	value, isUniform := p.meter.setting(key)
+	return isUniform && strings.EqualFold(strings.TrimSpace(value), "true")
+}
+
+// relayCost returns what the relay costs for this many bytes per second of a topic's cross-AZ replication.
+func (p *planner) relayCost(topic string, rate float64) float64 {
+	estimate := p.Relay.Topics[topic]
+	if estimate.Now == 0 {
+		return 0
+	}
+	return p.price(rate) * estimate.After / estimate.Now
+}
+
+// addRunningBuckets adds the estimated cost of the bytes that are already relayed.
+func (p *planner) addRunningBuckets(streams []stream) {
+	for i, s := range streams {
+		if s.direction == Replicate {
+			streams[i].buckets = p.relayCost(s.topic, s.rates[avoided])
+		}
+	}
+}
+
+func (p *planner) relay(streams []stream) Action {
+	topics := map[string]bool{}
+	for i, s := range streams {
+		sum := p.replicated[s.topic]
+		isRelayed := sum[avoided] >= most*(sum[avoided]+sum[bytes])
+		// Compression leaves the number of requests unchanged, so it is not assumed to make the buckets cheaper.
+		buckets := p.relayCost(s.topic, s.rates[bytes])
+		if s.direction == Replicate && !isRelayed && p.Relay.Topics[s.topic].Saved() > 0 && buckets < p.price(s.crossing()) {
+			streams[i].local, streams[i].buckets, topics[s.topic] = 1, s.buckets+buckets, true
+		}
+	}
+	names := slices.Sorted(maps.Keys(topics))
+	a := Action{
+		Kind: "relay", Title: "Replicate " + listTopics(names) + " through the relay",
+		Caveat: fmt.Sprintf("It adds about %d ms for consumers and acks=all producers. Producers that it would slow down stay "+
+			"direct, and save nothing, until you select their topics; walbridge status names them.", p.Relay.AddedLatency.Milliseconds()),
+	}
+	if p.isEnabled(relayKey) {
+		a.Steps = []Step{{Text: "The relay is enabled. Run walbridge status --cluster to see why these topics are direct, and the remedy."}}
+		return a
+	}
+	a.Steps = append(p.tuneProducers(names), Step{Text: p.Relay.Setup}, p.ToolOptions.set(relayKey, "true"))
+	return a
+}
+
+// tuneProducers returns the settings for the producers that lack headroom, and the command that then selects their topics.
+func (p *planner) tuneProducers(topics []string) (steps []Step) {
+	include, isUniform := p.meter.setting(includeKey)
+	for _, topic := range topics {
+		before := len(steps)
+		for _, client := range slices.Sorted(maps.Keys(p.producers[topic])) {
+			c := p.producers[topic][client]
+			remedy := routing.EstimateRemedy(&walbridgev1.Producer{
+				BytesPerSecond: c[acksAll], RequestsPerSecond: c[batches], LatencySeconds: p.Relay.AddedLatency.Seconds(),
+				PartitionBytesPerSecond: c[acksAll] / float64(max(1, len(p.Topics[topic]))),
+				MaxBatchBytes:           uint32(c[bytes] / max(c[batches], 1e-9)), Transactional: c[transactional] > 0,
+			})
+			if remedy != "" {
+				steps = append(steps, Step{Client: &client, Text: remedy})
+			}
+		}
+		if len(steps) > before && isUniform {
+			include = health.AppendPattern(include, regexp.QuoteMeta(topic))
+			isUniform = include != ""
+		}
+	}
+	switch {
+	case len(steps) == 0:
+		return nil
+	case !isUniform:
+		return append(steps, Step{Text: "Add their topics to " + includeKey + " on every broker."})
+	}
+	return append(steps, p.ToolOptions.set(includeKey, include))
+}
+
+// replicaShare returns the fraction of a topic's partitions with a replica in the zone. The empty topic stands for all.
+func (p *planner) replicaShare(topic, zone string) float64 {
+	partitions := p.Topics[topic]
+	if topic == "" {
+		partitions = slices.Concat(slices.Collect(maps.Values(p.Topics))...)
+	}
+	var n float64
+	for _, partition := range partitions {
+		if p.replicaIn(partition, zone) >= 0 {
+			n++
+		}
+	}
+	return n / float64(max(1, len(partitions)))
+}
+
+// replicaIn returns the index of a partition's first replica in the zone, or -1.
+func (p *planner) replicaIn(partition Partition, zone string) int {
+	return slices.IndexFunc(partition.Replicas, func(id int32) bool { return p.Racks[id] == zone })
+}
+
+func (p *planner) selector(streams []stream) Action {
+	isEnabled := p.isEnabled(selectorKey)
+	for i, s := range streams {
+		if s.direction == Consume && !isEnabled {
+			streams[i].local = (1 - s.rates.ratio(leaderOnly, bytes)) * p.replicaShare(s.topic, s.zone)
+		}
+	}
+	return Action{
+		Kind: "selector", Title: "Let consumers fetch from a replica in their own zone",
+		Caveat: "A follower serves a record only after it has learned the high watermark. On a quiet partition, that can take " +
+			"replica.fetch.wait.max.ms, by default 500 ms.",
+		Steps: []Step{p.ToolOptions.set(selectorKey, "true")},
+	}
+}
+
+// source returns the zone that produces most of a topic, or "" if there is none.
+func (p *planner) source(topic string) string {
+	var total float64
+	for _, rate := range p.feeds[topic] {
+		total += rate
+	}
+	for zone, rate := range p.feeds[topic] {
+		if rate >= most*total {
+			return zone
+		}
+	}
+	return ""
+}
+
+// rackAwareSettings returns the settings of KIP-1123 for a client library, or nil if it lacks them.
+func rackAwareSettings(software, zone string) []string {
+	var name string
+	var major, minor int
+	_, _ = fmt.Sscanf(strings.Replace(software, " v", " ", 1), "%s %d.%d", &name, &major, &minor) // Zeros mean an old version.
+	switch version := []int{major, minor}; {
+	case name == "apache-kafka-java" && slices.Compare(version, []int{4, 4}) >= 0:
+		return []string{"partitioner.rack.aware=true", "client.rack=" + zone}
+	case name == "kgo" && slices.Compare(version, []int{1, 22}) >= 0:
+		return []string{"kgo.RackAwarePartitioning()", fmt.Sprintf("kgo.Rack(%q)", zone)}
+	}
+	return nil
+}
+
+func (p *planner) rackAware(streams []stream) Action {
+	a := Action{
+		Kind: "rack_aware", Title: "Let producers send records without a key to leaders in their own zone (KIP-1123)",
+		Caveat: "Each partition then receives the records of one zone, so uneven zones make uneven partitions. Records with an " +
+			"explicit partition, and custom partitioners, are not affected.",
+	}
+	isListed := map[[2]string]bool{}
+	for i, s := range streams {
+		if s.direction != Produce {
+			continue
+		}
+		producer, settings := p.producers[s.topic][s.client], rackAwareSettings(s.software, s.zone)
+		share := producer.ratio(unkeyed, sampled)
+		hasLeader := slices.ContainsFunc(p.Topics[s.topic], func(each Partition) bool { return p.Racks[each.Leader] == s.zone })
+		// A topic with one source would use only that zone's partitions. Moving its leaders is better.
+		if settings == nil || !hasLeader || p.source(s.topic) != "" || s.crossing() == 0 || p.price(producer[bytes]*share) <= p.minItem {
+			continue
+		}
+		if streams[i].local = share; !isListed[[2]string{s.client, s.zone}] {
+			isListed[[2]string{s.client, s.zone}] = true
+			a.Steps = append(a.Steps, Step{Client: &s.client, Zone: s.zone, Settings: settings})
+		}
+	}
+	slices.SortFunc(a.Steps, func(a, b Step) int { return cmp.Compare(a.String(), b.String()) })
+	return a
+}
+
+func (p *planner) compression(streams []stream) Action {
+	// remaining is the fraction of each topic that is left, and saved that of each of its producers that is not.
+	remaining, saved, clients := map[string]float64{}, map[[2]string]float64{}, map[string]bool{}
+	var before, after float64
+	for topic, producers := range p.producers {
+		var total, removed float64
+		for client, c := range producers {
+			total += c[bytes]
+			if share := c.ratio(compressible, sampled); share >= minCompressible && p.price(c[bytes]*share) > p.minItem {
+				removed, saved[[2]string{topic, client}], clients[client] = removed+c[bytes]*share, share, true
+				before, after = before+c[bytes], after+c[bytes]*(1-share)
+			}
+		}
+		if removed > 0 {
+			remaining[topic] = 1 - removed/total
+		}
+	}
+	for i, s := range streams {
+		if s.direction == Produce {
+			streams[i].volume = 1 - saved[[2]string{s.topic, s.client}]
+		} else if fraction, ok := remaining[s.topic]; ok {
+			streams[i].volume = fraction
+		}
+	}
+	a := Action{
+		Kind:   "compression",
+		Title:  fmt.Sprintf("Compress %s; zstd shrank a sample by %.1f:1", listTopics(slices.Sorted(maps.Keys(remaining))), before/max(after, 1e-9)),
+		Caveat: "It needs CPU time in the clients and the leaders. The saving requires the topics' compression.type=producer, the default.",
+	}
+	for _, client := range slices.Sorted(maps.Keys(clients)) {
+		a.Steps = append(a.Steps, Step{Client: &client, Settings: []string{"compression.type=zstd"}})
+	}
+	return a
+}
+
+func (p *planner) leaders(streams []stream) Action {
+	zones, saved, isSelectorEnabled := map[string]string{}, map[string]float64{}, p.isEnabled(selectorKey)
+	for topic := range p.feeds {
+		if zone := p.source(topic); zone != "" && p.replicaShare(topic, zone) == 1 {
+			zones[topic] = zone
+		}
+	}
+	moved := slices.Clone(streams)
+	for i, s := range streams {
+		fetchesLocally := s.direction == Consume && (isSelectorEnabled || s.rates[avoided] > 0)
+		if zone := zones[s.topic]; zone != "" && s.direction != Replicate && !s.isUnknown() && !fetchesLocally {
+			moved[i].brokerZone = zone
+			saved[s.topic] += p.cost(s) - p.cost(moved[i])
+		}
+	}
+	maps.DeleteFunc(zones, func(topic, _ string) bool { return saved[topic] <= p.minItem })
+	for i, s := range streams {
+		if zones[s.topic] != "" {
+			streams[i] = moved[i]
+		}
+	}
+	return Action{
+		Kind: "leaders", Title: "Move the leaders of " + listTopics(slices.Sorted(maps.Keys(zones))) + " to the producers' zone",
+		Caveat: "No data moves, but the brokers of that zone get more load.", Steps: p.moveLeaders(zones),
+	}
+}
+
+// moveLeaders returns the commands that make a replica in the given zone the leader of each of the topics' partitions.
+func (p *planner) moveLeaders(zones map[string]string) []Step {
+	type assignment struct {
+		Topic     string  `json:"topic"`
+		Partition int32   `json:"partition"`
+		Replicas  []int32 `json:"replicas"`
+	}
+	var all []assignment
+	for _, topic := range slices.Sorted(maps.Keys(zones)) {
+		for _, partition := range p.Topics[topic] {
+			if i, r := p.replicaIn(partition, zones[topic]), partition.Replicas; i > 0 || p.Racks[partition.Leader] != zones[topic] {
+				all = append(all, assignment{topic, partition.Number, slices.Concat(r[i:i+1], r[:i], r[i+1:])})
+			}
+		}
+	}
+	file, _ := json.Marshal(map[string]any{"version": 1, "partitions": all}) // It cannot fail.
+	return []Step{
+		{Command: "echo " + quote(string(file)) + " >leaders.json"},
+		p.ToolOptions.command("kafka-reassign-partitions.sh", "--command-config", "--execute --reassignment-json-file leaders.json"),
+		p.ToolOptions.command("kafka-leader-election.sh", "--admin.config", "--election-type preferred --path-to-json-file leaders.json"),
+	}
+}
+
+func listTopics(names []string) string {
+	const limit = 5
+	if len(names) > limit {
+		return fmt.Sprintf("%s and %d more topics", strings.Join(names[:limit], ", "), len(names)-limit)
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.accounting;
+
+/** Entry points for the accounting's advice. Public because the advice is inlined into Kafka's classes. */
+public final class AccountingEvents {
+    /** Null while there is no accounting. */
+    static volatile Accounting accounting;
+
+    private AccountingEvents() {}
+
+    /** A leader has appended records. The origin is an AppendOrigin. */
+    public static void appended(Object partition, Object records, Enum<?> origin) throws Throwable {
+        Accounting current = accounting;
+        if (current != null && origin.name().equals("CLIENT")) {
+            current.countProduce(partition, records);
+        }
+    }
+
+    /** The broker is about to serialize a response, which may be null. */
+    public static void responding(Object request, Object response) throws Throwable {
+        Accounting current = accounting;
+        if (current != null) {
+            current.answerQuery(request, response);
+        }
+    }
+
+    /** It has serialized the response, in which the relay may have replaced records. */
+    public static void responded(Object request, Object response) throws Throwable {
+        Accounting current = accounting;
+        if (current != null) {
+            current.countFetch(request, response);
+        }
+    }
+}

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.broker;
+
+import io.walbridge.agent.hook.HookModule;
+import io.walbridge.agent.hook.WovenMethod;
+import net.bytebuddy.asm.Advice;
+
+import java.util.List;
+
+/** The advice that all features need: the broker's lifecycle, leadership changes and appends. */
+public final class BrokerAdvice {
+    public static final String REPLICA_MANAGER = "kafka.server.ReplicaManager";
+
+    public static final HookModule MODULE = new HookModule("all features", "io.walbridge.agent.broker.BrokerEvents", List.of(
+            // The broker starts and shuts down.
+            new WovenMethod(REPLICA_MANAGER, "<init>", Created.class),
+            new WovenMethod("kafka.server.BrokerServer", "shutdown", ShutdownRequested.class),
+            new WovenMethod(REPLICA_MANAGER, "shutdown", ShuttingDown.class),
+            // Leadership may have changed.
+            new WovenMethod(REPLICA_MANAGER, "applyDelta", DeltaApplied.class),
+            // A leader has appended records.
+            new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Appended.class)));
+
+    /** For the modules that use {@link Requests}. */
+    public static final WovenMethod APIS_CREATED = new WovenMethod("kafka.server.KafkaApis", "<init>", ApisCreated.class);
+
+    private BrokerAdvice() {}
+
+    /** For the constructor of KafkaApis. */
+    static final class ApisCreated {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.This Object apis) {
+            Requests.apisCreated(apis);
+        }
+    }
+
+    /** For the constructors of ReplicaManager. */
+    static final class Created {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.This Object replicaManager, @Advice.AllArguments Object[] arguments) {
+            BrokerEvents.created(replicaManager, arguments);
+        }
+    }
+
+    /** For BrokerServer.shutdown. */
+    static final class ShutdownRequested {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter() {
+            BrokerEvents.shutdownRequested();
+        }
+    }
+
+    /** For ReplicaManager.shutdown. */
+    static final class ShuttingDown {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter() {
+            BrokerEvents.shuttingDown();
+        }
+    }
+
+    /** For ReplicaManager.applyDelta. */
+    static final class DeltaApplied {
+        @Advice.OnMethodExit(suppress = Throwable.class, onThrowable = Throwable.class)
+        static void exit() {
+            BrokerEvents.deltaApplied();
+        }
+    }
+
+    /** For Partition.appendRecordsToLeader. */
+    static final class Appended {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.This Object partition) {
+            BrokerEvents.appended(partition);
+        }
+    }
+}

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.broker;
+
+import com.google.protobuf.MessageLite;
+import org.apache.kafka.common.protocol.Message;
+import org.apache.kafka.common.protocol.types.RawTaggedField;
+
+/** The agent's tagged field in Kafka's requests and responses. Brokers and clients ignore unknown tags (KIP-482). */
+public final class TaggedField {
+    private static final int TAG = 1176;
+
+    private TaggedField() {}
+
+    /** Returns null if the message lacks the field. */
+    public static byte[] get(Message message) {
+        for (RawTaggedField field : message.unknownTaggedFields()) {
+            if (field.tag() == TAG) {
+                return field.data();
+            }
+        }
+        return null;
+    }
+
+    /** The message must have a flexible version, and lack the field. */
+    public static void add(Message message, MessageLite value) {
+        message.unknownTaggedFields().add(new RawTaggedField(TAG, value.toByteArray()));
+    }
+}

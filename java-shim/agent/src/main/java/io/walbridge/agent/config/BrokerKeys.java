@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.config;
+
+import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.agent.durable.AckEvents;
+import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.config.ConfigDef.ConfigKey;
+import org.apache.kafka.common.config.ConfigException;
+import org.apache.kafka.common.errors.InvalidConfigurationException;
+
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.SortedMap;
+import java.util.TreeMap;
+
+/** The definitions of all of Walbridge's broker properties. Immutable. */
+public final class BrokerKeys {
+    /** Every dynamic property with one of these prefixes must be defined. */
+    private static final List<String> NAMESPACES = List.of("walbridge.", "remote.log.wal.", "remote.wal.", "rwsm.config.");
+    private static final Set<String> TOPIC_PATTERNS = Set.of(TopicRules.INCLUDE, TopicRules.EXCLUDE, AckEvents.TOPICS);
+
+    private final SortedMap<String, ConfigKey> keys;
+    private final Set<String> staticKeys;
+
+    /**
+     * @param keys the definitions by property name
+     * @param staticKeys the properties that can only be set in server.properties
+     */
+    public BrokerKeys(Map<String, ConfigKey> keys, Set<String> staticKeys) {
+        this.keys = new TreeMap<>(keys);
+        this.staticKeys = Set.copyOf(staticKeys);
+    }
+
+    /** Returns null for a property of Kafka or of another plugin. */
+    ConfigKey get(String name) {
+        return keys.get(name);
+    }
+
+    boolean isDynamic(String name) {
+        return keys.containsKey(name) && !staticKeys.contains(name);
+    }
+
+    /**
+     * Validates a dynamic value. One that refers to a config provider is only checked when it is applied.
+     *
+     * @throws InvalidConfigurationException if the value is invalid, or the property is misspelled or not dynamic
+     */
+    public void check(String name, String value) {
+        ConfigKey key = keys.get(name);
+        if (staticKeys.contains(name)) {
+            throw new InvalidConfigurationException(
+                    "Cannot update " + name + " dynamically; set it in server.properties and restart the broker");
+        }
+        if (key == null && NAMESPACES.stream().anyMatch(name::startsWith)) {
+            throw new InvalidConfigurationException("Unknown configuration " + name + "; Walbridge's dynamic broker "
+                    + "configurations are " + keys.keySet().stream().filter(this::isDynamic).toList());
+        }
+        if (key == null || value == null || value.contains("${")) {
+            return;
+        }
+        try {
+            Object parsed = ConfigDef.parseType(name, value, key.type);
+            if (key.validator != null) {
+                key.validator.ensureValid(name, parsed);
+            }
+            if (TOPIC_PATTERNS.contains(name)) {
+                TopicRules.patterns(Map.of(name, value), name);
+            }
+        } catch (ConfigException e) {
+            throw new InvalidConfigurationException(e.getMessage());
+        }
+    }
+}

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.config;
+
+import io.walbridge.agent.hook.HookModule;
+import io.walbridge.agent.hook.WovenMethod;
+import net.bytebuddy.asm.Advice;
+import net.bytebuddy.implementation.bytecode.assign.Assigner;
+import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.message.DescribeConfigsResponseData.DescribeConfigsResourceResult;
+
+import java.util.List;
+import java.util.Map;
+import java.util.function.Supplier;
+
+/** The advice for {@link ConfigEvents}, on brokers and controllers. No feature depends on it. */
+public final class ConfigAdvice {
+    public static final HookModule MODULE = new HookModule("the validation of its configuration", "io.walbridge.agent.config.ConfigEvents", List.of(
+            // Kafka defines the settings of topics.
+            new WovenMethod("org.apache.kafka.storage.internals.log.LogConfig", "<clinit>", Defined.class),
+            // A client describes a configuration.
+            new WovenMethod("kafka.server.KafkaConfig$", "configType", FindingType.class),
+            new WovenMethod("kafka.server.ConfigHelper", "createBrokerConfigEntry", BrokerConfigDescribed.class),
+            new WovenMethod("kafka.server.ConfigHelper", "createTopicConfigEntry", TopicConfigDescribed.class),
+            // A broker or a controller validates a change.
+            new WovenMethod("kafka.server.ConfigAdminManager", "validateBrokerConfigChange", Altering.class),
+            new WovenMethod("kafka.server.ControllerConfigurationValidator", "validate", Validating.class)));
+
+    private static volatile Supplier<BrokerKeys> keys;
+
+    private ConfigAdvice() {}
+
+    /** Sets the source of the agent's broker properties. It is called on any thread, but never from a transformer. */
+    public static void setKeys(Supplier<BrokerKeys> source) {
+        keys = source;
+    }
+
+    static BrokerKeys keys() {
+        return keys.get();
+    }
+
+    /** For the end of LogConfig's static initializer. */
+    static final class Defined {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.FieldValue("CONFIG") ConfigDef settings) {
+            ConfigEvents.topicConfigsDefined(settings);
+        }
+    }
+
+    /** For KafkaConfig.configType. */
+    static final class FindingType {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Argument(0) String name,
+                         @Advice.Return(readOnly = false, typing = Assigner.Typing.DYNAMIC) Object type)
+                throws ReflectiveOperationException {
+            type = ConfigEvents.type(name, type);
+        }
+    }
+
+    /** For ConfigHelper.createBrokerConfigEntry. */
+    static final class BrokerConfigDescribed {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Argument(2) boolean includeDocumentation,
+                         @Advice.Return DescribeConfigsResourceResult entry) {
+            ConfigEvents.brokerConfigDescribed(entry, includeDocumentation);
+        }
+    }
+
+    /** For ConfigHelper.createTopicConfigEntry. */
+    static final class TopicConfigDescribed {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Return DescribeConfigsResourceResult entry) {
+            ConfigEvents.topicConfigDescribed(entry);
+        }
+    }
+
+    /** For ConfigAdminManager.validateBrokerConfigChange. A LinkageError must not block Kafka's own changes. */
+    static final class Altering {
+        @Advice.OnMethodEnter(suppress = LinkageError.class)
+        static void enter(@Advice.Argument(0) Object resource) {
+            ConfigEvents.altering(resource);
+        }
+    }
+
+    /** For both overloads of ControllerConfigurationValidator.validate. */
+    static final class Validating {
+        @Advice.OnMethodEnter(suppress = LinkageError.class)
+        static void enter(@Advice.Argument(0) ConfigResource resource,
+                          @Advice.Argument(value = 1, optional = true) Map<String, String> after,
+                          @Advice.Argument(value = 2, optional = true) Map<String, String> before) {
+            ConfigEvents.validating(resource, after, before);
+        }
+    }
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.config;
+
+import io.walbridge.agent.broker.TopicRules;
+import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.message.AlterConfigsRequestData;
+import org.apache.kafka.common.message.DescribeConfigsResponseData.DescribeConfigsResourceResult;
+import org.apache.kafka.common.message.IncrementalAlterConfigsRequestData;
+
+import java.util.Collection;
+import java.util.Map;
+import java.util.Objects;
+
+/**
+ * Entry points for the advice that makes Kafka describe and validate Walbridge's configuration like its own (ADR 5).
+ * Public because the advice is inlined into Kafka's classes.
+ */
+public final class ConfigEvents {
+    /** The operation DELETE of IncrementalAlterConfigs. */
+    private static final byte DELETE = 1;
+
+    private ConfigEvents() {}
+
+    /** Registers the KIP's topic configuration, which Kafka would otherwise reject or drop as unknown. */
+    public static void topicConfigsDefined(ConfigDef settings) {
+        // Not a BOOLEAN: DescribeConfigs would then show true or false for a topic that is routed automatically.
+        settings.define(TopicRules.TOPIC_KEY, ConfigDef.Type.STRING, TopicRules.AUTO,
+                (name, value) -> TopicRules.parseSetting(value), ConfigDef.Importance.MEDIUM,
+                "Whether this topic replicates through Walbridge's object storage: true, false or auto. False also "
+                        + "stops its WAL upload, unless it has durable acks.");
+    }
+
+    /**
+     * Returns the type of a broker property, as a scala.Option. Kafka hides the value of a property without a type.
+     *
+     * @param kafkaType Kafka's own result
+     */
+    public static Object type(String name, Object kafkaType) throws ReflectiveOperationException {
+        ConfigDef.ConfigKey key = ConfigAdvice.keys().get(name);
+        return key == null ? kafkaType : Class.forName("scala.Some", true, kafkaType.getClass().getClassLoader())
+                .getConstructor(Object.class).newInstance(key.type);
+    }
+
+    /** Completes the description of a broker property. */
+    public static void brokerConfigDescribed(DescribeConfigsResourceResult entry, boolean includeDocumentation) {
+        BrokerKeys keys = ConfigAdvice.keys();
+        ConfigDef.ConfigKey key = keys.get(entry.name());
+        if (key != null) {
+            entry.setReadOnly(!keys.isDynamic(entry.name())).setDocumentation(includeDocumentation ? key.documentation : null);
+        }
+    }
+
+    /** Marks the topic configuration as read-only, so that MirrorMaker 2 does not copy it to a cluster that rejects it. */
+    public static void topicConfigDescribed(DescribeConfigsResourceResult entry) {
+        if (TopicRules.TOPIC_KEY.equals(entry.name())) {
+            entry.setReadOnly(true);
+        }
+    }
+
+    /**
+     * Validates a request's values on a broker, before it forwards them. A stored value is not validated again unless
+     * the request repeats it, so it cannot block an incremental change.
+     *
+     * @param resource the AlterConfigsResource of either API; anything else is ignored
+     * @throws org.apache.kafka.common.errors.InvalidConfigurationException see {@link BrokerKeys#check}
+     */
+    public static void altering(Object resource) {
+        // Not through the collections' own types, because their superclass moved in 4.4.
+        if (resource instanceof IncrementalAlterConfigsRequestData.AlterConfigsResource incremental) {
+            Collection<IncrementalAlterConfigsRequestData.AlterableConfig> changes = incremental.configs();
+            changes.stream().filter(change -> change.configOperation() != DELETE)
+                    .forEach(change -> ConfigAdvice.keys().check(change.name(), change.value()));
+        } else if (resource instanceof AlterConfigsRequestData.AlterConfigsResource legacy) {
+            Collection<AlterConfigsRequestData.AlterableConfig> values = legacy.configs();
+            values.forEach(value -> ConfigAdvice.keys().check(value.name(), value.value()));
+        }
+    }
+
+    /** As {@link #altering}, on a controller. Both maps are null if a resource is only described. */
+    public static void validating(ConfigResource resource, Map<String, String> after, Map<String, String> before) {
+        if (after != null && resource.type() == ConfigResource.Type.BROKER) {
+            after.forEach((name, value) -> {
+                if (!Objects.equals(value, before.get(name))) {
+                    ConfigAdvice.keys().check(name, value);
+                }
+            });
+        }
+    }
+}

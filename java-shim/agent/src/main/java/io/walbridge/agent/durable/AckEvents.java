@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.durable;
+
+import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.hook.HookMismatchException;
+import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
+
+import java.io.File;
+import java.time.Duration;
+import java.util.concurrent.locks.LockSupport;
+
+/** Entry points for the durable acks advice. Public because the advice is inlined into Kafka's classes. */
+public final class AckEvents {
+    /** Enables {@link DurableAcks}. Read only at broker startup. */
+    public static final String ENABLE = "walbridge.durable.acks.enable";
+    /** The broker property that selects the topics to upload, and thereby those with durable acks. */
+    public static final String TOPICS = "walbridge.upload.topics";
+    /** The broker property that lists the recoveries that may lose records; see {@link #lossAcceptance}. */
+    public static final String ACCEPT_LOSS = "walbridge.durable.accept.loss";
+
+    /** The reason for {@link LeaderPartition#isRefused}. */
+    public static final String TIERED = "durable acks do not support tiered storage; remove the topic from " + TOPICS
+            + ", or disable its remote.storage.enable";
+
+    /** The supported feature in the registration of a broker with durable acks. It is never finalized. */
+    public static final String FEATURE = "walbridge.durable.acks";
+
+    /** Bounds the delay of a broker whose partitions are in a failed log directory. */
+    private static final Duration ASSIGNMENT_TIMEOUT = Duration.ofSeconds(20);
+    private static final Duration ASSIGNMENT_POLL_INTERVAL = Duration.ofMillis(50);
+
+    /** Null if durable acks are disabled. */
+    private static volatile DurableAcks acks;
+
+    private AckEvents() {}
+
+    /** Returns the entry of {@link #ACCEPT_LOSS} for a leader. The topic ID excludes a recreated topic. */
+    public static String lossAcceptance(LeaderPartition leader) {
+        return leader.id().topicPartition() + ":" + leader.id().topicId() + ":" + leader.leaderEpoch();
+    }
+
+    /** Called on the metadata thread after it has applied elections, and again after the rest of the update. */
+    public static void metadataApplied() {
+        DurableAcks current = acks;
+        if (current != null) {
+            current.markLeaders();
+        }
+    }
+
+    /**
+     * Returns the error with which to reject an append, or null. Runs on a request handler thread.
+     *
+     * @param origin an AppendOrigin
+     */
+    public static RuntimeException appendError(Object partition, Enum<?> origin, int requiredAcks) {
+        DurableAcks current = acks;
+        return current == null ? null : current.appendError(partition, origin.name().equals("CLIENT"), requiredAcks);
+    }
+
+    /** Whether a Partition or UnifiedLog must not serve clients, because it may lack acknowledged records. */
+    public static boolean isRecovering(Object partitionOrLog) {
+        DurableAcks current = acks;
+        return current != null && current.isRecovering(partitionOrLog);
+    }
+
+    /** Throws a retriable error if {@link #isRecovering}. */
+    public static void checkRecovered(Object partitionOrLog) {
+        if (isRecovering(partitionOrLog)) {
+            throw new NotLeaderOrFollowerException("The partition is being recovered from the WAL");
+        }
+    }
+
+    /**
+     * Returns the result of a waiting produce request, a tuple of whether it is replicated and its error. It fails while
+     * the log is recovering: Kafka compares only offsets, and the recovery may replace the request's records.
+     */
+    public static Object produceResult(Object partition, Object result) {
+        DurableAcks current = acks;
+        return current != null && current.isRecovering(partition) ? current.notLeaderResult() : result;
+    }
+
+    /** Whether a file in a partition's directory is a {@link DurableMarker} that this broker honors. */
+    public static boolean isMarker(File file) {
+        return acks != null && file.getName().equals(DurableMarker.NAME);
+    }
+
+    /**
+     * Returns the broker epoch for a request that assigns replicas to log directories. Kafka takes it from the
+     * metadata, so a second process with this broker's id, even an unregistered one, could keep taking the registered
+     * broker's partitions offline. With the process's own epoch the controller rejects the request, and Kafka retries.
+     */
+    public static long ownBrokerEpoch(long registered) {
+        DurableAcks current = acks;
+        return current == null ? registered : current.metadata().epoch();
+    }
+
+    /** Caps a proposed high watermark. It and the result are LogOffsetMetadata. */
+    public static Object capHighWatermark(Object log, Object highWatermark) {
+        DurableAcks current = acks;
+        return current == null ? highWatermark : current.capHighWatermark(log, highWatermark);
+    }
+
+    /**
+     * Whether a partition for which Kafka found no leader still exists. Since 4.3, the transaction coordinator takes
+     * such a partition for deleted and drops its markers, so the next abort discards a committed transaction
+     * (KAFKA-20734). An RF=1 partition is leaderless whenever its broker restarts.
+     */
+    public static boolean isLeaderless(String topic, int partition) {
+        DurableAcks current = acks;
+        return current != null && current.metadata().exists(topic, partition);
+    }
+
+    /** Whether this broker runs with durable acks. It is known before the broker registers. */
+    public static boolean isActive() {
+        return acks != null;
+    }
+
+    /**
+     * Delays the startup until the controller knows the new log directories of this broker's partitions. It elects a
+     * broker when it unfences it, but only for partitions in known directories, and not when it learns them later. So
+     * after a disk replacement, RF=1 partitions could otherwise stay offline.
+     */
+    public static void awaitDirectoryAssignments() {
+        DurableAcks current = acks;
+        long deadline = System.nanoTime() + ASSIGNMENT_TIMEOUT.toNanos();
+        while (current != null && current.metadata().hasReplicaInLostDirectory() && System.nanoTime() - deadline < 0) {
+            LockSupport.parkNanos(ASSIGNMENT_POLL_INTERVAL.toNanos());
+        }
+    }
+
+    /** Enables durable acks. Called when the ReplicaManager is created, before the broker leads any partition. */
+    public static void enable(Object replicaManager) throws HookMismatchException {
+        ClassLoader loader = replicaManager.getClass().getClassLoader();
+        BrokerHooks hooks = new BrokerHooks(loader);
+        AckHooks ackHooks = new AckHooks(loader);
+        acks = new DurableAcks(hooks, ackHooks, replicaManager, new ReplicaMetadata(hooks, ackHooks, replicaManager));
+    }
+
+    /** Returns null if durable acks are disabled. */
+    public static DurableAcks acks() {
+        return acks;
+    }
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.pipelining;
+
+import io.walbridge.proto.v1.Producer;
+import org.apache.kafka.common.network.KafkaChannel.ChannelMuteEvent;
+import org.apache.kafka.common.network.Selector;
+
+import java.util.Deque;
+import java.util.List;
+
+/**
+ * Entry points for the advice of {@link ProducePipelining}. Until they are activated, each one only reads a field.
+ * Afterwards they stay active, because pending responses must still be ordered. Public because the advice is inlined
+ * into Kafka's classes.
+ */
+public final class PipelineEvents {
+    private static final ThreadLocal<ProcessorPipeline> PROCESSOR = new ThreadLocal<>();
+    private static volatile ProducePipelining pipelining;
+
+    private PipelineEvents() {}
+
+    /** A network thread starts an iteration of its loop. */
+    public static void beforePoll(Selector selector, Deque<Object> responseQueue) {
+        if (pipelining != null) {
+            if (PROCESSOR.get() == null) {
+                PROCESSOR.set(new ProcessorPipeline(pipelining, selector, responseQueue));
+            }
+            PROCESSOR.get().resumeReads();
+        }
+    }
+
+    /** See {@link ProcessorPipeline#filterReceives}. */
+    public static void afterPoll() throws Throwable {
+        if (isActive()) {
+            PROCESSOR.get().filterReceives();
+        }
+    }
+
+    /** See {@link ProcessorPipeline#received}. */
+    public static void received(Object request) throws Throwable {
+        if (isActive()) {
+            PROCESSOR.get().received(request);
+        }
+    }
+
+    /** A request handler thread has appended or rejected a produce request. */
+    public static void appended(Object request) throws Throwable {
+        if (pipelining != null) {
+            pipelining.appended(request);
+        }
+    }
+
+    /** See {@link ProcessorPipeline#hold}. The response is null if the queue is empty. */
+    public static boolean hold(Object response) throws Throwable {
+        return response != null && isActive() && PROCESSOR.get().hold(response);
+    }
+
+    /** See {@link ProcessorPipeline#handleMuteEvent}. */
+    public static boolean handleMuteEvent(String connectionId, ChannelMuteEvent event) {
+        return isActive() && PROCESSOR.get().handleMuteEvent(connectionId, event);
+    }
+
+    /** Whether to ignore Kafka's attempt to unmute the connection. */
+    public static boolean staysMuted(String connectionId) {
+        return isActive() && PROCESSOR.get().staysMuted(connectionId);
+    }
+
+    private static boolean isActive() {
+        return pipelining != null && PROCESSOR.get() != null;
+    }
+
+    /** Prepares {@link #activate}. */
+    @SuppressWarnings("ReturnValueIgnored")
+    static void prepare() {
+        // Load these classes now. On a network thread, loading would fail if the jar has been overwritten by then.
+        List.of(ProcessorPipeline.class, PipelinedConnection.class, ProducerMeter.class)
+                .forEach(Class::getNestMembers);
+        Producer.newBuilder().setClientId("").build();
+    }
+
+    static void activate(ProducePipelining active) {
+        pipelining = active;
+    }
+}

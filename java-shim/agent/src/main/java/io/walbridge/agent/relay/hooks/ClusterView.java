@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay.hooks;
+
+import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.broker.Requests;
+import io.walbridge.agent.hook.HookMismatchException;
+import io.walbridge.agent.pipelining.ProducePipelining;
+import org.apache.kafka.common.Uuid;
+
+import java.time.Duration;
+import java.util.function.ObjIntConsumer;
+
+/** The relay's view of the broker and of the cluster metadata. Thread-safe. */
+public final class ClusterView extends BrokerMetadata {
+    private final BrokerHooks hooks;
+    private final RelayHooks relay;
+    private final Requests requests;
+    private final Object replicaManager;
+
+    /** @throws HookMismatchException naming the first hook that is not as expected */
+    public ClusterView(BrokerHooks hooks, Object replicaManager) throws HookMismatchException {
+        super(hooks, replicaManager);
+        this.hooks = hooks;
+        this.replicaManager = replicaManager;
+        relay = new RelayHooks(replicaManager.getClass().getClassLoader());
+        requests = new Requests(replicaManager.getClass().getClassLoader());
+    }
+
+    public FetcherPool newFetcherPool() {
+        return new FetcherPool(relay, replicaManager);
+    }
+
+    /** @param release called on the appending thread with the topic id and partition of each protected append */
+    public LeaderTraffic newLeaderTraffic(int brokerId, ProducePipelining pipelining, ObjIntConsumer<Uuid> release) {
+        // The controller elects preferred leaders at this interval.
+        Duration imbalanceCheck = Duration.ofSeconds(config().getLong("leader.imbalance.check.interval.seconds"));
+        return new LeaderTraffic(hooks, relay, replicaManager, brokerId, pipelining, imbalanceCheck.plusMinutes(1), release);
+    }
+
+    public ProducePipelining newProducePipelining() {
+        return new ProducePipelining(replicaManager.getClass().getClassLoader(), requests);
+    }
+
+    public FetchPath newFetchPath(FollowerFetches fetches) {
+        return new FetchPath(hooks, relay, requests, fetches);
+    }
+}

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay.hooks;
+
+import org.apache.kafka.clients.ClientResponse;
+import org.apache.kafka.common.requests.FetchRequest;
+import org.apache.kafka.common.requests.FetchResponse;
+
+/** Entry points for the relay's advice. Public because the advice is inlined into Kafka's classes. */
+public final class FetcherEvents {
+    /** Null while there is no relay. */
+    private static volatile ReplicaFetchers fetchers;
+    private static volatile LeaderTraffic traffic;
+    private static volatile FetchPath path;
+
+    private FetcherEvents() {}
+
+    /** A Fetch request has been built, and is about to be sent. */
+    public static void fetchBuilt(Object request) {
+        ReplicaFetchers current = fetchers;
+        if (current != null) {
+            current.beforeFetch((FetchRequest) request);
+        }
+    }
+
+    /** A replica fetcher has received a response. */
+    public static void received(ClientResponse response) {
+        ReplicaFetchers current = fetchers;
+        if (current != null && response.responseBody() instanceof FetchResponse fetch) {
+            current.afterFetch(fetch.data());
+        }
+    }
+
+    /** A replica fetcher has no request in flight and holds no lock. */
+    public static void betweenFetches() {
+        ReplicaFetchers current = fetchers;
+        if (current != null) {
+            current.betweenFetches();
+        }
+    }
+
+    /** A fetch is about to read a partition. Returns the argument of the next two methods, or null to skip them. */
+    public static Object reading(Object partition, Object params, FetchRequest.PartitionData data, boolean isFirstRead)
+            throws Throwable {
+        FetchPath current = path;
+        return current == null ? null : current.beforeRead(partition, params, data, isFirstRead);
+    }
+
+    public static int readBytes(Object read, int maxBytes) {
+        return ((FetchPath.Read) read).offer().readBytes(maxBytes);
+    }
+
+    public static void read(Object read, Object info) throws Throwable {
+        ((FetchPath.Read) read).path().afterRead((FetchPath.Read) read, info);
+    }
+
+    /** Returns the offset that the follower of the current read must reach to count as caught up. */
+    public static long offeredEnd(Object partition, long logEndOffset) {
+        FetchPath current = path;
+        return current == null ? logEndOffset : current.offeredEnd(partition, logEndOffset);
+    }
+
+    /** Whether a delayed fetch must keep waiting. */
+    public static boolean mustWait(Object params) throws Throwable {
+        FetchPath current = path;
+        return current != null && current.mustWait(params);
+    }
+
+    /** The broker is about to serialize a response, which may be null. */
+    public static void responding(Object request, Object response) throws Throwable {
+        FetchPath current = path;
+        if (current != null) {
+            current.beforeResponse(request, response);
+        }
+    }
+
+    /** A leader has appended records. */
+    public static void produced(Object partition, Object records, int requiredAcks) throws Throwable {
+        LeaderTraffic current = traffic;
+        if (current != null) {
+            current.record(partition, records, requiredAcks);
+        }
+    }
+
+    /** Activates the hooks. */
+    public static void enable(ReplicaFetchers replicaFetchers, FetchPath fetchPath, LeaderTraffic leaderTraffic) {
+        fetchers = replicaFetchers;
+        path = fetchPath;
+        traffic = leaderTraffic;
+    }
+
+    public static void disable() {
+        fetchers = null;
+        path = null;
+        traffic = null;
+    }
+}

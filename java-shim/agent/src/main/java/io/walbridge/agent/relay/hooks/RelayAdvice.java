@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay.hooks;
+
+import io.walbridge.agent.broker.BrokerAdvice;
+import io.walbridge.agent.hook.HookModule;
+import io.walbridge.agent.hook.WovenMethod;
+import net.bytebuddy.asm.Advice;
+import org.apache.kafka.clients.ClientResponse;
+import org.apache.kafka.common.requests.FetchRequest;
+
+import java.util.List;
+import java.util.Optional;
+
+/** The advice for the relay. */
+public final class RelayAdvice {
+    public static final HookModule MODULE = new HookModule("the relay", "io.walbridge.agent.relay.hooks.FetcherEvents", List.of(
+            // A replica fetcher is between two fetches, builds a request, and receives the response.
+            new WovenMethod("kafka.server.ReplicaFetcherThread", "doWork", BetweenFetches.class),
+            new WovenMethod("org.apache.kafka.common.requests.FetchRequest$Builder", "build",
+                    FetchBuilt.class),
+            new WovenMethod("kafka.server.BrokerBlockingSender", "sendRequest", Received.class),
+            // A leader reads for a fetch, tracks the follower, lets the fetch wait, and responds.
+            new WovenMethod("kafka.cluster.Partition", "fetchRecords", ReadingForFetch.class),
+            new WovenMethod("kafka.cluster.Partition", "updateFollowerFetchState", TrackingFollower.class),
+            new WovenMethod("kafka.server.DelayedFetch", "tryComplete", CompletingFetch.class),
+            new WovenMethod("kafka.network.RequestChannel", "sendResponse", Responding.class),
+            BrokerAdvice.APIS_CREATED,
+            // A leader has appended a produce request's records.
+            new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Produced.class),
+            // A replica fetcher copies the backoff of a partition. The class exists from Kafka 4.1.
+            new WovenMethod("org.apache.kafka.server.PartitionFetchState", "delay", CopyingBackoff.class)));
+
+    private RelayAdvice() {}
+
+    /**
+     * For PartitionFetchState.delay. From Kafka 4.1, a truncation restarts the partition's expired backoff, which delays
+     * acks=all requests by another second after a leader change. The relay makes such truncations common.
+     */
+    static final class CopyingBackoff {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.FieldValue("dueMs") Optional<Long> dueMs,
+                         @Advice.Return(readOnly = false) Optional<Long> delay) {
+            if (dueMs.isPresent() && dueMs.get() <= System.currentTimeMillis()) {
+                delay = Optional.empty();
+            }
+        }
+    }
+
+    /** For ReplicaFetcherThread.doWork. */
+    static final class BetweenFetches {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter() {
+            FetcherEvents.betweenFetches();
+        }
+    }
+
+    /** For FetchRequest.Builder.build. */
+    static final class FetchBuilt {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Return Object request) {
+            FetcherEvents.fetchBuilt(request);
+        }
+    }
+
+    /** For BrokerBlockingSender.sendRequest, on the fetcher's thread. */
+    static final class Received {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Return ClientResponse response) {
+            FetcherEvents.received(response);
+        }
+    }
+
+    /** For Partition.fetchRecords, which also serves consumers. */
+    static final class ReadingForFetch {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static Object enter(@Advice.This Object partition, @Advice.Argument(0) Object params,
+                            @Advice.Argument(1) FetchRequest.PartitionData data,
+                            @Advice.Argument(value = 3, readOnly = false) int maxBytes,
+                            @Advice.Argument(value = 4, readOnly = false) boolean minOneMessage,
+                            @Advice.Argument(5) boolean isFirstRead) throws Throwable {
+            Object read = FetcherEvents.reading(partition, params, data, isFirstRead);
+            if (read != null) {
+                maxBytes = FetcherEvents.readBytes(read, maxBytes);
+                minOneMessage = minOneMessage && maxBytes > 0;
+            }
+            return read;
+        }
+
+        @Advice.OnMethodExit(onThrowable = Throwable.class, suppress = Throwable.class)
+        static void exit(@Advice.Enter Object read, @Advice.Return Object info) throws Throwable {
+            if (read != null) {
+                FetcherEvents.read(read, info);
+            }
+        }
+    }
+
+    /** For Partition.updateFollowerFetchState. Withheld records must not count as the follower's lag. */
+    static final class TrackingFollower {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.This Object partition,
+                          @Advice.Argument(value = 4, readOnly = false) long leaderEndOffset) {
+            leaderEndOffset = FetcherEvents.offeredEnd(partition, leaderEndOffset);
+        }
+    }
+
+    /** For DelayedFetch.tryComplete, which returns false if it is skipped. */
+    static final class CompletingFetch {
+        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
+        static boolean enter(@Advice.FieldValue("params") Object params) throws Throwable {
+            return FetcherEvents.mustWait(params);
+        }
+    }
+
+    /** For RequestChannel.sendResponse. One of its overloads has the request and the response. */
+    static final class Responding {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.Argument(0) Object request,
+                          @Advice.Argument(value = 1, optional = true) Object response) throws Throwable {
+            FetcherEvents.responding(request, response);
+        }
+    }
+
+    /** For Partition.appendRecordsToLeader. */
+    static final class Produced {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.This Object partition, @Advice.Argument(0) Object records,
+                         @Advice.Argument(2) int requiredAcks) throws Throwable {
+            FetcherEvents.produced(partition, records, requiredAcks);
+        }
+    }
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay.hooks;
+
+import io.walbridge.agent.broker.BrokerAdvice;
+import io.walbridge.agent.hook.HookMismatchException;
+import io.walbridge.agent.hook.HookResolver;
+import org.apache.kafka.common.Uuid;
+
+import java.lang.invoke.MethodHandle;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+
+/** The members of Kafka that the relay uses, besides the {@link BrokerHooks}. */
+public final class RelayHooks extends HookResolver {
+    // A fetch on the leader. The class of its parameters moved in 4.0.
+    private final Class<?> params = type("org.apache.kafka.server.storage.log.FetchParams",
+            "org.apache.kafka.storage.internals.log.FetchParams");
+    final MethodHandle fetchReplicaId = getter(params, "replicaId", int.class);
+    final MethodHandle fetchMaxBytes = getter(params, "maxBytes", int.class);
+    final MethodHandle fetchClient = getter(params, "clientMetadata", Optional.class);
+    final MethodHandle fetchedData =
+            getter(type("org.apache.kafka.storage.internals.log.LogReadInfo"), "fetchedData", Object.class);
+    private final Class<?> fetched = type("org.apache.kafka.common.message.FetchResponseData$PartitionData");
+    final MethodHandle getRecords = method(fetched, "records", recordType("BaseRecords"));
+    final MethodHandle setRecords = method(fetched, "setRecords", Object.class, recordType("BaseRecords"));
+
+    // The cluster's metadata.
+    private final Class<?> topicImage = type("org.apache.kafka.image.TopicImage");
+    final MethodHandle topicId = method(topicImage, "id", Uuid.class);
+    private final Class<?> assignment = type("org.apache.kafka.metadata.PartitionRegistration");
+    final MethodHandle assignedReplicas = getter(assignment, "replicas", int[].class);
+    final MethodHandle assignedIsr = getter(assignment, "isr", int[].class);
+    final MethodHandle removingReplicas = getter(assignment, "removingReplicas", int[].class);
+
+    // Scala's collections.
+    private final Class<?> converters = type("scala.jdk.javaapi.CollectionConverters");
+    private final Class<?> scalaMap = type("scala.collection.mutable.Map");
+    private final Class<?> scalaSet = type("scala.collection.Set");
+    final MethodHandle asJavaMap = method(converters, "asJava", Map.class, scalaMap);
+    final MethodHandle asScalaSet = method(converters, "asScala", scalaSet, Set.class);
+    final MethodHandle iterator = method(type("scala.collection.IterableOnce"), "iterator", Object.class);
+
+    // Produce traffic and follower progress on a leader.
+    private final Class<?> replica = type("org.apache.kafka.server.replica.Replica", "kafka.cluster.Replica");
+    private final Class<?> state =
+            type("org.apache.kafka.server.replica.ReplicaState", "kafka.cluster.ReplicaState");
+    final MethodHandle replicaId = method(replica, "brokerId", int.class);
+    final MethodHandle replicaState = method(replica, "stateSnapshot", state);
+    final MethodHandle replicaLogEnd = method(state, "logEndOffset", long.class);
+    final MethodHandle lastCaughtUpMs = method(state, "lastCaughtUpTimeMs", long.class);
+
+    // The pool of replica fetcher threads.
+    private final Class<?> manager = type("kafka.server.AbstractFetcherManager");
+    private final Class<?> key = type("kafka.server.BrokerIdAndFetcherId");
+    private final Class<?> fetcher = type("kafka.server.AbstractFetcherThread");
+    private final Class<?> endpoint =
+            type("org.apache.kafka.server.network.BrokerEndPoint", "kafka.cluster.BrokerEndPoint");
+    final MethodHandle fetcherManager = method(type(BrokerAdvice.REPLICA_MANAGER), "replicaFetcherManager", manager);
+    final MethodHandle managerLock = getter(manager, "lock", Object.class);
+    final MethodHandle fetcherThreads = method(manager, "fetcherThreadMap", scalaMap);
+    final MethodHandle createFetcher = method(manager, "createFetcherThread", Thread.class, int.class, endpoint);
+    final MethodHandle fetcherKey = method(key, "apply", key, int.class, int.class);
+    final MethodHandle keyLeader = method(key, "brokerId", int.class);
+    final MethodHandle keyFetcherId = method(key, "fetcherId", int.class);
+
+    // One fetcher thread and its partitions.
+    private final Class<?> leader = type("org.apache.kafka.server.LeaderEndPoint", "kafka.server.LeaderEndPoint");
+    private final Class<?> fetchState =
+            type("org.apache.kafka.server.PartitionFetchState", "kafka.server.PartitionFetchState");
+    final MethodHandle fetcherLeader = method(fetcher, "leader", leader);
+    final MethodHandle brokerEndPoint = method(leader, "brokerEndPoint", endpoint);
+    final MethodHandle partitionLock = getter(fetcher, "partitionMapLock", ReentrantLock.class);
+    final MethodHandle partitionCondition = getter(fetcher, "partitionMapCond", Condition.class);
+    final MethodHandle partitionStates =
+            getter(fetcher, "partitionStates", type("org.apache.kafka.common.internals.PartitionStates"));
+    final MethodHandle removePartitions = method(fetcher, "removePartitions", Object.class, scalaSet);
+    final MethodHandle shutDownFetcher = method(fetcher, "shutdown", void.class);
+    final MethodHandle isReplicaInSync = method(fetchState, "isReplicaInSync", boolean.class);
+
+    /** @throws HookMismatchException naming the first hook that is not as expected */
+    public RelayHooks(ClassLoader loader) throws HookMismatchException {
+        super(loader);
+        // The advice accesses these parameters by position.
+        Class<?> partition = type("kafka.cluster.Partition");
+        method(partition, "fetchRecords", Object.class, params,
+                type("org.apache.kafka.common.requests.FetchRequest$PartitionData"), long.class, int.class,
+                boolean.class, boolean.class);
+        method(partition, "updateFollowerFetchState", void.class, replica,
+                type("org.apache.kafka.storage.internals.log.LogOffsetMetadata"), long.class, long.class,
+                long.class, long.class);
+        woven(RelayAdvice.MODULE, partition, fetchState, type("kafka.server.ReplicaFetcherThread"),
+                type("org.apache.kafka.common.requests.FetchRequest$Builder"), type("kafka.server.BrokerBlockingSender"),
+                type("kafka.server.DelayedFetch"), type("kafka.network.RequestChannel"), type("kafka.server.KafkaApis"));
+    }
+}

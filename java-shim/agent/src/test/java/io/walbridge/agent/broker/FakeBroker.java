@@ -1,0 +1,541 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.broker;
+
+import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.errors.OffsetOutOfRangeException;
+import org.apache.kafka.common.errors.RecordBatchTooLargeException;
+
+import java.io.ByteArrayOutputStream;
+import java.nio.ByteBuffer;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.NavigableMap;
+import java.util.Optional;
+import java.util.Random;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.Collectors;
+
+/** An in-memory broker with appends, leader elections, truncation and retention. */
+public final class FakeBroker implements Broker {
+    private final List<FakePartition> partitions = new CopyOnWriteArrayList<>();
+    private final AtomicLong leadershipVersion = new AtomicLong();
+    private final AtomicReference<Runnable> onLeadershipChange = new AtomicReference<>();
+    private final Map<String, Map<String, String>> topicConfigs = new ConcurrentHashMap<>();
+    public volatile long epoch = 5;
+    public final Set<Uuid> deletedTopics = ConcurrentHashMap.newKeySet();
+    public volatile Map<Uuid, Path> logDirectories = Map.of();
+    public volatile boolean durableAcks;
+    public volatile boolean started = true;
+    public volatile boolean uploading;
+    public volatile Backpressure backpressure = Backpressure.NONE;
+    public volatile Runnable beforeLeadershipVersion = () -> {};
+    public volatile long freeBytes = Long.MAX_VALUE;
+
+    public FakePartition create(String topic, int partition) {
+        FakePartition created = new FakePartition(new TopicIdPartition(Uuid.randomUuid(), partition, topic),
+                this::leadershipChanged);
+        partitions.add(created);
+        return created;
+    }
+
+    @Override
+    public String clusterId() {
+        return "fake";
+    }
+
+    @Override
+    public int id() {
+        return 1;
+    }
+
+    @Override
+    public String rack() {
+        return "zone-a";
+    }
+
+    @Override
+    public long epoch() {
+        return epoch;
+    }
+
+    @Override
+    public long leadershipVersion() {
+        beforeLeadershipVersion.run();
+        return leadershipVersion.get();
+    }
+
+    @Override
+    public void onLeadershipChange(Runnable listener) {
+        onLeadershipChange.set(listener);
+    }
+
+    @Override
+    public void removeOnLeadershipChange(Runnable listener) {
+        onLeadershipChange.compareAndSet(listener, null);
+    }
+
+    private void leadershipChanged() {
+        leadershipVersion.incrementAndGet();
+        Runnable listener = onLeadershipChange.get();
+        if (listener != null) {
+            listener.run();
+        }
+    }
+
+    @Override
+    public List<LeaderPartition> leaderPartitions() {
+        return partitions.stream().map(FakePartition::leader).filter(LeaderPartition::isStillLeader).toList();
+    }
+
+    @Override
+    public List<LeaderPartition> leaderPartitions(Set<Uuid> topics) {
+        return leaderPartitions().stream().filter(leader -> topics.contains(leader.id().topicId())).toList();
+    }
+
+    @Override
+    public Set<Uuid> topicIds() {
+        return partitions.stream().map(partition -> partition.id.topicId()).filter(id -> !deletedTopics.contains(id))
+                .collect(Collectors.toSet());
+    }
+
+    @Override
+    public List<Integer> liveBrokers() {
+        return List.of(id());
+    }
+
+    @Override
+    public boolean supportsDurableAcks(int brokerId) {
+        return durableAcks;
+    }
+
+    @Override
+    public Map<?, ?> topicConfig(String topic) {
+        return topicConfigs.getOrDefault(topic, Map.of());
+    }
+
+    public void configureTopic(String topic, Map<String, String> config) {
+        topicConfigs.put(topic, config);
+        leadershipChanged();
+    }
+
+    @Override
+    public Map<Uuid, Path> logDirectories() {
+        return logDirectories;
+    }
+
+    @Override
+    public boolean hasDurableAcks() {
+        return durableAcks;
+    }
+
+    @Override
+    public boolean hasStarted() {
+        return started && epoch >= 0;
+    }
+
+    @Override
+    public void setUploading(boolean running) {
+        uploading = running;
+        if (!running) {
+            leaderPartitions().forEach(LeaderPartition::releaseAcks);
+        }
+    }
+
+    @Override
+    public int blockedPartitions() {
+        return 0;
+    }
+
+    @Override
+    public void setBackpressure(Backpressure level) {
+        backpressure = level;
+    }
+
+    @Override
+    public long freeBytes(Uuid logDirectory) {
+        return freeBytes;
+    }
+
+    @Override
+    public Object records(ByteBuffer batches) {
+        return batches;
+    }
+
+    /** Stands in for FileRecords. */
+    public record InFile(ByteBuffer bytes) {}
+
+    public record Batch(long baseOffset, long lastOffset, int leaderEpoch, byte[] bytes) {}
+
+    public static final class FakePartition {
+        private final TopicIdPartition id;
+        private final Runnable leadershipChanged;
+        private final List<Batch> log = new ArrayList<>();
+        private final NavigableMap<Integer, Long> epochHistory = new TreeMap<>();
+        private int leaderEpoch = -1;
+        private boolean leader;
+        private long logStart;
+        private boolean compacted;
+        private boolean replicated;
+        private boolean replicaInSync;
+        private long tierEnd;
+        /** The cap on the high watermark, or -1 if there is none. */
+        public volatile long acknowledged = -1;
+        private long highWatermark;
+        public volatile boolean needsRecovery;
+        public volatile boolean requiresDurableAcks;
+        public volatile boolean lossAccepted;
+        /** The number of recovery appends to reject. */
+        public int appendFailures;
+        private Runnable onAppend;
+
+        private FakePartition(TopicIdPartition id, Runnable leadershipChanged) {
+            this.id = id;
+            this.leadershipChanged = leadershipChanged;
+        }
+
+        public synchronized void lead(int epoch) {
+            leaderEpoch = epoch;
+            epochHistory.put(epoch, end());
+            leader = true;
+            leadershipChanged.run();
+        }
+
+        public synchronized void follow(int epoch) {
+            leader = false;
+            leaderEpoch = epoch;
+            leadershipChanged.run();
+        }
+
+        public synchronized void compact() {
+            compacted = true;
+        }
+
+        public synchronized void replicate() {
+            addReplica();
+            replicaInSync = true;
+            leadershipChanged.run();
+        }
+
+        /** Adds a replica that is not yet in the ISR. */
+        public synchronized void addReplica() {
+            replicated = true;
+            leadershipChanged.run();
+        }
+
+        public synchronized void removeReplicas() {
+            replicated = false;
+            replicaInSync = false;
+            leadershipChanged.run();
+        }
+
+        /** Moves the records below offset to tiered storage; 0 disables it. */
+        public synchronized void tier(long offset) {
+            tierEnd = offset;
+            leadershipChanged.run();
+        }
+
+        public synchronized boolean hasListener() {
+            return onAppend != null;
+        }
+
+        /** Appends a batch in the current epoch, as leader or follower. */
+        public synchronized void append(Random random, int maxPayload) {
+            epochHistory.putIfAbsent(leaderEpoch, end());
+            byte[] bytes = Batches.random(random, end(), leaderEpoch, maxPayload);
+            log.add(new Batch(end(), end() + ByteBuffer.wrap(bytes).getInt(23), leaderEpoch, bytes));
+            if (!requiresDurableAcks && !needsRecovery) {
+                highWatermark = end();
+            }
+            if (leader && onAppend != null) {
+                onAppend.run();
+            }
+        }
+
+        /** Drops the last batches, as a follower does. */
+        public synchronized void truncate(int batches) {
+            for (int i = 0; i < batches && !log.isEmpty() && last().baseOffset() >= logStart; i++) {
+                log.remove(log.size() - 1);
+            }
+            epochHistory.values().removeIf(start -> start >= end());
+        }
+
+        /** Like DeleteRecords, may move the log start into a batch. */
+        public synchronized void deleteRecords(long before) {
+            logStart = Math.max(logStart, Math.min(before, end()));
+            Map.Entry<Integer, Long> first =
+                    epochHistory.entrySet().stream().filter(epoch -> epoch.getValue() <= logStart)
+                    .reduce((earlier, later) -> later).orElse(null);
+            if (first != null) {
+                epochHistory.headMap(first.getKey(), false).clear();
+                epochHistory.put(first.getKey(), logStart);
+            }
+            log.removeIf(batch -> batch.lastOffset() < logStart && batch != last());
+        }
+
+        public synchronized long end() {
+            return log.isEmpty() ? logStart : Math.max(logStart, last().lastOffset() + 1);
+        }
+
+        public synchronized List<Batch> batches() {
+            return log.stream().filter(batch -> batch.lastOffset() >= logStart).toList();
+        }
+
+        public TopicIdPartition id() {
+            return id;
+        }
+
+        public synchronized LeaderPartition leader() {
+            return new FakeLeader(this, leaderEpoch);
+        }
+
+        private Batch last() {
+            return log.get(log.size() - 1);
+        }
+    }
+
+    private record FakeLeader(FakePartition partition, int leaderEpoch) implements LeaderPartition {
+        @Override
+        public TopicIdPartition id() {
+            return partition.id;
+        }
+
+        @Override
+        public boolean isStillLeader() {
+            synchronized (partition) {
+                return partition.leader && partition.leaderEpoch == leaderEpoch;
+            }
+        }
+
+        @Override
+        public long logStartOffset() {
+            synchronized (partition) {
+                return partition.logStart;
+            }
+        }
+
+        @Override
+        public long logEndOffset() {
+            return partition.end();
+        }
+
+        @Override
+        public long highWatermark() {
+            synchronized (partition) {
+                return partition.highWatermark;
+            }
+        }
+
+        @Override
+        public long firstRequiredOffset() {
+            synchronized (partition) {
+                return Math.max(partition.logStart, partition.tierEnd);
+            }
+        }
+
+        @Override
+        public boolean hasReplicaInSync() {
+            synchronized (partition) {
+                return partition.replicaInSync;
+            }
+        }
+
+        @Override
+        public long bytesFrom(long offset) {
+            synchronized (partition) {
+                return partition.log.stream().filter(batch -> batch.lastOffset() >= offset)
+                        .mapToLong(batch -> batch.bytes().length).sum();
+            }
+        }
+
+        @Override
+        public boolean isReplicated() {
+            synchronized (partition) {
+                return partition.replicated;
+            }
+        }
+
+        @Override
+        public FileRange appended(long offset, int maxBytes) {
+            synchronized (partition) {
+                List<Batch> batches = partition.log.stream().filter(batch -> batch.baseOffset() >= offset).toList();
+                int size = batches.stream().mapToInt(batch -> batch.bytes().length).sum();
+                if (!isStillLeader() || batches.isEmpty() || size > maxBytes
+                        || batches.get(0).baseOffset() != offset
+                        || batches.stream().anyMatch(batch -> batch.leaderEpoch() != leaderEpoch)) {
+                    return null;
+                }
+                ByteBuffer bytes = ByteBuffer.allocate(size);
+                batches.forEach(batch -> bytes.put(batch.bytes()));
+                bytes.flip();
+                long maxTimestamp = RecordBatches.split(bytes).get(0).maxTimestamp();
+                return new FileRange(new InFile(bytes), size, partition.end(), maxTimestamp);
+            }
+        }
+
+        @Override
+        public ByteBuffer read(long offset, int maxBytes) {
+            synchronized (partition) {
+                if (offset < partition.logStart || offset > partition.end()) {
+                    throw new OffsetOutOfRangeException("offset " + offset);
+                }
+                ByteArrayOutputStream read = new ByteArrayOutputStream();
+                int limit = 0;
+                for (Batch batch : partition.log) {
+                    if (batch.lastOffset() >= offset) {
+                        limit = limit == 0 ? Math.max(maxBytes, batch.bytes().length) : limit;
+                        read.write(batch.bytes(), 0, Math.min(batch.bytes().length, limit - read.size()));
+                    }
+                }
+                return ByteBuffer.wrap(read.toByteArray());
+            }
+        }
+
+        @Override
+        public void markDurable(long offset) {
+            synchronized (partition) {
+                partition.acknowledged = offset;
+                partition.highWatermark = Math.max(partition.highWatermark, Math.min(offset, partition.end()));
+            }
+        }
+
+        @Override
+        public void releaseAcks() {
+            synchronized (partition) {
+                if (!partition.requiresDurableAcks) {
+                    partition.acknowledged = -1;
+                    partition.highWatermark = partition.end();
+                }
+            }
+        }
+
+        @Override
+        public boolean requiresDurableAcks() {
+            return partition.requiresDurableAcks;
+        }
+
+        @Override
+        public RecoveryGoal markRecovering() {
+            return partition.requiresDurableAcks ? RecoveryGoal.GUARD : RecoveryGoal.RELEASE;
+        }
+
+        @Override
+        public void markReleased() {
+            markRecovered();
+        }
+
+        @Override
+        public boolean isRefused() {
+            return false;
+        }
+
+        @Override
+        public List<Integer> staleReplicas() {
+            return List.of();
+        }
+
+        @Override
+        public Optional<Path> saveSegments(long offset) {
+            return Optional.empty();
+        }
+
+        @Override
+        public boolean isLossAccepted() {
+            return partition.lossAccepted;
+        }
+
+        @Override
+        public NavigableMap<Long, Long> gaps() {
+            return new TreeMap<>();
+        }
+
+        @Override
+        public boolean needsRecovery() {
+            return partition.needsRecovery;
+        }
+
+        @Override
+        public void markRecovered() {
+            partition.needsRecovery = false;
+        }
+
+        @Override
+        public void truncate(long offset, boolean restart) {
+            synchronized (partition) {
+                partition.log.removeIf(batch -> batch.lastOffset() >= offset);
+                partition.epochHistory.values().removeIf(start -> start >= offset);
+            }
+        }
+
+        @Override
+        public void append(ByteBuffer batches) {
+            synchronized (partition) {
+                if (partition.appendFailures-- > 0) {
+                    throw new RecordBatchTooLargeException("injected failure");
+                }
+                while (batches.hasRemaining()) {
+                    byte[] bytes = new byte[RecordBatches.first(batches).remaining()];
+                    batches.get(bytes);
+                    RecordBatches.Run run = RecordBatches.split(ByteBuffer.wrap(bytes)).get(0);
+                    partition.epochHistory.putIfAbsent(run.leaderEpoch(), run.baseOffset());
+                    partition.log.add(new Batch(run.baseOffset(), run.lastOffset(), run.leaderEpoch(), bytes));
+                }
+            }
+        }
+
+        @Override
+        public void beginEpoch() {
+            synchronized (partition) {
+                partition.epochHistory.putIfAbsent(leaderEpoch, partition.end());
+            }
+        }
+
+        @Override
+        public void completeDelayedRequests() {}
+
+        @Override
+        public void onAppend(Runnable listener) {
+            synchronized (partition) {
+                partition.onAppend = listener;
+            }
+        }
+
+        @Override
+        public void removeOnAppend(Runnable listener) {
+            synchronized (partition) {
+                partition.onAppend = partition.onAppend == listener ? null : partition.onAppend;
+            }
+        }
+
+        @Override
+        public NavigableMap<Integer, Long> epochHistory() {
+            synchronized (partition) {
+                return new TreeMap<>(partition.epochHistory);
+            }
+        }
+
+        @Override
+        public Uuid logDirId() {
+            return Uuid.ZERO_UUID;
+        }
+
+        @Override
+        public int segmentBytes() {
+            return 1 << 20;
+        }
+
+        @Override
+        public boolean isCompacted() {
+            synchronized (partition) {
+                return partition.compacted;
+            }
+        }
+    }
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.hook;
+
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.agent.durable.AckEvents;
+
+import java.io.File;
+import java.lang.module.ModuleDescriptor;
+import java.net.URL;
+import java.net.URLClassLoader;
+import java.net.URLConnection;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Locale;
+import java.util.stream.Stream;
+
+/** A Kafka distribution installed by integration/harness/kafka. */
+public record StockKafka(String version, Path libs) {
+    private static final Path CACHE = Path.of("..", "..", ".cache", "kafka");
+    private static final Path POMS = Path.of("..", "..", "integration", "harness", "kafka");
+
+    static {
+        // Otherwise closing a loader would close the jars from which the loaders of parallel tests read resources.
+        URLConnection.setDefaultUseCaches("jar", false);
+    }
+
+    /** Returns the supported versions, newest first. Fails if one is not installed. */
+    public static List<StockKafka> cached() {
+        List<StockKafka> all = Stream.of(POMS.toFile().listFiles(File::isDirectory)).map(File::getName)
+                .sorted(Comparator.comparing(ModuleDescriptor.Version::parse).reversed())
+                .map(version -> new StockKafka(version, CACHE.resolve(version).resolve("libs"))).toList();
+        all.forEach(kafka -> assertTrue(Files.isDirectory(kafka.libs),
+                "Kafka " + kafka.version + " is not installed; run integration/harness/kafka/install"));
+        return all;
+    }
+
+    /** Returns an isolated loader that shares only the classes passed between the agent and the broker. */
+    public URLClassLoader loader() {
+        return new URLClassLoader(jars(), new Shared());
+    }
+
+    /** Like {@link #loader}, but one class lacks a member: its name is in upper case. */
+    public URLClassLoader loaderWithout(String type, String member) {
+        return new URLClassLoader(jars(), new Shared()) {
+            @Override
+            protected Class<?> findClass(String name) throws ClassNotFoundException {
+                if (!name.equals(type)) {
+                    return super.findClass(name);
+                }
+                byte[] stock = assertDoesNotThrow(
+                        () -> getResourceAsStream(name.replace('.', '/') + ".class").readAllBytes());
+                byte[] renamed = new String(stock, ISO_8859_1).replace(member, member.toUpperCase(Locale.ROOT))
+                        .getBytes(ISO_8859_1);
+                return defineClass(name, renamed, 0, renamed.length);
+            }
+        };
+    }
+
+    private URL[] jars() {
+        return Stream.of(libs.toFile().listFiles((directory, name) -> name.endsWith(".jar")))
+                .map(jar -> assertDoesNotThrow(() -> jar.toURI().toURL())).toArray(URL[]::new);
+    }
+
+    private static final class Shared extends ClassLoader {
+        private static final List<String> NAMES =
+                List.of("org.apache.kafka.common.TopicPartition", "org.apache.kafka.common.Uuid",
+                        "org.apache.kafka.common.config.AbstractConfig", "org.apache.kafka.common.Reconfigurable",
+                        "org.apache.kafka.common.metrics.Metrics",
+                AckEvents.class.getName());
+
+        private Shared() {
+            super(ClassLoader.getPlatformClassLoader());
+        }
+
+        @Override
+        protected Class<?> findClass(String name) throws ClassNotFoundException {
+            if (NAMES.contains(name)) {
+                return Class.forName(name, false, StockKafka.class.getClassLoader());
+            }
+            throw new ClassNotFoundException(name);
+        }
+    }
+}

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.pipelining;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.agent.Simulation;
+import io.walbridge.agent.pipelining.PipelinedConnection.Kind;
+import org.junit.jupiter.api.Test;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Random;
+
+class PipelinedConnectionTest {
+    private final PipelinedConnection connection = new PipelinedConnection(0);
+    /** Events that may happen in any order. */
+    private final List<Runnable> events = new ArrayList<>();
+    private final List<Object> responses = new ArrayList<>();
+    private boolean handling;
+
+    @Test
+    void appendsAreSerialAndResponsesOrderedInRandomSchedules() {
+        Random random = Simulation.random();
+        List<Object> requests = new ArrayList<>();
+        int count = Simulation.iterations(100_000);
+        while (responses.size() < count) {
+            if (requests.size() < count && connection.mayRead()) {
+                assertFalse(handling, "two requests are handled concurrently");
+                requests.add(receive(Kind.values()[random.nextInt(3)]));
+            }
+            assertFalse(events.isEmpty(), "the connection is stuck");
+            events.remove(random.nextInt(events.size())).run();
+        }
+        assertEquals(requests, responses);
+        assertTrue(connection.isIdle(0, true));
+    }
+
+    private Object receive(Kind kind) {
+        Object request = new Object();
+        boolean pipelined = connection.received(request, kind, 1 << 20, 0);
+        handling = true;
+        events.add(() -> {
+            handling = false;
+            events.add(() -> respond(request));
+            if (pipelined) {
+                events.add(() -> connection.appended(request));
+            }
+        });
+        return request;
+    }
+
+    /** The request also serves as its own response. */
+    private void respond(Object request) {
+        if (request != null && !connection.hold(request, request)) {
+            events.add(() -> {
+                responses.add(request);
+                respond(connection.responseSent());
+            });
+        }
+    }
+
+    @Test
+    void overlappingThrottlesMuteTheConnectionAndThenSuspendPipeliningForOneMinute() {
+        connection.throttleStarted();
+        connection.throttleStarted();
+        connection.throttleEnded(0);
+        assertFalse(connection.mayRead());
+        connection.throttleEnded(1);
+        assertTrue(connection.mayRead());
+
+        long minute = 60_000_000_000L;
+        assertFalse(connection.isIdle(minute, true));
+        assertTrue(connection.isIdle(minute, false));
+        assertFalse(connection.received("first", Kind.RELAYED_PRODUCE, 1, minute));
+        connection.responseSent();
+        assertTrue(connection.received("second", Kind.RELAYED_PRODUCE, 1, minute + 1));
+    }
+}
