@@ -6,11 +6,12 @@ type Verdict int
 // The verdicts of a check.
 const (
 	OK      Verdict = iota
+	Skipped         // the check did not run
 	Warning         // increases cost or risk
 	Problem         // causes an outage or data loss, or costs more than Walbridge saves
 )
 
-func (v Verdict) String() string { return [...]string{"ok", "warning", "problem"}[v] }
+func (v Verdict) String() string { return [...]string{"ok", "skipped", "warning", "problem"}[v] }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v Verdict) MarshalText() ([]byte, error) { return []byte(v.String()), nil }

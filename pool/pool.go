@@ -65,7 +65,7 @@ type LoadingQueue[T any] struct {
 	kick       chan struct{}
 	background sync.WaitGroup
 	discarding chan struct{}
-	metrics    *metrics
+	waitTime   prometheus.Histogram
 
 	mu sync.Mutex
 	// ready has the items in the order in which they were loaded; it is empty while a Get waits.
@@ -99,7 +99,7 @@ func New[T any](opts Options[T]) *LoadingQueue[T] {
 		discarding: make(chan struct{}, opts.LoadConcurrency),
 		loading:    map[*load]struct{}{},
 	}
-	q.metrics = newMetrics(opts.Registerer, q.Stats)
+	q.waitTime = registerMetrics(opts.Registerer, q.Stats)
 	return q
 }
 
@@ -113,7 +113,7 @@ func (q *LoadingQueue[T]) Get(ctx context.Context) (T, error) {
 		v, err = q.wait(ctx, w)
 	}
 	if err == nil {
-		q.metrics.wait.Observe(time.Since(start).Seconds())
+		q.waitTime.Observe(time.Since(start).Seconds())
 	}
 	return v, err
 }

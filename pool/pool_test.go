@@ -468,13 +468,11 @@ func TestMetrics(t *testing.T) {
 				got[name] = m.GetCounter().GetValue() + m.GetGauge().GetValue() + float64(m.GetHistogram().GetSampleCount())
 			}
 		}
-		loaded := float64(len(s.created))
 		require.Equal(t, map[string]float64{
-			"walbridge_pool_depth": 0, "walbridge_pool_target": 0, "walbridge_pool_loading": 0, "walbridge_pool_waiting": 0,
-			"walbridge_pool_loaded_total": loaded, "walbridge_pool_load_seconds": loaded,
-			"walbridge_pool_acquired_total": 1, "walbridge_pool_wait_seconds": 1, "walbridge_pool_load_errors_total": 0,
-			"walbridge_pool_discarded_total expired": 4, "walbridge_pool_discarded_total closed": loaded - 5,
+			"walbridge_pool_depth": 0, "walbridge_pool_wait_seconds": 1, "walbridge_pool_load_errors_total": 0,
 		}, got)
+		loaded := uint64(len(s.created))
+		require.Equal(t, pool.Stats{Loaded: loaded, Acquired: 1, DiscardedExpired: 4, DiscardedClosed: loaded - 5}, q.Stats())
 	})
 }
 

@@ -87,7 +87,6 @@ func (q *LoadingQueue[T]) load(ctx context.Context, l *load) {
 	}
 	q.stats.Loaded++
 	q.latency.add(now.Sub(l.started))
-	q.metrics.load.Observe(now.Sub(l.started).Seconds())
 	q.failures, q.retryAt = 0, time.Time{}
 	switch i := (item[T]{v, l.started}); {
 	case q.closed:

@@ -3,9 +3,6 @@
 //	walbridge_backends_operation_seconds{zone,op,result}  histogram
 //	walbridge_backends_operations_in_flight{zone,op}      gauge; the first sign of a hung zone
 //	walbridge_backends_appended_bytes_total{zone}         bytes of successful Appends
-//	walbridge_backends_read_bytes_total{zone}             bytes of successful ReadAts
-//	walbridge_backends_listed_objects_total{zone}         objects that Lists yielded
-//	walbridge_backends_deleted_objects_total{zone}        objects that Deletes confirmed
 //
 // op is create, append, close, read, list or delete. result is ok, or the error: exists, not_found, range, checksum,
 // throttled or denied after the sentinels of package backends, timeout, canceled, or error.
@@ -47,9 +44,6 @@ func (b *bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) e
 	done := b.zone.start("read")
 	err := b.inner.ReadAt(ctx, name, p, off)
 	done(err)
-	if err == nil {
-		b.zone.read.Add(float64(len(p)))
-	}
 	return err
 }
 
@@ -61,9 +55,7 @@ func (b *bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 		done := b.zone.startWithout("list", &outside)
 		defer func() { done(failed) }()
 		for o, err := range b.inner.List(ctx, dir) {
-			if failed = err; err == nil {
-				b.zone.listed.Inc()
-			}
+			failed = err
 			left := time.Now()
 			more := yield(o, err)
 			outside += time.Since(left)
@@ -85,7 +77,6 @@ func (b *bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	done := b.zone.start("delete")
 	deleted, err := b.inner.Delete(ctx, names)
 	done(err)
-	b.zone.deleted.Add(float64(len(deleted)))
 	return deleted, err
 }
 

@@ -34,7 +34,7 @@ type sample struct {
 	count uint64
 }
 
-// gather returns the package's metrics, named without the prefix walbridge_backends_: read_bytes_total{zone=a}.
+// gather returns the package's metrics, named without the prefix walbridge_backends_: appended_bytes_total{zone=a}.
 func gather(t *testing.T, reg prometheus.Gatherer) map[string]sample {
 	t.Helper()
 	families, err := reg.Gather()
@@ -122,9 +122,7 @@ func TestResults(t *testing.T) {
 			labels := fmt.Sprintf("op=%s,result=%s,zone=a", op, want)
 			require.EqualValues(t, 1, got["operation_seconds{"+labels+"}"].count, labels)
 		}
-		for _, name := range []string{"appended_bytes_total", "read_bytes_total", "deleted_objects_total"} {
-			require.Zero(t, got[name+"{zone=a}"].value, name)
-		}
+		require.Zero(t, got["appended_bytes_total{zone=a}"].value)
 	}
 }
 
@@ -135,22 +133,10 @@ func TestCounters(t *testing.T) {
 	for i := range 3 {
 		backendtest.Put(t, b, fmt.Sprintf("dir/%d", i), content)
 	}
-	for _, off := range []int64{0, 4, 5} { // the last one is out of range
-		_ = b.ReadAt(t.Context(), "dir/0", make([]byte, 6), off)
-	}
-	for range b.List(t.Context(), "dir") {
-		break
-	}
-	_, _ = backendtest.Names(t.Context(), b, "dir")
-	_, _ = b.Delete(t.Context(), []string{"dir/0", "dir/never"})
 	got := gather(t, reg)
-	for name, want := range map[string]float64{
-		"appended_bytes_total": 30, "read_bytes_total": 12, "listed_objects_total": 4, "deleted_objects_total": 2,
-	} {
-		require.Equal(t, want, got[name+"{zone=a}"].value, name)
-		require.Contains(t, got, name+"{zone=b}")
-		require.Zero(t, got[name+"{zone=b}"].value, name)
-	}
+	require.Equal(t, 30.0, got["appended_bytes_total{zone=a}"].value)
+	require.Contains(t, got, "appended_bytes_total{zone=b}")
+	require.Zero(t, got["appended_bytes_total{zone=b}"].value)
 }
 
 // A hung store shows in the gauge before any deadline ends.

@@ -13,24 +13,19 @@ var buckets = []float64{.0005, .001, .002, .003, .005, .0075, .01, .015, .02, .0
 
 // metrics are shared by all zones of a registry.
 type metrics struct {
-	seconds                         *prometheus.HistogramVec
-	inFlight                        *prometheus.GaugeVec
-	appended, read, listed, deleted *prometheus.CounterVec
+	seconds  *prometheus.HistogramVec
+	inFlight *prometheus.GaugeVec
+	appended *prometheus.CounterVec
 }
 
 // zone has the metrics of one zone.
 type zone struct {
-	seconds                         prometheus.ObserverVec
-	inFlight                        *prometheus.GaugeVec
-	appended, read, listed, deleted prometheus.Counter
+	seconds  prometheus.ObserverVec
+	inFlight *prometheus.GaugeVec
+	appended prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer) metrics {
-	counter := func(name, help string) *prometheus.CounterVec {
-		return register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: "walbridge", Subsystem: "backends", Name: name, Help: help,
-		}, []string{"zone"}))
-	}
 	return metrics{
 		seconds: register(reg, prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: "walbridge", Subsystem: "backends", Name: "operation_seconds",
@@ -44,10 +39,10 @@ func newMetrics(reg prometheus.Registerer) metrics {
 			Namespace: "walbridge", Subsystem: "backends", Name: "operations_in_flight",
 			Help: "Bucket operations in progress.",
 		}, []string{"zone", "op"})),
-		appended: counter("appended_bytes_total", "Bytes durably written to the bucket."),
-		read:     counter("read_bytes_total", "Bytes read from the bucket."),
-		listed:   counter("listed_objects_total", "Objects returned by bucket listings."),
-		deleted:  counter("deleted_objects_total", "Objects deleted from the bucket."),
+		appended: register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
+			Namespace: "walbridge", Subsystem: "backends", Name: "appended_bytes_total",
+			Help: "Bytes durably written to the bucket.",
+		}, []string{"zone"})),
 	}
 }
 
@@ -70,9 +65,6 @@ func (m metrics) of(name string) zone {
 		seconds:  m.seconds.MustCurryWith(labels),
 		inFlight: m.inFlight.MustCurryWith(labels),
 		appended: m.appended.WithLabelValues(name),
-		read:     m.read.WithLabelValues(name),
-		listed:   m.listed.WithLabelValues(name),
-		deleted:  m.deleted.WithLabelValues(name),
 	}
 	for _, op := range []string{"create", "append", "close", "read", "list", "delete"} {
 		z.inFlight.WithLabelValues(op)

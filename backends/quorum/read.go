@@ -132,7 +132,6 @@ func (r *read) run(ctx context.Context) ([]byte, error) {
 			if !r.next(ctx) {
 				continue
 			}
-			r.bucket.metrics.hedges.Inc()
 		case <-ctx.Done():
 			for _, o := range r.ops {
 				o.abort()
@@ -214,7 +213,6 @@ func (r *read) next(ctx context.Context) bool {
 	r.contacted++
 	p := make([]byte, r.n)
 	report := func(err error) {
-		z.metrics.read(err)
 		if errors.Is(err, backends.ErrChecksum) {
 			z.opts.Logger.Warn("corrupt data", "zone", z.name, "object", r.name, "op", "read", "err", err)
 		}

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -54,8 +56,6 @@ func TestReadLocal(t *testing.T) {
 	withObject(t, Options{Local: "b"}, func(t *testing.T, z *cluster) {
 		wantRead(t, 5*ms, z)
 		wantReads(t, z, 0, 1, 0)
-		z.wantMetric(1, "reads_total", "b", "ok")
-		z.wantMetric(0, "hedged_reads_total")
 	})
 }
 
@@ -72,11 +72,10 @@ func TestReadHedged(t *testing.T) {
 	withObject(t, Options{}, func(t *testing.T, z *cluster) {
 		z.plans[a].Set(takes(100*ms), faulty.Read)
 		wantRead(t, 25*ms, z)
-		z.wantMetric(1, "hedged_reads_total")
+		wantReads(t, z, 1, 1, 0)
 		z.plans[b].Set(hangs, faulty.Read)
 		wantRead(t, 45*ms, z)
 		wantReads(t, z, 2, 2, 1)
-		z.wantMetric(3, "hedged_reads_total")
 	})
 	withObject(t, Options{}, func(t *testing.T, z *cluster) {
 		read := func() { require.NoError(t, z.readX(Bulk(t.Context()))) }
@@ -109,10 +108,10 @@ func TestReadLoser(t *testing.T) {
 		p := make([]byte, len(frame(1)))
 		require.NoError(t, z.ReadAt(t.Context(), "x", p, 0))
 		clear(p)
-		z.wantMetric(float64(len(p)), "straggler_bytes", "a")
+		require.EqualValues(t, len(p), z.zoneStatus("a").StragglerBytes)
 		time.Sleep(time.Second)
 		require.Equal(t, make([]byte, len(p)), p)
-		z.wantMetric(0, "straggler_bytes", "a")
+		require.EqualValues(t, 0, z.zoneStatus("a").StragglerBytes)
 	})
 }
 
@@ -140,13 +139,14 @@ func TestReadCanceled(t *testing.T) {
 		ctx := backendtest.Within(t, 100*ms)
 		took(t, 100*ms, func() { require.ErrorIs(t, z.readX(ctx), context.DeadlineExceeded) })
 		synctest.Wait()
-		z.wantMetric(0, "straggler_bytes", "a") // reads that are no longer needed are canceled
+		require.EqualValues(t, 0, z.zoneStatus("a").StragglerBytes) // reads that are no longer needed are canceled
 		require.NoError(t, z.Status().Zones[a].LastError, "a canceled read is not a zone failure")
 	})
 }
 
 func TestReadValid(t *testing.T) {
-	withObject(t, Options{}, func(t *testing.T, z *cluster) {
+	var log strings.Builder
+	withObject(t, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(t *testing.T, z *cluster) {
 		corrupting := faulty.Faults{Corrupt: 1}
 		read := func(want []byte) error {
 			p, err := z.ReadValid(t.Context(), "x", len(want), 0, is(want))
@@ -159,7 +159,7 @@ func TestReadValid(t *testing.T) {
 		z.plans[a].Set(corrupting, faulty.Read)
 		require.NoError(t, read(right))
 		wantReads(t, z, 1, 1, 0)
-		z.wantMetric(1, "reads_total", "a", "checksum")
+		require.Contains(t, log.String(), `msg="corrupt data" zone=a`)
 		z.plans[b].Set(corrupting, faulty.Read)
 		require.NoError(t, read(right))
 		z.plans[c].Set(dead, faulty.Read)

@@ -67,7 +67,6 @@ func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 	if err != nil {
 		w.finish()
 	}
-	w.bucket.metrics.appended(ctx, err)
 	return err
 }
 

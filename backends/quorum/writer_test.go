@@ -32,14 +32,13 @@ func TestAckAtQuorum(t *testing.T) {
 		z.wantStored(a, "x", 1)
 		z.wantStored(b, "x", 1)
 		z.wantStored(c, "x")
-		z.wantMetric(float64(len(frame(1))), "straggler_bytes", "c")
-		z.wantMetric(1, "straggler_ops", "c")
+		require.EqualValues(t, len(frame(1)), z.zoneStatus("c").StragglerBytes)
+		require.EqualValues(t, 1, z.zoneStatus("c").StragglerOps)
 		took(t, 0, func() { mustClose(t, w) })
 		time.Sleep(2 * time.Second)
 		z.wantStored(c, "x", 1)
-		z.wantMetric(0, "straggler_bytes", "c")
+		require.EqualValues(t, 0, z.zoneStatus("c").StragglerBytes)
 		z.wantMetric(0, "under_replicated_frames_total")
-		z.wantMetric(1, "appends_total", "committed")
 		z.wantMetric(1, "closes_total", "c", "ok")
 	})
 }
@@ -62,7 +61,6 @@ func TestLostEarly(t *testing.T) {
 		took(t, 5*ms, func() { wantUnknownOutcome(t, appendTo(t.Context(), w, frame(1))) })
 		took(t, 0, func() { require.ErrorIs(t, appendTo(t.Context(), w, frame(2)), backends.ErrClosed) })
 		mustClose(t, w)
-		z.wantMetric(2, "appends_total", "lost")
 		z.wantMetric(0, "under_replicated_frames_total")
 	})
 }
@@ -75,12 +73,12 @@ func TestStuckZoneTimesOut(t *testing.T) {
 		z.plans[b].Set(faulty.Faults{Stuck: 1, StuckFor: 4 * time.Second}, faulty.Append)
 		took(t, 2250*ms, func() { wantUnknownOutcome(t, appendTo(t.Context(), w, frame(1))) })
 		mustClose(t, w)
-		z.wantMetric(1, "stuck_ops", "b")
+		require.EqualValues(t, 1, z.zoneStatus("b").StuckOps)
 		z.wantMetric(1, "abandoned_replicas_total", "a", "timeout")
 		z.wantMetric(1, "abandoned_replicas_total", "b", "timeout")
 		time.Sleep(2 * time.Second)
-		z.wantMetric(0, "stuck_ops", "b")
-		z.wantMetric(0, "straggler_bytes", "b")
+		require.EqualValues(t, 0, z.zoneStatus("b").StuckOps)
+		require.EqualValues(t, 0, z.zoneStatus("b").StragglerBytes)
 	})
 }
 
@@ -95,7 +93,6 @@ func TestAppendCanceled(t *testing.T) {
 		mustClose(t, w)
 		time.Sleep(time.Second)
 		z.wantStored(a, "x", 1) // it was in progress
-		z.wantMetric(1, "appends_total", "canceled")
 		z.wantMetric(0, "under_replicated_frames_total")
 	})
 }
@@ -211,7 +208,7 @@ func TestBreaker(t *testing.T) {
 			z.put(fmt.Sprintf("down/%d", i), frame(i))
 		}
 		require.LessOrEqual(t, z.plans[c].Count(faulty.Create)-before, 1, "only a probe may create an object")
-		z.wantMetric(0, "straggler_bytes", "c")
+		require.EqualValues(t, 0, z.zoneStatus("c").StragglerBytes)
 		time.Sleep(10 * time.Second)
 		z.plans[c].Recover()
 		time.Sleep(3300 * ms) // a probe may have just started to hang: 2 s, the interval, and a probe
@@ -326,7 +323,7 @@ func TestStuckZone(t *testing.T) {
 		z.put("back", frame(1))
 		time.Sleep(time.Second)
 		z.wantStored(c, "back", 1)
-		z.wantMetric(0, "stuck_ops", "c")
+		require.EqualValues(t, 0, z.zoneStatus("c").StuckOps)
 	})
 }
 
@@ -370,7 +367,7 @@ func TestStragglerBytes(t *testing.T) {
 		z.put("needed", frame(1))
 		z.wantStored(c, "needed", 1)
 		time.Sleep(3 * time.Second)
-		z.wantMetric(0, "straggler_bytes", "c")
+		require.EqualValues(t, 0, z.zoneStatus("c").StragglerBytes)
 		z.wantMetric(limit/size, "abandoned_replicas_total", "c", "timeout")
 		z.wantMetric(51, "under_replicated_frames_total") // the last one is missing in a
 	})
@@ -388,7 +385,7 @@ func TestStragglerBytesCancel(t *testing.T) {
 		}
 		require.NoError(t, errors.Join(<-done, <-done))
 		synctest.Wait()
-		z.wantMetric(100, "straggler_bytes", "c")
+		require.EqualValues(t, 100, z.zoneStatus("c").StragglerBytes)
 		z.wantMetric(1, "abandoned_replicas_total", "c", "straggler_bytes")
 		mustClose(t, first)
 		mustClose(t, second)

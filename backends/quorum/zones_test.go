@@ -125,6 +125,10 @@ func (c *cluster) wantStored(i int, name string, frames ...int) {
 	require.Equal(c.t, string(want), string(stored(c.t, c.real[i], name)), "%s in zone %d", name, i)
 }
 
+func (c *cluster) zoneStatus(name string) ZoneStatus {
+	return c.zones[slices.IndexFunc(c.zones, func(z *zone) bool { return z.name == name })].status()
+}
+
 func (c *cluster) metric(name string, labels ...string) float64 {
 	c.t.Helper()
 	return metric(c.t, c.registry, name, labels...)

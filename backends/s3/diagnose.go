@@ -131,6 +131,8 @@ func (d *diagnosis) clocks(out *s3.HeadBucketOutput) {
 		d.add(backends.Problem, "clock", "the store's clock is %v ahead of this host's: set up NTP", ahead.Round(time.Second))
 	case ahead.Abs() > clockWarning:
 		d.add(backends.Warning, "clock", "the store's clock is %v ahead of this host's: set up NTP", ahead.Round(time.Second))
+	case out == nil && ahead == 0:
+		d.add(backends.Skipped, "clock", "not checked: no request to the store has succeeded")
 	default:
 		d.add(backends.OK, "clock", "within %v of the store's", clockWarning)
 	}

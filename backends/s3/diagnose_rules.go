@@ -90,8 +90,8 @@ func (d *diagnosis) versioning() {
 // notChecked reports a check that was not possible.
 func (d *diagnosis) notChecked(check, action string, err error) {
 	if errors.Is(classify(err), backends.ErrDenied) {
-		d.add(backends.OK, check, "not checked: requires %s", action)
+		d.add(backends.Skipped, check, "not checked: requires %s", action)
 		return
 	}
-	d.add(backends.OK, check, "not checked: %v", err)
+	d.add(backends.Skipped, check, "not checked: %v", err)
 }

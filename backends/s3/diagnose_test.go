@@ -75,7 +75,7 @@ func TestDiagnoseExpress(t *testing.T) {
 		},
 		"lifecycle denied": {
 			fault:    s3test.Fault{Op: s3test.GetLifecycle, Kind: s3test.Denied},
-			severity: backends.OK, want: "lifecycle: not checked",
+			severity: backends.Skipped, want: "lifecycle: not checked",
 		},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
@@ -91,13 +91,13 @@ func TestDiagnoseExpress(t *testing.T) {
 	}
 }
 
-// wantFinding checks that the finding exists, and that no other is worse.
+// wantFinding checks that the finding exists, and that no other is worse. Other checks may be skipped.
 func wantFinding(t *testing.T, findings []backends.Finding, severity backends.Verdict, want string) {
 	t.Helper()
 	found := false
 	for _, f := range findings {
 		found = found || f.Verdict == severity && strings.Contains(f.Check+": "+f.Detail, want)
-		require.LessOrEqual(t, f.Verdict, severity, "%s: %s", f.Check, f.Detail)
+		require.LessOrEqual(t, f.Verdict, max(severity, backends.Skipped), "%s: %s", f.Check, f.Detail)
 	}
 	require.True(t, found, "no %v with %q among %v", severity, want, findings)
 }
@@ -135,4 +135,13 @@ func TestDiagnoseDenied(t *testing.T) {
 			wantFinding(t, findings, backends.Problem, action+" is missing")
 		})
 	}
+}
+
+func TestClockIsSkippedWithoutResponse(t *testing.T) {
+	server := startExpress(t, s3test.Options{Bucket: "walbridge"})
+	o := options(server)
+	server.Close()
+	require.Contains(t, s3.Diagnose(within(t, 200*time.Millisecond), o, 0), backends.Finding{
+		Verdict: backends.Skipped, Check: "clock", Detail: "not checked: no request to the store has succeeded",
+	})
 }

@@ -62,15 +62,15 @@ func diagnoseRoute(
 ) backends.Finding {
 	cfg, err := loadConfig(ctx, o)
 	if err != nil {
-		return routeFinding(backends.Warning, "", "not checked: %v", err)
+		return routeFinding(backends.Skipped, "", "not checked: %v", err)
 	}
 	endpoint, err := resolveEndpoint(ctx, o, cfg)
 	if err != nil {
-		return routeFinding(backends.Warning, "", "not checked: %v", err)
+		return routeFinding(backends.Skipped, "", "not checked: %v", err)
 	}
 	host := endpoint.Hostname()
 	if !strings.HasSuffix(strings.TrimSuffix(host, ".cn"), ".amazonaws.com") {
-		return routeFinding(backends.OK, "", "not checked: %s is not an AWS endpoint", host)
+		return routeFinding(backends.Skipped, "", "not checked: %s is not an AWS endpoint", host)
 	}
 	p := networkPath{service: "com.amazonaws." + cfg.Region + ".s3"}
 	if o.ZoneID() != "" {
@@ -89,7 +89,7 @@ func diagnoseRoute(
 	if err == nil {
 		err = p.describe(ctx, cfg, host, lookup)
 	}
-	if err != nil {
+	if err != nil { // This is a warning, not skipped, because the operator must check the route instead.
 		return routeFinding(backends.Warning, "on AWS, confirm that this subnet has a route to a gateway endpoint "+
 			"for "+p.service+"; a NAT gateway costs more than the relay saves", "not checked: %v", err)
 	}

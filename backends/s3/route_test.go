@@ -175,10 +175,12 @@ func TestDiagnoseRoute(t *testing.T) {
 			want: "not checked: this is not an EC2 instance",
 		},
 		"custom endpoint": {
-			url: "s3://wal?endpoint=http://store.example:9000", want: "store.example is not an AWS endpoint",
+			url:     "s3://wal?endpoint=http://store.example:9000",
+			verdict: backends.Skipped, want: "store.example is not an AWS endpoint",
 		},
 		"endpoint from the environment": {
-			url: "s3://wal", envEndpoint: "http://10.0.0.1", want: "10.0.0.1 is not an AWS endpoint",
+			url: "s3://wal", envEndpoint: "http://10.0.0.1",
+			verdict: backends.Skipped, want: "10.0.0.1 is not an AWS endpoint",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

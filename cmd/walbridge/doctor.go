@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,7 @@ type doctorOptions struct {
 	doctor.Options
 	config  configFlags
 	measure bool
+	verbose bool
 	samples int
 	save    string
 	output  outputFormat
@@ -39,7 +41,8 @@ func doctorCommand() *cobra.Command {
 		Use:   "doctor",
 		Short: "Diagnose the installation and suggest remedies",
 		Long: `Check the configuration, the host's clock, disks and limits, the daemon, the agent and every bucket.
-Buckets are tested by writing, reading, listing and deleting small objects.
+Buckets are tested by writing, reading, listing and deleting small objects. The output lists the
+problems and warnings, and ends with a summary. --verbose and --output json list every check.
 
 Run doctor as the daemon's user to test its permissions. Run it on every broker host: it records the
 zone names in the buckets to detect inconsistent configurations. That check needs the broker's
@@ -58,6 +61,8 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 			switch changed := cmd.Flags().Changed; {
 			case !o.measure && (changed("samples") || changed("save")):
 				return usageErrorf("--samples and --save require --measure")
+			case o.timeout <= 0:
+				return usageErrorf("--timeout must be positive")
 			case o.samples < 1 || o.samples > 1000:
 				return usageErrorf("--samples %d: must be 1 to 1000", o.samples)
 			case o.save != "" && !isWritable(o.save):
@@ -75,11 +80,12 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 			if o.measure {
 				return o.runMeasure(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
-			return o.runChecks(ctx, cmd.OutOrStdout())
+			return o.runChecks(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&o.measure, "measure", false, "check the buckets' storage semantics and measure their latency")
+	flags.BoolVar(&o.verbose, "verbose", false, "also list the checks that passed or were skipped")
 	flags.IntVar(&o.samples, "samples", 100, "with --measure, the number of objects per size and bucket")
 	flags.StringVar(&o.save, "save", "", "with --measure, write the result to this file as JSON")
 	flags.StringVar(&o.AgentJar, "agent", agentJar, "path of the agent jar")
@@ -99,39 +105,70 @@ func isWritable(path string) bool {
 	return unix.Access(filepath.Dir(path)+"/", unix.W_OK) == nil
 }
 
-func (o *doctorOptions) runChecks(ctx context.Context, w io.Writer) error {
+func (o *doctorOptions) runChecks(ctx context.Context, stdout, stderr io.Writer) error {
 	c, err := loadConfig(o.config.path)
 	if err != nil {
-		return errors.Join(usageErrorf("%s is not valid", o.config.path), o.printFindings(w, backends.Finding{
+		return errors.Join(usageErrorf("%s is not valid", o.config.path), o.print(stdout, []backends.Finding{{
 			Verdict: backends.Problem, Check: "configuration", Detail: err.Error(),
 			Remedy: "correct the file; see walbridge config reference",
-		}))
+		}}, table{}))
 	}
 	if err := o.config.apply(c); err != nil {
 		return err
 	}
+	var stop func()
+	o.Progress, stop = showStages(stderr)
 	findings := doctor.Run(ctx, c, o.Options)
-	return errors.Join(problemsError(findings), o.printFindings(w, findings...))
+	stop()
+	return cmp.Or(o.print(stdout, findings, table{}), o.problemsError(findings))
 }
 
-func problemsError(findings []backends.Finding) error {
-	if n := doctor.CountProblems(findings); n > 0 {
-		return fmt.Errorf("%d of %d checks failed", n, len(findings))
+// showStages is showProgress for a line that the caller sets.
+func showStages(w io.Writer) (set func(string), stop func()) {
+	var line atomic.Value
+	line.Store("")
+	return func(s string) { line.Store(s) }, showProgress(w, func() string { return line.Load().(string) })
+}
+
+func (o *doctorOptions) problemsError(findings []backends.Finding) error {
+	switch {
+	case doctor.CountProblems(findings) == 0:
+		return nil
+	case o.output == "json":
+		return errors.New(summarizeFindings(findings))
 	}
-	return nil
+	return errReported
 }
 
-func (o *doctorOptions) printFindings(w io.Writer, findings ...backends.Finding) error {
+func summarizeFindings(findings []backends.Finding) string {
+	counts := map[backends.Verdict]int{}
+	for _, f := range findings {
+		counts[f.Verdict]++
+	}
+	return fmt.Sprintf("problems: %d, warnings: %d, passed: %d, skipped: %d",
+		counts[backends.Problem], counts[backends.Warning], counts[backends.OK], counts[backends.Skipped])
+}
+
+// print writes the findings. In text output, the measurements and the summary follow.
+func (o *doctorOptions) print(w io.Writer, findings []backends.Finding, measurements table) error {
 	if o.output == "json" {
 		return printJSON(w, findings)
 	}
 	var b bytes.Buffer
 	for _, f := range findings {
+		if f.Verdict < backends.Warning && !o.verbose {
+			continue
+		}
 		fmt.Fprintf(&b, "%-8s %s: %s\n", f.Verdict, f.Check, strings.ReplaceAll(f.Detail, "\n", "\n    "))
 		if f.Remedy != "" {
 			fmt.Fprintf(&b, "         -> %s\n", f.Remedy)
 		}
 	}
+	_ = measurements.print(&b) // Writes to a buffer do not fail.
+	if b.Len() > 0 {
+		b.WriteByte('\n')
+	}
+	fmt.Fprintln(&b, summarizeFindings(findings))
 	_, err := b.WriteTo(w)
 	return err
 }
@@ -149,12 +186,10 @@ func (o *doctorOptions) runMeasure(ctx context.Context, stdout, stderr io.Writer
 		return err
 	}
 	fmt.Fprintln(stderr, doctor.MeasurePlan(len(c.Zones), o.samples, storage))
-	var progress atomic.Value
-	progress.Store("")
-	stop := showProgress(stderr, func() string { return progress.Load().(string) })
-	findings, results := doctor.Measure(ctx, c, o.samples, func(line string) { progress.Store(line) })
+	progress, stop := showStages(stderr)
+	findings, results := doctor.Measure(ctx, c, o.samples, progress)
 	stop()
-	err = problemsError(findings)
+	err = o.problemsError(findings)
 	report := struct {
 		savings.Latencies
 		Findings []backends.Finding `json:"findings"`
@@ -175,5 +210,5 @@ func (o *doctorOptions) runMeasure(ctx context.Context, stdout, stderr io.Writer
 	if err == nil && o.save != "" {
 		t.footer = "\nTo use these latencies, run walbridge savings with --latencies " + o.save
 	}
-	return errors.Join(err, o.printFindings(stdout, findings...), t.print(stdout))
+	return cmp.Or(o.print(stdout, findings, t), err)
 }

@@ -2,6 +2,9 @@ package main
 
 import (
 	"errors"
+	"net"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -53,6 +56,12 @@ func (k *kafkaFlags) addFlags(cmd *cobra.Command) {
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if k.properties != "" && k.bootstrap == "" {
 			return usageErrorf("--command-config requires --bootstrap-server")
+		}
+		for server := range strings.SplitSeq(k.bootstrap, ",") {
+			_, port, err := net.SplitHostPort(strings.TrimSpace(server)) // newClient reports other errors.
+			if n, _ := strconv.Atoi(port); err == nil && (n < 1 || n > 65535) {
+				return usageErrorf("bootstrap server %q: must be host:port, with a port from 1 to 65535", server)
+			}
 		}
 		return nil
 	}

@@ -29,7 +29,7 @@ func TestOfflineIdentity(t *testing.T) {
 	run(exitUsage, "must be 1 to 64", "verify", "--cluster-id", "../cluster")
 	run(exitUsage, "differs from", "verify", "--cluster-id", "other", "--meta-properties", meta)
 	run(exitUsage, "no valid node.id", "verify", "--meta-properties", minimal)
-	run(exitFailed, "zone a: works", "doctor")
+	run(exitFailed, "zone a: works", "doctor", "--verbose")
 	expect(t, exitUsage, "differs from the configured cluster", "verify", "--config", explicit, "--cluster-id", "other")
 
 	c, err := loadConfig(explicit)
@@ -40,6 +40,6 @@ func TestOfflineIdentity(t *testing.T) {
 	run(exitOK, verified, "verify")
 	run(exitUsage, isLocal, "purge", "--broker", "1")
 	run(exitOK, "No objects found", "purge", "--cluster-id", "other", "--broker", "1")
-	_, stdout, _ := walbridge(t, "doctor", "--config", minimal)
+	_, stdout, _ := walbridge(t, "doctor", "--verbose", "--config", minimal)
 	require.Contains(t, stdout, "identity: broker 1 of cluster cluster")
 }

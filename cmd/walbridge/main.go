@@ -32,6 +32,9 @@ type exitError struct {
 
 func (e exitError) Unwrap() error { return e.error }
 
+// errReported fails a command whose output already describes the failure.
+var errReported = errors.New("failed")
+
 func usageErrorf(format string, args ...any) error {
 	return exitError{exitUsage, fmt.Errorf(format, args...)}
 }
@@ -78,7 +81,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if err == nil {
 		return exitOK
 	}
-	fmt.Fprintln(stderr, "walbridge:", err)
+	if !errors.Is(err, errReported) {
+		fmt.Fprintln(stderr, "walbridge:", err)
+	}
 	if c, ok := errors.AsType[exitError](err); ok {
 		return c.code
 	}

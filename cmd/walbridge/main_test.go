@@ -141,6 +141,10 @@ func TestConfigCheck(t *testing.T) {
 func TestDoctorWithMissingBucket(t *testing.T) {
 	config := writeFile(t, `{cluster_id: c, broker_id: 1, zones: [{name: a, url: "file:///nonexistent"}]}`)
 	expect(t, exitFailed, "problem  zone a: open", "doctor", "--config", config, "--target", "unix:///none")
+	_, text, stderr := walbridge(t, "doctor", "--config", config, "--target", "unix:///none")
+	require.NotRegexp(t, `(?m)^(ok|skipped) `, text)
+	require.Regexp(t, `\nproblems: [1-9], warnings: \d, passed: [1-9], skipped: \d\n$`, text)
+	require.Empty(t, stderr)
 	stdout := expect(t, exitFailed, "404 objects", "doctor", "--measure", "--config", config, "--output", "json")
 	require.Contains(t, stdout, `"passed":false,"latencies":[],"findings":[{`)
 }
@@ -155,7 +159,7 @@ func TestMeasureS3(t *testing.T) {
 	config := writeFile(t, fmt.Sprintf(`zones: [{name: a, url: "s3://%s/wal?region=%s&endpoint=%s"}]`,
 		server.Bucket(), s3test.Region, server.URL()))
 	file := filepath.Join(t.TempDir(), "latencies.json")
-	args := []string{"doctor", "--measure", "--samples", "2", "--config", config, "--save", file}
+	args := []string{"doctor", "--measure", "--verbose", "--samples", "2", "--config", config, "--save", file}
 
 	server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: s3test.IgnoreChecks, Times: -1})
 	expect(t, exitFailed, "problem  zone a: checksums", args...)

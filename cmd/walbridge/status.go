@@ -37,10 +37,12 @@ func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show whether the relay works, and what it saves",
-		Long: `Show the verdict, the share of cross-AZ replication that the relay avoids, and the net savings. Tables
-list the traffic between brokers, the topics that stay direct with their cost and the command that
-selects them, and the settings that latency-bound producers need. They are followed by the daemon's
-buckets, uploads and counters since it started.
+		Long: `Show the verdict, the share of cross-AZ replication that the relay avoids, the net savings, and what
+the replica selector avoids. Features that are not in use are omitted.
+
+Tables list the traffic between brokers, the topics that stay direct with their cost and the command
+that selects them, and the settings that latency-bound producers need. They are followed by the
+daemon's buckets, uploads and counters since it started.
 
 The figures come from the Fetch responses of the last 10 seconds. They cover the partitions that this
 broker leads. With --cluster, they cover all brokers instead, whose agents are asked over Kafka's own
@@ -54,6 +56,9 @@ Exit code 1 means that the relay is enabled but failing, or that the daemon is u
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.cluster != (o.kafka.bootstrap != "") {
 				return usageErrorf("--cluster and --bootstrap-server must be used together")
+			}
+			if o.timeout <= 0 {
+				return usageErrorf("--timeout must be positive")
 			}
 			if o.watch {
 				return watch(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), o.run)
@@ -105,7 +110,7 @@ func (o *statusOptions) queryDaemon(ctx context.Context) (*walbridgev1.GetStatus
 	return status, nil
 }
 
-// queryCluster returns a status that has only the relay's health.
+// queryCluster returns a status that has only the relay's health and the clients' traffic.
 func (o *statusOptions) queryCluster(ctx context.Context) (*walbridgev1.GetStatusResponse, error) {
 	client, err := o.kafka.newClient()
 	if err != nil {
@@ -116,7 +121,7 @@ func (o *statusOptions) queryCluster(ctx context.Context) (*walbridgev1.GetStatu
 	if err != nil {
 		return nil, fmt.Errorf("cluster at %s: %w", o.kafka.bootstrap, err)
 	}
-	relay := &walbridgev1.RelayStatus{Health: health.Merge(reports)}
+	relay := &walbridgev1.RelayStatus{Health: health.Merge(reports), Clients: health.SumClients(reports)}
 	for _, r := range reports {
 		if r.Status == nil {
 			continue
@@ -213,6 +218,10 @@ func verdict(s *walbridgev1.GetStatusResponse) string {
 		return strings.Join(append([]string{health.Describe(h)}, faults...), "; ")
 	case len(faults) > 0:
 		return "DEGRADED: " + strings.Join(faults, "; ")
+	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED && !s.GetRelay().GetAgentConnected():
+		return "disabled: no broker runs the relay with a daemon"
+	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_IDLE && s.GetBrokerId() >= 0:
+		return health.Describe(h) + " from this broker"
 	default:
 		return health.Describe(h)
 	}
@@ -246,6 +255,17 @@ func (o *statusOptions) print(w io.Writer, s *walbridgev1.GetStatusResponse) err
 	}
 	v.add("identity", "broker %d of cluster %s, rack %s, local zone %s", s.GetBrokerId(), s.GetClusterId(),
 		cmp.Or(s.GetRack(), "unknown"), cmp.Or(s.GetLocalZone(), "none"))
+	usesUpload := s.GetAgent().GetReport() != nil || s.GetFramesWritten() > 0 || s.GetUploadsFailed() > 0
+	if usesUpload {
+		v.addUploads(s)
+	}
+	v.addZones(s)
+	v.addGC(s.GetGc(), usesUpload)
+	v.addRelay(s.GetRelay())
+	return v.print(w)
+}
+
+func (v *statusView) addUploads(s *walbridgev1.GetStatusResponse) {
 	v.add("uploaded", "%d frames, %s; %d frames under-replicated; %d uploads failed",
 		s.GetFramesWritten(), size(s.GetBytesWritten()), s.GetFramesUnderReplicated(), s.GetUploadsFailed())
 	v.add("in flight", "%s of %s", size(s.GetInflightBytes()), size(s.GetMaxInflightBytes()))
@@ -254,10 +274,6 @@ func (o *statusOptions) print(w io.Writer, s *walbridgev1.GetStatusResponse) err
 	v.add("pool", "%d of %d writers ready, %d loading; %d created, %d acquired, %d discarded, %d failed",
 		p.GetReady(), p.GetTarget(), p.GetLoading(), p.GetCreated(), p.GetAcquired(), p.GetDiscarded(), p.GetFailed())
 	v.add("quorum", "%d of %d zones", s.GetQuorum(), len(s.GetZones()))
-	v.addZones(s)
-	v.addGC(s.GetGc())
-	v.addRelay(s.GetRelay())
-	return v.print(w)
 }
 
 // maxListed limits lists of topics and partitions in text output.
@@ -335,7 +351,7 @@ func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 		v.add("agent", "%s on Kafka %s, reported at %s; uploading %d partitions, lag %d records", r.GetAgentVersion(),
 			r.GetKafkaVersion(), a.GetTime().AsTime().Format(time.RFC3339), r.GetPartitions(), r.GetLagRecords())
 	case connected:
-		v.add("agent", "connected for the relay; upload inactive")
+		v.add("agent", "connected for the relay")
 	case len(a.GetUnsupportedFeatures()) > 0:
 		v.add("agent", "loaded; relay and upload inactive")
 	default:
@@ -371,19 +387,21 @@ func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 	}
 }
 
-func (v *statusView) addGC(s *walbridgev1.GCStatus) {
-	if s == nil {
+// addGC adds GC's failures. The retention and the counters matter only to the WAL upload.
+func (v *statusView) addGC(s *walbridgev1.GCStatus, usesUpload bool) {
+	if s.GetHaltReason() != "" {
+		v.add("gc", "halted: %s", s.GetHaltReason())
 		return
 	}
-	v.add("gc", "retention %s", s.GetRetention().AsDuration())
-	if s.GetHaltReason() != "" {
-		v.add("", "halted: %s", s.GetHaltReason())
-		return
+	if s != nil && usesUpload {
+		v.add("gc", "retention %s", s.GetRetention().AsDuration())
 	}
 	for _, z := range s.GetZones() {
-		v.add("", "zone %s: %d objects deleted", z.GetName(), z.GetDeletedObjects())
+		if usesUpload && z.GetDeletedObjects() > 0 {
+			v.add("gc", "zone %s: %d objects deleted", z.GetName(), z.GetDeletedObjects())
+		}
 		if z.GetLastError() != "" {
-			v.add("", "  last error: %s", z.GetLastError())
+			v.add("gc", "zone %s: last error: %s", z.GetName(), z.GetLastError())
 		}
 	}
 	if a := s.GetArchive(); a.GetPendingWindows() > 0 || a.GetLastError() != "" {

@@ -14,8 +14,12 @@ import (
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 
-// maxRows limits the tables of direct topics and producers in text output.
-const maxRows = 10
+const (
+	// maxRows limits the tables of direct topics and producers in text output.
+	maxRows = 10
+	// minTopicRate is the lowest rate of a direct topic in text output, in bytes per second. It costs about $1 per month.
+	minTopicRate = 20e3
+)
 
 func rate(bytesPerSecond float64) string { return fmt.Sprintf("%.2f MB/s", bytesPerSecond/1e6) }
 
@@ -36,11 +40,14 @@ func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 	if wholeCluster {
 		scope = "in the cluster"
 	}
-	if t := h.GetTraffic(); r.GetAgentConnected() {
+	if t := h.GetTraffic(); t.GetReplicatedBytesPerSecond() > 0 {
 		v.add("avoided", "%s of %s of cross-AZ replication %s, over the last 10 s",
 			percent(t.GetAvoidedRatio()), rate(t.GetReplicatedBytesPerSecond()), scope)
+	}
+	if r.GetAgentConnected() && h.GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED {
 		v.addSavings(h, r.GetSavings(), wholeCluster)
 	}
+	v.addSelector(r.GetClients(), h.GetCrossAzPrice())
 	for _, p := range h.GetProblems() {
 		v.add("problem", "%s", health.DescribeProblem(p))
 		v.addRemedy(v.fields, 1, p.GetCause())
@@ -55,10 +62,44 @@ func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 			if t := f.GetTraffic(); f.GetFailing() == failing && (failing || t.GetReplicatedBytesPerSecond() > 0) {
 				flows.add(f.GetLeader(), f.GetFollower(), rate(t.GetReplicatedBytesPerSecond()),
 					rate(t.GetCrossAzBytesPerSecond()), percent(t.GetAvoidedRatio()),
-					map[bool]string{true: "FAILING", false: "ok"}[failing], cmp.Or(f.GetCause().GetDetail(), "-"))
+					map[bool]string{true: "FAILING", false: "ok"}[failing], flowReason(f))
 				v.addRemedy(flows, 6, f.GetCause())
 			}
 		}
+	}
+}
+
+// flowReason returns the flow's main cause, with its share of the traffic unless it explains all of it.
+func flowReason(f *walbridgev1.RelayFlow) string {
+	c := f.GetCause()
+	switch share := c.GetBytesPerSecond() / f.GetTraffic().GetReplicatedBytesPerSecond(); {
+	case c == nil:
+		return "-"
+	case f.GetFailing() || share >= 0.99:
+		return c.GetDetail()
+	case share < 0.01:
+		return "for under 1%: " + c.GetDetail()
+	default:
+		return "for " + percent(share) + ": " + c.GetDetail()
+	}
+}
+
+// addSelector adds what the replica selector avoids, if it is in use. The price is in dollars per GiB, or 0 if unknown.
+func (v *statusView) addSelector(c *walbridgev1.ClientTraffic, price float64) {
+	avoided, unknown := c.GetPerSecond().GetConsumedAvoided(), c.GetPerSecond().GetUnknownZone()
+	if !c.GetSelectorEnabled() && avoided == 0 {
+		return
+	}
+	text := "enabled; no cross-AZ consumption to avoid in the last 10 s"
+	if total := avoided + c.GetPerSecond().GetConsumedCrossAz(); total > 0 {
+		text = fmt.Sprintf("avoids %s of %s of cross-AZ consumption", percent(avoided/total), rate(total))
+	}
+	if avoided*price > 0 {
+		text += ", " + dollars(avoided*time.Hour.Seconds()/(1<<30)*price) + " per hour"
+	}
+	v.add("selector", "%s", text)
+	if c.GetSelectorEnabled() && unknown > 0 {
+		v.add("", "clients in unknown zones transfer %s -> set walbridge.subnets", rate(unknown))
 	}
 }
 
@@ -68,6 +109,9 @@ func (v *statusView) addActions(h *walbridgev1.RelayHealth, kafka kafkaFlags) {
 	producers := v.addTable("LATENCY-BOUND PRODUCER\tTOPICS\tRATE\tREMEDY", maxRows)
 	commands := v.addTable("TO SELECT\tRUN", 0)
 	for i, t := range h.GetDirectTopics() {
+		if t.GetBytesPerSecond() < minTopicRate {
+			break
+		}
 		if i == maxRows {
 			topics.footer = "and more; see --output json"
 			break
@@ -118,7 +162,7 @@ func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.Relay
 		v.add("net savings", "none: cross-AZ traffic is free here; set walbridge.relay.enable=false")
 	case len(s.GetUnknownPrices()) > 0:
 		v.add("net savings", "unknown: set relay.prices to a file with %s", strings.Join(s.GetUnknownPrices(), ", "))
-	default:
+	case h.GetDollarsPerHour() != 0:
 		v.add("net savings", "%s per hour %s, over the last minute", dollars(h.GetDollarsPerHour()),
 			map[bool]string{true: "in the cluster", false: "on this broker"}[wholeCluster])
 	}
@@ -126,30 +170,38 @@ func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.Relay
 
 // addRelay adds this daemon's routes and its counters since startup.
 func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
-	if r == nil {
-		return
-	}
 	const precision = 10 * time.Microsecond
-	v.add("relay", "%s avoided since startup; a write takes %v on average", size(r.GetSavings().GetAvoidedBytes()),
-		r.GetMeanWrite().AsDuration().Round(precision))
+	if avoided := r.GetSavings().GetAvoidedBytes(); avoided > 0 {
+		v.add("relay", "%s avoided as a leader since startup; a write takes %v on average", size(avoided),
+			r.GetMeanWrite().AsDuration().Round(precision))
+	}
 	if c := r.GetRoutingConfig(); c.GetInclude()+c.GetExclude() != "" {
 		v.add("routing", "walbridge.topics.include=%s walbridge.topics.exclude=%s", c.GetInclude(), c.GetExclude())
 	}
-	zones := v.addTable("RELAY ZONE\tWRITES\tWRITTEN\tAVG SIZE\tREADS\tREAD", 0)
+	writes := v.addTable("WRITTEN TO ZONE\tWRITES\tSIZE\tAVG SIZE", 0)
+	reads := v.addTable("READ FROM ZONE\tREADS\tSIZE", 0)
 	for _, z := range r.GetZones() {
-		zones.add(z.GetName(), z.GetFrames(), size(z.GetBytes()), size(z.GetBytes()/max(z.GetFrames(), 1)),
-			z.GetReads(), size(z.GetReadBytes()))
+		if z.GetFrames() > 0 {
+			writes.add(z.GetName(), z.GetFrames(), size(z.GetBytes()), size(z.GetBytes()/z.GetFrames()))
+		}
+		if z.GetReads() > 0 {
+			reads.add(z.GetName(), z.GetReads(), size(z.GetReadBytes()))
+		}
 	}
-	peers := v.addTable("PEER\tAVG READ\tFAILED READS\tSENT VIA BUCKET\tSENT INLINE", maxListed)
+	followers := v.addTable("TO FOLLOWER\tVIA BUCKET\tINLINE", maxListed)
+	leaders := v.addTable("FROM LEADER\tVIA BUCKET\tAVG READ\tFAILED READS", maxListed)
 	for _, p := range r.GetPeers() {
 		var inline []string
 		for _, reason := range slices.Sorted(maps.Keys(p.GetInlineBytes())) {
 			inline = append(inline, reason+" "+size(p.GetInlineBytes()[reason]))
 		}
-		if p.GetReads()+p.GetReadsFailed()+p.GetStoredBytes() > 0 || len(inline) > 0 {
-			peers.add(p.GetBrokerId(), p.GetMeanRead().AsDuration().Round(precision), p.GetReadsFailed(),
-				size(p.GetStoredBytes()),
-				cmp.Or(strings.Join(inline, "; "), "-"))
+		if p.GetStoredBytes() > 0 || len(inline) > 0 {
+			followers.add(p.GetBrokerId(), size(p.GetStoredBytes()), cmp.Or(strings.Join(inline, "; "), "-"))
+		}
+		if p.GetReads() > 0 {
+			leaders.add(p.GetBrokerId(), size(p.GetReadBytes()), p.GetMeanRead().AsDuration().Round(precision), p.GetReadsFailed())
+		} else if p.GetReadsFailed() > 0 {
+			leaders.add(p.GetBrokerId(), "-", "-", p.GetReadsFailed())
 		}
 	}
 	routes := v.addTable("RELAYED TOPIC\tPRODUCED\tREASON", maxListed)

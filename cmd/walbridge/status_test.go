@@ -68,10 +68,19 @@ func TestPrintStatus(t *testing.T) {
 			routes {topic: "clicks" relayed: true reason: "high volume" bytes_per_second: 20e6}
 			zones {name: "a" frames: 3 bytes: 307200 reads: 7 read_bytes: 20971520}
 			peers {broker_id: 3 stored_bytes: 52428800 reads_failed: 7
-			inline_bytes [{key: "store_timeout" value: 20480}, {key: "below_min_size" value: 100}]}}`, []string{
+			inline_bytes [{key: "upload_timeout" value: 20480}, {key: "below_min_size" value: 100}]}}`, []string{
 			"verdict unknown", "walbridge.topics.exclude=*-pii", "clicks 20.00 MB/s high volume", "50.0 MiB avoided",
-			"a 3 300.0 KiB 100.0 KiB 7 20.0 MiB", "3 0s 7 50.0 MiB below_min_size 100 bytes; store_timeout 20.0 KiB",
+			"a 3 300.0 KiB 100.0 KiB", "a 7 20.0 MiB", "3 - - 7", "3 50.0 MiB below_min_size 100 bytes; upload_timeout 20.0 KiB",
 		}},
+		{"minor cause", `relay {health {flows {traffic {replicated_bytes_per_second: 4e6 avoided_ratio: 0.98}
+			cause {detail: "direct by policy" bytes_per_second: 6e4}}}}`, []string{"98% ok for 1%: direct by policy"}},
+		{"selector", `relay {health {cross_az_price: 0.02} clients {selector_enabled: true
+			per_second {consumed_avoided: 12e6 consumed_cross_az: 3e5 unknown_zone: 1e6}}}`, []string{
+			"selector avoids 97% of 12.30 MB/s of cross-AZ consumption, $0.80 per hour",
+			"unknown zones transfer 1.00 MB/s -> set walbridge.subnets",
+		}},
+		{"upload", `frames_written: 1 gc {retention {seconds: 60}}`, []string{"uploaded 1 frames", "pool", "gc retention 1m0s"}},
+		{"GC halted without uploads", `gc {halt_reason: "superseded"}`, []string{"gc halted: superseded"}},
 		{"unknown prices", `relay {agent_connected: true savings {unknown_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"set relay.prices to a file with write_1000, read_gb"}},
 		{"free cross-AZ traffic", `relay {agent_connected: true savings {cross_az_free: true}}`,
@@ -87,6 +96,31 @@ func TestPrintStatus(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestStatusOmitsUnusedFeatures(t *testing.T) {
+	text := func(o statusOptions, source string) string {
+		var status walbridgev1.GetStatusResponse
+		require.NoError(t, prototext.Unmarshal([]byte(source), &status))
+		var out bytes.Buffer
+		require.NoError(t, o.print(&out, &status))
+		return strings.Join(strings.Fields(out.String()), " ")
+	}
+	follower := text(statusOptions{}, `gc {retention {seconds: 3600} zones {name: "a"}} relay {agent_connected: true
+		health {verdict: RELAY_VERDICT_IDLE direct_topics {topic: "tiny" bytes_per_second: 100 include: "[tiny]"}}
+		zones {name: "a" reads: 7 read_bytes: 20971520} zones {name: "b"} clients {per_second {unknown_zone: 1}}
+		peers {broker_id: 2 reads: 7 read_bytes: 20971520 mean_read {nanos: 5000000}} peers {broker_id: 3}}`)
+	require.Contains(t, follower, "FAILED READS 2 20.0 MiB 5ms 0")
+	require.NotRegexp(t, "upload|writers|pool|quorum|retention|selector|subnets|avoided|savings|0 bytes|tiny", follower)
+
+	require.Equal(t, "verdict disabled: no broker runs the relay with a daemon "+
+		"selector avoids 100% of 2.00 MB/s of cross-AZ consumption", text(statusOptions{cluster: true},
+		`relay {health {verdict: RELAY_VERDICT_DISABLED} clients {selector_enabled: true per_second {consumed_avoided: 2e6}}}`))
+}
+
+func TestStatusUsage(t *testing.T) {
+	expect(t, exitUsage, "must be positive", "status", "--timeout", "0")
+	expect(t, exitUsage, "1 to 65535", "status", "--cluster", "--bootstrap-server", "a:9092,b:99999")
 }
 
 func TestWatch(t *testing.T) {

@@ -17,7 +17,7 @@ groups:
 
       - alert: WalbridgeHighInlineRatio
         expr: |
-          sum(rate(walbridge_relay_record_bytes_total{reason=~"store_timeout|upload_timeout|store_unavailable|read_failed|buffer_full|parse_error"}[10m]))
+          sum(rate(walbridge_relay_record_bytes_total{reason=~"upload_timeout|store_unavailable|read_failed|buffer_full"}[10m]))
             > 0.1 * sum(rate(walbridge_relay_record_bytes_total[10m]))
         for: 15m
         labels: {severity: warning}

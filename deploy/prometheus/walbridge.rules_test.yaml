@@ -9,7 +9,7 @@ tests:
       - {series: 'walbridge_quorum_breaker_open{instance="a", zone="zone-a"}', values: '1x120'}
       - {series: 'walbridge_quorum_breaker_open{instance="a", zone="zone-b"}', values: '0x120'}
       - {series: 'walbridge_relay_record_bytes_total{path="store"}', values: '0+48000x120'}
-      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="store_timeout"}', values: '0+12000x120'}
+      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="store_unavailable"}', values: '0+12000x120'}
       - {series: 'walbridge_relay_replicated_bytes_total{instance="a"}', values: '0+1000x120'}
       - {series: 'walbridge_relay_cross_az_bytes_total{instance="a"}', values: '0+10x80 1800+1000x39'}
       - {series: 'walbridge_relay_replicated_bytes_total{instance="b"}', values: '0+1000x120'}
@@ -137,7 +137,7 @@ tests:
       - {series: 'up{job="walbridge", instance="a"}', values: '1 0 0 0 1x116'}
       - {series: 'walbridge_relay_failing{instance="b"}', values: '0 1 1 1 0x116'}
       - {series: 'walbridge_relay_record_bytes_total{path="store"}', values: '0+60000x120'}
-      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="store_timeout"}', values: '0+600x120'}
+      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="store_unavailable"}', values: '0+600x120'}
       - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="below_min_size"}', values: '0+60000x120'}
       - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="catch_up"}', values: '0+60000x120'}
     alert_rule_test:

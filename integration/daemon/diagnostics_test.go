@@ -20,7 +20,7 @@ func TestStatus(t *testing.T) {
 	d := startDaemon(t, "combine: {max_frames_per_object: 1}\n")
 	status := statusCommand(d.Target())
 	t.Run("text", func(t *testing.T) {
-		status.expect(t, 0, "zone-a  healthy", "pool", "writers", "in flight", "quorum", "2 of 3 zones")
+		require.NotContains(t, status.expect(t, 0, "zone-a  healthy"), "in flight", "the upload is not in use")
 	})
 	t.Run("JSON", func(t *testing.T) {
 		var report struct {
@@ -33,6 +33,7 @@ func TestStatus(t *testing.T) {
 	})
 	t.Run("bucket lost and replaced", func(t *testing.T) {
 		startUploads(t, d)
+		status.await(t, 0, "pool", "writers", "in flight", "quorum", "2 of 3 zones")
 		loseBucket(t, d, "zone-c")
 		status.await(t, 1, "zone-c", "down", "directory does not exist")
 		require.NoError(t, file.Init(d.ZoneDir("zone-c")))
@@ -49,7 +50,7 @@ func TestDoctor(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(doctor.with("--output", "json").expect(t, 0)), &findings))
 	require.NotEmpty(t, findings)
 	for _, f := range findings {
-		require.True(t, f.Verdict == "ok" || f.Remedy != "", "finding has no remedy: %+v", f)
+		require.True(t, f.Verdict == "ok" || f.Verdict == "skipped" || f.Remedy != "", "finding has no remedy: %+v", f)
 	}
 
 	stopDaemon(t, d)

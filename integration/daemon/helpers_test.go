@@ -86,8 +86,12 @@ type command []string
 func statusCommand(target string) command {
 	return command{"status", "--target", target, "--timeout", "30s"}
 }
-func doctorCommand(d *daemon.Daemon) command { return command{"doctor", "--config", d.ConfigFile()} }
-func serveCommand(d *daemon.Daemon) command  { return command{"serve", "--config", d.ConfigFile()} }
+
+func doctorCommand(d *daemon.Daemon) command {
+	return command{"doctor", "--verbose", "--config", d.ConfigFile()}
+}
+
+func serveCommand(d *daemon.Daemon) command { return command{"serve", "--config", d.ConfigFile()} }
 
 func (c command) with(args ...string) command { return slices.Concat(c, args) }
 

@@ -61,7 +61,7 @@ func TestPackage(t *testing.T) {
 	t.Run("agent version matches daemon", func(t *testing.T) {
 		// The exit code is 1 because the daemon is not running.
 		absent := fixture.TempFile(t, `{listen: "unix:///nonexistent", zones: [{name: a, url: "file:///nonexistent"}]}`)
-		out, _ := exec.CommandContext(t.Context(), binary, "doctor", "--config", absent,
+		out, _ := exec.CommandContext(t.Context(), binary, "doctor", "--verbose", "--config", absent,
 			"--agent", root+"/usr/share/walbridge/walbridge-agent.jar").CombinedOutput()
 		require.Contains(t, string(out), documentedVersion(t)+", matching the daemon")
 	})

@@ -173,7 +173,7 @@ func TestPointersNeverReachClients(t *testing.T) {
 			return string(out)
 		}
 		require.Contains(t, status(reader, "secret"), "grant Describe on the cluster")
-		awaitProblem(t, c.Zones[0], 3, health.NoAgent)
+		awaitProblem(t, c.Zones[0], 3, health.NoDaemon, "the broker does not run the agent")
 		require.Regexp(t, "broker 3 leads are not included: it does not run the agent", status(fixture.User, fixture.Password))
 	})
 	w.verify(t)

@@ -135,7 +135,7 @@ func sampleSavings(t *testing.T, w workload) (s savingsSample) {
 }
 
 // requireHealthy requires a healthy status without a cooldown. Outside the soak tier, it tolerates one effect of a
-// busy host: a failing verdict due only to timeouts or a slow route change.
+// busy host: a failing verdict due only to timeouts.
 func (c cluster) requireHealthy(t *testing.T, status *walbridgev1.GetStatusResponse) {
 	t.Helper()
 	hasCooldown := slices.ContainsFunc(status.GetRelay().GetPeers(), func(p *walbridgev1.RelayPeer) bool {
@@ -148,7 +148,7 @@ func (c cluster) requireHealthy(t *testing.T, status *walbridgev1.GetStatusRespo
 	require.False(t, hasCooldown, "a follower has fallen back: %v", status)
 	problems := status.GetRelay().GetHealth().GetProblems()
 	require.NotEmpty(t, problems, "%v", status)
-	delays := []health.Reason{"store_timeout", "upload_timeout", "read_failed", health.StoreUnavailable, health.NotMoved}
+	delays := []health.Reason{health.UploadTimeout, health.ReadFailed, health.StoreUnavailable}
 	for _, p := range problems {
 		require.Contains(t, delays, health.Reason(p.GetCause().GetReason()), "%v", status)
 	}

@@ -136,13 +136,13 @@ func TestStatusMatchesTraffic(t *testing.T) {
 		delete(third.Broker.Properties, "broker.rack")
 		restartThird(t, config)
 		require.NoError(t, third.Broker.Start(ctx))
-		awaitProblem(t, first, 3, health.NoRack)
+		awaitProblem(t, first, 3, health.Misconfigured, "broker.rack is not set on the follower")
 		resume := c.drain(t) // AwaitInSync elects the preferred leaders.
 		require.NoError(t, c.AwaitInSync(ctx, "bulk"))
 		require.NoError(t, c.AwaitInSync(ctx, "audit"))
 		resume()
 		c.compareTraffic(t)
-		awaitProblem(t, third, 1, health.NoRack)
+		awaitProblem(t, third, 1, health.Misconfigured, "broker.rack is not set on the leader")
 	})
 }
 
@@ -290,7 +290,7 @@ func awaitProblem(t *testing.T, z *testbed.Zone, follower int32, reason health.R
 func runDoctor(t *testing.T, z *testbed.Zone) (string, error) {
 	var out []byte
 	err := z.Host().Do(func() (err error) {
-		out, err = z.Daemon.Run(t.Context(), "doctor")
+		out, err = z.Daemon.Run(t.Context(), "doctor", "--verbose")
 		return err
 	})
 	return string(out), err

@@ -145,7 +145,8 @@ func TestRelaySession(t *testing.T) {
 func TestRelayAttributesTraffic(t *testing.T) {
 	withRelay(t, func(t *testing.T, f relayFixture) {
 		for want, state := range map[string]*walbridgev1.FollowerState{
-			"not_moved": {}, "no_agent": nil, "no_daemon": {Reason: "no_daemon"}, "slow": {Reason: "from a future release"},
+			"catch_up: the follower is catching up": {}, "no_daemon: the broker does not run the agent": nil,
+			"no_daemon: the broker cannot reach": {Reason: "no_daemon"}, "slow: ": {Reason: "from a future release"},
 		} {
 			for range 12 {
 				report := f.Report(&walbridgev1.FollowerTraffic{
@@ -157,7 +158,19 @@ func TestRelayAttributesTraffic(t *testing.T) {
 			}
 			health := f.status(t).GetRelay().GetHealth()
 			require.InDelta(t, 0.75, health.GetTraffic().GetAvoidedRatio(), 1e-9)
-			require.Equal(t, want, health.GetProblems()[0].GetCause().GetReason())
+			cause := health.GetFlows()[0].GetCause()
+			require.Contains(t, cause.GetReason()+": "+cause.GetDetail(), want)
+			require.Equal(t, cause.GetReason() != "catch_up", len(health.GetProblems()) == 1, want)
 		}
+	})
+}
+
+func TestRelayReturnsClientTraffic(t *testing.T) {
+	withRelay(t, func(t *testing.T, f relayFixture) {
+		report := f.Report()
+		report.Clients = &walbridgev1.ClientTraffic{SelectorEnabled: true, Total: &walbridgev1.ClientBytes{ConsumedAvoided: 7}}
+		require.NoError(t, f.session.Send(report))
+		time.Sleep(time.Second)
+		require.EqualExportedValues(t, report.Clients, f.status(t).GetRelay().GetClients())
 	})
 }

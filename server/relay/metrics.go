@@ -1,11 +1,10 @@
 package relay
 
 import (
-	"slices"
 	"strconv"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/walbridge/walbridge/server/relay/health"
 )
@@ -14,14 +13,9 @@ var (
 	recordBytesDesc = prometheus.NewDesc("walbridge_relay_record_bytes_total",
 		"Record bytes sent to followers on the relayed route, by path (store or inline) and, if inline, by reason.",
 		[]string{"path", "reason"}, nil)
-	latencyDesc = prometheus.NewDesc("walbridge_relay_store_seconds",
-		"Latency of the relay's copies and fetches, by op: write or read.", []string{"op"}, nil)
-	readsDesc = prometheus.NewDesc("walbridge_relay_reads_total",
-		"Successful bucket reads of other leaders' batches (ok), and fetches with a failed read (failed).",
-		[]string{"result"}, nil)
-	readAuthFailuresDesc = prometheus.NewDesc("walbridge_relay_read_authentication_failures_total",
-		"Fetches that failed because a bucket returned corrupt, modified or replaced records.", nil, nil)
-
+	clientDesc = prometheus.NewDesc("walbridge_client_bytes_total",
+		"Record bytes of this broker's clients, by path: produced_cross_az, consumed_cross_az, consumed_avoided or unknown_zone.",
+		[]string{"path"}, nil)
 	failingDesc = prometheus.NewDesc("walbridge_relay_failing",
 		"1 if failures caused cross-AZ replication in three of the last ten seconds, or a routing property is invalid.",
 		nil, nil)
@@ -37,39 +31,21 @@ var (
 		[]string{"reason"}, nil)
 )
 
-// Describe implements prometheus.Collector.
-func (s *stats) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{recordBytesDesc, latencyDesc, readsDesc, readAuthFailuresDesc} {
-		ch <- desc
-	}
-}
-
-// Collect implements prometheus.Collector. Counters start at zero, because rate() ignores the first value of a series.
-// Counters with a reason label therefore have no peer label: peers are not known in advance.
-func (s *stats) Collect(ch chan<- prometheus.Metric) {
-	counter := func(desc *prometheus.Desc, n uint64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(n), labels...)
-	}
-	total := peerStats{inlineBytes: map[string]uint64{}}
-	for _, p := range s.snapshot() {
-		total.storedBytes += p.storedBytes
-		for reason, n := range p.inlineBytes {
-			total.inlineBytes[reason] += n
-		}
-		total.reads.requests += p.reads.requests
-		total.readFailures += p.readFailures
-		total.readLatency.merge(p.readLatency)
-	}
-	counter(recordBytesDesc, total.storedBytes, "store", "")
-	for _, reason := range health.Inline {
-		counter(recordBytesDesc, total.inlineBytes[string(reason)], "inline", string(reason))
-	}
-	counter(readsDesc, total.reads.requests, "ok")
-	counter(readsDesc, total.readFailures, "failed")
-	counter(readAuthFailuresDesc, s.readAuthFailures.Load())
-	writes := s.writes()
-	writes.collect(ch, "write")
-	total.readLatency.collect(ch, "read")
+func (r *Relay) registerMetrics() {
+	r.opts.Registerer.MustRegister(trafficCollector{r})
+	auto := promauto.With(r.opts.Registerer)
+	r.latency = auto.NewHistogramVec(prometheus.HistogramOpts{
+		Name: "walbridge_relay_store_seconds", Help: "Latency of the relay's copies and fetches, by op: write or read.",
+		Buckets: prometheus.ExponentialBucketsRange(0.0005, 1, 20),
+	}, []string{"op"})
+	r.authFailures = auto.NewCounter(prometheus.CounterOpts{
+		Name: "walbridge_relay_read_authentication_failures_total",
+		Help: "Fetches that failed because a bucket returned corrupt, modified or replaced records.",
+	})
+	r.savings.dollars = auto.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "walbridge_relay_saved_dollars_per_hour",
+		Help: "Net savings rate over the last minute. Absent if a price is unknown; see relay.prices.",
+	}, nil)
 }
 
 // trafficCollector exports the traffic counters and the health that `walbridge status` reports.
@@ -77,70 +53,37 @@ type trafficCollector struct{ *Relay }
 
 // Describe implements prometheus.Collector.
 func (trafficCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{failingDesc, agentDesc, replicatedDesc, crossAZDesc, directDesc} {
+	for _, desc := range []*prometheus.Desc{
+		recordBytesDesc, clientDesc, failingDesc, agentDesc, replicatedDesc, crossAZDesc, directDesc,
+	} {
 		ch <- desc
 	}
 }
 
-// Collect implements prometheus.Collector.
+// Collect implements prometheus.Collector. Counters start at zero, because rate() ignores the first value of a series.
+// Counters with a reason label therefore have no follower label: followers are not known in advance.
 func (c trafficCollector) Collect(ch chan<- prometheus.Metric) {
-	value := map[bool]float64{true: 1}
+	count := func(desc *prometheus.Desc, n float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, n, labels...)
+	}
+	o, value := c.observe(), map[bool]float64{true: 1}
 	ch <- prometheus.MustNewConstMetric(failingDesc, prometheus.GaugeValue, value[c.traffic.isFailing.Load()])
-	ch <- prometheus.MustNewConstMetric(agentDesc, prometheus.GaugeValue, value[c.metadata.Load() != nil])
-	c.traffic.mu.Lock()
-	defer c.traffic.mu.Unlock()
-	for id, f := range c.traffic.flows {
-		follower := strconv.Itoa(int(id))
-		ch <- prometheus.MustNewConstMetric(replicatedDesc, prometheus.CounterValue, float64(f.Replicated), follower)
-		ch <- prometheus.MustNewConstMetric(crossAZDesc, prometheus.CounterValue, float64(f.CrossAZ), follower)
+	ch <- prometheus.MustNewConstMetric(agentDesc, prometheus.GaugeValue, value[o.AgentConnected])
+	for _, f := range o.Flows {
+		count(replicatedDesc, float64(f.Replicated), strconv.Itoa(int(f.Follower)))
+		count(crossAZDesc, float64(f.CrossAZ), strconv.Itoa(int(f.Follower)))
+	}
+	total := c.traffic.total()
+	count(recordBytesDesc, float64(total.sum(pathStore)), string(pathStore), "")
+	for _, reason := range health.Inline {
+		count(recordBytesDesc, float64(total[counter{pathInline, reason}]), string(pathInline), string(reason))
 	}
 	for reason := range health.Reasons() {
-		var n uint64
-		for _, f := range c.traffic.flows {
-			n += f.directBytes[reason]
-		}
-		ch <- prometheus.MustNewConstMetric(directDesc, prometheus.CounterValue, float64(n), string(reason))
+		count(directDesc, float64(total[counter{pathDirect, reason}]), string(reason))
 	}
-}
-
-const latencyBuckets = 20
-
-// latencyBounds holds the histogram's upper bounds in seconds.
-var latencyBounds = prometheus.ExponentialBucketsRange(0.0005, 1, latencyBuckets)
-
-// histogram is a mergeable latency histogram. The status reports the mean for each peer; the Prometheus metric
-// merges the histograms of all peers.
-type histogram struct {
-	count   uint64
-	sum     time.Duration
-	buckets [latencyBuckets + 1]uint64 // not cumulative; the last one is +Inf
-}
-
-func (h *histogram) observe(d time.Duration) {
-	i, _ := slices.BinarySearch(latencyBounds, d.Seconds())
-	h.buckets[i]++
-	h.count++
-	h.sum += d
-}
-
-func (h *histogram) merge(other histogram) {
-	for i, n := range other.buckets {
-		h.buckets[i] += n
-	}
-	h.count += other.count
-	h.sum += other.sum
-}
-
-func (h *histogram) mean() time.Duration { return h.sum / time.Duration(max(h.count, 1)) }
-
-func (h *histogram) collect(ch chan<- prometheus.Metric, op string) {
-	if h.count == 0 {
-		return
-	}
-	cumulative, n := map[float64]uint64{}, uint64(0)
-	for i, bound := range latencyBounds {
-		n += h.buckets[i]
-		cumulative[bound] = n
-	}
-	ch <- prometheus.MustNewConstHistogram(latencyDesc, h.count, h.sum.Seconds(), cumulative, op)
+	clients := c.clients.Load().GetTotal()
+	count(clientDesc, clients.GetProducedCrossAz(), "produced_cross_az")
+	count(clientDesc, clients.GetConsumedCrossAz(), "consumed_cross_az")
+	count(clientDesc, clients.GetConsumedAvoided(), "consumed_avoided")
+	count(clientDesc, clients.GetUnknownZone(), "unknown_zone")
 }

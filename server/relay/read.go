@@ -32,13 +32,13 @@ func (r *Relay) Read(ctx context.Context, pointers []pointer.Pointer) (*buffer.B
 	start, leader := r.markActive(), pointers[0].Object.ID.Broker
 	reads := r.opts.Policy.Coalescing().Reads(pointers)
 	records, err := r.reader.fetch(ctx, pointers, reads)
+	r.stats.addFetch(leader, reads, time.Since(start), err)
 	if err == nil {
-		r.stats.addReads(leader, reads, time.Since(start))
+		r.latency.WithLabelValues("read").Observe(time.Since(start).Seconds())
 		return records, nil
 	}
-	r.stats.withPeer(leader, func(p *peerStats) { p.readFailures++ })
 	if errors.Is(err, frame.ErrAuthentication) {
-		r.stats.readAuthFailures.Add(1)
+		r.authFailures.Inc()
 		r.opts.Logger.Warn("relay: stored records failed authentication; requesting them inline", "leader", leader, "err", err)
 	} else {
 		r.opts.Logger.Warn("relay: bucket read failed; requesting the records inline", "leader", leader, "err", err)

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/walbridge/walbridge/backends"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/buffer"
@@ -53,8 +53,13 @@ type Relay struct {
 	savings savings
 	traffic traffic
 
+	latency      *prometheus.HistogramVec
+	authFailures prometheus.Counter
+
 	metadata atomic.Pointer[metadata]
-	store    atomic.Pointer[batchstore.Store]
+	// clients is from the agent's latest request. It outlasts the session, because it has counters.
+	clients atomic.Pointer[walbridgev1.ClientTraffic]
+	store   atomic.Pointer[batchstore.Store]
 	// activeAt is when the last write or read began, in Unix nanoseconds.
 	activeAt atomic.Int64
 	// changed makes the session send a response.
@@ -71,8 +76,7 @@ func New(opts Options) *Relay {
 	}
 	r.markNeeded = sync.OnceFunc(func() { close(r.needed) })
 	r.router.logger, r.router.policy, r.reader = opts.Logger, opts.Policy, newReader(opts, &r.stats, r.memory)
-	opts.Registerer.MustRegister(&r.stats, trafficCollector{r})
-	r.savings.dollars = promauto.With(opts.Registerer).NewGaugeVec(savingsOpts, nil)
+	r.registerMetrics()
 	return r
 }
 
@@ -117,6 +121,7 @@ func (r *Relay) Write(sections []batchstore.Section) ([]pointer.Pointer, health.
 	pointers, reason := s.Write(sections)
 	if reason == "" {
 		r.stats.addWrite(time.Since(start))
+		r.latency.WithLabelValues("write").Observe(time.Since(start).Seconds())
 	}
 	if s.InlineReason() != before {
 		r.notify()

@@ -162,7 +162,7 @@ func (r *router) status(now time.Time) []*walbridgev1.TopicRoute {
 		routes = append(routes, &walbridgev1.TopicRoute{
 			Topic: t.GetName(), Relayed: route.Relayed, Reason: route.Reason, Remedy: route.Remedy,
 			BytesPerSecond: float64(int64(route.Rate)), DirectPartitions: uint32(route.DirectPartitions),
-			Selectable: route.Selectable,
+			Selectable: route.Selectable, Rule: t.GetRule(),
 		})
 	}
 	slices.SortStableFunc(routes, func(a, b *walbridgev1.TopicRoute) int {

@@ -32,11 +32,6 @@ type usageSample struct {
 	usage cost.Usage
 }
 
-var savingsOpts = prometheus.GaugeOpts{
-	Name: "walbridge_relay_saved_dollars_per_hour",
-	Help: "Net savings rate over the last minute. Absent if a price is unknown; see relay.prices.",
-}
-
 // perHour returns the savings rate since the oldest sample, in dollars per hour.
 func (s *savings) perHour(prices cost.Prices, now usageSample) float64 {
 	s.mu.Lock()
@@ -74,9 +69,7 @@ func (r *Relay) measureSavings(ctx context.Context) {
 
 func (r *Relay) sampleUsage() usageSample {
 	u := usageSample{at: time.Now()}
-	for _, p := range r.stats.snapshot() {
-		u.usage[cost.CrossZone] -= float64(p.avoidedBytes())
-	}
+	u.usage[cost.CrossZone] = -float64(r.traffic.total().avoided())
 	for zone := range r.reader.buckets {
 		reads := r.stats.readsFrom(zone)
 		u.usage[cost.Reads] += float64(reads.requests)
@@ -95,11 +88,8 @@ func (r *Relay) sampleUsage() usageSample {
 	return u
 }
 
-func (r *Relay) savingsStatus(peers map[int32]peerStats) *walbridgev1.RelaySavings {
-	s := &walbridgev1.RelaySavings{}
-	for _, p := range peers {
-		s.AvoidedBytes += p.avoidedBytes()
-	}
+func (r *Relay) savingsStatus() *walbridgev1.RelaySavings {
+	s := &walbridgev1.RelaySavings{AvoidedBytes: r.traffic.total().avoided()}
 	if crossAZ, ok := r.opts.Prices[cost.CrossZone]; ok && crossAZ.USD == 0 {
 		s.CrossAzFree = true
 		return s

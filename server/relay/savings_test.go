@@ -32,9 +32,9 @@ func TestTopicsAreBounded(t *testing.T) {
 	var r Relay
 	const extra = 5
 	for i := range maxTopics + extra {
-		r.stats.addServed(&walbridgev1.FollowerTraffic{Topics: []*walbridgev1.ServedTopic{
+		r.traffic.addTopics([]*walbridgev1.ServedTopic{
 			{TopicId: []byte{1, byte(i), byte(i >> 8)}, InlineBytes: map[string]uint64{"catch_up": 7}},
-		}})
+		})
 	}
 	all := r.Topics()
 	require.Len(t, all, maxTopics+1)

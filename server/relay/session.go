@@ -117,6 +117,7 @@ func (r *Relay) receive(stream walbridgev1.RelayService_SessionServer) error {
 		}
 		md = &metadata{m.GetEnabled(), m.GetRacks()[r.opts.BrokerID], m.GetRacks(), m.GetRoutingConfig()}
 		r.metadata.Store(md)
+		r.clients.Store(m.GetClients())
 		r.recordServed(md, m.GetFollowers())
 		if report := m.GetTraffic(); report != nil {
 			r.markNeeded()

@@ -16,37 +16,42 @@ import (
 
 // Status returns a snapshot of the relay's health, peers, buckets, routes and savings.
 func (r *Relay) Status() *walbridgev1.RelayStatus {
-	writes := r.stats.writes()
-	s := &walbridgev1.RelayStatus{Routes: r.router.status(time.Now()), MeanWrite: durationpb.New(writes.mean())}
-	peers := r.stats.snapshot()
-	s.Savings = r.savingsStatus(peers)
+	leaders, meanWrite := r.stats.snapshot()
+	s := &walbridgev1.RelayStatus{
+		Routes: r.router.status(time.Now()), MeanWrite: durationpb.New(meanWrite), Savings: r.savingsStatus(),
+	}
 	o := r.observe()
 	s.AgentConnected, s.Enabled, s.Health = o.AgentConnected, o.Enabled, health.Assess(o)
 	s.Health.DollarsPerHour, s.Health.Producers = s.Savings.DollarsPerHour, r.router.producers(time.Now())
-	md := r.metadata.Load()
+	md, peers := r.metadata.Load(), slices.Collect(maps.Keys(leaders))
+	for _, f := range o.Flows {
+		peers = append(peers, f.Follower)
+	}
 	if md != nil {
-		s.RoutingConfig, s.Sizing = md.routingConfig, r.sizing(md)
+		s.RoutingConfig, s.Sizing, s.Clients = md.routingConfig, r.sizing(md), r.clients.Load()
 		for id := range md.racks {
-			if _, known := peers[id]; !known && id != r.opts.BrokerID {
-				peers[id] = peerStats{}
+			if id != r.opts.BrokerID {
+				peers = append(peers, id)
 			}
 		}
 	}
 	s.Health.DirectTopics = health.DirectTopics(o.Flows, s.Routes, s.RoutingConfig.GetInclude())
 	if _, isKnown := r.opts.Prices[cost.CrossZone]; isKnown {
+		s.Health.CrossAzPrice = new(r.opts.Prices.Dollars(cost.Usage{cost.CrossZone: 1 << 30}))
 		for _, t := range s.Health.DirectTopics {
 			t.DollarsPerMonth = new(r.opts.Prices.Dollars(cost.Usage{cost.CrossZone: t.BytesPerSecond * month.Seconds()}))
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(peers)) {
-		p := peers[id]
+	slices.Sort(peers)
+	for _, id := range slices.Compact(peers) {
+		l := leaders[id]
 		peer := &walbridgev1.RelayPeer{
-			BrokerId: id, StoredBytes: p.storedBytes, InlineBytes: p.inlineBytes, Reads: p.reads.requests,
-			ReadBytes: p.reads.bytes, ReadsFailed: p.readFailures, MeanRead: durationpb.New(p.readLatency.mean()),
+			BrokerId: id, Reads: l.reads.requests, ReadBytes: l.reads.bytes, ReadsFailed: l.failures,
+			MeanRead: durationpb.New(l.latency.value()),
 		}
+		r.traffic.describe(peer, md != nil)
 		if md != nil {
 			peer.Rack = md.racks[id]
-			r.traffic.describe(peer)
 			if md.isSameRack(id) {
 				peer.FallbackReason = "both brokers are in the same rack"
 			}

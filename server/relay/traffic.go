@@ -3,6 +3,7 @@ package relay
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"slices"
 	"strings"
 	"sync"
@@ -14,29 +15,82 @@ import (
 	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
-// traffic collects the samples from which package health derives the verdict. The zero value is ready for concurrent
-// use.
+// maxTopics bounds the per-topic counters. Further topics are aggregated under an empty id.
+const maxTopics = 10_000
+
+// path is how bytes reach a follower. The values appear in metric labels.
+type path string
+
+const (
+	pathStore   path = "store"
+	pathPointer path = "pointer"
+	pathInline  path = "inline"
+	pathDirect  path = "direct"
+)
+
+// counter identifies a byte count. Only the inline and direct paths have a reason.
+type counter struct {
+	path   path
+	reason health.Reason
+}
+
+// counters holds bytes since startup. The status, the savings and the metrics are all derived from it.
+type counters map[counter]uint64
+
+func (c counters) sum(paths ...path) (bytes uint64) {
+	for key, n := range c {
+		if slices.Contains(paths, key.path) {
+			bytes += n
+		}
+	}
+	return bytes
+}
+
+func (c counters) replicated() uint64 { return c.sum(pathStore, pathInline, pathDirect) }
+func (c counters) crossAZ() uint64    { return c.sum(pathPointer, pathInline, pathDirect) }
+func (c counters) avoided() uint64    { return c.replicated() - min(c.crossAZ(), c.replicated()) }
+
+// traffic counts what the followers fetch from this broker. The zero value is ready for concurrent use.
 type traffic struct {
 	isFailing atomic.Bool
 
-	mu    sync.Mutex
-	flows map[int32]*flow // by follower; those in the same rack are omitted
+	mu     sync.Mutex
+	flows  map[int32]*flow       // by follower; those in the same rack are omitted
+	topics map[string]topicBytes // by id
+}
+
+type topicBytes struct {
+	name           string
+	stored, inline uint64
 }
 
 // flow is the traffic to one follower.
 type flow struct {
-	health.Flow
-	current     health.Sample
-	directBytes map[health.Reason]uint64 // since startup
+	follower int32
+	bytes    counters
+	// samples and current are the recent traffic, from which package health derives the verdict.
+	samples []health.Sample
+	current health.Sample
 	// fetchers and blocked are from the agent's latest request. blocked is set if all fetches are direct.
 	fetchers uint32
 	blocked  health.Cause
 }
 
-func (f *flow) add(replicated, crossAZ uint64) {
-	f.Replicated, f.CrossAZ = f.Replicated+replicated, f.CrossAZ+crossAZ
-	f.current.Replicated += int64(replicated)
-	f.current.CrossAZ += int64(crossAZ)
+// add counts bytes in the totals and in the current sample. The topic is empty unless they were fetched directly.
+func (f *flow) add(p path, cause health.Cause, topic string, bytes uint64) {
+	f.bytes[counter{p, cause.Reason}] += bytes
+	if p != pathPointer {
+		f.current.Replicated += int64(bytes)
+	}
+	if p != pathStore {
+		f.current.CrossAZ += int64(bytes)
+	}
+	if p == pathStore || p == pathInline && !cause.Reason.IsFault() {
+		f.current.Relayed += int64(bytes)
+	}
+	if cause.Reason != "" {
+		f.current.Add(cause, topic, int64(bytes))
+	}
 }
 
 // recordServed attributes the bytes in a request from the agent to their causes.
@@ -55,15 +109,47 @@ func (r *Relay) recordServed(md *metadata, followers []*walbridgev1.FollowerTraf
 		if md.isSameRack(id) {
 			continue
 		}
-		r.stats.addServed(served)
+		r.traffic.addTopics(served.GetTopics())
 		r.informStore(served)
 		if r.traffic.flows[id] == nil {
-			r.traffic.flows[id] = &flow{
-				Flow: health.Flow{Leader: r.opts.BrokerID, Follower: id}, directBytes: map[health.Reason]uint64{},
-			}
+			r.traffic.flows[id] = &flow{follower: id, bytes: counters{}}
 		}
 		r.traffic.flows[id].record(served, blockedCause(md, served), table)
 	}
+}
+
+// addTopics counts the records that were fetched on the relayed route. The caller holds mu.
+func (t *traffic) addTopics(served []*walbridgev1.ServedTopic) {
+	if t.topics == nil {
+		t.topics = map[string]topicBytes{}
+	}
+	for _, s := range served {
+		if s.GetStoredBytes() == 0 && len(s.GetInlineBytes()) == 0 {
+			continue
+		}
+		id, name := string(s.GetTopicId()), s.GetName()
+		if _, known := t.topics[id]; !known && len(t.topics) >= maxTopics {
+			id, name = "", ""
+		}
+		topic := topicBytes{name, t.topics[id].stored + s.GetStoredBytes(), t.topics[id].inline}
+		for _, bytes := range s.GetInlineBytes() {
+			topic.inline += bytes
+		}
+		t.topics[id] = topic
+	}
+}
+
+// Topics returns the bytes that followers fetched from each topic on the relayed route, in unspecified order.
+func (r *Relay) Topics() (all []*walbridgev1.RelayTopic) {
+	r.traffic.mu.Lock()
+	defer r.traffic.mu.Unlock()
+	for id, t := range r.traffic.topics {
+		all = append(all, &walbridgev1.RelayTopic{
+			TopicId: base64.RawURLEncoding.EncodeToString([]byte(id)), Name: t.name,
+			StoredBytes: t.stored, InlineBytes: t.inline,
+		})
+	}
+	return all
 }
 
 // informStore passes a follower's round trips and read failures to the store.
@@ -86,11 +172,13 @@ func (r *Relay) informStore(served *walbridgev1.FollowerTraffic) {
 func blockedCause(md *metadata, served *walbridgev1.FollowerTraffic) health.Cause {
 	switch state := served.GetState(); {
 	case state == nil && md.enabled:
-		return health.Cause{Reason: health.NoAgent}
+		return health.Cause{Reason: health.NoDaemon, Detail: "the broker does not run the agent"}
 	case state == nil || state.GetReason() == string(health.Disabled):
 		return health.Cause{Reason: health.Disabled}
+	case md.rack == "":
+		return health.Cause{Reason: health.Misconfigured, Detail: "broker.rack is not set on the leader"}
 	case !md.isCrossAZ(served.GetBrokerId()):
-		return health.Cause{Reason: health.NoRack}
+		return health.Cause{Reason: health.Misconfigured, Detail: "broker.rack is not set on the follower"}
 	case state.GetReason() != "":
 		return health.Cause{Reason: health.Parse(state.GetReason(), health.Slow), Detail: state.GetDetail()}
 	}
@@ -99,25 +187,17 @@ func blockedCause(md *metadata, served *walbridgev1.FollowerTraffic) health.Caus
 
 func (f *flow) record(served *walbridgev1.FollowerTraffic, blocked health.Cause, table *routingTable) {
 	f.fetchers, f.blocked = served.GetFetchers(), blocked
-	f.add(0, served.GetPointerBytes())
+	f.add(pathPointer, health.Cause{}, "", served.GetPointerBytes())
 	if blocked.Reason != "" && !blocked.Reason.IsCooldown() { // It is a fault even if no records are produced.
 		f.current.Add(blocked, "", 0)
 	}
 	for _, t := range served.GetTopics() {
-		f.add(t.GetStoredBytes(), 0)
-		f.current.Relayed += int64(t.GetStoredBytes())
+		f.add(pathStore, health.Cause{}, "", t.GetStoredBytes())
 		for name, bytes := range t.GetInlineBytes() {
-			reason := health.Parse(name, health.StoreTimeout)
-			f.add(bytes, bytes)
-			if f.current.Add(health.Cause{Reason: reason}, "", int64(bytes)); !reason.IsFault() {
-				f.current.Relayed += int64(bytes)
-			}
+			f.add(pathInline, health.Cause{Reason: health.Parse(name, health.StoreUnavailable)}, "", bytes)
 		}
 		if bytes := t.GetDirectBytes(); bytes > 0 {
-			cause := f.directCause(t, table)
-			f.add(bytes, bytes)
-			f.current.Add(cause, t.GetName(), int64(bytes))
-			f.directBytes[cause.Reason] += bytes
+			f.add(pathDirect, f.directCause(t, table), t.GetName(), bytes)
 		}
 	}
 }
@@ -130,12 +210,10 @@ func (f *flow) directCause(t *walbridgev1.ServedTopic, table *routingTable) heal
 	// Internal topics are never relayed, and a cooldown affects only the topics that are.
 	case f.blocked.Reason != "" && !strings.HasPrefix(t.GetName(), "__") && (isRelayed || !f.blocked.Reason.IsCooldown()):
 		return f.blocked
-	case table.lagging[laggingKey{id, f.Follower}]:
-		return health.Cause{Reason: health.CatchUp}
-	case !isRelayed || table.topics[id].DirectPartitions > 0:
+	case !table.lagging[laggingKey{id, f.follower}] && (!isRelayed || table.topics[id].DirectPartitions > 0):
 		return health.Cause{Reason: health.Policy}
 	}
-	return health.Cause{Reason: health.NotMoved}
+	return health.Cause{Reason: health.CatchUp}
 }
 
 // endSample starts a new sample of every flow.
@@ -143,16 +221,39 @@ func (t *traffic) endSample() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, f := range t.flows { // It copies the samples, because assessments keep reading the old slice.
-		f.Samples = append(slices.Clone(f.Samples[max(0, len(f.Samples)+1-health.Window):]), f.current)
+		f.samples = append(slices.Clone(f.samples[max(0, len(f.samples)+1-health.Window):]), f.current)
 		f.current = health.Sample{}
 	}
 }
 
-// describe adds a follower's current state to its status.
-func (t *traffic) describe(peer *walbridgev1.RelayPeer) {
+// total returns the sum of all followers' counters.
+func (t *traffic) total() counters {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if f := t.flows[peer.GetBrokerId()]; f != nil {
+	total := counters{}
+	for _, f := range t.flows {
+		for key, n := range f.bytes {
+			total[key] += n
+		}
+	}
+	return total
+}
+
+// describe adds a follower's counters and current state to its status.
+func (t *traffic) describe(peer *walbridgev1.RelayPeer, isConnected bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f := t.flows[peer.GetBrokerId()]
+	if f == nil {
+		return
+	}
+	peer.StoredBytes, peer.InlineBytes = f.bytes.sum(pathStore), map[string]uint64{}
+	for key, n := range f.bytes {
+		if key.path == pathInline {
+			peer.InlineBytes[string(key.reason)] = n
+		}
+	}
+	if isConnected {
 		peer.Fetchers, peer.FallbackReason = f.fetchers, cmp.Or(f.blocked.Detail, f.blocked.Reason.Summary())
 	}
 }
@@ -165,8 +266,10 @@ func (r *Relay) observe() health.Observation {
 	}
 	r.traffic.mu.Lock()
 	defer r.traffic.mu.Unlock()
-	for _, f := range r.traffic.flows {
-		o.Flows = append(o.Flows, f.Flow)
+	for id, f := range r.traffic.flows {
+		o.Flows = append(o.Flows, health.Flow{
+			Leader: o.Broker, Follower: id, Replicated: f.bytes.replicated(), CrossAZ: f.bytes.crossAZ(), Samples: f.samples,
+		})
 	}
 	return o
 }

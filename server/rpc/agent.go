@@ -130,8 +130,6 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 			return value()
 		}
 	}
-	gauge("partitions", "Leader partitions selected for upload.",
-		locked(func() float64 { return float64(a.report.GetPartitions()) }))
 	gauge("lag_records", "Records of the selected partitions that are not uploaded yet.",
 		locked(func() float64 { return float64(a.report.GetLagRecords()) }))
 	gauge("ineligible_partitions", "Selected topics and partitions that the agent cannot upload.",
@@ -154,10 +152,4 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 		}
 		return float64(a.reported.UnixMilli()) / 1000
 	}))
-	gauge("identity_mismatch", "1 if a wrong cluster id or broker id was rejected in the last minute.", func() float64 {
-		if a.status().GetIdentityMismatch() != "" {
-			return 1
-		}
-		return 0
-	})
 }

@@ -120,9 +120,6 @@ func New(opts Options) *Service {
 		Name: "walbridge_server_source_bytes_total", Help: "Bytes uploaded directly from the broker's segment files.",
 	})
 	opts.Registerer.MustRegister(s.sourceBytes,
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "walbridge_server_inflight_bytes", Help: "Bytes of upload requests in progress.",
-		}, func() float64 { return float64(s.inflight.used()) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "walbridge_server_uploads_failed_total", Help: "Failed upload requests.",
 		}, func() float64 { return float64(s.uploadsFailed.Load()) }),

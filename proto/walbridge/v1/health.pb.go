@@ -100,7 +100,9 @@ type RelayHealth struct {
 	// With `status --cluster`: the error of each broker that did not report. The partitions that it leads are omitted.
 	Missing map[int32]string `protobuf:"bytes,7,rep,name=missing,proto3" json:"missing,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The 100 busiest connections without headroom, in descending order.
-	Producers     []*Producer `protobuf:"bytes,8,rep,name=producers,proto3" json:"producers,omitempty"`
+	Producers []*Producer `protobuf:"bytes,8,rep,name=producers,proto3" json:"producers,omitempty"`
+	// The price of cross-AZ traffic, in dollars per GiB. Unset if no daemon knows it.
+	CrossAzPrice  *float64 `protobuf:"fixed64,9,opt,name=cross_az_price,json=crossAzPrice,proto3,oneof" json:"cross_az_price,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -189,6 +191,13 @@ func (x *RelayHealth) GetProducers() []*Producer {
 		return x.Producers
 	}
 	return nil
+}
+
+func (x *RelayHealth) GetCrossAzPrice() float64 {
+	if x != nil && x.CrossAzPrice != nil {
+		return *x.CrossAzPrice
+	}
+	return 0
 }
 
 // RelayTraffic is replication traffic between racks, as measured by the leader.
@@ -727,7 +736,7 @@ var File_walbridge_v1_health_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"\x19walbridge/v1/health.proto\x12\fwalbridge.v1\"\x98\x04\n" +
+	"\x19walbridge/v1/health.proto\x12\fwalbridge.v1\"\xd6\x04\n" +
 	"\vRelayHealth\x124\n" +
 	"\averdict\x18\x01 \x01(\x0e2\x1a.walbridge.v1.RelayVerdictR\averdict\x126\n" +
 	"\bproblems\x18\x02 \x03(\v2\x1a.walbridge.v1.RelayProblemR\bproblems\x124\n" +
@@ -736,11 +745,13 @@ const file_walbridge_v1_health_proto_rawDesc = "" +
 	"\x05flows\x18\x05 \x03(\v2\x17.walbridge.v1.RelayFlowR\x05flows\x12>\n" +
 	"\rdirect_topics\x18\x06 \x03(\v2\x19.walbridge.v1.DirectTopicR\fdirectTopics\x12@\n" +
 	"\amissing\x18\a \x03(\v2&.walbridge.v1.RelayHealth.MissingEntryR\amissing\x124\n" +
-	"\tproducers\x18\b \x03(\v2\x16.walbridge.v1.ProducerR\tproducers\x1a:\n" +
+	"\tproducers\x18\b \x03(\v2\x16.walbridge.v1.ProducerR\tproducers\x12)\n" +
+	"\x0ecross_az_price\x18\t \x01(\x01H\x01R\fcrossAzPrice\x88\x01\x01\x1a:\n" +
 	"\fMissingEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x13\n" +
-	"\x11_dollars_per_hour\"\xfd\x01\n" +
+	"\x11_dollars_per_hourB\x11\n" +
+	"\x0f_cross_az_price\"\xfd\x01\n" +
 	"\fRelayTraffic\x12)\n" +
 	"\x10replicated_bytes\x18\x01 \x01(\x04R\x0freplicatedBytes\x12$\n" +
 	"\x0ecross_az_bytes\x18\x02 \x01(\x04R\fcrossAzBytes\x12=\n" +

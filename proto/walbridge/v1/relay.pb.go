@@ -1920,7 +1920,8 @@ type TopicRoute struct {
 	// The number of partitions that are direct even if the topic is relayed. `reason` then explains them.
 	DirectPartitions uint32 `protobuf:"varint,5,opt,name=direct_partitions,json=directPartitions,proto3" json:"direct_partitions,omitempty"`
 	// Whether adding the topic to walbridge.topics.include would relay more of it.
-	Selectable    bool `protobuf:"varint,6,opt,name=selectable,proto3" json:"selectable,omitempty"`
+	Selectable    bool      `protobuf:"varint,6,opt,name=selectable,proto3" json:"selectable,omitempty"`
+	Rule          TopicRule `protobuf:"varint,7,opt,name=rule,proto3,enum=walbridge.v1.TopicRule" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2002,6 +2003,13 @@ func (x *TopicRoute) GetSelectable() bool {
 		return x.Selectable
 	}
 	return false
+}
+
+func (x *TopicRoute) GetRule() TopicRule {
+	if x != nil {
+		return x.Rule
+	}
+	return TopicRule_TOPIC_RULE_UNSPECIFIED
 }
 
 // RelaySavings covers the partitions that this broker leads. The sum over all daemons is the cluster's total.
@@ -2526,7 +2534,7 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
 	"read_limit\x18\x04 \x01(\x01R\treadLimit\x12\x14\n" +
 	"\x05cores\x18\x05 \x01(\x01R\x05cores\x12\x1a\n" +
-	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"\xe3\x01\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"\x90\x02\n" +
 	"\n" +
 	"TopicRoute\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
@@ -2537,7 +2545,8 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x11direct_partitions\x18\x05 \x01(\rR\x10directPartitions\x12\x1e\n" +
 	"\n" +
 	"selectable\x18\x06 \x01(\bR\n" +
-	"selectable\"\xd8\x01\n" +
+	"selectable\x12+\n" +
+	"\x04rule\x18\a \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\"\xd8\x01\n" +
 	"\fRelaySavings\x12#\n" +
 	"\ravoided_bytes\x18\x01 \x01(\x04R\favoidedBytes\x12-\n" +
 	"\x10dollars_per_hour\x18\x03 \x01(\x01H\x00R\x0edollarsPerHour\x88\x01\x01\x12%\n" +
@@ -2675,18 +2684,19 @@ var file_walbridge_v1_relay_proto_depIdxs = []int32{
 	36, // 29: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
 	23, // 30: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
 	32, // 31: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
-	31, // 32: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	36, // 33: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	37, // 34: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	1,  // 35: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
-	11, // 36: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
-	8,  // 37: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
-	13, // 38: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
-	37, // [37:39] is the sub-list for method output_type
-	35, // [35:37] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	0,  // 32: walbridge.v1.TopicRoute.rule:type_name -> walbridge.v1.TopicRule
+	31, // 33: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	36, // 34: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	37, // 35: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	1,  // 36: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
+	11, // 37: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
+	8,  // 38: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
+	13, // 39: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
+	38, // [38:40] is the sub-list for method output_type
+	36, // [36:38] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }

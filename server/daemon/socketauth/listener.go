@@ -43,13 +43,7 @@ func Listen(l net.Listener, opts Options) *Listener {
 		Name: "walbridge_server_connections_rejected_total",
 		Help: "Connections rejected as unidentified or over the limit.",
 	}, []string{"reason"})
-	opts.Registerer.MustRegister(p.rejected, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "walbridge_server_connections", Help: "Open client connections.",
-	}, func() float64 {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return float64(p.total)
-	}))
+	opts.Registerer.MustRegister(p.rejected)
 	return p
 }
 

@@ -206,7 +206,7 @@ func TestAllBucketsHung(t *testing.T) {
 		f.setFaults(faulty.Faults{Hang: 1})
 		for range 10 {
 			require.Contains(t, []written{
-				{took: 81600 * time.Microsecond, reason: health.StoreTimeout}, {reason: health.StoreUnavailable},
+				{took: 81600 * time.Microsecond, reason: health.StoreUnavailable}, {reason: health.StoreUnavailable},
 			}, f.write(large))
 		}
 		require.Equal(t, health.StoreUnavailable, f.InlineReason())

@@ -39,7 +39,7 @@ func (s *Store) Write(sections []Section) ([]pointer.Pointer, health.Reason) {
 	if err != nil {
 		s.release(size)
 		s.opts.Logger.Warn("relay: cannot encode an upload; sending its records inline", "err", err)
-		return nil, health.StoreTimeout
+		return nil, health.StoreUnavailable
 	}
 	written := make(chan stored, 2)
 	go func() {
@@ -53,7 +53,7 @@ func (s *Store) Write(sections []Section) ([]pointer.Pointer, health.Reason) {
 	case <-time.After(s.opts.Policy.Timeout(size)):
 	}
 	if w.zone == nil {
-		return nil, health.StoreTimeout
+		return nil, health.StoreUnavailable
 	}
 	s.mu.Lock()
 	now := time.Now()

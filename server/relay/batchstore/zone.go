@@ -28,10 +28,11 @@ type zone struct {
 	combiner *combine.Combiner
 	probeNow chan struct{} // wakes run to probe the zone
 
-	mu       sync.Mutex
-	breaker  breaker.State
-	lastErr  error
-	openedAt time.Time
+	mu        sync.Mutex
+	breaker   breaker.State
+	lastErr   error
+	lastErrAt time.Time
+	openedAt  time.Time
 	// frames and bytes count all writes, whether or not they succeed.
 	frames, bytes uint64
 }
@@ -187,15 +188,26 @@ func (z *zone) recordProbe(ctx context.Context, err error) {
 // setBreaker updates the breaker and logs transitions. The caller holds mu.
 func (z *zone) setBreaker(state breaker.State, err error) {
 	wasOpen := z.breaker.IsOpen()
-	z.breaker, z.lastErr = state, err
+	z.breaker = state
+	if !hidesCause(err, z.lastErr, time.Since(z.lastErrAt)) {
+		z.lastErr, z.lastErrAt = err, time.Now()
+	}
 	switch {
 	case !wasOpen && state.IsOpen():
 		z.openedAt = time.Now()
-		z.logger.Warn("relay: bucket is unhealthy; using another bucket or sending records inline", "err", err)
+		z.logger.Warn("relay: bucket is unhealthy; using another bucket or sending records inline", "err", z.lastErr)
 		z.requestProbe()
 	case wasOpen && !state.IsOpen():
 		z.logger.Info("relay: bucket recovered")
 	}
+}
+
+// hidesCause reports whether err is only a timeout, and a recent error explains the failures better.
+func hidesCause(err, previous error, age time.Duration) bool {
+	isTimeout := func(err error) bool {
+		return errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, backends.ErrDenied)
+	}
+	return isTimeout(err) && previous != nil && !isTimeout(previous) && age < time.Minute
 }
 
 func (z *zone) status() ZoneStatus {

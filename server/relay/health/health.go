@@ -112,15 +112,6 @@ func (f Flow) causes() map[Reason]portion {
 	return causes
 }
 
-func (f Flow) samplesWith(reason Reason) (count int) {
-	for _, s := range f.Samples {
-		if _, found := s.causes[reason]; found {
-			count++
-		}
-	}
-	return count
-}
-
 func (f Flow) assess() *walbridgev1.RelayFlow {
 	traffic := &walbridgev1.RelayTraffic{ReplicatedBytes: f.Replicated, CrossAzBytes: f.CrossAZ}
 	faulty, relayed := 0, 0.0
@@ -144,12 +135,8 @@ func (f Flow) assess() *walbridgev1.RelayFlow {
 			flow.Cause = Cause{reason, p.detail}.proto(f.rate(p.bytes))
 		}
 	}
-	switch c := flow.Cause; {
-	case flow.Failing || c.GetRemedy() == "":
-	case c.Reason == string(NotMoved) && f.samplesWith(NotMoved) < minFaultySamples:
-		c.Detail, c.Remedy = "a topic has just become relayed", ""
-	case c.BytesPerSecond < minorCauseRatio*relayed:
-		c.Detail, c.Remedy = c.Detail+" (rare)", ""
+	if c := flow.Cause; c != nil && !flow.Failing && c.BytesPerSecond < minorCauseRatio*relayed {
+		c.Remedy = ""
 	}
 	return flow
 }
@@ -183,14 +170,15 @@ func Assess(o Observation) *walbridgev1.RelayHealth {
 		h.Flows = append(h.Flows, f.assess())
 	}
 	addRoutingError(h, o.Broker, o.RoutingError)
-	conclude(h, o.Enabled)
+	sumFlows(h)
+	h.Verdict = verdict(h, o.Enabled)
 	return h
 }
 
 // DirectTopics returns the topics with the most direct traffic. routes explain those that are direct by policy, and
 // include is the value of walbridge.topics.include. It omits the prices.
 func DirectTopics(flows []Flow, routes []*walbridgev1.TopicRoute, include string) []*walbridgev1.DirectTopic {
-	topics := map[string]*walbridgev1.DirectTopic{}
+	topics, followers := map[string]*walbridgev1.DirectTopic{}, map[topicReason][]int32{}
 	for _, f := range flows {
 		causes, bytes := f.causes(), map[topicReason]int64{}
 		for _, s := range f.Samples {
@@ -199,6 +187,7 @@ func DirectTopics(flows []Flow, routes []*walbridgev1.TopicRoute, include string
 			}
 		}
 		for key, n := range bytes {
+			followers[key] = append(followers[key], f.Follower)
 			topics[key.topic] = mergeTopics(topics[key.topic], &walbridgev1.DirectTopic{
 				Topic: key.topic, Leader: f.Leader, BytesPerSecond: f.rate(n),
 				Cause: Cause{key.reason, causes[key.reason].detail}.proto(f.rate(n)),
@@ -207,7 +196,11 @@ func DirectTopics(flows []Flow, routes []*walbridgev1.TopicRoute, include string
 	}
 	top := busiest(slices.Collect(maps.Values(topics)))
 	for _, t := range top {
-		explainPolicy(t, routes, include)
+		if reason := Reason(t.Cause.Reason); reason == Policy {
+			explainPolicy(t, routes, include)
+		} else {
+			t.Cause.Detail = describeBrokers("follower", followers[topicReason{t.Topic, reason}]) + ": " + t.Cause.Detail
+		}
 	}
 	return top
 }
@@ -220,8 +213,8 @@ func busiest(topics []*walbridgev1.DirectTopic) []*walbridgev1.DirectTopic {
 	return topics[:min(len(topics), maxListed)]
 }
 
-// conclude sorts and sums the flows, adds their problems, and sets the verdict.
-func conclude(h *walbridgev1.RelayHealth, enabled bool) {
+// sumFlows sorts and sums the flows, and adds their problems.
+func sumFlows(h *walbridgev1.RelayHealth) {
 	slices.SortFunc(h.Flows, func(a, b *walbridgev1.RelayFlow) int {
 		return cmp.Or(cmp.Compare(a.Leader, b.Leader), cmp.Compare(a.Follower, b.Follower))
 	})
@@ -231,24 +224,28 @@ func conclude(h *walbridgev1.RelayHealth, enabled bool) {
 			addProblem(h, f.Cause, []int32{f.Leader}, []int32{f.Follower})
 		}
 	}
+}
+
+func verdict(h *walbridgev1.RelayHealth, enabled bool) walbridgev1.RelayVerdict {
 	switch {
 	case len(h.Problems) > 0:
-		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING
+		return walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING
 	case h.Traffic.AvoidedRatio >= minAvoidedRatio:
-		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_WORKING
+		return walbridgev1.RelayVerdict_RELAY_VERDICT_WORKING
 	case !enabled:
-		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED
+		return walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED
 	case h.Traffic.ReplicatedBytesPerSecond == 0:
-		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_IDLE
+		return walbridgev1.RelayVerdict_RELAY_VERDICT_IDLE
 	default:
-		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_DIRECT
+		return walbridgev1.RelayVerdict_RELAY_VERDICT_DIRECT
 	}
 }
 
-// addProblem groups problems by reason. A group keeps the detail of its first member.
+// addProblem groups problems by reason and detail. Cooldowns, whose details vary, keep that of the first member.
 func addProblem(h *walbridgev1.RelayHealth, cause *walbridgev1.RelayCause, leaders, followers []int32) {
 	i := slices.IndexFunc(h.Problems, func(p *walbridgev1.RelayProblem) bool {
-		return p.GetCause().GetReason() == cause.GetReason()
+		return p.GetCause().GetReason() == cause.GetReason() &&
+			(p.GetCause().GetDetail() == cause.GetDetail() || Reason(cause.GetReason()).IsCooldown())
 	})
 	if i < 0 {
 		i, h.Problems = len(h.Problems), append(h.Problems, &walbridgev1.RelayProblem{Cause: cause})
@@ -260,7 +257,7 @@ func addProblem(h *walbridgev1.RelayHealth, cause *walbridgev1.RelayCause, leade
 
 func addRoutingError(h *walbridgev1.RelayHealth, broker int32, message string) {
 	if message != "" {
-		addProblem(h, Cause{InvalidRouting, "all topics are direct: " + message}.proto(0), []int32{broker}, nil)
+		addProblem(h, Cause{Misconfigured, "all topics are direct: " + message}.proto(0), []int32{broker}, nil)
 	}
 }
 
@@ -271,6 +268,25 @@ type Report struct {
 	Failure string
 	// NeedsDaemon is set with Failure if the broker has the relay enabled, but its daemon did not respond.
 	NeedsDaemon bool
+	// Clients is set if the broker's agent responded, with or without a status.
+	Clients *walbridgev1.ClientTraffic
+}
+
+// SumClients returns the client traffic of all brokers. The selector counts as enabled if any broker has it.
+func SumClients(reports map[int32]Report) *walbridgev1.ClientTraffic {
+	sum := &walbridgev1.ClientTraffic{Total: &walbridgev1.ClientBytes{}, PerSecond: &walbridgev1.ClientBytes{}}
+	add := func(sum, b *walbridgev1.ClientBytes) {
+		sum.ProducedCrossAz += b.GetProducedCrossAz()
+		sum.ConsumedCrossAz += b.GetConsumedCrossAz()
+		sum.ConsumedAvoided += b.GetConsumedAvoided()
+		sum.UnknownZone += b.GetUnknownZone()
+	}
+	for _, r := range reports {
+		sum.SelectorEnabled = sum.SelectorEnabled || r.Clients.GetSelectorEnabled()
+		add(sum.Total, r.Clients.GetTotal())
+		add(sum.PerSecond, r.Clients.GetPerSecond())
+	}
+	return sum
 }
 
 // Merge combines the leaders' own assessments, by broker id. It does not modify the reports.
@@ -279,9 +295,15 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 		Traffic: &walbridgev1.RelayTraffic{}, DollarsPerHour: proto.Float64(0), Missing: map[int32]string{},
 	}
 	topics, includes, enabled := map[string]*walbridgev1.DirectTopic{}, map[string]bool{}, false
+	usesDaemons := slices.ContainsFunc(slices.Collect(maps.Values(reports)), func(r Report) bool {
+		return r.Status != nil || r.NeedsDaemon
+	})
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[id]
 		s := r.Status
+		if !usesDaemons && r.Clients != nil { // The accounting and the selector need only the agent.
+			continue
+		}
 		if s == nil {
 			if h.Missing[id] = r.Failure; r.NeedsDaemon {
 				addProblem(h, Cause{NoDaemon, r.Failure}.proto(0), []int32{id}, nil)
@@ -295,6 +317,9 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 		}
 		includes[s.GetRoutingConfig().GetInclude()] = true
 		enabled = enabled || s.GetEnabled()
+		if own := s.GetHealth(); own != nil {
+			h.CrossAzPrice = cmp.Or(h.CrossAzPrice, own.CrossAzPrice)
+		}
 		addRoutingError(h, id, s.GetRoutingConfig().GetError())
 		h.Flows = append(h.Flows, s.GetHealth().GetFlows()...)
 		h.Producers = append(h.Producers, s.GetHealth().GetProducers()...)
@@ -303,8 +328,8 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 		}
 	}
 	h.DirectTopics = busiest(slices.Collect(maps.Values(topics)))
-	for _, t := range h.DirectTopics {
-		if len(includes) > 1 { // A broker overrides the cluster's value.
+	if len(includes) > 1 { // A broker overrides the cluster's value.
+		for _, t := range h.DirectTopics {
 			t.Include = ""
 		}
 	}
@@ -312,9 +337,9 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 		return cmp.Compare(b.BytesPerSecond, a.BytesPerSecond)
 	})
 	h.Producers = h.Producers[:min(len(h.Producers), maxListed)]
-	conclude(h, enabled)
-	if len(h.Problems) == 0 && len(h.Missing) == len(reports) {
-		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
+	sumFlows(h)
+	if usesDaemons || len(h.Missing) < len(reports) {
+		h.Verdict = verdict(h, enabled)
 	}
 	return h
 }
@@ -337,7 +362,7 @@ func mergeTopics(a, b *walbridgev1.DirectTopic) *walbridgev1.DirectTopic {
 func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute, include string) {
 	for _, r := range routes {
 		switch {
-		case r.GetTopic() != t.Topic || t.GetCause().GetReason() != string(Policy):
+		case r.GetTopic() != t.Topic:
 		case r.GetRelayed() && r.GetDirectPartitions() == 0:
 			t.Cause.Detail, t.Cause.Remedy = "was direct until recently; now relayed", ""
 		default:

@@ -44,16 +44,16 @@ func TestVerdict(t *testing.T) {
 		{"catching up", seconds(10, 0, 100, CatchUp), "DIRECT 0"},
 		{"crashed leader", then(relayed(3), seconds(2, 0, 100, NoDaemon), seconds(5, 0, 0, "")), "WORKING 60"},
 		{"one short cooldown", then(relayed(8), seconds(2, 0, 100, Slow)), "WORKING 80"},
-		{"a few timeouts", seconds(10, 91, 9, "store_timeout"), "WORKING 91"},
+		{"a few timeouts", seconds(10, 91, 9, StoreUnavailable), "WORKING 91"},
 		{"dead daemon", then(relayed(7), seconds(3, 0, 100, NoDaemon)), "FAILING 70 no_daemon[1] [2]"},
 		{"dead daemon, no records", seconds(3, 0, 0, NoDaemon), "FAILING 0 no_daemon[1] [2]"},
-		{"one of eight fetchers direct", seconds(10, 70, 10, NotMoved), "FAILING 88 not_moved[1] [2]"},
+		{"one of eight fetchers direct", seconds(10, 70, 10, CatchUp), "WORKING 88"},
 		{"between cooldowns", then(seconds(2, 0, 100, Slow), relayed(3), seconds(2, 0, 100, Slow), relayed(3)),
 			"FAILING 60 slow[1] [2]"},
 		{"recovered", then(seconds(2, 0, 100, Slow), relayed(8)), "WORKING 80"},
 		{"the largest fault is reported",
-			then(seconds(3, 0, 1000, Policy), seconds(4, 0, 100, NoRack), seconds(3, 0, 100, NotMoved)),
-			"FAILING 0 no_rack[1] [2]"},
+			then(seconds(3, 0, 1000, Policy), seconds(4, 0, 100, Misconfigured), seconds(3, 0, 100, Slow)),
+			"FAILING 0 misconfigured[1] [2]"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			flows := []Flow{{Leader: 1, Follower: 2, Samples: tc.samples}}
@@ -64,21 +64,19 @@ func TestVerdict(t *testing.T) {
 	disabled := Observation{Broker: 2, AgentConnected: true, Flows: []Flow{{Samples: seconds(10, 0, 100, Disabled)}}}
 	require.Equal(t, "DISABLED 0", summarize(Assess(disabled)))
 	disabled.RoutingError = "invalid pattern"
-	require.Equal(t, "FAILING 0 invalid_routing[2] []", summarize(Assess(disabled)))
+	require.Equal(t, "FAILING 0 misconfigured[2] []", summarize(Assess(disabled)))
 }
 
 func TestRareCausesHaveNoRemedy(t *testing.T) {
 	cause := func(samples ...[]Sample) *walbridgev1.RelayCause {
 		return Flow{Samples: slices.Concat(samples...)}.assess().Cause
 	}
-	rare := cause(seconds(10, 99, 1, "store_timeout"))
-	require.Equal(t, "sent inline: bucket writes fail or time out (rare)", rare.Detail)
+	rare := cause(seconds(10, 99, 1, StoreUnavailable))
+	require.Equal(t, "sent inline: bucket writes fail or time out", rare.Detail)
 	require.Empty(t, rare.Remedy)
 	require.Empty(t, cause(seconds(10, 98, 2, "below_min_size")).Remedy)
-	require.NotEmpty(t, cause(seconds(10, 91, 9, "store_timeout")).Remedy)
+	require.NotEmpty(t, cause(seconds(10, 91, 9, StoreUnavailable)).Remedy)
 	require.NotEmpty(t, cause(seconds(7, 100, 0, ""), seconds(3, 0, 0, NoDaemon)).Remedy, "the flow is failing")
-	require.Empty(t, cause(seconds(1, 0, 100, NotMoved), seconds(9, 100, 0, "")).Remedy, "a route change")
-	require.NotEmpty(t, cause(seconds(10, 91, 9, NotMoved)).Remedy)
 	require.Nil(t, cause(seconds(10, 100, 0, "")))
 }
 
@@ -128,7 +126,9 @@ func TestMerge(t *testing.T) {
 func TestReasons(t *testing.T) {
 	for reason, e := range reasons {
 		require.True(t, e.summary != "" && (e.remedy != "" || !e.isFault), "%s is not explained", reason)
+		require.NotContains(t, e.remedy, "doctor", "doctor prints the remedy")
 	}
+	require.Len(t, reasons, 12)
 	require.Equal(t, Slow, Parse("from a future release", Slow))
 }
 
@@ -138,4 +138,43 @@ func TestAppendPattern(t *testing.T) {
 	} {
 		require.Equal(t, want, appendPattern(list, "x"))
 	}
+}
+
+func TestDescribe(t *testing.T) {
+	for want, samples := range map[string][]Sample{
+		"working: followers read records from the buckets":                      seconds(10, 50, 50, Policy),
+		"partly working: 7% avoided; main cause: direct by the leader's policy": seconds(10, 75, 925, Policy),
+		"direct: no records go through the buckets; main cause: " + CatchUp.Summary() + " (followers 2, 3)": seconds(
+			10, 0, 100, CatchUp),
+	} {
+		flows := []Flow{{Follower: 3, Samples: samples}, {Follower: 2, Samples: samples}}
+		require.Equal(t, want, Describe(Assess(Observation{AgentConnected: true, Enabled: true, Flows: flows})))
+	}
+}
+
+func TestDirectTopicNamesTheFollower(t *testing.T) {
+	flows := []Flow{{Follower: 2, Samples: seconds(10, 100, 0, "")}, {Follower: 3, Samples: seconds(10, 0, 100, Disabled)}}
+	require.Equal(t, "follower 3: walbridge.relay.enable is false", DirectTopics(flows, nil, "")[0].Cause.Detail)
+}
+
+func TestDetailsSeparateProblems(t *testing.T) {
+	h := Merge(map[int32]Report{
+		1: {Failure: "refused", NeedsDaemon: true}, 2: {Failure: "denied", NeedsDaemon: true},
+		3: {Failure: "refused", NeedsDaemon: true},
+	})
+	require.Equal(t, "FAILING 0 no_daemon[1 3] [] no_daemon[2] []", summarize(h))
+}
+
+func TestSelectorNeedsNoDaemon(t *testing.T) {
+	agent := Report{Failure: "no daemon", Clients: &walbridgev1.ClientTraffic{
+		SelectorEnabled: true, PerSecond: &walbridgev1.ClientBytes{ConsumedAvoided: 3},
+	}}
+	reports := map[int32]Report{1: agent, 2: agent, 3: {Failure: "no agent"}}
+	require.Equal(t, "DISABLED 0", summarize(Merge(reports)))
+	require.Equal(t, map[int32]string{3: "no agent"}, Merge(reports).Missing)
+	require.True(t, SumClients(reports).SelectorEnabled)
+	require.Equal(t, 6.0, SumClients(reports).PerSecond.ConsumedAvoided)
+
+	reports[3] = Report{Status: &walbridgev1.RelayStatus{Enabled: true}}
+	require.Len(t, Merge(reports).Missing, 2, "the relay's figures are incomplete")
 }

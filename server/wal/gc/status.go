@@ -148,12 +148,8 @@ func (c *Collector) registerMetrics(r prometheus.Registerer) {
 		})
 	for _, z := range c.zones {
 		labels := prometheus.Labels{"zone": z.Name}
-		counter("deleted_objects_total", "Expired objects deleted from the bucket.", labels,
-			func() uint64 { return z.Status().Deleted })
 		counter("failed_deletes_total", "Delete requests of GC that the bucket failed.", labels,
 			func() uint64 { return z.Status().FailedDeletes })
-		gauge("last_success_timestamp_seconds", "Unix time of the bucket's last successful GC pass, or 0.", labels,
-			func() float64 { return max(0, float64(z.Status().LastSuccess.UnixMilli())/1000) })
 	}
 }
 

@@ -81,7 +81,7 @@ func New(opts Options) (*Combiner, error) {
 	for range opts.Writers {
 		c.writers = append(c.writers, &writer{Combiner: c, since: time.Now()})
 	}
-	c.metrics = newMetrics(opts.Registerer, c.Stats)
+	c.metrics = newMetrics(opts.Registerer)
 	return c, nil
 }
 

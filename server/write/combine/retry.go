@@ -1,7 +1,6 @@
 package combine
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"time"
@@ -45,24 +44,4 @@ func backoff(attempts int, err error, jitter float64) time.Duration {
 		d = min(first<<(attempts-1), maxDelay)
 	}
 	return d/2 + time.Duration(jitter*float64(d/2))
-}
-
-// reason returns err's label for metrics.
-func reason(err error) string {
-	for _, r := range []struct {
-		is   error
-		name string
-	}{
-		{backends.ErrDenied, "denied"},
-		{backends.ErrThrottled, "throttled"},
-		{backends.ErrChecksum, "checksum"},
-		{backends.ErrExists, "exists"},
-		{context.DeadlineExceeded, "timeout"},
-		{context.Canceled, "canceled"},
-	} {
-		if errors.Is(err, r.is) {
-			return r.name
-		}
-	}
-	return "unavailable"
 }

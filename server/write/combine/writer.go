@@ -91,8 +91,6 @@ func (w *writer) write(ctx context.Context, batch []*request) {
 		return
 	}
 	span.stored(w.opts.Identity.ClusterID, extent)
-	w.metrics.frameBytes.Observe(float64(f.Size()))
-	w.metrics.frameUploads.Observe(float64(len(batch)))
 	w.frames.Add(1)
 	w.bytes.Add(uint64(f.Size()))
 	w.uploads.Add(uint64(len(batch)))
@@ -108,7 +106,6 @@ func (w *writer) write(ctx context.Context, batch []*request) {
 }
 
 func (w *writer) fail(batch []*request, err error) {
-	w.metrics.failures.WithLabelValues(reason(err)).Inc()
 	w.failedFrames.Add(1)
 	for _, r := range batch {
 		r.complete(Result{}, err)
@@ -156,7 +153,6 @@ func (w *writer) store(ctx, callersCtx context.Context, f *frame.Frame, batch []
 		for _, r := range batch {
 			r.lastErr.Store(&err)
 		}
-		w.metrics.retries.WithLabelValues(reason(err)).Inc()
 		w.retries.Add(1)
 		w.setState(BackingOff)
 		select {

@@ -235,11 +235,11 @@ func TestMetrics(t *testing.T) {
 			}
 		}
 		require.Equal(t, map[string]float64{
-			"walbridge_combine_frame_bytes": 1, "walbridge_combine_frame_uploads": 1,
 			"walbridge_combine_append_seconds ok": 1, "walbridge_combine_append_seconds error": 2,
-			"walbridge_combine_retries_total throttled": 1, "walbridge_combine_frames_failed_total denied": 1,
-			"walbridge_combine_writers_busy": 0, "walbridge_combine_uploads_queued": 0,
 		}, got)
+		s := fx.Stats()
+		require.Equal(t, []uint64{1, 1, 1, 1}, []uint64{s.Frames, s.Uploads, s.Retries, s.FailedFrames})
+		require.Zero(t, s.Busy+s.Queued)
 	})
 }
 

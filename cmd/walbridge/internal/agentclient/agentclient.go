@@ -41,7 +41,9 @@ func Reports(ctx context.Context, client *kgo.Client) (map[int32]health.Report, 
 	for _, b := range brokers {
 		wg.Go(func() {
 			r, queryErr := query(ctx, client.Broker(int(b.NodeID)))
-			report := health.Report{Status: r.GetStatus(), Failure: r.GetError(), NeedsDaemon: r.GetNeedsDaemon()}
+			report := health.Report{
+				Status: r.GetStatus(), Failure: r.GetError(), NeedsDaemon: r.GetNeedsDaemon(), Clients: r.GetClients(),
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if queryErr != nil {

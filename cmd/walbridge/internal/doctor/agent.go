@@ -72,13 +72,13 @@ func (ck *checker) checkAgentVersion(status *walbridgev1.GetStatusResponse) {
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && status.GetRelay().GetAgentConnected():
-		ck.pass("agent", "connected; its version is reported only while the upload is active")
+		ck.skip("agent", "version not checked: it is reported only while the upload is active")
 	case errors.Is(err, fs.ErrNotExist):
-		ck.warn("agent", "pass the jar's path with --agent", "version not checked: %s does not exist", ck.AgentJar)
+		ck.skip("agent", "version not checked: %s does not exist; pass the jar's path with --agent", ck.AgentJar)
 	case err != nil:
 		ck.fail("agent", "install the jar of this release", "%s: %v", ck.AgentJar, err)
 	case strings.HasPrefix(ck.Version, "dev"):
-		ck.pass("agent", "%s is %s; this daemon is a development build, so versions are not compared", agent, v)
+		ck.skip("agent", "%s is %s; this daemon is a development build, so versions are not compared", agent, v)
 	case v != ck.Version:
 		ck.fail("agent", "install the same release of daemon and agent, and restart the broker",
 			"version mismatch: %s is %s, the daemon is %s", agent, v, ck.Version)

@@ -76,7 +76,7 @@ func (ck *checker) checkBucket(ctx context.Context, z config.Zone) bool {
 		ck.checkGCSRules(check, b.Rules())
 	case *azure.Bucket:
 		if account, err := b.Account(ctx); err != nil {
-			ck.pass(check, "storage account settings not checked: %v", err)
+			ck.skip(check, "storage account settings not checked: %v", err)
 		} else {
 			ck.checkAzureAccount(check, account)
 		}

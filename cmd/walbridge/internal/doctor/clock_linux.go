@@ -7,7 +7,7 @@ func (ck *checker) checkClock() {
 	var clock unix.Timex
 	switch state, err := unix.Adjtimex(&clock); {
 	case err != nil:
-		ck.warn("clock", remedy, "cannot read the synchronization state: %v", err)
+		ck.skip("clock", "not checked: cannot read the synchronization state: %v", err)
 	case state == unix.TIME_ERROR || clock.Status&unix.STA_UNSYNC != 0:
 		ck.warn("clock", remedy, "not synchronized")
 	default:

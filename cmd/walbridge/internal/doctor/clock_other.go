@@ -3,5 +3,5 @@
 package doctor
 
 func (ck *checker) checkClock() {
-	ck.warn("clock", "verify that NTP is enabled", "synchronization is only checked on Linux")
+	ck.skip("clock", "synchronization is only checked on Linux")
 }

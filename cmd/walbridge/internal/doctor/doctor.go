@@ -18,6 +18,8 @@ type Options struct {
 	AgentJar string
 	// Daemon is the daemon to query. Its target defaults to the configured listen address.
 	Daemon daemonclient.Target
+	// Progress, if set, is called with a description of each stage.
+	Progress func(string)
 }
 
 // Run performs all checks on a validated configuration. It writes small objects under <cluster>/doctor/ in each bucket.
@@ -32,8 +34,10 @@ func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding
 	}
 	ck.checkHost()
 	ck.checkAccess()
+	ck.progress("checking the daemon")
 	status := ck.checkDaemon(ctx)
 	ck.checkAgentVersion(status)
+	ck.progress("checking the buckets")
 	ck.checkBuckets(ctx, status)
 	return ck.findings
 }
@@ -54,12 +58,22 @@ type checker struct {
 	findings []backends.Finding
 }
 
+func (ck *checker) progress(stage string) {
+	if ck.Progress != nil {
+		ck.Progress(stage)
+	}
+}
+
 func (ck *checker) add(v backends.Verdict, check, remedy, detail string) {
 	ck.findings = append(ck.findings, backends.Finding{Verdict: v, Check: check, Detail: detail, Remedy: remedy})
 }
 
 func (ck *checker) pass(check, format string, args ...any) {
 	ck.add(backends.OK, check, "", fmt.Sprintf(format, args...))
+}
+
+func (ck *checker) skip(check, format string, args ...any) {
+	ck.add(backends.Skipped, check, "", fmt.Sprintf(format, args...))
 }
 
 func (ck *checker) warn(check, remedy, format string, args ...any) {

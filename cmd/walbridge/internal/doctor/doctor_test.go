@@ -194,13 +194,21 @@ func TestAgentVersionWithoutJar(t *testing.T) {
 		return &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{AgentVersion: version}}}
 	}
 	for status, want := range map[*walbridgev1.GetStatusResponse]backends.Verdict{
-		nil:                backends.Warning,
+		nil:                backends.Skipped,
 		reporting("1.2.0"): backends.OK,
 		reporting("1.1.0"): backends.Problem,
-		{Relay: &walbridgev1.RelayStatus{AgentConnected: true}}: backends.OK,
+		{Relay: &walbridgev1.RelayStatus{AgentConnected: true}}: backends.Skipped,
 	} {
 		ck := &checker{Options: Options{Version: "1.2.0", AgentJar: "/nonexistent"}}
 		ck.checkAgentVersion(status)
 		require.Equal(t, want, ck.findings[0].Verdict, ck.findings)
+	}
+}
+
+func TestUnhealthyRelayZones(t *testing.T) {
+	for otherError, want := range map[string]string{"": "uses another bucket", "denied": "records cross AZs"} {
+		var ck checker
+		ck.checkRelay(&walbridgev1.RelayStatus{Zones: []*walbridgev1.RelayZone{{Error: "denied"}, {Error: otherError}}})
+		require.Contains(t, ck.findings[0].Remedy, want)
 	}
 }

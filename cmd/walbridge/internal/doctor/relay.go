@@ -1,7 +1,7 @@
 package doctor
 
 import (
-	"strings"
+	"slices"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
@@ -24,15 +24,19 @@ func (ck *checker) checkRelay(r *walbridgev1.RelayStatus) {
 		}
 	}
 	for _, route := range r.GetRoutes() {
-		if strings.HasPrefix(route.GetReason(), "remote.wal.storage.enable=") {
+		isEnabled := route.GetRule() == walbridgev1.TopicRule_TOPIC_RULE_TOPIC_ENABLED
+		if isEnabled || route.GetRule() == walbridgev1.TopicRule_TOPIC_RULE_TOPIC_DISABLED {
 			ck.warn("topics", "use walbridge.topics.include or exclude, unless only MirrorMaker 2 copies its configuration",
-				"%s has %s, which a cluster without the agent rejects", route.GetTopic(), route.GetReason())
+				"%s has remote.wal.storage.enable=%t, which a cluster without the agent rejects", route.GetTopic(), isEnabled)
 		}
+	}
+	effect := "records cross AZs until a bucket recovers"
+	if slices.ContainsFunc(r.GetZones(), func(z *walbridgev1.RelayZone) bool { return z.GetError() == "" }) {
+		effect = "the relay uses another bucket until it recovers"
 	}
 	for _, z := range r.GetZones() {
 		if z.GetError() != "" {
-			ck.warn("relay", "see the zone's findings below; the relay uses another bucket until it recovers",
-				"zone %s is unhealthy: %s", z.GetName(), z.GetError())
+			ck.warn("relay", "see the zone's findings below; "+effect, "zone %s is unhealthy: %s", z.GetName(), z.GetError())
 		}
 	}
 }

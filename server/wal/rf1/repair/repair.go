@@ -62,8 +62,8 @@ type Repairer struct {
 	damaged map[string][]damage
 	lastErr error
 
-	copied, sampled *prometheus.CounterVec
-	incomplete      *prometheus.GaugeVec
+	sampled    *prometheus.CounterVec
+	incomplete *prometheus.GaugeVec
 
 	mu sync.Mutex
 	// windows holds the windows of the last plan that have been listed.
@@ -338,7 +338,6 @@ func (r *Repairer) copyObject(ctx context.Context, task copyTask) (err error) {
 		if err := w.Append(ctx, f.Bytes, f.CRC32C); err != nil {
 			return fmt.Errorf("%w: %w", errWriteRejected, err)
 		}
-		r.copied.WithLabelValues(r.names[task.zone]).Add(float64(f.Size()))
 	}
 	return nil
 }
@@ -358,9 +357,6 @@ func (r *Repairer) Missing() map[string]int {
 
 func (r *Repairer) registerMetrics(registerer prometheus.Registerer) {
 	auto := promauto.With(registerer)
-	r.copied = auto.NewCounterVec(prometheus.CounterOpts{
-		Name: "walbridge_repair_copied_bytes_total", Help: "Bytes of RF=1 data re-replicated to the bucket.",
-	}, []string{"zone"})
 	r.sampled = auto.NewCounterVec(prometheus.CounterOpts{
 		Name: "walbridge_repair_sampled_frames_total",
 		Help: "RF=1 frames read back for verification, by result: ok, corrupt or error.",
