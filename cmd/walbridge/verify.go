@@ -9,7 +9,6 @@ import (
 
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/wal/verify"
-	"github.com/walbridge/walbridge/server/wal/verify/topics"
 )
 
 type verifyOptions struct {
@@ -17,7 +16,6 @@ type verifyOptions struct {
 	broker       int32
 	since, until timeFlag
 	rate         config.Bytes
-	kafka        kafkaFlags
 	output       outputFormat
 }
 
@@ -29,14 +27,9 @@ func verifyCommand() *cobra.Command {
 		Long: `Read the objects in all buckets and the archive, verify their checksums and record batches, and compare
 their replicas. No daemon is needed.
 
-With --bootstrap-server, also compare the record batches with the partition leaders and report offset
-gaps. This fetches as much data from Kafka as was uploaded. Without --since, --until and --broker,
-RF=1 partitions must be complete from their log start offset.
-
-Exit codes: 0 verified, 1 some data could not be read, 3 data is corrupt, mismatched or missing.`,
+Exit codes: 0 verified, 1 some data could not be read, 3 data is corrupt.`,
 		Example: `  walbridge verify --since 30m
-  walbridge verify --since 2026-12-17T10:00:00Z --until 2026-12-17T11:00:00Z --rate 200MiB --output json
-  walbridge verify --bootstrap-server broker-1:9092 --command-config client.properties`,
+  walbridge verify --since 2026-12-17T10:00:00Z --until 2026-12-17T11:00:00Z --rate 200MiB --output json`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !o.since.IsZero() && !o.until.IsZero() && o.until.Before(o.since.Time) {
@@ -52,7 +45,6 @@ Exit codes: 0 verified, 1 some data could not be read, 3 data is corrupt, mismat
 	flags.Var(&o.rate, "rate", "read limit per second across all buckets; 0B disables it")
 	hideDefaults(cmd, "broker")
 	o.config.addFlags(cmd)
-	o.kafka.addFlags(cmd)
 	o.output.addFlag(cmd)
 	return cmd
 }
@@ -63,8 +55,6 @@ type verifyReport struct {
 	verify.Report
 	// Archive is nil unless an archive is configured.
 	Archive *verify.Report `json:"archive,omitempty"`
-	// Topics is nil without --bootstrap-server.
-	Topics *topics.Report `json:"topics,omitempty"`
 	// Error is set if the verification is incomplete.
 	Error string `json:"error,omitempty"`
 }
@@ -88,27 +78,12 @@ func (o *verifyOptions) run(cmd *cobra.Command) error {
 	if !o.since.IsZero() {
 		opts.From = o.since.Add(-c.MaxObjectOpenTime())
 	}
-	var comparison *topics.Comparison
-	if o.kafka.bootstrap != "" {
-		client, clientErr := o.kafka.newClient()
-		if clientErr != nil {
-			return clientErr
-		}
-		defer client.Close()
-		comparison = topics.New(client)
-		opts.OnFrame = comparison.CompareFrame
-	}
 	var result verifyReport
 	result.Report, err = verifyBuckets(cmd, opts)
 	if c.Archive != "" { // Read the archive last, so that objects that are archived meanwhile are not missed.
 		opts.Zones, opts.Quorum = archived, 1
 		found, archiveErr := verifyBuckets(cmd, opts)
 		result.Archive, err = &found, errors.Join(err, archiveErr)
-	}
-	if err == nil && comparison != nil {
-		var found topics.Report
-		found, err = comparison.Finish(cmd.Context(), o.since.IsZero() && o.until.IsZero() && o.broker < 0)
-		result.Topics = &found
 	}
 	return o.finish(cmd.OutOrStdout(), result, err)
 }
@@ -126,12 +101,9 @@ func verifyBuckets(cmd *cobra.Command, opts verify.Options) (verify.Report, erro
 
 // finish prints the result and returns the command's error.
 func (o *verifyOptions) finish(w io.Writer, r verifyReport, err error) error {
-	failures := int64(r.Corrupt)
+	failures := r.Corrupt
 	if r.Archive != nil {
-		failures += int64(r.Archive.Corrupt)
-	}
-	if r.Topics != nil {
-		failures += r.Topics.Mismatched + r.Topics.Missing
+		failures += r.Archive.Corrupt
 	}
 	r.OK = err == nil && failures == 0
 	if err != nil {
@@ -147,13 +119,10 @@ func (o *verifyOptions) finish(w io.Writer, r verifyReport, err error) error {
 		if r.Archive != nil {
 			printBucketReport(p, *r.Archive)
 		}
-		if r.Topics != nil {
-			r.printTopics(p)
-		}
 	}
 	switch {
 	case failures > 0:
-		return exitError{exitCorrupt, errors.Join(errors.New("stored data is corrupt, mismatched or missing"), err)}
+		return exitError{exitCorrupt, errors.Join(errors.New("stored data is corrupt"), err)}
 	case err != nil:
 		return fmt.Errorf("verification incomplete: %w", err)
 	}
@@ -181,26 +150,4 @@ func printBucketReport(p func(format string, args ...any), r verify.Report) {
 		p("%d object replicas end in a partial frame, which is expected after a daemon crash", r.Truncated)
 	}
 	p("%s read", size(r.Bytes))
-}
-
-func (r *verifyReport) printTopics(p func(format string, args ...any)) {
-	for _, problem := range r.Topics.Problems {
-		p("MISMATCH: %s", problem)
-	}
-	pending, skipped := int64(0), int64(0)
-	for _, t := range r.Topics.Partitions {
-		pending += max(0, t.LogEnd-t.StoredTo-1)
-		for _, m := range t.Missing {
-			if t.Replicas > 1 {
-				skipped += m.Last - m.First + 1
-				continue
-			}
-			p("WARNING: risk of data loss: RF=1 partition %s-%d: offsets %d to %d are not stored",
-				t.Topic, t.Partition, m.First, m.Last)
-		}
-	}
-	p("record batches: %d match the leader, %d differ, %d are no longer in the log",
-		r.Topics.Matched, r.Topics.Mismatched, r.Topics.NotInLog)
-	p("offsets in %d partitions: %d missing, %d skipped (replicated), %d not yet uploaded",
-		len(r.Topics.Partitions), r.Topics.Missing, skipped, pending)
 }

@@ -70,12 +70,10 @@ func TestVerify(t *testing.T) {
 func TestVerifyUsage(t *testing.T) {
 	config, _, _ := zonesWithObject(t)
 	for args, want := range map[string]string{
-		"--since yesterday":         "must be a time, such as",
-		"--since 1h --until 2h":     "is before --since",
-		"--rate 10":                 "is not a size",
-		"--output xml":              "text or json",
-		"--command-config x":        "--bootstrap-server",
-		"--bootstrap-server broker": "must be host:port",
+		"--since yesterday":     "must be a time, such as",
+		"--since 1h --until 2h": "is before --since",
+		"--rate 10":             "is not a size",
+		"--output xml":          "text or json",
 	} {
 		expect(t, exitUsage, want, append([]string{"verify", "--config", config}, strings.Fields(args)...)...)
 	}

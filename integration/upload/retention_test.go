@@ -3,7 +3,7 @@
 package upload_test
 
 import (
-	"encoding/json"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -21,12 +21,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/internal/sim"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/wal/catalog/storedlog"
 )
 
 const (
@@ -112,7 +114,7 @@ func TestRetention(t *testing.T) {
 		})
 	})
 	// The RF=1 data is now older than the retention too.
-	requireFullyStored(t, c, unreplicated, partitions)
+	requireFullyStored(t, c, buckets, unreplicated, partitions)
 	deleteOldest(100)
 	awaitDeletion(t, c, timeout, func() []string { return objectsOpenedBefore(t, buckets, loadEnd) })
 }
@@ -148,30 +150,74 @@ func runGC(t *testing.T, c *fixture.Cluster, dryRun bool) (decisions string) {
 	return decisions
 }
 
-// requireFullyStored requires `walbridge verify` to find every record of the topic in a quorum of buckets.
-func requireFullyStored(t *testing.T, c *fixture.Cluster, topic string, partitions int) {
-	out, err := c.Zones[0].Daemon.Run(t.Context(), "verify", "--output", "json", "--rate", "0B",
-		"--bootstrap-server", strings.Join(c.Cluster.Addresses(), ","))
+// requireFullyStored requires that no object is corrupt, and that a quorum of buckets has every record of an RF=1 topic,
+// with the bytes of the broker's log.
+func requireFullyStored(t *testing.T, c *fixture.Cluster, buckets, topic string, partitions int) {
+	out, err := c.Zones[0].Daemon.Run(t.Context(), "verify", "--rate", "0B")
 	require.NoError(t, err, "%s", out)
-	var report struct {
-		Topics struct {
-			Missing    int64
-			Partitions []struct {
-				Topic    string
-				LogEnd   int64 `json:"log_end"`
-				StoredTo int64 `json:"stored_to"`
+	frames := durableFrames(t, buckets, len(c.Zones)/2+1)
+	starts, ends := listOffsets(t, c.Admin().ListStartOffsets, topic), listOffsets(t, c.Admin().ListEndOffsets, topic)
+	require.Len(t, ends[topic], partitions)
+	for partition, end := range ends[topic] {
+		inLog := storedlog.Range{First: starts[topic][partition].Offset, Last: end.Offset - 1}
+		log := readLog(t, c, partitionName(topic, partition))
+		var stored storedlog.Ranges
+		for _, f := range frames {
+			for i, e := range f.Index.GetEntries() {
+				if e.GetTopic() == topic && e.GetPartition() == partition && e.GetLastOffset() >= inLog.First {
+					require.True(t, bytes.Contains(log, f.Entry(i)), "the section differs from the log: %v", e)
+					stored = stored.Add(storedlog.Range{First: e.GetBaseOffset(), Last: e.GetLastOffset()})
+				}
+			}
+		}
+		require.NotEmpty(t, stored, "partition %d", partition)
+		require.Equal(t, inLog.Last, stored[len(stored)-1].Last, "last stored offset of partition %d", partition)
+		require.Empty(t, stored.Gaps(inLog), "missing offsets of partition %d", partition)
+	}
+}
+
+// readLog returns the concatenated segment files of an RF=1 partition.
+func readLog(t *testing.T, c *fixture.Cluster, partition string) (log []byte) {
+	for _, z := range c.Zones {
+		for _, dir := range z.Broker.LogDirs {
+			for _, path := range glob(t, dir, partition, "*.log") {
+				log = append(log, fixture.ReadFile(t, path)...)
 			}
 		}
 	}
-	require.NoError(t, json.Unmarshal(out, &report))
-	require.Zero(t, report.Topics.Missing, "%s", out)
-	complete := 0
-	for _, p := range report.Topics.Partitions {
-		if p.Topic == topic && p.StoredTo == p.LogEnd-1 {
-			complete++
+	return log
+}
+
+// durableFrames returns the frames that a quorum of buckets has. It tolerates concurrent deletions.
+func durableFrames(t *testing.T, buckets string, quorum int) (frames []frame.Scanned) {
+	replicas := map[string]int{} // by object and position
+	for path := range fileSizes(t, buckets) {
+		_, name, _ := strings.Cut(path, "/")
+		if _, _, err := frame.ParseName(name); err != nil {
+			continue
+		}
+		content, err := os.ReadFile(filepath.Join(buckets, path))
+		if !errors.Is(err, fs.ErrNotExist) {
+			require.NoError(t, err)
+		}
+		read := func(p []byte, off int64, _ func([]byte) error) error {
+			if off+int64(len(p)) > int64(len(content)) {
+				return backends.ErrRange
+			}
+			copy(p, content[off:])
+			return nil
+		}
+		for f, scanErr := range frame.Scan(name, read, frame.Whole) {
+			if scanErr != nil {
+				break // A killed daemon can leave a partial frame.
+			}
+			key := fmt.Sprint(name, "@", f.Position)
+			if replicas[key]++; replicas[key] == quorum {
+				frames = append(frames, f)
+			}
 		}
 	}
-	require.Equal(t, partitions, complete, "partitions stored up to the log end: %s", out)
+	return frames
 }
 
 // bucketUsage compares the total size of file:// buckets with the bytes written to them in the last maxAge.

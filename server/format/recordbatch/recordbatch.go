@@ -51,16 +51,6 @@ func Parse(b []byte) (Header, bool) {
 	return h, h.Size >= HeaderSize && h.BaseOffset >= 0 && delta >= 0 && h.LastOffset >= h.BaseOffset
 }
 
-// IsPartial reports whether b is the start of a batch of format v2 that is longer than b, as at the end of a Fetch
-// response that has reached its size limit.
-func IsPartial(b []byte) bool {
-	if len(b) < HeaderSize {
-		return len(b) <= MagicAt || b[MagicAt] == Magic
-	}
-	h, ok := Parse(b)
-	return ok && h.Size > len(b)
-}
-
 // Transaction returns a batch's producer ID, whether it is a control batch (a commit or abort marker), and whether it
 // is transactional. It reads only the header.
 func Transaction(batch []byte) (producer int64, isControl, isTransactional bool) {

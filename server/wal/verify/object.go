@@ -79,8 +79,7 @@ func (rs *replicaSet) verifyFrame(ctx context.Context, position int64) (*frame.F
 			return nil, nil
 		}
 	}
-	problem := rs.checkContent(f)
-	if problem != nil {
+	if problem := rs.checkContent(f); problem != nil {
 		rs.v.addProblem(Problem{Object: rs.name, Error: fmt.Sprintf("frame at %d: %v", position, problem)})
 	}
 	rs.v.updateReport(func(r *Report) {
@@ -90,9 +89,6 @@ func (rs *replicaSet) verifyFrame(ctx context.Context, position int64) (*frame.F
 			r.BelowQuorum++
 		}
 	})
-	if rs.v.opts.OnFrame != nil && problem == nil {
-		return f, rs.v.opts.OnFrame(ctx, f, replicas >= rs.v.opts.Quorum)
-	}
 	return f, nil
 }
 

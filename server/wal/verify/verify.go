@@ -14,7 +14,6 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/server/format/frame"
 )
 
 // Options configures a Verifier. Cluster, Zones and Quorum are required.
@@ -29,9 +28,6 @@ type Options struct {
 	Quorum int
 	// BytesPerSecond limits the total read rate; 0 is unlimited.
 	BytesPerSecond int64
-	// OnFrame, if set, is called concurrently for every valid frame. durable reports whether a quorum has the frame. An
-	// error aborts the run.
-	OnFrame func(ctx context.Context, f *frame.Frame, durable bool) error
 }
 
 // Report is the result of a run. Its JSON form is CLI output and must stay backward compatible.

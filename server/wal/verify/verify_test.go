@@ -217,23 +217,3 @@ func TestRateLimit(t *testing.T) {
 		require.GreaterOrEqual(t, report.Bytes, 2*size)
 	})
 }
-
-// OnFrame receives each frame once and can abort the run.
-func TestOnFrame(t *testing.T) {
-	fx := newFixture(t)
-	id := object(1, now)
-	first, second := fx.encode(id, 0, nil), fx.encode(id, 5, nil)
-	fx.put(0, id, first, second)
-	fx.put(1, id, first)
-	var got []bool
-	onFrame := func(_ context.Context, f *frame.Frame, durable bool) error {
-		got = append(got, durable)
-		return nil
-	}
-	_, err := fx.run(verify.Options{OnFrame: onFrame})
-	require.NoError(t, err)
-	require.Equal(t, []bool{true, false}, got)
-	errStop := errors.New("enough")
-	_, err = fx.run(verify.Options{OnFrame: func(context.Context, *frame.Frame, bool) error { return errStop }})
-	require.ErrorIs(t, err, errStop)
-}
