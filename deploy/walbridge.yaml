@@ -36,21 +36,15 @@ zones:
 # limits:
 #   inflight_bytes: 128MiB       # all in-flight upload requests
 #   copy_bytes: 32MiB            # one upload request; at least the largest max.message.bytes
-#   straggler_bytes: 32MiB       # per bucket: writes that outlast the quorum
 #   connections: 32              # at most half of them for one user
 
 # combine:
 #   linger: 10ms                 # how long a frame waits for more records
-#   frame_bytes: 4MiB            # a frame of this size does not wait
-#   writers: 4                   # frames written in parallel
 #   max_frames_per_object: 32    # if all buckets support appends
-#   max_object_size: 64MiB       # roll an object at this size
-#   object_age: 1m               # or at this age
+#   object_age: 1m               # roll an object at this age
 
 # pool:
 #   min_depth: 4                 # pre-warmed writers kept even when idle
-#   max_depth: 256
-#   load_concurrency: 16         # writers opened in parallel
 #   max_item_age: 2m             # an unused writer of this age is discarded
 
 # Followers replicate through object storage if brokers are in different racks and walbridge.relay.enable is true.

@@ -62,28 +62,25 @@ type Socket struct {
 
 // Limits bounds the daemon's memory and connections.
 type Limits struct {
-	InflightBytes  Bytes `yaml:"inflight_bytes"`
-	CopyBytes      Bytes `yaml:"copy_bytes"`
-	StragglerBytes Bytes `yaml:"straggler_bytes"`
-	Connections    int   `yaml:"connections"`
+	InflightBytes Bytes `yaml:"inflight_bytes"`
+	CopyBytes     Bytes `yaml:"copy_bytes"`
+	Connections   int   `yaml:"connections"`
 }
+
+// StragglerBytes returns the memory limit, per bucket, for writes that outlast the quorum. It fits the largest upload.
+func (l Limits) StragglerBytes() Bytes { return max(32<<20, l.CopyBytes) }
 
 // Combine configures how uploads are batched into frames, and frames into objects.
 type Combine struct {
-	Writers            int      `yaml:"writers"`
 	Linger             Duration `yaml:"linger"`
-	FrameBytes         Bytes    `yaml:"frame_bytes"`
 	MaxFramesPerObject int      `yaml:"max_frames_per_object"`
-	MaxObjectSize      Bytes    `yaml:"max_object_size"`
 	ObjectAge          Duration `yaml:"object_age"`
 }
 
 // Pool configures the pre-warmed writers.
 type Pool struct {
-	MinDepth        int      `yaml:"min_depth"`
-	MaxDepth        int      `yaml:"max_depth"`
-	LoadConcurrency int      `yaml:"load_concurrency"`
-	MaxItemAge      Duration `yaml:"max_item_age"`
+	MinDepth   int      `yaml:"min_depth"`
+	MaxItemAge Duration `yaml:"max_item_age"`
 }
 
 // Relay configures replication through object storage.

@@ -120,7 +120,6 @@ func TestDocumentMarkers(t *testing.T) {
 func TestParseErrors(t *testing.T) {
 	extraErrors := map[string]int{ // number of additional errors
 		"unknown key of a zone": 1, // its name is missing
-		"limits contradict":     1, // both other limits are too low
 	}
 	replace := func(old, new string) string { return strings.Replace(valid, old, new, 1) }
 	add := func(lines string) string { return replace("listen:", lines+"\nlisten:") } // at line 3
@@ -130,7 +129,7 @@ func TestParseErrors(t *testing.T) {
 	}{
 		{"unknown key", add("brokerid: 2"), []string{"w.yaml:3:1", "brokerid"}},
 		{"unknown key of a section", replace("linger: 0s", "linger: 0s\n  lnger: 1s"),
-			[]string{"w.yaml:13:3", "combine.lnger", `"1s"`, "linger, frame_bytes"}},
+			[]string{"w.yaml:13:3", "combine.lnger", `"1s"`, "linger, max_frames_per_object"}},
 		{"unknown key of a zone", replace("name: b", "nam: b"),
 			[]string{"w.yaml:7:5", "zones[1].nam", `"b"`, "name, url"}},
 		{"archive inside a zone", add("archive: file:///srv/a/archive"),
@@ -147,7 +146,7 @@ func TestParseErrors(t *testing.T) {
 		{"list instead of scalar", add("log: {level: [debug]}"), []string{"w.yaml:3:14", "log.level", "debug, info"}},
 		{"list instead of scalar", add("socket: {broker_user: [a]}"),
 			[]string{"w.yaml:3:23", "socket.broker_user", "a user's name"}},
-		{"scalar instead of section", add("pool: 4"), []string{"w.yaml:3:7", "pool", `"4"`, "min_depth, max_depth"}},
+		{"scalar instead of section", add("pool: 4"), []string{"w.yaml:3:7", "pool", `"4"`, "min_depth, max_item_age"}},
 		{"a key without its section", replace("combine:\n", ""), []string{"w.yaml:11:3", "such as combine:"}},
 		{"duplicate key", add("broker_id: 2"), []string{"w.yaml:3:1", "broker_id"}},
 		{"negative broker", replace("broker_id: 1", "broker_id: -2"),

@@ -3,6 +3,8 @@ package config
 import (
 	"fmt"
 	"strings"
+
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 // Key describes a configuration key.
@@ -76,31 +78,19 @@ var Keys = []Key{
 	{Path: "limits.copy_bytes", Default: "32MiB", Valid: "64KiB to 1GiB",
 		Doc: "The maximum size of an upload request (`CopyLogSegmentData`). It must be at least the largest " +
 			"`max.message.bytes` of any topic."},
-	{Path: "limits.straggler_bytes", Default: "32MiB", Valid: "at least limits.copy_bytes",
-		Doc: "The memory limit, per bucket, for writes that are still in progress after the quorum has acknowledged " +
-			"them."},
 	{Path: "limits.connections", Default: "32", Valid: "2 to 1024",
 		Doc: "The maximum number of connections to `listen`. A single user may use at most half of them."},
 
 	{Path: "combine.linger", Default: "10ms", Valid: "0s to 1s",
 		Doc: "The maximum time that uploaded records wait to be batched into a frame, including their wait in the " +
 			"broker."},
-	{Path: "combine.frame_bytes", Default: "4MiB", Valid: "4KiB to 1GiB",
-		Doc: "The size at which a frame is written before `combine.linger` has elapsed."},
-	{Path: "combine.writers", Default: "4", Valid: "1 to 256",
-		Doc: "The number of concurrent frame writes. Replicated and RF=1 partitions each have this many."},
 	{Path: "combine.max_frames_per_object", Default: "32", Valid: "1 to 10000",
 		Doc: "The maximum number of frames in an object. It applies only if all buckets support appends."},
-	{Path: "combine.max_object_size", Default: "64MiB", Valid: "at least combine.frame_bytes",
-		Doc: "The size at which an object is rolled."},
 	{Path: "combine.object_age", Default: "1m", Valid: "1s or more",
 		Doc: "The age at which an object is rolled."},
 
-	{Path: "pool.min_depth", Default: "4", Valid: "1 or more",
+	{Path: "pool.min_depth", Default: "4", Valid: "1 to 256",
 		Doc: "The minimum number of pre-warmed writers. The pool is empty until the first upload."},
-	{Path: "pool.max_depth", Default: "256", Valid: "pool.min_depth to 4096",
-		Doc: "The maximum number of pre-warmed writers."},
-	{Path: "pool.load_concurrency", Default: "16", Valid: "1 to 1024", Doc: "How many writers are opened in parallel."},
 	{Path: "pool.max_item_age", Default: "2m", Valid: "1s or more",
 		Doc: "The age at which an unused writer is discarded."},
 
@@ -108,7 +98,7 @@ var Keys = []Key{
 		Doc: "The median latency that the relay may add to replication: by default 25ms with zonal buckets and 250ms " +
 			"with regional ones. It determines the upload interval, the object size and the timeouts. A higher " +
 			"target costs less and saves money at lower rates. Use the same value on all hosts."},
-	{Path: "relay.buffer_size", Default: "128MiB", Valid: "16MiB or more",
+	{Path: "relay.buffer_size", Default: Bytes(inlinepolicy.DefaultBufferSize).String(), Valid: "16MiB or more",
 		Doc: "The memory limit for the relay's writes and reads in progress. Above it, records are sent inline."},
 	{Path: "relay.prices", Valid: "a YAML file as for `walbridge savings --prices`, or empty",
 		Doc: "Price overrides for the relay's decisions and the reported savings. The relay assumes that an unknown " +

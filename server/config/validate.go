@@ -169,29 +169,17 @@ func (v *validator) checkListeners(c *Config) {
 func (v *validator) checkLimits(c *Config) {
 	const maxSize = 1 << 30
 	v.require(c.Limits.CopyBytes >= 64<<10 && c.Limits.CopyBytes <= maxSize, "$.limits.copy_bytes", c.Limits.CopyBytes)
-	atLeastCopy := fmt.Sprintf("at least limits.copy_bytes, %v", c.Limits.CopyBytes)
 	v.require(c.Limits.InflightBytes >= c.Limits.CopyBytes, "$.limits.inflight_bytes",
-		c.Limits.InflightBytes, atLeastCopy)
-	v.require(c.Limits.StragglerBytes >= c.Limits.CopyBytes, "$.limits.straggler_bytes",
-		c.Limits.StragglerBytes, atLeastCopy)
+		c.Limits.InflightBytes, fmt.Sprintf("at least limits.copy_bytes, %v", c.Limits.CopyBytes))
 	v.require(c.Limits.Connections >= 2 && c.Limits.Connections <= 1024, "$.limits.connections", c.Limits.Connections)
-	v.require(c.Combine.FrameBytes >= 4<<10 && c.Combine.FrameBytes <= maxSize,
-		"$.combine.frame_bytes", c.Combine.FrameBytes)
 }
 
 func (v *validator) checkCombine(c *Config) {
-	v.require(c.Combine.Writers >= 1 && c.Combine.Writers <= 256, "$.combine.writers", c.Combine.Writers)
 	v.require(c.Combine.Linger <= Duration(time.Second), "$.combine.linger", c.Combine.Linger)
 	v.require(c.Combine.MaxFramesPerObject >= 1 && c.Combine.MaxFramesPerObject <= 10000,
 		"$.combine.max_frames_per_object", c.Combine.MaxFramesPerObject)
-	v.require(c.Combine.MaxObjectSize >= c.Combine.FrameBytes, "$.combine.max_object_size", c.Combine.MaxObjectSize,
-		fmt.Sprintf("at least combine.frame_bytes, %v", c.Combine.FrameBytes))
 	v.require(c.Combine.ObjectAge >= Duration(time.Second), "$.combine.object_age", c.Combine.ObjectAge)
-	v.require(c.Pool.MinDepth >= 1, "$.pool.min_depth", c.Pool.MinDepth)
-	v.require(c.Pool.MaxDepth >= c.Pool.MinDepth && c.Pool.MaxDepth <= 4096, "$.pool.max_depth", c.Pool.MaxDepth,
-		fmt.Sprintf("pool.min_depth, %d, to 4096", c.Pool.MinDepth))
-	v.require(c.Pool.LoadConcurrency >= 1 && c.Pool.LoadConcurrency <= 1024, "$.pool.load_concurrency",
-		c.Pool.LoadConcurrency)
+	v.require(c.Pool.MinDepth >= 1 && c.Pool.MinDepth <= 256, "$.pool.min_depth", c.Pool.MinDepth)
 	v.require(c.Pool.MaxItemAge >= Duration(time.Second), "$.pool.max_item_age", c.Pool.MaxItemAge)
 }
 

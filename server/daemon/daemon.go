@@ -48,6 +48,8 @@ type Options struct {
 	GRPC []grpc.ServerOption
 	// Storage determines the relay's policy and its reported savings.
 	Storage cost.Storage
+	// Writers overrides the default of [combine.Options.Writers].
+	Writers int
 
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
@@ -98,7 +100,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	}
 	zones, err := quorum.New(opts.Zones, quorum.Options{
 		Quorum: c.Quorum, Local: c.LocalZone, ZoneTimeout: time.Duration(c.Timeouts.Write),
-		ReadTimeout: time.Duration(c.Timeouts.Read), MaxStragglerBytes: int64(c.Limits.StragglerBytes),
+		ReadTimeout: time.Duration(c.Timeouts.Read), MaxStragglerBytes: int64(c.Limits.StragglerBytes()),
 		Logger: opts.Logger, Registerer: opts.Registerer,
 	})
 	if err != nil {

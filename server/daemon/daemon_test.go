@@ -232,7 +232,7 @@ func TestStopDrains(t *testing.T) {
 // A listing falls back to other zones if the local replica is corrupt.
 func TestListSkipsCorruptReplica(t *testing.T) {
 	r := start(t, func(o *daemon.Options) {
-		o.Config.Combine.Writers = 1
+		o.Writers = 1
 		o.Config.Combine.MaxFramesPerObject = 32
 	})
 	s := section(segmenttest.Overhead) // Short, so that most of the flipped bits are in headers and indexes.

@@ -31,6 +31,6 @@ func limitMemory(c *config.Config) {
 	if c.Archive != "" {
 		other += compact.Memory
 	}
-	buffers := c.Limits.InflightBytes + catalog.FetchMemory + config.Bytes(len(c.Zones))*c.Limits.StragglerBytes
+	buffers := c.Limits.InflightBytes + catalog.FetchMemory + config.Bytes(len(c.Zones))*c.Limits.StragglerBytes()
 	debug.SetMemoryLimit(int64(buffers) + other)
 }

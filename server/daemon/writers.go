@@ -53,21 +53,17 @@ func newWriter(opts Options, clock incarnation.Clock, zones *quorum.Bucket, kind
 	registerer := prometheus.WrapRegistererWith(prometheus.Labels{"kind": kind.Label()}, opts.Registerer)
 	opener := &combine.Opener{Bucket: zones, Identity: id, Clock: clock, Logger: opts.Logger}
 	objects := pool.New(pool.Options[combine.Object]{
-		MinDepth: c.Pool.MinDepth, MaxDepth: c.Pool.MaxDepth, LoadConcurrency: c.Pool.LoadConcurrency,
-		MaxItemAge: time.Duration(c.Pool.MaxItemAge),
-		Load:       opener.Open, Discard: opener.Discard, Registerer: registerer,
+		MinDepth: c.Pool.MinDepth, MaxItemAge: time.Duration(c.Pool.MaxItemAge),
+		Load: opener.Open, Discard: opener.Discard, Registerer: registerer,
 		OnDemand: true, // Most brokers upload at most one kind.
 	})
 	combiner, err := combine.New(combine.Options{
 		Identity: id, Objects: objects, Caps: zones.Caps(), Logger: opts.Logger, Registerer: registerer,
-		Writers: c.Combine.Writers, Linger: time.Duration(c.Combine.Linger), MaxFrameBytes: int64(c.Combine.FrameBytes),
+		Writers: opts.Writers, Linger: time.Duration(c.Combine.Linger),
 		MaxCopyBytes: int64(c.Limits.CopyBytes), FrameTimeout: time.Duration(c.Timeouts.Copy),
 		// A backstop: quorum appends normally complete or fail within timeouts.write.
 		AttemptTimeout: time.Duration(c.Timeouts.Write) * 3 / 2,
-		Rotation: combine.Rotation{
-			Appends: c.Combine.MaxFramesPerObject, Bytes: int64(c.Combine.MaxObjectSize),
-			Age: time.Duration(c.Combine.ObjectAge),
-		},
+		Rotation:       combine.Rotation{Appends: c.Combine.MaxFramesPerObject, Age: time.Duration(c.Combine.ObjectAge)},
 	})
 	return &writer{combiner, objects}, err
 }
