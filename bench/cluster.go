@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -78,11 +79,7 @@ func (c *cluster) String() string {
 }
 
 func (c *cluster) createTopic(t *trial, name string, partitions int, configs map[string]string) {
-	replicas := make([][]int32, partitions)
-	for i := range replicas {
-		replicas[i] = []int32{1, 2, 3}
-	}
-	require.NoError(t, c.CreateTopicOn(t.ctx, name, configs, replicas...))
+	require.NoError(t, c.CreateTopicOn(t.ctx, name, configs, slices.Repeat([][]int32{{1, 2, 3}}, partitions)...))
 	require.NoError(t, await.Until(t.ctx, time.Minute, "the metadata of "+name+" has propagated", func(ctx context.Context) error {
 		topics, err := c.Admin().ListTopicsWithInternal(ctx, name)
 		c.topicIDs[name] = topics[name].ID

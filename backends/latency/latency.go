@@ -61,8 +61,6 @@ const ms = time.Millisecond
 var (
 	// Express is S3 Express One Zone.
 	Express = Profile{"express", Model{5 * ms, 15 * ms, 10 * ms}, Model{4 * ms, 12 * ms, 10 * ms}}
-	// ExpressSlow is a pessimistic assumption for S3 Express One Zone.
-	ExpressSlow = Profile{"express-slow", Model{12 * ms, 36 * ms, 10 * ms}, Model{8 * ms, 24 * ms, 10 * ms}}
 	// Standard is S3 Standard, or a regional GCS bucket.
 	Standard = Profile{"standard", Model{30 * ms, 200 * ms, 10 * ms}, Model{26 * ms, 200 * ms, 10 * ms}}
 )

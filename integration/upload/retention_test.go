@@ -164,7 +164,7 @@ func requireFullyStored(t *testing.T, c *fixture.Cluster, buckets, topic string,
 		var stored storedlog.Ranges
 		for _, f := range frames {
 			for i, e := range f.Index.GetEntries() {
-				if e.GetTopic() == topic && e.GetPartition() == partition && e.GetLastOffset() >= inLog.First {
+				if e.GetRestorable() && e.GetTopic() == topic && e.GetPartition() == partition && e.GetLastOffset() >= inLog.First {
 					require.True(t, bytes.Contains(log, f.Entry(i)), "the section differs from the log: %v", e)
 					stored = stored.Add(storedlog.Range{First: e.GetBaseOffset(), Last: e.GetLastOffset()})
 				}

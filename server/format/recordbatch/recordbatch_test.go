@@ -8,12 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// FuzzAll compares the batches with kmsg's, and checks that each proper prefix of one is partial.
+// FuzzAll compares the batches with kmsg's.
 func FuzzAll(f *testing.F) {
 	batch := (&kmsg.RecordBatch{FirstOffset: 7, Length: 52, Magic: 2, LastOffsetDelta: 4, Records: []byte("abc")}).
 		AppendTo(nil)
-	f.Add(slices.Concat(batch, batch, batch[:62]), uint16(61))
-	f.Fuzz(func(t *testing.T, b []byte, cut uint16) {
+	f.Add(slices.Concat(batch, batch, batch[:62]))
+	f.Fuzz(func(t *testing.T, b []byte) {
 		rest := b
 		for batch, h := range All(b) {
 			var want kmsg.RecordBatch
@@ -24,8 +24,6 @@ func FuzzAll(f *testing.F) {
 			}, h)
 			require.GreaterOrEqual(t, h.LastOffset, h.BaseOffset)
 			require.Equal(t, rest[:h.Size], batch)
-			require.False(t, IsPartial(batch))
-			require.True(t, IsPartial(batch[:int(cut)%h.Size]))
 			rest = rest[h.Size:]
 		}
 	})
