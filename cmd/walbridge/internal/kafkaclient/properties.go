@@ -20,6 +20,9 @@ var (
 )
 
 // parseProperties implements java.util.Properties.load. Errors contain no values.
+//
+// github.com/magiconair/properties differs from Java: it truncates a value that is continued with CRLF, corrupts
+// surrogate pairs, and rejects an empty key and a backslash at the end of the file.
 func parseProperties(text string) (map[string]string, error) {
 	properties, logical := map[string]string{}, ""
 	for i, line := range append(lineBreak.Split(text, -1), "") { // The empty line ends a trailing continuation.

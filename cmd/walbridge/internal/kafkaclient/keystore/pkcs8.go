@@ -21,6 +21,7 @@ import (
 )
 
 // Go's PKCS #8 libraries implement only PBES2, but Kafka on JDK 17 is commonly used with the two older schemes.
+// github.com/youmark/pkcs8 also fails to decrypt the PBES2 keys that the JDK writes.
 const (
 	oidMD5DES   = "1.2.840.113549.1.5.3"    // RFC 8018, section 6.1
 	oidSHA13DES = "1.2.840.113549.1.12.1.3" // RFC 7292, appendix C
