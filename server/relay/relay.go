@@ -113,7 +113,7 @@ func (r *Relay) Write(sections []batchstore.Section) ([]pointer.Pointer, health.
 	if s == nil {
 		return nil, health.StoreUnavailable
 	}
-	before := s.InlineReason()
+	before := s.InlineReason() // A write can start or end the bypass, or open the last circuit breaker.
 	pointers, reason := s.Write(sections)
 	if reason == "" {
 		r.stats.addWrite(time.Since(start))

@@ -56,60 +56,89 @@ func (r *router) current(now time.Time) *routingTable {
 	return &routingTable{}
 }
 
-// update replaces the routing table. It returns an error if the report is malformed.
+// update routes the topics of a traffic report, and replaces the routing table. It fails if the report is malformed.
 func (r *router) update(now time.Time, md *metadata, report *walbridgev1.TrafficReport) error {
-	producers := map[string]*string{}
+	samples, followers, err := parseReport(md, report)
+	if err != nil {
+		return err
+	}
+	previous := r.current(now)
+	policy := routing.Policy{Auto: report.GetAutoRouting(), MinRate: r.minRate(previous.candidates)}
+	interval := time.Duration(max(1, report.GetIntervalMillis())) * time.Millisecond
+	next := newRoutingTable(now, report, policy.Decide(previous.topics, samples, interval), followers)
+	r.logChanges(previous, next)
+	r.table.Store(next)
+	return nil
+}
+
+// parseReport returns each topic's sample and, in the order of the report, its cross-AZ followers.
+func parseReport(md *metadata, report *walbridgev1.TrafficReport) (map[routing.TopicID]routing.Sample, []followerPartitions, error) {
+	producers := map[string]*string{} // the first one of each topic
 	for _, p := range slices.Backward(report.GetProducers()) {
 		for _, topic := range p.GetTopics() {
 			producers[topic] = &p.ClientId
 		}
 	}
 	samples := make(map[routing.TopicID]routing.Sample, len(report.GetTopics()))
-	for _, t := range report.GetTopics() {
+	followers := make([]followerPartitions, len(report.GetTopics()))
+	for i, t := range report.GetTopics() {
 		if n := len(t.GetTopicId()); n != len(routing.TopicID{}) {
-			return fmt.Errorf("topic %s: id of %d bytes, want 16", t.GetName(), n)
+			return nil, nil, fmt.Errorf("topic %s: id of %d bytes, want 16", t.GetName(), n)
 		}
+		followers[i] = crossAZFollowers(md, t)
 		samples[routing.TopicID(t.GetTopicId())] = routing.Sample{
 			Rule: t.GetRule(), Bytes: t.GetBytes(), EligibleBytes: t.GetEligibleBytes(),
-			EligibleBatches: t.GetEligibleBatches(), Followers: meanFollowers(md, t),
+			EligibleBatches: t.GetEligibleBatches(), Followers: followers[i].mean(t.GetPartitions()),
 			Partitions: int(t.GetPartitions()), Producer: producers[t.GetName()],
 			LatencyBound: len(t.GetLatencyBoundPartitions()), LeaderChanges: len(t.GetLeaderChangePartitions()),
 		}
 	}
-	previous := r.current(now)
-	interval := time.Duration(max(1, report.GetIntervalMillis())) * time.Millisecond
-	routes := routing.Policy{Auto: report.GetAutoRouting(), MinRate: r.minRate(previous.candidates)}.Decide(previous.topics, samples, interval)
-	next := &routingTable{updated: now, report: report, topics: routes, lagging: map[laggingKey]bool{}}
+	return samples, followers, nil
+}
+
+// newRoutingTable derives the relayed topics and their load from the routes. followers is the result of parseReport.
+func newRoutingTable(now time.Time, report *walbridgev1.TrafficReport, routes map[routing.TopicID]routing.Route,
+	followers []followerPartitions,
+) *routingTable {
+	table := &routingTable{updated: now, report: report, topics: routes, lagging: map[laggingKey]bool{}}
 	var relayed, candidates []inlinepolicy.Flow
-	for _, t := range report.GetTopics() {
+	for i, t := range report.GetTopics() {
 		id := routing.TopicID(t.GetTopicId())
-		route := next.topics[id]
-		if before := previous.topics[id]; route.Relayed != before.Relayed ||
-			route.Relayed && (route.DirectPartitions > 0) != (before.DirectPartitions > 0) {
-			r.logger.Info("topic route changed", "topic", t.GetName(), "relayed", route.Relayed, "reason", route.Reason,
-				"remedy", route.Remedy)
-		}
+		route := routes[id]
 		if !route.IsCandidate {
 			continue
 		}
 		flow := inlinepolicy.Flow{
-			Rate: route.EligibleRate, Batches: route.BatchRate, Partitions: int(t.GetPartitions()), Followers: crossAZFollowers(md, t),
+			Rate: route.EligibleRate, Batches: route.BatchRate, Partitions: int(t.GetPartitions()), Followers: followers[i],
 		}
-		if candidates = append(candidates, flow); !route.Relayed {
+		candidates = append(candidates, flow)
+		if !route.Relayed {
 			continue
 		}
 		relayed = append(relayed, flow)
-		next.relayed = append(next.relayed, &walbridgev1.RelayedTopic{Name: t.GetName(), TopicId: t.GetTopicId()})
+		table.relayed = append(table.relayed, &walbridgev1.RelayedTopic{Name: t.GetName(), TopicId: t.GetTopicId()})
 		for _, f := range t.GetFollowers() {
 			if len(f.GetLaggingPartitions()) > 0 {
-				next.lagging[laggingKey{id, f.GetBrokerId()}] = true
+				table.lagging[laggingKey{id, f.GetBrokerId()}] = true
 			}
 		}
 	}
 	fetchers := int(report.GetReplicaFetchers())
-	next.load, next.candidates = inlinepolicy.NewLoad(relayed, fetchers), inlinepolicy.NewLoad(candidates, fetchers)
-	r.table.Store(next)
-	return nil
+	table.load, table.candidates = inlinepolicy.NewLoad(relayed, fetchers), inlinepolicy.NewLoad(candidates, fetchers)
+	return table
+}
+
+// logChanges logs the topics that have become relayed, partly relayed or direct.
+func (r *router) logChanges(previous, next *routingTable) {
+	for _, t := range next.report.GetTopics() {
+		id := routing.TopicID(t.GetTopicId())
+		before, after := previous.topics[id], next.topics[id]
+		wasPartial, isPartial := before.DirectPartitions > 0, after.DirectPartitions > 0
+		if after.Relayed != before.Relayed || after.Relayed && isPartial != wasPartial {
+			r.logger.Info("topic route changed", "topic", t.GetName(), "relayed", after.Relayed, "reason", after.Reason,
+				"remedy", after.Remedy)
+		}
+	}
 }
 
 // minRate returns [routing.Policy.MinRate] for traffic like the load.
@@ -124,9 +153,12 @@ func (r *router) minRate(load inlinepolicy.Load) func(followers float64) float64
 	}
 }
 
-// crossAZFollowers returns how many of a topic's partitions each follower in another rack replicates.
-func crossAZFollowers(md *metadata, t *walbridgev1.TopicTraffic) map[int32]int {
-	followers := map[int32]int{}
+// followerPartitions holds, by broker id, how many of a topic's partitions a follower replicates.
+type followerPartitions map[int32]int
+
+// crossAZFollowers returns a topic's followers in other racks.
+func crossAZFollowers(md *metadata, t *walbridgev1.TopicTraffic) followerPartitions {
+	followers := followerPartitions{}
 	for _, f := range t.GetFollowers() {
 		if md.isCrossAZ(f.GetBrokerId()) {
 			followers[f.GetBrokerId()] = int(max(1, f.GetPartitions()))
@@ -135,12 +167,13 @@ func crossAZFollowers(md *metadata, t *walbridgev1.TopicTraffic) map[int32]int {
 	return followers
 }
 
-// meanFollowers returns a topic's mean number of followers in other racks per partition.
-func meanFollowers(md *metadata, t *walbridgev1.TopicTraffic) (mean float64) {
-	for _, partitions := range crossAZFollowers(md, t) {
-		mean += float64(partitions)
+// mean returns the number of followers per partition of the topic.
+func (f followerPartitions) mean(topicPartitions uint32) float64 {
+	replicas := 0
+	for _, partitions := range f {
+		replicas += partitions
 	}
-	return mean / float64(max(1, t.GetPartitions()))
+	return float64(replicas) / float64(max(1, topicPartitions))
 }
 
 // producers returns the connections without headroom, each with its remedy.

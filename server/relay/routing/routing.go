@@ -78,32 +78,42 @@ type Route struct {
 // arguments.
 func (p Policy) Decide(previous map[TopicID]Route, samples map[TopicID]Sample, interval time.Duration) map[TopicID]Route {
 	routes := make(map[TopicID]Route, len(samples))
-	var candidates []TopicID
+	var automatic []TopicID
 	var total float64 // of the topics that would share objects, each as a fraction of its MinRate
-	weight := 1 - math.Exp(-interval.Seconds()/rateWindow.Seconds())
 	for id, s := range samples {
-		r := previous[id]
-		r.Rate += weight * (float64(s.Bytes)/interval.Seconds() - r.Rate)
-		r.EligibleRate += weight * (float64(s.EligibleBytes)/interval.Seconds() - r.EligibleRate)
-		r.BatchRate += weight * (float64(s.EligibleBatches)/interval.Seconds() - r.BatchRate)
+		r := previous[id].withRates(s, interval)
 		r.DirectPartitions = 0
-		relayed, fixed := p.fixedRoute(s)
-		if fixed.Reason == "" {
-			candidates = append(candidates, id)
-		} else if r.Relayed, r.Explanation, r.pending = relayed, fixed, 0; relayed {
+		isForced, fixed := p.fixedRoute(s)
+		isAutomatic := fixed.Reason == ""
+		if isAutomatic {
+			automatic = append(automatic, id)
+		} else {
+			r.Relayed, r.Explanation, r.pending = isForced, fixed, 0
+		}
+		if isForced {
 			r = r.withDirectPartitions(s)
 		}
-		counts := relayed && r.EligibleRate > 0 || fixed.Reason == "" && r.EligibleRate >= r.threshold()*MinTopicRate
-		if counts {
+		hasForcedTraffic := isForced && r.EligibleRate > 0
+		hasVolume := isAutomatic && r.EligibleRate >= r.threshold()*MinTopicRate
+		if hasForcedTraffic || hasVolume {
 			total += r.EligibleRate / p.MinRate(s.Followers)
 		}
-		r.IsCandidate = counts || r.Relayed
+		r.IsCandidate = hasVolume || r.Relayed
 		routes[id] = r
 	}
-	for _, id := range candidates {
+	for _, id := range automatic {
 		routes[id] = p.routeByVolume(routes[id], samples[id], total, interval).withDirectPartitions(samples[id])
 	}
 	return routes
+}
+
+// withRates adds a sample to the moving averages.
+func (r Route) withRates(s Sample, interval time.Duration) Route {
+	weight := 1 - math.Exp(-interval.Seconds()/rateWindow.Seconds())
+	r.Rate += weight * (float64(s.Bytes)/interval.Seconds() - r.Rate)
+	r.EligibleRate += weight * (float64(s.EligibleBytes)/interval.Seconds() - r.EligibleRate)
+	r.BatchRate += weight * (float64(s.EligibleBatches)/interval.Seconds() - r.BatchRate)
+	return r
 }
 
 // fixedRoute returns the route of a topic whose traffic does not matter. Otherwise the explanation is empty.
@@ -142,6 +152,7 @@ func (r Route) threshold() float64 {
 	return 1
 }
 
+// routeByVolume routes a topic that has no rule. A route changes only after the volume has favored that for a delay.
 func (p Policy) routeByVolume(r Route, s Sample, total float64, interval time.Duration) Route {
 	worthwhile, delay := false, leaveDelay
 	switch need, minRate := r.threshold(), p.MinRate(s.Followers); {
