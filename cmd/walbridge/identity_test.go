@@ -35,7 +35,7 @@ func TestOfflineIdentity(t *testing.T) {
 	c, err := loadConfig(explicit)
 	require.NoError(t, err)
 	startDaemon(t, c.Listen, func(ctx context.Context) error {
-		return daemon.Serve(ctx, c, daemonEnvironment(explicit))
+		return daemon.Main(ctx, c, daemonEnvironment(explicit))
 	})
 	run(exitOK, verified, "verify")
 	run(exitUsage, isLocal, "purge", "--broker", "1")

@@ -59,7 +59,7 @@ func metricsReference(t *testing.T) string {
 	require.NoError(t, err)
 	env := daemonEnvironment(path)
 	t.Run("start and stop", func(t *testing.T) { // Some components register their metrics asynchronously.
-		startDaemon(t, c.Listen, func(ctx context.Context) error { return daemon.Serve(ctx, c, env) })
+		startDaemon(t, c.Listen, func(ctx context.Context) error { return daemon.Main(ctx, c, env) })
 	})
 	return "\nThe daemon serves these metrics at `metrics_listen` and `admin_listen`, along with the standard\n" +
 		"`go_*` and `process_*` metrics. No metric has a topic or partition label.\n\n" +

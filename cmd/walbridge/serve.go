@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/wal/rf1/fence"
+	"github.com/walbridge/walbridge/server/wal"
 )
 
 // hostOS is replaced in tests. The daemon authenticates its clients with SO_PEERCRED, which is specific to Linux.
@@ -50,9 +50,9 @@ Exit codes: 0 graceful shutdown, 1 failure or a new broker.rack (restart it), 2 
 			if os.Getenv("WALBRIDGE_STOP_AT_EOF") != "" {
 				ctx = untilEOF(ctx, cmd.InOrStdin())
 			}
-			err = daemon.Serve(ctx, c, daemonEnvironment(path))
+			err = daemon.Main(ctx, c, daemonEnvironment(path))
 			switch {
-			case errors.Is(err, fence.ErrFenced):
+			case errors.Is(err, wal.ErrFenced):
 				return exitError{exitFenced, err}
 			case errors.Is(err, daemon.ErrConfig):
 				return exitError{exitUsage, err}

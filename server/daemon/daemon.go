@@ -1,4 +1,4 @@
-// Package daemon assembles and runs the daemon. [Serve] sets up the process. [Run] connects the quorum, writers, relay,
+// Package daemon assembles and runs the daemon. [Main] sets up the process. [Run] connects the quorum, writers, relay,
 // GC and gRPC service, and can be embedded in tests and benchmarks.
 //
 // The gRPC server starts before the broker's identity is known and the buckets are reachable, so that status can report
@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"net"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -28,9 +27,7 @@ import (
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/rpc"
-	"github.com/walbridge/walbridge/server/wal/rf1/archive"
-	"github.com/walbridge/walbridge/server/wal/rf1/fence"
-	"github.com/walbridge/walbridge/server/wal/rf1/recovery"
+	"github.com/walbridge/walbridge/server/wal"
 	"github.com/walbridge/walbridge/server/write/combine"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
@@ -64,128 +61,189 @@ type Options struct {
 	HeartbeatInterval time.Duration
 }
 
+// archiveZone returns the archive as a zone, or nil if there is none.
+func (o Options) archiveZone() *backends.Zone {
+	if o.Archive == nil {
+		return nil
+	}
+	return &backends.Zone{Name: config.ArchiveName, Bucket: o.Archive}
+}
+
 // Run serves on l until ctx is canceled, drains in-flight requests, and closes l and the buckets. Uploads are rejected
 // until the identity is known and a quorum of buckets is available. If the broker is restored on another host, Run
-// stops with an error that wraps [fence.ErrFenced].
-func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
+// stops with an error that wraps [wal.ErrFenced].
+func Run(ctx context.Context, l net.Listener, opts Options) error {
 	defer l.Close()
-	file := opts.Config
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var watchdog components
-	defer watchdog.stop()
-	var watched atomic.Pointer[writers]
-	if initial := opts; opts.HeartbeatInterval > 0 {
-		heartbeats := func() []combine.Heartbeat { return watched.Load().heartbeats() }
-		watchdog.start(func(ctx context.Context) { runWatchdog(ctx, heartbeats, initial) })
+	d := &instance{opts: opts, cancel: cancel}
+	if opts.HeartbeatInterval > 0 {
+		heartbeats := func() []combine.Heartbeat { return d.writers.Load().heartbeats() }
+		d.watchdog.start(func(ctx context.Context) { runWatchdog(ctx, heartbeats, opts) })
 	}
-	service := newService(opts)
-	server := startGRPC(l, service, opts, func() { cancel(nil) })
-	stopServer := sync.OnceFunc(func() { err = errors.Join(err, server.stop()) })
-	defer stopServer()
+	d.service = newService(opts)
+	d.server = startGRPC(l, d.service, opts, func() { cancel(nil) })
+	err := d.start(ctx)
+	if err == nil {
+		<-ctx.Done()
+		err = stopReason(ctx, opts.Logger)
+	}
+	return errors.Join(err, d.shutdown())
+}
 
-	c := awaitIdentity(ctx, service, opts)
+// instance is the state of one call of Run.
+type instance struct {
+	// opts.Config includes the identity and the local zone once they are known.
+	opts Options
+	// cancel begins the shutdown.
+	cancel  context.CancelCauseFunc
+	service *rpc.Service
+	server  *grpcServer
+	// watchdog monitors writers, and running holds all other background goroutines.
+	watchdog, running components
+	writers           atomic.Pointer[writers]
+
+	// zones and archive are nil until openBuckets has set them.
+	zones, archive *quorum.Bucket
+	// strictZones ignores emptied buckets, on which fencing, recovery and GC must not rely.
+	strictZones *quorum.Bucket
+	// stored reads strictZones and archive as one bucket.
+	stored rpc.Bucket
+	clock  incarnation.Clock
+	relay  *relay.Relay
+}
+
+// start starts the components in the order of their dependencies. If ctx is canceled, it returns nil early.
+func (d *instance) start(ctx context.Context) error {
+	loaded, c := d.opts.Config, awaitIdentity(ctx, d.service, d.opts)
 	if c == nil {
-		for _, z := range opts.Zones {
-			err = errors.Join(err, z.Bucket.Close())
-		}
-		if opts.Archive != nil {
-			err = errors.Join(err, opts.Archive.Close())
-		}
+		return nil
+	}
+	d.opts.Config = c
+	if d.opts.OnIdentity != nil {
+		d.opts.OnIdentity(c.ClusterID, c.BrokerID)
+	}
+	if err := d.openBuckets(); err != nil {
 		return err
 	}
-	opts.Config = c
-	if opts.OnIdentity != nil {
-		opts.OnIdentity(c.ClusterID, c.BrokerID)
+	if err := d.startRelay(); err != nil {
+		return err
 	}
-	zones, err := quorum.New(opts.Zones, quorum.Options{
-		Quorum: c.Quorum, Local: c.LocalZone, ZoneTimeout: time.Duration(c.Timeouts.Write),
-		ReadTimeout: time.Duration(c.Timeouts.Read), MaxStragglerBytes: int64(c.Limits.StragglerBytes()),
-		Logger: opts.Logger, Registerer: opts.Registerer,
+	d.service.Bind(rpc.Broker{
+		Bucket: d.stored, Relay: d.relay, LocalZone: c.LocalZone,
+		CheckRack: func(rack string) error { return checkRack(rack, loaded, d.opts, d.cancel) },
 	})
+	features, err := newRF1(d.opts, d.strictZones, d.stored, d.service.RetentionPins)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, zones.Close()) }()
-	strict := zones.Strict(c.ClusterID) // Fencing, recovery and GC must not rely on an emptied bucket.
-	stored := rpc.Bucket(strict)
-	if opts.Archive != nil {
-		var archived *quorum.Bucket
-		archived, err = quorum.New([]backends.Zone{{Name: config.ArchiveName, Bucket: opts.Archive}}, quorum.Relaxed)
-		if err != nil {
-			return err
-		}
-		defer archived.Close()
-		stored = &archive.TieredBucket{Bucket: strict, Archive: archived}
-	}
-	var running components
-	defer running.stop()
-	running.start(func(ctx context.Context) { _ = zones.Run(ctx) })
-
-	clock := incarnation.NewClock(time.Now())
-	fetchRelay, err := newRelay(opts, clock)
-	if err != nil {
-		return err
-	}
-	running.start(fetchRelay.Run)
-	service.Bind(rpc.Broker{
-		Bucket: stored, Relay: fetchRelay, LocalZone: c.LocalZone,
-		CheckRack: func(rack string) error { return checkRack(rack, file, opts, cancel) },
-	})
-	defer stopServer() // Before the components above.
-
-	repairer, err := newRepairer(opts, service.RetentionPins)
-	if err != nil {
-		return err
-	}
-	repairer.Bootstrap(ctx)
+	features.repairer.Bootstrap(ctx)
 
 	// Status reports the unreplicated incarnation. It must be the highest one, or doctor detects a second daemon.
-	numbers := map[incarnation.Kind]uint32{}
+	incarnations := map[incarnation.Kind]uint32{}
 	for _, kind := range []incarnation.Kind{incarnation.Relayed, incarnation.Replicated, incarnation.Unreplicated} {
 		var ok bool
-		if numbers[kind], ok = claimIncarnation(ctx, zones, service, opts, kind); !ok {
-			return stopReason(ctx, opts.Logger)
+		if incarnations[kind], ok = claimIncarnation(ctx, d.zones, d.service, d.opts, kind); !ok {
+			return nil
 		}
 	}
-	replicated, unreplicated := numbers[incarnation.Replicated], numbers[incarnation.Unreplicated]
-	markers := fence.Broker{Zones: strict, Cluster: c.ClusterID, ID: c.BrokerID}
-	guard := fence.NewGuard(markers, incarnation.Self(opts.Version))
-	copier, err := newWriters(opts, clock, zones, replicated, unreplicated, guard, cancel)
+	if err := d.startUploads(incarnations, features); err != nil {
+		return err
+	}
+	d.startRelayStore(incarnations[incarnation.Relayed])
+	return nil
+}
+
+// shutdown stops whatever has started, each part before those that it uses.
+func (d *instance) shutdown() error {
+	serveErr := d.server.stop()
+	d.running.stop()
+	closeErr := d.closeBuckets()
+	d.watchdog.stop() // Last, so that systemd does not abort a slow shutdown.
+	return errors.Join(serveErr, closeErr)
+}
+
+func (d *instance) openBuckets() (err error) {
+	c := d.opts.Config
+	d.zones, err = quorum.New(d.opts.Zones, quorum.Options{
+		Quorum: c.Quorum, Local: c.LocalZone, ZoneTimeout: time.Duration(c.Timeouts.Write),
+		ReadTimeout: time.Duration(c.Timeouts.Read), MaxStragglerBytes: int64(c.Limits.StragglerBytes()),
+		Logger: d.opts.Logger, Registerer: d.opts.Registerer,
+	})
 	if err != nil {
 		return err
 	}
-	copier.start(&running)
-	watched.Store(copier)
-	running.start(repairer.Run)
-	running.start(repairer.RunRebuilds)
-	collector, err := newCollector(opts, clock, numbers, stored, service.RetentionPins, repairer)
+	d.strictZones = d.zones.Strict(c.ClusterID)
+	d.stored = d.strictZones
+	if d.opts.Archive != nil {
+		if d.archive, err = quorum.New([]backends.Zone{*d.opts.archiveZone()}, quorum.Relaxed); err != nil {
+			return err
+		}
+		d.stored = withArchive(d.strictZones, d.archive)
+	}
+	d.running.start(func(ctx context.Context) { _ = d.zones.Run(ctx) })
+	return nil
+}
+
+// closeBuckets closes each bucket, through its quorum if it has one.
+func (d *instance) closeBuckets() (err error) {
+	if d.archive != nil {
+		_ = d.archive.Close()
+	} else if d.opts.Archive != nil {
+		err = d.opts.Archive.Close()
+	}
+	if d.zones != nil {
+		return errors.Join(err, d.zones.Close())
+	}
+	for _, z := range d.opts.Zones {
+		err = errors.Join(err, z.Bucket.Close())
+	}
+	return err
+}
+
+// startRelay starts routing and reads. Records are sent inline until startRelayStore is called.
+func (d *instance) startRelay() (err error) {
+	d.clock = incarnation.NewClock(time.Now())
+	if d.relay, err = newRelay(d.opts, d.clock); err != nil {
+		return err
+	}
+	d.running.start(d.relay.Run)
+	return nil
+}
+
+func (d *instance) startRelayStore(relayedIncarnation uint32) {
+	id := frame.Identity{ClusterID: d.opts.Config.ClusterID, BrokerID: d.opts.Config.BrokerID, Incarnation: relayedIncarnation}
+	d.running.start(func(ctx context.Context) {
+		if err := d.relay.RunStore(ctx, id); err != nil {
+			d.opts.Logger.Error("relay: cannot open the buckets; sending all records inline", "err", err)
+		}
+	})
+}
+
+// startUploads starts the writers, repair and GC, and then accepts uploads.
+func (d *instance) startUploads(incarnations map[incarnation.Kind]uint32, features *rf1) error {
+	w, err := newWriters(d.opts, d.clock, d.zones, incarnations, features.guard, d.cancel)
 	if err != nil {
 		return err
 	}
-	running.start(collector.Run)
-	service.Open(rpc.Store{
-		Incarnation: unreplicated, Copier: copier,
-		PoolStatus: copier.poolStatus, GC: collector, Missing: repairer.Missing, OnFenced: cancel,
-		Recoverer: recovery.New(recovery.Options{
-			Guard: guard, Store: stored, MaxOpenTime: maxOpenTime(c), Logger: opts.Logger,
-		}),
+	w.start(&d.running)
+	d.writers.Store(w)
+	d.running.start(features.repairer.Run)
+	d.running.start(features.repairer.RunRebuilds)
+	collector := newCollector(d.opts, d.clock, incarnations, d.stored, d.service.RetentionPins, features)
+	d.running.start(collector.Run)
+	d.service.Open(rpc.Store{
+		Incarnation: incarnations[incarnation.Unreplicated], Copier: w, PoolStatus: w.poolStatus, GC: collector,
+		Recoverer: features.recoverer, Missing: features.repairer.Missing, OnFenced: d.cancel,
 	})
-	server.setReady()
-	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: numbers[incarnation.Relayed]}
-	running.start(func(ctx context.Context) {
-		if err := fetchRelay.RunStore(ctx, id); err != nil {
-			opts.Logger.Error("relay: cannot open the buckets; sending all records inline", "err", err)
-		}
-	})
-	<-ctx.Done()
-	return stopReason(ctx, opts.Logger)
+	d.server.setReady()
+	return nil
 }
 
 // stopReason returns the error that made the daemon cancel ctx, or nil after a normal shutdown.
 func stopReason(ctx context.Context, logger *slog.Logger) error {
 	switch err := context.Cause(ctx); {
-	case errors.Is(err, fence.ErrFenced):
+	case errors.Is(err, wal.ErrFenced):
 		logger.Error("stopping: fenced because the broker was restored on another host. "+
 			"Stop the broker on this host to prevent data loss", "err", err)
 		return err

@@ -6,7 +6,6 @@ import (
 
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/wal/catalog"
-	"github.com/walbridge/walbridge/server/wal/rf1/compact"
 )
 
 // ballast counts as live heap, but is never written and so uses no physical memory.
@@ -29,7 +28,7 @@ func limitMemory(c *config.Config) {
 	}
 	other := 160<<20 + int64(c.Relay.BufferSize)
 	if c.Archive != "" {
-		other += compact.Memory
+		other += compactionMemory
 	}
 	buffers := c.Limits.InflightBytes + catalog.FetchMemory + config.Bytes(len(c.Zones))*c.Limits.StragglerBytes()
 	debug.SetMemoryLimit(int64(buffers) + other)

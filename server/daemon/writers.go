@@ -12,7 +12,7 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/wal/rf1/fence"
+	"github.com/walbridge/walbridge/server/wal"
 	"github.com/walbridge/walbridge/server/write/combine"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
@@ -21,8 +21,15 @@ import (
 type writers struct {
 	replicated, unreplicated *writer
 	// guard fences RF=1 uploads. onFenced is called when it finds the whole broker fenced.
-	guard    *fence.Guard
+	guard    uploadGuard
 	onFenced func(error)
+}
+
+// uploadGuard rejects the RF=1 uploads of a fenced broker or leader.
+type uploadGuard interface {
+	// Admit is called before the entries are written, and Confirm before they are acknowledged.
+	Admit(ctx context.Context, entries []*framev1.Entry) error
+	Confirm(ctx context.Context, entries []*framev1.Entry, extent frame.Extent) error
 }
 
 // writer is the write path of one incarnation.
@@ -31,14 +38,14 @@ type writer struct {
 	objects *pool.LoadingQueue[combine.Object]
 }
 
-func newWriters(opts Options, clock incarnation.Clock, zones *quorum.Bucket, replicated, unreplicated uint32,
-	guard *fence.Guard, onFenced func(error),
+func newWriters(opts Options, clock incarnation.Clock, zones *quorum.Bucket, incarnations map[incarnation.Kind]uint32,
+	guard uploadGuard, onFenced func(error),
 ) (*writers, error) {
-	r, err := newWriter(opts, clock, zones, incarnation.Replicated, replicated)
+	r, err := newWriter(opts, clock, zones, incarnation.Replicated, incarnations[incarnation.Replicated])
 	if err != nil {
 		return nil, err
 	}
-	s, err := newWriter(opts, clock, zones, incarnation.Unreplicated, unreplicated)
+	s, err := newWriter(opts, clock, zones, incarnation.Unreplicated, incarnations[incarnation.Unreplicated])
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +88,7 @@ func (w *writers) Copy(ctx context.Context, sections []frame.Section, waited tim
 		return w.replicated.Copy(ctx, sections, waited)
 	}
 	result, err := w.copyUnreplicated(ctx, sections, waited)
-	if errors.Is(err, fence.ErrFenced) {
+	if errors.Is(err, wal.ErrFenced) {
 		w.onFenced(err)
 	}
 	return result, err

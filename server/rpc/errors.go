@@ -11,8 +11,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
+	"github.com/walbridge/walbridge/server/wal"
 	"github.com/walbridge/walbridge/server/wal/catalog"
-	"github.com/walbridge/walbridge/server/wal/rf1/fence"
 	"github.com/walbridge/walbridge/server/write/combine"
 	"github.com/walbridge/walbridge/server/write/segment"
 )
@@ -37,8 +37,8 @@ var statusMappings = []struct {
 	reason string
 }{
 	{errInvalid, codes.InvalidArgument, "INVALID"},
-	{fence.ErrFenced, codes.FailedPrecondition, "FENCED"},
-	{fence.ErrStaleLeader, codes.Aborted, "STALE_LEADER"},
+	{wal.ErrFenced, codes.FailedPrecondition, "FENCED"},
+	{wal.ErrStaleLeader, codes.Aborted, "STALE_LEADER"},
 	{segment.ErrSource, codes.FailedPrecondition, "SOURCE"},
 	{errIdentity, codes.FailedPrecondition, "IDENTITY"},
 	{errStopping, codes.Unavailable, "UNAVAILABLE"},

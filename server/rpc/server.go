@@ -30,7 +30,6 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/wal/catalog"
 	"github.com/walbridge/walbridge/server/wal/gc"
-	"github.com/walbridge/walbridge/server/wal/rf1/recovery"
 	"github.com/walbridge/walbridge/server/write/combine"
 	"github.com/walbridge/walbridge/server/write/segment"
 )
@@ -41,7 +40,12 @@ type Copier interface {
 	Stats() combine.Stats
 }
 
-// Bucket provides stored data and bucket health. It is a *quorum.Bucket or an *archive.TieredBucket.
+// Recoverer implements ReadTails of wal.proto. send is safe for concurrent use.
+type Recoverer interface {
+	Recover(ctx context.Context, logs []*walbridgev1.LocalLog, send func(*walbridgev1.ReadTailsResponse) error) error
+}
+
+// Bucket provides stored data and bucket health.
 type Bucket interface {
 	catalog.Store
 	Status() quorum.Status
@@ -73,7 +77,7 @@ type Store struct {
 	// PoolStatus describes the pre-warmed writers.
 	PoolStatus func() *walbridgev1.PoolStatus
 	GC         *gc.Collector
-	Recoverer  *recovery.Recoverer
+	Recoverer  Recoverer
 	// OnFenced is called after a recovery has found that another host runs the broker.
 	OnFenced func(error)
 	// Missing returns the number of missing RF=1 objects by zone name.

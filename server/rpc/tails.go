@@ -10,9 +10,8 @@ import (
 	"google.golang.org/grpc"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/wal"
 	"github.com/walbridge/walbridge/server/wal/catalog"
-	"github.com/walbridge/walbridge/server/wal/rf1/fence"
-	"github.com/walbridge/walbridge/server/wal/rf1/recovery"
 )
 
 const keepaliveInterval = 10 * time.Second
@@ -37,14 +36,16 @@ func (s *Service) ReadTails(
 	send, stop := withKeepalive(stream.Context(), stream.Send)
 	defer stop()
 	err := store.Recoverer.Recover(stream.Context(), r.GetLogs(), send)
-	if errors.Is(err, fence.ErrFenced) {
+	if errors.Is(err, wal.ErrFenced) {
 		context.AfterFunc(stream.Context(), func() { store.OnFenced(err) }) // Stopping now could replace the error.
 	}
 	return toStatus(err)
 }
 
+type sendFunc func(*walbridgev1.ReadTailsResponse) error
+
 // withKeepalive interleaves keepalives with the responses until stop is called.
-func withKeepalive(ctx context.Context, send recovery.Send) (_ recovery.Send, stop func()) {
+func withKeepalive(ctx context.Context, send sendFunc) (_ sendFunc, stop func()) {
 	var mu sync.Mutex
 	locked := func(m *walbridgev1.ReadTailsResponse) error {
 		mu.Lock()

@@ -23,8 +23,6 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/wal/catalog"
-	"github.com/walbridge/walbridge/server/wal/rf1/compact"
-	"github.com/walbridge/walbridge/server/wal/rf1/repair"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
@@ -33,6 +31,9 @@ const Interval = time.Minute
 
 // archiveEvery is the number of GC passes per archive listing. Archived data lives for days, and listings are billed.
 const archiveEvery = 60
+
+// deletesPerSecond limits object deletions per bucket. It is about ten times a busy broker's write rate.
+const deletesPerSecond = 2000
 
 // RelayedRetention is the minimum lifetime of the relay's objects. Followers read them within seconds.
 const RelayedRetention = time.Minute
@@ -47,7 +48,7 @@ type Options struct {
 	Archive *backends.Zone
 	// Store reads Zones and Archive as one bucket, and Compactor rewrites their windows.
 	Store     catalog.Store
-	Compactor *compact.Compactor
+	Compactor Compactor
 	// Quorum is the number of buckets required for an incarnation claim.
 	Quorum int
 	// Clock and Incarnations are those with which the running daemon names its objects.
@@ -59,13 +60,26 @@ type Options struct {
 	// in the buckets apply.
 	Report func() Report
 	// OnRetained, if set, is called in each pass of Run with the data that should be in every zonal bucket.
-	OnRetained func(repair.Plan)
-	// DeletesPerSecond limits object deletions per bucket. Default 2000, about ten times a busy broker's write rate.
-	DeletesPerSecond float64
+	OnRetained func(Retained)
 	// Logger defaults to discarding all output.
 	Logger *slog.Logger
 	// Registerer registers the walbridge_gc_* metrics. Default: none.
 	Registerer prometheus.Registerer
+}
+
+// Compactor rewrites windows. It never deletes.
+type Compactor interface {
+	// Compact copies the sections that keep accepts into new objects, and verifies them. If it succeeds, the objects in
+	// w may be deleted. If it fails, the created objects may be deleted.
+	Compact(ctx context.Context, w *catalog.Window, keep func(*framev1.Entry) bool) (created []string, err error)
+}
+
+// Retained is the data that should be in every zonal bucket.
+type Retained struct {
+	// Windows lists the directories of RF=1 data that are closed to writes, and Markers those of fence markers and pins.
+	Windows, Markers []string
+	// Unreachable is indexed like Options.Zones.
+	Unreachable []bool
 }
 
 // Report is the agent's view of the cluster. The zero value means that it is unknown.
@@ -111,17 +125,16 @@ func newBrokerState(id int32, started time.Time, own map[uint32]incarnation.Kind
 
 // New returns a Collector. Call Run to start it.
 func New(opts Options) *Collector {
-	opts.DeletesPerSecond = cmp.Or(opts.DeletesPerSecond, 2000)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	c := &Collector{
 		opts: opts, inspector: inspector{windows: map[string]inspection{}},
 		own: newBrokerState(opts.BrokerID, opts.Clock.Started(), opts.Incarnations),
 	}
 	for _, z := range opts.Zones {
-		c.zones = append(c.zones, newZone(z, opts.DeletesPerSecond))
+		c.zones = append(c.zones, newZone(z, deletesPerSecond))
 	}
 	if opts.Archive != nil {
-		c.zones = append(c.zones, newZone(*opts.Archive, opts.DeletesPerSecond))
+		c.zones = append(c.zones, newZone(*opts.Archive, deletesPerSecond))
 	}
 	c.registerMetrics(opts.Registerer)
 	return c
@@ -149,7 +162,7 @@ func (c *Collector) Run(ctx context.Context) {
 		})
 		if err == nil {
 			if c.opts.OnRetained != nil {
-				c.opts.OnRetained(plan.repair)
+				c.opts.OnRetained(plan.retained)
 			}
 			for i, z := range c.zones {
 				if !plan.zones[i].skipped {
@@ -208,11 +221,11 @@ func (c *Collector) Collect(ctx context.Context) (*Plan, error) {
 // Plan is the work of one GC pass.
 type Plan struct {
 	// Windows is sorted by broker, with the daemon's own last, and then oldest first.
-	Windows []Decision
-	zones   []bucketPlan
-	pins    *catalog.Pins
-	pinsErr error
-	repair  repair.Plan
+	Windows  []Decision
+	zones    []bucketPlan
+	pins     *catalog.Pins
+	pinsErr  error
+	retained Retained
 }
 
 // bucketPlan lists the deletions in one bucket.
@@ -237,7 +250,7 @@ func (c *Collector) plan(ctx context.Context, archive bool) (*Plan, error) {
 	plan := &Plan{zones: make([]bucketPlan, len(listings)), pins: &catalog.Pins{}}
 	report := c.opts.Report()
 	if c.adoptBrokers(ctx, report.LiveBrokers) {
-		plan.repair.Markers = []string{c.opts.ClusterID + "/partitions", c.opts.ClusterID + "/pins"}
+		plan.retained.Markers = []string{c.opts.ClusterID + "/partitions", c.opts.ClusterID + "/pins"}
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.adopted)) {
 		c.planBroker(ctx, plan, c.adopted[id], c.listBuckets(ctx, id, archive))
@@ -252,7 +265,7 @@ func (c *Collector) plan(ctx context.Context, archive bool) (*Plan, error) {
 		}
 	}
 	for _, z := range plan.zones[:len(c.opts.Zones)] {
-		plan.repair.Unreachable = append(plan.repair.Unreachable, z.err != nil)
+		plan.retained.Unreachable = append(plan.retained.Unreachable, z.err != nil)
 	}
 	isUnreplicated := func(d Decision) bool { return d.Kind == incarnation.Unreplicated && d.PastRetention }
 	if report.Pins != nil || slices.ContainsFunc(plan.Windows, isUnreplicated) {
@@ -297,7 +310,7 @@ func (c *Collector) planBroker(ctx context.Context, plan *Plan, b *brokerState, 
 			buckets[w] = append(buckets[w], i)
 		}
 	}
-	plan.repair.Markers = append(plan.repair.Markers, frame.Dir(c.opts.ClusterID, b.id)+"/epochs")
+	plan.retained.Markers = append(plan.retained.Markers, frame.Dir(c.opts.ClusterID, b.id)+"/epochs")
 	for _, d := range Decide(State{
 		Now: c.opts.Clock.Now(), Started: b.started, Incarnations: b.incarnations, Retention: c.opts.Retention,
 		MaxOpenTime: c.opts.MaxOpenTime, Kinds: b.kinds, PastRetention: b.pastRetention,
@@ -315,7 +328,7 @@ func (c *Collector) planBroker(ctx context.Context, plan *Plan, b *brokerState, 
 			d.apply(last)
 		}
 		if d.Kind == incarnation.Unreplicated && d.Closed && buckets[d.Window][0] < len(c.opts.Zones) {
-			plan.repair.Windows = append(plan.repair.Windows, d.Dir)
+			plan.retained.Windows = append(plan.retained.Windows, d.Dir)
 		}
 		plan.Windows = append(plan.Windows, d)
 	}

@@ -21,7 +21,6 @@ import (
 	"github.com/walbridge/walbridge/server/wal/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/wal/rf1/archive"
 	"github.com/walbridge/walbridge/server/wal/rf1/compact"
-	"github.com/walbridge/walbridge/server/wal/rf1/repair"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
@@ -249,13 +248,13 @@ func TestClosedWindows(t *testing.T) {
 		fx.putMinutes(3)
 		fx.Incarnation++
 		fx.putMinutes(3)
-		var last repair.Plan
+		var last Retained
 		opts := fx.options(unwrapped)
 		opts.Incarnations[fx.Incarnation] = incarnation.Replicated
-		opts.MaxOpenTime, opts.OnRetained = 3*time.Minute, func(p repair.Plan) { last = p }
+		opts.MaxOpenTime, opts.OnRetained = 3*time.Minute, func(p Retained) { last = p }
 		runFor(t, New(opts), 5*time.Minute)
 		closed := []string{"c/1/0000000007/20261201T1200", "c/1/0000000007/20261201T1201"}
-		require.Equal(t, repair.Plan{Windows: closed, Markers: []string{"c/1/epochs"}, Unreachable: make([]bool, 3)}, last)
+		require.Equal(t, Retained{Windows: closed, Markers: []string{"c/1/epochs"}, Unreachable: make([]bool, 3)}, last)
 		for _, dir := range append(closed, "c/1/0000000007/20261201T1202", "c/1/0000000008/20261201T1200") {
 			w, err := catalog.ListWindow(t.Context(), opts.Store, dir)
 			require.NoError(t, err)

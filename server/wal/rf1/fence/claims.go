@@ -4,19 +4,17 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"path"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/walbridge/walbridge/server/wal"
 )
 
 // Concurrency limits the partitions whose claims are read or written at once.
 const Concurrency = 32
-
-// ErrStaleLeader means that a later leader has claimed the partition.
-var ErrStaleLeader = errors.New("the leader epoch is fenced")
 
 // Partition identifies a partition.
 type Partition struct {
@@ -67,11 +65,11 @@ type History struct {
 // IsReleased reports whether a leader may have acknowledged records without durable acks since the last recovery.
 func (h History) IsReleased() bool { return h.released > h.resumed }
 
-// Check returns an error that wraps ErrStaleLeader if there is a claim after c.
+// Check returns an error that wraps wal.ErrStaleLeader if there is a claim after c.
 func (h History) Check(c Claim) error {
 	if n := len(h.Claims); n > 0 && h.Claims[n-1].compare(c) > 0 {
 		return fmt.Errorf("%w: broker %d has claimed the partition in leader epoch %d",
-			ErrStaleLeader, h.Claims[n-1].Broker, h.Claims[n-1].LeaderEpoch)
+			wal.ErrStaleLeader, h.Claims[n-1].Broker, h.Claims[n-1].LeaderEpoch)
 	}
 	return nil
 }

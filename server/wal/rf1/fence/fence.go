@@ -12,7 +12,6 @@ package fence
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"path"
 	"strconv"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/wal"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
@@ -101,9 +101,6 @@ func (b Broker) Fence(ctx context.Context, epoch int64, owner incarnation.Owner)
 	return b.notify(ctx)
 }
 
-// ErrFenced is wrapped by every *Error.
-var ErrFenced = errors.New("the broker was restored on another host")
-
 // Error reports that a broker epoch was fenced by a restore, or by the claim of another host with this broker ID.
 type Error struct {
 	Broker int32
@@ -117,7 +114,7 @@ func (e *Error) Error() string {
 		e.RestoredBy.Host, e.RestoredBy.Started, e.Epoch)
 }
 
-func (e *Error) Unwrap() error { return ErrFenced }
+func (e *Error) Unwrap() error { return wal.ErrFenced }
 
 func (b Broker) fencedError(ctx context.Context, epoch int64, marker string) error {
 	return &Error{Broker: b.ID, Epoch: epoch, RestoredBy: readOwner(ctx, b.Zones, marker)}

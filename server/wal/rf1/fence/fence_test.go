@@ -21,6 +21,7 @@ import (
 	"github.com/walbridge/walbridge/internal/sim"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/wal"
 	"github.com/walbridge/walbridge/server/wal/rf1/fence"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
@@ -159,22 +160,22 @@ func TestGuard(t *testing.T) {
 		host := fx.guard(1)
 		moved, kept := lead(leader{host, 0, 1, 5}), lead(leader{host, 1, 1, 5})
 		lead(leader{fx.guard(2), 0, 2, 6})
-		_ = want(moved, fence.ErrStaleLeader)
+		_ = want(moved, wal.ErrStaleLeader)
 		_ = want(kept, nil)
-		require.ErrorIs(t, moved.claim(ctx), fence.ErrStaleLeader)
+		require.ErrorIs(t, moved.claim(ctx), wal.ErrStaleLeader)
 
 		restarted := lead(leader{host, 1, 2, 9})
-		_ = want(kept, fence.ErrStaleLeader) // A request of the previous process must not stop the daemon.
+		_ = want(kept, wal.ErrStaleLeader) // A request of the previous process must not stop the daemon.
 		replacement := lead(leader{fx.guard(1), 1, 3, 10})
-		_ = want(restarted, fence.ErrFenced)
+		_ = want(restarted, wal.ErrFenced)
 		restarted.leaderEpoch = 3 // The metadata names its broker ID as the leader.
-		require.ErrorIs(t, restarted.claim(ctx), fence.ErrFenced)
+		require.ErrorIs(t, restarted.claim(ctx), wal.ErrFenced)
 
 		require.NoError(t, fx.guard(1).Fence(ctx, 12, owner))
-		require.EqualError(t, want(replacement, fence.ErrFenced),
+		require.EqualError(t, want(replacement, wal.ErrFenced),
 			`broker 1 was restored on host "new" at today; broker epoch 10 is fenced`)
-		_ = want(leader{fx.guard(1), 2, 0, 11}, fence.ErrFenced) // Without durable acks there is no claim.
-		require.ErrorIs(t, replacement.claim(ctx), fence.ErrFenced)
+		_ = want(leader{fx.guard(1), 2, 0, 11}, wal.ErrFenced) // Without durable acks there is no claim.
+		require.ErrorIs(t, replacement.claim(ctx), wal.ErrFenced)
 		restored := lead(leader{fx.guard(1), 1, 4, 12})
 
 		for _, p := range fx.plans[:2] {
@@ -182,6 +183,6 @@ func TestGuard(t *testing.T) {
 		}
 		_, err := restored.upload(ctx)
 		require.Error(t, err, "acknowledged without a check for notices")
-		require.NotErrorIs(t, err, fence.ErrFenced)
+		require.NotErrorIs(t, err, wal.ErrFenced)
 	})
 }

@@ -58,7 +58,7 @@ func (g *Guard) Admit(ctx context.Context, entries []*framev1.Entry) error {
 }
 
 // Confirm must succeed after the entries are stored and before they are acknowledged. It returns an *Error if the
-// broker epoch is fenced, and wraps ErrStaleLeader if a leader epoch is. Uploads in the same frame share one read per
+// broker epoch is fenced, and wraps wal.ErrStaleLeader if a leader epoch is. Uploads in the same frame share one read per
 // bucket.
 func (g *Guard) Confirm(ctx context.Context, entries []*framev1.Entry, stored frame.Extent) error {
 	return g.check(ctx, fmt.Sprint(stored.Object.ULID, stored.Position), entries)

@@ -55,7 +55,7 @@ func New(opts Options) *Recoverer {
 }
 
 // Send passes a response to the agent. It must be safe for concurrent use.
-type Send func(*walbridgev1.ReadTailsResponse) error
+type Send = func(*walbridgev1.ReadTailsResponse) error
 
 // scope is the set of objects that may have records which a local log lacks.
 type scope int

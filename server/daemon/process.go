@@ -1,0 +1,154 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/metered"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/daemon/socketauth"
+	"github.com/walbridge/walbridge/server/daemon/tracing"
+	"github.com/walbridge/walbridge/server/relay/cost"
+)
+
+// ErrConfig is wrapped by startup errors that require a configuration change, such as an unknown user.
+var ErrConfig = errors.New("invalid configuration")
+
+// Environment holds the dependencies that the binary supplies to [Main]. All fields are required.
+type Environment struct {
+	Version string
+	// Registry collects the daemon's metrics.
+	Registry *prometheus.Registry
+	// OpenBucket returns a bucket without blocking. timeout applies to each later attempt to connect to it.
+	OpenBucket func(bucketURL string, timeout time.Duration, logger *slog.Logger) backends.Bucket
+	// LookupProxy returns the HTTP proxy that requests to a bucket use, or "".
+	LookupProxy func(ctx context.Context, bucketURL string) string
+	// LoadPrices returns the class and prices of the buckets. After an error, which is logged, its result is still used.
+	LoadPrices func(*config.Config) (cost.Storage, error)
+	// ReloadConfig is called on SIGHUP.
+	ReloadConfig func() (*config.Config, error)
+}
+
+// Main runs the daemon as a process. It adds logging, memory limits, listeners, metrics, tracing, SIGHUP handling and
+// systemd notifications to [Run].
+func Main(ctx context.Context, c *config.Config, env Environment) error {
+	logger, level := newLogger(c.Log)
+	if err := setUpProcess(c, env.Registry); err != nil {
+		return err
+	}
+	opts := Options{Config: c, Version: env.Version, Logger: logger, Registerer: env.Registry}
+	var err error
+	if opts.Storage, err = env.LoadPrices(c); err != nil {
+		logger.Warn("cannot load relay.prices; using the list prices", "err", err)
+	}
+	if opts.HeartbeatInterval, err = watchdogPeriod(); err != nil {
+		return err
+	}
+	brokerUID, err := LookupBrokerUID(c.Socket)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	var tracer *tracing.Tracer
+	if t := c.Tracing; t.Endpoint != "" {
+		tracer, err = tracing.New(ctx, tracing.Options{
+			Endpoint: t.Endpoint, Headers: t.Headers, SampleRatio: t.SampleRatio, Version: env.Version,
+		})
+		if err != nil {
+			return err
+		}
+		defer closeTracer(tracer, logger)
+		opts.GRPC = append(opts.GRPC, tracer.Server())
+	}
+	liveness := newLivenessHandler(3 * opts.HeartbeatInterval)
+	stopHTTP, err := serveHTTP(c, env.Registry, liveness, logger)
+	if err != nil {
+		return err
+	}
+	defer stopHTTP()
+	socket, err := openListener(c)
+	if err != nil {
+		return err
+	}
+	l := socketauth.Listen(socket, socketauth.Options{
+		BrokerUID: brokerUID, Max: c.Limits.Connections, Logger: logger, Registerer: env.Registry,
+	})
+	reloads := &reloader{load: env.ReloadConfig, running: *c, level: level, listener: l, logger: logger}
+	ctx, cancel := context.WithCancel(ctx)
+	var background sync.WaitGroup
+	defer background.Wait()
+	defer cancel()
+	background.Go(func() { reloads.run(ctx) })
+
+	opts.reportLifecycle(l.Addr(), liveness.heartbeat, tracer)
+	opts.openZones(ctx, env, tracer)
+	return Run(ctx, l, opts)
+}
+
+// setUpProcess disables core dumps, tunes the Go garbage collector and registers the runtime's metrics.
+func setUpProcess(c *config.Config, registry *prometheus.Registry) error {
+	if err := protectMemory(); err != nil {
+		return fmt.Errorf("disable core dumps: %w", err)
+	}
+	TuneGC()
+	limitMemory(c)
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return nil
+}
+
+// reportLifecycle sets the callbacks that notify systemd, the log, the liveness probe and the tracer, which may be nil.
+func (o *Options) reportLifecycle(listen net.Addr, markAlive func(), tracer *tracing.Tracer) {
+	c, logger := o.Config, o.Logger
+	// systemd starts the broker after this notification, so it must not wait for the agent or the buckets.
+	o.OnListening = func() { notify(logger, notifyReady) }
+	o.OnIdentity = func(cluster string, broker int32) {
+		logger.Info("identified the broker", "cluster_id", cluster, "broker_id", broker)
+		if tracer != nil {
+			tracer.SetBroker(cluster, broker)
+		}
+	}
+	o.OnReady = func() {
+		logger.Info("serving", "version", o.Version, "listen", listen.String(), "zones", len(c.Zones), "quorum", c.Quorum)
+	}
+	o.OnStopping = func() { notify(logger, notifyStopping) }
+	o.OnHeartbeat = func() {
+		markAlive()
+		notify(logger, notifyWatchdog)
+	}
+}
+
+// openZones sets Zones, Proxies and Archive from the configuration. tracer may be nil.
+func (o *Options) openZones(ctx context.Context, env Environment, tracer *tracing.Tracer) {
+	open := func(z config.Zone, timeout time.Duration) backends.Bucket {
+		b := metered.Wrap(env.OpenBucket(z.URL, timeout, o.Logger.With("zone", z.Name)), z.Name, env.Registry)
+		if tracer != nil {
+			b = tracer.Wrap(b, z.Name)
+		}
+		return b
+	}
+	c := o.Config
+	o.Proxies = map[string]string{}
+	for _, z := range c.Zones {
+		o.Proxies[z.Name] = env.LookupProxy(ctx, z.URL)
+		o.Zones = append(o.Zones, backends.Zone{Name: z.Name, Bucket: open(z, time.Duration(c.Timeouts.Write))})
+	}
+	if c.Archive != "" {
+		o.Archive = open(config.Zone{Name: config.ArchiveName, URL: c.Archive}, time.Minute)
+	}
+}
+
+func closeTracer(t *tracing.Tracer, logger *slog.Logger) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	if err := t.Close(ctx); err != nil {
+		logger.Warn("cannot flush traces", "err", err)
+	}
+}
