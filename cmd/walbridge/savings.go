@@ -1,17 +1,22 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/agentclient"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
@@ -34,15 +39,18 @@ func savingsCommand() *cobra.Command {
 	var o savingsOptions
 	cmd := &cobra.Command{
 		Use:   "savings",
-		Short: "Estimate the savings for a running Kafka cluster",
-		Long: `Measure a cluster's cross-AZ replication traffic and estimate its monthly cost with and without
-Walbridge. The command is read-only and needs no installation on the brokers. It requires Describe on
-the cluster, and Describe and DescribeConfigs on all topics. If permissions are missing or brokers do
-not respond, the report is marked as partial and the exit code is 1.
+		Short: "Show a cluster's cross-AZ bill, and how to cut it",
+		Long: `Measure a cluster's cross-AZ traffic, and show its monthly cost by direction, topic and client. Then list
+the actions that reduce it, largest saving first, each with its setting or command. --output html writes
+one self-contained page.
 
-The report compares zonal buckets (S3 Express One Zone, GCS Rapid) and regional ones (S3 Standard,
-regional GCS) at two latency targets each. Only the saving on topics with remote.wal.storage.enable=true
-is certain. The rest needs producers with acks=0 or acks=1, or acks=all and headroom.
+Producers and consumers are visible only on brokers that run the agent, and their zones only with
+walbridge.subnets or client.rack. Without the agent, the report covers replication. The command is
+read-only. It requires Describe on the cluster, and Describe and DescribeConfigs on all topics. If
+permissions are missing or brokers do not respond, the report is marked as partial and the exit code is 1.
+
+For the relay, it compares zonal buckets (S3 Express One Zone, GCS Rapid) and regional ones (S3 Standard,
+regional GCS) at two latency targets each. --output csv has only this comparison.
 
 Measure under typical load, because the result is extrapolated to a month. Ctrl-C stops measuring
 early. The cloud is detected from broker.rack. To override its list prices, pass a YAML file with
@@ -52,20 +60,21 @@ storage classes, and the other prices to --prices-class. A class with unknown pr
 Bucket latencies are assumed, unless --latencies names a file from walbridge doctor --measure --save.
 The number of requests also depends on --batch-size, --replica-fetchers and --burst-factor.`,
 		Example: `  walbridge savings --bootstrap-server broker-1:9092
-  walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output json`,
+  walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output html >bill.html`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			printReport, ok := map[string]func(*savings.Report, io.Writer) error{
 				"text": (*savings.Report).Text, "json": (*savings.Report).JSON, "csv": (*savings.Report).CSV,
+				"html": (*savings.Report).HTML,
 			}[o.output]
 			switch {
 			case !ok:
-				return usageErrorf("--output %q: must be text, json or csv", o.output)
+				return usageErrorf("--output %q: must be text, json, csv or html", o.output)
 			case o.kafka.bootstrap == "":
 				return usageErrorf("--bootstrap-server is required")
 			case o.pricesClass != string(cost.Zonal) && o.pricesClass != string(cost.Regional):
 				return usageErrorf("--prices-class %q: must be zonal or regional", o.pricesClass)
-			case o.assumed.BatchSize < minBatchSize:
+			case cmd.Flags().Changed("batch-size") && o.assumed.BatchSize < minBatchSize:
 				return usageErrorf("--batch-size %d: must be %d bytes or more", o.assumed.BatchSize, minBatchSize)
 			case o.assumed.Fetchers < 1 || o.assumed.Fetchers > 128:
 				return usageErrorf("--replica-fetchers %d: must be 1 to 128", o.assumed.Fetchers)
@@ -79,7 +88,7 @@ The number of requests also depends on --batch-size, --replica-fetchers and --bu
 				return err
 			}
 			if o.output == "csv" { // It has no place for them.
-				for _, note := range report.Notes {
+				for _, note := range report.AllNotes() {
 					fmt.Fprintf(cmd.ErrOrStderr(), "Note: %s.\n", note)
 				}
 			}
@@ -93,10 +102,11 @@ The number of requests also depends on --batch-size, --replica-fetchers and --bu
 	flags.StringVar(&o.prices, "prices", "", "YAML file with price overrides")
 	flags.StringVar(&o.pricesClass, "prices-class", "zonal", "storage class that --prices describes: zonal or regional")
 	flags.StringVar(&o.latencies, "latencies", "", "file with the measured latencies of one storage class")
-	flags.IntVar(&o.assumed.BatchSize, "batch-size", inlinepolicy.DefaultBatchSize, "mean size of a record batch after compression, in bytes")
+	flags.IntVar(&o.assumed.BatchSize, "batch-size", 0, fmt.Sprintf(
+		"mean size of a record batch after compression, in bytes (default: from the agents, or %d)", inlinepolicy.DefaultBatchSize))
 	flags.IntVar(&o.assumed.Fetchers, "replica-fetchers", 1, "the brokers' num.replica.fetchers")
 	flags.Float64Var(&o.assumed.BurstFactor, "burst-factor", 1, "rate during bursts of under a second, relative to the mean rate")
-	flags.StringVar(&o.output, "output", "text", "output format: text, json or csv")
+	flags.StringVar(&o.output, "output", "text", "output format: text, json, csv or html")
 	return cmd
 }
 
@@ -134,33 +144,54 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if reason := savings.NoSavingsReason(cluster, known, cloud.Prices[cost.Zonal]); reason != "" {
 		return savings.NewUnmeasured(cluster, reason, cloud.Name), nil
 	}
-	if len(cloud.Prices[cost.Zonal].Unknown()) > 0 && len(cloud.Prices[cost.Regional].Unknown()) > 0 {
-		return nil, exitError{exitUsage, missingPricesError(cluster, cloud, cost.Class(o.pricesClass))}
+	var agents bill.Meter
+	pollAgents := func() {
+		for id, account := range agentclient.Accounts(ctx, kafka, slices.Collect(maps.Keys(cluster.Brokers))) {
+			agents.Add(id, account)
+		}
 	}
+	var notes []string
+	if len(cloud.Prices[cost.Zonal].Unknown()) > 0 && len(cloud.Prices[cost.Regional].Unknown()) > 0 {
+		_, isPriced := cloud.Prices[cost.Zonal][cost.CrossZone]
+		if pollAgents(); agents.IsEmpty() || !isPriced {
+			return nil, exitError{exitUsage, missingPricesError(cluster, cloud, cost.Class(o.pricesClass))}
+		}
+		for class, prices := range cloud.Prices { // Most of the bill does not depend on them.
+			cloud.Prices[class] = cost.Storage{Class: class, Prices: prices}.AssumedPrices()
+		}
+		notes = []string{"the buckets' unknown prices are assumed to be those of AWS us-east-1; pass yours with --prices"}
+	}
+	cluster.Assumptions = o.assumed
+	load, err := o.measureLogs(ctx, kafka, terminal, pollAgents)
+	if load.Duration == 0 {
+		return nil, err
+	}
+	cluster.Assumptions.BatchSize = cmp.Or(o.assumed.BatchSize, agents.BatchSize())
+	report := savings.New(cluster, load, cloud, &measured)
+	report.Notes = append(notes, report.Notes...)
+	report.AddBill(cluster, load, &agents, bill.ToolOptions{Bootstrap: o.kafka.bootstrap, Properties: o.kafka.properties})
+	if err != nil {
+		err = fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), err)
+	}
+	return &report, err
+}
 
+// measureLogs shows the progress of [savings.Measure], and calls onSample after each sample.
+func (o *savingsOptions) measureLogs(ctx context.Context, kafka *kgo.Client, terminal io.Writer, onSample func()) (savings.Load, error) {
 	var progress atomic.Value
 	progress.Store("")
 	start := time.Now()
-	stop := showProgress(terminal, func() string {
+	defer showProgress(terminal, func() string {
 		return fmt.Sprintf("%v of %v measured%v", time.Since(start).Round(time.Second), o.measure, progress.Load())
-	})
-	load, err := savings.Measure(ctx, kafka, o.measure, func(l savings.Load) {
+	})()
+	return savings.Measure(ctx, kafka, o.measure, func(l savings.Load) {
+		onSample()
 		bytes := 0.0
 		for _, f := range l.Flows {
 			bytes += f.Bytes
 		}
 		progress.Store(fmt.Sprintf(", %s appended", size(int64(bytes))))
 	})
-	stop()
-	if load.Duration == 0 {
-		return nil, err
-	}
-	cluster.Assumptions = o.assumed
-	report := savings.New(cluster, load, cloud, &measured)
-	if err != nil {
-		err = fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), err)
-	}
-	return &report, err
 }
 
 // overridePrices applies --prices to the class in --prices-class, and its cross-AZ price to all classes.

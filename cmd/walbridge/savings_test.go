@@ -114,7 +114,7 @@ func TestSavingsUsage(t *testing.T) {
 		"":                                               "--bootstrap-server is required",
 		"--bootstrap-server broker":                      "must be host:port",
 		"--bootstrap-server b:1 --for 1ms":               "1s or more",
-		"--bootstrap-server b:1 --output xml":            "text, json or csv",
+		"--bootstrap-server b:1 --output xml":            "text, json, csv or html",
 		"--bootstrap-server b:1 --batch-size 0":          "100 bytes or more",
 		"--bootstrap-server b:1 --replica-fetchers 1000": "1 to 128",
 		"--bootstrap-server b:1 --burst-factor NaN":      "1 to 20",

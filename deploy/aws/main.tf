@@ -160,3 +160,25 @@ output "zones" {
     "  - {name: ${data.aws_availability_zone.zone[id].name}, url: \"s3://${zone.bucket}?region=${var.region}\"}\n"
   ]))
 }
+
+data "aws_subnets" "all" {
+  filter {
+    name   = "vpc-id"
+    values = [var.vpc_id]
+  }
+}
+
+data "aws_subnet" "each" {
+  for_each = toset(data.aws_subnets.all.ids)
+  id       = each.key
+}
+
+output "subnets" {
+  description = "The value of walbridge.subnets for brokers whose broker.rack is their AZ's name."
+  value       = join(",", [for s in data.aws_subnet.each : "${s.cidr_block}=${s.availability_zone}" if s.cidr_block != ""])
+}
+
+output "subnets_by_zone_id" {
+  description = "The same, for brokers whose broker.rack is their AZ's ID."
+  value       = join(",", [for s in data.aws_subnet.each : "${s.cidr_block}=${s.availability_zone_id}" if s.cidr_block != ""])
+}

@@ -28,3 +28,9 @@ variable "name" {
     error_message = "The name must consist of 6 to 30 lowercase letters, digits and hyphens."
   }
 }
+
+variable "subnetworks" {
+  type        = map(string)
+  default     = {}
+  description = "The zone of each subnetwork, by name. Subnetworks are regional, so list only those whose clients are all in one zone."
+}

@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 	"math"
-	"os"
+	"slices"
 
 	"github.com/walbridge/walbridge/integration/harness/chart"
 )
@@ -16,32 +16,22 @@ const (
 	latencyTop, latencyBottom = 304, 424 // latency
 )
 
-// writeChart writes the SVG chart to each non-empty path.
-func (c *cluster) writeChart(paths ...string) error {
-	text := drawChart(c.store, c.meter.phases)
-	for _, path := range paths {
-		if path == "" {
-			continue
-		}
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			return fmt.Errorf("chart: %w", err)
-		}
+// drawChart plots the cross-AZ traffic of each direction, and the latencies, over time.
+func drawChart(store string, phases []phase) string {
+	var all []sample
+	for _, p := range phases {
+		all = append(all, p.samples...)
 	}
-	return nil
-}
+	c := chart.New(chartHeight, all[len(all)-1].end.Seconds(), "Three brokers, three producers and three consumer groups in three zones",
+		fmt.Sprintf("%s: %d MB/s with acks=1. %s: %d records/s with acks=all. Buckets: %s.", bulkTopic, bulkMBps, ordersTopic, ordersRate, store))
+	key := func(i int) float64 { return float64(chart.Left + 6 + (i+1)*(chart.Right-chart.Left)/4) }
 
-// drawChart plots cross-AZ traffic and latency over time.
-func drawChart(store *store, phases []phase) string {
-	all := samples(phases)
-	c := chart.New(chartHeight, sum(all).end.Seconds(), "Enabling Walbridge under load on three brokers in three zones",
-		fmt.Sprintf("%s: %g MB/s with acks=1. %s: %d records/s with acks=all. Buckets: %s.",
-			bulkTopic, store.bulkMBps, ordersTopic, ordersRate, store.name))
-
-	traffic := points(all, func(s sample) float64 { return s.crossAZRate() })
-	top := chart.Scale(traffic)
+	top := chart.Scale(points(all, func(s sample) float64 { return s.rate(0, 3) }))
 	c.Axis("Cross-AZ traffic, MB/s", trafficTop, trafficBottom, top)
-	c.Curve("area", trafficTop, trafficBottom, top, traffic)
-	c.Curve("blue", trafficTop, trafficBottom, top, traffic)
+	for i, color := range slices.Backward([]string{"orange", "blue", "green"}) { // The areas are stacked.
+		c.Curve("area-"+color, trafficTop, trafficBottom, top, points(all, func(s sample) float64 { return s.rate(0, i+1) }))
+		c.Key(color, key(i), trafficTop-8, directions[i])
+	}
 
 	orders := points(all, func(s sample) float64 { return s.orders.quantile(0.5) })
 	bulk := points(all, func(s sample) float64 { return s.bulk.quantile(0.5) })
@@ -52,14 +42,13 @@ func drawChart(store *store, phases []phase) string {
 		class, name string
 		points      []chart.Point
 	}{
-		{"green", ordersTopic + ": default Java producer", orders},
-		{"blue", bulkTopic + ": acks=1 producer", bulk},
-		{"orange", bulkTopic + ": consumer, end to end", consumer},
+		{"orange", bulkTopic + ": acks=1 producers", bulk},
+		{"blue", ordersTopic + ": default Java producer", orders},
+		{"green", bulkTopic + ": consumers, end to end", consumer},
 	} {
 		c.Curve(curve.class, latencyTop, latencyBottom, top, curve.points)
-		c.Key(curve.class, float64(chart.Left+6+(i+1)*(chart.Right-chart.Left)/4), latencyTop-8, curve.name)
+		c.Key(curve.class, key(i), latencyTop-8, curve.name)
 	}
-
 	markPhases(c, phases)
 	c.Seconds(latencyBottom)
 	return c.String()
@@ -74,17 +63,14 @@ func points(all []sample, value func(sample) float64) (points []chart.Point) {
 	return points
 }
 
-// markPhases labels the phases and the saving relative to the first phase.
+// markPhases labels the phases, and the saving of the last one.
 func markPhases(c *chart.Chart, phases []phase) {
-	begin := 0.
+	var begin, end float64
 	for i, p := range phases {
-		if i > 0 {
+		if begin, end = end, p.sum().end.Seconds(); i > 0 {
 			c.Mark(begin, phaseLabelY-14, latencyBottom)
 		}
 		c.Text("strong", c.X(begin)+6, phaseLabelY, "start", p.name)
-		begin = sum(p.samples).end.Seconds()
 	}
-	before, after := beforeAfter(phases)
-	middle := (before.end + sum(phases[1].samples).end).Seconds() / 2
-	c.Text("saved", c.X(middle), (trafficTop+trafficBottom)/2+10, "middle", fmt.Sprintf("−%.0f %%", 100*savedFraction(before, after)))
+	c.Text("saved", c.X((begin+end)/2), (trafficTop+trafficBottom)/2+10, "middle", fmt.Sprintf("−%.0f %%", savedPercent(phases)))
 }

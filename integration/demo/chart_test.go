@@ -19,16 +19,16 @@ func TestChart(t *testing.T) {
 		for range 30 {
 			at += sampleInterval
 			next.samples = append(next.samples, sample{
-				end: at, duration: sampleInterval, crossAZBytes: int64(p.crossAZRate) * 500_000, producedBytes: 4e6,
+				end: at, duration: sampleInterval, crossAZ: [3]int64{1: int64(p.crossAZRate) * 500_000},
 				consumer: latencies{time.Duration(p.latency) * time.Millisecond},
 			})
 		}
 		phases = append(phases, next)
 	}
-	svg := drawChart(&store{name: "a store"}, phases)
+	svg := drawChart("a store", phases)
 	require.NoError(t, xml.Unmarshal([]byte(svg), new(struct{})))
 	require.NotContains(t, svg, "NaN", "the chart plots samples without records")
-	for _, want := range []string{"−91 %", "a &lt;bucket&gt; lost", "a store", "MB/s", "default Java producer", "end to end"} {
+	for _, want := range []string{"−88 %", "replicate", "a &lt;bucket&gt; lost", "a store", "MB/s", "default Java producer", "end to end"} {
 		require.Contains(t, svg, want)
 	}
 }

@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -39,28 +42,89 @@ func (r *recorder) drain() (l latencies) {
 	return l
 }
 
-// consumer records the end-to-end latency of the bulk topic.
-type consumer struct {
-	recorder
-	close func()
+// zonedClients are a producer and a consumer group in each zone. They count their own cross-AZ bytes.
+type zonedClients struct {
+	bed       *testbed.Testbed
+	endToEnd  recorder
+	produced  atomic.Int64
+	consumed  atomic.Int64
+	producers [3]atomic.Pointer[kgo.Client]
+	turn      atomic.Int64
+	all       []*kgo.Client
 }
 
-func startConsumer(bed *testbed.Testbed) (*consumer, error) {
-	client, err := kgo.NewClient(append(bed.Client(), kgo.ConsumeTopics(bulkTopic))...)
-	if err != nil {
-		return nil, fmt.Errorf("consumer of %s: %w", bulkTopic, err)
-	}
-	c := &consumer{close: sync.OnceFunc(client.Close)}
-	go func() {
-		for {
-			fetches := client.PollFetches(context.Background())
-			if fetches.IsClientClosed() {
-				return
+// meteredConn counts the bytes in both directions.
+type meteredConn struct {
+	net.Conn
+	bytes *atomic.Int64
+}
+
+func (c meteredConn) count(n int, err error) (int, error) { c.bytes.Add(int64(n)); return n, err }
+func (c meteredConn) Read(p []byte) (int, error)          { return c.count(c.Conn.Read(p)) }
+func (c meteredConn) Write(p []byte) (int, error)         { return c.count(c.Conn.Write(p)) }
+
+// connect returns a client with an address in the zone's subnet.
+func (c *zonedClients) connect(zone int, crossAZ *atomic.Int64, opts ...kgo.Opt) (*kgo.Client, error) {
+	subnet := fmt.Sprintf("127.0.%d.", zone+1)
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(subnet + "9")}}
+	client, err := kgo.NewClient(slices.Concat(c.bed.Client(), opts, []kgo.Opt{
+		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := dialer.DialContext(ctx, network, address)
+			if err != nil || strings.HasPrefix(address, subnet) {
+				return conn, err
 			}
-			fetches.EachRecord(func(r *kgo.Record) { c.add(time.Since(r.Timestamp)) })
+			return meteredConn{conn, crossAZ}, nil
+		}),
+	})...)
+	if err == nil {
+		c.all = append(c.all, client)
+	}
+	return client, err
+}
+
+func (c *zonedClients) startConsumers() error {
+	for zone, group := range []string{"analytics", "billing", "search"} {
+		client, err := c.connect(zone, &c.consumed, kgo.ClientID(group), kgo.ConsumerGroup(group), kgo.ConsumeTopics(bulkTopic))
+		if err != nil {
+			return err
 		}
-	}()
-	return c, nil
+		go func() {
+			for fetches := kgo.Fetches(nil); !fetches.IsClientClosed(); fetches = client.PollFetches(context.Background()) {
+				fetches.EachRecord(func(r *kgo.Record) { c.endToEnd.add(time.Since(r.Timestamp)) })
+			}
+		}()
+	}
+	return nil
+}
+
+// setProducers replaces the producers. The previous ones complete their records.
+func (c *zonedClients) setProducers(isRackAware bool) error {
+	for zone := range c.producers {
+		opts := []kgo.Opt{
+			kgo.ClientID("tracker"), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0),
+			kgo.ProducerBatchCompression(kgo.NoCompression()), // The records are random.
+		}
+		if isRackAware {
+			opts = append(opts, kgo.RackAwarePartitioning(), kgo.Rack(zones[zone]))
+		}
+		client, err := c.connect(zone, &c.produced, opts...)
+		if err != nil {
+			return err
+		}
+		c.producers[zone].Store(client)
+	}
+	return nil
+}
+
+// produce uses the zones' producers in turn.
+func (c *zonedClients) produce(ctx context.Context, r *kgo.Record, done func(*kgo.Record, error)) {
+	c.producers[c.turn.Add(1)%3].Load().Produce(ctx, r, done)
+}
+
+func (c *zonedClients) close() {
+	for _, client := range c.all {
+		client.Close()
+	}
 }
 
 // javaProducer runs Orders.java.

@@ -6,30 +6,28 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
-	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
 const (
-	// leaderID leads all partitions, so that even on a small machine it reaches the automatic routing threshold.
-	leaderID = 1
-
-	// Each record is one produce request and wakes three fetches. Large records keep the request rate low enough for
-	// three brokers on two cores.
+	// bulkMBps gives each leader a third more than the automatic routing threshold of S3 Express. Large records keep the
+	// request rate low enough for three brokers on two cores.
 	bulkTopic       = "clicks"
-	bulkPartitions  = 12
+	bulkMBps        = 12
+	bulkPartitions  = 6
 	bulkRecordBytes = 200_000
-	// defaultBulkMBps is twice the automatic routing threshold of S3 Express.
-	defaultBulkMBps = 6
 
 	ordersTopic       = "orders"
 	ordersPartitions  = 3
@@ -38,23 +36,25 @@ const (
 
 	// warmUp is how long the load runs before anything is measured.
 	warmUp = 8 * time.Second
+	// lowSaving is the percentage below which the demo prints the status.
+	lowSaving = 80
 )
 
 // cluster holds the demo's brokers, object store and clients.
 type cluster struct {
-	bed       *testbed.Testbed
-	store     *store
-	load      *load.Steady
-	consumer  *consumer
-	orders    *javaProducer
-	diagnosis diagnosis
-	meter     *meter
-	out       *progress
+	bed     *testbed.Testbed
+	store   *store
+	load    *load.Steady
+	clients zonedClients
+	orders  *javaProducer
+	// The time and the counters of the last sample.
+	sampledAt time.Time
+	crossAZ   [3]int64
 }
 
 // runDemo runs the demo and returns its summary line.
-func runDemo(ctx context.Context, opts options, out *progress) (summary string, err error) {
-	defer out.clear()
+func runDemo(ctx context.Context, opts options) (summary string, err error) {
+	defer showf("")
 	if err := checkPrerequisites(); err != nil {
 		return "", err
 	}
@@ -63,40 +63,36 @@ func runDemo(ctx context.Context, opts options, out *progress) (summary string, 
 		return "", err
 	}
 	defer unlock()
+	c := &cluster{}
 	defer func() {
-		if err != nil {
-			err = fmt.Errorf("%w%s", err, listLogs(dir))
+		if c.close(); err != nil {
+			err = fmt.Errorf("%w\nthe logs are in %s", err, filepath.Join(dir, "run"))
 		}
 	}()
-	c, err := start(ctx, dir, opts, out)
+	if err := c.start(ctx, dir, opts); err != nil {
+		return "", err
+	}
+	phases, err := c.runPhases(ctx, dir, opts.phase)
 	if err != nil {
 		return "", err
 	}
-	defer c.close()
-	if err := c.runPhases(ctx, opts); err != nil {
-		return "", err
+	verdict := "ok"
+	if savedPercent(phases) < lowSaving {
+		status, _ := c.walbridge(ctx, "status", "--cluster").CombinedOutput() // It exits with 1 if the relay is failing.
+		logf("the saving is below %d %%; the machine may be overloaded:\n%s", lowSaving, status)
+		verdict = "low saving (see above)"
 	}
-	if err := c.writeChart(filepath.Join(dir, "demo.svg"), opts.svg); err != nil {
-		return "", err
+	for _, path := range []string{filepath.Join(dir, "demo.svg"), cmp.Or(opts.svg, os.DevNull)} {
+		if err := os.WriteFile(path, []byte(drawChart(c.store.name, phases)), 0o644); err != nil {
+			return "", err
+		}
 	}
 	if err := c.verify(ctx); err != nil {
 		return "", err
 	}
-	c.close()
-	if err := exportObjects(ctx, dir, c.bed); err != nil {
-		return "", fmt.Errorf("export objects for inspection: %w", err)
-	}
-	before, after := beforeAfter(c.meter.phases)
-	verdict := "ok"
-	if savedFraction(before, after) < lowSaving {
-		verdict = "low saving (see above)"
-		out.logf("Walbridge saved less than %g %% of the cross-AZ traffic:", 100*lowSaving)
-		for _, line := range c.diagnosis.explain(after, c.store.bulkMBps) {
-			out.logf("  %s", line)
-		}
-	}
-	return fmt.Sprintf("%s records=%d cross_az_before=%.2fMB/s cross_az_after=%.2fMB/s saved=%.1f%% lost=0",
-		verdict, c.ackedRecords(), before.crossAZRate(), after.crossAZRate(), 100*savedFraction(before, after)), nil
+	logf("the chart and the report are %s and bill.html next to it", filepath.Join(dir, "demo.svg"))
+	return fmt.Sprintf("%s records=%d cross_az_before=%.2fMB/s cross_az_after=%.2fMB/s saved=%.1f%% lost=0", verdict,
+		c.ackedRecords(), phases[0].sum().rate(0, 3), phases[len(phases)-1].sum().rate(0, 3), savedPercent(phases)), nil
 }
 
 // checkPrerequisites returns an error with the install command if the agent, Kafka or Java is missing.
@@ -108,113 +104,122 @@ func checkPrerequisites() error {
 }
 
 // start starts the buckets, the daemons, the brokers and the load.
-func start(ctx context.Context, dir string, opts options, out *progress) (_ *cluster, err error) {
-	c := &cluster{out: out}
-	defer func() {
-		if err != nil {
-			c.close()
-		}
-	}()
-	out.setStatus("starting three buckets, three daemons and three brokers")
+func (c *cluster) start(ctx context.Context, dir string, opts options) (err error) {
+	showf("starting three buckets, three daemons and three brokers")
 	if c.store, err = stores[opts.zones](ctx, dir); err != nil {
-		return nil, err
-	}
-	c.store.bulkMBps = cmp.Or(c.store.bulkMBps, defaultBulkMBps)
-	cfg := testbed.Config{
-		Dir: filepath.Join(dir, "run"), Latency: latency.Express,
-		Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
-	}
-	c.bed, err = testbed.Start(ctx, cfg)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.bed.CreateTopicLedBy(ctx, bulkTopic, bulkPartitions, leaderID); err != nil {
-		return nil, err
-	}
-	if err := c.bed.CreateTopicLedBy(ctx, ordersTopic, ordersPartitions, leaderID); err != nil {
-		return nil, err
-	}
-	out.logf("started three stock Kafka %s brokers in three zones; buckets: %s", kafka.Newest, c.store.name)
-	if c.store.assumption != "" {
-		out.logf("assumption: %s", c.store.assumption)
-	}
-	if c.orders, err = startJavaProducer(ctx, filepath.Join(dir, "run"), c.bed); err != nil {
-		return nil, err
-	}
-	if c.consumer, err = startConsumer(c.bed); err != nil {
-		return nil, err
-	}
-	c.load, err = load.StartSteady(load.SteadyConfig{
-		Client: c.bed.Client(), Topic: bulkTopic, Partitions: bulkPartitions,
-		Producers: bulkPartitions, Bytes: bulkRecordBytes, Acks: kgo.LeaderAck(),
-		Rate: c.store.bulkMBps * 1e6 / bulkRecordBytes,
-	})
-	if err != nil {
-		return nil, err
-	}
-	c.meter = &meter{bed: c.bed, load: c.load, consumer: &c.consumer.recorder, orders: &c.orders.recorder}
-	out.logf("%s: %g MB/s with acks=1; %s: %d records/s from a default Java producer (acks=all)",
-		bulkTopic, c.store.bulkMBps, ordersTopic, ordersRate)
-	return c, nil
-}
-
-// runPhases runs the phases and prints a table row for each.
-func (c *cluster) runPhases(ctx context.Context, opts options) error {
-	const row = "%-21s %10s %17s %17s %17s"
-	zone := c.bed.Zones[leaderID-1] // The leader's daemon writes to this zone's bucket.
-	if err := c.measure(ctx, warmUp); err != nil {
 		return err
 	}
-	c.out.logf(row, "latency: p50 / p99", "cross-AZ", ordersTopic+" producer", bulkTopic+" producer", bulkTopic+" consumer")
-	for i, phase := range []struct {
+	c.bed, err = testbed.Start(ctx, testbed.Config{
+		Dir: filepath.Join(dir, "run"), Latency: latency.Express, Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
+	})
+	if err != nil {
+		return err
+	}
+	c.clients.bed = c.bed
+	err = errors.Join(c.configure(ctx, "walbridge.subnets", c.bed.Subnets()),
+		c.bed.CreateTopic(ctx, bulkTopic, bulkPartitions, nil), c.bed.CreateTopic(ctx, ordersTopic, ordersPartitions, nil),
+		c.clients.setProducers(false), c.clients.startConsumers())
+	if err != nil {
+		return err
+	}
+	logf("started three stock Kafka %s brokers in three zones, at %s; buckets: %s", kafka.Newest, c.bed.Cluster.Addresses()[0], c.store.name)
+	if c.store.assumption != "" {
+		logf("assumption: %s", c.store.assumption)
+	}
+	if c.orders, err = startJavaProducer(ctx, filepath.Join(dir, "run"), c.bed); err != nil {
+		return err
+	}
+	c.load, err = load.StartSteady(load.SteadyConfig{
+		Client: c.bed.Client(), Produce: c.clients.produce, Topic: bulkTopic, Partitions: bulkPartitions, Producers: 12,
+		Bytes: bulkRecordBytes, Acks: kgo.LeaderAck(), Rate: bulkMBps * 1e6 / bulkRecordBytes,
+	})
+	logf("%s: %d MB/s with acks=1 to three consumer groups; %s: %d records/s from a default Java producer (acks=all)",
+		bulkTopic, bulkMBps, ordersTopic, ordersRate)
+	return err
+}
+
+func (c *cluster) configure(ctx context.Context, key, value string) error {
+	return kafka.Configure(ctx, c.bed.Admin(), []kadm.AlterConfig{kafka.Setting(key, value)})
+}
+
+// walbridge returns a command that queries the cluster.
+func (c *cluster) walbridge(ctx context.Context, args ...string) *exec.Cmd {
+	binary, _ := artifact.Daemon() // The daemons are running from it.
+	return exec.CommandContext(ctx, binary, append(args, "--bootstrap-server", c.bed.Cluster.Addresses()[0])...)
+}
+
+// runPhases prints a table row for each phase. During the first, it measures the bill.
+func (c *cluster) runPhases(ctx context.Context, dir string, length time.Duration) (phases []phase, err error) {
+	const row = "%-24s %8v %10v %8v %16v %16v %16v"
+	report, err := os.Create(filepath.Join(dir, "bill.html"))
+	if err != nil {
+		return nil, err
+	}
+	defer report.Close()
+	savings := c.walbridge(ctx, "savings", "--cloud", "aws-us-east-1", "--for", (length - 2*time.Second).String(), "--output", "html")
+	savings.Stdout = report
+	if _, err := c.measure(ctx, phase{name: "warming up"}, 0, warmUp); err != nil {
+		return nil, err
+	}
+	logf("%-24s %28s %50s", "", "cross-AZ MB/s", "latency: p50 / p99")
+	logf(row, "", directions[0], directions[1], directions[2], ordersTopic+" producer", bulkTopic+" producer", bulkTopic+" consumer")
+	var elapsed time.Duration
+	for _, step := range []struct {
 		name  string
 		begin func() error
 	}{
-		{"Walbridge off", func() error { return nil }},
-		{"Walbridge on", func() error { return c.bed.SetRelay(ctx, true) }},
-		{zone.Name + "’s bucket lost", func() error { return c.store.lose(zone) }},
-		{"bucket restored", func() error { return c.store.heal(zone) }},
+		{"stock settings", savings.Start},
+		{"+ selector, rack-aware", func() error {
+			return errors.Join(savings.Wait(), c.configure(ctx, "walbridge.selector.enable", "true"), c.clients.setProducers(true))
+		}},
+		{"+ relay", func() error { return c.bed.SetRelay(ctx, true) }},
+		{"one bucket lost", func() error { return c.store.lose(c.bed.Zones[0]) }},
 	} {
-		c.meter.begin(phase.name)
-		if err := phase.begin(); err != nil {
-			return fmt.Errorf("%s: %w", phase.name, errors.Join(err, c.bed.ExitErr()))
+		p := phase{name: step.name}
+		if err = step.begin(); err == nil {
+			p, err = c.measure(ctx, p, elapsed, length)
 		}
-		if err := c.measure(ctx, opts.phase); err != nil {
-			return fmt.Errorf("%s: %w", phase.name, err)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", step.name, errors.Join(err, c.bed.ExitErr()))
 		}
-		s := sum(c.meter.phases[i].samples)
-		c.out.logf(row, phase.name, fmt.Sprintf("%.1f MB/s", s.crossAZRate()), s.orders, s.bulk, s.consumer)
+		s := p.sum()
+		rate := func(i int) string { return fmt.Sprintf("%.1f", s.rate(i, i+1)) }
+		logf(row, p.name, rate(0), rate(1), rate(2), s.orders, s.bulk, s.consumer)
+		phases, elapsed = append(phases, p), s.end
 	}
-	c.out.logf("%s; %s", c.diagnosis.route(bulkTopic), c.diagnosis.route(ordersTopic))
-	c.out.logf("followers fetched %.1f MB through the store", float64(c.diagnosis.storedBytes())/1e6)
-	return nil
+	return phases, c.logRoutes(ctx)
 }
 
-// measure samples the load for the given time.
-func (c *cluster) measure(ctx context.Context, length time.Duration) error {
-	tick := time.NewTicker(sampleInterval)
-	defer tick.Stop()
+// measure samples the load for a phase that begins at the given time.
+func (c *cluster) measure(ctx context.Context, p phase, at, length time.Duration) (phase, error) {
 	for range length / sampleInterval {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := errors.Join(await.Sleep(ctx, sampleInterval), c.bed.ExitErr(), c.orders.process.ExitErr()); err != nil {
+			return p, err
 		}
-		s := c.meter.sample()
-		c.out.setStatus("%s", c.meter.sparkline())
-		if err := errors.Join(c.bed.ExitErr(), c.orders.process.ExitErr()); err != nil {
-			return err
-		}
-		if len(c.meter.phases) > 1 { // Walbridge is enabled.
-			c.pollStatus(ctx, s.duration)
+		s := c.sample()
+		at += s.duration
+		s.end = at
+		p.samples = append(p.samples, s)
+		showf("         %s: %.1f MB/s cross-AZ", p.name, s.rate(0, 3))
+	}
+	return p, nil
+}
+
+// logRoutes prints what the first broker reports about the topics that it leads.
+func (c *cluster) logRoutes(ctx context.Context) error {
+	status, err := c.bed.Zones[0].Status(ctx)
+	for _, r := range status.GetRelay().GetRoutes() {
+		if r.GetTopic() == bulkTopic || r.GetTopic() == ordersTopic {
+			logf("%s: %s (%s)", r.GetTopic(), map[bool]string{true: "relayed", false: "direct"}[r.GetRelayed()], r.GetReason())
 		}
 	}
-	return nil
+	logf("broker 1's followers fetched %.1f MB through the store", float64(status.GetRelay().GetSavings().GetAvoidedBytes())/1e6)
+	return err
 }
 
 // verify checks that the replicas are identical and contain every acknowledged record exactly once.
 func (c *cluster) verify(ctx context.Context) error {
-	c.out.setStatus("comparing the replicas")
+	showf("comparing the replicas")
 	c.orders.process.Kill()
 	stop, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -229,11 +234,11 @@ func (c *cluster) verify(ctx context.Context) error {
 		}
 		size += bytes
 	}
-	c.out.logf("all three replicas are identical (%d MB)", size/1e6)
+	logf("all three replicas are identical (%d MB)", size/1e6)
 	if err := errors.Join(c.load.Verify(ctx), c.orders.verify(ctx, c.bed)); err != nil {
 		return err
 	}
-	c.out.logf("all %d acknowledged records were read back exactly once", c.ackedRecords())
+	logf("all %d acknowledged records were read back exactly once", c.ackedRecords())
 	return nil
 }
 
@@ -243,29 +248,17 @@ func (c *cluster) close() {
 	if c.orders != nil {
 		c.orders.process.Kill()
 	}
-	if c.consumer != nil {
-		c.consumer.close()
-	}
 	if c.load != nil {
 		c.load.Close()
 	}
+	c.clients.close()
 	if c.bed != nil {
 		c.bed.Close()
+		for _, b := range c.bed.Cluster.Brokers {
+			_ = os.RemoveAll(b.LogDirs[0]) // They hold gigabytes.
+		}
 	}
 	if c.store != nil {
 		c.store.close()
 	}
-}
-
-// listLogs returns one line per non-empty log file, for appending to an error.
-func listLogs(dir string) string {
-	brokers, _ := filepath.Glob(filepath.Join(dir, "run", "kafka", "*", "broker.log"))
-	daemons, _ := filepath.Glob(filepath.Join(dir, "run", "*", "walbridge.log"))
-	var s strings.Builder
-	for _, path := range append(brokers, daemons...) {
-		if info, err := os.Stat(path); err == nil && info.Size() > 0 {
-			s.WriteString("\nlog: " + path)
-		}
-	}
-	return s.String()
 }

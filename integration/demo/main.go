@@ -1,7 +1,7 @@
-// Command demo runs three stock Kafka brokers in three zones on one machine, with an acks=1 bulk topic next to a
-// default Java producer on another topic. It enables Walbridge, fails and restores a bucket, and reports cross-AZ
-// traffic and latency. It then verifies the replicas and every acknowledged record. The last line of its output is
-// "demo: ok …" or "demo: low saving …" with exit status 0, or "demo: failed: …" with exit status 1.
+// Command demo runs three stock Kafka brokers in three zones on one machine, with producers and three consumer groups. It
+// writes the report of `walbridge savings`, takes its actions, fails a bucket, and shows the cross-AZ traffic and the
+// latencies. It then verifies the replicas and every acknowledged record. The last line of its output is "demo: ok …" or
+// "demo: low saving …" with exit status 0, or "demo: failed: …" with exit status 1.
 package main
 
 import (
@@ -17,6 +17,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/term"
 )
 
 // options are the command's flags.
@@ -32,7 +34,7 @@ func main() { os.Exit(run(os.Args[1:])) }
 func run(args []string) int {
 	var opts options
 	flags := flag.NewFlagSet("demo", flag.ContinueOnError)
-	flags.StringVar(&opts.workDir, "work-dir", "", "`directory` for logs, data and the chart (default .cache/demo)")
+	flags.StringVar(&opts.workDir, "work-dir", "", "`directory` for the logs, the chart and the report (default .cache/demo)")
 	flags.StringVar(&opts.svg, "svg", "", "also write the chart to this `file`")
 	flags.DurationVar(&opts.phase, "phase", 15*time.Second, "duration of each of the four phases")
 	flags.StringVar(&opts.zones, "zones", "express", "object `store`: express (simulated S3 Express One Zone), "+
@@ -45,8 +47,8 @@ func run(args []string) int {
 	if flags.NArg() > 0 {
 		return fail(fmt.Errorf("unexpected argument %q", flags.Arg(0)))
 	}
-	if opts.phase < time.Second {
-		return fail(fmt.Errorf("-phase %v: must be at least 1s", opts.phase))
+	if opts.phase < 5*time.Second {
+		return fail(fmt.Errorf("-phase %v: must be at least 5s", opts.phase))
 	}
 	if stores[opts.zones] == nil {
 		return fail(fmt.Errorf("-zones %q: must be one of %v", opts.zones, slices.Sorted(maps.Keys(stores))))
@@ -57,7 +59,7 @@ func run(args []string) int {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	summary, err := runDemo(ctx, opts, newProgress(os.Stdout))
+	summary, err := runDemo(ctx, opts)
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("interrupted")
 	}
@@ -79,4 +81,19 @@ func fail(err error) int {
 	}
 	fmt.Println("demo: failed: " + reason)
 	return 1
+}
+
+var started = time.Now()
+
+// logf prints a permanent line.
+func logf(format string, args ...any) {
+	showf("")
+	fmt.Printf("%6.1fs  %s\n", time.Since(started).Seconds(), fmt.Sprintf(format, args...))
+}
+
+// showf replaces the transient status line of a terminal.
+func showf(format string, args ...any) {
+	if term.IsTerminal(int(os.Stdout.Fd())) {
+		fmt.Printf("\r\x1b[2K"+format, args...)
+	}
 }

@@ -31,11 +31,9 @@ type store struct {
 	env  []string
 	// relay overrides keys in the daemons' relay section.
 	relay map[string]string
-	// bulkMBps is the bulk topic's rate, which must exceed the store's automatic routing threshold. Default: defaultBulkMBps.
-	bulkMBps float64
-	// lose makes a zone's bucket unavailable; heal restores it with its data.
-	lose, heal func(*testbed.Zone) error
-	close      func()
+	// lose makes a zone's bucket unavailable.
+	lose  func(*testbed.Zone) error
+	close func()
 }
 
 // stores maps each value of -zones to a function that starts the store, with its files in dir.
@@ -59,10 +57,6 @@ func startExpress(context.Context, string) (*store, error) {
 			z.Bucket.Inject(s3test.Fault{Kind: s3test.Hang, Times: -1})
 			return nil
 		},
-		heal: func(z *testbed.Zone) error {
-			z.Bucket.Heal()
-			return nil
-		},
 		close: func() {},
 	}, nil
 }
@@ -77,11 +71,11 @@ func startS3(ctx context.Context, dir string) (*store, error) {
 	for _, zone := range zones {
 		urls[zone] = fmt.Sprintf("s3://%s?endpoint=%s", zone, url.QueryEscape(server.URL()))
 	}
-	lost := func(z *testbed.Zone) string { return server.BucketDir(z.Name) + ".lost" }
 	return &store{
 		name: "versitygw " + versitygw.Version + " (S3 server)", urls: urls, env: versitygw.Environment(),
-		lose:  func(z *testbed.Zone) error { return os.Rename(server.BucketDir(z.Name), lost(z)) },
-		heal:  func(z *testbed.Zone) error { return os.Rename(lost(z), server.BucketDir(z.Name)) },
+		lose: func(z *testbed.Zone) error {
+			return os.Rename(server.BucketDir(z.Name), server.BucketDir(z.Name)+".lost")
+		},
 		close: server.Close,
 	}, nil
 }
@@ -104,9 +98,8 @@ func startGCS(context.Context, string) (*store, error) {
 		name: "simulated GCS Rapid", urls: urls, env: []string{"STORAGE_EMULATOR_HOST_GRPC=" + server.Address()},
 		assumption: fmt.Sprintf("%s; opening an object takes %v", describeLatency(rapid, rapid), open),
 		lose:       func(z *testbed.Zone) error { server.Lose(z.Name); return nil },
-		heal:       func(z *testbed.Zone) error { server.Restore(z.Name); return nil },
 		close:      server.Stop,
-		bulkMBps:   12, // Cross-AZ traffic costs half as much as on AWS, so the threshold is 7.5 MB/s.
+		relay:      map[string]string{"latency_target": "100ms"}, // At half of AWS's cross-AZ price, 25 ms would need 7.5 MB/s per broker.
 	}, nil
 }
 
@@ -134,7 +127,6 @@ func startAzure(ctx context.Context, dir string) (*store, error) {
 		assumption: "cross-AZ traffic costs $0.02 per GB (relay.prices); at Azure's $0, no bucket is used",
 		relay:      map[string]string{"prices": strconv.Quote(prices)},
 		lose:       func(z *testbed.Zone) error { server.Blackhole(account(z.Name)); return nil },
-		heal:       func(z *testbed.Zone) error { server.Heal(account(z.Name)); return nil },
 		close:      server.Close,
 	}, nil
 }

@@ -18,15 +18,15 @@ import (
 func TestDemo(t *testing.T) {
 	checkout, demo := newCheckout(t), buildDemo(t)
 	dir := filepath.Join(checkout, ".cache", "demo")
-	args, minPercent := []string{"-work-dir", dir}, 70.0
-	if !fixture.Soak() { // With shorter phases, the seconds before the topic is rerouted weigh more.
-		args, minPercent = append(args, "-phase", "10s"), 50
+	args := []string{"-work-dir", dir}
+	if !fixture.Soak() {
+		args = append(args, "-phase", "10s")
 	}
 	output, savedPercent := runDemo(t, demo, args...)
-	assert.GreaterOrEqual(t, savedPercent, minPercent)
+	assert.GreaterOrEqual(t, savedPercent, 70.0)
+	assert.Contains(t, fixture.ReadFile(t, filepath.Join(dir, "bill.html")), "kgo.RackAwarePartitioning()")
 	assert.NoError(t, xml.Unmarshal([]byte(fixture.ReadFile(t, filepath.Join(dir, "demo.svg"))), new(struct{})))
-	assert.Regexp(t, `Walbridge on +[\d.]+ MB/s( +[\d.]+ / \d+ ms){3}`, output)
-	forEachScript(t, "demo", func(t *testing.T, script string) { runInCheckout(t, checkout, script) })
+	assert.Regexp(t, `\+ relay( +[\d.]+){3}( +[\d.]+ / \d+ ms){3}`, output)
 	t.Run("documented stores exist", func(t *testing.T) {
 		usage := fixture.Run(t, demo, "-help")
 		for _, store := range documentedStores(t) {

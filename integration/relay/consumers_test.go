@@ -35,8 +35,9 @@ func TestFetchFromFollower(t *testing.T) {
 	agent, err := upload.AgentOption()
 	require.NoError(t, err)
 	c := startCluster(t, testbed.Config{
-		Namespaces: true, Stock: true, ZoneSelector: true, Kafka: kafka.Config{Options: []string{agent}},
+		Namespaces: true, Stock: true, Kafka: kafka.Config{Options: []string{agent}},
 	})
+	c.configureBrokers(t, setting("walbridge.subnets", c.Subnets()))
 	require.NoError(t, c.CreateTopic(t.Context(), topic, partitions, nil))
 	w := c.produce(t, load.SteadyConfig{
 		Topic: topic, Partitions: partitions, Producers: partitions, Rate: rate, Bytes: 10_000,
@@ -63,9 +64,25 @@ func TestFetchFromFollower(t *testing.T) {
 			})
 		}
 	}
-	awaitLocal(t)
+	awaitConsumed(t, 5*rate)
+	for _, isEnabled := range []bool{false, true} {
+		if isEnabled {
+			c.configureBrokers(t, setting("walbridge.selector.enable", "true"))
+			awaitLocal(t)
+		}
+		franz := consumers[len(consumers)-1]
+		records, latency := franz.records.Load(), franz.latency.Load()
+		err := checkLocality(consumers, map[bool]time.Duration{false: 5 * time.Second, true: 15 * time.Second}[isEnabled])
+		require.Equal(t, isEnabled, err == nil, "all fetches are local: %v", err)
+		t.Logf("selector %t: mean end-to-end latency %v", isEnabled, time.Duration((franz.latency.Load()-latency)/(franz.records.Load()-records)))
+	}
 
-	t.Run("steady_state", func(t *testing.T) { require.NoError(t, checkLocality(consumers, 15*time.Second)) })
+	t.Run("status", func(t *testing.T) {
+		s := c.clusterStatus(t)
+		require.True(t, s.GetHealthy(), "%v", s)
+		require.Positive(t, s.GetRelay().GetClients().GetPerSecond().GetConsumedAvoided(), "%v", s)
+	})
+
 	t.Run("local_broker_killed", func(t *testing.T) {
 		failing.Broker.Kill()
 		start := time.Now()
@@ -110,6 +127,8 @@ type consumer struct {
 	name    string
 	host    *netns.Host
 	records atomic.Int64
+	// latency sums the nanoseconds from each record's timestamp to its arrival. Only franz-go measures it.
+	latency atomic.Int64
 }
 
 func (c cluster) newConsumer(t *testing.T, library string, z *testbed.Zone) *consumer {
@@ -118,14 +137,17 @@ func (c cluster) newConsumer(t *testing.T, library string, z *testbed.Zone) *con
 	return &consumer{name: library + "-" + z.Name, host: host}
 }
 
-func (c cluster) startFranzGo(t *testing.T, z *testbed.Zone, topic string) *consumer {
+func (c cluster) startFranzGo(t *testing.T, z *testbed.Zone, topics ...string) *consumer {
 	co := c.newConsumer(t, "franz-go", z)
-	client, err := kgo.NewClient(append(c.Client(), kgo.Dialer(co.host.Dial), kgo.ConsumeTopics(topic),
+	client, err := kgo.NewClient(append(c.Client(), kgo.Dialer(co.host.Dial), kgo.ConsumeTopics(topics...),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	repeat(t, func(int) error {
-		co.records.Add(int64(client.PollFetches(t.Context()).NumRecords()))
+		client.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) {
+			co.latency.Add(int64(time.Since(r.Timestamp)))
+			co.records.Add(1)
+		})
 		return nil
 	})
 	return co

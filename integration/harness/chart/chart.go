@@ -26,6 +26,9 @@ text { font: 12px -apple-system, "Segoe UI", Helvetica, Arial, sans-serif; fill:
 .grid { stroke: #d1d9e0; stroke-width: 1 }
 .phase { stroke: #818b98; stroke-width: 1; stroke-dasharray: 3 3 }
 .area { fill: #0969da; fill-opacity: .2 }
+.area-blue { fill: #54aeff }
+.area-orange { fill: #fb8f44 }
+.area-green { fill: #4ac26b }
 .blue, .orange, .green, .thin { fill: none; stroke: #0969da; stroke-width: 2; stroke-linejoin: round }
 .orange, .thin { stroke: #bc4c00 }
 .green { stroke: #1a7f37 }
@@ -118,14 +121,15 @@ func (c *Chart) Mark(second float64, from, to int) {
 	fmt.Fprintf(&c.out, `<path class="phase" d="M%.1f %dV%d"/>`+"\n", c.X(second), from, to)
 }
 
-// Curve draws points between two heights. The class is blue, orange, green or thin, or area, which goes down to the axis.
+// Curve draws points between two heights. The class is blue, orange, green or thin. The classes area and
+// area-<color> go down to the axis.
 func (c *Chart) Curve(class string, from, to int, top float64, points []Point) {
 	var path strings.Builder
 	for i, p := range points {
 		y := float64(to) - min(p.Value/top, 1)*float64(to-from)
 		fmt.Fprintf(&path, "%c%.1f %.1f", "ML"[min(i, 1)], c.X(p.At), y)
 	}
-	if class == "area" && len(points) > 0 {
+	if strings.HasPrefix(class, "area") && len(points) > 0 {
 		fmt.Fprintf(&path, "V%dH%.1fZ", to, c.X(points[0].At))
 	}
 	fmt.Fprintf(&c.out, `<path class="%s" d="%s"/>`+"\n", class, path.String())

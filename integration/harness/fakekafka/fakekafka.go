@@ -10,6 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/protobuf/proto"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 // Config describes the cluster.
@@ -29,6 +32,8 @@ type Config struct {
 	Offline []int32
 	// DenyLogDirs makes DescribeLogDirs return an empty response, as for an unauthorized client.
 	DenyLogDirs bool
+	// Clients, if set, gives every broker an agent. It counts these entries, whose bytes are per second.
+	Clients []*walbridgev1.TrafficEntry
 }
 
 // Start starts the cluster with empty logs.
@@ -40,7 +45,7 @@ func Start(c Config, opts ...kfake.Opt) (*kfake.Cluster, error) {
 	f := fake{Config: c, cluster: cluster, start: time.Now()}
 	for key, handle := range map[int16]func(kmsg.Request) kmsg.Response{
 		kmsg.Metadata.Int16(): f.metadata, kmsg.ListOffsets.Int16(): f.listOffsets, kmsg.DescribeLogDirs.Int16(): f.describeLogDirs,
-		kmsg.DescribeConfigs.Int16(): f.configs,
+		kmsg.DescribeConfigs.Int16(): f.configs, kmsg.DescribeCluster.Int16(): f.account,
 	} {
 		cluster.ControlKey(key, func(r kmsg.Request) (kmsg.Response, error, bool) {
 			cluster.KeepControl()
@@ -155,5 +160,19 @@ func (f *fake) describeLogDirs(r kmsg.Request) kmsg.Response {
 		dir.Topics = append(dir.Topics, t)
 	}
 	response.Dirs = append(response.Dirs, dir)
+	return response
+}
+
+func (f *fake) account(r kmsg.Request) kmsg.Response {
+	response := r.ResponseKind().(*kmsg.DescribeClusterResponse)
+	account := &walbridgev1.TrafficAccount{Seconds: time.Since(f.start).Seconds()}
+	for i, e := range f.Clients {
+		e = proto.CloneOf(e)
+		e.Id, e.Counters.Bytes = uint64(i), uint64(float64(e.Counters.Bytes)*account.Seconds)
+		account.Entries = append(account.Entries, e)
+	}
+	if field, err := proto.Marshal(&walbridgev1.AgentResponse{Account: account}); err == nil && f.Clients != nil {
+		response.UnknownTags.Set(1176, field)
+	}
 	return response
 }

@@ -272,6 +272,7 @@ func (s *Steady) complete(producer, sequence int, r *kgo.Record, result outcome,
 	sent := &s.history[producer][sequence]
 	sent.outcome, sent.offset, sent.completed = result, r.Offset, now
 	if result == acked {
+		sent.partition = r.Partition // A partitioner may have chosen another one.
 		s.acks = append(s.acks, Ack{At: now, Latency: now.Sub(s.pending[r])})
 		s.ends[r.Partition] = r.Offset + 1
 		s.payloads.recycle(r.Value)

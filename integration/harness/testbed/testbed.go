@@ -78,8 +78,6 @@ type Config struct {
 	Minimal bool
 	// Stock leaves out the daemons and the agent.
 	Stock bool
-	// ZoneSelector installs the zone-aware replica selector. It requires Namespaces.
-	ZoneSelector bool
 	// Upload selects the topics to upload, as comma-separated regular expressions. Default: none.
 	Upload string
 	// Prepare, if set, may change each zone's broker before it starts, with its daemon running.
@@ -136,10 +134,6 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 	for i, z := range t.Zones {
 		z.Broker = t.Cluster.Brokers[i]
 		z.Broker.Properties = map[string]string{"broker.rack": z.Name}
-		if cfg.ZoneSelector {
-			z.Broker.Properties["replica.selector.class"] = "io.walbridge.agent.selector.ZoneReplicaSelector"
-			z.Broker.Properties["walbridge.selector.subnets"] = strings.Join(t.subnets, ",")
-		}
 	}
 	if err := t.startProxies(); err != nil {
 		return nil, err
@@ -191,6 +185,7 @@ func (t *Testbed) createZones() error {
 		t.Zones = append(t.Zones, z)
 		if !t.cfg.Namespaces {
 			z.network = kafka.Network{Host: fmt.Sprintf("127.0.%d.1", i+1), ProxyHost: fmt.Sprintf("127.0.%d.2", i+1)}
+			t.subnets = append(t.subnets, fmt.Sprintf("127.0.%d.0/24=%s", i+1, z.Name))
 			if t.cfg.NoProxies {
 				z.network.ProxyHost = z.network.Host
 			} else if t.cfg.NAT {
@@ -272,6 +267,9 @@ func (t *Testbed) Client() []kgo.Opt {
 
 // Host adds a client host to the zone. It requires Namespaces.
 func (t *Testbed) Host(z *Zone) (*netns.Host, error) { return t.network.Add(z.Name) }
+
+// Subnets returns the value of walbridge.subnets. Without Namespaces, the subnet of broker N is 127.0.N.0/24.
+func (t *Testbed) Subnets() string { return strings.Join(t.subnets, ",") }
 
 // Admin returns the shared admin client, which the caller must not close.
 func (t *Testbed) Admin() *kadm.Client { return kadm.NewClient(t.client) }

@@ -368,15 +368,15 @@ func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute,
 		default:
 			t.Cause.Detail, t.Cause.Remedy = r.GetReason(), r.GetRemedy()
 			if r.GetSelectable() {
-				t.Include = appendPattern(include, regexp.QuoteMeta(t.Topic))
+				t.Include = AppendPattern(include, regexp.QuoteMeta(t.Topic))
 			}
 		}
 	}
 }
 
-// appendPattern adds a pattern to a list, and returns it in the brackets that kafka-configs.sh needs. It returns "" if the
+// AppendPattern adds a pattern to a list, and returns it in the brackets that kafka-configs.sh needs. It returns "" if the
 // list has a character class, because that tool removes all brackets.
-func appendPattern(list, pattern string) string {
+func AppendPattern(list, pattern string) string {
 	if list = strings.TrimSpace(list); strings.HasPrefix(list, "[") && strings.HasSuffix(list, "]") {
 		list = list[1 : len(list)-1]
 	}

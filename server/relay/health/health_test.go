@@ -136,7 +136,7 @@ func TestAppendPattern(t *testing.T) {
 	for list, want := range map[string]string{
 		"": "[x]", "[]": "[x]", "a,b": "[a,b,x]", " [a,b] ": "[a,b,x]", "b[0-9]": "", "[ab]-[cd]": "",
 	} {
-		require.Equal(t, want, appendPattern(list, "x"))
+		require.Equal(t, want, AppendPattern(list, "x"))
 	}
 }
 

@@ -18,6 +18,20 @@ const (
 	commitLatencies = 10
 )
 
+// EstimateRemedy is [Remedy] for a producer whose connections were not measured, or "" if it probably has headroom. It
+// assumes the Java client's defaults, and sets p's window and load.
+func EstimateRemedy(p *walbridgev1.Producer) string {
+	const window, defaultBatchSize = 5, minBatchSize / 2
+	if p.Window = window; p.GetTransactional() {
+		p.Window = 1
+	}
+	p.Load = p.GetLatencySeconds() * p.GetPartitionBytesPerSecond() / float64(max(p.GetMaxBatchBytes(), defaultBatchSize)) / p.Window
+	if p.Load < maxLoad {
+		return ""
+	}
+	return Remedy(p)
+}
+
 // Remedy returns the client settings with which a producer keeps its observed rate on a relayed topic.
 func Remedy(p *walbridgev1.Producer) string {
 	latency := p.GetLatencySeconds()

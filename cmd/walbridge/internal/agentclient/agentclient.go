@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// tag is described at walbridge.v1.AgentResponse.
+	// tag is described at walbridge.v1.AgentRequest.
 	tag = 1176
 	// brokerTimeout exceeds the agent's timeout for its daemon.
 	brokerTimeout = 3 * time.Second
@@ -36,40 +36,61 @@ func Reports(ctx context.Context, client *kgo.Client) (map[int32]health.Report, 
 		return nil, fmt.Errorf("list the brokers: %w", err)
 	}
 	reports := map[int32]health.Report{}
+	for id, r := range queryAll(ctx, client, brokers.NodeIDs(), &walbridgev1.AgentRequest{}) {
+		if r.GetDenied() {
+			return nil, ErrDenied
+		}
+		reports[id] = health.Report{
+			Status: r.GetStatus(), Failure: r.GetError(), NeedsDaemon: r.GetNeedsDaemon(), Clients: r.GetClients(),
+		}
+	}
+	return reports, nil
+}
+
+// Accounts returns the traffic accounts of those brokers that return one, by id.
+func Accounts(ctx context.Context, client *kgo.Client, brokers []int32) map[int32]*walbridgev1.TrafficAccount {
+	accounts := map[int32]*walbridgev1.TrafficAccount{}
+	for id, r := range queryAll(ctx, client, brokers, &walbridgev1.AgentRequest{Account: true}) {
+		if r.GetAccount() != nil {
+			accounts[id] = r.GetAccount()
+		}
+	}
+	return accounts
+}
+
+// queryAll queries the brokers concurrently. A failure becomes the error of a response.
+func queryAll(ctx context.Context, client *kgo.Client, brokers []int32, q *walbridgev1.AgentRequest) map[int32]*walbridgev1.AgentResponse {
+	responses := map[int32]*walbridgev1.AgentResponse{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, b := range brokers {
+	for _, id := range brokers {
 		wg.Go(func() {
-			r, queryErr := query(ctx, client.Broker(int(b.NodeID)))
-			report := health.Report{
-				Status: r.GetStatus(), Failure: r.GetError(), NeedsDaemon: r.GetNeedsDaemon(), Clients: r.GetClients(),
+			r, err := query(ctx, client.Broker(int(id)), q)
+			if err != nil {
+				r = &walbridgev1.AgentResponse{Error: err.Error()}
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if queryErr != nil {
-				report.Failure = queryErr.Error()
-			} else if r.GetDenied() {
-				err = ErrDenied
-			}
-			reports[b.NodeID] = report
+			responses[id] = r
 		})
 	}
 	wg.Wait()
-	return reports, err
+	return responses
 }
 
-func query(ctx context.Context, broker *kgo.Broker) (*walbridgev1.AgentResponse, error) {
+func query(ctx context.Context, broker *kgo.Broker, q *walbridgev1.AgentRequest) (*walbridgev1.AgentResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
+	field, _ := proto.Marshal(q) // It has no field that could be invalid.
 	for ; ; time.Sleep(pollInterval) {
 		request := kmsg.NewPtrDescribeClusterRequest()
-		request.UnknownTags.Set(tag, nil)
+		request.UnknownTags.Set(tag, field)
 		response, err := request.RequestWith(ctx, broker)
 		if err != nil {
 			return nil, err
 		}
 		var r walbridgev1.AgentResponse
-		err = errors.New("it does not run the agent, or its relay is not supported")
+		err = errors.New("it does not run the agent, or the agent does not support its Kafka version")
 		response.UnknownTags.Each(func(key uint32, value []byte) {
 			if key == tag {
 				err = proto.Unmarshal(value, &r)

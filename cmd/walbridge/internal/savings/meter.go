@@ -133,10 +133,10 @@ type Load struct {
 
 // Flow holds the bytes appended to one partition.
 type Flow struct {
-	Topic    string
-	Leader   int32
-	Replicas []int32
-	Bytes    float64
+	Topic          string
+	Number, Leader int32
+	Replicas       []int32
+	Bytes          float64
 }
 
 // Load returns the totals so far. Records of unknown size count as their topic's average.
@@ -149,7 +149,7 @@ func (m *Meter) Load() Load {
 	}
 	l := Load{Duration: m.end.Sub(m.start)}
 	for p, g := range m.logs {
-		f := Flow{Topic: p.Topic, Leader: g.last.Leader, Replicas: g.last.Replicas, Bytes: float64(g.bytes)}
+		f := Flow{Topic: p.Topic, Number: p.Number, Leader: g.last.Leader, Replicas: g.last.Replicas, Bytes: float64(g.bytes)}
 		if s := topics[p.Topic]; g.unsizedRecords > 0 && s.records > 0 {
 			f.Bytes += float64(g.unsizedRecords) * s.bytes / s.records
 		} else if g.unsizedRecords > 0 {

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
@@ -34,8 +33,14 @@ func (r *Report) Text(w io.Writer) error {
 		_, err := fmt.Fprintf(w, "No savings: %s.\n", r.Reason)
 		return err
 	}
-	fmt.Fprintf(w, "Monthly cost in USD before discounts, extrapolated from %v:\n\n",
-		time.Duration(r.Seconds*float64(time.Second)).Round(time.Second))
+	title := "Monthly cost"
+	if r.hasAgents() {
+		if err := r.Bill.Text(w); err != nil {
+			return err
+		}
+		title = "The relay's options: monthly replication cost"
+	}
+	fmt.Fprintf(w, "%s in USD before discounts, extrapolated from %v:\n\n", title, r.duration())
 	optionRow := func(name, first, second string, cell func(Option) string) {
 		cells := []string{first, second}
 		for _, o := range r.Options {
@@ -89,16 +94,20 @@ func (r *Report) Text(w io.Writer) error {
 
 	fmt.Fprintf(w, "\nThe estimate assumes --batch-size %d --replica-fetchers %d --burst-factor %g.\n",
 		r.Assumptions.BatchSize, r.Assumptions.Fetchers, r.Assumptions.BurstFactor)
-	if r.Recommended {
+	switch {
+	case r.hasAgents() && r.Recommended: // It is among the actions.
+	case r.hasAgents():
+		fmt.Fprintf(w, "The relay saves nothing: %s.\n", r.Reason)
+	case r.Recommended:
 		best := r.Options[r.Best]
 		_, _ = p.Fprintf(w, "Walbridge saves up to $%.0f a month (%.0f %%), of which $%.0f is certain.\n",
 			best.Saved, 100*best.Saved/r.Total.Stock, best.Certain)
 		fmt.Fprintf(w, "Use %s, and set:\n  relay: {latency_target: %v}\n\n%s\n%s\n",
 			best.Buckets, best.target(), scope, latencyCaveat)
-	} else {
+	default:
 		fmt.Fprintf(w, "No savings: %s.\n", r.Reason)
 	}
-	for _, n := range r.Notes {
+	for _, n := range r.AllNotes() {
 		fmt.Fprintf(w, "Note: %s.\n", n)
 	}
 	t = tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

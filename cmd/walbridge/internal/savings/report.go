@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
 const (
-	month = 730 * time.Hour
+	month = bill.Month
 	// retention is how long the relay's objects exist with the daemon's defaults.
 	retention = 5 * time.Minute
 	// goodEnough is the fraction of the largest saving that the recommended option must achieve.
@@ -54,6 +55,8 @@ type Report struct {
 	Cluster string  `json:"cluster_id"`
 	Seconds float64 `json:"measured_seconds"`
 	Coverage
+	// Bill covers all three directions, if the brokers run the agent. The fields below cover only replication.
+	Bill *bill.Bill `json:"bill,omitempty"`
 	// Recommended reports whether any option saves money. If none does, Reason explains why.
 	Recommended bool   `json:"recommended"`
 	Reason      string `json:"reason,omitempty"`

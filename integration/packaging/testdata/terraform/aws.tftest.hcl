@@ -2,6 +2,12 @@ mock_provider "aws" {
   mock_data "aws_iam_policy_document" {
     defaults = { json = "{}" }
   }
+  mock_data "aws_subnets" {
+    defaults = { ids = ["subnet-1"] }
+  }
+  mock_data "aws_subnet" {
+    defaults = { cidr_block = "10.0.0.0/20", availability_zone = "us-east-1a" }
+  }
 }
 
 override_data {
@@ -25,5 +31,9 @@ run "plan" {
     vpc_id                   = "vpc-1"
     route_table_ids          = ["rtb-1"]
     require_gateway_endpoint = true
+  }
+  assert {
+    condition     = output.subnets == "10.0.0.0/20=us-east-1a"
+    error_message = "The output must have the form of walbridge.subnets."
   }
 }

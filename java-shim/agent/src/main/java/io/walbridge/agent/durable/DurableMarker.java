@@ -8,7 +8,7 @@ import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 
 /** Empty files in a partition's directory that record whether its log depends on the WAL (ADR 31). */
-final class DurableMarker {
+public final class DurableMarker {
     /**
      * Exists while the WAL may hold acknowledged records that the log lacks or has not flushed, so that the next start
      * recovers the log even if its topic is no longer selected. A hook hides it from Kafka. A broker without that hook
@@ -21,7 +21,7 @@ final class DurableMarker {
     private DurableMarker() {}
 
     /** Also true if the directory cannot be read. */
-    static boolean exists(Path partitionDirectory) {
+    public static boolean exists(Path partitionDirectory) {
         return !Files.notExists(partitionDirectory.resolve(NAME));
     }
 

@@ -9,7 +9,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.broker.BrokerAdvice;
 import io.walbridge.agent.broker.BrokerHooks;
-import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.LeaderPartition.RecoveryGoal;
 import io.walbridge.agent.durable.AckAdvice;
 import io.walbridge.agent.durable.AckEvents;
