@@ -10,9 +10,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/bench/clients"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
 const (
@@ -43,6 +46,7 @@ type stepResult struct {
 
 // clientsGroup measures how relayed traffic affects clients with default settings on other topics.
 func clientsGroup(t *trial) []Row {
+	accounting := accountingCPU(t)
 	m := &machine{}
 	paced, saturating := planSteps()
 	start := func(c *cluster) clientCluster {
@@ -82,7 +86,34 @@ func clientsGroup(t *trial) []Row {
 	slowest := slices.MaxFunc(added, func(a, b Row) int { return cmp.Compare(a.Value-a.Baseline, b.Value-b.Baseline) })
 	slowest.Note = fmt.Sprintf("%s, stock p50 %.1f ms; %s", slowest.Name, slowest.Baseline, slowest.Note)
 	slowest.Name, slowest.Value, slowest.Baseline = "clients.direct_added_p50", slowest.Value-slowest.Baseline, 0
-	return []Row{lowest, slowest}
+	return []Row{lowest, slowest, accounting}
+}
+
+// accountingCPU compares the CPU time per produced GB of brokers that only load the agent with that of stock brokers.
+func accountingCPU(t *trial) (row Row) {
+	t.scope(func(t *trial) {
+		m := &machine{}
+		agent, err := upload.AgentOption()
+		require.NoError(t, err)
+		stock, counting := startStock(t, m), startCluster(t, m, testbed.Config{Stock: true, NoProxies: true, Prepare: func(z *testbed.Zone) error {
+			z.Broker.Options, z.Broker.Properties["walbridge.subnets"] = []string{agent}, "10.0.0.0/8=zone-a,127.0.0.0/8=zone-b"
+			return nil
+		}})
+		for _, c := range []*cluster{stock, counting} {
+			consumer, err := kgo.NewClient(append(c.Client(), kgo.ConsumeTopics(bulkTopic, probeTopic))...)
+			require.NoError(t, err)
+			t.stopWith(consumer.Close)
+			go func() {
+				for !consumer.PollFetches(context.Background()).IsClientClosed() {
+				}
+			}()
+			c.warmUp(t)
+		}
+		m.deprioritizeCompilers(t)
+		row = cpuPerGB(interleave(5, counting, stock, func(c *cluster) window { return c.runLoad(t, relayRate, 1, 8*time.Second) }))
+		row.Name, row.Note = "clients.accounting_cpu", "with one consumer"
+	})
+	return row
 }
 
 func latencyTopic(partitions int) string    { return fmt.Sprintf("latency-%d", partitions) }

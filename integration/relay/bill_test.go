@@ -113,7 +113,7 @@ func TestWholeBill(t *testing.T) {
 
 	second, after := c.measure(t)
 	saved, predicted := 1-after["all"]/before["all"], 1-report.Total.After/report.Total.Now
-	t.Logf("actions %v: predicted %.1f %%, measured %.1f %%; bytes per second before %.0f, after %.0f", kinds, 100*predicted,
+	t.Logf("actions %v: predicted %.1f %%, measured %.1f %%; bytes per second before %v, after %v", kinds, 100*predicted,
 		100*saved, before, after)
 	assert.GreaterOrEqual(t, saved, 0.9)
 	assert.InEpsilon(t, saved, predicted, 0.1)
@@ -199,7 +199,7 @@ func (c *billedCluster) takeActions(t *testing.T, report bill) {
 	}))
 }
 
-// TestAccountingIsBounded produces with 100,000 client ids of the maximum length. The soak tier uses 10,000 topics.
+// TestAccountingIsBounded produces with 100,000 long client ids. The soak tier uses 10,000 topics.
 func TestAccountingIsBounded(t *testing.T) {
 	const clients, heavy, connections = 100_000, 10, 4
 	topics := byTier(300, 10_000)
@@ -242,11 +242,10 @@ func TestAccountingIsBounded(t *testing.T) {
 		if rank := i % 1000; rank < heavy {
 			return fmt.Sprint("heavy-", rank), topic(rank), 100 * (rank + 1)
 		}
-		return fmt.Sprint(i, strings.Repeat("€", 200)), topic(i), 1
+		return fmt.Sprint(i, strings.Repeat("€", 200)), topic(i), 1 + i%50
 	})
 	grown := liveHeap() - before
-	t.Logf("the live heap grew by %.1f MiB", float64(grown)/(1<<20))
-	assert.Less(t, grown, 8<<20, "with at most 8 MiB that the first entries had, 16 MiB")
+	assert.Less(t, grown, 12<<20, "the first entries are much smaller, and add less than 4 MiB")
 
 	query := func(user, password string) *walbridgev1.AgentResponse {
 		client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address()), kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()))
@@ -262,12 +261,19 @@ func TestAccountingIsBounded(t *testing.T) {
 		return answer
 	}
 	entries := query(fixture.User, fixture.Password).GetAccount().GetEntries()
+	t.Logf("the live heap grew by %.1f MiB, with %d entries", float64(grown)/(1<<20), len(entries))
 	slices.SortFunc(entries, func(a, b *walbridgev1.TrafficEntry) int { return int(b.Counters.Bytes) - int(a.Counters.Bytes) })
 	for i, e := range entries[:heavy] {
 		rank := heavy - 1 - i
 		assert.Equal(t, fmt.Sprint("heavy-", rank, topic(rank)), e.GetClientId()+e.GetTopic())
 		assert.EqualValues(t, clients/1000*len(recordBatch(100*(rank+1))), e.GetCounters().GetBytes(), e.GetClientId())
 	}
+
+	fixture.Eventually(t, "the query has started the sampling", func(context.Context) error {
+		produce(1, func(int) (string, string, int) { return "zeros", topic(0), 100_000 })
+		sum := query(fixture.User, fixture.Password).GetAccount().GetTotals()[0].GetCounters()
+		return fixture.ErrorUnless(sum.CompressibleBytes > 99_000 && sum.UnkeyedBytes == sum.SampledBytes, "%v", sum)
+	})
 
 	_, err := c.Admin().CreateACLs(t.Context(), kadm.NewACLs().Allow("User:"+reader).Topics("*").Operations(kadm.OpAll).
 		ResourcePatternType(kadm.ACLPatternLiteral))

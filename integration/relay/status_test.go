@@ -236,7 +236,10 @@ func (c cluster) clusterStatus(t *testing.T) (s *walbridgev1.GetStatusResponse) 
 // statusCommand runs `walbridge status` against a zone's daemon.
 func statusCommand(t *testing.T, z *testbed.Zone, args ...string) (stdout []byte, exitCode int) {
 	t.Helper()
-	cmd := fixture.Walbridge(t, append([]string{"status", "--target", z.Daemon.Target(), "--timeout", "1m"}, args...)...)
+	if z.Daemon != nil {
+		args = append(args, "--target", z.Daemon.Target())
+	}
+	cmd := fixture.Walbridge(t, append([]string{"status", "--timeout", "1m"}, args...)...)
 	stdout, err := cmd.Output()
 	if _, hasExited := errors.AsType[*exec.ExitError](err); !hasExited {
 		require.NoError(t, err)
