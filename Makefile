@@ -75,7 +75,8 @@ demo: ## enable Walbridge on three stock brokers and measure cross-AZ traffic [Z
 test: ## run the Go and Java unit tests, and a smoke test on three brokers [RUN=regex: only these Go unit tests]
 	@tools/need go gcc java javac mvn
 	@$(MAKE) -s $(BIN)/gotestsum $(BIN)/testgate
-	@tools/stage unit tools/race tools/gotest unit -short -race -p 4 ./...
+	@# The relay suite has the long simulations, without the race detector.
+	@tools/stage unit tools/race tools/gotest unit -short -race -p 4 $(if $(WALBRIDGE_RUN),,-skip 'TestScale/(any|overload|pause|90_brokers)') ./...
 ifeq ($(WALBRIDGE_RUN),)
 	@# The agent's hook tests load the jars of every supported version.
 	@tools/stage kafka $(HARNESS)/kafka/install
@@ -107,6 +108,7 @@ test-integration: ## run the suites with real brokers and S3 and Azure servers [
 	@tools/stage setup $(MAKE) suite-deps
 ifeq ($(WALBRIDGE_RUN),)
 	@$(if $(call selected,packaging),tools/stage tools-module env -C tools ./gotest tools ./...)
+	@$(if $(call selected,relay),tools/stage scale env WALBRIDGE_RUN=TestScale tools/gotest scale -short ./cmd/walbridge/internal/savings)
 	@$(if $(call selected,compat),tools/stage java tools/mvn -ntp -Pintegration -pl shim -am verify)
 endif
 	@tools/stage integration tools/gotest integration -tags integration -p 1 -timeout 50m $(PACKAGES)

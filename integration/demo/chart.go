@@ -24,13 +24,12 @@ func drawChart(store string, phases []phase) string {
 	}
 	c := chart.New(chartHeight, all[len(all)-1].end.Seconds(), "Three brokers, three producers and three consumer groups in three zones",
 		fmt.Sprintf("%s: %d MB/s with acks=1. %s: %d records/s with acks=all. Buckets: %s.", bulkTopic, bulkMBps, ordersTopic, ordersRate, store))
-	key := func(i int) float64 { return float64(chart.Left + 6 + (i+1)*(chart.Right-chart.Left)/4) }
 
 	top := chart.Scale(points(all, func(s sample) float64 { return s.rate(0, 3) }))
 	c.Axis("Cross-AZ traffic, MB/s", trafficTop, trafficBottom, top)
 	for i, color := range slices.Backward([]string{"orange", "blue", "green"}) { // The areas are stacked.
 		c.Curve("area-"+color, trafficTop, trafficBottom, top, points(all, func(s sample) float64 { return s.rate(0, i+1) }))
-		c.Key(color, key(i), trafficTop-8, directions[i])
+		c.Key(color, float64(170+90*i), trafficTop-8, directions[i])
 	}
 
 	orders := points(all, func(s sample) float64 { return s.orders.quantile(0.5) })
@@ -47,7 +46,7 @@ func drawChart(store string, phases []phase) string {
 		{"green", bulkTopic + ": consumers, end to end", consumer},
 	} {
 		c.Curve(curve.class, latencyTop, latencyBottom, top, curve.points)
-		c.Key(curve.class, key(i), latencyTop-8, curve.name)
+		c.Key(curve.class, float64(170+215*i), latencyTop-8, curve.name)
 	}
 	markPhases(c, phases)
 	c.Seconds(latencyBottom)
@@ -68,9 +67,12 @@ func markPhases(c *chart.Chart, phases []phase) {
 	var begin, end float64
 	for i, p := range phases {
 		if begin, end = end, p.sum().end.Seconds(); i > 0 {
-			c.Mark(begin, phaseLabelY-14, latencyBottom)
+			c.Mark(begin, phaseLabelY-14, phaseLabelY+6)
+			c.Mark(begin, trafficTop, trafficBottom)
+			c.Mark(begin, latencyTop, latencyBottom)
 		}
 		c.Text("strong", c.X(begin)+6, phaseLabelY, "start", p.name)
 	}
-	c.Text("saved", c.X((begin+end)/2), (trafficTop+trafficBottom)/2+10, "middle", fmt.Sprintf("−%.0f %%", savedPercent(phases)))
+	c.Text("saved", c.X((begin+end)/2), (trafficTop+trafficBottom)/2+10, "middle", fmt.Sprintf("−%.0f %%", math.Floor(savedPercent(phases))))
+	c.Text("", c.X((begin+end)/2), trafficBottom-42, "middle", "bytes; the buckets have a cost too")
 }

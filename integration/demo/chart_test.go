@@ -28,7 +28,7 @@ func TestChart(t *testing.T) {
 	svg := drawChart("a store", phases)
 	require.NoError(t, xml.Unmarshal([]byte(svg), new(struct{})))
 	require.NotContains(t, svg, "NaN", "the chart plots samples without records")
-	for _, want := range []string{"−88 %", "replicate", "a &lt;bucket&gt; lost", "a store", "MB/s", "default Java producer", "end to end"} {
+	for _, want := range []string{"−87 %", "replicate", "a &lt;bucket&gt; lost", "a store", "MB/s", "default Java producer", "end to end"} {
 		require.Contains(t, svg, want)
 	}
 }

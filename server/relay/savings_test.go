@@ -9,6 +9,8 @@ import (
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/health"
+	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
 func TestSavingsRateCoversLastMinute(t *testing.T) {
@@ -40,4 +42,15 @@ func TestTopicsAreBounded(t *testing.T) {
 	require.Len(t, all, maxTopics+1)
 	others := slices.IndexFunc(all, func(topic *walbridgev1.RelayTopic) bool { return topic.GetTopicId() == "" })
 	require.EqualValues(t, extra*7, all[others].GetInlineBytes())
+}
+
+func TestFollowerThatNeverSwitchesRoutesIsAFault(t *testing.T) {
+	f, table := &flow{}, &routingTable{topics: map[routing.TopicID]routing.Route{{}: {Relayed: true}}}
+	all := traffic{flows: map[int32]*flow{2: f}}
+	for second := range 2 * health.Window {
+		require.Equal(t, second >= health.Window, f.directCause(&walbridgev1.ServedTopic{}, table).Reason.IsFault(), second)
+		all.endSample()
+	}
+	all.endSample()
+	require.Equal(t, health.CatchUp, f.directCause(&walbridgev1.ServedTopic{}, table).Reason, "after a sample without such fetches")
 }

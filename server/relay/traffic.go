@@ -74,6 +74,10 @@ type flow struct {
 	// fetchers and blocked are from the agent's latest request. blocked is set if all fetches are direct.
 	fetchers uint32
 	blocked  health.Cause
+	// isSwitching is set if the current sample has direct fetches that should be relayed, and switchingSamples counts
+	// such samples in a row. A route change causes a few.
+	isSwitching      bool
+	switchingSamples int
 }
 
 // add counts bytes in the totals and in the current sample. The topic is empty unless they were fetched directly.
@@ -210,8 +214,13 @@ func (f *flow) directCause(t *walbridgev1.ServedTopic, table *routingTable) heal
 	// Internal topics are never relayed, and a cooldown affects only the topics that are.
 	case f.blocked.Reason != "" && !strings.HasPrefix(t.GetName(), "__") && (isRelayed || !f.blocked.Reason.IsCooldown()):
 		return f.blocked
-	case !table.lagging[laggingKey{id, f.follower}] && (!isRelayed || table.topics[id].DirectPartitions > 0):
+	case table.lagging[laggingKey{id, f.follower}]:
+		return health.Cause{Reason: health.CatchUp}
+	case !isRelayed || table.topics[id].DirectPartitions > 0:
 		return health.Cause{Reason: health.Policy}
+	}
+	if f.isSwitching = true; f.switchingSamples >= health.Window {
+		return health.Cause{Reason: health.Slow, Detail: "partitions of relayed topics are still fetched directly"}
 	}
 	return health.Cause{Reason: health.CatchUp}
 }
@@ -222,7 +231,10 @@ func (t *traffic) endSample() {
 	defer t.mu.Unlock()
 	for _, f := range t.flows { // It copies the samples, because assessments keep reading the old slice.
 		f.samples = append(slices.Clone(f.samples[max(0, len(f.samples)+1-health.Window):]), f.current)
-		f.current = health.Sample{}
+		if f.switchingSamples++; !f.isSwitching {
+			f.switchingSamples = 0
+		}
+		f.current, f.isSwitching = health.Sample{}, false
 	}
 }
 

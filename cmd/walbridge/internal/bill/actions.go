@@ -94,13 +94,17 @@ type planner struct {
 	feeds     map[string]map[string]float64
 	// replicated sums the cross-AZ replication by topic.
 	replicated map[string]counters
+	placements map[placement]float64
+	// software has the library of each producer with a sampled batch.
+	software map[string]string
 }
 
 func newPlanner(c Cluster, m *Meter, streams []stream) *planner {
 	p := &planner{
 		Cluster: c, meter: m, minItem: minItemShare * c.cost(streams...), producers: map[string]map[string]counters{},
-		feeds: map[string]map[string]float64{}, replicated: map[string]counters{},
+		feeds: map[string]map[string]float64{}, replicated: map[string]counters{}, software: map[string]string{},
 	}
+	p.countPlacements()
 	for _, s := range streams {
 		if s.direction == Replicate && s.crossing() > 0 {
 			p.replicated[s.topic] = p.replicated[s.topic].plus(s.rates, 1)
@@ -112,6 +116,7 @@ func newPlanner(c Cluster, m *Meter, streams []stream) *planner {
 			p.producers[s.topic], p.feeds[s.topic] = map[string]counters{}, map[string]float64{}
 		}
 		p.producers[s.topic][s.client] = p.producers[s.topic][s.client].plus(s.rates, 1)
+		p.software[s.client] = cmp.Or(p.software[s.client], s.software)
 		p.feeds[s.topic][s.zone] += s.rates[bytes]
 	}
 	return p
@@ -215,19 +220,27 @@ func (p *planner) tuneProducers(topics []string) (steps []Step) {
 	return append(steps, p.ToolOptions.set(includeKey, include))
 }
 
-// replicaShare returns the fraction of a topic's partitions with a replica in the zone. The empty topic stands for all.
-func (p *planner) replicaShare(topic, zone string) float64 {
-	partitions := p.Topics[topic]
-	if topic == "" {
-		partitions = slices.Concat(slices.Collect(maps.Values(p.Topics))...)
-	}
-	var n float64
-	for _, partition := range partitions {
-		if p.replicaIn(partition, zone) >= 0 {
-			n++
+// placement selects the partitions of a topic that are led in a zone, and have a replica in another. The empty topic stands
+// for all.
+type placement struct{ topic, leader, replica string }
+
+func (p *planner) countPlacements() {
+	p.placements = map[placement]float64{}
+	for topic, partitions := range p.Topics {
+		for _, partition := range partitions {
+			for i, id := range partition.Replicas {
+				if leader, zone := p.Racks[partition.Leader], p.Racks[id]; p.replicaIn(partition, zone) == i {
+					p.placements[placement{topic, leader, zone}]++
+					p.placements[placement{"", leader, zone}]++
+				}
+			}
 		}
 	}
-	return n / float64(max(1, len(partitions)))
+}
+
+// leadersIn returns the number of a topic's partitions that are led in the zone.
+func (p *planner) leadersIn(topic, zone string) float64 {
+	return p.placements[placement{topic, zone, zone}]
 }
 
 // replicaIn returns the index of a partition's first replica in the zone, or -1.
@@ -239,13 +252,14 @@ func (p *planner) selector(streams []stream) Action {
 	isEnabled := p.isEnabled(selectorKey)
 	for i, s := range streams {
 		if s.direction == Consume && !isEnabled {
-			streams[i].local = (1 - s.rates.ratio(leaderOnly, bytes)) * p.replicaShare(s.topic, s.zone)
+			hasReplica := p.placements[placement{s.topic, s.brokerZone, s.zone}] / max(1, p.leadersIn(s.topic, s.brokerZone))
+			streams[i].local = (1 - s.rates.ratio(leaderOnly, bytes)) * hasReplica
 		}
 	}
 	return Action{
 		Kind: "selector", Title: "Let consumers fetch from a replica in their own zone",
-		Caveat: "A follower serves a record only after it has learned the high watermark. On a quiet partition, that can take " +
-			"replica.fetch.wait.max.ms, by default 500 ms.",
+		Caveat: "It adds latency: a follower serves a record only after its next fetch from the leader has returned. On a quiet " +
+			"leader, that takes replica.fetch.wait.max.ms, by default 500 ms.",
 		Steps: []Step{p.ToolOptions.set(selectorKey, "true")},
 	}
 }
@@ -289,9 +303,9 @@ func (p *planner) rackAware(streams []stream) Action {
 		if s.direction != Produce {
 			continue
 		}
-		producer, settings := p.producers[s.topic][s.client], rackAwareSettings(s.software, s.zone)
+		producer, settings := p.producers[s.topic][s.client], rackAwareSettings(p.software[s.client], s.zone)
 		share := producer.ratio(unkeyed, sampled)
-		hasLeader := slices.ContainsFunc(p.Topics[s.topic], func(each Partition) bool { return p.Racks[each.Leader] == s.zone })
+		hasLeader := p.leadersIn(s.topic, s.zone) > 0
 		// A topic with one source would use only that zone's partitions. Moving its leaders is better.
 		if settings == nil || !hasLeader || p.source(s.topic) != "" || s.crossing() == 0 || p.price(producer[bytes]*share) <= p.minItem {
 			continue
@@ -343,7 +357,12 @@ func (p *planner) compression(streams []stream) Action {
 func (p *planner) leaders(streams []stream) Action {
 	zones, saved, isSelectorEnabled := map[string]string{}, map[string]float64{}, p.isEnabled(selectorKey)
 	for topic := range p.feeds {
-		if zone := p.source(topic); zone != "" && p.replicaShare(topic, zone) == 1 {
+		zone, partitions := p.source(topic), p.Topics[topic]
+		// A partition that is being reassigned lists its old and its new replicas. The command would keep them all.
+		isUnmovable := func(each Partition) bool {
+			return p.replicaIn(each, zone) < 0 || len(each.Replicas) != len(partitions[0].Replicas)
+		}
+		if zone != "" && len(partitions) > 0 && !slices.ContainsFunc(partitions, isUnmovable) {
 			zones[topic] = zone
 		}
 	}
@@ -363,7 +382,9 @@ func (p *planner) leaders(streams []stream) Action {
 	}
 	return Action{
 		Kind: "leaders", Title: "Move the leaders of " + listTopics(slices.Sorted(maps.Keys(zones))) + " to the producers' zone",
-		Caveat: "No data moves, but the brokers of that zone get more load.", Steps: p.moveLeaders(zones),
+		Caveat: "The brokers of that zone get more load. The commands only reorder the measured replicas; after or during another " +
+			"reassignment, they would move data, so measure again.",
+		Steps: p.moveLeaders(zones),
 	}
 }
 

@@ -185,7 +185,7 @@ func (b *brokerMeter) streams(zone string) (all []stream) {
 	for key, c := range b.entries {
 		if c[bytes] > 0 {
 			rates := counters{}.plus(c, 1/b.seconds)
-			all = append(all, stream{entryKey: key, brokerZone: zone, software: b.software[key.client], rates: rates, volume: 1})
+			all = append(all, stream{entryKey: key, brokerZone: zone, software: b.software[key], rates: rates, volume: 1})
 		}
 	}
 	slices.SortFunc(all, func(a, b stream) int {

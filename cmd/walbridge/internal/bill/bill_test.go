@@ -92,7 +92,8 @@ func TestActions(t *testing.T) {
 			example{producers: everywhere, replicas: 3, produced: func(c *walbridgev1.TrafficCounters) { c.SampledBytes, c.CompressibleBytes = 2, 1 }},
 			"compression $630 selector $270 relay $135", []string{"2.0:1", "compression.type=zstd"},
 		},
-		"a zone without a replica": {example{producers: []string{"b"}, replicas: 2}, "selector $360 relay $202", nil},
+		"a zone without a replica": {example{producers: []string{"b"}, replicas: 2}, "selector $270 relay $202", nil},
+		"RF=1":                     {example{producers: []string{"b"}, replicas: 1}, "", nil},
 		"share groups": {
 			example{producers: everywhere, replicas: 3, consumed: func(c *walbridgev1.TrafficCounters) { c.LeaderOnlyBytes = c.Bytes }}, "relay $405", nil,
 		},

@@ -1,7 +1,9 @@
 package bill
 
 import (
-	"google.golang.org/protobuf/proto"
+	"cmp"
+	"maps"
+	"slices"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
@@ -15,7 +17,7 @@ type brokerMeter struct {
 	seconds float64
 	// entries has an entry without a topic for the rest of each total.
 	entries  map[entryKey]counters
-	software map[string]string // by client id
+	software map[entryKey]string
 }
 
 type entryKey struct {
@@ -70,13 +72,14 @@ func (m *Meter) Add(broker int32, account *walbridgev1.TrafficAccount) {
 	}
 	b := m.brokers[broker]
 	if b == nil {
-		b = &brokerMeter{entries: map[entryKey]counters{}, software: map[string]string{}}
+		b = &brokerMeter{entries: map[entryKey]counters{}, software: map[entryKey]string{}}
 		m.brokers[broker] = b
 	}
 	if b.last != nil && b.last.GetInstance() == account.GetInstance() {
 		b.addInterval(account)
+		b.prune()
 	}
-	b.last = proto.CloneOf(account)
+	b.last = account
 }
 
 func (b *brokerMeter) addInterval(account *walbridgev1.TrafficAccount) {
@@ -100,8 +103,24 @@ func (b *brokerMeter) addInterval(account *walbridgev1.TrafficAccount) {
 				b.entries[rest] = b.entries[rest].plus(change, -1)
 			}
 			if e.GetSoftware() != "" {
-				b.software[e.GetClientId()] = e.GetSoftware()
+				b.software[key] = e.GetSoftware()
 			}
+		}
+	}
+}
+
+// maxEntries limits the memory for each broker, because client ids may keep changing.
+const maxEntries = 2000
+
+// prune moves the smallest entries to the rest.
+func (b *brokerMeter) prune() {
+	weight := func(key entryKey) float64 { return b.entries[key][bytes] + b.entries[key][avoided] }
+	keys := slices.SortedFunc(maps.Keys(b.entries), func(x, y entryKey) int { return cmp.Compare(weight(y), weight(x)) })
+	for _, key := range keys[min(len(keys), maxEntries):] {
+		if rest := (entryKey{direction: key.direction, zone: key.zone}); key != rest {
+			b.entries[rest] = b.entries[rest].plus(b.entries[key], 1)
+			delete(b.entries, key)
+			delete(b.software, key)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import io.walbridge.proto.v1.TrafficCounters;
 import io.walbridge.proto.v1.TrafficEntry;
 
 import java.time.Duration;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -31,7 +32,16 @@ final class TrafficTable {
         COMPRESSIBLE_BYTES
     }
 
-    private record Key(Direction direction, String zone, String topic, String clientId) {}
+    /** Comparable, so that client ids with the same hash code do not make lookups linear. */
+    private record Key(Direction direction, String zone, String topic, String clientId) implements Comparable<Key> {
+        private static final Comparator<Key> ORDER = Comparator.comparing(Key::clientId).thenComparing(Key::topic)
+                .thenComparing(Key::zone).thenComparing(Key::direction);
+
+        @Override
+        public int compareTo(Key other) {
+            return ORDER.compare(this, other);
+        }
+    }
 
     static final class Entry {
         private final AtomicLongArray counts = new AtomicLongArray(Counter.values().length);
