@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Each has an entry in docs/runbook/alerts.md. All daemons are scraped with the job
+# Alerts for Prometheus. Each has an entry in docs/runbook.md. All daemons are scraped with the job
 # name walbridge. Test a change with: promtool test rules walbridge.rules_test.yaml
 groups:
   - name: walbridge

@@ -29,7 +29,7 @@ import (
 // measurements are so short that one pause of the machine can cost a tenth.
 func minShare() float64 { return byTier(0.8, 0.9) }
 
-// TestProducers runs real clients against the default routing (ADR 25). Broker 1 leads the topics unless noted.
+// TestProducers runs real clients against the default routing (ADR 20). Broker 1 leads the topics unless noted.
 func TestProducers(t *testing.T) {
 	c := startCluster(t, testbed.Config{NoProxies: true, Kafka: authorizingBrokers(t)})
 	t.Run("occasional", c.testOccasionalRequests)

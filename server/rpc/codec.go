@@ -15,7 +15,7 @@ import (
 )
 
 // rawRequest is a CopyLogSegmentDataRequest as received. Nearly all bytes that the daemon receives are in chunks.
-// Ordinary decoding would copy them twice before they are copied into the frame (ADR 2).
+// Ordinary decoding would copy them twice before they are copied into the frame (ADR 1).
 type rawRequest struct {
 	data mem.BufferSlice
 }

@@ -580,7 +580,7 @@ func (x *DirectTopic) GetInclude() string {
 	return ""
 }
 
-// Producer describes the acks=all requests of one client connection (ADR 25). Rates are moving averages over the time
+// Producer describes the acks=all requests of one client connection (ADR 20). Rates are moving averages over the time
 // in which it was active.
 type Producer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`

@@ -525,7 +525,7 @@ type TopicTraffic struct {
 	Followers       []*TopicFollower `protobuf:"bytes,6,rep,name=followers,proto3" json:"followers,omitempty"`
 	// The number of replicated partitions that this broker leads.
 	Partitions uint32 `protobuf:"varint,8,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	// Those that are direct even if the topic is relayed (ADR 25): because latency-bound producers write to them
+	// Those that are direct even if the topic is relayed (ADR 20): because latency-bound producers write to them
 	// frequently, and because the metadata predicts a leader change.
 	LatencyBoundPartitions []int32 `protobuf:"varint,11,rep,packed,name=latency_bound_partitions,json=latencyBoundPartitions,proto3" json:"latency_bound_partitions,omitempty"`
 	LeaderChangePartitions []int32 `protobuf:"varint,12,rep,packed,name=leader_change_partitions,json=leaderChangePartitions,proto3" json:"leader_change_partitions,omitempty"`

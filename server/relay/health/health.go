@@ -1,5 +1,5 @@
 // Package health derives the relay's verdict from observed replication traffic. It has no clock and does no I/O. See
-// docs/design/adr/0030-health-from-traffic.md.
+// docs/design/adr/0030-traffic-accounting.md.
 package health
 
 import (

@@ -1,6 +1,6 @@
 // Package routing decides, on the leader, which topics replicate through object storage and which replicate directly.
 // The policy is a pure function of the previous decisions and a traffic sample. The agent then exempts single requests
-// and partitions. See docs/design/adr/0020-routing.md and 0025-protect-requests.md.
+// and partitions. See docs/design/adr/0020-routing.md.
 package routing
 
 import (

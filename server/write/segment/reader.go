@@ -1,4 +1,4 @@
-// Package segment reads sections of the broker's log from the broker's own segment files (ADR 10).
+// Package segment reads sections of the broker's log from the broker's own segment files (ADR 5).
 package segment
 
 import (

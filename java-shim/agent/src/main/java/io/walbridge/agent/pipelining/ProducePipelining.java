@@ -26,7 +26,7 @@ import java.util.concurrent.atomic.LongAdder;
 
 /**
  * Lets the broker read a connection's next request once the previous produce request is in the leader's log. Appends
- * and responses stay in order; only the waits for replication overlap (ADR 23). Thread-safe.
+ * and responses stay in order; only the waits for replication overlap (ADR 20). Thread-safe.
  */
 public final class ProducePipelining {
     private static final Logger LOG = LoggerFactory.getLogger(ProducePipelining.class);

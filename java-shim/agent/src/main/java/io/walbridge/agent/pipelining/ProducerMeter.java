@@ -19,7 +19,7 @@ import java.util.function.Predicate;
 
 /**
  * Decides which client connections have headroom: their acks=all requests keep their rate at the relay's latency
- * (ADR 25). Only appended records count, so a client without authorization has no effect. Thread-safe.
+ * (ADR 20). Only appended records count, so a client without authorization has no effect. Thread-safe.
  */
 public final class ProducerMeter {
     /** A connection is latency-bound from this fraction of what it may have in flight. */

@@ -29,7 +29,7 @@ import java.util.function.ObjIntConsumer;
 
 /**
  * Measures produce traffic and follower lag on the replicated partitions that this broker leads, and protects the
- * appends of latency-bound producers (ADR 25).
+ * appends of latency-bound producers (ADR 20).
  */
 public final class LeaderTraffic {
     private static final Set<TopicRule> RELAYABLE =

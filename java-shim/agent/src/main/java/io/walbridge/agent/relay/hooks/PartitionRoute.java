@@ -5,7 +5,7 @@ import java.time.Duration;
 import java.util.Arrays;
 
 /**
- * Decides when a leader partition is direct although its topic is relayed (ADR 25). It has no clock; times are those of
+ * Decides when a leader partition is direct although its topic is relayed (ADR 20). It has no clock; times are those of
  * System.nanoTime. Not thread-safe.
  */
 final class PartitionRoute {
