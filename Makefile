@@ -62,7 +62,7 @@ help: ## list the targets
 	@echo "SUITE: $(SUITES) smoke"
 	@echo "KAFKA: $(KAFKAS) mixed"
 
-demo: ## enable Walbridge on three stock brokers and measure cross-AZ traffic [ZONES=s3|gcs|azure]
+demo: ## show and cut the cross-AZ traffic of three stock brokers [ZONES=s3|gcs|azure]
 	@tools/need go java javac mvn
 	@tools/stage build $(MAKE) build
 	@tools/stage agent $(MAKE) agent

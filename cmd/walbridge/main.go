@@ -48,10 +48,10 @@ func main() {
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "walbridge",
-		Short: "Replicate Kafka through zonal object storage",
-		Long: `Walbridge reduces the cross-AZ replication cost of a stock Apache Kafka cluster. A daemon next to each
-broker writes new records to zonal buckets, and followers read them from there. Walbridge can also
-back up topics to a quorum of buckets.
+		Short: "Show and cut Kafka's cross-AZ bill",
+		Long: `Walbridge shows and reduces the cross-AZ cost of a stock Apache Kafka cluster; start with savings. An agent
+in each broker counts the traffic, and directs consumers to a replica in their zone. A daemon next to it
+lets followers read records from zonal buckets, and can back up topics to a quorum of buckets.
 
 Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 corrupt or missing data,
 4 fenced because the broker was restored on another host.`,
