@@ -99,7 +99,7 @@ func (v *statusView) addSelector(c *walbridgev1.ClientTraffic, price float64) {
 	}
 	v.add("selector", "%s", text)
 	if c.GetSelectorEnabled() && unknown > 0 {
-		v.add("", "clients in unknown zones transfer %s -> set walbridge.subnets", rate(unknown))
+		v.add("", "clients in unknown zones transfer %s -> add their subnets to walbridge.subnets", rate(unknown))
 	}
 }
 

@@ -77,7 +77,7 @@ func TestPrintStatus(t *testing.T) {
 		{"selector", `relay {health {cross_az_price: 0.02} clients {selector_enabled: true
 			per_second {consumed_avoided: 12e6 consumed_cross_az: 3e5 unknown_zone: 1e6}}}`, []string{
 			"selector avoids 97% of 12.30 MB/s of cross-AZ consumption, $0.80 per hour",
-			"unknown zones transfer 1.00 MB/s -> set walbridge.subnets",
+			"unknown zones transfer 1.00 MB/s -> add their subnets to walbridge.subnets",
 		}},
 		{"upload", `frames_written: 1 gc {retention {seconds: 60}}`, []string{"uploaded 1 frames", "pool", "gc retention 1m0s"}},
 		{"GC halted without uploads", `gc {halt_reason: "superseded"}`, []string{"gc halted: superseded"}},

@@ -74,5 +74,5 @@ func markPhases(c *chart.Chart, phases []phase) {
 		c.Text("strong", c.X(begin)+6, phaseLabelY, "start", p.name)
 	}
 	c.Text("saved", c.X((begin+end)/2), (trafficTop+trafficBottom)/2+10, "middle", fmt.Sprintf("−%.0f %%", math.Floor(savedPercent(phases))))
-	c.Text("", c.X((begin+end)/2), trafficBottom-42, "middle", "bytes; the buckets have a cost too")
+	c.Text("", c.X((begin+end)/2), trafficBottom-42, "middle", "of the bytes, not of the bill")
 }

@@ -122,24 +122,39 @@ func newPlanner(c Cluster, m *Meter, streams []stream) *planner {
 	return p
 }
 
-// plan takes the action with the largest saving, and repeats that on the remaining traffic. No byte is saved twice.
-func (p *planner) plan(streams []stream) (actions []Action, after []stream) {
-	actions, minSaved := []Action{}, minShare*p.cost(streams...)
-	for open := []func([]stream) Action{p.relay, p.selector, p.rackAware, p.compression, p.leaders}; ; {
+// plan takes the action with the largest saving, and repeats that on the remaining traffic. No byte is saved twice. The
+// notes name the actions that the others have made worthless.
+func (p *planner) plan(now []stream) (actions []Action, after []stream, notes []string) {
+	actions, after = []Action{}, now
+	minSaved := minShare * p.cost(now...)
+	try := func(take func([]stream) Action, streams []stream) (Action, []stream) {
+		changed := slices.Clone(streams)
+		a := take(changed)
+		a.Saved = p.cost(streams...) - p.cost(changed...)
+		return a, changed
+	}
+	open := []func([]stream) Action{p.relay, p.selector, p.rackAware, p.compression, p.leaders}
+	for {
 		var best Action
+		var result []stream
 		chosen := -1
 		for i, take := range open {
-			changed := slices.Clone(streams)
-			a := take(changed)
-			if a.Saved = p.cost(streams...) - p.cost(changed...); a.Saved > max(best.Saved, minSaved) {
-				best, chosen, after = a, i, changed
+			if a, changed := try(take, after); a.Saved > max(best.Saved, minSaved) {
+				best, chosen, result = a, i, changed
 			}
 		}
 		if chosen < 0 {
-			return actions, streams
+			break
 		}
-		actions, streams, open = append(actions, best), after, slices.Delete(open, chosen, chosen+1)
+		actions, after, open = append(actions, best), result, slices.Delete(open, chosen, chosen+1)
 	}
+	for _, take := range open {
+		if a, _ := try(take, now); a.Saved > minSaved {
+			notes = append(notes, fmt.Sprintf("this alternative would save %s a month alone, but little after the actions: %s",
+				Dollars(a.Saved), a.Title))
+		}
+	}
+	return actions, after, notes
 }
 
 func (p *planner) isEnabled(key string) bool {
@@ -178,7 +193,7 @@ func (p *planner) relay(streams []stream) Action {
 	}
 	names := slices.Sorted(maps.Keys(topics))
 	a := Action{
-		Kind: "relay", Title: "Replicate " + listTopics(names) + " through the relay",
+		Kind: "relay", Title: "Replicate " + list(names) + " through the relay",
 		Caveat: fmt.Sprintf("It adds about %d ms for consumers and acks=all producers. Producers that it would slow down stay "+
 			"direct, and save nothing, until you select their topics; walbridge status names them.", p.Relay.AddedLatency.Milliseconds()),
 	}
@@ -345,7 +360,7 @@ func (p *planner) compression(streams []stream) Action {
 	}
 	a := Action{
 		Kind:   "compression",
-		Title:  fmt.Sprintf("Compress %s; zstd shrank a sample by %.1f:1", listTopics(slices.Sorted(maps.Keys(remaining))), before/max(after, 1e-9)),
+		Title:  fmt.Sprintf("Compress %s; zstd shrank a sample by %.1f:1", list(slices.Sorted(maps.Keys(remaining))), before/max(after, 1e-9)),
 		Caveat: "It needs CPU time in the clients and the leaders. The saving requires the topics' compression.type=producer, the default.",
 	}
 	for _, client := range slices.Sorted(maps.Keys(clients)) {
@@ -381,7 +396,7 @@ func (p *planner) leaders(streams []stream) Action {
 		}
 	}
 	return Action{
-		Kind: "leaders", Title: "Move the leaders of " + listTopics(slices.Sorted(maps.Keys(zones))) + " to the producers' zone",
+		Kind: "leaders", Title: "Move the leaders of " + list(slices.Sorted(maps.Keys(zones))) + " to the producers' zone",
 		Caveat: "The brokers of that zone get more load. The commands only reorder the measured replicas; after or during another " +
 			"reassignment, they would move data, so measure again.",
 		Steps: p.moveLeaders(zones),
@@ -409,12 +424,4 @@ func (p *planner) moveLeaders(zones map[string]string) []Step {
 		p.ToolOptions.command("kafka-reassign-partitions.sh", "--command-config", "--execute --reassignment-json-file leaders.json"),
 		p.ToolOptions.command("kafka-leader-election.sh", "--admin.config", "--election-type preferred --path-to-json-file leaders.json"),
 	}
-}
-
-func listTopics(names []string) string {
-	const limit = 5
-	if len(names) > limit {
-		return fmt.Sprintf("%s and %d more topics", strings.Join(names[:limit], ", "), len(names)-limit)
-	}
-	return strings.Join(names, ", ")
 }

@@ -4,7 +4,6 @@ package bill
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -69,10 +68,12 @@ func (c Change) Percent() float64 { return 100 * c.Saved() / max(c.Now, 1e-9) }
 
 // Bill is the cost of all cross-AZ traffic, and of the relay's buckets. JSON fields may be added, but not changed.
 type Bill struct {
-	// Agents is the number of brokers whose agents reported. Of the others, only the replication is known.
-	Agents     int                `json:"agents"`
-	Total      Line               `json:"total"`
-	Directions map[Direction]Line `json:"directions"`
+	// Agents is the number of brokers whose agents reported. Of the others, only the replication is estimated, as if it
+	// were direct.
+	Agents        int                `json:"agents"`
+	MissingAgents []int32            `json:"brokers_without_agent,omitempty"`
+	Total         Line               `json:"total"`
+	Directions    map[Direction]Line `json:"directions"`
 	// Topics and Clients are ordered by cost. An empty topic stands for those that the agents do not list, as does
 	// [OtherClients].
 	Topics  []Item `json:"topics"`
@@ -150,33 +151,20 @@ func (c Cluster) cost(streams ...stream) (sum float64) {
 // New computes the bill.
 func New(c Cluster, m *Meter) *Bill {
 	b := &Bill{Directions: map[Direction]Line{}, Avoided: map[Direction]float64{}}
-	var blind []int32
 	var now []stream
 	for _, id := range slices.Sorted(maps.Keys(c.Racks)) {
 		if m.isMeasured(id) {
 			b.Agents, now = b.Agents+1, append(now, m.brokers[id].streams(c.Racks[id])...)
 		} else {
-			blind, now = append(blind, id), append(now, c.replication(id)...)
+			b.MissingAgents, now = append(b.MissingAgents, id), append(now, c.replication(id)...)
 		}
 	}
 	p := newPlanner(c, m, now)
 	p.addRunningBuckets(now)
 	var after []stream
-	b.Actions, after = p.plan(now)
+	b.Actions, after, b.Notes = p.plan(now)
 	b.sum(c, now, after)
-	switch {
-	case b.Agents == 0:
-		b.Notes = append(b.Notes, "this is only replication, often less than half of the cross-AZ bill. Load the agent on "+
-			"the brokers to see producers and consumers; that needs no daemon and no bucket")
-	case len(blind) > 0:
-		b.Notes = append(b.Notes, fmt.Sprintf("the producers and consumers of brokers %v are missing, because their agents "+
-			"did not report", blind))
-	}
-	if b.Unknown.Now >= max(minShare*b.Total.Now, 0.005) {
-		b.Notes = append(b.Notes, fmt.Sprintf("%.2f MB/s are left out because a zone is unknown, and may cost up to %s a month. "+
-			"Set walbridge.subnets to the clients' subnets, and broker.rack on every broker", b.Unknown.BytesPerSecond/1e6,
-			Dollars(b.Unknown.Now)))
-	}
+	b.Notes = append(b.notes(c, now), b.Notes...)
 	return b
 }
 

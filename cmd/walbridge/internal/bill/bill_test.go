@@ -95,11 +95,17 @@ func TestActions(t *testing.T) {
 		"a zone without a replica": {example{producers: []string{"b"}, replicas: 2}, "selector $270 relay $202", nil},
 		"RF=1":                     {example{producers: []string{"b"}, replicas: 1}, "", nil},
 		"share groups": {
-			example{producers: everywhere, replicas: 3, consumed: func(c *walbridgev1.TrafficCounters) { c.LeaderOnlyBytes = c.Bytes }}, "relay $405", nil,
+			example{producers: everywhere, replicas: 3, consumed: func(c *walbridgev1.TrafficCounters) { c.LeaderOnlyBytes = c.Bytes }}, "relay $405",
+			[]string{`cannot redirect: "reader"`},
 		},
 		"already enabled": {
 			example{producers: everywhere, replicas: 3, settings: map[string]string{selectorKey: "true", relayKey: "true"}}, "relay $405",
 			[]string{"status --cluster"},
+		},
+		"a misnamed zone": {example{producers: []string{"az1"}, replicas: 3}, "selector $540 relay $405", []string{"without a broker: az1"}},
+		"an alternative": {
+			example{producers: []string{"b"}, replicas: 3, produced: func(c *walbridgev1.TrafficCounters) { c.SampledBytes, c.CompressibleBytes = 1000, 995 }},
+			"compression $1,254", []string{"would save $180 a month alone"},
 		},
 		"unknown zones": {example{producers: []string{""}, replicas: 3}, "selector $540 relay $405", []string{"costs $1,080", "up to $270 a month"}},
 	} {
@@ -159,5 +165,5 @@ func TestMeter(t *testing.T) {
 	require.Equal(t, []string{"x", OtherClients}, []string{b.Clients[0].Name, b.Clients[1].Name})
 	require.InDelta(t, 20, b.Clients[0].Now, 1e-9)
 	require.Equal(t, "b a", b.Flows[0].From+" "+b.Flows[0].To)
-	require.Contains(t, b.Notes[0], "brokers [1] are missing")
+	require.Equal(t, []int32{1}, b.MissingAgents)
 }

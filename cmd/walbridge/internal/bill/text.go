@@ -55,9 +55,12 @@ func largest(items []Item, name func(string) string) (rows []Item) {
 func (b *Bill) Text(w io.Writer) error {
 	fmt.Fprintf(w, "Cross-AZ traffic costs %s a month. The actions below save %s (%.0f %%).\n",
 		Dollars(b.Total.Now), Dollars(b.Total.Saved()), b.Total.Percent())
-	if b.Avoided[Replicate]+b.Avoided[Consume] > 0 {
-		fmt.Fprintf(w, "The relay already avoids %s of traffic, before its buckets, and fetching from followers %s.\n",
-			Dollars(b.Avoided[Replicate]), Dollars(b.Avoided[Consume]))
+	if b.Avoided[Replicate] > 0 {
+		fmt.Fprintf(w, "The relay already avoids %s of traffic. The cost of replication includes an estimate for its buckets.\n",
+			Dollars(b.Avoided[Replicate]))
+	}
+	if b.Avoided[Consume] > 0 {
+		fmt.Fprintf(w, "Fetching from followers already avoids %s.\n", Dollars(b.Avoided[Consume]))
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(t, "\nMB/s\tnow\tafter\t  direction\n")

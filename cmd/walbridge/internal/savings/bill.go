@@ -32,7 +32,14 @@ func (r *Report) AddBill(c Cluster, l Load, agents *bill.Meter, tools bill.ToolO
 	for _, t := range r.Topics {
 		cluster.Relay.Topics[t.Name] = bill.Change{Now: t.Stock, After: t.Walbridge[r.Best]}
 	}
-	r.Bill = bill.New(cluster, agents)
+	if r.Bill = bill.New(cluster, agents); r.hasAgents() {
+		for _, id := range r.Bill.MissingAgents {
+			if l.FailedBrokers[id] == nil { // Otherwise it has a gap already.
+				r.MeasuredBrokers--
+				r.addGap("the agent of broker %d did not report twice, so its clients are missing and its replication counts as direct", id)
+			}
+		}
+	}
 }
 
 // crossAZPrice is the same for every storage class.

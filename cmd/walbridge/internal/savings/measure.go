@@ -2,6 +2,7 @@ package savings
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -68,7 +69,7 @@ func Measure(ctx context.Context, client *kgo.Client, d time.Duration, report fu
 			if l := load(); l.Duration > 0 {
 				return l, nil
 			}
-			return Load{}, ctx.Err()
+			return Load{}, fmt.Errorf("stopped before the second sample, which is due after %v: %w", min(interval, d), ctx.Err())
 		}
 	}
 	return load(), err

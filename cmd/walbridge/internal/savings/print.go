@@ -38,6 +38,10 @@ func (r *Report) Text(w io.Writer) error {
 		if err := r.Bill.Text(w); err != nil {
 			return err
 		}
+		if !r.Recommended {
+			fmt.Fprintf(w, "The relay saves nothing: %s.\n", r.Reason)
+			return r.printNotes(w, nil)
+		}
 		title = "The relay's options: monthly replication cost"
 	}
 	fmt.Fprintf(w, "%s in USD before discounts, extrapolated from %v:\n\n", title, r.duration())
@@ -95,9 +99,7 @@ func (r *Report) Text(w io.Writer) error {
 	fmt.Fprintf(w, "\nThe estimate assumes --batch-size %d --replica-fetchers %d --burst-factor %g.\n",
 		r.Assumptions.BatchSize, r.Assumptions.Fetchers, r.Assumptions.BurstFactor)
 	switch {
-	case r.hasAgents() && r.Recommended: // It is among the actions.
-	case r.hasAgents():
-		fmt.Fprintf(w, "The relay saves nothing: %s.\n", r.Reason)
+	case r.hasAgents(): // The recommendation is among the actions.
 	case r.Recommended:
 		best := r.Options[r.Best]
 		_, _ = p.Fprintf(w, "Walbridge saves up to $%.0f a month (%.0f %%), of which $%.0f is certain.\n",
@@ -107,10 +109,15 @@ func (r *Report) Text(w io.Writer) error {
 	default:
 		fmt.Fprintf(w, "No savings: %s.\n", r.Reason)
 	}
+	return r.printNotes(w, classes)
+}
+
+// printNotes writes the notes, and the prices of the given classes.
+func (r *Report) printNotes(w io.Writer, classes []storageClass) error {
 	for _, n := range r.AllNotes() {
 		fmt.Fprintf(w, "Note: %s.\n", n)
 	}
-	t = tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, class := range classes {
 		prices := r.Prices[class.name]
 		if len(prices) > 0 {

@@ -24,7 +24,6 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
     public static final String DEFAULT_TARGET = "unix:///run/walbridge/walbridge.sock";
     public static final String COPY_TIMEOUT_MS = "copy.timeout.ms";
     public static final String FETCH_TIMEOUT_MS = "fetch.timeout.ms";
-    public static final String CHUNK_BYTES = "chunk.bytes";
     public static final String MAX_MESSAGE_BYTES = "max.message.bytes";
     public static final String TRACE_SAMPLE = "trace.sample";
     public static final String DAEMON_USER = "daemon.user";
@@ -46,8 +45,6 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
                             + "buckets.")
             .define(FETCH_TIMEOUT_MS, Type.LONG, 30_000L, ConfigDef.Range.between(1, 3_600_000), Importance.MEDIUM,
                     "The timeout of a fetch, until its last byte is read. It also cancels abandoned streams.")
-            .define(CHUNK_BYTES, Type.INT, 256 * 1024, ConfigDef.Range.between(4096, 1 << 30), Importance.LOW,
-                    "The maximum number of record bytes in one gRPC message to the daemon.")
             .define(MAX_MESSAGE_BYTES, Type.INT, 4 * 1024 * 1024, ConfigDef.Range.between(8192, 1 << 30),
                     Importance.LOW,
                     "The maximum gRPC message size, which must not exceed the daemon's limit. The header of an upload "
@@ -63,7 +60,7 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
             .defineInternal(DAEMON_USER, Type.STRING, RelayClient.DEFAULT_DAEMON_USER, new ConfigDef.NonNullValidator(),
                     Importance.LOW, "The value of " + RelayClient.DAEMON_USER + ". The broker sets it.");
 
-    /** @throws ConfigException if a key is unknown or missing, or if values are invalid or contradict each other */
+    /** @throws ConfigException if a key is unknown or missing, or if a value is invalid */
     public GrpcRemoteWalStorageManagerConfig(Map<String, ?> originals) {
         this(originals, true);
     }
@@ -76,10 +73,6 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
         if (!unknown.isEmpty()) {
             throw new ConfigException("Unknown settings " + unknown + "; valid settings are "
                     + new TreeSet<>(DEFINITION.names()));
-        }
-        if (chunkBytes() > maxMessageBytes() - CHUNK_OVERHEAD) {
-            throw new ConfigException(CHUNK_BYTES, chunkBytes(), "does not fit into " + MAX_MESSAGE_BYTES + " = "
-                    + maxMessageBytes() + ", which needs " + CHUNK_OVERHEAD + " bytes more");
         }
     }
 
@@ -100,8 +93,9 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
         return Duration.ofMillis(getLong(FETCH_TIMEOUT_MS));
     }
 
+    /** The maximum number of record bytes in one message to the daemon. */
     int chunkBytes() {
-        return getInt(CHUNK_BYTES);
+        return Math.min(256 << 10, maxMessageBytes() - CHUNK_OVERHEAD);
     }
 
     int maxMessageBytes() {

@@ -105,13 +105,12 @@ class CopyTest extends DaemonTest {
 
     @Test
     void smallSectionsShareChunks() throws Exception {
-        configure("chunk.bytes", 65536);
         Object[] records = new Object[1000];
         for (int i = 0; i < records.length; i++) {
             records[i] = inMemory(Fixture.bytes(300 + i % 7));
         }
         var copied = copy(records);
-        assertTrue(daemon.chunks.get() <= records.length * 306 / 65536 + 1, "chunks: " + daemon.chunks);
+        assertTrue(daemon.chunks.get() <= records.length * 306 / (256 << 10) + 1, "chunks: " + daemon.chunks);
         for (int i : new int[] {0, 217, 999}) {
             assertArrayEquals(Fixture.bytes(300 + i % 7), fetch(copied.get(i)));
         }
@@ -195,7 +194,7 @@ class CopyTest extends DaemonTest {
 
     @Test
     void rejectsAnOversizedHeader() throws Exception {
-        configure("max.message.bytes", 8192, "chunk.bytes", 4096);
+        configure("max.message.bytes", 8192);
         Object[] records = Collections.nCopies(100, inMemory(new byte[10])).toArray();
         assertThrowsWith(IllegalArgumentException.class, "max.message.bytes", () -> copy(records));
     }

@@ -85,7 +85,7 @@ final class PartitionScanner implements WorkerLoop.Step {
 
     private void submit(List<WalPartition> group, long since) {
         RLMWalTask task = new RLMWalTask(group, since, limits.readBytes(), queue, buffered, metrics, throttle);
-        boolean needsRead = !limits.fromFiles() || !task.addFileRanges();
+        boolean needsRead = !task.addFileRanges();
         if (!needsRead || readers == null) {
             task.run();
             return;

@@ -21,7 +21,6 @@ import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.LockSupport;
 
@@ -94,10 +93,8 @@ final class RelayPolicy implements UploadPolicy {
     }
 
     private WalPartition begin(LeaderPartition leader) {
-        long start = leader.logEndOffset();
-        WalPartition upload = new WalPartition(leader, true, new TreeMap<>(Map.of(leader.leaderEpoch(), start)),
-                dirtyPartitions, start, null, null);
-        index.begin(leader, start);
+        WalPartition upload = WalPartition.atLogEnd(leader, dirtyPartitions);
+        index.begin(leader, upload.next());
         upload.begin();
         return upload;
     }
@@ -184,7 +181,7 @@ final class RelayPolicy implements UploadPolicy {
             if (Thread.interrupted()) {
                 throw new InterruptedException();
             }
-            needed.forEach(section -> results.add(result(section, Map.of(), "store_timeout")));
+            needed.forEach(section -> results.add(result(section, Map.of(), "store_unavailable")));
             log.dropped(e);
         } finally {
             index.publish(results);

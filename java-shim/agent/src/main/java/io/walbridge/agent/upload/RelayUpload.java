@@ -29,7 +29,7 @@ public final class RelayUpload implements AutoCloseable {
     private static final int MAX_PARTITIONS = 10_000;
     /** One task without readers queues a whole scan at once. Each combiner waits for one bucket write. */
     private static final UploadEngine.Limits LIMITS =
-            new UploadEngine.Limits(0, 32, MAX_PARTITIONS, 8 << 20, 16 << 20, MAX_PARTITIONS, 32 << 20, true);
+            new UploadEngine.Limits(0, 32, MAX_PARTITIONS, 8 << 20, 16 << 20, MAX_PARTITIONS, 32 << 20);
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
 

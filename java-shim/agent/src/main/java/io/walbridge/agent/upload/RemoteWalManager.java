@@ -96,8 +96,7 @@ final class RemoteWalManager {
                 RemoteWalManagerConfig.READ_BYTES,
                 config.getInt(RemoteWalManagerConfig.COMBINER_MAX_BYTES),
                 config.getInt(RemoteWalManagerConfig.COMBINER_QUEUE),
-                config.getLong(RemoteWalManagerConfig.BUFFER_BYTES),
-                config.getBoolean(RemoteWalManagerConfig.COPY_FROM_FILES));
+                config.getLong(RemoteWalManagerConfig.BUFFER_BYTES));
     }
 
     private void onRecovered() {

@@ -30,7 +30,6 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
     static final String COMBINER_MAX_BYTES = "walbridge.upload.max.request.bytes";
     static final String BUFFER_BYTES = "walbridge.upload.buffer.bytes";
     static final String MAX_BACKLOG_BYTES = "walbridge.upload.max.backlog.bytes";
-    static final String COPY_FROM_FILES = "walbridge.upload.copy.from.files";
     static final String LINGER_MS = "walbridge.upload.linger.ms";
     static final String SHUTDOWN_TIMEOUT_MS = "walbridge.upload.shutdown.timeout.ms";
 
@@ -77,9 +76,6 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
                             + "the total of those with durable acks. Above it, the replicated partitions with the "
                             + "largest backlog skip to their log end, leaving a gap in the WAL; partitions with "
                             + "durable acks reject `acks=all` requests with NOT_ENOUGH_REPLICAS.")
-            .define(COPY_FROM_FILES, Type.BOOLEAN, true, Importance.MEDIUM,
-                    "Whether the daemon reads new records directly from the segment files, which saves broker CPU. If "
-                            + "it cannot, the broker sends them over the socket.")
             .define(LINGER_MS, Type.LONG, 10L, Range.between(1, 1_000), Importance.MEDIUM,
                     "How long to collect appends into one upload request. It counts towards the daemon's "
                             + "`combine.linger`. An append does not linger if the upload is idle.")

@@ -30,10 +30,9 @@ final class UploadEngine {
      * @param requestBytes the maximum bytes of an upload request with several sections
      * @param queuedSections the capacity of the queue for the combiners
      * @param bufferBytes the maximum bytes of records in memory
-     * @param fromFiles whether to pass records as file ranges where possible, instead of reading them
      */
     record Limits(int readers, int combiners, int taskPartitions, int readBytes, int requestBytes, int queuedSections,
-            long bufferBytes, boolean fromFiles) {}
+            long bufferBytes) {}
 
     private final DirtyPartitions dirtyPartitions;
     private final MemoryBudget memoryBudget;

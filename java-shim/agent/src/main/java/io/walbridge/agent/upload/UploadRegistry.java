@@ -276,7 +276,7 @@ final class UploadRegistry {
                 recovered != null ? recovered : List.of(OffsetRange.newBuilder().setLast(start - 1).build());
         WalPartition upload = durable
                 ? WalPartition.withDurableAcks(leader, epochHistory, dirtyPartitions, stored, resumePoint, acks)
-                : new WalPartition(leader, replicated, epochHistory, dirtyPartitions, start, resumePoint, null);
+                : new WalPartition(leader, replicated, epochHistory, dirtyPartitions, start, resumePoint);
         if (resumePoint == null) {
             pins.reuploading(leader);
         }

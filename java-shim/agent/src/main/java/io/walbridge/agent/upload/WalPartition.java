@@ -9,9 +9,10 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.NavigableMap;
+import java.util.TreeMap;
 import java.util.concurrent.Executor;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
@@ -37,14 +38,11 @@ final class WalPartition {
     private volatile boolean dirty;
     private volatile boolean stopped;
     private volatile RemoteWalLogSegmentMetadata lastStored;
-    /** Runs high watermark updates. Null without durable acks. */
-    private final Executor acks;
-    /** Whether an update is scheduled. Its monitor is held while the update runs. */
-    private final AtomicBoolean ackScheduled = new AtomicBoolean();
+    /** Null without durable acks. */
+    private Acknowledger acks;
+
     /** The log is restorable once it is uploaded to this offset. */
     private volatile long restorableAt;
-    /** Whether the high watermark may move. See {@link #withDurableAcks}. */
-    private volatile boolean mayAcknowledge;
     /** Uploads the offsets below this upload's start, or null. */
     private WalPartition backfill;
     /** The offset at which a backfill ends. */
@@ -54,10 +52,9 @@ final class WalPartition {
      * @param epochHistory the start offset of each leader epoch, up to the current one
      * @param start the first offset to upload
      * @param resumedFrom the origin of start, or null for the log start
-     * @param acks its thread must never be interrupted; null without durable acks
      */
     WalPartition(LeaderPartition leader, boolean replicated, NavigableMap<Integer, Long> epochHistory,
-            DirtyPartitions dirtyPartitions, long start, ResumePoint resumedFrom, Executor acks) {
+            DirtyPartitions dirtyPartitions, long start, ResumePoint resumedFrom) {
         this.leader = leader;
         this.replicated = replicated;
         this.epochHistory = epochHistory;
@@ -65,7 +62,12 @@ final class WalPartition {
         this.durable = new DurableRange(start);
         this.resumedFrom = resumedFrom;
         this.next = start;
-        this.acks = acks;
+    }
+
+    /** Creates the upload of a relayed partition, which starts at the log end and is never resumed. */
+    static WalPartition atLogEnd(LeaderPartition leader, DirtyPartitions dirtyPartitions) {
+        long start = leader.logEndOffset();
+        return new WalPartition(leader, true, new TreeMap<>(Map.of(leader.leaderEpoch(), start)), dirtyPartitions, start, null);
     }
 
     /**
@@ -74,16 +76,17 @@ final class WalPartition {
      * stored: that section's epoch history stops the next leader from preferring the records of a fenced one.
      *
      * @param stored the offsets that are durable already
+     * @param acks its thread must never be interrupted
      */
     static WalPartition withDurableAcks(LeaderPartition leader, NavigableMap<Integer, Long> epochHistory,
             DirtyPartitions dirtyPartitions, List<OffsetRange> stored, ResumePoint resumedFrom, Executor acks) {
         long first = leader.firstRequiredOffset();
         long end = leader.logEndOffset();
         long start = Math.max(first, Math.min(leader.highWatermark(), end - 1));
-        WalPartition tail = new WalPartition(leader, false, epochHistory, dirtyPartitions, start, resumedFrom, acks);
+        WalPartition tail = new WalPartition(leader, false, epochHistory, dirtyPartitions, start, resumedFrom);
         tail.skip(stored, end - 1);
-        tail.mayAcknowledge = first >= end;
-        tail.backfill = new WalPartition(leader, false, epochHistory, dirtyPartitions, first, null, null);
+        tail.acks = new Acknowledger(acks, () -> leader.markDurable(tail.walEnd()), first >= end);
+        tail.backfill = new WalPartition(leader, false, epochHistory, dirtyPartitions, first, null);
         tail.backfill.limit = start;
         tail.backfill.skip(stored, start);
         return tail;
@@ -151,7 +154,9 @@ final class WalPartition {
     /** Starts the upload. If this throws, no append listener is registered. */
     void begin() {
         restorableAt = leader.logEndOffset();
-        scheduleAcks();
+        if (acks != null) {
+            acks.schedule();
+        }
         leader.onAppend(onAppend);
         markDirty();
         if (backfill != null) {
@@ -166,8 +171,9 @@ final class WalPartition {
 
     /** Stops the upload. In-flight requests may complete, but no longer move the high watermark. */
     void stop() {
-        synchronized (ackScheduled) {
-            stopped = true;
+        stopped = true;
+        if (acks != null) {
+            acks.stop();
         }
         leader.removeOnAppend(onAppend);
         if (backfill != null) {
@@ -220,27 +226,6 @@ final class WalPartition {
         return acks != null;
     }
 
-    /** Completes delayed produce requests whose records are now durable, asynchronously. */
-    private void scheduleAcks() {
-        if (acks != null && mayAcknowledge && ackScheduled.compareAndSet(false, true)) {
-            try {
-                acks.execute(this::completeAcks);
-            } catch (RuntimeException | Error e) {
-                ackScheduled.set(false); // Thread creation failed; let the next call retry.
-                throw e;
-            }
-        }
-    }
-
-    private void completeAcks() {
-        ackScheduled.set(false);
-        synchronized (ackScheduled) {
-            if (!stopped) {
-                leader.markDurable(durable.end());
-            }
-        }
-    }
-
     /** An upper bound of the bytes that acks=all producers are waiting for. */
     long unacknowledgedBytes() {
         long end = durable.end();
@@ -276,12 +261,14 @@ final class WalPartition {
     void stored(WalSection section, RemoteWalLogSegmentMetadata metadata) {
         if (leader.isStillLeader()) {
             durable.stored(section.from(), section.to());
-            if (section.to() <= durable.end()) {
+            boolean isContiguous = section.to() <= durable.end();
+            if (isContiguous) {
                 lastStored = metadata;
-                mayAcknowledge = true;
                 skipStored();
             }
-            scheduleAcks();
+            if (acks != null) {
+                acks.stored(isContiguous);
+            }
         }
     }
 

@@ -314,7 +314,7 @@ class FollowersTest {
                 case 0, 1 -> partition.append(random, 400);
                 case 2 -> {
                     if (uploaded < partition.batches().size()) {
-                        copying.add(copy(random.nextInt(10) == 0 ? "store_timeout" : null));
+                        copying.add(copy(random.nextInt(10) == 0 ? "store_unavailable" : null));
                     }
                 }
                 case 3 -> {

@@ -139,7 +139,7 @@ class RelayUploadTest extends UploadTest {
         AtomicInteger failures = new AtomicInteger();
         storage.rejected = segment -> failures.incrementAndGet() == 1;
         partition.append(random, 100);
-        assertEquals("store_timeout", index.results.take().inlineReason());
+        assertEquals("store_unavailable", index.results.take().inlineReason());
         assertUploadsNextBatch();
     }
 

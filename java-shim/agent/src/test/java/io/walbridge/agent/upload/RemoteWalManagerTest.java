@@ -107,13 +107,6 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
-    void sendsBytesIfCopyFromFilesIsDisabled() {
-        config.put("walbridge.upload.copy.from.files", "false");
-        uploaded(10);
-        assertEquals(0, storage.fromFiles.get());
-    }
-
-    @Test
     void catchesUpAfterAnOutage() {
         List<FakePartition> partitions = lead(20);
         storage.down = true;
