@@ -76,9 +76,10 @@ func (s *noHarmSuite) churn(t *testing.T, round int) {
 // awaitUploadReleased waits until a disabled upload has no threads and no reachable objects.
 func (s *noHarmSuite) awaitUploadReleased(t *testing.T) {
 	t.Helper()
-	fixture.Eventually(t, "only the relay's threads remain", func(context.Context) error {
+	fixture.Eventually(t, "only the threads of the other features remain", func(context.Context) error {
 		names := slices.DeleteFunc(s.threads(t, "walbridge"), func(name string) bool {
-			return name == "walbridge-relay" || name == "walbridge-unsup" // Kafka 3.9 has an unsupported feature.
+			// Linux truncates the names. Kafka 3.9 has an unsupported feature.
+			return name == "walbridge-relay" || name == "walbridge-accou" || name == "walbridge-unsup"
 		})
 		return fixture.ErrorUnless(len(names) == 0, "threads: %q", names)
 	})
