@@ -19,8 +19,10 @@ class Feed {
             Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", args[0]));
             List.of(lines.take().split(" ")).forEach(each -> config.put(each.split("=")[0], each.split("=")[1]));
             try (var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer())) {
-                for (next = Math.max(next, System.currentTimeMillis()); lines.isEmpty(); next += 500) {
-                    Thread.sleep(Math.max(0, next - System.currentTimeMillis()));
+                for (; lines.isEmpty(); next += 500) {
+                    long now = System.currentTimeMillis();
+                    next = Math.max(next, now); // Catching up would make the rate uneven.
+                    Thread.sleep(next - now);
                     for (int i = 0; i < 6; i++) {
                         byte[] value = new byte[50_000];
                         random.nextBytes(value);
