@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
@@ -136,12 +137,11 @@ func (v *statusView) addActions(h *walbridgev1.RelayHealth, kafka kafkaFlags) {
 
 // selectCommand returns the shell command that sets walbridge.topics.include for the cluster.
 func selectCommand(kafka kafkaFlags, include string) string {
-	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 	command := "kafka-configs.sh --bootstrap-server " + cmp.Or(kafka.bootstrap, `"$BOOTSTRAP_SERVER"`)
 	if kafka.properties != "" {
-		command += " --command-config " + quote(kafka.properties)
+		command += " --command-config " + bill.ShellQuote(kafka.properties)
 	}
-	return command + " --alter --entity-type brokers --entity-default --add-config " + quote("walbridge.topics.include="+include)
+	return command + " --alter --entity-type brokers --entity-default --add-config " + bill.ShellQuote("walbridge.topics.include="+include)
 }
 
 // addRemedy adds a row with the remedy in the given column, unless the same cause has been explained above.

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	month = 730 * time.Hour
+	month = cost.Month
 	// The savings rate is measured over a sliding window of one minute.
 	savingsStep, savingsSteps = 10 * time.Second, 6
 )

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/goccy/go-yaml"
 )
@@ -28,6 +29,9 @@ const (
 	StoredMonth                 // bytes kept for a month
 	items
 )
+
+// Month is the billing month.
+const Month = 730 * time.Hour
 
 const gigabyte = 1 << 30 // cloud providers bill in GiB
 

@@ -18,7 +18,7 @@ const (
 	// transferRate is the assumed throughput of one request, in bytes per second.
 	transferRate                 = 100e6
 	minObjectSize, maxObjectSize = 64 << 10, 8 << 20
-	month                        = 730 * time.Hour
+	month                        = cost.Month
 )
 
 // The bytes that the relay adds to the records.

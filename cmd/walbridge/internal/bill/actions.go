@@ -67,20 +67,21 @@ func (s Step) String() string {
 // ToolOptions are the values of --bootstrap-server and, unless it is empty, --command-config.
 type ToolOptions struct{ Bootstrap, Properties string }
 
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+// ShellQuote returns s as one word of a shell command.
+func ShellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
 // command returns a call of one of Kafka's tools, given its flag for the properties.
 func (o ToolOptions) command(tool, propertiesFlag, args string) Step {
-	tool += " --bootstrap-server " + quote(o.Bootstrap)
+	tool += " --bootstrap-server " + ShellQuote(o.Bootstrap)
 	if o.Properties != "" {
-		tool += " " + propertiesFlag + " " + quote(o.Properties)
+		tool += " " + propertiesFlag + " " + ShellQuote(o.Properties)
 	}
 	return Step{Command: tool + " " + args}
 }
 
 func (o ToolOptions) set(key, value string) Step {
 	return o.command("kafka-configs.sh", "--command-config",
-		"--alter --entity-type brokers --entity-default --add-config "+quote(key+"="+value))
+		"--alter --entity-type brokers --entity-default --add-config "+ShellQuote(key+"="+value))
 }
 
 // planner finds the actions. Each of its action methods changes the streams that it is given as the action would.
@@ -193,7 +194,7 @@ func (p *planner) relay(streams []stream) Action {
 	}
 	names := slices.Sorted(maps.Keys(topics))
 	a := Action{
-		Kind: "relay", Title: "Replicate " + list(names) + " through the relay",
+		Kind: "relay", Title: "Replicate " + List(names) + " through the relay",
 		Caveat: fmt.Sprintf("It adds about %d ms for consumers and acks=all producers. Producers that it would slow down stay "+
 			"direct, and save nothing, until you select their topics; walbridge status names them.", p.Relay.AddedLatency.Milliseconds()),
 	}
@@ -360,7 +361,7 @@ func (p *planner) compression(streams []stream) Action {
 	}
 	a := Action{
 		Kind:   "compression",
-		Title:  fmt.Sprintf("Compress %s; zstd shrank a sample by %.1f:1", list(slices.Sorted(maps.Keys(remaining))), before/max(after, 1e-9)),
+		Title:  fmt.Sprintf("Compress %s; zstd shrank a sample by %.1f:1", List(slices.Sorted(maps.Keys(remaining))), before/max(after, 1e-9)),
 		Caveat: "It needs CPU time in the clients and the leaders. The saving requires the topics' compression.type=producer, the default.",
 	}
 	for _, client := range slices.Sorted(maps.Keys(clients)) {
@@ -396,7 +397,7 @@ func (p *planner) leaders(streams []stream) Action {
 		}
 	}
 	return Action{
-		Kind: "leaders", Title: "Move the leaders of " + list(slices.Sorted(maps.Keys(zones))) + " to the producers' zone",
+		Kind: "leaders", Title: "Move the leaders of " + List(slices.Sorted(maps.Keys(zones))) + " to the producers' zone",
 		Caveat: "The brokers of that zone get more load. The commands only reorder the measured replicas; after or during another " +
 			"reassignment, they would move data, so measure again.",
 		Steps: p.moveLeaders(zones),
@@ -420,7 +421,7 @@ func (p *planner) moveLeaders(zones map[string]string) []Step {
 	}
 	file, _ := json.Marshal(map[string]any{"version": 1, "partitions": all}) // It cannot fail.
 	return []Step{
-		{Command: "echo " + quote(string(file)) + " >leaders.json"},
+		{Command: "echo " + ShellQuote(string(file)) + " >leaders.json"},
 		p.ToolOptions.command("kafka-reassign-partitions.sh", "--command-config", "--execute --reassignment-json-file leaders.json"),
 		p.ToolOptions.command("kafka-leader-election.sh", "--admin.config", "--election-type preferred --path-to-json-file leaders.json"),
 	}

@@ -7,10 +7,9 @@ import (
 	"maps"
 	"slices"
 	"time"
-)
 
-// Month is the period to which the traffic is extrapolated.
-const Month = 730 * time.Hour
+	"github.com/walbridge/walbridge/server/relay/cost"
+)
 
 // gigabyte is the unit of cloud bills.
 const gigabyte = 1 << 30
@@ -36,7 +35,7 @@ type Cluster struct {
 	// PerGB is the price of 2^30 cross-AZ bytes.
 	PerGB float64
 	Relay Relay
-	// ToolOptions connect Kafka's shell tools to the cluster. They are quoted for a shell.
+	// ToolOptions connect Kafka's shell tools to the cluster.
 	ToolOptions ToolOptions
 }
 
@@ -129,6 +128,14 @@ type stream struct {
 
 func (s stream) isUnknown() bool { return s.zone == "" || s.brokerZone == "" }
 
+// billedClient returns the client id, or OtherClients for the rest of a total.
+func (s stream) billedClient() string {
+	if s.topic == "" {
+		return OtherClients
+	}
+	return s.client
+}
+
 // crossing returns the cross-AZ bytes per second.
 func (s stream) crossing() float64 {
 	if s.isUnknown() || s.zone == s.brokerZone {
@@ -138,7 +145,7 @@ func (s stream) crossing() float64 {
 }
 
 func (c Cluster) price(bytesPerSecond float64) float64 {
-	return bytesPerSecond * Month.Seconds() / gigabyte * c.PerGB
+	return bytesPerSecond * cost.Month.Seconds() / gigabyte * c.PerGB
 }
 
 func (c Cluster) cost(streams ...stream) (sum float64) {
@@ -214,7 +221,7 @@ func (b *Bill) sum(c Cluster, now, after []stream) {
 		b.Avoided[s.direction] += c.price(s.rates[avoided])
 		addItem(topics, s.topic, s.direction, line.Change)
 		if s.direction != Replicate {
-			addItem(clients, map[bool]string{false: s.client, true: OtherClients}[s.topic == ""], s.direction, line.Change)
+			addItem(clients, s.billedClient(), s.direction, line.Change)
 		}
 		if s.direction == Produce {
 			flows[[2]string{s.zone, s.brokerZone}] += line.Now

@@ -8,10 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // unit is the rate that costs one dollar a month at $1 per GB.
-var unit = gigabyte / Month.Seconds()
+var unit = gigabyte / cost.Month.Seconds()
 
 const (
 	produce   = walbridgev1.Direction_DIRECTION_PRODUCE
@@ -41,7 +42,7 @@ func (e example) bill() *Bill {
 		leader := int32(id)
 		c.Racks[leader] = zone
 		c.Topics["t"] = append(c.Topics["t"], Partition{leader, leader, []int32{leader, (leader + 1) % 3, (leader + 2) % 3}[:e.replicas], 90 * unit})
-		account := &walbridgev1.TrafficAccount{Seconds: Month.Seconds(), Settings: e.settings}
+		account := &walbridgev1.TrafficAccount{Seconds: cost.Month.Seconds(), Settings: e.settings}
 		add := func(d walbridgev1.Direction, peer, client string, gb int, change func(*walbridgev1.TrafficCounters)) {
 			n := &walbridgev1.TrafficCounters{Bytes: uint64(gb) * gigabyte}
 			if change != nil {

@@ -20,7 +20,7 @@ func (b *Bill) notes(c Cluster, streams []stream) (notes []string) {
 	}
 	unknown, brokerless, pinned := map[string]float64{}, map[string]float64{}, map[string]float64{}
 	for _, s := range streams {
-		name := clientName(map[bool]string{false: s.client, true: OtherClients}[s.topic == ""])
+		name := clientName(s.billedClient())
 		switch {
 		case s.isUnknown() && s.direction == Replicate:
 			unknown["replication"] += c.price(s.rates[bytes])
@@ -54,11 +54,11 @@ func (b *Bill) notes(c Cluster, streams []stream) (notes []string) {
 func summarize(costs map[string]float64) (sum float64, names string) {
 	maps.DeleteFunc(costs, func(_ string, dollars float64) bool { sum += dollars; return dollars == 0 })
 	sorted := slices.SortedFunc(maps.Keys(costs), func(a, b string) int { return cmp.Or(cmp.Compare(costs[b], costs[a]), cmp.Compare(a, b)) })
-	return sum, list(sorted)
+	return sum, List(sorted)
 }
 
-// list returns the first names, and the number of the others.
-func list(names []string) string {
+// List returns the first names, and the number of the others.
+func List(names []string) string {
 	const limit = 5
 	if len(names) > limit {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)

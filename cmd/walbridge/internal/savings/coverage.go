@@ -6,10 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-)
 
-// maxListedNames limits the topic names in the description of a gap.
-const maxListedNames = 5
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
+)
 
 // Coverage states which part of the cluster a report is based on.
 type Coverage struct {
@@ -51,14 +50,14 @@ func newCoverage(c Cluster, l Load) (v Coverage) {
 	}
 	v.TopicCount, v.MeasuredTopics = len(topics), len(topics)-len(l.Incomplete)-len(l.Hidden)
 	if len(l.Incomplete) > 0 {
-		v.addGap("topics with partitions whose leader was missing or did not respond: %s", listNames(l.Incomplete))
+		v.addGap("topics with partitions whose leader was missing or did not respond: %s", bill.List(l.Incomplete))
 	}
 	if len(l.Hidden) > 0 {
-		v.addGap("topics left out for lack of the Describe permission: %s", listNames(l.Hidden))
+		v.addGap("topics left out for lack of the Describe permission: %s", bill.List(l.Hidden))
 	}
 	if len(c.DeniedConfigs) > 0 {
 		v.addGap("topics with unknown routing for lack of the DescribeConfigs permission: %s",
-			listNames(c.DeniedConfigs))
+			bill.List(c.DeniedConfigs))
 	}
 	return v
 }
@@ -91,11 +90,4 @@ func (v Coverage) print(w io.Writer, isMeasured bool) {
 		fmt.Fprintf(w, "Fully measured: %d of %d brokers and %d of %d topics.\n",
 			v.MeasuredBrokers, v.BrokerCount, v.MeasuredTopics, v.TopicCount)
 	}
-}
-
-func listNames(names []string) string {
-	if len(names) <= maxListedNames {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListedNames], ", "), len(names)-maxListedNames)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	month = bill.Month
+	month = cost.Month
 	// retention is how long the relay's objects exist with the daemon's defaults.
 	retention = 5 * time.Minute
 	// goodEnough is the fraction of the largest saving that the recommended option must achieve.
