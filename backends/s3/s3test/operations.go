@@ -98,13 +98,13 @@ func (s *Server) create(r *http.Request, key string, content []byte) *apiError {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, ok := s.objects[key]; ok && r.Header.Get("If-None-Match") == "*" {
+	if _, ok := s.objects.dir(key)[key]; ok && r.Header.Get("If-None-Match") == "*" {
 		return &apiError{http.StatusPreconditionFailed, "PreconditionFailed", "The object exists."}
 	}
 	if s.intercept != nil {
 		content = s.intercept(content)
 	}
-	s.objects[key] = object{content, metadata}
+	s.objects.put(key, object{content, metadata})
 	if s.options.Keep > 0 {
 		s.expire(key, len(content))
 	}
@@ -116,15 +116,15 @@ func (s *Server) expire(key string, size int) {
 	s.keys = append(s.keys, key)
 	s.size += size
 	for s.size > s.options.Keep && len(s.keys) > 1 {
-		s.size -= len(s.objects[s.keys[0]].content)
-		delete(s.objects, s.keys[0])
+		s.size -= len(s.objects.dir(s.keys[0])[s.keys[0]].content)
+		s.objects.delete(s.keys[0])
 		s.keys = s.keys[1:]
 	}
 }
 
 func (s *Server) get(w http.ResponseWriter, r *http.Request, q request, fault Kind) {
 	s.mu.Lock()
-	o, ok := s.objects[q.key]
+	o, ok := s.objects.dir(q.key)[q.key]
 	s.mu.Unlock()
 	if !ok {
 		(&apiError{http.StatusNotFound, "NoSuchKey", "There is no such key."}).write(w, r)
@@ -152,7 +152,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, q request, fault Ki
 func (s *Server) readSize(r *http.Request, key string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	size, header := len(s.objects[key].content), r.Header.Get("Range")
+	size, header := len(s.objects.dir(key)[key].content), r.Header.Get("Range")
 	if header == "" {
 		return size
 	}
@@ -201,18 +201,23 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	result := listResult{Name: s.options.Bucket, Prefix: prefix, MaxKeys: s.options.PageSize}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for key := range s.objects {
-		if !strings.HasPrefix(key, prefix) {
-			continue
-		}
-		if part, _, deeper := strings.Cut(key[len(prefix):], "/"); deeper && query.Has("delimiter") {
-			if key = key[:len(prefix)+len(part)+1]; dirs[key] {
-				continue
-			}
-			dirs[key] = true
-		}
+	add := func(key string) {
 		if e := (entry{sortKey(key), key}); e.sortKey > query.Get("continuation-token") {
 			entries = append(entries, e)
+		}
+	}
+	for dir, objects := range s.objects {
+		switch below, ok := strings.CutPrefix(dir, prefix); {
+		case !ok:
+		case below == "" || !query.Has("delimiter"):
+			for key := range objects {
+				add(key)
+			}
+		default:
+			if child := dir[:len(prefix)+strings.Index(below, "/")+1]; !dirs[child] {
+				dirs[child] = true
+				add(child)
+			}
 		}
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.sortKey, b.sortKey) })
@@ -225,7 +230,7 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 			result.CommonPrefixes = append(result.CommonPrefixes, commonPrefix{e.key})
 			continue
 		}
-		result.Contents = append(result.Contents, listed{e.key, len(s.objects[e.key].content)})
+		result.Contents = append(result.Contents, listed{e.key, len(s.objects.dir(e.key)[e.key].content)})
 	}
 	result.KeyCount = len(entries)
 	writeXML(w, result)
@@ -253,8 +258,8 @@ func (s *Server) delete(w http.ResponseWriter, r *http.Request, fault Kind) {
 			out.Errors = append(out.Errors, keyError{o.Key, "AccessDenied", "Access Denied"})
 		case i%2 == 1 && fault == SomeOmitted:
 		default:
-			s.size -= len(s.objects[o.Key].content)
-			delete(s.objects, o.Key)
+			s.size -= len(s.objects.dir(o.Key)[o.Key].content)
+			s.objects.delete(o.Key)
 			out.Deleted = append(out.Deleted, keyOnly(o))
 		}
 	}

@@ -90,7 +90,7 @@ type Server struct {
 	close   context.CancelFunc
 
 	mu         sync.Mutex
-	objects    map[string]object
+	objects    tree
 	keys       []string           // the objects' keys, oldest first, if Keep is set
 	size       int                // total size of the objects
 	sessions   map[string]session // by token
@@ -107,6 +107,27 @@ type Server struct {
 type object struct {
 	content  []byte
 	metadata http.Header
+}
+
+// tree holds the objects by directory and key, so that a listing does not scan the whole bucket.
+type tree map[string]map[string]object
+
+func dirOf(key string) string { return key[:strings.LastIndex(key, "/")+1] }
+
+// dir returns the objects in the directory of a key, or nil.
+func (t tree) dir(key string) map[string]object { return t[dirOf(key)] }
+
+func (t tree) put(key string, o object) {
+	if t.dir(key) == nil {
+		t[dirOf(key)] = map[string]object{}
+	}
+	t.dir(key)[key] = o
+}
+
+func (t tree) delete(key string) {
+	if delete(t.dir(key), key); len(t.dir(key)) == 0 {
+		delete(t, dirOf(key))
+	}
 }
 
 type session struct {
@@ -135,7 +156,7 @@ func Start(o Options) (*Server, error) {
 	}
 	s := &Server{
 		options: o, url: scheme + l.Addr().String(),
-		objects: make(map[string]object), sessions: make(map[string]session), calls: make(map[string]int),
+		objects: tree{}, sessions: make(map[string]session), calls: make(map[string]int),
 		bytes: make(map[string]int64), accessKeys: []string{AccessKey},
 	}
 	s.closing, s.close = context.WithCancel(context.Background())
@@ -183,14 +204,19 @@ func (s *Server) Connections() int64 { return s.connections.Load() }
 func (s *Server) Keys() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Sorted(maps.Keys(s.objects))
+	var keys []string
+	for _, objects := range s.objects {
+		keys = slices.AppendSeq(keys, maps.Keys(objects))
+	}
+	slices.Sort(keys)
+	return keys
 }
 
 // Object returns a copy of an object, and its metadata as headers.
 func (s *Server) Object(key string) (content []byte, metadata http.Header, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o, ok := s.objects[key]
+	o, ok := s.objects.dir(key)[key]
 	return slices.Clone(o.content), o.metadata, ok
 }
 
@@ -198,7 +224,7 @@ func (s *Server) Object(key string) (content []byte, metadata http.Header, ok bo
 func (s *Server) Store(key string, content []byte, metadata http.Header) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.objects[key] = object{content, metadata}
+	s.objects.put(key, object{content, metadata})
 }
 
 // Clear deletes all objects at once.
