@@ -30,6 +30,8 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
+const clusterStatus = "kubectl exec kafka-0 --container walbridge -- /usr/bin/walbridge status --cluster --bootstrap-server localhost:9092"
+
 // The StatefulSet example runs on three nodes, under the Pod Security Standard "restricted".
 // testdata/kubernetes/kustomization.yaml lists the test's changes to it.
 func TestKubernetes(t *testing.T) {
@@ -56,7 +58,7 @@ func TestKubernetes(t *testing.T) {
 	for _, bucket := range buckets {
 		require.Positive(t, bucket.Bytes(s3test.GetObject), "bytes read from %s", bucket.Bucket())
 	}
-	t.Log(k.Run(t, "kubectl exec kafka-0 --container walbridge -- /usr/bin/walbridge status --cluster"))
+	t.Log(k.Run(t, clusterStatus))
 
 	restarted := time.Now()
 	k.restart(t)
@@ -170,7 +172,7 @@ func (k kubernetes) awaitRelayed(t *testing.T) {
 	t.Helper()
 	fixture.Eventually(t, "the followers read from the buckets", func(ctx context.Context) error {
 		_ = await.Sleep(ctx, 2*time.Second) // kubectl takes CPU time from the brokers.
-		out, err := k.Try(ctx, "kubectl exec kafka-0 --container walbridge -- /usr/bin/walbridge status --cluster --output json")
+		out, err := k.Try(ctx, clusterStatus+" --output json")
 		if err != nil {
 			return err
 		}
