@@ -33,7 +33,7 @@ public final class RelayAdvice {
     private RelayAdvice() {}
 
     /**
-     * For PartitionFetchState.delay. From Kafka 4.1, a truncation restarts the partition's expired backoff, which delays
+     * For PartitionFetchState.delay. From Kafka 4.0, a truncation restarts the partition's expired backoff, which delays
      * acks=all requests by another second after a leader change. The relay makes such truncations common.
      */
     static final class CopyingBackoff {
