@@ -62,13 +62,14 @@ final class AgentReporter implements WorkerLoop.Step {
     }
 
     void reportIfDue(long now) {
-        AgentReport.Builder report = agent.toBuilder().setPartitions(manager.getPartitions());
-        manager.getIneligibleTopics().entrySet().stream().sorted(Map.Entry.comparingByKey()).limit(MAX_NAMES)
+        UploadStatus status = manager.status();
+        AgentReport.Builder report = agent.toBuilder().setPartitions(status.partitions());
+        status.ineligibleTopics().entrySet().stream().sorted(Map.Entry.comparingByKey()).limit(MAX_NAMES)
                 .map(topic -> IneligiblePartition.newBuilder().setTopic(topic.getKey()).setReason(topic.getValue()))
                 .forEach(report::addIneligiblePartitions);
-        manager.unrestorable().limit(MAX_NAMES).forEach(report::addUnrestorable);
-        manager.conflictingTopics().limit(MAX_NAMES).forEach(report::addConflictingTopics);
-        manager.blocked().limit(MAX_NAMES).forEach(report::addBlockedPartitions);
+        status.unrestorable().limit(MAX_NAMES).forEach(report::addUnrestorable);
+        status.conflictingTopics().limit(MAX_NAMES).forEach(report::addConflictingTopics);
+        status.blocked().limit(MAX_NAMES).forEach(report::addBlockedPartitions);
         List<Integer> live = broker.liveBrokers();
         if (live.stream().anyMatch(broker::supportsDurableAcks)) {
             live.stream().filter(id -> !broker.supportsDurableAcks(id)).sorted()
@@ -84,7 +85,7 @@ final class AgentReporter implements WorkerLoop.Step {
         failedCopies = failed;
         manager.pins().ifPresent(report::setRetentionPins);
         try {
-            daemon.report(report.setLagRecords(manager.getLagRecords()).build());
+            daemon.report(report.setLagRecords(status.lagRecords()).build());
             reported = withoutLag;
             reportedNanos = now;
         } catch (RemoteStorageException e) {

@@ -9,10 +9,8 @@ import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.Threads;
 import io.walbridge.agent.worker.WorkerLoop;
-import io.walbridge.proto.v1.BlockedPartition;
 import io.walbridge.proto.v1.RetentionPins;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
-import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -48,14 +46,21 @@ final class RemoteWalManager {
     private final UploadPositions stoppedUploads;
     private final PinReporter pins;
     private final CheckpointVerifier verifier;
-    private final Recovery recovery;
     private final Checkpointer checkpointer;
     private final UploadEngine engine;
+    private final UploadStatus status;
     private final ExecutorService recoveryPool;
     private final Thread checkpointThread;
-    /** Sends the status to the daemon, and may be interrupted. Both are null with another storage manager. */
-    private WorkerLoop reporter;
-    private Thread reporterThread;
+    /** Empty with another storage manager than the daemon's. */
+    private final Optional<Reporter> reporter;
+
+    /** Sends the status to the daemon. Its thread may be interrupted. */
+    private record Reporter(WorkerLoop loop, Thread thread) {
+        void stop() {
+            loop.stop();
+            thread.interrupt();
+        }
+    }
 
     /**
      * The metrics, positions and pins outlive this manager, so that a later one can resume.
@@ -65,29 +70,35 @@ final class RemoteWalManager {
     RemoteWalManager(RemoteWalManagerConfig config, Broker broker, RemoteWalStorageManager storage,
                      UploadMetrics metrics, UploadPositions stoppedUploads, PinReporter pins) {
         this.storage = storage;
+        this.broker = broker;
         this.metrics = metrics;
         this.stoppedUploads = stoppedUploads;
         this.pins = pins;
         LogThrottle throttle = new LogThrottle(LOG_PERIOD);
-        this.broker = broker;
+        // Recovery and status reports go beyond the KIP's interface.
+        Optional<GrpcRemoteWalStorageManager> daemon =
+                storage instanceof GrpcRemoteWalStorageManager grpc ? Optional.of(grpc) : Optional.empty();
+
+        // Where each partition's upload resumes.
         recoveryPool = Threads.onDemand(RESUME_THREADS, threadFactory("walbridge-resume-"));
         verifier = new CheckpointVerifier(storage, recoveryPool, throttle);
-        Recovery.Store store =
-                storage instanceof GrpcRemoteWalStorageManager daemon ? daemon::readTails : Recovery.UNSUPPORTED;
-        recovery = new Recovery(broker, store, recoveryPool, this::onRecovered, throttle);
+        Recovery.Store store = daemon.<Recovery.Store>map(grpc -> grpc::readTails).orElse(Recovery.UNSUPPORTED);
+        Recovery recovery = new Recovery(broker, store, recoveryPool, this::onRecovered, throttle);
+        checkpointer = new Checkpointer(broker.logDirectories(), this::uploadPositions, throttle);
+        checkpointThread = threadFactory("walbridge-checkpoint-").newThread(checkpointer);
+
+        // What is uploaded, and when.
         long maxBacklog = config.getLong(RemoteWalManagerConfig.MAX_BACKLOG_BYTES);
         partitions = new UploadRegistry(broker, config.selection(), dirtyPartitions, stoppedUploads, verifier,
                 pins, recovery, newAckExecutor(throttle), maxBacklog);
-        checkpointer = new Checkpointer(broker.logDirectories(), this::uploadPositions, throttle);
-        checkpointThread = threadFactory("walbridge-checkpoint-").newThread(checkpointer);
         Duration linger = Duration.ofMillis(config.getLong(RemoteWalManagerConfig.LINGER_MS));
         UploadPolicy policy = new WalPolicy(partitions, dirtyPartitions, maxBacklog, linger, metrics, throttle);
         engine = new UploadEngine("walbridge-", policy, limits(config), dirtyPartitions, broker, storage, metrics,
                 throttle);
-        if (storage instanceof GrpcRemoteWalStorageManager daemon) {
-            reporter = new WorkerLoop(new AgentReporter(daemon::report, broker, this, metrics), throttle);
-            reporterThread = threadFactory("walbridge-report-").newThread(reporter);
-        }
+
+        status = new UploadStatus(partitions, recovery, engine);
+        reporter = daemon.map(grpc -> new WorkerLoop(new AgentReporter(grpc::report, broker, this, metrics), throttle))
+                .map(loop -> new Reporter(loop, threadFactory("walbridge-report-").newThread(loop)));
     }
 
     private static UploadEngine.Limits limits(RemoteWalManagerConfig config) {
@@ -122,9 +133,7 @@ final class RemoteWalManager {
     void start() {
         checkpointer.load(verifier);
         broker.onLeadershipChange(onLeadershipChange);
-        if (reporter != null) {
-            reporterThread.start();
-        }
+        reporter.ifPresent(each -> each.thread().start());
         engine.start();
         checkpointThread.start();
     }
@@ -153,10 +162,7 @@ final class RemoteWalManager {
         long deadline = System.nanoTime() + timeout.toNanos();
         engine.stop();
         broker.removeOnLeadershipChange(onLeadershipChange);
-        if (reporter != null) {
-            reporter.stop();
-            reporterThread.interrupt();
-        }
+        reporter.ifPresent(Reporter::stop);
         // Use a separate thread, because closing the storage manager may block indefinitely.
         Thread end = threadFactory("walbridge-end-").newThread(() -> shutDown(deadline));
         end.start();
@@ -167,8 +173,8 @@ final class RemoteWalManager {
         try {
             engine.join(deadline);
             recoveryPool.shutdown();
-            if (reporter != null) {
-                Threads.join(reporterThread, deadline);
+            if (reporter.isPresent()) {
+                Threads.join(reporter.get().thread(), deadline);
             }
             partitions.stop();
             checkpointer.stop();
@@ -180,8 +186,8 @@ final class RemoteWalManager {
         }
     }
 
-    Stream<BlockedPartition> blocked() {
-        return Stream.concat(recovery.blocked().stream(), partitions.refused());
+    UploadStatus status() {
+        return status;
     }
 
     /** Returns the retention pins, or empty if they are unknown. */
@@ -201,65 +207,15 @@ final class RemoteWalManager {
     void flush(Duration timeout) throws InterruptedException {
         long deadline = System.nanoTime() + timeout.toNanos();
         Map<WalPartition, Long> ends =
-                activeUploads().collect(Collectors.toMap(upload -> upload, upload -> upload.leader().logEndOffset()));
-        while (activeUploads().anyMatch(each -> each.lag() > 0 && each.walEnd() < ends.getOrDefault(each, 0L))) {
+                status.active().collect(Collectors.toMap(upload -> upload, upload -> upload.leader().logEndOffset()));
+        while (status.active().anyMatch(each -> each.lag() > 0 && each.walEnd() < ends.getOrDefault(each, 0L))) {
             if (metrics.isFailing() || System.nanoTime() - deadline >= 0) {
                 LOG.warn("Stopping with {} records not yet uploaded; RF=1 partitions risk data loss if this broker's "
-                        + "disk fails before the upload resumes", getLagRecords());
+                        + "disk fails before the upload resumes", status.lagRecords());
                 return;
             }
             Thread.sleep(POLL.toMillis());
         }
-    }
-
-    /** The getters are documented in {@link RemoteWalManagerMXBean}. */
-    long getBufferedBytes() {
-        return engine.bufferedBytes();
-    }
-
-    int getPartitions() {
-        return (int) activeUploads().count();
-    }
-
-    /** The RF=1 partitions that cannot currently be restored from the WAL. */
-    Stream<String> unrestorable() {
-        return activeUploads().filter(upload -> !upload.replicated() && !upload.isRestorable())
-                .map(RemoteWalManager::name).sorted();
-    }
-
-    long getLagRecords() {
-        return activeUploads().mapToLong(WalPartition::lag).sum();
-    }
-
-    Map<String, Long> getWalStarts() {
-        return activeUploads().collect(Collectors.toMap(RemoteWalManager::name, WalPartition::walStart));
-    }
-
-    Map<String, Long> getWalEnds() {
-        return activeUploads().collect(Collectors.toMap(RemoteWalManager::name, WalPartition::walEnd));
-    }
-
-    long walEnd(String topic, int partition) {
-        TopicPartition id = new TopicPartition(topic, partition);
-        return activeUploads().filter(upload -> upload.leader().id().topicPartition().equals(id))
-                .mapToLong(WalPartition::walEnd).findAny().orElse(-1);
-    }
-
-    Map<String, String> getIneligibleTopics() {
-        return partitions.ineligibleTopics();
-    }
-
-    Stream<String> conflictingTopics() {
-        return partitions.conflicts().stream().sorted();
-    }
-
-    private static String name(WalPartition partition) {
-        return partition.leader().id().topicPartition().toString();
-    }
-
-    /** Omits partitions whose leadership was lost since the last refresh. */
-    private Stream<WalPartition> activeUploads() {
-        return partitions.current().stream().filter(partition -> partition.leader().isStillLeader());
     }
 
     /** Creates daemon threads with the storage manager's context class loader. */

@@ -245,7 +245,7 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
 
     @Override
     public Map<String, String> getIneligibleTopics() {
-        return query(RemoteWalManager::getIneligibleTopics, Map.of());
+        return query(UploadStatus::ineligibleTopics, Map.of());
     }
 
     @Override
@@ -285,12 +285,12 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
 
     @Override
     public long getBufferedBytes() {
-        return query(RemoteWalManager::getBufferedBytes, 0L);
+        return query(UploadStatus::bufferedBytes, 0L);
     }
 
     @Override
     public int getPartitions() {
-        return query(RemoteWalManager::getPartitions, 0);
+        return query(UploadStatus::partitions, 0);
     }
 
     @Override
@@ -300,26 +300,26 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
 
     @Override
     public long getLagRecords() {
-        return query(RemoteWalManager::getLagRecords, 0L);
+        return query(UploadStatus::lagRecords, 0L);
     }
 
     @Override
     public Map<String, Long> getWalStarts() {
-        return query(RemoteWalManager::getWalStarts, Map.of());
+        return query(UploadStatus::walStarts, Map.of());
     }
 
     @Override
     public Map<String, Long> getWalEnds() {
-        return query(RemoteWalManager::getWalEnds, Map.of());
+        return query(UploadStatus::walEnds, Map.of());
     }
 
     @Override
     public long walEnd(String topic, int partition) {
-        return query(running -> running.walEnd(topic, partition), -1L);
+        return query(status -> status.walEnd(topic, partition), -1L);
     }
 
-    private <T> T query(Function<RemoteWalManager, T> getter, T ifDisabled) {
+    private <T> T query(Function<UploadStatus, T> getter, T ifDisabled) {
         RemoteWalManager running = manager;
-        return running == null ? ifDisabled : getter.apply(running);
+        return running == null ? ifDisabled : getter.apply(running.status());
     }
 }

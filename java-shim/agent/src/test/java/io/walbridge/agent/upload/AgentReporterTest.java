@@ -36,7 +36,7 @@ class AgentReporterTest extends UploadTest {
         storage.down = true;
         append(partition, random, 3);
         start();
-        await(() -> manager.getPartitions() == 1 && !manager.getIneligibleTopics().isEmpty());
+        await(() -> status.partitions() == 1 && !status.ineligibleTopics().isEmpty());
         reporter = new AgentReporter(report -> {
             if (unavailable) {
                 throw new RemoteStorageException("away");
@@ -56,7 +56,7 @@ class AgentReporterTest extends UploadTest {
         assertTrue(report.getIneligiblePartitions(0).getReason().contains("compacted"));
         assertEquals(List.of(partition.id().topic() + "-" + partition.id().partition()), report.getUnrestorableList());
         storage.down = false;
-        await(() -> manager.getLagRecords() == 0);
+        await(() -> status.lagRecords() == 0);
         reportIfDue(Duration.ZERO);
         assertEquals(List.of(), reports.get(1).getUnrestorableList());
     }
@@ -69,7 +69,7 @@ class AgentReporterTest extends UploadTest {
         reportIfDue(Duration.ofSeconds(1));
         assertEquals(2, reports.size());
         lead(1);
-        await(() -> manager.getPartitions() == 2);
+        await(() -> status.partitions() == 2);
         reportIfDue(Duration.ZERO);
         assertEquals(2, reports.get(2).getPartitions());
     }

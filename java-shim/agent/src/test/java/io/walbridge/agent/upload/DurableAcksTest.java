@@ -26,11 +26,11 @@ class DurableAcksTest extends UploadTest {
     @Test
     void acknowledgesUploadedRecords() {
         start();
-        await(() -> manager.getPartitions() == 1);
+        await(() -> status.partitions() == 1);
         for (int i = 0; i < 100; i++) {
             append(partition, random, 1 + random.nextInt(3));
             assertWalRangeUploaded(partition);
-            assertTrue(partition.acknowledged <= manager.walEnd("t", 0));
+            assertTrue(partition.acknowledged <= status.walEnd("t", 0));
         }
         await(() -> partition.acknowledged == partition.end());
         assertLogUploaded(partition);
@@ -81,10 +81,10 @@ class DurableAcksTest extends UploadTest {
         storage.down = false;
         await(() -> partition.acknowledged == partition.end());
         assertWalRangeUploaded(partition);
-        assertEquals(List.of("t-0"), manager.unrestorable().toList());
+        assertEquals(List.of("t-0"), status.unrestorable().toList());
 
         storage.rejected = section -> false;
-        await(() -> manager.getLagRecords() == 0 && manager.unrestorable().findAny().isEmpty());
+        await(() -> status.lagRecords() == 0 && status.unrestorable().findAny().isEmpty());
         assertLogUploaded(partition);
     }
 
@@ -96,7 +96,7 @@ class DurableAcksTest extends UploadTest {
         partition.replicate();
         await(() -> partition.acknowledged == -1);
         append(partition, random, 5);
-        await(() -> manager.getPartitions() == 1 && manager.getLagRecords() == 0);
+        await(() -> status.partitions() == 1 && status.lagRecords() == 0);
         assertEquals(-1, partition.acknowledged);
     }
 

@@ -28,14 +28,14 @@ class RemoteWalManagerTest extends UploadTest {
         partition.lead(3);
         append(partition, random, 50);
         start();
-        await(() -> manager.getLagRecords() == 0 && manager.walEnd("t", 0) == partition.end());
+        await(() -> status.lagRecords() == 0 && status.walEnd("t", 0) == partition.end());
         append(partition, random, 50);
         awaitUploaded(partition);
         assertLogUploaded(partition);
         stop();
         assertEquals(partition.batches().stream().mapToLong(batch -> batch.bytes().length).sum(), metrics.bytes());
         assertEquals(partition.end(), metrics.records());
-        await(() -> manager.getBufferedBytes() == 0);
+        await(() -> status.bufferedBytes() == 0);
     }
 
     @Test
@@ -53,8 +53,8 @@ class RemoteWalManagerTest extends UploadTest {
             append(partition, random, 5);
         }
         start();
-        await(() -> manager.walEnd("t", 0) == leader.end());
-        assertEquals(Map.of("t-0", leader.end()), manager.getWalEnds());
+        await(() -> status.walEnd("t", 0) == leader.end());
+        assertEquals(Map.of("t-0", leader.end()), status.walEnds());
         assertEquals(Set.of(leader.id()), stored().keySet());
     }
 
@@ -65,7 +65,7 @@ class RemoteWalManagerTest extends UploadTest {
         broker.epoch = -1;
         start();
         assertThrows(AssertionError.class,
-                () -> await(() -> manager.getPartitions() > 0 || !storage.stored.isEmpty(), Duration.ofMillis(300)));
+                () -> await(() -> status.partitions() > 0 || !storage.stored.isEmpty(), Duration.ofMillis(300)));
         broker.epoch = 7;
         awaitUploaded(partition);
         assertTrue(storage.stored.stream().allMatch(section -> section.metadata().brokerEpoch() == 7));
@@ -96,7 +96,7 @@ class RemoteWalManagerTest extends UploadTest {
         config.put("walbridge.upload.linger.ms", "1000");
         FakePartition partition = lead(1).get(0);
         start();
-        await(() -> manager.getPartitions() == 1);
+        await(() -> status.partitions() == 1);
         long began = System.nanoTime();
         for (int i = 0; i < 20; i++) {
             partition.append(random, 1000);
@@ -115,7 +115,7 @@ class RemoteWalManagerTest extends UploadTest {
         await(() -> metrics.failures() > 5);
         assertTrue(storage.stored.isEmpty());
         storage.down = false;
-        await(() -> manager.getLagRecords() == 0);
+        await(() -> status.lagRecords() == 0);
         partitions.forEach(this::assertLogUploaded);
     }
 
@@ -127,14 +127,14 @@ class RemoteWalManagerTest extends UploadTest {
         storage.down = true;
         partitions.forEach(partition -> append(partition, random, 20, 300_000));
         start();
-        await(() -> manager.getBufferedBytes() > 3 << 20);
+        await(() -> status.bufferedBytes() > 3 << 20);
         await(() -> metrics.failures() > 10);
-        assertTrue(manager.getBufferedBytes() <= 4 << 20, manager.getBufferedBytes() + " bytes");
+        assertTrue(status.bufferedBytes() <= 4 << 20, status.bufferedBytes() + " bytes");
         storage.down = false;
-        await(() -> manager.getLagRecords() == 0);
+        await(() -> status.lagRecords() == 0);
         partitions.forEach(this::assertLogUploaded);
         assertTrue(storage.largestCopy.get() <= 2 << 20, storage.largestCopy + " bytes");
-        await(() -> manager.getBufferedBytes() == 0);
+        await(() -> status.bufferedBytes() == 0);
     }
 
     @Test
@@ -146,7 +146,7 @@ class RemoteWalManagerTest extends UploadTest {
         // The RF=1 partition fills the buffer, so the other partition's backlog stays in its log.
         append(unreplicated, random, 60, 300_000);
         start();
-        await(() -> manager.getBufferedBytes() > 3 << 20);
+        await(() -> status.bufferedBytes() > 3 << 20);
         FakePartition replicated = broker.create("t", 1);
         replicated.replicate();
         replicated.follow(1);
@@ -154,13 +154,13 @@ class RemoteWalManagerTest extends UploadTest {
         replicated.lead(2);
         await(() -> metrics.skippedRecords() > 0);
         long skippedTo = replicated.end();
-        assertEquals(skippedTo, manager.getWalStarts().get("t-1"));
-        assertEquals(skippedTo, manager.walEnd("t", 1));
+        assertEquals(skippedTo, status.walStarts().get("t-1"));
+        assertEquals(skippedTo, status.walEnd("t", 1));
         storage.down = false;
         append(replicated, random, 5);
-        await(() -> manager.getLagRecords() == 0);
+        await(() -> status.lagRecords() == 0);
         assertWalRangeUploaded(replicated);
-        assertEquals(skippedTo, manager.getWalStarts().get("t-1"), "the WAL range must exclude the gap");
+        assertEquals(skippedTo, status.walStarts().get("t-1"), "the WAL range must exclude the gap");
         assertTrue(metrics.skippedRecords() <= skippedTo && metrics.skippedBytes() > 4 << 20);
         assertLogUploaded(unreplicated);
     }
@@ -173,7 +173,7 @@ class RemoteWalManagerTest extends UploadTest {
         start();
         awaitUploaded(partition);
         assertLogUploaded(partition);
-        await(() -> manager.getBufferedBytes() == 0);
+        await(() -> status.bufferedBytes() == 0);
     }
 
     @Test
@@ -187,7 +187,7 @@ class RemoteWalManagerTest extends UploadTest {
                 .mapToLong(FakePartition::end).sum();
         await(() -> metrics.records() == expected);
         storage.rejected = segment -> false;
-        await(() -> manager.getLagRecords() == 0);
+        await(() -> status.lagRecords() == 0);
         partitions.forEach(this::assertLogUploaded);
     }
 
@@ -207,9 +207,9 @@ class RemoteWalManagerTest extends UploadTest {
         start();
         await(() -> metrics.failures() >= 3);
         storage.error = null;
-        await(() -> manager.getLagRecords() == 0);
+        await(() -> status.lagRecords() == 0);
         partitions.forEach(this::assertLogUploaded);
-        await(() -> manager.getBufferedBytes() == 0);
+        await(() -> status.bufferedBytes() == 0);
     }
 
     @Test
@@ -219,19 +219,19 @@ class RemoteWalManagerTest extends UploadTest {
         compacted.lead(1);
         lead(1);
         start();
-        await(() -> manager.getPartitions() == 1 && !manager.getIneligibleTopics().isEmpty());
-        assertEquals(Set.of("t-compacted"), manager.getIneligibleTopics().keySet());
-        assertTrue(manager.getIneligibleTopics().get("t-compacted").contains("compacted"));
+        await(() -> status.partitions() == 1 && !status.ineligibleTopics().isEmpty());
+        assertEquals(Set.of("t-compacted"), status.ineligibleTopics().keySet());
+        assertTrue(status.ineligibleTopics().get("t-compacted").contains("compacted"));
         manager.select(new TopicSelection(List.of(Pattern.compile("other"))));
-        await(() -> manager.getPartitions() == 0 && manager.getIneligibleTopics().isEmpty());
+        await(() -> status.partitions() == 0 && status.ineligibleTopics().isEmpty());
     }
 
     @Test
     void resumesAfterRegainingLeadership() throws InterruptedException {
         FakePartition partition = uploaded(10);
         partition.follow(2);
-        await(() -> manager.getPartitions() == 0);
-        assertEquals(-1, manager.walEnd("t", 0));
+        await(() -> status.partitions() == 0);
+        assertEquals(-1, status.walEnd("t", 0));
         append(partition, random, 10);
         partition.lead(3);
         append(partition, random, 10);
@@ -245,7 +245,7 @@ class RemoteWalManagerTest extends UploadTest {
     void reuploadsTruncatedOffsets() {
         FakePartition partition = uploaded(10);
         partition.follow(2);
-        await(() -> manager.getPartitions() == 0);
+        await(() -> status.partitions() == 0);
         partition.truncate(4);
         append(partition, random, 8);
         partition.lead(3);
@@ -278,7 +278,7 @@ class RemoteWalManagerTest extends UploadTest {
         partition.deleteRecords(deleted);
         append(partition, random, 20);
         storage.down = false;
-        await(() -> manager.getLagRecords() == 0 && manager.getBufferedBytes() == 0);
+        await(() -> status.lagRecords() == 0 && status.bufferedBytes() == 0);
         long read = storage.stored.stream().mapToLong(section -> section.metadata().endOffset() + 1)
                 .filter(end -> end <= deleted).max().orElse(0);
         assertTrue(read < deleted && metrics.skippedRecords() >= deleted - read,
@@ -291,7 +291,7 @@ class RemoteWalManagerTest extends UploadTest {
         storage.maxDelayMs = 20;
         List<FakePartition> partitions = lead(30);
         start();
-        await(() -> manager.getPartitions() == 30);
+        await(() -> status.partitions() == 30);
         partitions.forEach(partition -> append(partition, random, 10));
         manager.close(TIMEOUT, TIMEOUT);
         partitions.forEach(this::assertLogUploaded);
@@ -343,7 +343,7 @@ class RemoteWalManagerTest extends UploadTest {
             Thread.sleep(0, 500_000);
         }
         storage.failures = 0;
-        await(() -> manager.getPartitions() == partitions.size() && manager.getLagRecords() == 0);
+        await(() -> status.partitions() == partitions.size() && status.lagRecords() == 0);
         partitions.forEach(this::assertWalRangeUploaded);
         partitions.forEach(this::assertLogUploaded);
     }

@@ -67,7 +67,7 @@ class RestartTest extends UploadTest {
     void keepsThePositionsOfFollowerPartitions() throws Exception {
         FakePartition partition = uploaded(50);
         partition.follow(2);
-        await(() -> manager.getPartitions() == 0);
+        await(() -> status.partitions() == 0);
         for (int i = 0; i < 3; i++) {
             restart();
         }
@@ -119,11 +119,11 @@ class RestartTest extends UploadTest {
         append(partition, random, 10);
         storage.down = true;
         start();
-        await(() -> manager.getPartitions() == 1);
-        assertEquals(partition.end() - stored, manager.getLagRecords());
+        await(() -> status.partitions() == 1);
+        assertEquals(partition.end() - stored, status.lagRecords());
         await(() -> metrics.failures() > 8); // The backoff has reached its maximum.
         storage.down = false;
-        await(() -> manager.walEnd("t", 0) == partition.end(), Simulation.SOAK ? Duration.ofSeconds(4) : TIMEOUT);
+        await(() -> status.walEnd("t", 0) == partition.end(), Simulation.SOAK ? Duration.ofSeconds(4) : TIMEOUT);
         assertEquals(partition.end(), records(), "records are stored once");
     }
 
@@ -240,7 +240,7 @@ class RestartTest extends UploadTest {
             Thread.sleep(0, 500_000);
         }
         storage.failures = 0;
-        await(() -> manager.getPartitions() == partitions.size() && manager.getLagRecords() == 0);
+        await(() -> status.partitions() == partitions.size() && status.lagRecords() == 0);
         partitions.forEach(this::assertWalRangeUploaded);
         // Includes the ranges that are re-uploaded after a checkpoint proves invalid.
         partitions.forEach(partition -> await(() -> firstMissing(partition) == null));

@@ -50,7 +50,7 @@ class UnreplicatedRetentionTest extends UploadTest {
         for (int i = 0; i < 50; i++) {
             partitions.forEach(partition -> partition.append(random, 1000));
         }
-        await(() -> manager.getPartitions() == 4 && manager.getLagRecords() == 0);
+        await(() -> status.partitions() == 4 && status.lagRecords() == 0);
         storage.stored.forEach(section ->
                 assertEquals(section.metadata().topicIdPartition().partition() % 2 == 1, section.replicated()));
         partitions.forEach(this::assertLogUploaded);
@@ -66,7 +66,7 @@ class UnreplicatedRetentionTest extends UploadTest {
         awaitUploaded(partition);
         assertTrue(storage.stored.stream().noneMatch(FakeStorage.Stored::replicated));
         partition.replicate();
-        await(() -> manager.getPartitions() == 1);
+        await(() -> status.partitions() == 1);
         await(() -> {
             append(partition, random, 1);
             awaitUploaded(partition);
@@ -162,7 +162,7 @@ class UnreplicatedRetentionTest extends UploadTest {
         }
         storage.failures = 0;
         partitions.forEach(FakePartition::removeReplicas);
-        await(() -> manager.getPartitions() == partitions.size() && manager.getLagRecords() == 0);
+        await(() -> status.partitions() == partitions.size() && status.lagRecords() == 0);
         for (FakePartition partition : partitions) {
             await(() -> firstMissingUnreplicated(partition, 0, Long.MAX_VALUE) == null);
             runGc();
@@ -187,8 +187,8 @@ class UnreplicatedRetentionTest extends UploadTest {
 
     private boolean isWalRangeRetained(FakePartition partition) {
         synchronized (partition) {
-            long walEnd = manager.walEnd("t", partition.id().partition());
-            long walStart = manager.getWalStarts().getOrDefault("t-" + partition.id().partition(), walEnd);
+            long walEnd = status.walEnd("t", partition.id().partition());
+            long walStart = status.walStarts().getOrDefault("t-" + partition.id().partition(), walEnd);
             return firstMissingUnreplicated(partition, walStart, walEnd) == null;
         }
     }

@@ -39,12 +39,14 @@ abstract class UploadTest {
     final Map<String, String> config = new HashMap<>(Map.of("walbridge.upload.topics", "t.*"));
     UploadMetrics metrics;
     RemoteWalManager manager;
+    UploadStatus status;
 
     /** Simulates a broker start, without in-memory state from earlier ones. */
     void start() {
         metrics = new UploadMetrics();
         manager = new RemoteWalManager(new RemoteWalManagerConfig(config), broker, storage, metrics,
                 new UploadPositions(), new PinReporter());
+        status = manager.status();
         manager.start();
     }
 
@@ -61,7 +63,7 @@ abstract class UploadTest {
     }
 
     void awaitUploaded(FakePartition partition) {
-        await(() -> manager.walEnd("t", partition.id().partition()) == partition.end());
+        await(() -> status.walEnd("t", partition.id().partition()) == partition.end());
     }
 
     List<FakePartition> lead(int count) {
@@ -96,8 +98,8 @@ abstract class UploadTest {
     /** Reads the WAL end before the WAL start, because both may advance concurrently. */
     void assertWalRangeUploaded(FakePartition partition) {
         synchronized (partition) {
-            long walEnd = manager.walEnd("t", partition.id().partition());
-            long walStart = manager.getWalStarts().getOrDefault("t-" + partition.id().partition(), walEnd);
+            long walEnd = status.walEnd("t", partition.id().partition());
+            long walStart = status.walStarts().getOrDefault("t-" + partition.id().partition(), walEnd);
             Set<ByteBuffer> stored = stored().getOrDefault(partition.id(), Set.of());
             for (Batch batch : partition.batches()) {
                 assertTrue(batch.lastOffset() >= walEnd || batch.baseOffset() < walStart
