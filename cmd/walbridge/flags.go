@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/grpc"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/daemonclient"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/kafkaclient"
 )
@@ -118,3 +119,7 @@ func (f *timeFlag) String() string {
 }
 
 func (f *timeFlag) Type() string { return "time" }
+
+func (f kafkaFlags) toolOptions() bill.ToolOptions {
+	return bill.ToolOptions{Bootstrap: f.bootstrap, Properties: f.properties}
+}

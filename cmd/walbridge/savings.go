@@ -167,9 +167,12 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 		return nil, err
 	}
 	cluster.Assumptions.BatchSize = cmp.Or(o.assumed.BatchSize, agents.BatchSize())
+	if listErr := cluster.ApplyTopicLists(agents.Setting); listErr != nil {
+		notes = append(notes, "the estimate for the relay ignores the brokers' topic lists: "+listErr.Error())
+	}
 	report := savings.New(cluster, load, cloud, &measured)
 	report.Notes = append(notes, report.Notes...)
-	report.AddBill(cluster, load, &agents, bill.ToolOptions{Bootstrap: o.kafka.bootstrap, Properties: o.kafka.properties})
+	report.AddBill(cluster, load, &agents, o.kafka.toolOptions())
 	if err != nil {
 		err = fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), err)
 	}

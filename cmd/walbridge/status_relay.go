@@ -124,7 +124,7 @@ func (v *statusView) addActions(h *walbridgev1.RelayHealth, kafka kafkaFlags) {
 		topics.add(t.GetTopic(), rate(t.GetBytesPerSecond()), price, t.GetCause().GetDetail())
 		v.addRemedy(topics, 3, t.GetCause())
 		if t.GetInclude() != "" {
-			commands.add(t.GetTopic(), selectCommand(kafka, t.GetInclude()))
+			commands.add(t.GetTopic(), kafka.toolOptions().Set(bill.IncludeKey, t.GetInclude()))
 		}
 	}
 	if len(commands.rows) > 1 {
@@ -133,15 +133,6 @@ func (v *statusView) addActions(h *walbridgev1.RelayHealth, kafka kafkaFlags) {
 	for _, p := range h.GetProducers() {
 		producers.add(strconv.Quote(p.GetClientId()), strings.Join(p.GetTopics(), ","), rate(p.GetBytesPerSecond()), p.GetRemedy())
 	}
-}
-
-// selectCommand returns the shell command that sets walbridge.topics.include for the cluster.
-func selectCommand(kafka kafkaFlags, include string) string {
-	command := "kafka-configs.sh --bootstrap-server " + cmp.Or(kafka.bootstrap, `"$BOOTSTRAP_SERVER"`)
-	if kafka.properties != "" {
-		command += " --command-config " + bill.ShellQuote(kafka.properties)
-	}
-	return command + " --alter --entity-type brokers --entity-default --add-config " + bill.ShellQuote("walbridge.topics.include="+include)
 }
 
 // addRemedy adds a row with the remedy in the given column, unless the same cause has been explained above.

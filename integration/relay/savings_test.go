@@ -60,9 +60,9 @@ func TestSavingsEstimate(t *testing.T) {
 		require.Len(t, report.Options, 4)
 		zonal := report.Options[0]
 		assert.Equal(t, "zonal", zonal.Class)
-		assert.Zero(t, zonal.Certain, "certain saving without an explicitly enabled topic")
+		assert.Zero(t, zonal.Conditional, "saving that depends on acks, although walbridge.topics.include selects every topic")
 		// The estimate assumes that 2% of the bytes still cross AZs.
-		assertNear(t, "dollars saved per month", 0.98*report.Total.Dollars, zonal.Conditional)
+		assertNear(t, "dollars saved per month", 0.98*report.Total.Dollars, zonal.Certain)
 	})
 	t.Run("azure", func(t *testing.T) {
 		var report struct {

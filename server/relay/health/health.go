@@ -5,13 +5,12 @@ package health
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/walbridge/walbridge/internal/topiclist"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -368,20 +367,8 @@ func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute,
 		default:
 			t.Cause.Detail, t.Cause.Remedy = r.GetReason(), r.GetRemedy()
 			if r.GetSelectable() {
-				t.Include = AppendPattern(include, regexp.QuoteMeta(t.Topic))
+				t.Include = topiclist.Append(include, t.Topic)
 			}
 		}
 	}
-}
-
-// AppendPattern adds a pattern to a list, and returns it in the brackets that kafka-configs.sh needs. It returns "" if the
-// list has a character class, because that tool removes all brackets.
-func AppendPattern(list, pattern string) string {
-	if list = strings.TrimSpace(list); strings.HasPrefix(list, "[") && strings.HasSuffix(list, "]") {
-		list = list[1 : len(list)-1]
-	}
-	if strings.ContainsAny(list, "[]") {
-		return ""
-	}
-	return "[" + strings.TrimPrefix(list+","+pattern, ",") + "]"
 }

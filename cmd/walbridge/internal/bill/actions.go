@@ -5,12 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/walbridge/walbridge/internal/topiclist"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
@@ -28,7 +27,7 @@ const (
 const (
 	relayKey    = "walbridge.relay.enable"
 	selectorKey = "walbridge.selector.enable"
-	includeKey  = "walbridge.topics.include"
+	IncludeKey  = "walbridge.topics.include"
 )
 
 // Action is one way to reduce the bill.
@@ -64,24 +63,28 @@ func (s Step) String() string {
 	return who + ": " + cmp.Or(s.Text, strings.Join(s.Settings, " "))
 }
 
-// ToolOptions are the values of --bootstrap-server and, unless it is empty, --command-config.
+// ToolOptions are the values of --bootstrap-server and --command-config. Either may be empty.
 type ToolOptions struct{ Bootstrap, Properties string }
 
-// ShellQuote returns s as one word of a shell command.
-func ShellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+// shellQuote returns s as one word of a shell command.
+func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
 // command returns a call of one of Kafka's tools, given its flag for the properties.
 func (o ToolOptions) command(tool, propertiesFlag, args string) Step {
-	tool += " --bootstrap-server " + ShellQuote(o.Bootstrap)
-	if o.Properties != "" {
-		tool += " " + propertiesFlag + " " + ShellQuote(o.Properties)
+	servers := `"$BOOTSTRAP_SERVER"`
+	if o.Bootstrap != "" {
+		servers = shellQuote(o.Bootstrap)
 	}
-	return Step{Command: tool + " " + args}
+	if o.Properties != "" {
+		args = propertiesFlag + " " + shellQuote(o.Properties) + " " + args
+	}
+	return Step{Command: tool + " --bootstrap-server " + servers + " " + args}
 }
 
-func (o ToolOptions) set(key, value string) Step {
+// Set returns the command that sets a broker property for the whole cluster.
+func (o ToolOptions) Set(key, value string) Step {
 	return o.command("kafka-configs.sh", "--command-config",
-		"--alter --entity-type brokers --entity-default --add-config "+ShellQuote(key+"="+value))
+		"--alter --entity-type brokers --entity-default --add-config "+shellQuote(key+"="+value))
 }
 
 // planner finds the actions. Each of its action methods changes the streams that it is given as the action would.
@@ -159,7 +162,7 @@ func (p *planner) plan(now []stream) (actions []Action, after []stream, notes []
 }
 
 func (p *planner) isEnabled(key string) bool {
-	value, isUniform := p.meter.setting(key)
+	value, isUniform := p.meter.Setting(key)
 	return isUniform && strings.EqualFold(strings.TrimSpace(value), "true")
 }
 
@@ -202,13 +205,13 @@ func (p *planner) relay(streams []stream) Action {
 		a.Steps = []Step{{Text: "The relay is enabled. Run walbridge status --cluster to see why these topics are direct, and the remedy."}}
 		return a
 	}
-	a.Steps = append(p.tuneProducers(names), Step{Text: p.Relay.Setup}, p.ToolOptions.set(relayKey, "true"))
+	a.Steps = append(p.tuneProducers(names), Step{Text: p.Relay.Setup}, p.ToolOptions.Set(relayKey, "true"))
 	return a
 }
 
 // tuneProducers returns the settings for the producers that lack headroom, and the command that then selects their topics.
 func (p *planner) tuneProducers(topics []string) (steps []Step) {
-	include, isUniform := p.meter.setting(includeKey)
+	include, isUniform := p.meter.Setting(IncludeKey)
 	for _, topic := range topics {
 		before := len(steps)
 		for _, client := range slices.Sorted(maps.Keys(p.producers[topic])) {
@@ -223,7 +226,7 @@ func (p *planner) tuneProducers(topics []string) (steps []Step) {
 			}
 		}
 		if len(steps) > before && isUniform {
-			include = health.AppendPattern(include, regexp.QuoteMeta(topic))
+			include = topiclist.Append(include, topic)
 			isUniform = include != ""
 		}
 	}
@@ -231,9 +234,9 @@ func (p *planner) tuneProducers(topics []string) (steps []Step) {
 	case len(steps) == 0:
 		return nil
 	case !isUniform:
-		return append(steps, Step{Text: "Add their topics to " + includeKey + " on every broker."})
+		return append(steps, Step{Text: "Add their topics to " + IncludeKey + " on every broker."})
 	}
-	return append(steps, p.ToolOptions.set(includeKey, include))
+	return append(steps, p.ToolOptions.Set(IncludeKey, include))
 }
 
 // placement selects the partitions of a topic that are led in a zone, and have a replica in another. The empty topic stands
@@ -276,7 +279,7 @@ func (p *planner) selector(streams []stream) Action {
 		Kind: "selector", Title: "Let consumers fetch from a replica in their own zone",
 		Caveat: "It adds latency: a follower serves a record only after its next fetch from the leader has returned. On a quiet " +
 			"leader, that takes replica.fetch.wait.max.ms, by default 500 ms.",
-		Steps: []Step{p.ToolOptions.set(selectorKey, "true")},
+		Steps: []Step{p.ToolOptions.Set(selectorKey, "true")},
 	}
 }
 
@@ -421,7 +424,7 @@ func (p *planner) moveLeaders(zones map[string]string) []Step {
 	}
 	file, _ := json.Marshal(map[string]any{"version": 1, "partitions": all}) // It cannot fail.
 	return []Step{
-		{Command: "echo " + ShellQuote(string(file)) + " >leaders.json"},
+		{Command: "echo " + shellQuote(string(file)) + " >leaders.json"},
 		p.ToolOptions.command("kafka-reassign-partitions.sh", "--command-config", "--execute --reassignment-json-file leaders.json"),
 		p.ToolOptions.command("kafka-leader-election.sh", "--admin.config", "--election-type preferred --path-to-json-file leaders.json"),
 	}

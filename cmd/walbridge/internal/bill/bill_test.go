@@ -132,7 +132,7 @@ func TestActions(t *testing.T) {
 
 func TestProducerWithoutHeadroom(t *testing.T) {
 	var m Meter
-	m.Add(0, &walbridgev1.TrafficAccount{Settings: map[string]string{includeKey: "logs.*"}})
+	m.Add(0, &walbridgev1.TrafficAccount{Settings: map[string]string{IncludeKey: "logs.*"}})
 	p := planner{
 		Cluster: Cluster{Relay: Relay{AddedLatency: 30 * time.Millisecond}}, meter: &m, producers: map[string]map[string]counters{
 			"a.b": {"fast": {bytes: 4e6, acksAll: 4e6, batches: 250}, "slow": {bytes: 1e5, acksAll: 1e5, batches: 20}},

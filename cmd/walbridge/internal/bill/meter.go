@@ -138,8 +138,8 @@ func (m *Meter) isMeasured(broker int32) bool {
 	return m.brokers[broker] != nil && m.brokers[broker].seconds > 0
 }
 
-// setting returns a broker property, and whether all brokers have that value.
-func (m *Meter) setting(key string) (value string, isUniform bool) {
+// Setting returns one of the broker properties in walbridge.v1.TrafficAccount, and whether all brokers have that value.
+func (m *Meter) Setting(key string) (value string, isUniform bool) {
 	values := map[string]bool{}
 	for _, b := range m.brokers {
 		value = b.last.GetSettings()[key]

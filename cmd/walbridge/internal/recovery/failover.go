@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walbridge/walbridge/internal/topiclist"
 )
 
 const (
@@ -152,10 +154,7 @@ func (f *Failover) findTargets(ctx context.Context, cluster *clusterState) error
 			continue
 		}
 		topics := findConfig(configs, fmt.Sprint(id), topicsKey)
-		// The list may be in brackets, and have spaces around its commas.
-		list := inBrackets.ReplaceAllString(strings.TrimSpace(topics.MaybeValue()), "$1")
-		alternatives := regexp.MustCompile(`\s*,\s*`).ReplaceAllString(list, ")|(?:")
-		if f.selections[id], err = regexp.Compile("^(?:(?:" + alternatives + "))$"); err != nil {
+		if f.selections[id], err = topiclist.Compile(topics.MaybeValue()); err != nil {
 			return fmt.Errorf("%s of broker %d must be valid in RE2 syntax: %w", topicsKey, id, err)
 		}
 	}
@@ -170,8 +169,6 @@ func (f *Failover) findTargets(ctx context.Context, cluster *clusterState) error
 	}
 	return nil
 }
-
-var inBrackets = regexp.MustCompile(`^\[((?:[^\[\]]|\[[^\]]*\])*)\]$`)
 
 // findConfig returns the zero value if the key is not set.
 func findConfig(configs kadm.ResourceConfigs, resource, key string) kadm.Config {

@@ -9,15 +9,15 @@ import (
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
-// leader is the load of one broker: of all topics that may be relayed, and of the explicitly enabled ones.
+// leader is the load of one broker: of all topics that may be relayed, and of the selected ones.
 type leader struct {
-	rack              string
-	eligible, enabled inlinepolicy.Load
+	rack               string
+	eligible, selected inlinepolicy.Load
 }
 
 // groupByLeader returns the brokers that lead a partition that may be relayed.
 func groupByLeader(c Cluster, flows []flow, a Assumptions) map[int32]leader {
-	eligible, enabled := map[int32][]inlinepolicy.Flow{}, map[int32][]inlinepolicy.Flow{}
+	eligible, selected := map[int32][]inlinepolicy.Flow{}, map[int32][]inlinepolicy.Flow{}
 	for _, f := range flows {
 		modeled := inlinepolicy.Flow{
 			Rate: f.rate, Batches: f.rate / float64(a.BatchSize), Partitions: 1, Followers: map[int32]int{},
@@ -28,14 +28,14 @@ func groupByLeader(c Cluster, flows []flow, a Assumptions) map[int32]leader {
 		if f.isEligible {
 			eligible[f.leader] = append(eligible[f.leader], modeled)
 		}
-		if f.routing == RoutingEnabled {
-			enabled[f.leader] = append(enabled[f.leader], modeled)
+		if f.routing.isSelected() {
+			selected[f.leader] = append(selected[f.leader], modeled)
 		}
 	}
 	leaders := map[int32]leader{}
 	for id := range eligible {
 		leaders[id] = leader{
-			c.Brokers[id].Rack, inlinepolicy.NewLoad(eligible[id], a.Fetchers), inlinepolicy.NewLoad(enabled[id], a.Fetchers),
+			c.Brokers[id].Rack, inlinepolicy.NewLoad(eligible[id], a.Fetchers), inlinepolicy.NewLoad(selected[id], a.Fetchers),
 		}
 	}
 	return leaders
@@ -92,7 +92,7 @@ func (m model) estimate(leaders map[int32]leader) estimate {
 	var written, writes float64
 	byRack := map[string][]inlinepolicy.Plan{}
 	for id, l := range leaders {
-		p := m.plan(l.enabled)
+		p := m.plan(l.selected)
 		e.Certain += p.saved
 		if l.eligible.Rate >= m.policy.MinRate(l.eligible) {
 			p = m.plan(l.eligible)
@@ -115,7 +115,7 @@ func (m model) estimate(leaders map[int32]leader) estimate {
 // saved returns a flow's share of its leader's monthly saving, in USD.
 func (e estimate) saved(f flow) float64 {
 	p := e.plans[f.leader]
-	if p.saved == 0 || !f.isEligible || f.routing != RoutingEnabled && !p.isAutomatic {
+	if p.saved == 0 || !f.isEligible || !f.routing.isSelected() && !p.isAutomatic {
 		return 0
 	}
 	return p.saved * f.crossAZRate() / p.crossAZRate

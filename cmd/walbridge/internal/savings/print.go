@@ -18,7 +18,7 @@ import (
 // maxTextTopics limits the number of topics in text output.
 const maxTextTopics = 15
 
-const latencyCaveat = "The added latency applies to consumers and acks=all producers. On an explicitly enabled " +
+const latencyCaveat = "The added latency applies to consumers and acks=all producers. On a selected " +
 	"topic,\nan acks=all producer without headroom loses throughput."
 
 // Text writes the report as a table with a recommendation.

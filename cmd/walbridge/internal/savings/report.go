@@ -25,9 +25,9 @@ const (
 )
 
 // scope qualifies every estimate, because the admin protocol does not expose the producers' acks.
-const scope = "The certain saving comes from topics with " + routingConfig + "=true. Topics without this setting\n" +
-	"save money only if their producers use acks=0 or acks=1, or use acks=all (Kafka's default) and have\n" +
-	"headroom at the added latency. This report cannot see acks."
+const scope = "The certain saving comes from the topics that " + bill.IncludeKey + " or " + routingConfig + "\n" +
+	"selects. Other topics save money only if their producers use acks=0 or acks=1, or use acks=all (Kafka's\n" +
+	"default) and have headroom at the added latency."
 
 // storageClass holds the assumptions about a storage class.
 type storageClass struct {
@@ -109,7 +109,7 @@ type Option struct {
 	// acks=all producers.
 	AddedMS float64 `json:"added_latency_ms"`
 	// Saved is the monthly saving in USD if no topic stays direct because of its producers' acks. Certain is the saving
-	// if only the explicitly enabled topics are relayed, and Conditional is the difference.
+	// if only the selected topics are relayed, and Conditional is the difference.
 	Saved       float64 `json:"month_usd_saved"`
 	Certain     float64 `json:"month_usd_saved_certain"`
 	Conditional float64 `json:"month_usd_saved_conditional"`
@@ -139,7 +139,7 @@ type flow struct {
 	// rate is the produce rate in bytes per second. Each of the followers is in another AZ than the leader.
 	rate      float64
 	followers []int32
-	// isEligible reports whether the topic is enabled, or has enough traffic on this leader for automatic routing.
+	// isEligible reports whether the topic is selected, or has enough traffic on this leader for automatic routing.
 	isEligible bool
 }
 
@@ -226,7 +226,7 @@ func crossAZFlows(c Cluster, l Load) (flows []flow) {
 		rates[key{f.topic, f.leader}] += f.rate
 	}
 	for i, f := range flows {
-		flows[i].isEligible = f.routing == RoutingEnabled || !f.routing.isDirect() && rates[key{f.topic, f.leader}] >= routing.MinTopicRate
+		flows[i].isEligible = f.routing.isSelected() || !f.routing.isDirect() && rates[key{f.topic, f.leader}] >= routing.MinTopicRate
 	}
 	return flows
 }
@@ -278,8 +278,8 @@ func (r *Report) recommend(leaders map[int32]leader, estimates []estimate) {
 	case len(r.Topics) == 0:
 		r.Reason = "no cross-AZ replication was measured"
 	case len(leaders) == 0:
-		r.Reason = fmt.Sprintf("all topics with cross-AZ traffic are internal, have %s=false, or have less than %s/s per leader",
-			routingConfig, size(routing.MinTopicRate))
+		r.Reason = fmt.Sprintf("all topics with cross-AZ traffic are internal, are excluded, or have less than %s/s per leader",
+			size(routing.MinTopicRate))
 	case math.IsInf(minRate, 1):
 		r.Reason = "at these prices, object storage saves too little at any throughput"
 	default:

@@ -2,6 +2,7 @@ package savings_test
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -164,6 +165,35 @@ func TestDirectTopicsSaveNothing(t *testing.T) {
 			require.InDelta(t, want.Options[i].Saved, o.Saved, 0.01, "%g B/s, %d ms", rate, o.TargetMS)
 		}
 		require.Contains(t, text(t, c, l), "orders (direct: disabled)")
+	}
+}
+
+func TestTopicLists(t *testing.T) {
+	c, l := example("us-east-1x", 3, map[string]float64{"logs": 30e6, "logs-pii": 30e6, "logs-off": 30e6, "orders": 30e6})
+	before := map[string]savings.Routing{
+		"logs": savings.RoutingAutomatic, "logs-pii": savings.RoutingAutomatic, "logs-off": savings.RoutingDisabled,
+		"orders": savings.RoutingAutomatic,
+	}
+	c.Routing = maps.Clone(before)
+	apply := func(include, exclude string, isUniform bool) error {
+		return c.ApplyTopicLists(func(key string) (string, bool) {
+			return map[string]string{"walbridge.topics.include": include, "walbridge.topics.exclude": exclude}[key], isUniform
+		})
+	}
+	require.NoError(t, apply("", "", true))
+	require.ErrorContains(t, apply("logs.*", ".*-pii", false), "differs between the brokers")
+	require.ErrorContains(t, apply("(?!orders).*", ".*-pii", true), "walbridge.topics.include is not in RE2 syntax")
+	require.Equal(t, before, c.Routing)
+
+	require.NoError(t, apply("[logs.*,clicks]", ".*-pii", true))
+	require.Equal(t, map[string]savings.Routing{
+		"logs": savings.RoutingIncluded, "logs-pii": savings.RoutingExcluded, "logs-off": savings.RoutingDisabled,
+		"orders": savings.RoutingAutomatic,
+	}, c.Routing)
+	r := savings.New(c, l, aws(t), nil)
+	require.Positive(t, r.Options[r.Best].Certain)
+	for _, topic := range r.Topics {
+		require.Equal(t, topic.Name == "logs" || topic.Name == "orders", topic.Walbridge[r.Best] < topic.Stock, topic.Name)
 	}
 }
 

@@ -50,7 +50,8 @@ public final class Accounting implements AutoCloseable {
     private static final long REFRESH_NANOS = TimeUnit.SECONDS.toNanos(1);
     /** The first Fetch version with a preferred read replica. */
     private static final short REDIRECTING_VERSION = 11;
-    private static final List<String> SETTINGS = List.of("walbridge.relay.enable", Zones.SELECTOR, Zones.SUBNETS, TopicRules.INCLUDE);
+    private static final List<String> SETTINGS =
+            List.of("walbridge.relay.enable", Zones.SELECTOR, Zones.SUBNETS, TopicRules.INCLUDE, TopicRules.EXCLUDE);
 
     private final long instance = ThreadLocalRandom.current().nextLong();
     private final long startedAt = System.nanoTime();

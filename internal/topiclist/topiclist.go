@@ -1,0 +1,33 @@
+// Package topiclist reads and edits the broker properties that select topics, such as walbridge.topics.include. Their
+// values are comma-separated regular expressions, optionally in the brackets of kafka-configs.sh. The agent's TopicRules
+// defines the syntax.
+package topiclist
+
+import (
+	"regexp"
+	"strings"
+)
+
+var (
+	inBrackets = regexp.MustCompile(`^\[((?:[^\[\]]|\[[^\]]*\])*)\]$`)
+	separator  = regexp.MustCompile(`\s*,\s*`)
+)
+
+func stripBrackets(list string) string {
+	return strings.TrimSpace(inBrackets.ReplaceAllString(strings.TrimSpace(list), "$1"))
+}
+
+// Compile returns an expression that matches the whole names of the listed topics. It fails for Java syntax that RE2
+// lacks, such as lookahead.
+func Compile(list string) (*regexp.Regexp, error) {
+	return regexp.Compile("^(?:(?:" + separator.ReplaceAllString(stripBrackets(list), ")|(?:") + "))$")
+}
+
+// Append adds a topic to a list, and returns it in the brackets that kafka-configs.sh needs. It returns "" if the list
+// has a character class, because that tool removes all brackets.
+func Append(list, topic string) string {
+	if list = stripBrackets(list); strings.ContainsAny(list, "[]") {
+		return ""
+	}
+	return "[" + strings.TrimPrefix(list+","+regexp.QuoteMeta(topic), ",") + "]"
+}
