@@ -31,9 +31,9 @@ import (
 // The classes of Kafka's own tests. docs/reference/guarantees.md lists those that are left out.
 var (
 	quickKafkaTests = strings.Fields(`server.DelayedFetchTest server.ReplicaManagerQuotasTest server.IsrExpirationTest
-		server.ConfigAdminManagerTest server.ControllerConfigurationValidatorTest`)
+		server.AbstractFetcherThreadTest server.ConfigAdminManagerTest server.ControllerConfigurationValidatorTest`)
 	slowKafkaTests = strings.Fields(`cluster.PartitionTest cluster.PartitionLockTest server.ReplicaManagerTest
-		server.ReplicaManagerConcurrencyTest server.ReplicaFetcherThreadTest server.AbstractFetcherThreadTest
+		server.ReplicaManagerConcurrencyTest server.ReplicaFetcherThreadTest
 		server.AbstractFetcherManagerTest server.HighwatermarkPersistenceTest server.epoch.LeaderEpochIntegrationTest
 		server.epoch.OffsetsForLeaderEpochTest server.FetchRequestTest server.FetchRequestMaxBytesTest
 		server.FetchFromFollowerIntegrationTest server.ReplicationQuotasTest server.RequestQuotaTest api.ClientIdQuotaTest

@@ -21,6 +21,7 @@ import io.walbridge.agent.selector.SelectorAdvice;
 import net.bytebuddy.ByteBuddy;
 import net.bytebuddy.description.modifier.Visibility;
 import net.bytebuddy.dynamic.DynamicType;
+import net.bytebuddy.dynamic.loading.ByteArrayClassLoader;
 import net.bytebuddy.dynamic.loading.ClassLoadingStrategy;
 import net.bytebuddy.implementation.FixedValue;
 import org.apache.kafka.common.config.AbstractConfig;
@@ -41,6 +42,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.stream.Stream;
 
 class KafkaHooksTest {
@@ -105,6 +107,22 @@ class KafkaHooksTest {
                         "all except those of moved classes and, before 4.3, KRaftMetadataCache");
             }
         }));
+    }
+
+    /** Kafka passes the delay to the state after a truncation, which starts it again. */
+    @ParameterizedTest
+    @CsvSource({"-1000, 0", "60000, 1000"})
+    void anExpiredBackoffHasNoDelayLeft(long dueInMs, long wantDelayMs) throws Exception {
+        WovenMethod hook = RelayAdvice.MODULE.methods().stream().filter(KafkaHooksTest::isBackoff).findAny().orElseThrow();
+        try (var stock = StockKafka.cached().get(0).loader();
+             InputStream in = stock.getResourceAsStream(hook.type().replace('.', '/') + ".class")) {
+            byte[] woven = Weaver.weave(stock, hook.type(), in.readAllBytes(), List.of(hook));
+            Class<?> type = new ByteArrayClassLoader.ChildFirst(stock, Map.of(hook.type(), woven)).loadClass(hook.type());
+            Optional<?> none = Optional.empty();
+            Object state = Stream.of(type.getConstructors()).filter(c -> c.getParameterCount() == 8).findAny().orElseThrow()
+                    .newInstance(none, 0L, none, 0, Optional.of(1000L), null, none, Optional.of(System.currentTimeMillis() + dueInMs));
+            assertEquals(Optional.of(wantDelayMs), type.getMethod("delay").invoke(state));
+        }
     }
 
     private static boolean isBackoff(WovenMethod method) {

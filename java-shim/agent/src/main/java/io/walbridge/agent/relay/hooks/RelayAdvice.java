@@ -41,7 +41,7 @@ public final class RelayAdvice {
         static void exit(@Advice.FieldValue("dueMs") Optional<Long> dueMs,
                          @Advice.Return(readOnly = false) Optional<Long> delay) {
             if (dueMs.isPresent() && dueMs.get() <= System.currentTimeMillis()) {
-                delay = Optional.empty();
+                delay = Optional.of(0L); // As in stock Kafka, it is still present.
             }
         }
     }
