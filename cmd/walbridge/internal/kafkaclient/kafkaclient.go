@@ -4,17 +4,23 @@ package kafkaclient
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// New returns a client, which connects with the first request. servers are [listener://]host:port, separated by commas.
+// probeTimeout is how long New waits for one of several bootstrap servers.
+const probeTimeout = 2 * time.Second
+
+// New returns a client. servers are [listener://]host:port, separated by commas. It does not fail if they are unreachable.
 // file is a client.properties, or empty for a cluster without TLS and authentication. Only its security settings are
 // used, with the JAAS file and default truststore from $KAFKA_OPTS. A valid setting that this package does not
 // implement is an error that contains "not supported".
@@ -24,18 +30,42 @@ func New(servers, file string, opts ...kgo.Opt) (*kgo.Client, error) {
 		return nil, err
 	}
 	opts = append(opts, kgo.ClientID("walbridge"), kgo.SeedBrokers(seeds...))
-	if file == "" {
-		return kgo.NewClient(opts...)
+	if file != "" {
+		s, loadErr := loadSettings(file, os.Getenv("KAFKA_OPTS"))
+		if loadErr != nil {
+			return nil, loadErr
+		}
+		security, securityErr := s.security()
+		if err = cmp.Or(s.err, securityErr); err != nil {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+		opts = append(opts, security...)
 	}
-	s, err := loadSettings(file, os.Getenv("KAFKA_OPTS"))
-	if err != nil {
-		return nil, err
+	client, err := kgo.NewClient(opts...)
+	if err == nil && len(seeds) > 1 {
+		keepFastestSeed(client, seeds)
 	}
-	security, err := s.security()
-	if err = cmp.Or(s.err, err); err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
+	return client, err
+}
+
+// keepFastestSeed makes the first server that responds the only seed. The client would pick one at random, and spend a
+// command's whole timeout on it if its zone is down.
+func keepFastestSeed(client *kgo.Client, seeds []string) {
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	responded := make(chan string, len(seeds))
+	for i, broker := range client.SeedBrokers() {
+		go func() {
+			if _, err := broker.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err == nil {
+				responded <- seeds[i]
+			}
+		}()
 	}
-	return kgo.NewClient(append(opts, security...)...)
+	select {
+	case seed := <-responded:
+		_ = client.UpdateSeedBrokers(seed) // The client has parsed it before.
+	case <-ctx.Done():
+	}
 }
 
 func parseServers(servers string) (seeds []string, err error) {

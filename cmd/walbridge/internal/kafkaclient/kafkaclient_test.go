@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -173,4 +174,20 @@ func TestInvalidProperties(t *testing.T) {
 	}
 	_, err := kafkaclient.New("b:1", "/nonexistent.properties")
 	require.ErrorContains(t, err, "/nonexistent.properties")
+}
+
+func TestSilentBootstrapServersAreSkipped(t *testing.T) {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	require.NoError(t, err)
+	defer cluster.Close()
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer silent.Close()
+	client, err := kafkaclient.New(strings.Repeat(silent.Addr().String()+",", 20)+cluster.ListenAddrs()[0], "")
+	require.NoError(t, err)
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	_, err = kmsg.NewPtrMetadataRequest().RequestWith(ctx, client)
+	require.NoError(t, err)
 }
