@@ -23,6 +23,9 @@ var (
 	accountName    = regexp.MustCompile(`-\d{12}-([a-z]+(?:-[a-z]+)+-\d+)-an$`)
 	regionOrAZName = regexp.MustCompile(
 		`^([a-z]{2})-(gov-)?(?:(c)entral|(?:(n)orth|(s)outh)?(?:(e)ast|(w)est)?)-(\d+)(?:[a-z]|-[a-z]+-\d+[a-z])?$`)
+	// zoneName matches the name of an AZ or a Local Zone, and localZoneID the ID of the latter. Both capture its city.
+	zoneName    = regexp.MustCompile(`-\d+(?:-([a-z]+)-\d+)?[a-z]$`)
+	localZoneID = regexp.MustCompile(`-([a-z]+)\d+-az`)
 
 	unsupportedSuffixes = map[string]string{
 		"--ol-s3": "an Object Lambda access point", "--op-s3": "an S3 on Outposts access point",
@@ -65,9 +68,23 @@ func RegionCode(s string) string {
 
 // Contradicts reports whether the name and a region, AZ name or zone ID are known to denote different places.
 func (n S3Name) Contradicts(place string) bool {
-	code := RegionCode(place)
-	if n.ZoneID != "" && code != "" && zoneID.MatchString(place) {
+	place = strings.ToLower(place)
+	switch code := RegionCode(place); {
+	case code == "":
+		return false
+	case n.ZoneID != "" && zoneID.MatchString(place):
 		return place != n.ZoneID
+	case n.ZoneID != "" && zoneName.MatchString(place) && city(zoneName, place) != city(localZoneID, n.ZoneID):
+		return true
+	default:
+		return n.RegionCode != "" && code != n.RegionCode
 	}
-	return n.RegionCode != "" && code != "" && code != n.RegionCode
+}
+
+// city returns the code of a Local Zone's city, such as lax, or "" for an AZ.
+func city(form *regexp.Regexp, zone string) string {
+	if m := form.FindStringSubmatch(zone); m != nil {
+		return m[1]
+	}
+	return ""
 }

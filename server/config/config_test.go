@@ -74,6 +74,10 @@ func TestBucketNamesMatchTheZones(t *testing.T) {
 		"use1-az4 a--use1-az4--x-s3 use1-az5 b--use1-az4--x-s3":        "a bucket in use1-az5, but its name says use1-az4",
 		"use1-az4 a--use1-az5--x-s3 use1-az5 b--use1-az4--x-s3":        "a bucket in use1-az4",
 		"a a--usw2-lax1-az1--x-s3 b b--usw2-lax1-az1--xa-s3":           "both are in usw2-lax1-az1",
+		"us-west-2a a--usw2-lax1-az1--x-s3 b b":                        "a bucket in us-west-2a",
+		"us-west-2-den-1a a--usw2-lax1-az1--x-s3 b b":                  "a bucket in us-west-2-den-1a",
+		"us-west-2-lax-1a a--usw2-az1--x-s3 b b":                       "a bucket in us-west-2-lax-1a",
+		"USE1-AZ5 a--use1-az4--x-s3 b b":                               "a bucket in USE1-AZ5",
 		"us-west-2a a--use1-az4--x-s3 b b":                             "a bucket in us-west-2a",
 		"a a--use1-az4--x-s3 b b-111122223333-eu-west-1-an":            "in the same region as the bucket of a",
 		"a arn:aws:s3express:us-east-1:1:bucket/a--use1-az4--x-s3 b b": "not its ARN",
@@ -82,6 +86,7 @@ func TestBucketNamesMatchTheZones(t *testing.T) {
 		_, err := parse(fmt.Sprintf(`zones: [{name: %s, url: "s3://%s"}, {name: %s, url: "s3://%s"}]`, f[0], f[1], f[2], f[3]))
 		require.ErrorContains(t, err, want, zones)
 	}
+	mustParse(t, `zones: [{name: us-west-2-lax-1a, url: "s3://a--usw2-lax1-az1--x-s3"}, {name: us-west-2a, url: "s3://a--usw2-az2--x-s3"}]`)
 	_, err := parse(valid + "archive: s3://a--use1-az4--x-s3\n")
 	require.ErrorContains(t, err, "a regional bucket")
 }
