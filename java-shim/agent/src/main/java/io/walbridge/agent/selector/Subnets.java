@@ -15,7 +15,7 @@ import java.util.regex.Pattern;
 final class Subnets {
     static final String FORM = "a list of SUBNET=ZONE, such as 10.0.0.0/20=zone-a,2001:db8:1::/48=zone-b";
 
-    private static final Pattern ENTRY = Pattern.compile("([^/=]+)/(\\d{1,3})=(.+)");
+    private static final Pattern ENTRY = Pattern.compile("([^/=]+)/(\\d{1,3})=([^=]+)");
 
     private final List<Subnet> longestFirst;
 
