@@ -155,7 +155,7 @@ func (f *Failover) findTargets(ctx context.Context, cluster *clusterState) error
 		}
 		topics := findConfig(configs, fmt.Sprint(id), topicsKey)
 		if f.selections[id], err = topiclist.Compile(topics.MaybeValue()); err != nil {
-			return fmt.Errorf("%s of broker %d must be valid in RE2 syntax: %w", topicsKey, id, err)
+			return fmt.Errorf("%s of broker %d: %w; replace it with RE2 syntax, such as a list of topic names, and repeat this command", topicsKey, id, err)
 		}
 	}
 	const requirement = "the agent with walbridge.durable.acks.enable=true and the upload enabled"
