@@ -187,6 +187,7 @@ func (c *cluster) runPhases(ctx context.Context, dir string, length time.Duratio
 		logf(row, p.name, rate(0), rate(1), rate(2), s.orders, s.bulk, s.consumer)
 		phases, elapsed = append(phases, p), s.end
 	}
+	logf("each row includes the seconds until its change takes effect, so the last one is the first that is fully relayed")
 	return phases, c.logRoutes(ctx)
 }
 
