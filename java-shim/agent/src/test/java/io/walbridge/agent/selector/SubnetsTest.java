@@ -37,7 +37,7 @@ class SubnetsTest {
         "10.0.0.0=a,                  \"10.0.0.0=a\" is not SUBNET=ZONE",
         "10.0.0.0/20,                 \"10.0.0.0/20\" is not SUBNET=ZONE",
         "10.0.0.0/20=,                \"10.0.0.0/20=\" is not SUBNET=ZONE",
-        "10.0.0.0/20=a;10.1.0.0/20=b, is not SUBNET=ZONE",
+        "10.0.0.0/20=a 10.1.0.0/20=b, is not SUBNET=ZONE",
         "10.0.0.0/33=a,               longer than 32 bits",
         "2001:db8::/129=a,            longer than 128 bits",
         "10.0.0/20=a,                 \"10.0.0\" is not an IP address",
