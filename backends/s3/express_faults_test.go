@@ -157,6 +157,7 @@ func TestRandomFaults(t *testing.T) {
 
 // A permanent fault makes the operation fail soon after ctx is done, with the reason.
 func TestPermanentFaults(t *testing.T) {
+	const timeout = 900 * time.Millisecond // A denied session is renewed after exactly 1 s, which would race with the deadline.
 	for _, tc := range []struct {
 		name string
 		kind s3test.Kind
@@ -171,10 +172,10 @@ func TestPermanentFaults(t *testing.T) {
 			server, b := openExpress(t, s3test.Options{})
 			server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: tc.kind, Times: -1})
 			start := time.Now()
-			err := backends.Write(within(t, time.Second), b, "permanent", []byte("p"))
+			err := backends.Write(within(t, timeout), b, "permanent", []byte("p"))
 			backendtest.WantError(t, err, tc.want)
 			require.ErrorContains(t, err, "wal/test/permanent")
-			require.LessOrEqual(t, time.Since(start), time.Second)
+			require.LessOrEqual(t, time.Since(start), timeout)
 			require.LessOrEqual(t, server.Calls(s3test.PutObject), 10)
 		})
 	}
