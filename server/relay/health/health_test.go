@@ -131,3 +131,42 @@ func TestReasons(t *testing.T) {
 	require.Len(t, reasons, 12)
 	require.Equal(t, Slow, Parse("from a future release", Slow))
 }
+
+func TestDescribe(t *testing.T) {
+	for want, samples := range map[string][]Sample{
+		"working: followers read records from the buckets":                      seconds(10, 50, 50, Policy),
+		"partly working: 7% avoided; main cause: direct by the leader's policy": seconds(10, 75, 925, Policy),
+		"direct: no records go through the buckets; main cause: " + CatchUp.Summary() + " (followers 2, 3)": seconds(
+			10, 0, 100, CatchUp),
+	} {
+		flows := []Flow{{Follower: 3, Samples: samples}, {Follower: 2, Samples: samples}}
+		require.Equal(t, want, Describe(Assess(Observation{AgentConnected: true, Enabled: true, Flows: flows})))
+	}
+}
+
+func TestDirectTopicNamesTheFollower(t *testing.T) {
+	flows := []Flow{{Follower: 2, Samples: seconds(10, 100, 0, "")}, {Follower: 3, Samples: seconds(10, 0, 100, Disabled)}}
+	require.Equal(t, "follower 3: walbridge.relay.enable is false", DirectTopics(flows, nil, "")[0].Cause.Detail)
+}
+
+func TestDetailsSeparateProblems(t *testing.T) {
+	h := Merge(map[int32]Report{
+		1: {Failure: "refused", NeedsDaemon: true}, 2: {Failure: "denied", NeedsDaemon: true},
+		3: {Failure: "refused", NeedsDaemon: true},
+	})
+	require.Equal(t, "FAILING 0 no_daemon[1 3] [] no_daemon[2] []", summarize(h))
+}
+
+func TestSelectorNeedsNoDaemon(t *testing.T) {
+	agent := Report{Failure: "no daemon", Clients: &walbridgev1.ClientTraffic{
+		SelectorEnabled: true, PerSecond: &walbridgev1.ClientBytes{ConsumedAvoided: 3},
+	}}
+	reports := map[int32]Report{1: agent, 2: agent, 3: {Failure: "no agent"}}
+	require.Equal(t, "DISABLED 0", summarize(Merge(reports)))
+	require.Equal(t, map[int32]string{3: "no agent"}, Merge(reports).Missing)
+	require.True(t, SumClients(reports).SelectorEnabled)
+	require.Equal(t, 6.0, SumClients(reports).PerSecond.ConsumedAvoided)
+
+	reports[3] = Report{Status: &walbridgev1.RelayStatus{Enabled: true}}
+	require.Len(t, Merge(reports).Missing, 2, "the relay's figures are incomplete")
+}
