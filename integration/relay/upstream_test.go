@@ -169,7 +169,8 @@ func testKafkaTests(t *testing.T, libs string) {
 	dir := socketdir.New(t)
 	run := func(name string, options ...string) (results map[string]string) {
 		args := append(options, "-Xmx2g", "-Xss4m", "-XX:TieredStopAtLevel=1", "-Djava.io.tmpdir="+dir, "-Djunit.jupiter.testinstance.lifecycle.default=per_method",
-			"-cp", libs, "org.junit.platform.console.ConsoleLauncher", "execute", "--reports-dir", filepath.Join(dir, name))
+			"-cp", libs, "org.junit.platform.console.ConsoleLauncher", "execute", "--reports-dir", filepath.Join(dir, name),
+			`--exclude-methodname=.*#shouldBootstrapTwoBrokersWithFollowerThrottle`) // KAFKA-18536
 		for _, class := range byTier(quickKafkaTests, slices.Concat(quickKafkaTests, slowKafkaTests)) {
 			args = append(args, "--select-class=kafka."+class)
 		}

@@ -57,7 +57,7 @@ final class DaemonSession implements Storage {
                 requests.onNext(state);
             }
         } else if (!daemon.socketExists()) {
-            setFailure("cannot find the Unix socket of the " + daemon);
+            setFailure(noSocket());
         } else if (now - reconnectAt >= 0) {
             lastHeartbeat = now;
             isOpen = true;
@@ -109,6 +109,9 @@ final class DaemonSession implements Storage {
     /** A request handler must not wait for the daemon, so the client repeats its request until there is a result. */
     @Override
     public AgentResponse status() {
+        if (!daemon.socketExists()) { // The first call loads gRPC, which takes seconds on a busy host.
+            return AgentResponse.newBuilder().setNeedsDaemon(isEnabled).setError(noSocket()).build();
+        }
         if (System.nanoTime() - statusExpiresAt < 0) {
             return status;
         }
@@ -123,6 +126,10 @@ final class DaemonSession implements Storage {
             });
         }
         return AgentResponse.newBuilder().setPending(true).build();
+    }
+
+    private String noSocket() {
+        return "cannot find the Unix socket of the " + daemon;
     }
 
     private String describe(Throwable thrown) {
