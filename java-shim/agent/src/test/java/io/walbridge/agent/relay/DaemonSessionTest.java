@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay;
+
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.proto.v1.AgentResponse;
+import io.walbridge.proto.v1.SessionRequest;
+import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
+import io.walbridge.shim.RelayClient;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+import java.nio.file.Path;
+import java.util.Map;
+
+class DaemonSessionTest {
+    @Test
+    void answersAStatusRequestAtOnceWithoutADaemon(@TempDir Path dir) {
+        var config = new GrpcRemoteWalStorageManagerConfig(
+                Map.of("target", "unix://" + dir.resolve("none"), "cluster.id", "c", "broker.id", "1"));
+        var session = new DaemonSession(new RelayClient(config), () -> {});
+        assertFalse(session.status().getNeedsDaemon());
+
+        session.report(SessionRequest.newBuilder().setEnabled(true).build());
+        AgentResponse status = session.status();
+        assertFalse(status.getPending());
+        assertTrue(status.getNeedsDaemon());
+        assertTrue(status.getError().contains("cannot find the Unix socket"), status.getError());
+    }
+}
