@@ -48,7 +48,8 @@ The figures come from the Fetch responses of the last 10 seconds. They cover the
 broker leads. With --cluster, they cover all brokers instead, whose agents are asked over Kafka's own
 protocol; that needs Describe on the cluster, and no local daemon.
 
-Exit code 1 means that the relay is enabled but failing, or that the daemon is unreachable or degraded.`,
+Exit code 1 means that the relay is enabled but failing, that the daemon is unreachable or degraded,
+or, with --cluster, that no agent has answered.`,
 		Example: `  walbridge status --watch
   walbridge status --cluster --bootstrap-server broker-1:9092
   walbridge status --output json`,
@@ -130,7 +131,9 @@ func (o *statusOptions) queryCluster(ctx context.Context) (*walbridgev1.GetStatu
 			relay.Savings = r.Status.GetSavings() // It explains why there is no total.
 		}
 	}
-	return &walbridgev1.GetStatusResponse{BrokerId: -1, Relay: relay, Healthy: len(relay.Health.GetProblems()) == 0}, nil
+	isKnown := relay.Health.GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
+	isHealthy := isKnown && len(relay.Health.GetProblems()) == 0
+	return &walbridgev1.GetStatusResponse{BrokerId: -1, Relay: relay, Healthy: isHealthy}, nil
 }
 
 // watch repeats a report until ctx is done, and continues after errors other than usage errors. On a terminal, each
@@ -218,6 +221,8 @@ func verdict(s *walbridgev1.GetStatusResponse) string {
 		return strings.Join(append([]string{health.Describe(h)}, faults...), "; ")
 	case len(faults) > 0:
 		return "DEGRADED: " + strings.Join(faults, "; ")
+	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED && len(h.GetMissing()) > 0:
+		return "UNKNOWN: no broker's agent has answered"
 	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED && !s.GetRelay().GetAgentConnected():
 		return "disabled: no broker runs the relay with a daemon"
 	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_IDLE && s.GetBrokerId() >= 0:

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/prototext"
 
+	"github.com/walbridge/walbridge/integration/harness/fakekafka"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -63,7 +64,7 @@ func TestPrintStatus(t *testing.T) {
 				`orders kafka-configs.sh --bootstrap-server "$BOOTSTRAP_SERVER" --alter --entity-type brokers ` +
 					`--entity-default --add-config 'walbridge.topics.include=[it'\''s,orders]'`}},
 		{"no broker reports", `relay {health {missing {key: 2 value: "refused"}}}`,
-			[]string{"verdict unknown: no broker's agent is connected to a daemon partial"}},
+			[]string{"verdict UNKNOWN: no broker's agent has answered partial"}},
 		{"counters", `relay {routing_config {exclude: "*-pii"} savings {avoided_bytes: 52428800}
 			routes {topic: "clicks" relayed: true reason: "high volume" bytes_per_second: 20e6}
 			zones {name: "a" frames: 3 bytes: 307200 reads: 7 read_bytes: 20971520}
@@ -121,6 +122,14 @@ func TestStatusOmitsUnusedFeatures(t *testing.T) {
 func TestStatusUsage(t *testing.T) {
 	expect(t, exitUsage, "must be positive", "status", "--timeout", "0")
 	expect(t, exitUsage, "1 to 65535", "status", "--cluster", "--bootstrap-server", "a:9092,b:99999")
+}
+
+func TestClusterStatusFailsWithoutAnswers(t *testing.T) {
+	kafka, err := fakekafka.Start(fakekafka.Config{Racks: []string{"a", "b", "c"}})
+	require.NoError(t, err)
+	defer kafka.Close()
+	out := expect(t, exitFailed, "no broker's agent has answered", "status", "--cluster", "--bootstrap-server", kafka.ListenAddrs()[0])
+	require.Contains(t, out, "it does not run the agent")
 }
 
 func TestWatch(t *testing.T) {
