@@ -70,10 +70,13 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	logDir := t.TempDir()
 	missing := filepath.Join(logDir, "missing")
 	require.NoError(t, segmenttest.LogDir(logDir, clusterID, brokerID))
+	status, err := d.Client().GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
+	require.NoError(t, err)
 	report := &walbridgev1.ReportAgentRequest{
-		ClusterId: clusterID, BrokerId: brokerID, Report: &walbridgev1.AgentReport{LogDirs: []string{logDir, missing}},
+		ClusterId: clusterID, BrokerId: brokerID,
+		Report: &walbridgev1.AgentReport{AgentVersion: status.GetVersion(), LogDirs: []string{logDir, missing}},
 	}
-	_, err := d.Client().ReportAgent(t.Context(), report)
+	_, err = d.Client().ReportAgent(t.Context(), report)
 	require.NoError(t, err)
 	doctor.expect(t, 0, "broker: "+logDir+" is readable", "cannot read log segments", missing+": no such file")
 

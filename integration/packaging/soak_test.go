@@ -29,7 +29,9 @@ func TestReproducibleRelease(t *testing.T) {
 
 // The release binary, which has different linker flags, passes the daemon suite.
 func TestPackagedDaemon(t *testing.T) {
-	t.Setenv("TEST_DAEMON", unpackDeb(t)+"/usr/bin/walbridge")
+	root := unpackDeb(t)
+	t.Setenv("TEST_DAEMON", root+"/usr/bin/walbridge")
+	t.Setenv("TEST_AGENT", root+"/usr/share/walbridge/walbridge-agent.jar") // doctor compares their versions.
 	t.Setenv("WALBRIDGE_TIER", "integration")
 	fixture.Run(t, "go", "test", "-count=1", "-tags=integration", "../daemon")
 }

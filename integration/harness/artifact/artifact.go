@@ -76,8 +76,11 @@ func ScaledDaemon(factor int) (string, error) {
 	return built("the time-scaled daemon", path, "make "+path)
 }
 
-// AgentJar returns the path of the Java agent.
+// AgentJar returns the path of the Java agent: $TEST_AGENT if set, otherwise the output of `make agent`.
 func AgentJar() (string, error) {
+	if path := os.Getenv("TEST_AGENT"); path != "" {
+		return path, nil
+	}
 	return built("the agent", "java-shim/agent/target/walbridge-agent.jar", "make agent")
 }
 
