@@ -18,11 +18,7 @@ import (
 func TestDemo(t *testing.T) {
 	checkout, demo := newCheckout(t), buildDemo(t)
 	dir := filepath.Join(checkout, ".cache", "demo")
-	args := []string{"-work-dir", dir}
-	if !fixture.Soak() {
-		args = append(args, "-phase", "10s")
-	}
-	output, savedPercent := runDemo(t, demo, args...)
+	output, savedPercent := runDemo(t, demo, "-work-dir", dir)
 	assert.GreaterOrEqual(t, savedPercent, 70.0)
 	assert.Contains(t, fixture.ReadFile(t, filepath.Join(dir, "bill.html")), "kgo.RackAwarePartitioning()")
 	assert.NoError(t, xml.Unmarshal([]byte(fixture.ReadFile(t, filepath.Join(dir, "demo.svg"))), new(struct{})))
