@@ -98,8 +98,7 @@ else
 	@$(MAKE) -s build agent
 	@$(HARNESS)/kafka/install
 	@$(if $(call selected,relay),$(HARNESS)/librdkafka/install && $(HARNESS)/frameworks/install && $(HARNESS)/upstream/install)
-	@$(if $(call selected,daemon packaging),tools/need chromium-headless-shell prometheus promtool systemd-analyze)
-	@$(if $(call selected,daemon packaging),tools/need curl dpkg-deb && $(MAKE) -s tools)
+	@$(if $(call selected,daemon packaging),tools/need chromium-headless-shell prometheus promtool systemd-analyze curl dpkg-deb && $(MAKE) -s tools)
 	@$(if $(call selected,packaging),$(MAKE) -s package-tools)
 	@$(if $(call selected,backends packaging),echo $(patsubst %,$(HARNESS)/%/install,versitygw s3mock azurite) | xargs -n 1 -P 3 sh)
 endif
