@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -138,10 +139,12 @@ func TestDiagnoseDenied(t *testing.T) {
 }
 
 func TestClockIsSkippedWithoutResponse(t *testing.T) {
-	server := startExpress(t, s3test.Options{Bucket: "walbridge"})
-	o := options(server)
-	server.Close()
-	require.Contains(t, s3.Diagnose(within(t, 200*time.Millisecond), o, 0), backends.Finding{
-		Verdict: backends.Skipped, Check: "clock", Detail: "not checked: no request to the store has succeeded",
+	synctest.Test(t, func(t *testing.T) {
+		server := startExpress(t, s3test.Options{Bucket: "walbridge"})
+		o := options(server)
+		server.Close()
+		require.Contains(t, s3.Diagnose(t.Context(), o, 0), backends.Finding{
+			Verdict: backends.Skipped, Check: "clock", Detail: "not checked: no request to the store has succeeded",
+		})
 	})
 }
