@@ -79,6 +79,9 @@ func (o *Options) validate() error {
 	if o.Bucket == "" {
 		return errors.New("no bucket")
 	}
+	if m := awsZoneName.FindStringSubmatch(o.Region); m != nil && o.Endpoint == "" {
+		return fmt.Errorf("region %s is an Availability Zone: must be a region, such as %s", o.Region, m[1])
+	}
 	if err := o.checkName(o.Region); err != nil {
 		return err
 	}
@@ -119,6 +122,9 @@ func (o Options) ZoneID() string {
 	name, _ := backends.ParseS3Name(o.Bucket) // An invalid name has no zone.
 	return name.ZoneID
 }
+
+// awsZoneName matches the name of an Availability Zone, and captures its region.
+var awsZoneName = regexp.MustCompile(`^([a-z-]+-\d+)[a-z]$`)
 
 // awsPlace matches a region or zone ID in an AWS host name or ARN.
 var awsPlace = regexp.MustCompile(`[a-z]{2}(-gov)?-[a-z]+-\d+|[a-z]+\d+-([a-z]+\d+-)?az\d+`)

@@ -39,6 +39,7 @@ func TestParseURLRefuses(t *testing.T) {
 		"s3://b-111122223333-us-east-1-an?kms_key=arn:aws:kms:eu-west-1:1:key/k":              "kms_key names eu-west-1",
 		"s3://b.mrap":                    "Multi-Region Access Point",
 		"s3://b?regoin=x":                "regoin: must be one of endpoint, external_id, kms_key",
+		"s3://b?region=us-east-1a":       "must be a region, such as us-east-1",
 		"s3://b?region=":                 "region",
 		"s3://b?region=a&region=b":       "region",
 		"s3://b?endpoint=127.0.0.1:7070": "http://host:port",

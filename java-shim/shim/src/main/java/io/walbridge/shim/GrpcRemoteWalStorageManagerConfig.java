@@ -74,6 +74,9 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
             throw new ConfigException("Unknown settings " + unknown + "; valid settings are "
                     + new TreeSet<>(DEFINITION.names()));
         }
+        if (getDouble(TRACE_SAMPLE).isNaN()) { // Kafka's range check accepts it.
+            throw new ConfigException(TRACE_SAMPLE, Double.NaN, "Value must be between 0 and 1");
+        }
     }
 
     Target target() {

@@ -52,6 +52,7 @@ class GrpcRemoteWalStorageManagerConfigTest {
         "max.message.bytes, 8191",
         "trace.sample, -0.1",
         "trace.sample, 2",
+        "trace.sample, NaN",
         "cluster.id, ''",
         "broker.id, -1",
         "copy.timeout, 5",
