@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +34,8 @@ const (
 	ordersRate        = 20 // records per second
 
 	// warmUp is how long the load runs before anything is measured.
-	warmUp = 8 * time.Second
+	warmUp      = 8 * time.Second
+	phaseLength = 15 * time.Second
 	// lowSaving is the percentage below which the demo prints the status.
 	lowSaving = 80
 )
@@ -52,27 +52,31 @@ type cluster struct {
 	crossAZ   [3]int64
 }
 
-// runDemo runs the demo and returns its summary line.
-func runDemo(ctx context.Context, opts options) (summary string, err error) {
+// runDemo runs the demo on the named store, writes the chart and the report to workDir, and returns its summary line.
+func runDemo(ctx context.Context, workDir, store string) (summary string, err error) {
 	defer showf("")
-	if err := checkPrerequisites(); err != nil {
+	if workDir, err = filepath.Abs(workDir); err != nil {
 		return "", err
 	}
-	dir, unlock, err := lockWorkDir(opts.workDir)
+	if err := os.MkdirAll(workDir, 0o755); err != nil {
+		return "", err
+	}
+	dir, err := os.MkdirTemp(workDir, "")
 	if err != nil {
 		return "", err
 	}
-	defer unlock()
 	c := &cluster{}
 	defer func() {
-		if c.close(); err != nil {
-			err = fmt.Errorf("%w\nthe logs are in %s", err, filepath.Join(dir, "run"))
+		if c.close(); err != nil && ctx.Err() == nil {
+			err = fmt.Errorf("%w\nthe logs are in %s", err, dir)
+		} else {
+			_ = os.RemoveAll(dir)
 		}
 	}()
-	if err := c.start(ctx, dir, opts); err != nil {
+	if err := c.start(ctx, dir, store); err != nil {
 		return "", err
 	}
-	phases, err := c.runPhases(ctx, dir, opts.phase)
+	phases, err := c.runPhases(ctx, filepath.Join(workDir, "bill.html"))
 	if err != nil {
 		return "", err
 	}
@@ -82,35 +86,26 @@ func runDemo(ctx context.Context, opts options) (summary string, err error) {
 		logf("the saving is below %d %%; the machine may be overloaded:\n%s", lowSaving, status)
 		verdict = "low saving (see above)"
 	}
-	for _, path := range []string{filepath.Join(dir, "demo.svg"), cmp.Or(opts.svg, os.DevNull)} {
-		if err := os.WriteFile(path, []byte(drawChart(c.store.name, phases)), 0o644); err != nil {
-			return "", err
-		}
+	chart := filepath.Join(workDir, "demo.svg")
+	if err := os.WriteFile(chart, []byte(drawChart(c.store.name, phases)), 0o644); err != nil {
+		return "", err
 	}
 	if err := c.verify(ctx); err != nil {
 		return "", err
 	}
-	logf("the chart and the report are %s and bill.html next to it", filepath.Join(dir, "demo.svg"))
+	logf("the chart and the report are %s and bill.html next to it", chart)
 	return fmt.Sprintf("%s records=%d cross_az_before=%.2fMB/s cross_az_after=%.2fMB/s saved=%.1f%% lost=0", verdict,
 		c.ackedRecords(), phases[0].sum().rate(0, 3), phases[len(phases)-1].sum().rate(0, 3), savedPercent(phases)), nil
 }
 
-// checkPrerequisites returns an error with the install command if the agent, Kafka or Java is missing.
-func checkPrerequisites() error {
-	_, agent := artifact.AgentJar()
-	_, libs := artifact.KafkaLibs(kafka.Newest)
-	_, java := artifact.Java()
-	return cmp.Or(agent, libs, java)
-}
-
 // start starts the buckets, the daemons, the brokers and the load.
-func (c *cluster) start(ctx context.Context, dir string, opts options) (err error) {
+func (c *cluster) start(ctx context.Context, dir, store string) (err error) {
 	showf("starting three buckets, three daemons and three brokers")
-	if c.store, err = stores[opts.zones](ctx, dir); err != nil {
+	if c.store, err = stores[store](ctx, dir); err != nil {
 		return err
 	}
 	c.bed, err = testbed.Start(ctx, testbed.Config{
-		Dir: filepath.Join(dir, "run"), Latency: latency.Express, Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
+		Dir: dir, Latency: latency.Express, Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
 	})
 	if err != nil {
 		return err
@@ -126,7 +121,7 @@ func (c *cluster) start(ctx context.Context, dir string, opts options) (err erro
 	if c.store.assumption != "" {
 		logf("assumption: %s", c.store.assumption)
 	}
-	if c.orders, err = startJavaProducer(ctx, filepath.Join(dir, "run"), c.bed); err != nil {
+	if c.orders, err = startJavaProducer(ctx, dir, c.bed); err != nil {
 		return err
 	}
 	c.load, err = load.StartSteady(load.SteadyConfig{
@@ -149,14 +144,14 @@ func (c *cluster) walbridge(ctx context.Context, args ...string) *exec.Cmd {
 }
 
 // runPhases prints a table row for each phase. During the first, it measures the bill.
-func (c *cluster) runPhases(ctx context.Context, dir string, length time.Duration) (phases []phase, err error) {
+func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []phase, err error) {
 	const row = "%-24s %8v %10v %8v %16v %16v %16v"
-	report, err := os.Create(filepath.Join(dir, "bill.html"))
+	report, err := os.Create(reportFile)
 	if err != nil {
 		return nil, err
 	}
 	defer report.Close()
-	savings := c.walbridge(ctx, "savings", "--cloud", "aws-us-east-1", "--for", (length - 2*time.Second).String(), "--output", "html")
+	savings := c.walbridge(ctx, "savings", "--cloud", "aws-us-east-1", "--for", (phaseLength - 2*time.Second).String(), "--output", "html")
 	savings.Stdout = report
 	if _, err := c.measure(ctx, phase{name: "warming up"}, 0, warmUp); err != nil {
 		return nil, err
@@ -177,7 +172,7 @@ func (c *cluster) runPhases(ctx context.Context, dir string, length time.Duratio
 	} {
 		p := phase{name: step.name}
 		if err = step.begin(); err == nil {
-			p, err = c.measure(ctx, p, elapsed, length)
+			p, err = c.measure(ctx, p, elapsed, phaseLength)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", step.name, errors.Join(err, c.bed.ExitErr()))

@@ -12,7 +12,6 @@ import (
 	"maps"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -21,57 +20,30 @@ import (
 	"golang.org/x/term"
 )
 
-// options are the command's flags.
-type options struct {
-	workDir string
-	svg     string
-	zones   string
-	phase   time.Duration
-}
-
-func main() { os.Exit(run(os.Args[1:])) }
-
-func run(args []string) int {
-	var opts options
-	flags := flag.NewFlagSet("demo", flag.ContinueOnError)
-	flags.StringVar(&opts.workDir, "work-dir", "", "`directory` for the logs, the chart and the report (default .cache/demo)")
-	flags.StringVar(&opts.svg, "svg", "", "also write the chart to this `file`")
-	flags.DurationVar(&opts.phase, "phase", 15*time.Second, "duration of each of the four phases")
-	flags.StringVar(&opts.zones, "zones", "express", "object `store`: express (simulated S3 Express One Zone), "+
+func main() {
+	dir := flag.String("work-dir", ".cache/demo", "`directory` for the chart, the report and temporary files")
+	zones := flag.String("zones", "express", "object `store`: express (simulated S3 Express One Zone), "+
 		"s3 (versitygw), gcs (simulated GCS Rapid) or azure (Azurite)")
-	if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {
-		return 0
-	} else if err != nil {
-		return fail(err)
+	flag.Parse()
+	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM) // It lives as long as the process.
+	if flag.NArg() > 0 {
+		fail(fmt.Errorf("unexpected argument %q", flag.Arg(0)))
 	}
-	if flags.NArg() > 0 {
-		return fail(fmt.Errorf("unexpected argument %q", flags.Arg(0)))
+	if stores[*zones] == nil {
+		fail(fmt.Errorf("-zones %q: must be one of %v", *zones, slices.Sorted(maps.Keys(stores))))
 	}
-	if opts.phase < 5*time.Second {
-		return fail(fmt.Errorf("-phase %v: must be at least 5s", opts.phase))
-	}
-	if stores[opts.zones] == nil {
-		return fail(fmt.Errorf("-zones %q: must be one of %v", opts.zones, slices.Sorted(maps.Keys(stores))))
-	}
-	if _, err := os.Stat(filepath.Dir(opts.svg)); err != nil {
-		return fail(fmt.Errorf("-svg %s: %w", opts.svg, err))
-	}
-
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	summary, err := runDemo(ctx, opts)
+	summary, err := runDemo(ctx, *dir, *zones)
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("interrupted")
 	}
 	if err != nil {
-		return fail(err)
+		fail(err)
 	}
 	fmt.Println("demo: " + summary)
-	return 0
 }
 
-// fail prints the error's details, then its first line as the summary, and returns the exit status.
-func fail(err error) int {
+// fail prints the error's details, then its first line as the summary, and exits.
+func fail(err error) {
 	reason, details, _ := strings.Cut(err.Error(), "\n")
 	if details != "" {
 		fmt.Println(details)
@@ -80,7 +52,7 @@ func fail(err error) int {
 		}
 	}
 	fmt.Println("demo: failed: " + reason)
-	return 1
+	os.Exit(1)
 }
 
 var started = time.Now()
