@@ -32,7 +32,7 @@ func TestPackagedDaemon(t *testing.T) {
 	root := unpackDeb(t)
 	t.Setenv("TEST_DAEMON", root+"/usr/bin/walbridge")
 	t.Setenv("TEST_AGENT", root+"/usr/share/walbridge/walbridge-agent.jar") // doctor compares their versions.
-	t.Setenv("WALBRIDGE_TIER", "integration")
+	t.Setenv("WALBRIDGE_TIER", "")
 	fixture.Run(t, "go", "test", "-count=1", "-tags=integration", "../daemon")
 }
 

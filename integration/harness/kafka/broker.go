@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -132,7 +131,7 @@ func (b *Broker) Format(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	classPath, err := b.classPath()
+	classPath, err := b.classPathOptions(true)
 	if err != nil {
 		return err
 	}
@@ -141,11 +140,11 @@ func (b *Broker) Format(ctx context.Context) error {
 		Path: b.cluster.cfg.Java,
 		// This JVM runs for a second, so the optimizing compiler is not worth it.
 		Args: []string{"-Xmx128m", "-XX:TieredStopAtLevel=1", logging,
-			"-cp", classPath, "kafka.tools.StorageTool", "format", "--cluster-id", b.cluster.ID,
+			"kafka.tools.StorageTool", "format", "--cluster-id", b.cluster.ID,
 			"--release-version", b.cluster.release(), "--config", b.propertiesFile(), "--ignore-formatted"},
 		Log: b.LogFile(),
 	}
-	spec.Args = slices.Concat(b.classArchiveOptions(), spec.Args, b.cluster.cfg.Format)
+	spec.Args = slices.Concat(classPath, spec.Args, b.cluster.cfg.Format)
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	return process.Run(ctx, spec)
@@ -156,7 +155,7 @@ func (b *Broker) Launch() error {
 	if err := b.writeProperties(); err != nil {
 		return err
 	}
-	classPath, err := b.classPath()
+	classPath, err := b.classPathOptions(false)
 	if err != nil {
 		return err
 	}
@@ -166,8 +165,7 @@ func (b *Broker) Launch() error {
 	}
 	args := []string{"-Xmx" + b.cluster.cfg.Heap, "-Xms" + b.cluster.cfg.Heap, "-XX:+ExitOnOutOfMemoryError",
 		"-Djava.awt.headless=true", logging}
-	args = slices.Concat(args, b.classArchiveOptions(), b.cluster.cfg.Options, b.Options)
-	args = append(args, "-cp", classPath, "kafka.Kafka", b.propertiesFile())
+	args = slices.Concat(args, b.cluster.cfg.Options, b.Options, classPath, []string{"kafka.Kafka", b.propertiesFile()})
 	p, err := process.Start(process.Spec{
 		Name: fmt.Sprintf("broker %d", b.ID), Path: b.cluster.cfg.Java, Args: args, Log: b.LogFile(), Enter: b.network.Enter,
 	})
@@ -176,15 +174,6 @@ func (b *Broker) Launch() error {
 	}
 	b.process = p
 	return nil
-}
-
-// classPath is the libs of the distribution, as in Kafka's scripts, plus Config.ClassPath.
-func (b *Broker) classPath() (string, error) {
-	libs, err := b.libs()
-	if err != nil {
-		return "", err
-	}
-	return strings.Join(append([]string{filepath.Join(libs, "*")}, b.cluster.cfg.ClassPath...), ":"), nil
 }
 
 func (b *Broker) libs() (string, error) {

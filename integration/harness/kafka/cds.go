@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,39 +14,52 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
+// ClassArchive is a class data sharing (CDS) archive of one Kafka version and the agent, for the default JDK. It halves
+// the CPU time of starting a broker.
+type ClassArchive struct{ libs, agentJar, path string }
+
 var classArchiveMu sync.Mutex
 
-// ClassArchive returns a class data sharing (CDS) archive of the newest Kafka for the default JDK. It halves the CPU
-// time of formatting and starting a broker. The first call builds and caches it, which takes about 20 s.
-func ClassArchive(ctx context.Context) (path string, err error) {
+// LoadClassArchive returns the archive of a Kafka version. Building it takes about 30 s after each change of the agent.
+func LoadClassArchive(ctx context.Context, version string) (a ClassArchive, err error) {
 	classArchiveMu.Lock()
 	defer classArchiveMu.Unlock()
-	libs, err := artifact.KafkaLibs(Newest)
+	if a.libs, err = artifact.KafkaLibs(version); err != nil {
+		return a, err
+	}
+	if a.agentJar, err = artifact.AgentJar(); err != nil {
+		return a, err
+	}
+	jar, err := os.Stat(a.agentJar)
 	if err != nil {
-		return "", err
+		return a, err
 	}
-	// The JVM ignores an archive that was built by another JDK or for another class path.
-	path = filepath.Join(filepath.Dir(libs), fmt.Sprintf("classes-%08x.jsa", crc32.ChecksumIEEE([]byte(libs))))
-	if _, statErr := os.Stat(path); statErr == nil {
-		return path, nil
+	// The JVM ignores an archive that was built for another class path, or before a jar was modified.
+	key := crc32.ChecksumIEEE(fmt.Append(nil, a.libs, a.agentJar, jar.ModTime().Unix()))
+	a.path = filepath.Join(filepath.Dir(a.libs), "cds", fmt.Sprintf("%08x.jsa", key))
+	if _, statErr := os.Stat(a.path); statErr == nil {
+		return a, nil
 	}
-	if err := buildClassArchive(ctx, libs, path); err != nil {
-		return "", fmt.Errorf("build %s: %w", path, err)
+	if err := a.build(ctx, version); err != nil {
+		return a, fmt.Errorf("build %s: %w", a.path, err)
 	}
-	return path, nil
+	return a, nil
 }
 
-// buildClassArchive archives the classes that a stock broker loads during startup and shutdown.
-func buildClassArchive(ctx context.Context, libs, path string) error {
+// build archives the classes that a broker loads during startup and shutdown, and deletes the previous archive.
+func (a ClassArchive) build(ctx context.Context, version string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	dir, err := os.MkdirTemp(filepath.Dir(path), ".cds")
-	if err != nil {
+	if err := os.RemoveAll(filepath.Dir(a.path)); err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	dir := a.path + ".tmp"
 	list, archive := filepath.Join(dir, "classes.lst"), filepath.Join(dir, "classes.jsa")
-	c, err := New(ctx, Config{Dir: dir, Options: []string{"-XX:TieredStopAtLevel=1", "-XX:DumpLoadedClassList=" + list}})
+	c, err := New(ctx, Config{
+		Dir: dir, Version: version, ClassPath: []string{a.agentJar},
+		Options:    []string{"-XX:TieredStopAtLevel=1", "-XX:DumpLoadedClassList=" + list, "-javaagent:" + a.agentJar},
+		Properties: map[string]string{"walbridge.relay.enable": "true", "remote.log.wal.storage.system.enable": "true"},
+	})
 	if err != nil {
 		return err
 	}
@@ -58,17 +72,28 @@ func buildClassArchive(ctx context.Context, libs, path string) error {
 	}
 	dump := process.Spec{Name: "CDS dump", Path: c.cfg.Java, Log: filepath.Join(dir, "dump.log"), Args: []string{
 		"-Xshare:dump", "-Xmx" + c.cfg.Heap, "-XX:SharedClassListFile=" + list, "-XX:SharedArchiveFile=" + archive,
-		"-cp", filepath.Join(libs, "*"),
+		"-cp", a.libs + "/*:" + a.agentJar,
 	}}
 	if err := process.Run(ctx, dump); err != nil {
 		return err
 	}
-	return os.Rename(archive, path)
+	return os.Rename(archive, a.path)
 }
 
-func (b *Broker) classArchiveOptions() []string {
-	if cfg := b.cluster.cfg; cfg.ClassArchive != "" && b.Version == Newest && cfg.Libs == "" {
-		return []string{"-XX:SharedArchiveFile=" + cfg.ClassArchive}
+// classPathOptions returns the JVM options for the class path: the libs of the distribution, as in Kafka's scripts, plus
+// Config.ClassPath. The class archive needs the agent on the class path, so only a broker that loads the agent uses it.
+func (b *Broker) classPathOptions(isTool bool) ([]string, error) {
+	libs, err := b.libs()
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	cfg, classPath := b.cluster.cfg, libs+"/*"
+	var options []string
+	if a := cfg.ClassArchive; a.libs == libs && (isTool || slices.Contains(slices.Concat(cfg.Options, b.Options), "-javaagent:"+a.agentJar)) {
+		options, classPath = []string{"-XX:SharedArchiveFile=" + a.path}, classPath+":"+a.agentJar
+	}
+	for _, entry := range cfg.ClassPath {
+		classPath += ":" + entry
+	}
+	return append(options, "-cp", classPath), nil
 }

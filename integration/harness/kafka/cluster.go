@@ -29,8 +29,8 @@ type Config struct {
 	Libs string
 	// Java is the java command. Default: the one in PATH.
 	Java string
-	// ClassArchive, if set to the result of [ClassArchive], speeds up brokers of the newest version.
-	ClassArchive string
+	// ClassArchive, if set, speeds up the brokers of its version.
+	ClassArchive ClassArchive
 	// Brokers is the number of brokers; their ids are 1, 2, …. Default 1. The first three are also controllers, or only
 	// the last one if there are fewer than three.
 	Brokers int
