@@ -153,6 +153,7 @@ func TestFailoverOfExpiredAndDeselectedTopics(t *testing.T) {
 
 	require.NoError(t, c.CreateTopicOn(ctx, expired, map[string]string{"retention.ms": "1000"}, []int32{1}))
 	produceAt(t, client, expired, 0, 100)
+	t.Parallel() // The objects expire after two minutes, during which the other tests can run.
 	require.NoError(t, await.Until(ctx, 4*time.Minute, "GC has deleted the expired records", func(context.Context) error {
 		time.Sleep(2 * time.Second)
 		err := fixture.Walbridge(t, "gc", "--target", first.Daemon.Target()).Run()
