@@ -42,7 +42,7 @@ unexport RUN
 # $(call validate,VARIABLE,VALUES) stops make unless the variable is empty or has one of the values.
 validate = $(if $(filter-out $(2),$($(1)))$(word 2,$($(1))),$(error $(1)=$($(1)): must be one of $(2)))
 $(call validate,KAFKA,$(KAFKAS) mixed)
-$(call validate,SUITE,$(SUITES) smoke)
+$(call validate,SUITE,$(SUITES) smoke unit)
 $(call validate,ZONES,express s3 gcs azure)
 $(if $(shell grep -xE '[1-9][0-9]*' <<<'$(MINUTES)'),,$(error MINUTES=$(MINUTES): must be a positive integer))
 
@@ -54,6 +54,8 @@ SUITE ?= $(if $(PLATFORM_TEST),packaging)
 selected = $(filter $(1),$(or $(SUITE),$(SUITES)))
 packages-backends := ./backends/...
 packages-relay    := ./$(HARNESS)/netns ./integration/relay
+# Every package that is in no other suite, for the soak tier.
+packages-unit      = $(shell go list -tags integration,soak ./... | grep -vE '/walbridge/(backends(/|$$)|integration/($(subst $() ,|,$(SUITES)))$$)')
 PACKAGES = $(foreach suite,$(or $(SUITE),$(SUITES)),$(or $(packages-$(suite)),./integration/$(suite)))
 
 help: ## list the targets
@@ -70,7 +72,7 @@ demo: ## show and cut the cross-AZ traffic of three stock brokers [ZONES=s3|gcs|
 	@$(if $(filter s3,$(ZONES)),tools/stage versitygw $(HARNESS)/versitygw/install)
 	@$(if $(filter azure,$(ZONES)),tools/stage azurite $(HARNESS)/azurite/install)
 	@go build -o bin/demo ./integration/demo
-	@bin/demo $(if $(ZONES),-zones $(ZONES)) $(DEMO)
+	@bin/demo $(if $(ZONES),-zones $(ZONES))
 
 test: ## run the Go and Java unit tests, and a smoke test on three brokers [RUN=regex: only these Go unit tests]
 	@tools/need go gcc java javac mvn
@@ -103,6 +105,7 @@ else
 	@$(if $(call selected,backends packaging),echo $(patsubst %,$(HARNESS)/%/install,versitygw s3mock azurite) | xargs -n 1 -P 3 sh)
 endif
 
+test-integration: export WALBRIDGE_TIER := integration
 test-integration: ## run the suites with real brokers and S3 and Azure servers [SUITE=relay] [RUN=regex] [KAFKA=4.0.2]
 	@tools/stage setup $(MAKE) suite-deps
 ifeq ($(WALBRIDGE_RUN),)
@@ -113,10 +116,10 @@ endif
 	@tools/stage integration tools/gotest integration -tags integration -p 1 -timeout 50m $(PACKAGES)
 
 test-soak: export WALBRIDGE_TIER := soak
-test-soak: $(if $(call selected,backends),$(BIN)/fake-gcs-server) ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [RUN=regex] [MINUTES=60] [SEED=1]
+test-soak: $(if $(call selected,backends),$(BIN)/fake-gcs-server) ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [SUITE=unit] [RUN=regex] [MINUTES=60] [SEED=1]
 	@tools/stage setup $(MAKE) suite-deps $(if $(call selected,relay),bin/walbridge-x40)
 	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout $$((240 + 3 * $(MINUTES)))m $(if $(SUITE),$(PACKAGES),./...)
-ifeq ($(WALBRIDGE_RUN)$(SUITE),)
+ifeq ($(WALBRIDGE_RUN)$(filter-out unit,$(SUITE)),)
 	@tools/stage race tools/race tools/gotest race -race -timeout 2h ./...
 	@tools/stage java tools/mvn -ntp -Pintegration verify
 	@tools/stage fuzz $(MAKE) fuzz

@@ -9,8 +9,21 @@ jobs:
     timeout-minutes: 360
     strategy:
       fail-fast: false
-      matrix: {arguments: [vuln, test-soak, test-integration KAFKA=4.0.2, test-integration SUITE=relay KAFKA=3.9.2,
-        test-integration SUITE=relay KAFKA=mixed]}
+      matrix:
+        arguments:
+          - vuln
+          - test-integration KAFKA=4.0.2
+          - test-integration SUITE=relay KAFKA=3.9.2
+          - test-integration SUITE=relay KAFKA=mixed
+          # The whole soak tier would exceed the time limit of a job.
+          - test-soak SUITE=unit
+          - test-soak SUITE=relay
+          - test-soak SUITE=upload
+          - test-soak SUITE=recovery
+          - test-soak SUITE=daemon
+          - test-soak SUITE=compat
+          - test-soak SUITE=packaging
+          - test-soak SUITE=backends
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
