@@ -43,7 +43,7 @@ unexport RUN
 validate = $(if $(filter-out $(2),$($(1)))$(word 2,$($(1))),$(error $(1)=$($(1)): must be one of $(2)))
 $(call validate,KAFKA,$(KAFKAS) mixed)
 $(call validate,SUITE,$(SUITES) smoke unit)
-$(call validate,ZONES,express s3 gcs azure)
+$(call validate,ZONES,express s3 gcs)
 $(if $(shell grep -xE '[1-9][0-9]*' <<<'$(MINUTES)'),,$(error MINUTES=$(MINUTES): must be a positive integer))
 
 # These tests of the packaging suite install their own platform, and need none of the suite's other servers and tools.
@@ -64,13 +64,12 @@ help: ## list the targets
 	@echo "SUITE: $(SUITES) smoke"
 	@echo "KAFKA: $(KAFKAS) mixed"
 
-demo: ## show and cut the cross-AZ traffic of three stock brokers [ZONES=s3|gcs|azure]
+demo: ## show and cut the cross-AZ traffic of three stock brokers [ZONES=s3|gcs]
 	@tools/need go java javac mvn
 	@tools/stage build $(MAKE) build
 	@tools/stage agent $(MAKE) agent
 	@tools/stage kafka $(HARNESS)/kafka/install $(lastword $(KAFKAS))
 	@$(if $(filter s3,$(ZONES)),tools/stage versitygw $(HARNESS)/versitygw/install)
-	@$(if $(filter azure,$(ZONES)),tools/stage azurite $(HARNESS)/azurite/install)
 	@go build -o bin/demo ./integration/demo
 	@bin/demo $(if $(ZONES),-zones $(ZONES))
 

@@ -17,6 +17,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
@@ -101,6 +102,7 @@ func runDemo(ctx context.Context, workDir, store string) (summary string, err er
 // start starts the buckets, the daemons, the brokers and the load.
 func (c *cluster) start(ctx context.Context, dir, store string) (err error) {
 	showf("starting three buckets, three daemons and three brokers")
+	process.RaisePriority() // Otherwise the brokers would have a higher priority than the store's server.
 	if c.store, err = stores[store](ctx, dir); err != nil {
 		return err
 	}

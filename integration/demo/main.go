@@ -23,7 +23,7 @@ import (
 func main() {
 	dir := flag.String("work-dir", ".cache/demo", "`directory` for the chart, the report and temporary files")
 	zones := flag.String("zones", "express", "object `store`: express (simulated S3 Express One Zone), "+
-		"s3 (versitygw), gcs (simulated GCS Rapid) or azure (Azurite)")
+		"s3 (versitygw) or gcs (simulated GCS Rapid)")
 	flag.Parse()
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM) // It lives as long as the process.
 	if flag.NArg() > 0 {

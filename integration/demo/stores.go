@@ -5,15 +5,11 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/harness/azurite"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/integration/harness/versitygw"
 )
@@ -24,7 +20,7 @@ var zones = []string{"zone-a", "zone-b", "zone-c"}
 // store is an object store with one bucket per zone.
 type store struct {
 	name string
-	// assumption describes the simulated latency or prices, if any.
+	// assumption describes the simulated latency, if any.
 	assumption string
 	// urls maps zones to bucket URLs, and env holds the daemons' credentials. Both are nil for the testbed's buckets.
 	urls map[string]string
@@ -38,7 +34,6 @@ type store struct {
 
 // stores maps each value of -zones to a function that starts the store, with its files in dir.
 var stores = map[string]func(ctx context.Context, dir string) (*store, error){
-	"azure":   startAzure,
 	"express": startExpress,
 	"gcs":     startGCS,
 	"s3":      startS3,
@@ -100,33 +95,5 @@ func startGCS(context.Context, string) (*store, error) {
 		lose:       func(z *testbed.Zone) error { server.Lose(z.Name); return nil },
 		close:      server.Stop,
 		relay:      map[string]string{"latency_target": "100ms"}, // At half of AWS's cross-AZ price, 25 ms would need 7.5 MB/s per broker.
-	}, nil
-}
-
-// startAzure starts Azurite, Microsoft's Azure Storage emulator.
-func startAzure(ctx context.Context, dir string) (*store, error) {
-	prices := filepath.Join(dir, "prices.yaml")
-	if err := os.WriteFile(prices, []byte("cross_az_gb: 0.02\n"), 0o644); err != nil {
-		return nil, err
-	}
-	account := func(zone string) string { return strings.ReplaceAll(zone, "-", "") }
-	var accounts []string
-	for _, zone := range zones {
-		accounts = append(accounts, account(zone))
-	}
-	server, err := azurite.Start(ctx, dir, accounts...)
-	if err != nil {
-		return nil, err
-	}
-	urls := map[string]string{}
-	for _, zone := range zones {
-		urls[zone] = server.BucketURL(account(zone), "")
-	}
-	return &store{
-		name: "Azurite " + azurite.Version + " (Azure Storage emulator)", urls: urls, env: azurite.Environment(),
-		assumption: "cross-AZ traffic costs $0.02 per GB (relay.prices); at Azure's $0, no bucket is used",
-		relay:      map[string]string{"prices": strconv.Quote(prices)},
-		lose:       func(z *testbed.Zone) error { server.Blackhole(account(z.Name)); return nil },
-		close:      server.Close,
 	}, nil
 }
