@@ -12,7 +12,10 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -46,6 +49,7 @@ func TestHostileClients(t *testing.T) {
 	// No attack uses the relay's buffers, but garbage may fill their share of the memory limit.
 	d := startDaemon(t, "relay: {buffer_size: 16MiB}\n")
 	uploadP99(t, d, 25) // warm-up
+	sockets := countSockets(d)
 	for _, tc := range []struct {
 		name string
 		run  attack
@@ -64,6 +68,10 @@ func TestHostileClients(t *testing.T) {
 			p99UnderAttack := func(uploads int) time.Duration {
 				ctx, cancel := context.WithCancel(t.Context())
 				var attacker sync.WaitGroup
+				// Leftover connections would count towards this user's limit, and block the next attack.
+				defer fixture.Eventually(t, "the attack's connections are closed", func(context.Context) error {
+					return fixture.ErrorUnless(countSockets(d) <= sockets, "more than %d sockets are open", sockets)
+				})
 				defer attacker.Wait()
 				defer cancel()
 				attacker.Go(func() { tc.run(ctx, t, d) })
@@ -85,6 +93,17 @@ func TestHostileClients(t *testing.T) {
 			require.LessOrEqual(t, peak, int64(512<<20), "peak RSS")
 		})
 	}
+}
+
+// countSockets returns the number of the daemon's open sockets.
+func countSockets(d *daemon.Daemon) (n int) {
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", d.PID()))
+	for _, file := range files {
+		if target, _ := os.Readlink(file); strings.HasPrefix(target, "socket:") {
+			n++
+		}
+	}
+	return n
 }
 
 // uploadP99 sends n uploads at 6.5 MB/s, all of which must succeed, and returns their p99 latency.
@@ -113,8 +132,7 @@ func percentile(samples []time.Duration, p int) time.Duration {
 }
 
 func sendOversizedMessages(ctx context.Context, _ *testing.T, d *daemon.Daemon) {
-	client := newHTTP2Client(d)
-	defer client.CloseIdleConnections()
+	client := newHTTP2Client(ctx, d)
 	for sleep(ctx, attackInterval) {
 		postMessage(ctx, client, math.MaxUint32, zeroReader{})
 	}
@@ -127,8 +145,7 @@ func sendIncompleteMessages(ctx context.Context, _ *testing.T, d *daemon.Daemon)
 	context.AfterFunc(ctx, func() { writer.CloseWithError(ctx.Err()) })
 	var group sync.WaitGroup
 	for range attackConnections {
-		client := newHTTP2Client(d)
-		defer client.CloseIdleConnections()
+		client := newHTTP2Client(ctx, d)
 		for range streamsPerConnection {
 			group.Go(func() {
 				for ; ctx.Err() == nil; sleep(ctx, time.Second) {
@@ -196,7 +213,9 @@ func cancelUploads(ctx context.Context, t *testing.T, d *daemon.Daemon) {
 }
 
 func leaveFetchesUnread(ctx context.Context, t *testing.T, d *daemon.Daemon) {
-	stored, err := newUpload(3<<20).Do(t.Context(), dial(t.Context(), t, d))
+	connected, disconnect := context.WithCancel(t.Context()) // Canceling ctx must not fail the upload.
+	defer disconnect()
+	stored, err := newUpload(3<<20).Do(t.Context(), dial(connected, t, d))
 	if !assert.NoError(t, err) {
 		return
 	}
@@ -232,7 +251,9 @@ func sendRandomBytes(ctx context.Context, t *testing.T, d *daemon.Daemon) {
 
 // sendInvalidFields sends negative, overflowing and out-of-range values, all of which the daemon must reject.
 func sendInvalidFields(ctx context.Context, t *testing.T, d *daemon.Daemon) {
-	client := dial(t.Context(), t, d)
+	connected, disconnect := context.WithCancel(t.Context()) // Canceling ctx must not fail a request.
+	defer disconnect()
+	client := dial(connected, t, d)
 	assertRejected := func(request any, err error) {
 		rejected := []codes.Code{codes.InvalidArgument, codes.FailedPrecondition, codes.ResourceExhausted}
 		assert.Contains(t, rejected, status.Code(err), "%v: %v", request, err)
@@ -275,9 +296,15 @@ func dial(ctx context.Context, t *testing.T, d *daemon.Daemon) walbridgev1.WalSe
 	return walbridgev1.NewWalServiceClient(conn)
 }
 
-// newHTTP2Client returns a client that can violate gRPC's message framing.
-func newHTTP2Client(d *daemon.Daemon) *http.Client {
-	transport := unixTransport(d.Socket())
+// newHTTP2Client returns a client that can violate gRPC's message framing. Its connections are closed when ctx is canceled.
+func newHTTP2Client(ctx context.Context, d *daemon.Daemon) *http.Client {
+	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+		conn, err := net.Dial("unix", d.Socket())
+		if err == nil {
+			context.AfterFunc(ctx, func() { _ = conn.Close() })
+		}
+		return conn, err
+	}}
 	transport.Protocols = new(http.Protocols)
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	return &http.Client{Transport: transport}
