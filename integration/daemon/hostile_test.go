@@ -12,10 +12,7 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -49,7 +46,7 @@ func TestHostileClients(t *testing.T) {
 	// No attack uses the relay's buffers, but garbage may fill their share of the memory limit.
 	d := startDaemon(t, "relay: {buffer_size: 16MiB}\n")
 	uploadP99(t, d, 25) // warm-up
-	sockets := countSockets(d)
+	sockets := len(process.Sockets(d.PID()))
 	for _, tc := range []struct {
 		name string
 		run  attack
@@ -70,7 +67,7 @@ func TestHostileClients(t *testing.T) {
 				var attacker sync.WaitGroup
 				// Leftover connections would count towards this user's limit, and block the next attack.
 				defer fixture.Eventually(t, "the attack's connections are closed", func(context.Context) error {
-					return fixture.ErrorUnless(countSockets(d) <= sockets, "more than %d sockets are open", sockets)
+					return fixture.ErrorUnless(len(process.Sockets(d.PID())) <= sockets, "more than %d sockets are open", sockets)
 				})
 				defer attacker.Wait()
 				defer cancel()
@@ -93,17 +90,6 @@ func TestHostileClients(t *testing.T) {
 			require.LessOrEqual(t, peak, int64(512<<20), "peak RSS")
 		})
 	}
-}
-
-// countSockets returns the number of the daemon's open sockets.
-func countSockets(d *daemon.Daemon) (n int) {
-	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", d.PID()))
-	for _, file := range files {
-		if target, _ := os.Readlink(file); strings.HasPrefix(target, "socket:") {
-			n++
-		}
-	}
-	return n
 }
 
 // uploadP99 sends n uploads at 6.5 MB/s, all of which must succeed, and returns their p99 latency.

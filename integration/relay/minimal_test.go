@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +17,7 @@ import (
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/integration/harness/testca"
 )
@@ -49,7 +50,7 @@ func TestMinimalConfig(t *testing.T) {
 		t.Helper()
 		c.awaitStored(t, phase)
 		for _, z := range c.Zones {
-			require.Empty(t, listeningPorts(t, z.Daemon.PID()))
+			require.Empty(t, listeningPorts(z.Daemon.PID()))
 			fixture.Eventually(t, z.Name+" is healthy "+phase, func(ctx context.Context) error {
 				s, err := z.Status(ctx)
 				if err != nil || !s.GetHealthy() {
@@ -75,19 +76,13 @@ func TestMinimalConfig(t *testing.T) {
 }
 
 // listeningPorts returns the local addresses, as in /proc/net/tcp, on which a process listens.
-func listeningPorts(t *testing.T, pid int) (addresses []string) {
-	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
-	require.NoError(t, err)
-	open := map[string]bool{}
-	for _, file := range files {
-		target, _ := os.Readlink(file) // It may have been closed.
-		open[target] = true
-	}
+func listeningPorts(pid int) (addresses []string) {
+	open := process.Sockets(pid)
 	for _, table := range []string{"tcp", "tcp6"} {
 		sockets, _ := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", pid, table)) // IPv6 may be disabled.
 		for line := range strings.Lines(string(sockets)) {
 			const listen = "0A"
-			if f := strings.Fields(line); f[3] == listen && open["socket:["+f[9]+"]"] {
+			if f := strings.Fields(line); f[3] == listen && slices.Contains(open, f[9]) {
 				addresses = append(addresses, f[1])
 			}
 		}
