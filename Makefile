@@ -61,7 +61,7 @@ PACKAGES = $(foreach suite,$(or $(SUITE),$(SUITES)),$(or $(packages-$(suite)),./
 help: ## list the targets
 	@echo "make <target>:"
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1 \2/p' Makefile | awk '{n = $$1; $$1 = ""; printf "  %-18s%s\n", n, $$0}'
-	@echo "SUITE: $(SUITES) smoke"
+	@echo "SUITE: $(SUITES) smoke unit"
 	@echo "KAFKA: $(KAFKAS) mixed"
 
 demo: ## show and cut the cross-AZ traffic of three stock brokers [ZONES=s3|gcs]

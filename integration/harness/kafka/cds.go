@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
-// ClassArchive is a class data sharing (CDS) archive of one Kafka version and the agent, for the default JDK. It halves
+// ClassArchive is a class data sharing (CDS) archive of one Kafka version and the agent, for the default JDK. It reduces
 // the CPU time of starting a broker.
 type ClassArchive struct{ libs, agentJar, path string }
 
@@ -54,6 +54,7 @@ func (a ClassArchive) build(ctx context.Context, version string) error {
 		return err
 	}
 	dir := a.path + ".tmp"
+	defer os.RemoveAll(dir)
 	list, archive := filepath.Join(dir, "classes.lst"), filepath.Join(dir, "classes.jsa")
 	c, err := New(ctx, Config{
 		Dir: dir, Version: version, ClassPath: []string{a.agentJar},
