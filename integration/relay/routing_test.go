@@ -94,8 +94,12 @@ func (c cluster) testAutomaticRouting(t *testing.T) {
 
 	start := time.Now()
 	c.produceAcksAll(t, "bulk")
-	awaitRoute(t, leader, "bulk", false, "acks=all")
-	fixture.WallClockBound(t, "switch to direct fetches for an acks=all producer", time.Since(start), 5*time.Second)
+	fixture.Eventually(t, "the partition is direct", func(context.Context) error {
+		route := findRoute(relayStatus(t, leader), "bulk")
+		return fixture.ErrorUnless(route.GetDirectPartitions() == 1, "route: %v", route)
+	})
+	fixture.WallClockBound(t, "route change for an acks=all producer", time.Since(start), 5*time.Second)
+	awaitRoute(t, leader, "bulk", false, "acks=all") // The status counts a fetcher for 2.5 s after its last relayed fetch.
 	assert.Len(t, relayStatus(t, leader).GetTopics(), 1, "direct topics must bypass the daemon")
 }
 
