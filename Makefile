@@ -116,7 +116,7 @@ endif
 
 test-soak: export WALBRIDGE_TIER := soak
 test-soak: $(if $(call selected,backends),$(BIN)/fake-gcs-server) ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [SUITE=unit] [RUN=regex] [MINUTES=60] [SEED=1]
-	@tools/stage setup $(MAKE) suite-deps $(if $(call selected,relay),bin/walbridge-x40)
+	@tools/stage setup $(MAKE) suite-deps $(if $(call selected,relay),bin/walbridge-x5 bin/walbridge-x40)
 	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout $$((240 + 3 * $(MINUTES)))m $(if $(SUITE),$(PACKAGES),./...)
 ifeq ($(WALBRIDGE_RUN)$(filter-out unit,$(SUITE)),)
 	@tools/stage race tools/race tools/gotest race -race -timeout 2h ./...

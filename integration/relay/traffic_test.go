@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
@@ -32,6 +33,8 @@ func TestCrossAZTraffic(t *testing.T) {
 	}
 	if fixture.Soak() {
 		t.Setenv("TMPDIR", testbed.TmpfsDir()) // Keeps disk write-back out of the latencies.
+		// Fetching 1,000 partitions saturates two cores, and bucket requests would time out.
+		cfg.TimeScale, cfg.Latency = 5, latency.Express.Scaled(5)
 	}
 	c := startCluster(t, cfg)
 	workloads := map[workload]int{} // values are record sizes in bytes
@@ -45,9 +48,9 @@ func TestCrossAZTraffic(t *testing.T) {
 	}
 
 	type measurement struct {
-		isRelayed         bool
-		crossAZ, produced float64
-		latencies         map[string][]time.Duration
+		isRelayed                 bool
+		crossAZ, inline, produced float64
+		latencies                 map[string][]time.Duration
 	}
 	direct, relayed := &measurement{}, &measurement{isRelayed: true}
 	order := []*measurement{relayed, direct}
@@ -56,25 +59,34 @@ func TestCrossAZTraffic(t *testing.T) {
 		require.NoError(t, c.Relay(t.Context(), m.isRelayed))
 		time.Sleep(byTier(2*time.Second, 40*time.Second)) // JVM warm-up.
 	}
-	// snapshot reads the counter while no record is in flight, so that the intervals contain whole records.
-	snapshot := func() (time.Time, int64) {
+	// snapshot reads the counters while no record is in flight, so that the intervals contain whole records.
+	snapshot := func() (now time.Time, crossAZ int64, inline uint64) {
 		for w := range workloads {
 			defer w.Pause()()
 		}
 		for w := range workloads {
 			w.awaitHighWatermark(t)
 		}
-		return time.Now(), c.CrossAZBytes()
+		now, crossAZ = time.Now(), c.CrossAZBytes()
+		for _, z := range c.Zones {
+			for _, peer := range relayStatus(t, z).GetPeers() {
+				for _, n := range peer.GetInlineBytes() {
+					inline += n
+				}
+			}
+		}
+		return now, crossAZ, inline
 	}
 	for range rounds {
 		slices.Reverse(order) // Alternate the order so that drift affects both modes equally.
 		for _, m := range order {
 			require.NoError(t, c.Relay(t.Context(), m.isRelayed))
 			time.Sleep(2 * time.Second) // Wait for the new fetch sessions.
-			start, before := snapshot()
+			start, before, inlineBefore := snapshot()
 			time.Sleep(interval)
-			end, after := snapshot()
+			end, after, inlineAfter := snapshot()
 			m.crossAZ += float64(after - before)
+			m.inline += float64(inlineAfter - inlineBefore)
 			for w, size := range workloads {
 				acks := slices.DeleteFunc(w.Acks(start), func(ack load.Ack) bool { return ack.At.After(end) })
 				require.NotEmpty(t, acks, "acknowledgements of %s", w.topic)
@@ -91,7 +103,8 @@ func TestCrossAZTraffic(t *testing.T) {
 	c.checkReplication(t)
 
 	for _, m := range order {
-		t.Logf("relayed=%t: %.3f cross-AZ bytes per produced byte", m.isRelayed, m.crossAZ/m.produced)
+		t.Logf("relayed=%t: %.3f cross-AZ bytes per produced byte, of which %.3f are inline records",
+			m.isRelayed, m.crossAZ/m.produced, m.inline/m.produced)
 		for topic, l := range m.latencies {
 			slices.Sort(l)
 			t.Logf("relayed=%t: %s latency p50 %v, p99 %v", m.isRelayed, topic, l[len(l)/2], l[len(l)*99/100])
