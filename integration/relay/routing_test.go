@@ -99,7 +99,9 @@ func (c cluster) testAutomaticRouting(t *testing.T) {
 		return fixture.ErrorUnless(route.GetDirectPartitions() == 1, "route: %v", route)
 	})
 	fixture.WallClockBound(t, "route change for an acks=all producer", time.Since(start), 5*time.Second)
-	awaitRoute(t, leader, "bulk", false, "acks=all") // The status counts a fetcher for 2.5 s after its last relayed fetch.
+	awaitRoute(t, leader, "bulk", false, "acks=all")
+	const statusDelay = 2500 * time.Millisecond // The status counts a fetcher this long after its last relayed fetch.
+	fixture.WallClockBound(t, "switch to direct fetches", time.Since(start)-statusDelay, 5*time.Second)
 	assert.Len(t, relayStatus(t, leader).GetTopics(), 1, "direct topics must bypass the daemon")
 }
 

@@ -33,7 +33,7 @@ func TestCrossAZTraffic(t *testing.T) {
 	}
 	if fixture.Soak() {
 		t.Setenv("TMPDIR", testbed.TmpfsDir()) // Keeps disk write-back out of the latencies.
-		// Fetching 1,000 partitions saturates two cores, and bucket requests would time out.
+		// Fetching 1,000 partitions saturates two cores, and bucket requests would time out. The scale models 7.5 MB/s.
 		cfg.TimeScale, cfg.Latency = 5, latency.Express.Scaled(5)
 	}
 	c := startCluster(t, cfg)
