@@ -1,6 +1,6 @@
 version: "2"
 run:
-  build-tags: [integration, soak, testbench]
+  build-tags: [integration, release, nightly, testbench]
 formatters:
   enable: [gofmt]
 issues:
