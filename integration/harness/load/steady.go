@@ -323,6 +323,21 @@ func (s *Steady) AwaitAcks(ctx context.Context, n int) error {
 	})
 }
 
+// AwaitProgress is like AwaitAcks, but then also waits for the records in flight, so that no producer is stalled.
+func (s *Steady) AwaitProgress(ctx context.Context, n int) error {
+	if err := s.AwaitAcks(ctx, n); err != nil {
+		return err
+	}
+	reached := time.Now()
+	return await.Until(ctx, 2*time.Minute, "no producer of "+s.cfg.Topic+" is stalled", func(context.Context) error {
+		now := time.Now()
+		if age := s.MaxLatency(now); age > now.Sub(reached) {
+			return fmt.Errorf("a record has been in flight for %v", age)
+		}
+		return nil
+	})
+}
+
 // Err returns nil unless a record has failed. Verify tolerates failed records.
 func (s *Steady) Err() error {
 	s.mu.Lock()

@@ -2,6 +2,7 @@ package testbed
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"strconv"
@@ -78,4 +79,30 @@ func (z *Zone) Status(ctx context.Context) (*walbridgev1.GetStatusResponse, erro
 		return nil, fmt.Errorf("status of the daemon of %s: %w", z.Name, errors.Join(err, z.Daemon.ExitErr()))
 	}
 	return status, nil
+}
+
+// StoredBytes returns the bytes of a topic that the zone's broker has replicated through a bucket since its daemon
+// started. It lags by up to half a second, the interval of the agent's reports.
+func (z *Zone) StoredBytes(ctx context.Context, topic string) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, convergenceTimeout)
+	defer cancel()
+	var id kadm.TopicID // A name can be reused.
+	err := await.Until(ctx, convergenceTimeout, "the metadata includes "+topic, func(ctx context.Context) error {
+		topics, err := z.testbed.Admin().ListTopics(ctx, topic)
+		id = topics[topic].ID
+		return errors.Join(err, topics.Error())
+	})
+	if err != nil {
+		return 0, err
+	}
+	status, err := z.Daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{Topics: true})
+	if err != nil {
+		return 0, fmt.Errorf("status of the daemon of %s: %w", z.Name, err)
+	}
+	for _, counters := range status.GetRelay().GetTopics() {
+		if counters.GetTopicId() == base64.RawURLEncoding.EncodeToString(id[:]) {
+			return int(counters.GetStoredBytes()), nil
+		}
+	}
+	return 0, nil
 }
