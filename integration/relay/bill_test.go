@@ -3,38 +3,27 @@
 package relay_test
 
 import (
-	"bufio"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"golang.org/x/sync/errgroup"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 // bill is a part of the JSON output of `walbridge savings`.
@@ -73,16 +62,15 @@ type billedCluster struct {
 	hosts  map[string][]*netns.Host
 }
 
-// TestWholeBill compares the report with the packets between the zones, takes its actions, and measures their effect.
-func TestWholeBill(t *testing.T) {
-	prices := fixture.TempFile(t, unitPrices) // The load is below the break-even volume at list prices.
-	c := &billedCluster{prices: prices, hosts: map[string][]*netns.Host{}, cluster: startCluster(t, testbed.Config{
-		Namespaces: true, MTU: 9001, Relay: map[string]string{"prices": prices}, // The MTU of an AWS VPC.
-	})}
-	c.configureBrokers(t, setting("walbridge.subnets", c.Subnets()))
+// testReportAndActions compares the report of `walbridge savings` with the packets between the zones, takes its
+// actions, and measures their effect. The printed commands select the topics for the relay.
+func testReportAndActions(t *testing.T, metered cluster, prices string) {
+	c := &billedCluster{cluster: metered, prices: prices, hosts: map[string][]*netns.Host{}}
 	for _, topic := range []string{"clicks", "orders"} {
 		require.NoError(t, c.CreateTopic(t.Context(), topic, 6, nil))
+		c.deleteOnCleanup(t, topic)
 	}
+	avoided := recordAvoidedBytes(t, c.Zones[0])
 	c.startFeed(t, "checkout", "orders", c.Zones[1])
 	var consumers []*consumer
 	for _, z := range c.Zones {
@@ -108,7 +96,7 @@ func TestWholeBill(t *testing.T) {
 	require.NoError(t, c.AwaitRelayed(t.Context()))
 	fixture.Eventually(t, "the routes have settled", func(context.Context) error {
 		h := c.clusterStatus(t).GetRelay().GetHealth()
-		return fixture.ErrorUnless(h.GetTraffic().GetAvoidedRatio() > 0.5 && checkLocality(consumers, time.Second) == nil, "%v", h)
+		return fixture.ErrorUnless(h.GetTraffic().GetAvoidedRatio() > 0.5 && checkLocality(t, consumers, 48) == nil, "%v", h)
 	})
 
 	second, after := c.measure(t)
@@ -119,7 +107,65 @@ func TestWholeBill(t *testing.T) {
 	assert.InEpsilon(t, saved, predicted, 0.1)
 	assert.Positive(t, second.Avoided["replicate"])
 	assert.Positive(t, second.Avoided["consume"])
+	avoided.checkDollarsPerHour(t)
 	c.checkReplication(t)
+}
+
+// avoidedHistory holds a daemon's counter of avoided cross-AZ bytes over time, starting at zero.
+type avoidedHistory struct {
+	zone    *testbed.Zone
+	samples []avoidedSample
+	stop    func()
+}
+
+type avoidedSample struct {
+	at    time.Time
+	bytes float64
+}
+
+// recordAvoidedBytes samples the counter every second. The relay must not have been enabled yet.
+func recordAvoidedBytes(t *testing.T, z *testbed.Zone) *avoidedHistory {
+	h := &avoidedHistory{zone: z}
+	h.stop = repeat(t, func(int) error {
+		status, err := z.Status(t.Context())
+		if err != nil {
+			return err
+		}
+		avoided := status.GetRelay().GetSavings().GetAvoidedBytes()
+		h.samples = append(h.samples, avoidedSample{at: time.Now(), bytes: float64(avoided)})
+		return await.Sleep(t.Context(), time.Second)
+	})
+	return h
+}
+
+// checkDollarsPerHour checks the daemon's savings rate at unitPrices. The daemon averages it over a window that starts
+// 50 to 60 seconds in the past, or at its own start, so the rate must lie between those that the samples allow.
+func (h *avoidedHistory) checkDollarsPerHour(t *testing.T) {
+	const minWindow, maxWindow = 50 * time.Second, 60 * time.Second
+	h.stop()
+	savings := relayStatus(t, h.zone).GetSavings()
+	now := time.Now()
+	// The counter at the start of the window is between these two values.
+	earliest := 0.0
+	latest := float64(savings.GetAvoidedBytes())
+	for _, s := range h.samples {
+		age := now.Sub(s.at)
+		if age > maxWindow {
+			earliest = s.bytes
+		}
+		if age < minWindow {
+			latest = min(latest, s.bytes)
+		}
+	}
+	rate := func(startBytes float64, window time.Duration) float64 {
+		return (float64(savings.GetAvoidedBytes()) - startBytes) / (1 << 30) / window.Hours()
+	}
+	low := rate(latest, maxWindow)
+	high := rate(earliest, min(minWindow, now.Sub(h.samples[0].at)))
+	t.Logf("dollars per hour: reported %.2f, expected %.2f to %.2f", savings.GetDollarsPerHour(), low, high)
+	require.Positive(t, low)
+	assert.GreaterOrEqual(t, savings.GetDollarsPerHour(), low*(1-savingsTolerance))
+	assert.LessOrEqual(t, savings.GetDollarsPerHour(), high*(1+savingsTolerance))
 }
 
 func (c *billedCluster) startFeed(t *testing.T, client, topic string, z *testbed.Zone) {
@@ -197,116 +243,4 @@ func (c *billedCluster) takeActions(t *testing.T, report bill) {
 		t.Logf("%s\n%s", script, out)
 		return err
 	}))
-}
-
-// TestAccountingIsBounded produces with 100,000 long client ids. The soak tier uses 10,000 topics.
-func TestAccountingIsBounded(t *testing.T) {
-	const clients, heavy, connections = 100_000, 10, 4
-	topics := byTier(300, 10_000)
-	brokers := authorizingBrokers(t)
-	brokers.Heap, brokers.Properties[relayKey] = "1g", "false"
-	t.Setenv("TMPDIR", testbed.TmpfsDir()) // Kafka syncs the files of each new partition.
-	c := startCluster(t, testbed.Config{Zones: 1, Kafka: brokers})
-	broker := c.Zones[0].Broker
-	topic := func(n int) string { return fmt.Sprintf("topic-%0200d", n%topics) }
-	for first := 0; first < topics; first += 100 {
-		var names []string
-		for n := range 100 {
-			names = append(names, topic(first+n))
-		}
-		created, err := c.Admin().CreateTopics(t.Context(), 1, 1, nil, names...)
-		require.NoError(t, err)
-		require.NoError(t, created.Error())
-		fixture.Eventually(t, "the topics have leaders", func(ctx context.Context) error {
-			ends, err := c.Admin().ListEndOffsets(ctx, names...)
-			return fixture.ErrorUnless(err == nil && ends.Error() == nil && len(ends) == len(names), "%v, %v", err, ends.Error())
-		})
-	}
-	produce := func(n int, request func(i int) (client, topic string, size int)) {
-		var group errgroup.Group
-		for first := range connections {
-			group.Go(func() error { return produceAs(broker.Address(), first, connections, n, request) })
-		}
-		require.NoError(t, group.Wait())
-	}
-	liveHeap := func() int {
-		histogram := fixture.Run(t, "jcmd", strconv.Itoa(broker.PID()), "GC.class_histogram")
-		bytes, err := strconv.Atoi(regexp.MustCompile(`Total +\d+ +(\d+)`).FindStringSubmatch(histogram)[1])
-		require.NoError(t, err)
-		return bytes
-	}
-	// Kafka's own state for each topic is not part of the measurement.
-	produce(topics, func(i int) (string, string, int) { return "first", topic(i), 1 })
-	before := liveHeap()
-	produce(clients, func(i int) (string, string, int) {
-		if rank := i % 1000; rank < heavy {
-			return fmt.Sprint("heavy-", rank), topic(rank), 100 * (rank + 1)
-		}
-		return fmt.Sprint(i, strings.Repeat("€", 200)), topic(i), 1 + i%50
-	})
-	grown := liveHeap() - before
-	assert.Less(t, grown, 12<<20, "the first entries are much smaller, and add less than 4 MiB")
-
-	query := func(user, password string) *walbridgev1.AgentResponse {
-		client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address()), kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()))
-		require.NoError(t, err)
-		defer client.Close()
-		field, err := proto.Marshal(&walbridgev1.AgentRequest{Account: true})
-		require.NoError(t, err)
-		request, answer := kmsg.NewPtrDescribeClusterRequest(), &walbridgev1.AgentResponse{}
-		request.UnknownTags.Set(tag, field)
-		response, err := request.RequestWith(t.Context(), client)
-		require.NoError(t, err)
-		response.UnknownTags.Each(func(_ uint32, value []byte) { require.NoError(t, proto.Unmarshal(value, answer)) })
-		return answer
-	}
-	entries := query(fixture.User, fixture.Password).GetAccount().GetEntries()
-	t.Logf("the live heap grew by %.1f MiB, with %d entries", float64(grown)/(1<<20), len(entries))
-	slices.SortFunc(entries, func(a, b *walbridgev1.TrafficEntry) int { return int(b.Counters.Bytes) - int(a.Counters.Bytes) })
-	for i, e := range entries[:heavy] {
-		rank := heavy - 1 - i
-		assert.Equal(t, fmt.Sprint("heavy-", rank, topic(rank)), e.GetClientId()+e.GetTopic())
-		assert.EqualValues(t, clients/1000*len(recordBatch(100*(rank+1))), e.GetCounters().GetBytes(), e.GetClientId())
-	}
-
-	fixture.Eventually(t, "the query has started the sampling", func(context.Context) error {
-		produce(1, func(int) (string, string, int) { return "zeros", topic(0), 100_000 })
-		sum := query(fixture.User, fixture.Password).GetAccount().GetTotals()[0].GetCounters()
-		return fixture.ErrorUnless(sum.CompressibleBytes > 99_000 && sum.UnkeyedBytes == sum.SampledBytes, "%v", sum)
-	})
-
-	_, err := c.Admin().CreateACLs(t.Context(), kadm.NewACLs().Allow("User:"+reader).Topics("*").Operations(kadm.OpAll).
-		ResourcePatternType(kadm.ACLPatternLiteral))
-	require.NoError(t, err)
-	denied := query(reader, "secret")
-	require.True(t, proto.Equal(&walbridgev1.AgentResponse{Denied: true}, denied), "%.200v", denied)
-}
-
-// produceAs sends every step-th of n requests on one connection, each with its own client id, and waits for the responses.
-func produceAs(address string, first, step, n int, request func(i int) (client, topic string, size int)) error {
-	conn, err := net.DialTimeout("tcp", address, time.Minute)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	out := kmsg.NewRequestFormatter().AppendRequest(nil, saslHandshake, 0)
-	login := &kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: []byte("\x00" + fixture.User + "\x00" + fixture.Password)}
-	out = append(out, kmsg.NewRequestFormatter().AppendRequest(nil, login, 0)...)
-	responses := 2
-	for i := first; i < n; i, responses = i+step, responses+1 {
-		client, topic, size := request(i)
-		out = append(out, kmsg.NewRequestFormatter(kmsg.FormatterClientID(client)).AppendRequest(nil, &kmsg.ProduceRequest{
-			Version: 9, Acks: 1, TimeoutMillis: 60_000,
-			Topics: []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: recordBatch(size)}}}},
-		}, 0)...)
-	}
-	err = conn.SetDeadline(time.Now().Add(5 * time.Minute))
-	go func() { _, _ = conn.Write(out) }() // The reads report a failure.
-	for in := bufio.NewReader(conn); responses > 0 && err == nil; responses-- {
-		var size int32
-		if err = binary.Read(in, binary.BigEndian, &size); err == nil {
-			_, err = in.Discard(int(size))
-		}
-	}
-	return err
 }

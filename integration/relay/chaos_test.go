@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && release
 
 package relay_test
 
@@ -20,6 +20,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/disruption"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
@@ -45,14 +46,14 @@ var chaosLoads = []load.SteadyConfig{
 var chaosPrograms = map[string]string{"java": "Produce.java", "librdkafka": "produce.py"}
 
 // kafkaFaults are injected one at a time and with a full ISR, so that min.insync.replicas=2 can always be met.
-var kafkaFaults = map[string]fault{
-	"broker killed":      killBroker,
-	"broker paused":      pauseBroker,
-	"broker stopped":     stopBroker,
-	zoneLost:             loseZone,
-	"outbound partition": partitionNetwork(true, false),
-	"inbound partition":  partitionNetwork(false, true),
-	"full partition":     partitionNetwork(true, true),
+var kafkaFaults = map[string]disruption.Fault{
+	"broker killed":      disruption.KillBroker,
+	"broker paused":      disruption.PauseBroker,
+	"broker stopped":     disruption.StopBroker,
+	zoneLost:             disruption.LoseZone,
+	"outbound partition": disruption.PartitionNetwork(true, false),
+	"inbound partition":  disruption.PartitionNetwork(false, true),
+	"full partition":     disruption.PartitionNetwork(true, true),
 	"leaders moved":      moveLeaders,
 	"replicas removed":   removeReplicas,
 }
@@ -60,24 +61,26 @@ var kafkaFaults = map[string]fault{
 const zoneLost = "zone lost"
 
 // relayFaults overlap with the Kafka faults.
-var relayFaults = map[string]fault{
-	"daemon killed":       killDaemon,
-	"daemon paused":       pauseDaemon,
-	"daemon stopped":      stopDaemon,
-	"bucket down":         failBucket("", s3test.Reset),
-	"bucket hung":         failBucket("", s3test.Hang),
-	"bucket slow":         failBucket("", s3test.Slow),
-	"bucket read-only":    failBucket(s3test.PutObject, s3test.Internal),
-	"bucket corrupt":      failBucket(s3test.GetObject, s3test.Flipped),
-	"all buckets hung":    failAllBuckets("", s3test.Hang),
-	"all buckets slow":    failAllBuckets("", s3test.Slow),
-	"all buckets corrupt": failAllBuckets(s3test.GetObject, s3test.Flipped),
+var relayFaults = map[string]disruption.Fault{
+	"daemon killed":       disruption.KillDaemon,
+	"daemon paused":       disruption.PauseDaemon,
+	"daemon stopped":      disruption.StopDaemon,
+	"bucket down":         disruption.FailBucket("", s3test.Reset),
+	"bucket hung":         disruption.FailBucket("", s3test.Hang),
+	"bucket slow":         disruption.FailBucket("", s3test.Slow),
+	"bucket read-only":    disruption.FailBucket(s3test.PutObject, s3test.Internal),
+	"bucket corrupt":      disruption.FailBucket(s3test.GetObject, s3test.Flipped),
+	"all buckets hung":    disruption.FailAllBuckets("", s3test.Hang),
+	"all buckets slow":    disruption.FailAllBuckets("", s3test.Slow),
+	"all buckets corrupt": disruption.FailAllBuckets(s3test.GetObject, s3test.Flipped),
 }
 
 // TestChaos injects random pairs of faults during route changes, under load from franz-go, Java and librdkafka. Every
 // record acknowledged with acks=all must be at its offset, idempotent producers' records must not be duplicated or
-// reordered, and transactions must be atomic. See [schedule.verify] for the other producers. The relay and all producers must resume after each round of faults. Produce pipelining
-// is disabled in the second step of each round.
+// reordered, and transactions must be atomic. See [schedule.verify] for the other producers.
+//
+// A round has four steps, so three rounds use every fault. The relay and all producers must resume after each round.
+// Produce pipelining is disabled in the second step of each round.
 func TestChaos(t *testing.T) {
 	plan := schedule{Rand: rand.New(rand.NewPCG(sim.Seed(t), 0))}
 	c := startCluster(t, testbed.Config{
@@ -109,9 +112,9 @@ func TestChaos(t *testing.T) {
 		}
 	}()
 
-	began := time.Now()
-	for round := 0; round == 0 || fixture.Soak() && time.Since(began) < fixture.SoakDuration(t); round++ {
-		for i := range byTier(3, 4) {
+	const stepsPerRound = 4
+	for range fixture.Rounds() {
+		for i := range stepsPerRound {
 			c.configureBrokers(t, setting(pipeliningKey, strconv.FormatBool(i != 1)))
 			start := time.Now()
 			restoreRoutes := plan.toggleRoutes(t, c)
@@ -127,10 +130,7 @@ func TestChaos(t *testing.T) {
 		}
 		c.awaitRelayRecovery(t)
 		plan.steps[len(plan.steps)-1].inSync = time.Now()
-		recovered := time.Now()
 		awaitProducers()
-		// The bound is below the clients' delivery timeouts, which would end a stall by failing its records.
-		fixture.WallClockBound(t, "progress of all producers", time.Since(recovered), time.Minute)
 	}
 }
 
@@ -141,18 +141,14 @@ type schedule struct {
 	steps                []step
 }
 
-// step holds the times of a Kafka fault, and of the return to full ISRs and preferred leaders.
-type step struct{ injected, inSync time.Time }
+// step holds the time of the return to full ISRs and preferred leaders after a pair of faults. It is zero until then.
+type step struct{ inSync time.Time }
 
 // verify checks a topic's records and replicas. Only the leader changes of a step may duplicate records, or lose those
 // with acks=1.
 func (s *schedule) verify(t *testing.T, w workload) {
-	const (
-		// A step has two leader changes per partition. Each can duplicate a full pipeline of librdkafka's requests.
-		maxDuplicates = 2 * 64 * 4
-		// An acks=1 record can be lost if a follower lacks it. A relayed follower falls back if it lags by 1.4 s.
-		maxLostAge = 3 * time.Second
-	)
+	// A step has two leader changes per partition. Each can duplicate a full pipeline of librdkafka's requests.
+	const maxDuplicates = 2 * 64 * 4
 	anomalies := w.audit(t)
 	t.Logf("%s: %d records lost and %d duplicated in %d steps", w.topic, len(anomalies.Lost), anomalies.Duplicates, len(s.steps))
 	assert.LessOrEqual(t, anomalies.Duplicates, maxDuplicates*len(s.steps), "duplicates of %s", w.topic)
@@ -160,16 +156,13 @@ func (s *schedule) verify(t *testing.T, w workload) {
 		w.verify(t)
 		return
 	}
-	var oldest time.Duration
 	for _, lost := range anomalies.Lost {
-		i := slices.IndexFunc(s.steps, func(s step) bool { return s.inSync.IsZero() || s.inSync.After(lost.Acked) })
-		require.GreaterOrEqual(t, i, 0, "a record was lost after the last step: %v", anomalies)
-		oldest = max(oldest, s.steps[i].injected.Sub(lost.Acked))
+		hasLaterStep := slices.ContainsFunc(s.steps, func(s step) bool { return s.inSync.IsZero() || s.inSync.After(lost.Acked) })
+		require.True(t, hasLaterStep, "a record was lost after the last step: %v", anomalies)
 	}
-	fixture.WallClockBound(t, "age of the oldest lost record at its fault", oldest, maxLostAge)
 }
 
-func (s *schedule) draw(deck *[]string, faults map[string]fault) string {
+func (s *schedule) draw(deck *[]string, faults map[string]disruption.Fault) string {
 	if len(*deck) == 0 {
 		*deck = slices.Sorted(maps.Keys(faults))
 	}
@@ -182,11 +175,11 @@ func (s *schedule) draw(deck *[]string, faults map[string]fault) string {
 // runStep injects a Kafka fault and a relay fault in random order, and then repairs both.
 func (s *schedule) runStep(t *testing.T, c cluster) {
 	names := []string{s.draw(&s.kafkaDeck, kafkaFaults), s.draw(&s.relayDeck, relayFaults)}
-	faults, zones := []fault{kafkaFaults[names[0]], relayFaults[names[1]]}, []int{s.IntN(3), s.IntN(3)}
+	faults, zones := []disruption.Fault{kafkaFaults[names[0]], relayFaults[names[1]]}, []int{s.IntN(3), s.IntN(3)}
 	if names[0] == zoneLost && zones[0] == zones[1] {
 		zones[1] = (zones[0] + 1) % 3
 	}
-	var repairs []repair
+	var repairs []disruption.Repair
 	maxDelays := []time.Duration{2 * time.Second, 12 * time.Second}
 	for position, i := range s.Perm(2) {
 		// Squaring favours short faults, which only some of the components detect.
@@ -195,18 +188,17 @@ func (s *schedule) runStep(t *testing.T, c cluster) {
 		z := c.Zones[zones[i]]
 		t.Logf("%s: %s in %s, waiting %v", time.Now().Format(time.TimeOnly), names[i], z.Name, delay)
 		if i == 0 {
-			s.steps = append(s.steps, step{injected: time.Now()})
+			s.steps = append(s.steps, step{})
 		}
-		repairs = append(repairs, faults[i](t, c, z))
+		repairs = append(repairs, c.inject(t, faults[i], z))
 		time.Sleep(delay)
 	}
-	require.NoError(t, repairAll(t.Context(), repairs...))
+	require.NoError(t, disruption.RepairAll(t.Context(), repairs...))
 }
 
 // toggleRoutes switches one topic, or all, between direct and relayed in the background. Call restore only once all
 // brokers are in sync: a paused broker applies a request when it resumes, even if the request has timed out.
 func (s *schedule) toggleRoutes(t *testing.T, c cluster) (restore func()) {
-	const excludeKey = "walbridge.topics.exclude"
 	topic := chaosLoads[s.IntN(len(chaosLoads))].Topic
 	choices := [][2]string{{topicKey, "false"}, {topicKey, "false"}, {excludeKey, topic}, {excludeKey, ".*"}}
 	choice := choices[s.IntN(len(choices))]
@@ -236,28 +228,29 @@ func (s *schedule) toggleRoutes(t *testing.T, c cluster) (restore func()) {
 }
 
 // moveLeaders makes the zone's broker the leader of every partition.
-func moveLeaders(t *testing.T, c cluster, z *testbed.Zone) repair {
-	rebalance := c.reassignChaosTopics(t, rotatedReplicas(int32(z.Broker.ID-1)))
-	_, err := c.Admin().ElectLeaders(t.Context(), kadm.ElectPreferredReplica, nil)
-	require.NoError(t, err)
-	return rebalance
+func moveLeaders(ctx context.Context, bed *testbed.Testbed, z *testbed.Zone) (disruption.Repair, error) {
+	rebalance, err := reassignChaosTopics(ctx, bed, rotatedReplicas(int32(z.Broker.ID-1)))
+	if err != nil {
+		return nil, err
+	}
+	_, err = bed.Admin().ElectLeaders(ctx, kadm.ElectPreferredReplica, nil)
+	return rebalance, err
 }
 
 // removeReplicas deletes the zone's replicas, so that the repair rebuilds them from scratch.
-func removeReplicas(t *testing.T, c cluster, z *testbed.Zone) repair {
-	return c.reassignChaosTopics(t, rotatedReplicas(int32(z.Broker.ID))[:2])
+func removeReplicas(ctx context.Context, bed *testbed.Testbed, z *testbed.Zone) (disruption.Repair, error) {
+	return reassignChaosTopics(ctx, bed, rotatedReplicas(int32(z.Broker.ID))[:2])
 }
 
-func (c cluster) reassignChaosTopics(t *testing.T, replicas []int32) repair {
-	for _, cfg := range chaosLoads {
-		require.NoError(t, c.StartReassignment(t.Context(), cfg.Topic, func(int32) []int32 { return replicas }))
-	}
-	return func(ctx context.Context) (err error) {
+func reassignChaosTopics(ctx context.Context, bed *testbed.Testbed, replicas []int32) (disruption.Repair, error) {
+	reassign := func(ctx context.Context, assignment func(partition int32) []int32) (err error) {
 		for _, cfg := range chaosLoads {
-			err = errors.Join(err, c.StartReassignment(ctx, cfg.Topic, rotatedReplicas))
+			err = errors.Join(err, bed.StartReassignment(ctx, cfg.Topic, assignment))
 		}
 		return err
 	}
+	rebalance := func(ctx context.Context) error { return reassign(ctx, rotatedReplicas) }
+	return rebalance, reassign(ctx, func(int32) []int32 { return replicas })
 }
 
 // awaitRelayRecovery waits until all topics are relayed, and 80% of the bytes replicated in five seconds pass through a

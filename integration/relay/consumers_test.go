@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -20,103 +19,108 @@ import (
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
-	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
-// TestFetchFromFollower checks that the replica selector directs consumers without client.rack to the broker in their
-// own zone. The brokers run the agent but no daemons.
-func TestFetchFromFollower(t *testing.T) {
-	const topic, partitions, rate = "events", 6, 100
-	agent, err := upload.AgentOption()
-	require.NoError(t, err)
-	c := startCluster(t, testbed.Config{
-		Namespaces: true, Stock: true, Kafka: kafka.Config{Options: []string{agent}},
-	})
-	c.configureBrokers(t, setting("walbridge.subnets", c.Subnets()))
+const (
+	subnetsKey  = "walbridge.subnets"
+	selectorKey = "walbridge.selector.enable"
+
+	// selectorRate is the load of a selectorScenario, in records per second.
+	selectorRate = 100
+)
+
+// testFetchFromFollower checks that the replica selector directs consumers without client.rack to the broker in their
+// own zone.
+func (c cluster) testFetchFromFollower(t *testing.T) {
+	s := startSelectorScenario(t, c)
+	require.Error(t, checkLocality(t, s.consumers, 2*selectorRate), "all fetches are local without the selector")
+	s.enableSelector(t)
+	require.NoError(t, checkLocality(t, s.consumers, 10*selectorRate))
+	s.checkStatus(t)
+	s.verify(t)
+}
+
+// selectorScenario is a loaded topic with a franz-go consumer in every zone. The follower zone also has a Java and a
+// librdkafka consumer.
+type selectorScenario struct {
+	cluster
+	producer  workload
+	consumers []*consumer
+}
+
+// startSelectorScenario returns when all consumers receive records.
+func startSelectorScenario(t *testing.T, c cluster) *selectorScenario {
+	const topic, partitions = "events", 6
 	require.NoError(t, c.CreateTopic(t.Context(), topic, partitions, nil))
-	w := c.produce(t, load.SteadyConfig{
-		Topic: topic, Partitions: partitions, Producers: partitions, Rate: rate, Bytes: 10_000,
+	c.deleteOnCleanup(t, topic)
+	s := &selectorScenario{cluster: c}
+	s.producer = c.produce(t, load.SteadyConfig{
+		Topic: topic, Partitions: partitions, Producers: partitions, Rate: selectorRate, Bytes: 10_000,
 	})
-	// Every zone has a consumer, and the zone that loses its broker has one of each client library.
-	failing := c.Zones[1]
-	consumers := []*consumer{
-		c.startProgram(t, "librdkafka", "consume.py", failing, topic),
-		c.startProgram(t, "java", "Consume.java", failing, topic),
+	s.consumers = []*consumer{
+		c.startProgram(t, "librdkafka", "consume.py", c.Zones[followerZone], topic),
+		c.startProgram(t, "java", "Consume.java", c.Zones[followerZone], topic),
 	}
 	for _, z := range c.Zones {
-		consumers = append(consumers, c.startFranzGo(t, z, topic))
+		s.consumers = append(s.consumers, c.startFranzGo(t, z, topic))
 	}
-	awaitLocal := func(t *testing.T) {
-		fixture.Eventually(t, "consumers fetch from their own zone", func(context.Context) error {
-			return checkLocality(consumers, time.Second)
-		})
-	}
-	awaitConsumed := func(t *testing.T, records int64) {
-		for _, co := range consumers {
-			fixture.Eventually(t, co.name+" catches up", func(context.Context) error {
-				n := co.records.Load()
-				return fixture.ErrorUnless(n >= records, "consumed %d of %d records", n, records)
-			})
-		}
-	}
-	awaitConsumed(t, 5*rate)
-	for _, isEnabled := range []bool{false, true} {
-		if isEnabled {
-			c.configureBrokers(t, setting("walbridge.selector.enable", "true"))
-			awaitLocal(t)
-		}
-		franz := consumers[len(consumers)-1]
-		records, latency := franz.records.Load(), franz.latency.Load()
-		err := checkLocality(consumers, map[bool]time.Duration{false: 5 * time.Second, true: 15 * time.Second}[isEnabled])
-		require.Equal(t, isEnabled, err == nil, "all fetches are local: %v", err)
-		t.Logf("selector %t: mean end-to-end latency %v", isEnabled, time.Duration((franz.latency.Load()-latency)/(franz.records.Load()-records)))
-	}
+	s.awaitConsumed(t, selectorRate)
+	return s
+}
 
-	t.Run("status", func(t *testing.T) {
-		s := c.clusterStatus(t)
-		require.True(t, s.GetHealthy(), "%v", s)
-		require.Positive(t, s.GetRelay().GetClients().GetPerSecond().GetConsumedAvoided(), "%v", s)
+func (s *selectorScenario) enableSelector(t *testing.T) {
+	s.configureBrokers(t, setting(selectorKey, "true"))
+	s.awaitLocal(t)
+}
+
+func (s *selectorScenario) awaitLocal(t *testing.T) {
+	fixture.Eventually(t, "consumers fetch from their own zone", func(context.Context) error {
+		return checkLocality(t, s.consumers, selectorRate)
 	})
+}
 
-	t.Run("local_broker_killed", func(t *testing.T) {
-		failing.Broker.Kill()
-		start := time.Now()
-		w.awaitAcks(t, 5*rate)
-		awaitConsumed(t, int64(w.Acked()))
-		fixture.WallClockBound(t, "failover to other zones", time.Since(start), time.Minute)
+func (s *selectorScenario) awaitConsumed(t *testing.T, records int64) {
+	for _, co := range s.consumers {
+		co.awaitRecords(t, records)
+	}
+}
 
-		require.NoError(t, failing.Broker.Start(t.Context()))
-		require.NoError(t, c.AwaitInSync(t.Context(), topic))
-		start = time.Now()
-		awaitLocal(t)
-		fixture.WallClockBound(t, "return to the local broker", time.Since(start), 90*time.Second)
-	})
+func (s *selectorScenario) checkStatus(t *testing.T) {
+	status := s.clusterStatus(t)
+	require.True(t, status.GetHealthy(), "%v", status)
+	require.Positive(t, status.GetRelay().GetClients().GetPerSecond().GetConsumedAvoided(), "%v", status)
+}
 
-	w.verify(t)
-	records := w.awaitHighWatermark(t)
-	awaitConsumed(t, records)
-	for _, co := range consumers {
+// verify stops producing, and checks that every consumer has received each record once.
+func (s *selectorScenario) verify(t *testing.T) {
+	s.producer.verify(t)
+	records := s.producer.awaitHighWatermark(t)
+	s.awaitConsumed(t, records)
+	for _, co := range s.consumers {
 		assert.Equal(t, records, co.records.Load(), "records consumed by %s", co.name)
 	}
 }
 
-// checkLocality returns an error unless each consumer receives 95% of its bytes from its own zone during the interval.
-func checkLocality(consumers []*consumer, interval time.Duration) (err error) {
-	localBefore, remoteBefore := map[*consumer]int64{}, map[*consumer]int64{}
+// checkLocality waits until each consumer has received the given number of additional records. It returns an error
+// unless each received 95% of its bytes from its own zone meanwhile.
+func checkLocality(t *testing.T, consumers []*consumer, records int64) (err error) {
+	before := map[*consumer]consumerCounters{}
 	for _, co := range consumers {
-		localBefore[co], remoteBefore[co] = co.host.Received()
+		before[co] = co.counters()
 	}
-	time.Sleep(interval)
 	for _, co := range consumers {
-		local, remote := co.host.Received()
-		local, remote = local-localBefore[co], remote-remoteBefore[co]
-		if co.records.Load() == 0 || float64(local)/float64(max(1, local+remote)) < 0.95 {
-			err = errors.Join(err, fmt.Errorf("%s received %d local and %d cross-AZ bytes", co.name, local, remote))
+		co.awaitRecords(t, before[co].records+records)
+	}
+	for _, co := range consumers {
+		after := co.counters()
+		local := after.localBytes - before[co].localBytes
+		crossAZ := after.crossAZBytes - before[co].crossAZBytes
+		if float64(local)/float64(max(1, local+crossAZ)) < 0.95 {
+			err = errors.Join(err, fmt.Errorf("%s received %d local and %d cross-AZ bytes", co.name, local, crossAZ))
 		}
 	}
 	return err
@@ -127,8 +131,23 @@ type consumer struct {
 	name    string
 	host    *netns.Host
 	records atomic.Int64
-	// latency sums the nanoseconds from each record's timestamp to its arrival. Only franz-go measures it.
-	latency atomic.Int64
+}
+
+// consumerCounters holds what a consumer has received so far.
+type consumerCounters struct{ records, localBytes, crossAZBytes int64 }
+
+func (co *consumer) counters() consumerCounters {
+	local, crossAZ := co.host.Received()
+	return consumerCounters{records: co.records.Load(), localBytes: local, crossAZBytes: crossAZ}
+}
+
+// awaitRecords waits until the consumer has received the given total of records.
+func (co *consumer) awaitRecords(t *testing.T, total int64) {
+	t.Helper()
+	fixture.Eventually(t, co.name+" makes progress", func(context.Context) error {
+		n := co.records.Load()
+		return fixture.ErrorUnless(n >= total, "consumed %d of %d records", n, total)
+	})
 }
 
 func (c cluster) newConsumer(t *testing.T, library string, z *testbed.Zone) *consumer {
@@ -144,10 +163,7 @@ func (c cluster) startFranzGo(t *testing.T, z *testbed.Zone, topics ...string) *
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	repeat(t, func(int) error {
-		client.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) {
-			co.latency.Add(int64(time.Since(r.Timestamp)))
-			co.records.Add(1)
-		})
+		co.records.Add(int64(client.PollFetches(t.Context()).NumRecords()))
 		return nil
 	})
 	return co

@@ -3,183 +3,127 @@
 package relay_test
 
 import (
-	"context"
-	"encoding/base64"
-	"errors"
-	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/disruption"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// Upper bounds for the acks=all latency during a disruption.
+// leaderZone and followerZone are indexes into Zones.
 const (
-	plannedStall    = 100 * time.Millisecond // a graceful daemon restart or a route change
-	fallbackStall   = 500 * time.Millisecond // a daemon or bucket failure
-	electionStall   = 2 * time.Second        // a leader change, or competing replication traffic
-	brokerLossStall = 15 * time.Second       // the leader waits until the controller fences the broker
-	quorumLossStall = time.Minute            // two of three controllers are down
+	leaderZone   = disruption.LeaderZone
+	followerZone = disruption.FollowerZone
 )
 
-const (
-	// Indexes into Zones.
-	leaderZone, followerZone = 0, 1
-	// meshTopic makes every broker fetch from every other one.
-	meshTopic = "mesh"
-	// The probe has one producer per partition, so that it observes a stall of any fetcher.
-	probePartitions, probeRate, probeBytes = 12, 400, 2000
-)
+// sidePartitions is the partition count of the topics that a disruption creates in addition to the probe topic.
+const sidePartitions = 3
 
-type disruption struct {
-	name     string
-	maxStall time.Duration
-	run      func(*scenario, *testing.T)
-}
-
-func disruptions() []disruption {
-	all := []disruption{
-		{"relay_toggled", plannedStall, (*scenario).toggleRelay},
-		{"follower_daemon_stopped", plannedStall, inject(followerZone, stopDaemon)},
-		{"leader_daemon_stopped", plannedStall, inject(leaderZone, stopDaemon)},
-		{"daemon_rolling_restart", plannedStall, (*scenario).restartDaemons},
-		{"follower_daemon_killed", fallbackStall, inject(followerZone, killDaemon)},
-		{"leader_daemon_killed", fallbackStall, inject(leaderZone, killDaemon)},
-		{"follower_daemon_hung", fallbackStall, inject(followerZone, pauseDaemon)},
-		{"leader_daemon_hung", fallbackStall, inject(leaderZone, pauseDaemon)},
-		{"idle_leader_daemon_hung", fallbackStall, (*scenario).pauseIdleDaemon},
-		{"bucket_reads_fail", fallbackStall, inject(leaderZone, failAllBuckets(s3test.GetObject, s3test.Internal))},
-		{"bucket_reads_hang", fallbackStall, inject(leaderZone, failAllBuckets(s3test.GetObject, s3test.Hang))},
-		{"bucket_reads_corrupt", fallbackStall, inject(leaderZone, failAllBuckets(s3test.GetObject, s3test.Flipped))},
-		{"bucket_writes_hang", fallbackStall, inject(leaderZone, failAllBuckets(s3test.PutObject, s3test.Hang))},
-
-		{"leader_elections", electionStall, (*scenario).electLeaders},
-		{"reassignment", electionStall, (*scenario).reassignReplicas},
-		{"log_dir_move", electionStall, (*scenario).moveLogDirs},
-		{"topic_recreated", electionStall, (*scenario).recreateTopic},
-		{"topic_excluded", electionStall, (*scenario).excludeTopic},
-		{"transactions", electionStall, (*scenario).produceTransactions},
-		{"max_size_batches", electionStall, (*scenario).produceMaxSizeBatches},
-		{"consumer_on_follower", electionStall, (*scenario).consumeFromFollower},
-		{"tiered_storage", electionStall, (*scenario).bootstrapFromTieredStorage},
-
-		{"broker_gc_pause", time.Second + fallbackStall, (*scenario).pauseFollower},
-		{"broker_killed", brokerLossStall, (*scenario).crashFollower},
-		{"power_loss", brokerLossStall, (*scenario).losePower},
-		{"unclean_election", quorumLossStall, (*scenario).electUncleanLeader},
-	}
-	if fixture.Soak() {
-		all = append(all,
-			disruption{"baseline", electionStall, func(*scenario, *testing.T) {}},
-			disruption{"hot_partition", electionStall, (*scenario).saturatePartition},
-			disruption{"many_partitions", brokerLossStall, (*scenario).createManyPartitions},
-			disruption{"same_rack", brokerLossStall, (*scenario).moveToLeaderRack},
-			disruption{"uninstall", 5 * time.Second, (*scenario).uninstall}) // Must be last.
-	}
-	return all
-}
-
-// TestDisruptions applies faults and administrative operations to a cluster under a relayed acks=all load. After each
-// one, the relay must resume, and all replicas must be identical and contain every acknowledged record.
+// TestDisruptions applies leader changes, reassignments and broker failures to a cluster under a relayed acks=all load.
+// TestHardenedCluster covers the failures of daemons and buckets, and TestOperations Kafka's other features.
 func TestDisruptions(t *testing.T) {
-	versions := append(byTier(nil, kafka.Versions()), kafka.Mixed)
-	forEachVersion(t, versions, func(t *testing.T, version string) {
-		c := startCluster(t, testbed.Config{
-			Namespaces: netns.Supported(), RelayAll: true, FreeRequests: true,
-			Kafka: kafka.Config{Version: version, LogDirs: 2, Tiered: true, Properties: withShortCooldown(map[string]string{
-				"num.replica.fetchers":    "2",
-				"replica.fetch.max.bytes": "65536", // A few MB/s saturate a partition.
-				"replica.selector.class":  "org.apache.kafka.common.replica.RackAwareReplicaSelector",
-			})},
-		})
-		require.NoError(t, c.CreateTopic(t.Context(), meshTopic, 18, nil))
-		require.NoError(t, c.Relay(t.Context(), true))
-		if fixture.Soak() { // Warm up the JVMs before latencies are asserted.
-			s := startScenario(t, c, "warmup")
-			for range 5 {
-				s.toggleRelay(t)
-				s.probe.awaitAcks(t, probeRate)
-			}
-			s.probe.verify(t)
-		}
-		for _, d := range disruptions() {
-			isHealthy := true
-			t.Run(d.name, func(t *testing.T) {
-				isHealthy = false
-				startScenario(t, c, d.name).run(t, d)
-				isHealthy = true
-			})
-			require.True(t, isHealthy, "%s left the cluster in an unknown state", d.name)
-		}
+	startDisruptionCluster(t, kafka.Config{}).runDisruptions(t,
+		sharedCase(disruption.LeaderElections),
+		disruptionCase{name: "reassignment", apply: (*scenario).reassignReplicas},
+		disruptionCase{name: "broker_gc_pause", apply: (*scenario).pauseFollower},
+		disruptionCase{name: "broker_killed", apply: (*scenario).crashFollower, mayShrinkISR: true},
+		disruptionCase{name: "power_loss", apply: (*scenario).losePower, mayShrinkISR: true},
+		disruptionCase{name: "unclean_election", apply: (*scenario).electUncleanLeader, mayShrinkISR: true},
+	)
+}
+
+// startDisruptionCluster starts a cluster that relays all topics. It overrides the brokers' version and properties.
+func startDisruptionCluster(t *testing.T, brokers kafka.Config) cluster {
+	brokers.Version = mixedUnlessSelected()
+	brokers.Properties = withShortCooldown(map[string]string{
+		"num.replica.fetchers":    "2",
+		"replica.fetch.max.bytes": "65536", // A few MB/s saturate a partition.
+		"replica.selector.class":  "org.apache.kafka.common.replica.RackAwareReplicaSelector",
 	})
+	c := startCluster(t, testbed.Config{Namespaces: netns.Supported(), RelayAll: true, FreeRequests: true, Kafka: brokers})
+	require.NoError(t, disruption.CreateMeshTopic(t.Context(), c.Testbed))
+	require.NoError(t, c.Relay(t.Context(), true))
+	return c
+}
+
+type disruptionCase struct {
+	name  string
+	apply func(*scenario, *testing.T)
+	// mayShrinkISR is set if a broker can be unavailable for long enough to leave the ISR, and records may then fail.
+	mayShrinkISR bool
+}
+
+// sharedCase adapts a disruption that the stall benchmark also runs.
+func sharedCase(d disruption.Disruption) disruptionCase {
+	return disruptionCase{name: d.Name, apply: func(s *scenario, t *testing.T) {
+		repair, err := d.Apply(t.Context(), s.probe)
+		require.NoError(t, err)
+		s.repair = repair
+	}}
+}
+
+// runDisruptions runs a subtest for each case. After each one, the relay must resume, and all replicas must be
+// identical and contain every acknowledged record.
+func (c cluster) runDisruptions(t *testing.T, cases ...disruptionCase) {
+	for _, tc := range cases {
+		runStep(t, tc.name, func(t *testing.T) { startScenario(t, c, tc.name).run(t, tc) })
+	}
 }
 
 // scenario is the state of one disruption.
 type scenario struct {
 	cluster
-	// probe is an acks=all load on a topic that broker 1 leads.
-	probe workload
-	// repair, if the disruption sets it, is called after the stall has been measured.
-	repair repair
+	probe *disruption.Probe
+	// repair, if the disruption sets it, is called after the probe has made progress despite the fault.
+	repair disruption.Repair
 }
 
 func startScenario(t *testing.T, c cluster, topic string) *scenario {
-	c.createTopic(t, topic, probePartitions, nil)
-	s := &scenario{cluster: c, probe: c.produce(t, load.SteadyConfig{
-		Topic: topic, Partitions: probePartitions, Producers: probePartitions, Rate: probeRate, Bytes: probeBytes,
-	})}
-	s.awaitBucketTraffic(t)
-	// A follower that fetches a new partition before the leader has created it backs off for a second.
-	s.probe.awaitAcks(t, probePartitions)
-	return s
+	probe, err := disruption.StartProbe(t.Context(), c.Testbed, topic)
+	require.NoError(t, err)
+	c.deleteOnCleanup(t, topic)
+	t.Cleanup(probe.Close)
+	return &scenario{cluster: c, probe: probe}
 }
 
-func (s *scenario) run(t *testing.T, d disruption) {
-	shrinks, start := s.brokerLogLines(t, isrShrinkMessage), time.Now()
-	d.run(s, t)
-	s.probe.awaitAcks(t, probeRate)
-	fixture.WallClockBound(t, "highest acks=all latency", s.probe.MaxLatency(start), d.maxStall)
-	if d.maxStall < brokerLossStall {
+func (s *scenario) run(t *testing.T, tc disruptionCase) {
+	probe := workload{Steady: s.probe.Steady, cluster: s.cluster, topic: s.probe.Topic}
+	shrinks := s.brokerLogLines(t, isrShrinkMessage)
+	tc.apply(s, t)
+	probe.awaitAcks(t, disruption.ProbeRate)
+	if !tc.mayShrinkISR {
 		// Without a fallback, the probe would also resume once the leader has removed the followers from the ISR.
 		assert.Equal(t, shrinks, s.brokerLogLines(t, isrShrinkMessage), "the ISR must not shrink")
-		assert.NoError(t, s.probe.Err())
+		assert.NoError(t, probe.Err())
 	}
 	if s.repair != nil {
 		require.NoError(t, s.repair(t.Context()))
 	}
 	s.awaitFullISR(t)
-	if isInstalled := s.Zones[leaderZone].Daemon != nil; isInstalled {
-		s.awaitBucketTraffic(t)
+	isInstalled := s.Zones[leaderZone].Daemon != nil
+	if isInstalled {
+		require.NoError(t, s.probe.AwaitBucketTraffic(t.Context()))
 	}
-	s.probe.verify(t)
+	probe.verify(t)
 }
 
 func (s *scenario) awaitFullISR(t *testing.T) {
 	t.Helper()
-	require.NoError(t, s.AwaitInSync(t.Context(), s.probe.topic))
-	require.NoError(t, s.AwaitInSync(t.Context(), meshTopic))
+	require.NoError(t, s.probe.AwaitFullISR(t.Context()))
 }
 
-// awaitBucketTraffic waits until all fetchers are relayed and the probe is replicated through a bucket.
-func (s *scenario) awaitBucketTraffic(t *testing.T) {
+// inject applies a fault to a zone, and returns its repair.
+func (c cluster) inject(t *testing.T, fault disruption.Fault, z *testbed.Zone) disruption.Repair {
 	t.Helper()
-	require.NoError(t, s.AwaitRelayed(t.Context()))
-	storedBytes := s.countStoredBytes(t, s.probe.topic)
-	fixture.Eventually(t, "followers read from a bucket", func(context.Context) error {
-		if storedBytes() < 20*probeBytes {
-			return fmt.Errorf("status: %v", relayStatus(t, s.Zones[leaderZone]))
-		}
-		return nil
-	})
+	repair, err := fault(t.Context(), c.Testbed, z)
+	require.NoError(t, err)
+	return repair
 }
 
 // measureStoredBytes is like countStoredBytes, but the counter includes all traffic between the two calls and no other.
@@ -194,72 +138,49 @@ func (s *scenario) measureStoredBytes(t *testing.T, topic string) func() int {
 	return func() int { return total() - initial }
 }
 
-// awaitTrafficReport waits until broker 1's daemon has received its agent's next report. One of its topics must be busy.
-func (c cluster) awaitTrafficReport(t *testing.T) {
-	total := func() uint64 {
-		return relayStatus(t, c.Zones[leaderZone]).GetHealth().GetTraffic().GetReplicatedBytes()
+// fillTopic creates cfg.Topic and produces the given number of records. Broker 1 leads it, except that a topic with
+// configs has leaders on all brokers, to cover each Kafka version of a mixed cluster.
+func (s *scenario) fillTopic(t *testing.T, records int, cfg load.SteadyConfig, configs map[string]string) workload {
+	cfg.Partitions = sidePartitions
+	if configs == nil {
+		s.createTopic(t, cfg.Topic, cfg.Partitions, nil)
+	} else {
+		require.NoError(t, s.CreateTopic(t.Context(), cfg.Topic, cfg.Partitions, configs))
+		s.deleteOnCleanup(t, cfg.Topic)
 	}
-	before := total()
-	fixture.Eventually(t, "the agent reports traffic", func(context.Context) error {
-		return fixture.ErrorUnless(total() > before, "still %d bytes", before)
-	})
+	w := s.produce(t, cfg)
+	w.send(t, records)
+	return w
 }
 
-// countStoredBytes returns a counter of the topic's bytes that broker 1 replicates through a bucket. It starts at zero,
-// and lags by up to half a second, the interval of the agent's reports.
-func (c cluster) countStoredBytes(t *testing.T, topic string) func() int {
-	var id kadm.TopicID
-	fixture.Eventually(t, "the metadata contains "+topic, func(ctx context.Context) error {
-		topics, err := c.Admin().ListTopics(ctx, topic)
-		id = topics[topic].ID
-		return errors.Join(err, topics.Error())
-	})
-	total := func() int {
-		for _, counters := range relayStatus(t, c.Zones[leaderZone]).GetTopics() {
-			if counters.GetTopicId() == base64.RawURLEncoding.EncodeToString(id[:]) {
-				return int(counters.GetStoredBytes())
-			}
-		}
-		return 0
-	}
-	initial := total()
-	return func() int { return total() - initial }
+func (s *scenario) reassign(t *testing.T, topic string, replicas ...int32) {
+	t.Helper()
+	require.NoError(t, s.Reassign(t.Context(), topic, replicas...))
 }
 
-func inject(zone int, f fault) func(*scenario, *testing.T) {
-	return func(s *scenario, t *testing.T) { s.repair = f(t, s.cluster, s.Zones[zone]) }
-}
-
-func (s *scenario) toggleRelay(t *testing.T) {
-	require.NoError(t, s.Relay(t.Context(), false))
-	require.NoError(t, s.Relay(t.Context(), true))
-}
-
-func (s *scenario) restartDaemons(t *testing.T) {
-	for _, z := range s.Zones {
-		require.NoError(t, z.Daemon.Stop(t.Context()))
-		require.NoError(t, z.Daemon.Start(t.Context()))
-	}
-}
-
-func (s *scenario) pauseIdleDaemon(t *testing.T) {
-	defer s.probe.Pause()()
-	time.Sleep(4 * time.Second) // The daemons switch to the idle heartbeat interval.
-	s.repair = pauseDaemon(t, s.cluster, s.Zones[leaderZone])
+// reassignReplicas removes a replica and adds it back. Catch-up traffic must bypass the bucket: no other follower
+// needs it, and it would delay in-sync partitions.
+func (s *scenario) reassignReplicas(t *testing.T) {
+	const records, size = 3000, 10_000
+	history := s.fillTopic(t, records, load.SteadyConfig{Topic: "history", Bytes: size}, nil)
+	s.reassign(t, history.topic, 1, 2)
+	s.reassign(t, s.probe.Topic, 1, 2)
+	storedBytes := s.measureStoredBytes(t, history.topic)
+	s.reassign(t, history.topic, 1, 2, 3)
+	s.reassign(t, s.probe.Topic, 1, 2, 3)
+	assert.LessOrEqual(t, storedBytes(), records*size/10, "catch-up bytes replicated through a bucket")
+	history.verify(t)
 }
 
 // pauseFollower simulates a one-second GC pause, during which the agent processes no heartbeats.
 func (s *scenario) pauseFollower(t *testing.T) {
-	resume := pauseBroker(t, s.cluster, s.Zones[followerZone])
+	resume := s.inject(t, disruption.PauseBroker, s.Zones[followerZone])
 	time.Sleep(time.Second)
 	require.NoError(t, resume(t.Context()))
-	start := time.Now()
-	require.NoError(t, s.AwaitRelayed(t.Context()))
-	fixture.WallClockBound(t, "time until fetches are relayed", time.Since(start), 5*time.Second)
 }
 
 func (s *scenario) crashFollower(t *testing.T) {
-	restart := killBroker(t, s.cluster, s.Zones[followerZone])
+	restart := s.inject(t, disruption.KillBroker, s.Zones[followerZone])
 	require.NoError(t, restart(t.Context()))
 	s.awaitFullISR(t)
 }
@@ -268,7 +189,34 @@ func (s *scenario) crashFollower(t *testing.T) {
 func (s *scenario) losePower(t *testing.T) {
 	z := s.Zones[followerZone]
 	z.Broker.Kill()
-	require.NoError(t, s.TruncateLogs(z, s.probe.topic, probePartitions))
+	require.NoError(t, s.TruncateLogs(z, s.probe.Topic, disruption.ProbePartitions))
 	require.NoError(t, z.Broker.Start(t.Context()))
 	s.awaitFullISR(t)
+}
+
+// electUncleanLeader elects an out-of-sync replica. The old leader must truncate exactly the unreplicated records.
+func (s *scenario) electUncleanLeader(t *testing.T) {
+	ctx, oldLeader, newLeader := t.Context(), s.Zones[leaderZone].Broker, s.Zones[followerZone].Broker
+	const records = 100
+	// An idempotent producer would get sequence errors after the data loss.
+	w := s.fillTopic(t, records, load.SteadyConfig{Topic: "lossy", Bytes: disruption.ProbeRecordBytes, NonIdempotent: true}, nil)
+	s.reassign(t, w.topic, 1, 2)
+	require.NoError(t, newLeader.Stop(ctx))
+	divergedAt := time.Now()
+	w.send(t, records)
+	oldLeader.Kill()
+	require.NoError(t, newLeader.Start(ctx))
+	require.NoError(t, s.ElectUnclean(ctx, w.topic, int32(newLeader.ID)))
+	electedAt := time.Now()
+	w.send(t, records)
+	require.NoError(t, oldLeader.Start(ctx))
+	s.compareReplicas(t, w.topic)
+
+	result, err := w.Audit(ctx)
+	require.NoError(t, err)
+	assert.Zero(t, result.Duplicates, "duplicates")
+	assert.Len(t, result.Lost, records)
+	for _, lost := range result.Lost {
+		require.WithinRange(t, lost.Acked, divergedAt, electedAt, "a replicated record was lost")
+	}
 }

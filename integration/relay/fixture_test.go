@@ -28,8 +28,10 @@ import (
 )
 
 const (
-	relayKey = "walbridge.relay.enable"
-	topicKey = "remote.wal.storage.enable"
+	relayKey   = "walbridge.relay.enable"
+	topicKey   = "remote.wal.storage.enable"
+	includeKey = "walbridge.topics.include"
+	excludeKey = "walbridge.topics.exclude"
 
 	fallbackMessage  = "Falling back to direct"
 	isrShrinkMessage = "Shrinking ISR"
@@ -47,30 +49,26 @@ func startCluster(t *testing.T, cfg testbed.Config) cluster {
 	return cluster{fixture.Start(t, cfg)}
 }
 
-// withShortCooldown caps the cooldown after a fallback, which would grow to a minute over consecutive faults. The soak
-// tier keeps the default.
+// withShortCooldown caps the cooldown after a fallback, which would grow to a minute over consecutive faults.
 func withShortCooldown(properties map[string]string) map[string]string {
-	if !fixture.Soak() {
-		properties["walbridge.relay.cooldown.max.ms"] = "2000"
-	}
+	properties["walbridge.relay.cooldown.max.ms"] = "2000"
 	return properties
 }
 
-// byTier returns the value for the current test tier.
-func byTier[T any](integration, soak T) T {
-	if fixture.Soak() {
-		return soak
+// mixedUnlessSelected returns the version that make's KAFKA variable selects. The default in CI is a different version
+// for each broker, which covers three versions with one cluster. The release tier has a step for each that it needs.
+func mixedUnlessSelected() string {
+	if fixture.KafkaVersion() != kafka.Newest {
+		return fixture.KafkaVersion()
 	}
-	return integration
+	return fixture.Size(kafka.Mixed, kafka.Newest)
 }
 
-// forEachVersion runs a subtest for each Kafka version, unless make's KAFKA variable selects an older one.
-func forEachVersion(t *testing.T, versions []string, test func(t *testing.T, version string)) {
-	if fixture.KafkaVersion() != kafka.Newest {
-		versions = []string{fixture.KafkaVersion()}
-	}
-	for _, version := range versions {
-		t.Run(version, func(t *testing.T) { test(t, version) })
+// runStep runs a subtest on a shared cluster. If it fails, the state of the cluster is unknown, so the test ends.
+func runStep(t *testing.T, name string, step func(t *testing.T)) {
+	t.Helper()
+	if !t.Run(name, step) {
+		t.FailNow()
 	}
 }
 
@@ -111,13 +109,7 @@ func (w workload) send(t *testing.T, n int) {
 // awaitAcks waits for n more acknowledgements, and then for the records in flight, so that no producer is stalled.
 func (w workload) awaitAcks(t *testing.T, n int) {
 	t.Helper()
-	require.NoError(t, w.AwaitAcks(t.Context(), n))
-	reached := time.Now()
-	fixture.Eventually(t, "no producer of "+w.topic+" is stalled", func(context.Context) error {
-		now := time.Now()
-		age := w.MaxLatency(now)
-		return fixture.ErrorUnless(age <= now.Sub(reached), "a record has been in flight for %v", age)
-	})
+	require.NoError(t, w.AwaitProgress(t.Context(), n))
 }
 
 // awaitHighWatermark waits until the acknowledged records are replicated, and returns the sum of the high watermarks.
@@ -257,4 +249,39 @@ func (c cluster) checkReplication(t *testing.T) {
 	require.NoError(t, c.ExitErr())
 	require.Empty(t, c.brokerLogLines(t,
 		isrShrinkMessage, "Offset mismatch", "Unexpected error occurred", "ERROR io.walbridge"))
+}
+
+// replicaSize returns the bytes of a topic on one broker.
+func (c cluster) replicaSize(t *testing.T, broker int32, topic string) (size int64) {
+	dirs, err := c.Admin().DescribeBrokerLogDirs(t.Context(), broker, nil)
+	require.NoError(t, err)
+	for _, p := range dirs.SortedPartitions() {
+		if p.Topic == topic {
+			size += p.Size
+		}
+	}
+	return size
+}
+
+// countStoredBytes returns a counter of the topic's bytes that broker 1 replicates through a bucket. It starts at zero,
+// and lags by up to half a second, the interval of the agent's reports.
+func (c cluster) countStoredBytes(t *testing.T, topic string) func() int {
+	total := func() int {
+		stored, err := c.Zones[leaderZone].StoredBytes(t.Context(), topic)
+		require.NoError(t, err)
+		return stored
+	}
+	initial := total()
+	return func() int { return total() - initial }
+}
+
+// awaitTrafficReport waits until broker 1's daemon has received its agent's next report. One of its topics must be busy.
+func (c cluster) awaitTrafficReport(t *testing.T) {
+	total := func() uint64 {
+		return relayStatus(t, c.Zones[leaderZone]).GetHealth().GetTraffic().GetReplicatedBytes()
+	}
+	before := total()
+	fixture.Eventually(t, "the agent reports traffic", func(context.Context) error {
+		return fixture.ErrorUnless(total() > before, "still %d bytes", before)
+	})
 }

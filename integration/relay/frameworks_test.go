@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && release
 
 package relay_test
 
@@ -23,35 +23,35 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// copyJob copies the topic with its name to "copy." plus that name. That topic is selected if the name ends in "tuned".
+// copyJob copies the topic with its name to "copy." plus that name.
 type copyJob struct {
 	name     string
 	settings []string
 }
 
-// TestFrameworks runs MirrorMaker 2 on a Connect worker, and Kafka Streams, with their defaults under automatic routing,
-// and with the settings of docs/guides/producers.md on selected topics.
+// TestFrameworks runs MirrorMaker 2 on a Connect worker, and Kafka Streams, with the settings of
+// docs/guides/producers.md. Their output topics are selected for the relay.
 func TestFrameworks(t *testing.T) {
 	dir, err := artifact.Install(t.Context(), "frameworks")
 	require.NoError(t, err)
 	c := startCluster(t, testbed.Config{NoProxies: true, Kafka: kafka.Config{
-		Properties: map[string]string{relayKey: "true", "walbridge.topics.include": `copy.*tuned`},
+		Properties: map[string]string{relayKey: "true", includeKey: `bulk,copy[.].*`},
 	}})
-	c.startBulk(t, "bulk", 4)
-	const exactlyOnce = "processing.guarantee=exactly_once_v2"
+	// This load brings the leader to the relay's minimum rate.
+	c.createTopic(t, "bulk", 1, nil)
+	c.produceBulk(t, "bulk", 4)
+	c.awaitFullyRelayed(t, "bulk")
 	for _, framework := range []struct {
 		name    string
 		command func(*testing.T, []copyJob) []string
 		jobs    []copyJob
 	}{
 		{"connect", c.connectCommand, []copyJob{
-			{"mirror", nil},
-			{"mirror-tuned", []string{"producer.override.batch.size=262144"}},
+			{"mirror", []string{"producer.override.batch.size=262144"}},
 		}},
 		{"streams", c.streamsCommand, []copyJob{
-			{"exactly-once", []string{exactlyOnce}},
-			{"exactly-once-tuned", []string{exactlyOnce, "producer.batch.size=262144", "commit.interval.ms=1000"}},
-			{"at-least-once-tuned", []string{"producer.batch.size=262144"}},
+			{"exactly-once", []string{"processing.guarantee=exactly_once_v2", "producer.batch.size=262144", "commit.interval.ms=1000"}},
+			{"at-least-once", []string{"producer.batch.size=262144"}},
 		}},
 	} {
 		t.Run(framework.name, func(t *testing.T) {
@@ -105,24 +105,24 @@ func (c cluster) testCopyJob(t *testing.T, topic string, job *process.Process) {
 	const rate = 300
 	output := "copy." + topic
 	input := c.produce(t, load.SteadyConfig{Topic: topic, Partitions: 1, Rate: rate, Bytes: 2000, Burst: 10, Acks: kgo.LeaderAck()})
-	awaitCopy := func(maxLag int) (copied [][sha256.Size]byte) {
-		require.NoError(t, job.Await(fixture.Deadline(t, 2*time.Minute), "the job keeps up", func(context.Context) error {
-			time.Sleep(500 * time.Millisecond)
-			produced := input.Acked()
+	// awaitCopy waits until the job has copied as many records as have been acknowledged so far.
+	awaitCopy := func() (copied [][sha256.Size]byte) {
+		produced := input.Acked()
+		require.NoError(t, job.Await(fixture.Deadline(t, 2*time.Minute), "the job has copied the records", func(context.Context) error {
+			time.Sleep(500 * time.Millisecond) // Each poll reads the whole topic.
 			copied = c.readCommitted(t, output)
-			return fixture.ErrorUnless(len(copied) > 0 && len(copied) >= produced-maxLag, "%d of %d records", len(copied), produced)
+			return fixture.ErrorUnless(len(copied) >= produced, "%d of %d records", len(copied), produced)
 		}))
 		return copied
 	}
-	awaitCopy(rate)
+	input.awaitAcks(t, rate)
+	awaitCopy()
 	share := c.measureShare(t, output)
-	input.awaitAcks(t, byTier(10, 20)*rate)
-	if got := share(); strings.HasSuffix(topic, "tuned") {
-		assert.GreaterOrEqual(t, got, minShare())
-	}
-	awaitCopy(rate)
+	input.awaitAcks(t, 20*rate)
+	awaitCopy()
+	assert.GreaterOrEqual(t, share(), 0.8, "share of the output that was replicated through a bucket")
 	input.stop(t)
-	assert.True(t, slices.Equal(awaitCopy(0), c.readCommitted(t, topic)), "the output has each record once, in order")
+	assert.True(t, slices.Equal(awaitCopy(), c.readCommitted(t, topic)), "the output has each record once, in order")
 }
 
 // readCommitted returns the hashes of the committed values of a topic with one partition.
@@ -132,4 +132,22 @@ func (c cluster) readCommitted(t *testing.T, topic string) (hashes [][sha256.Siz
 		hashes = append(hashes, sha256.Sum256(r.Value))
 	}))
 	return hashes
+}
+
+// measureShare returns a function that logs and returns the fraction of a topic's new log bytes that the two followers
+// of broker 1 have read from a bucket.
+func (c cluster) measureShare(t *testing.T, topic string) func() float64 {
+	stored := c.countStoredBytes(t, topic)
+	sample := func() (logBytes, storedBytes float64) {
+		c.awaitTrafficReport(t)
+		return float64(c.replicaSize(t, 1, topic)), float64(stored())
+	}
+	logBefore, storedBefore := sample()
+	return func() float64 {
+		logAfter, storedAfter := sample()
+		share := (storedAfter - storedBefore) / (2 * (logAfter - logBefore))
+		t.Logf("%s: %.1f %% through a bucket; inline so far: %v", topic, 100*share,
+			relayStatus(t, c.Zones[0]).GetPeers()[0].GetInlineBytes())
+		return share
+	}
 }

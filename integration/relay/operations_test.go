@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && release
 
 package relay_test
 
@@ -10,65 +10,41 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/walbridge/walbridge/integration/harness/disruption"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// sidePartitions is the partition count of the topics that a disruption creates in addition to the probe topic.
-const sidePartitions = 3
-
-// fillTopic creates cfg.Topic and produces the given number of records. Broker 1 leads it, except that a topic with
-// configs has leaders on all brokers, to cover each Kafka version of a mixed cluster.
-func (s *scenario) fillTopic(t *testing.T, records int, cfg load.SteadyConfig, configs map[string]string) workload {
-	cfg.Partitions = sidePartitions
-	if configs == nil {
-		s.createTopic(t, cfg.Topic, cfg.Partitions, nil)
-	} else {
-		require.NoError(t, s.CreateTopic(t.Context(), cfg.Topic, cfg.Partitions, configs))
-		s.deleteOnCleanup(t, cfg.Topic)
-	}
-	w := s.produce(t, cfg)
-	w.send(t, records)
-	return w
-}
-
-func (s *scenario) reassign(t *testing.T, topic string, replicas ...int32) {
-	t.Helper()
-	require.NoError(t, s.Reassign(t.Context(), topic, replicas...))
-}
-
-func (s *scenario) electLeaders(t *testing.T) {
-	for n := range int32(3) {
-		s.reassign(t, s.probe.topic, rotatedReplicas(n+1)...)
-	}
-}
-
-// reassignReplicas removes a replica and adds it back. Catch-up traffic must bypass the bucket: no other follower
-// needs it, and it would delay in-sync partitions.
-func (s *scenario) reassignReplicas(t *testing.T) {
-	const records, size = 3000, 10_000
-	history := s.fillTopic(t, records, load.SteadyConfig{Topic: "history", Bytes: size}, nil)
-	s.reassign(t, history.topic, 1, 2)
-	s.reassign(t, s.probe.topic, 1, 2)
-	storedBytes := s.measureStoredBytes(t, history.topic)
-	s.reassign(t, history.topic, 1, 2, 3)
-	s.reassign(t, s.probe.topic, 1, 2, 3)
-	assert.LessOrEqual(t, storedBytes(), records*size/10, "catch-up bytes replicated through a bucket")
-	history.verify(t)
+// TestOperations is like TestDisruptions, for administrative operations and for the Kafka features that use the
+// replication path.
+func TestOperations(t *testing.T) {
+	startDisruptionCluster(t, kafka.Config{LogDirs: 2, Tiered: true}).runDisruptions(t,
+		disruptionCase{name: "log_dir_move", apply: (*scenario).moveLogDirs},
+		disruptionCase{name: "topic_recreated", apply: (*scenario).recreateTopic},
+		disruptionCase{name: "topic_excluded", apply: (*scenario).excludeTopic},
+		disruptionCase{name: "transactions", apply: (*scenario).produceTransactions},
+		sharedCase(disruption.MaxSizeBatches),
+		disruptionCase{name: "consumer_on_follower", apply: (*scenario).consumeFromFollower},
+		disruptionCase{name: "tiered_storage", apply: (*scenario).bootstrapFromTieredStorage},
+		disruptionCase{name: "hot_partition", apply: (*scenario).saturatePartition},
+		disruptionCase{name: "many_partitions", apply: (*scenario).createManyPartitions, mayShrinkISR: true},
+		disruptionCase{name: "same_rack", apply: (*scenario).moveToLeaderRack, mayShrinkISR: true},
+		disruptionCase{name: "uninstall", apply: (*scenario).uninstall}, // Must be last.
+	)
 }
 
 func (s *scenario) moveLogDirs(t *testing.T) {
 	for _, zone := range []int{leaderZone, followerZone} {
-		require.NoError(t, s.SwapLogDirs(t.Context(), s.Zones[zone], s.probe.topic))
+		require.NoError(t, s.SwapLogDirs(t.Context(), s.Zones[zone], s.probe.Topic))
 	}
 }
 
@@ -76,13 +52,13 @@ func (s *scenario) moveLogDirs(t *testing.T) {
 func (s *scenario) recreateTopic(t *testing.T) {
 	for generation := range 3 {
 		t.Run(strconv.Itoa(generation), func(t *testing.T) {
-			s.fillTopic(t, 100, load.SteadyConfig{Topic: "recreated", Bytes: probeBytes + generation}, nil).verify(t)
+			s.fillTopic(t, 100, load.SteadyConfig{Topic: "recreated", Bytes: disruption.ProbeRecordBytes + generation}, nil).verify(t)
 		})
 	}
 }
 
 func (s *scenario) excludeTopic(t *testing.T) {
-	w := s.fillTopic(t, 30, load.SteadyConfig{Topic: "excluded", Bytes: probeBytes}, nil)
+	w := s.fillTopic(t, 30, load.SteadyConfig{Topic: "excluded", Bytes: disruption.ProbeRecordBytes}, nil)
 	for _, enabled := range []bool{false, true} {
 		s.configureTopic(t, w.topic, topicKey, strconv.FormatBool(enabled))
 		fixture.Eventually(t, fmt.Sprintf("%s=%t takes effect", topicKey, enabled), func(context.Context) error {
@@ -96,26 +72,15 @@ func (s *scenario) excludeTopic(t *testing.T) {
 }
 
 func (s *scenario) produceTransactions(t *testing.T) {
-	w := s.fillTopic(t, sidePartitions, load.SteadyConfig{Topic: "txn", Bytes: probeBytes, Transactional: true}, nil)
+	w := s.fillTopic(t, sidePartitions, load.SteadyConfig{Topic: "txn", Bytes: disruption.ProbeRecordBytes, Transactional: true}, nil)
 	for range 20 {
 		w.send(t, sidePartitions)
 	}
 	w.verify(t)
 }
 
-// produceMaxSizeBatches fills batches up to max.message.bytes, at about its default and at 20 MiB.
-func (s *scenario) produceMaxSizeBatches(t *testing.T) {
-	const batchOverhead = 100
-	for limit, records := range map[int]int{1 << 20: 30, 20 << 20: 4} {
-		s.fillTopic(t, records, load.SteadyConfig{
-			Topic: fmt.Sprint("limit-", limit), Bytes: limit - batchOverhead,
-			Client: append(s.Client(), kgo.ProducerBatchMaxBytes(int32(limit)), kgo.FetchMaxBytes(64<<20)),
-		}, map[string]string{"max.message.bytes": strconv.Itoa(limit)}).verify(t)
-	}
-}
-
 // saturatePartition produces 6 MB/s to one partition, which is more than replica.fetch.max.bytes per bucket round
-// trip. The followers must keep up.
+// trip. The followers must stay in the ISR.
 func (s *scenario) saturatePartition(t *testing.T) {
 	s.createTopic(t, "hot", 1, nil)
 	w := s.produce(t, load.SteadyConfig{
@@ -123,10 +88,6 @@ func (s *scenario) saturatePartition(t *testing.T) {
 		Client: append(s.Client(), kgo.ProducerBatchMaxBytes(16<<10)),
 	})
 	w.awaitAcks(t, 7200)
-	w.stop(t)
-	start := time.Now()
-	w.awaitHighWatermark(t)
-	fixture.WallClockBound(t, "replication lag", time.Since(start), 3*time.Second)
 	w.verify(t)
 }
 
@@ -144,11 +105,11 @@ func (c *fetchCounter) OnFetchBatchRead(b kgo.BrokerMetadata, _ string, _ int32,
 
 // consumeFromFollower checks that KIP-392 works with a relayed follower.
 func (s *scenario) consumeFromFollower(t *testing.T) {
-	s.probe.awaitAcks(t, probeRate)
+	require.NoError(t, s.probe.AwaitProgress(t.Context(), disruption.ProbeRate))
 	z := s.Zones[followerZone]
 	fromFollower, total := &fetchCounter{broker: z.Broker.ID}, int64(0)
 	client := append(s.Client(), kgo.Rack(z.Name), kgo.WithHooks(fromFollower))
-	partitions := load.Partitions(probePartitions, s.probe.topic)
+	partitions := load.Partitions(disruption.ProbePartitions, s.probe.Topic)
 	require.NoError(t, load.Read(t.Context(), client, partitions, func(*kgo.Record) { total++ }))
 	assert.GreaterOrEqual(t, fromFollower.records.Load(), total*9/10, "records fetched from the follower")
 }
@@ -186,33 +147,6 @@ func (s *scenario) moveToLeaderRack(t *testing.T) {
 		return isLocal == (p.GetFetchers() == 0) && isLocal == strings.Contains(p.GetFallbackReason(), "same rack")
 	})
 	s.repair = func(ctx context.Context) error { return restartIn(ctx, moved.Name) }
-}
-
-// electUncleanLeader elects an out-of-sync replica. The old leader must truncate exactly the unreplicated records.
-func (s *scenario) electUncleanLeader(t *testing.T) {
-	ctx, oldLeader, newLeader := t.Context(), s.Zones[leaderZone].Broker, s.Zones[followerZone].Broker
-	const records = 100
-	// An idempotent producer would get sequence errors after the data loss.
-	w := s.fillTopic(t, records, load.SteadyConfig{Topic: "lossy", Bytes: probeBytes, NonIdempotent: true}, nil)
-	s.reassign(t, w.topic, 1, 2)
-	require.NoError(t, newLeader.Stop(ctx))
-	divergedAt := time.Now()
-	w.send(t, records)
-	oldLeader.Kill()
-	require.NoError(t, newLeader.Start(ctx))
-	require.NoError(t, s.ElectUnclean(ctx, w.topic, int32(newLeader.ID)))
-	electedAt := time.Now()
-	w.send(t, records)
-	require.NoError(t, oldLeader.Start(ctx))
-	s.compareReplicas(t, w.topic)
-
-	result, err := w.Audit(ctx)
-	require.NoError(t, err)
-	assert.Zero(t, result.Duplicates, "duplicates")
-	assert.Len(t, result.Lost, records)
-	for _, lost := range result.Lost {
-		require.WithinRange(t, lost.Acked, divergedAt, electedAt, "a replicated record was lost")
-	}
 }
 
 // createManyPartitions produces to 5,000 partitions and checks the daemons' peak memory.

@@ -40,19 +40,25 @@ const (
 // TestProducePipelining pauses the follower, so that acks=all requests stay pending. The leader's log end offset then
 // shows how many requests it has read.
 func TestProducePipelining(t *testing.T) {
-	forEachVersion(t, byTier([]string{kafka.Newest}, kafka.Versions()), func(t *testing.T, version string) {
-		s := startPipeliningSuite(t, version)
-		t.Run("read_ahead", s.testReadAhead)
-		t.Run("mixed_requests", s.testMixedRequests)
-		t.Run("network_thread_limit", s.testNetworkThreadLimit)
-		t.Run("sasl_reauthentication", s.testReauthentication)
-		t.Run("quota", s.testQuota)
-		t.Run("exhausted_request_pool", s.testExhaustedPool)
-		t.Run("request_metrics_and_closed_connections", s.testRequestMetrics)
-		t.Run("off_switch", s.testOffSwitch)
-		s.compareReplicas(t, "relayed")
-		require.Empty(t, s.brokerLogLines(t, "ERROR kafka.network", "ERROR io.walbridge", "IllegalStateException"))
-	})
+	versions := []string{fixture.KafkaVersion()}
+	if fixture.KafkaVersion() == kafka.Newest {
+		versions = fixture.Size(versions, kafka.Versions())
+	}
+	for _, version := range versions {
+		t.Run(version, func(t *testing.T) {
+			s := startPipeliningSuite(t, version)
+			t.Run("read_ahead", s.testReadAhead)
+			t.Run("mixed_requests", s.testMixedRequests)
+			t.Run("network_thread_limit", s.testNetworkThreadLimit)
+			t.Run("sasl_reauthentication", s.testReauthentication)
+			t.Run("quota", s.testQuota)
+			t.Run("exhausted_request_pool", s.testExhaustedPool)
+			t.Run("request_metrics_and_closed_connections", s.testRequestMetrics)
+			t.Run("off_switch", s.testOffSwitch)
+			s.compareReplicas(t, "relayed")
+			require.Empty(t, s.brokerLogLines(t, "ERROR kafka.network", "ERROR io.walbridge", "IllegalStateException"))
+		})
+	}
 }
 
 type pipeliningSuite struct {
@@ -69,7 +75,7 @@ func startPipeliningSuite(t *testing.T, version string) *pipeliningSuite {
 	brokers := security.Kafka(t)
 	brokers.Version = version
 	maps.Copy(brokers.Properties, map[string]string{
-		"walbridge.topics.include":  "relayed",
+		includeKey:                  "relayed",
 		"connections.max.reauth.ms": "3600000",
 		"num.network.threads":       "1",
 		"queued.max.request.bytes":  strconv.Itoa(requestPoolSize),
@@ -232,7 +238,7 @@ func (s *pipeliningSuite) testMixedRequests(t *testing.T) {
 	choices := append(times(8, s.request("relayed", -1, 2000)), s.request("direct", -1, 10),
 		s.request("relayed", 1, 10), s.request("relayed", 0, 10), &kmsg.MetadataRequest{Version: 9})
 	c := s.dial(t)
-	for range byTier(10, 100) {
+	for range fixture.Size(10, 100) {
 		const n = 50
 		for range n - 1 {
 			c.send(choices[random.IntN(len(choices))])

@@ -7,8 +7,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/walbridge/walbridge/integration/harness/disruption"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
@@ -29,19 +29,21 @@ import (
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 
-const (
-	// mark and tag are described at walbridge.v1.FetchRequestTag.
-	mark, tag = "walbridge/1", 1176
-	// reader may read topics and join groups, and nothing else.
-	reader = "mallory"
-)
+// mark and tag are described at walbridge.v1.FetchRequestTag.
+const mark, tag = "walbridge/1", 1176
 
-// wiretap looks for pointers in everything that a client receives.
-type wiretap struct{ found atomic.Bool }
+// wiretap looks for pointers in everything that a client receives, after TLS has decrypted it.
+type wiretap struct {
+	bed   *testbed.Testbed
+	found atomic.Bool
+}
 
 func (w *wiretap) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, network, address)
-	return &tappedConn{Conn: conn, tap: w}, err
+	conn, err := w.bed.Dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return &tappedConn{Conn: conn, tap: w}, nil
 }
 
 type tappedConn struct {
@@ -63,35 +65,13 @@ func (c *tappedConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// authorizingBrokers enables the relay, SASL and ACLs. The user of the harness is a super user, and reader has no ACLs yet.
-func authorizingBrokers(t *testing.T) kafka.Config {
-	brokers := fixture.Security{Mechanism: "PLAIN"}.Kafka(t)
-	const jaas = "listener.name.sasl_plaintext.plain.sasl.jaas.config"
-	maps.Copy(brokers.Properties, map[string]string{
-		jaas:                    strings.Replace(brokers.Properties[jaas], ";", ` user_`+reader+`="secret";`, 1),
-		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		"super.users":           "User:" + fixture.User + ";User:ANONYMOUS", // The controller listener is PLAINTEXT.
-		relayKey:                "true",
-	})
-	return brokers
-}
-
-// TestPointersNeverReachClients runs clients at the log end of a relayed topic, where a follower's fetch completes
+// testPointersNeverReachClients runs clients at the log end of a relayed topic, where a follower's fetch completes
 // theirs. Broker 1 leads it, broker 2 is a relayed follower, and broker 3 lacks the agent.
-func TestPointersNeverReachClients(t *testing.T) {
+func (c hardenedCluster) testPointersNeverReachClients(t *testing.T) {
 	const topic = "events"
-	brokers := authorizingBrokers(t)
-	brokers.Properties["replica.selector.class"] = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
-	brokers.Properties["share.coordinator.state.topic.num.partitions"] = "1"
-	c := startCluster(t, testbed.Config{Kafka: brokers, RelayAll: true, FreeRequests: true, Prepare: func(z *testbed.Zone) error {
-		if z.Broker.ID == 3 {
-			z.Broker.Options = nil
-		}
-		return nil
-	}})
-	_, err := c.Admin().CreateACLs(t.Context(), kadm.NewACLs().Allow("User:"+reader).Topics("*").Groups("*").
-		Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral))
-	require.NoError(t, err)
+	require.NoError(t, c.Zones[2].Uninstall(t.Context()))
+	require.NoError(t, c.AwaitInSync(t.Context(), disruption.MeshTopic))
+	c.allowReader(t, kadm.NewACLs().Topics("*").Groups("*").Operations(kadm.OpRead))
 	c.createTopic(t, topic, 1, nil)
 	w := c.produce(t, load.SteadyConfig{Topic: topic, Partitions: 1, Rate: 100, Bytes: 4000, Pipelined: true})
 	stored := c.countStoredBytes(t, topic)
@@ -100,10 +80,8 @@ func TestPointersNeverReachClients(t *testing.T) {
 	})
 	// connect returns a client, and a function that checks whether it has received a pointer.
 	connect := func(t *testing.T, user, password string, expectsPointers bool, opts ...kgo.Opt) (*kgo.Client, *wiretap, func()) {
-		tap := &wiretap{}
-		client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(c.Testbed.Cluster.Addresses()...), kgo.Dialer(tap.dial),
-			kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()))...)
-		require.NoError(t, err)
+		tap := &wiretap{bed: c.Testbed}
+		client := c.connect(t, user, password, append(opts, kgo.Dialer(tap.dial))...)
 		before := stored()
 		return client, tap, func() {
 			client.Close()
@@ -117,12 +95,13 @@ func TestPointersNeverReachClients(t *testing.T) {
 	consumers := map[string]kgo.Opt{
 		"on the leader": kgo.Rack("zone-a"), "on a follower": kgo.Rack("zone-b"), "with the mark": kgo.Rack(mark),
 	}
-	if !kafka.IsBefore(fixture.KafkaVersion(), "4.2") {
+	lacksShareGroups := func(b *kafka.Broker) bool { return kafka.IsBefore(b.Version, "4.2") }
+	if !slices.ContainsFunc(c.Testbed.Cluster.Brokers, lacksShareGroups) {
 		consumers["in a share group"] = kgo.ShareGroup("shared")
 	}
 	for name, opt := range consumers {
 		t.Run("consumer "+name, func(t *testing.T) {
-			client, _, check := connect(t, reader, "secret", false, opt, kgo.ConsumeTopics(topic),
+			client, _, check := connect(t, reader, readerPassword, false, opt, kgo.ConsumeTopics(topic),
 				kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 			defer check()
 			for n, ctx := 0, fixture.Deadline(t, time.Minute); n < 200; {
@@ -139,9 +118,9 @@ func TestPointersNeverReachClients(t *testing.T) {
 		err                  error
 		hasPointers          bool
 	}{
-		{"consumer", reader, "secret", -1, nil, false},
-		{"debugging replica", reader, "secret", -2, nil, false},
-		{"replica without ClusterAction", reader, "secret", 2, kerr.TopicAuthorizationFailed, false},
+		{"consumer", reader, readerPassword, -1, nil, false},
+		{"debugging replica", reader, readerPassword, -2, nil, false},
+		{"replica without ClusterAction", reader, readerPassword, 2, kerr.TopicAuthorizationFailed, false},
 		{"replica with ClusterAction", fixture.User, fixture.Password, 3, nil, true}, // It proves that the wiretap works.
 	} {
 		t.Run("forged "+tc.name, func(t *testing.T) {
@@ -166,19 +145,29 @@ func TestPointersNeverReachClients(t *testing.T) {
 
 	t.Run("status needs Describe", func(t *testing.T) {
 		status := func(user, password string) string {
-			config := fixture.TempFile(t, fmt.Sprintf("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="+
-				"org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=%q;", user, password))
-			out, _ := fixture.Walbridge(t, "status", "--cluster", "--bootstrap-server", c.Zones[0].Broker.Address(),
-				"--command-config", config).CombinedOutput()
+			config := fixture.TempFile(t, strings.Join([]string{
+				"security.protocol=SASL_SSL",
+				"ssl.truststore.type=PEM",
+				"ssl.truststore.location=" + fixture.TempFile(t, c.ca.CertPEM),
+				"ssl.endpoint.identification.algorithm=",
+				"sasl.mechanism=SCRAM-SHA-512",
+				fmt.Sprintf("sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;",
+					user, password),
+			}, "\n"))
+			cmd := fixture.Walbridge(t, "status", "--cluster", "--bootstrap-server", c.Zones[0].Broker.Address(), "--command-config", config)
+			var out []byte
+			require.NoError(t, c.Zones[0].Host().Do(func() error {
+				out, _ = cmd.CombinedOutput() // The cluster is unhealthy, so the exit code is 1 for both users.
+				return nil
+			}))
 			return string(out)
 		}
-		require.Contains(t, status(reader, "secret"), "grant Describe on the cluster")
+		require.Contains(t, status(reader, readerPassword), "grant Describe on the cluster")
 		awaitProblem(t, c.Zones[0], 3, health.NoDaemon, "the broker does not run the agent")
 		require.Regexp(t, "broker 3 leads are not included: it does not run the agent", status(fixture.User, fixture.Password))
 	})
 	w.verify(t)
 	require.NoError(t, w.Err())
-	c.checkReplication(t)
 }
 
 // forgeFetch returns a request that asks for pointers to the records from the high watermark.

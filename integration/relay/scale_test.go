@@ -1,4 +1,4 @@
-//go:build integration && soak
+//go:build integration && nightly
 
 package relay_test
 
@@ -13,6 +13,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/disruption"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
@@ -77,12 +78,13 @@ func TestTwelveBrokers(t *testing.T) {
 	assert.InEpsilon(t, simulated.Writes/mb, writes, 0.2, "PUTs per MB")
 	assert.InEpsilon(t, simulated.Reads/mb, reads, 0.2, "GETs per MB")
 
-	repair := failBucket("", s3test.Reset)(t, c, c.Zones[0])
+	repair := c.inject(t, disruption.FailBucket("", s3test.Reset), c.Zones[0])
 	requireRelayed("while a bucket is down")
 	require.NoError(t, repair(t.Context()))
 
 	for _, z := range c.Zones {
-		startBroker, startDaemon := stopBroker(t, c, z), stopDaemon(t, c, z)
+		startBroker := c.inject(t, disruption.StopBroker, z)
+		startDaemon := c.inject(t, disruption.StopDaemon, z)
 		require.NoError(t, startDaemon(t.Context()))
 		require.NoError(t, startBroker(t.Context()))
 		require.NoError(t, c.AwaitInSync(t.Context(), topic), "after the restart of broker %d", z.Broker.ID)

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && release
 
 package relay_test
 
@@ -14,6 +14,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
@@ -62,4 +63,9 @@ func TestSlowDaemon(t *testing.T) {
 		})
 	}
 	c.checkReplication(t)
+}
+
+// produceAcksAll starts a light acks=all load on a topic with one partition.
+func (c cluster) produceAcksAll(t *testing.T, topic string) workload {
+	return c.produce(t, load.SteadyConfig{Topic: topic, Partitions: 1, Producers: 2, Rate: 20})
 }

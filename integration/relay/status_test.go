@@ -20,25 +20,22 @@ import (
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
-	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 
-// TestStatusMatchesTraffic takes a loaded cluster through the misconfigurations of the field trials. After each one, it
+// testStatusMatchesTraffic takes a loaded cluster through the misconfigurations of the field trials. After each one, it
 // compares the cross-AZ bytes that status has reported since the previous one with the packets between the hosts.
-func TestStatusMatchesTraffic(t *testing.T) {
-	brokers := kafka.Config{Properties: withShortCooldown(map[string]string{"walbridge.topics.exclude": "audit"})}
-	c := &meteredCluster{cluster: startCluster(t, testbed.Config{
-		Namespaces: true, MTU: 9001, Kafka: brokers, RelayAll: true, FreeRequests: true, // The MTU of an AWS VPC.
-	})}
+func (c cluster) testStatusMatchesTraffic(t *testing.T) {
+	c.configureBrokers(t, setting(includeKey, ".*"), setting(excludeKey, "audit"))
+	meter := &trafficMeter{cluster: c}
 	ctx, first, third := t.Context(), c.Zones[0], c.Zones[2]
 	for _, topic := range []string{"bulk", "audit"} {
 		rate := map[string]float64{"bulk": 45, "audit": 15}[topic] // 75 % can be avoided.
 		require.NoError(t, c.CreateTopic(ctx, topic, 3, nil))
-		c.workloads = append(c.workloads, c.produce(t, load.SteadyConfig{
+		meter.workloads = append(meter.workloads, c.produce(t, load.SteadyConfig{
 			Topic: topic, Partitions: 3, Producers: 3, Rate: rate, Bytes: 64 << 10, Acks: kgo.LeaderAck(),
 		}))
 	}
@@ -57,14 +54,16 @@ func TestStatusMatchesTraffic(t *testing.T) {
 		}
 	}
 	step := func(name string, test func(t *testing.T)) {
-		passed := t.Run(name, func(t *testing.T) { test(t); c.compareTraffic(t) })
-		require.True(t, passed, "later steps depend on it")
+		runStep(t, name, func(t *testing.T) {
+			test(t)
+			meter.compareTraffic(t)
+		})
 	}
 
 	awaitStatus(t, first, 0, "disabled: ")
-	c.compareTraffic(t)
+	meter.compareTraffic(t)
 	step("disabled", func(t *testing.T) {
-		awaitStatus(t, first, 0, "avoided 0% of", "-> set walbridge.relay.enable=true")
+		awaitStatus(t, first, 0, "avoided 0% of", "-> set "+relayKey+"=true")
 	})
 	step("dead daemon", func(t *testing.T) {
 		require.NoError(t, c.Relay(ctx, true))
@@ -118,7 +117,7 @@ func TestStatusMatchesTraffic(t *testing.T) {
 		require.Contains(t, out, "relay: working")
 	})
 	step("crashed broker", func(t *testing.T) {
-		resume := c.drain(t)
+		resume := meter.drain(t)
 		third.Broker.Kill()
 		third.Daemon.Kill()
 		resume()
@@ -129,7 +128,7 @@ func TestStatusMatchesTraffic(t *testing.T) {
 			}
 			return fixture.ErrorUnless(len(h.GetMissing()) == 0, "missing: %v", h.GetMissing())
 		})
-		c.workloads[0].awaitAcks(t, 100)
+		meter.workloads[0].awaitAcks(t, 100)
 		awaitStatus(t, first, 0, "verdict working")
 	})
 	step("no rack", func(t *testing.T) {
@@ -137,17 +136,17 @@ func TestStatusMatchesTraffic(t *testing.T) {
 		restartThird(t, config)
 		require.NoError(t, third.Broker.Start(ctx))
 		awaitProblem(t, first, 3, health.Misconfigured, "broker.rack is not set on the follower")
-		resume := c.drain(t) // AwaitInSync elects the preferred leaders.
+		resume := meter.drain(t) // AwaitInSync elects the preferred leaders.
 		require.NoError(t, c.AwaitInSync(ctx, "bulk"))
 		require.NoError(t, c.AwaitInSync(ctx, "audit"))
 		resume()
-		c.compareTraffic(t)
+		meter.compareTraffic(t)
 		awaitProblem(t, third, 1, health.Misconfigured, "broker.rack is not set on the leader")
 	})
 }
 
-// meteredCluster compares the daemons' reports with the traffic that their hosts send to other zones.
-type meteredCluster struct {
+// trafficMeter compares the daemons' reports with the traffic that their hosts send to other zones.
+type trafficMeter struct {
 	cluster
 	workloads []workload
 	previous  map[*testbed.Zone]trafficCounters
@@ -161,9 +160,9 @@ type trafficCounters struct {
 
 // drain pauses the producers until resume is called, and waits for the followers. It must precede every leader change:
 // Kafka can lose unreplicated acks=1 records then, and the high watermark would never reach the acknowledged count.
-func (c *meteredCluster) drain(t *testing.T) (resume func()) {
+func (m *trafficMeter) drain(t *testing.T) (resume func()) {
 	var releases []func()
-	for _, w := range c.workloads {
+	for _, w := range m.workloads {
 		releases = append(releases, w.Pause())
 	}
 	resume = sync.OnceFunc(func() {
@@ -172,26 +171,26 @@ func (c *meteredCluster) drain(t *testing.T) (resume func()) {
 		}
 	})
 	t.Cleanup(resume)
-	for _, w := range c.workloads {
+	for _, w := range m.workloads {
 		w.awaitHighWatermark(t)
 	}
 	return resume
 }
 
 // compareTraffic checks the bytes since the previous call, for each broker whose daemon has been measuring since then.
-func (c *meteredCluster) compareTraffic(t *testing.T) {
+func (m *trafficMeter) compareTraffic(t *testing.T) {
 	const tolerance, reportInterval = 0.05, 1100 * time.Millisecond
 	const minRecords = 200 // They must outweigh the controllers' traffic and the heartbeats, which status omits.
-	if bulk := c.workloads[0]; c.previous != nil {
-		require.NoError(t, bulk.AwaitAcks(t.Context(), max(0, c.acked+minRecords-bulk.Acked())))
+	if bulk := m.workloads[0]; m.previous != nil {
+		require.NoError(t, bulk.AwaitAcks(t.Context(), max(0, m.acked+minRecords-bulk.Acked())))
 	}
-	defer c.drain(t)()
+	defer m.drain(t)()
 	time.Sleep(reportInterval)
 	var sum trafficCounters
 	current := map[*testbed.Zone]trafficCounters{}
 	fixture.Eventually(t, "the agents have reported the traffic", func(context.Context) error {
 		sum = trafficCounters{}
-		for _, z := range c.Zones {
+		for _, z := range m.Zones {
 			if z.Daemon.ExitErr() != nil {
 				continue
 			}
@@ -205,21 +204,21 @@ func (c *meteredCluster) compareTraffic(t *testing.T) {
 				now.replicated += float64(f.GetTraffic().GetReplicatedBytes())
 				now.reported += float64(f.GetTraffic().GetCrossAzBytes())
 			}
-			if current[z] = now; c.previous[z].daemonPID == now.daemonPID {
-				sum.replicated += now.replicated - c.previous[z].replicated
-				sum.reported += now.reported - c.previous[z].reported
-				sum.sent += now.sent - c.previous[z].sent
+			if current[z] = now; m.previous[z].daemonPID == now.daemonPID {
+				sum.replicated += now.replicated - m.previous[z].replicated
+				sum.reported += now.reported - m.previous[z].reported
+				sum.sent += now.sent - m.previous[z].sent
 			}
 		}
 		return fixture.ErrorUnless(sum.sent-sum.reported <= tolerance*sum.replicated, "%+v", sum)
 	})
-	if c.previous != nil {
+	if m.previous != nil {
 		t.Logf("replicated %.1f MB; cross-AZ: reported %.1f MB, sent %.1f MB; error %.1f %%", sum.replicated/1e6,
 			sum.reported/1e6, sum.sent/1e6, 100*(sum.reported-sum.sent)/sum.replicated)
 		require.Positive(t, sum.replicated)
 		require.InDelta(t, sum.sent, sum.reported, tolerance*sum.replicated)
 	}
-	c.previous, c.acked = current, c.workloads[0].Acked()
+	m.previous, m.acked = current, m.workloads[0].Acked()
 }
 
 // clusterStatus runs `walbridge status --cluster` in the first zone's network namespace.

@@ -67,15 +67,3 @@ func TestThirdPartyRelay(t *testing.T) {
 	require.NoError(t, w.Err())
 	c.checkReplication(t)
 }
-
-// replicaSize returns the bytes of a topic on one broker.
-func (c cluster) replicaSize(t *testing.T, broker int32, topic string) (size int64) {
-	dirs, err := c.Admin().DescribeBrokerLogDirs(t.Context(), broker, nil)
-	require.NoError(t, err)
-	for _, p := range dirs.SortedPartitions() {
-		if p.Topic == topic {
-			size += p.Size
-		}
-	}
-	return size
-}

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"sync"
 	"testing"
 	"time"
@@ -77,17 +78,21 @@ func (a *bucketAttacker) interceptor() func([]byte) []byte {
 	}
 }
 
-func TestBucketIsUntrusted(t *testing.T) {
-	c := startCluster(t, testbed.Config{Upload: backedUpTopic, RelayAll: true, FreeRequests: true})
+// testBucketIsUntrusted checks that whoever controls a bucket can neither read nor alter relayed records.
+func (c hardenedCluster) testBucketIsUntrusted(t *testing.T) {
+	followers := c.Zones[1:]
+	for _, z := range followers {
+		enableAdminSocket(t, z)
+	}
 	attacker := &bucketAttacker{readable: map[string]bool{}}
 	for _, b := range c.Buckets {
 		b.Intercept(attacker.interceptor())
+		defer b.Intercept(nil)
 	}
 	topics := []string{relayOnlyTopic, backedUpTopic}
 	for _, topic := range topics {
 		c.createTopic(t, topic, 2, nil)
 	}
-	require.NoError(t, c.SetRelay(t.Context(), true))
 	client, err := kgo.NewClient(append(c.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 	require.NoError(t, err)
@@ -120,11 +125,14 @@ func TestBucketIsUntrusted(t *testing.T) {
 		})
 	}
 	awaitStored(t)
-	followers := c.Zones[1:]
 	for _, z := range followers {
 		require.Zero(t, failures(t, z), "authentication failures without an attack")
 	}
-	report, err := c.Zones[0].Daemon.Run(t.Context(), "verify", "--since", "1h")
+	var report []byte
+	err = c.Zones[0].Host().Do(func() (runErr error) {
+		report, runErr = c.Zones[0].Daemon.Run(t.Context(), "verify", "--since", "1h", "--cluster-id", c.Testbed.Cluster.ID)
+		return runErr
+	})
 	require.NoError(t, err, "%s", report)
 	requireRelayedKind(t, c.Buckets[0])
 
@@ -164,6 +172,14 @@ func TestBucketIsUntrusted(t *testing.T) {
 	for _, z := range followers {
 		require.Contains(t, fixture.ReadFile(t, z.Daemon.LogFile()), "stored records failed authentication")
 	}
+}
+
+// enableAdminSocket restarts a daemon with the socket for its metrics, which the minimal configuration lacks.
+func enableAdminSocket(t *testing.T, z *testbed.Zone) {
+	config := fixture.ReadFile(t, z.Daemon.ConfigFile()) + "admin_listen: unix://" + z.Daemon.AdminSocket() + "\n"
+	require.NoError(t, os.WriteFile(z.Daemon.ConfigFile(), []byte(config), 0o644))
+	require.NoError(t, z.Daemon.Stop(t.Context()))
+	require.NoError(t, z.Daemon.Start(t.Context()))
 }
 
 // requireRelayedKind checks that GC expires exactly the relay's own objects within minutes.

@@ -1,4 +1,4 @@
-//go:build integration && soak
+//go:build integration && release
 
 package relay_test
 
@@ -82,4 +82,38 @@ func (c cluster) upgradeMetadataVersion(t *testing.T) {
 		_, applied, err := levels(ctx)
 		return cmp.Or(err, fixture.ErrorUnless(applied == newest, "level %d, want %d", applied, newest))
 	})
+}
+
+// TestRollingInstall adds the agent to one broker after another under load, and removes it likewise, with the relay
+// enabled throughout. Brokers with and without the agent lead and follow each other meanwhile.
+func TestRollingInstall(t *testing.T) {
+	var agent []string
+	c := startCluster(t, testbed.Config{
+		RelayAll: true, FreeRequests: true,
+		Kafka: kafka.Config{Properties: map[string]string{relayKey: "true", "min.insync.replicas": "2"}},
+		Prepare: func(z *testbed.Zone) error {
+			agent, z.Broker.Options = z.Broker.Options, nil
+			return nil
+		},
+	})
+	require.NoError(t, c.CreateTopic(t.Context(), "events", 6, nil))
+	w := c.produce(t, load.SteadyConfig{Topic: "events", Partitions: 6, Producers: 2, Rate: 200, Bytes: 4000, Pipelined: true})
+	settle := func() {
+		require.NoError(t, c.AwaitInSync(t.Context(), w.topic))
+		w.awaitAcks(t, 400)
+	}
+	for _, z := range c.Zones {
+		require.NoError(t, z.Broker.Stop(t.Context()))
+		z.Broker.Options = agent
+		require.NoError(t, z.Broker.Start(t.Context()))
+		settle()
+	}
+	c.awaitStored(t, "after the installation")
+	for _, z := range c.Zones {
+		require.NoError(t, z.Uninstall(t.Context()))
+		settle()
+	}
+	w.verify(t)
+	require.NoError(t, w.Err())
+	require.Empty(t, c.brokerLogLines(t, "Offset mismatch", "Unexpected error occurred", "ERROR io.walbridge"))
 }

@@ -13,15 +13,30 @@ import (
 	"sync/atomic"
 
 	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/netns"
 )
 
-// With Config.NAT, all brokers advertise natHost, and their connections to each other come from NATSource.
-const natHost, NATSource = "127.0.9.2", "127.0.9.4"
+// nat holds the two hosts of Config.NAT. All brokers advertise the first, and their connections to each other come from
+// the second.
+type nat struct{ advertised, source *netns.Host }
 
-// proxies forwards and counts the traffic between loopback zones.
+func newNAT(network *netns.Network) (*nat, error) {
+	advertised, err := network.Add("")
+	if err != nil {
+		return nil, err
+	}
+	source, err := network.Add("")
+	if err != nil {
+		return nil, err
+	}
+	return &nat{advertised: advertised, source: source}, nil
+}
+
+// proxies forwards and counts the traffic between brokers.
 type proxies struct {
 	bytes atomic.Int64
-	nat   bool
+	// nat is nil if the proxies listen and connect on loopback.
+	nat *nat
 	// close ends ctx, which closes all listeners and connections.
 	ctx   context.Context
 	close context.CancelFunc
@@ -30,8 +45,8 @@ type proxies struct {
 	cuts map[link]chan struct{} // closed when the link is healed
 }
 
-func newProxies(nat bool) *proxies {
-	p := &proxies{nat: nat, cuts: map[link]chan struct{}{}}
+func newProxies() *proxies {
+	p := &proxies{cuts: map[link]chan struct{}{}}
 	p.ctx, p.close = context.WithCancel(context.Background())
 	return p
 }
@@ -50,7 +65,7 @@ func (l link) reverse() link { return link{l.to, l.from} }
 
 // add forwards a port from the ProxyHost to the Host.
 func (p *proxies) add(network kafka.Network, port int) error {
-	l, err := net.Listen("tcp", net.JoinHostPort(network.ProxyHost, strconv.Itoa(port)))
+	l, err := p.listen(network.ProxyHost, port)
 	if err != nil {
 		return fmt.Errorf("proxy for %s: %w", network.Host, err)
 	}
@@ -67,13 +82,25 @@ func (p *proxies) add(network kafka.Network, port int) error {
 	return nil
 }
 
+func (p *proxies) listen(host string, port int) (net.Listener, error) {
+	if p.nat != nil {
+		return p.nat.advertised.Listen(port)
+	}
+	return net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+}
+
+func (p *proxies) dial(host string, port int) (net.Conn, error) {
+	address := net.JoinHostPort(host, strconv.Itoa(port))
+	if p.nat != nil {
+		return p.nat.source.Dial(p.ctx, "tcp", address)
+	}
+	return new(net.Dialer).DialContext(p.ctx, "tcp", address)
+}
+
 // serve proxies one connection. Its broker is identified by its client ID.
 func (p *proxies) serve(client *net.TCPConn, host string, port int) {
 	defer p.own(client)()
-	counter, dialer := &p.bytes, net.Dialer{}
-	if p.nat {
-		dialer.LocalAddr = &net.TCPAddr{IP: net.ParseIP(NATSource)}
-	}
+	counter := &p.bytes
 	from := bufio.NewReaderSize(client, 64<<10)
 	outbound := link{from: peekBrokerID(from), to: net.ParseIP(host).To4()[2]}
 	if outbound.from == outbound.to {
@@ -81,7 +108,7 @@ func (p *proxies) serve(client *net.TCPConn, host string, port int) {
 	}
 	p.await(outbound) // The TCP handshake needs both directions.
 	p.await(outbound.reverse())
-	conn, err := dialer.DialContext(p.ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+	conn, err := p.dial(host, port)
 	if err != nil {
 		return
 	}

@@ -35,7 +35,7 @@ func echo(t *testing.T, p *proxies) *net.TCPConn {
 
 // The first request of a SASL handshake has no client ID.
 func TestShortRequest(t *testing.T) {
-	c := echo(t, newProxies(false))
+	c := echo(t, newProxies())
 	request := []byte("\x00\x00\x00\x0a\x00\x12\x00\x00\x00\x00\x00\x00\xff\xff")
 	_, err := c.Write(request)
 	require.NoError(t, err)
@@ -46,7 +46,7 @@ func TestShortRequest(t *testing.T) {
 
 // A cut delays the traffic of one link until it is healed.
 func TestCut(t *testing.T) {
-	p := newProxies(false)
+	p := newProxies()
 	c := echo(t, p)
 	// The client ID identifies broker 3, in zone 3.
 	in := bufio.NewReader(c)

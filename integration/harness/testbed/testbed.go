@@ -49,7 +49,8 @@ type Config struct {
 	Namespaces bool
 	// NoProxies connects loopback zones directly. Their traffic can then be neither counted nor cut.
 	NoProxies bool
-	// NAT makes all brokers advertise one host, and connect from [NATSource]. It has no effect with Namespaces.
+	// NAT makes all brokers advertise one host, and connect from [Testbed.NATSource]. It requires Namespaces.
+	// The traffic between brokers is then not counted as cross-AZ.
 	NAT bool
 	// Delay is the one-way cross-AZ latency. It requires Namespaces.
 	Delay time.Duration
@@ -118,7 +119,7 @@ type Testbed struct {
 func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 	cfg.Zones = cmp.Or(cfg.Zones, 3)
 	cfg.Brokers = cmp.Or(cfg.Brokers, cfg.Zones)
-	t := &Testbed{cfg: cfg, proxies: newProxies(cfg.NAT)}
+	t := &Testbed{cfg: cfg, proxies: newProxies()}
 	defer func() {
 		if err != nil {
 			t.Close()
@@ -179,6 +180,11 @@ func (t *Testbed) createZones() error {
 		if t.clients, err = t.network.Add(""); err != nil {
 			return err
 		}
+		if t.cfg.NAT {
+			if t.proxies.nat, err = newNAT(t.network); err != nil {
+				return err
+			}
+		}
 	}
 	for i := range t.cfg.Brokers {
 		z := &Zone{Name: zoneName(i % t.cfg.Zones), testbed: t}
@@ -188,8 +194,6 @@ func (t *Testbed) createZones() error {
 			t.subnets = append(t.subnets, fmt.Sprintf("127.0.%d.0/24=%s", i+1, z.Name))
 			if t.cfg.NoProxies {
 				z.network.ProxyHost = z.network.Host
-			} else if t.cfg.NAT {
-				z.network.ProxyHost = natHost
 			}
 			continue
 		}
@@ -198,6 +202,9 @@ func (t *Testbed) createZones() error {
 			return err
 		}
 		z.host, z.network = host, kafka.Network{Host: host.Address, Enter: host.Enter}
+		if t.cfg.NAT {
+			z.network.ProxyHost = t.proxies.nat.advertised.Address
+		}
 		if t.cfg.Minimal {
 			z.network.Enter = func() error {
 				return errors.Join(host.Enter(), netns.EnterPrivateRun(filepath.Join(t.cfg.Dir, z.Name)))
@@ -224,7 +231,7 @@ func (t *Testbed) newCluster(ctx context.Context) (*kafka.Cluster, error) {
 	}
 	if t.clients != nil {
 		// franz-go does not combine a dialer with its own TLS option.
-		cfg.Client = append(slices.Clone(cfg.Client), kgo.DialTLSConfig(nil), kgo.Dialer(t.dial))
+		cfg.Client = append(slices.Clone(cfg.Client), kgo.DialTLSConfig(nil), kgo.Dialer(t.Dial))
 	}
 	// Detect failed brokers sooner than Kafka's default of 9 s.
 	cfg.Properties = map[string]string{"broker.session.timeout.ms": "6000"}
@@ -236,8 +243,8 @@ func (t *Testbed) newCluster(ctx context.Context) (*kafka.Cluster, error) {
 	return kafka.New(ctx, cfg)
 }
 
-// dial connects from the clients' namespace to a broker.
-func (t *Testbed) dial(ctx context.Context, network, address string) (net.Conn, error) {
+// Dial connects from the clients' namespace to a broker, with TLS if the broker uses it. It requires Namespaces.
+func (t *Testbed) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := t.clients.Dial(ctx, network, address)
 	if err != nil || t.cfg.Kafka.ClientTLS == nil {
 		return conn, err
@@ -247,12 +254,12 @@ func (t *Testbed) dial(ctx context.Context, network, address string) (net.Conn, 
 	return tls.Client(conn, config), nil
 }
 
-// startProxies starts the proxies that count cross-AZ traffic on loopback.
+// startProxies starts the proxies that count cross-AZ traffic on loopback, or those that implement NAT.
 func (t *Testbed) startProxies() error {
-	if t.cfg.Namespaces || t.cfg.NoProxies {
-		return nil
-	}
 	for _, z := range t.Zones {
+		if z.network.ProxyHost == "" || z.network.ProxyHost == z.network.Host {
+			continue
+		}
 		if err := t.proxies.add(z.network, z.Broker.InterBrokerPort()); err != nil {
 			return err
 		}
@@ -270,6 +277,9 @@ func (t *Testbed) Host(z *Zone) (*netns.Host, error) { return t.network.Add(z.Na
 
 // Subnets returns the value of walbridge.subnets. Without Namespaces, the subnet of broker N is 127.0.N.0/24.
 func (t *Testbed) Subnets() string { return strings.Join(t.subnets, ",") }
+
+// NATSource returns the address from which the brokers' connections to each other come. It requires NAT.
+func (t *Testbed) NATSource() string { return t.proxies.nat.source.Address }
 
 // Admin returns the shared admin client, which the caller must not close.
 func (t *Testbed) Admin() *kadm.Client { return kadm.NewClient(t.client) }

@@ -147,11 +147,13 @@ func (z *Zone) startDaemon(ctx context.Context, subdir string) (err error) {
 	if z.Daemon, err = daemon.New(ctx, cfg); err != nil {
 		return err
 	}
-	if !cfg.Minimal {
-		z.Broker.Properties[targetKey] = z.Daemon.Target()
-	}
 	if t.cfg.Upload != "" {
 		maps.Copy(z.Broker.Properties, upload.Settings(z.Daemon.Target(), t.cfg.Upload))
+	}
+	if cfg.Minimal {
+		delete(z.Broker.Properties, targetKey)
+	} else {
+		z.Broker.Properties[targetKey] = z.Daemon.Target()
 	}
 	return z.Daemon.Start(ctx)
 }
