@@ -7,7 +7,6 @@ package recovery_test
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -18,7 +17,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -27,7 +25,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/server/wal/restore"
 )
 
 const (
@@ -124,66 +121,6 @@ func awaitFenced(t *testing.T, witness, b *kafka.Broker) {
 		}
 		return nil
 	})
-}
-
-// awaitLeaders waits until every partition has a leader. After a restore, the controller may run its election before
-// the broker has reported its new log directories. The documented procedure therefore triggers another election.
-func awaitLeaders(t *testing.T, c *fixture.Cluster, topics ...string) {
-	t.Helper()
-	admin := kadm.NewClient(newClient(t, c))
-	fixture.Eventually(t, "all partitions have a leader", func(ctx context.Context) error {
-		details, err := admin.ListTopics(ctx, topics...)
-		if err != nil {
-			return err
-		}
-		leaderless := kadm.TopicsSet{}
-		details.EachPartition(func(p kadm.PartitionDetail) {
-			if p.Leader < 0 {
-				leaderless.Add(p.Topic, p.Partition)
-			}
-		})
-		if len(leaderless) > 0 {
-			_, err = admin.ElectLeaders(ctx, kadm.ElectLiveReplica, leaderless)
-			return errors.Join(fmt.Errorf("leaderless: %v", leaderless), err)
-		}
-		ends, err := admin.ListEndOffsets(ctx, topics...)
-		return errors.Join(err, ends.Error())
-	})
-}
-
-// restoreReport is the JSON output of `walbridge restore`.
-type restoreReport struct {
-	Error      string
-	NotStored  []string `json:"not_stored"`
-	Problems   []any
-	Partitions []restore.Result
-}
-
-// runRestore restores the logs of the host's broker, which must be down, into its empty log directories.
-func runRestore(t *testing.T, c *fixture.Cluster, host *testbed.Zone) (report restoreReport) {
-	t.Helper()
-	const exitIncomplete = 3 // The report lists the missing offsets.
-	awaitSessionExpiry(t, c, host.Broker)
-	args := []string{"restore", "--output", "json", "--bootstrap-server", controller(c).Address()}
-	for _, dir := range host.Broker.LogDirs {
-		args = append(args, "--log-dir", dir)
-	}
-	out, err := host.Daemon.Run(t.Context(), args...)
-	if exitCode(err) != exitIncomplete {
-		require.NoError(t, err, "%s", out)
-	}
-	require.NoError(t, json.Unmarshal(out, &report), "%s", out)
-	require.Empty(t, report.Error)
-	require.Empty(t, report.NotStored)
-	require.Empty(t, report.Problems)
-	require.NotEmpty(t, report.Partitions)
-	for _, p := range report.Partitions {
-		// Concurrent uploads complete out of order, so the unacknowledged tail may have gaps.
-		for _, gap := range p.Missing {
-			require.GreaterOrEqual(t, gap.First, p.Next-maxUploadingRecords, "gap before the tail: %+v", p)
-		}
-	}
-	return report
 }
 
 // exitCode returns -1 unless err is a process's exit status.

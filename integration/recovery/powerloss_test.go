@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && release
 
 package recovery_test
 
@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -77,11 +76,8 @@ func testUnflushedDataLoss(t *testing.T, c *fixture.Cluster) {
 	for _, p := range producers {
 		require.NoError(t, p.AwaitAcks(t.Context(), 1100-p.Acked())) // Every log rolls at least once.
 	}
-	rounds := 1
-	if fixture.Soak() {
-		rounds = 10
-	}
-	for range rounds {
+	const powerFailures = 10
+	for range powerFailures {
 		time.Sleep(time.Duration(random.Int64N(int64(time.Second)))) // Randomizes the point of failure.
 		broker.Kill()
 		var discarded int64
@@ -95,29 +91,6 @@ func testUnflushedDataLoss(t *testing.T, c *fixture.Cluster) {
 		t.Logf("discarded %d bytes; producers resumed after %v", discarded, time.Since(start))
 	}
 	stopAndVerify(t, producers...)
-}
-
-// damageLog truncates the active segment at a random position, often 0, and deletes some indexes.
-func damageLog(t *testing.T, random *rand.Rand, dir string) (discardedBytes int64) {
-	t.Helper()
-	files, err := os.ReadDir(dir)
-	require.NoError(t, err)
-	var active string
-	for _, file := range files {
-		switch path := filepath.Join(dir, file.Name()); filepath.Ext(path) {
-		case ".log":
-			active = path
-		case ".index", ".timeindex":
-			if random.IntN(2) == 0 {
-				require.NoError(t, os.Remove(path))
-			}
-		}
-	}
-	info, err := os.Stat(active)
-	require.NoError(t, err)
-	keep := max(0, random.Int64N(info.Size()+1)-info.Size()/3)
-	require.NoError(t, os.Truncate(active, keep))
-	return info.Size() - keep
 }
 
 // testQuorumLoss fails two of three buckets. acks=1 is unaffected. acks=all blocks, and is rejected once the backlog

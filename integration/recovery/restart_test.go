@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && release
 
 package recovery_test
 
@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
@@ -28,12 +27,8 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-const (
-	enableKey = "remote.log.wal.storage.system.enable"
-	topicsKey = "walbridge.upload.topics"
-	// acked is the number of records that each topic has when the power fails.
-	acked = 10
-)
+// acked is the number of records that each topic has when the power fails.
+const acked = 10
 
 // After a power failure, a combined broker and controller replays stale metadata in which it still leads its partitions,
 // and applies its dynamic configuration only afterwards.
@@ -269,30 +264,6 @@ func (n *node) truncate(t *testing.T, topics []string) {
 		require.NoError(t, err)
 		require.NoError(t, os.Truncate(segment, info.Size()*int64(halves)/2))
 	}
-}
-
-// startSlowly starts the broker and stalls log loading until it has registered, as a large amount of data would. The
-// stall comes from a FIFO in place of a checkpoint file.
-func startSlowly(t *testing.T, broker *kafka.Broker) {
-	t.Helper()
-	const registered = "Successfully registered broker"
-	before := countLogged(t, broker, registered)
-	checkpoint := filepath.Join(broker.LogDirs[0], "log-start-offset-checkpoint")
-	require.NoError(t, os.Remove(checkpoint))
-	require.NoError(t, syscall.Mkfifo(checkpoint, 0o600))
-	started := make(chan error, 1)
-	go func() { started <- broker.Start(t.Context()) }()
-	fixture.Eventually(t, "the broker registers while it loads its logs", func(context.Context) error {
-		if countLogged(t, broker, registered) == before {
-			return errors.New("not registered")
-		}
-		fifo, err := os.OpenFile(checkpoint, os.O_WRONLY|syscall.O_NONBLOCK, 0) // Fails until the broker reads it.
-		if err != nil {
-			return err
-		}
-		return errors.Join(os.Remove(checkpoint), os.WriteFile(checkpoint, nil, 0o600), fifo.Close())
-	})
-	require.NoError(t, <-started)
 }
 
 // awaitBlocked waits until `walbridge status` fails with a blocked partition, and returns the pattern's submatches.

@@ -1,9 +1,10 @@
-//go:build integration
+//go:build integration && release
 
 package recovery_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -25,6 +26,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/internal/sim"
+	"github.com/walbridge/walbridge/server/wal/restore"
 )
 
 const (
@@ -43,20 +45,19 @@ combine: {object_age: 1s}
 timeouts: {copy: 5s}
 `
 
-// TestRestore destroys a broker's disks under load and restores its logs while one bucket is unreachable. The soak
-// tier first waits for the oldest records to be archived, which takes minutes, and repeats every case.
+// TestRestore destroys a broker's disks under load and restores its logs while one bucket is unreachable. It first waits
+// until the oldest records are archived, which takes minutes. Each round runs every case.
 func TestRestore(t *testing.T) {
 	ctx := t.Context()
 	cfg := testbed.Config{
 		Dir: socketdir.New(t), Upload: steadyTopic + "," + mixedTopic,
 		Kafka: kafka.Config{OneController: true, LogDirs: 2, Properties: map[string]string{durableAcksKey: "true"}},
 	}
-	archive, rounds := filepath.Join(cfg.Dir, "archive"), 1
-	if fixture.Soak() {
-		require.NoError(t, file.Init(archive))
-		cfg.DaemonYAML, rounds = fmt.Sprintf(archiveConfig, archive), 3
-	}
-	c, random := fixture.Start(t, cfg), rand.New(rand.NewPCG(sim.Seed(t), 0))
+	archive := filepath.Join(cfg.Dir, "archive")
+	require.NoError(t, file.Init(archive))
+	cfg.DaemonYAML = fmt.Sprintf(archiveConfig, archive)
+	c := fixture.Start(t, cfg)
+	random := rand.New(rand.NewPCG(sim.Seed(t), 0))
 	createTopic(t, c, steadyTopic, 1, 2, 3, 1, 2, 3)
 	createTopic(t, c, mixedTopic, 1, 2, 3, 1, 2, 3)
 	steady := c.Produce(t, load.SteadyConfig{
@@ -70,9 +71,7 @@ func TestRestore(t *testing.T) {
 		awaitProgress(t, steady)
 	}
 	produce(t)
-	if fixture.Soak() {
-		awaitArchived(t, c, steady, archive)
-	}
+	awaitArchived(t, c, steady, archive)
 
 	cases := []struct {
 		name    string
@@ -98,7 +97,7 @@ func TestRestore(t *testing.T) {
 			require.NoError(t, errors.Join(err, deleted.Error()))
 		}},
 	}
-	for _, tc := range slices.Repeat(cases, rounds) {
+	for _, tc := range slices.Repeat(cases, fixture.Rounds()) {
 		victim, unreachable := c.Zones[random.IntN(2)], c.Zones[random.IntN(3)] // Broker 3 is the controller.
 		passed := t.Run(tc.name, func(t *testing.T) {
 			t.Logf("broker %d loses its disks; the bucket of %s is unreachable", victim.Broker.ID, unreachable.Name)
@@ -184,7 +183,7 @@ func awaitArchived(t *testing.T, c *fixture.Cluster, producer *load.Steady, arch
 	defer producer.Pause()()
 	for _, z := range c.Zones {
 		runGC := func() {
-			out, err := z.Daemon.Run(t.Context(), "gc")
+			out, err := fixture.Walbridge(t, "gc", "--target", z.Daemon.Target()).CombinedOutput()
 			require.NoError(t, err, "%s", out)
 		}
 		require.NoError(t, await.Until(t.Context(), 5*time.Minute, "objects are archived", func(ctx context.Context) error {
@@ -197,4 +196,64 @@ func awaitArchived(t *testing.T, c *fixture.Cluster, producer *load.Steady, arch
 		}))
 		runGC() // Deletes the archived objects from the buckets.
 	}
+}
+
+// restoreReport is the JSON output of `walbridge restore`.
+type restoreReport struct {
+	Error      string
+	NotStored  []string `json:"not_stored"`
+	Problems   []any
+	Partitions []restore.Result
+}
+
+// runRestore restores the logs of the host's broker, which must be down, into its empty log directories.
+func runRestore(t *testing.T, c *fixture.Cluster, host *testbed.Zone) (report restoreReport) {
+	t.Helper()
+	const exitIncomplete = 3 // The report lists the missing offsets.
+	awaitSessionExpiry(t, c, host.Broker)
+	args := []string{"restore", "--output", "json", "--bootstrap-server", controller(c).Address()}
+	for _, dir := range host.Broker.LogDirs {
+		args = append(args, "--log-dir", dir)
+	}
+	out, err := host.Daemon.Run(t.Context(), args...)
+	if exitCode(err) != exitIncomplete {
+		require.NoError(t, err, "%s", out)
+	}
+	require.NoError(t, json.Unmarshal(out, &report), "%s", out)
+	require.Empty(t, report.Error)
+	require.Empty(t, report.NotStored)
+	require.Empty(t, report.Problems)
+	require.NotEmpty(t, report.Partitions)
+	for _, p := range report.Partitions {
+		// Concurrent uploads complete out of order, so the unacknowledged tail may have gaps.
+		for _, gap := range p.Missing {
+			require.GreaterOrEqual(t, gap.First, p.Next-maxUploadingRecords, "gap before the tail: %+v", p)
+		}
+	}
+	return report
+}
+
+// awaitLeaders waits until every partition has a leader. After a restore, the controller may run its election before
+// the broker has reported its new log directories. The documented procedure therefore triggers another election.
+func awaitLeaders(t *testing.T, c *fixture.Cluster, topics ...string) {
+	t.Helper()
+	admin := kadm.NewClient(newClient(t, c))
+	fixture.Eventually(t, "all partitions have a leader", func(ctx context.Context) error {
+		details, err := admin.ListTopics(ctx, topics...)
+		if err != nil {
+			return err
+		}
+		leaderless := kadm.TopicsSet{}
+		details.EachPartition(func(p kadm.PartitionDetail) {
+			if p.Leader < 0 {
+				leaderless.Add(p.Topic, p.Partition)
+			}
+		})
+		if len(leaderless) > 0 {
+			_, err = admin.ElectLeaders(ctx, kadm.ElectLiveReplica, leaderless)
+			return errors.Join(fmt.Errorf("leaderless: %v", leaderless), err)
+		}
+		ends, err := admin.ListEndOffsets(ctx, topics...)
+		return errors.Join(err, ends.Error())
+	})
 }

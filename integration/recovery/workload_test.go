@@ -19,9 +19,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
@@ -197,4 +199,16 @@ func (w *workload) failOverFrozen(t *testing.T, z *testbed.Zone, args ...string)
 	targets = w.requireFailover(t, z, args...)
 	require.NoError(t, errors.Join(z.Broker.Resume(), z.Daemon.Resume()))
 	return targets
+}
+
+func (w *workload) awaitPartitions(ctx context.Context, expected func(kadm.PartitionDetail) bool) error {
+	return await.Until(ctx, time.Minute, "the partitions have moved", func(ctx context.Context) error {
+		topics, err := w.Admin().ListTopics(ctx, workloadTopics...)
+		topics.EachPartition(func(p kadm.PartitionDetail) {
+			if !expected(p) {
+				err = fmt.Errorf("%+v", p)
+			}
+		})
+		return err
+	})
 }

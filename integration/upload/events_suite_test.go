@@ -5,6 +5,7 @@ package upload_test
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -33,11 +34,11 @@ type eventSuite struct {
 	seed    uint64
 }
 
-func startEventSuite(t *testing.T, version string) *eventSuite {
+func startEventSuite(t *testing.T) *eventSuite {
 	dir := socketdir.New(t)
 	c := fixture.Start(t, testbed.Config{
 		Dir: dir, ZonesDir: filepath.Join(dir, "zones"), Upload: `events\..*`,
-		Kafka: kafka.Config{Version: version, LogDirs: 2, Heap: "320m", Properties: map[string]string{
+		Kafka: kafka.Config{LogDirs: 2, Heap: "320m", Properties: map[string]string{
 			"broker.heartbeat.interval.ms":    "500",
 			"auto.leader.rebalance.enable":    "false",
 			"log.initial.task.delay.ms":       "500",
@@ -220,7 +221,8 @@ func (s *eventSuite) requireWALEqualsLog(t *testing.T, topics ...string) (trunca
 	})
 	require.NotEmpty(t, logStarts)
 	for leader, starts := range logStarts {
-		v, err := s.runVerifier(t, leader, starts)
+		z := s.Zones[leader-1]
+		v, err := upload.VerifyPartitions(t.Context(), s.Dir, s.Testbed.Cluster, z.Broker, z.Daemon, starts)
 		require.NoError(t, err, "WAL of broker %d", leader)
 		t.Logf("broker %d: verified %d partitions, %d records, %d bytes", leader, v.Partitions, v.Records, v.LogBytes)
 		truncatedBatches += v.TruncatedBatches
@@ -228,7 +230,8 @@ func (s *eventSuite) requireWALEqualsLog(t *testing.T, topics ...string) (trunca
 	return truncatedBatches
 }
 
-func (s *eventSuite) runVerifier(t *testing.T, broker int32, logStarts map[string]int64) (*upload.Verified, error) {
-	z := s.Zones[broker-1]
-	return upload.VerifyPartitions(t.Context(), s.Dir, s.Testbed.Cluster, z.Broker, z.Daemon, logStarts)
+func randomBytes(n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.Read(b) // It never fails.
+	return b
 }

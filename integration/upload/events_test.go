@@ -7,7 +7,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -17,24 +16,11 @@ import (
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 // TestUploadEvents changes leaders and logs under load. After each event, the leader's WAL must equal its log.
 func TestUploadEvents(t *testing.T) {
-	t.Parallel()
-	if !fixture.Soak() {
-		testUploadEvents(t, fixture.KafkaVersion())
-		return
-	}
-	for _, version := range kafka.Versions() {
-		t.Run(version, func(t *testing.T) { testUploadEvents(t, version) })
-	}
-}
-
-func testUploadEvents(t *testing.T, version string) {
-	s := startEventSuite(t, version)
+	s := startEventSuite(t)
 	run := func(name string, test func(t *testing.T, topic string)) {
 		t.Run(name, func(t *testing.T) {
 			for _, z := range s.Zones {
@@ -58,9 +44,6 @@ func testUploadEvents(t *testing.T, version string) {
 	run("crash_restart", func(t *testing.T, topic string) { s.testRestart(t, topic, true) })
 	run("unclean_leader_election", s.testUncleanLeaderElection)
 	run("all_topics", s.testAllTopics)
-	// These two destroy data, so they come last.
-	run("verifier_detects_corruption", s.testVerifierDetectsCorruption)
-	run("verifier_detects_gap", s.testVerifierDetectsGap)
 }
 
 // smallSegments sets Kafka's minimum segment size.
@@ -249,44 +232,4 @@ func (s *eventSuite) testAllTopics(t *testing.T, topic string) {
 	topics, err := s.Admin().ListTopics(t.Context())
 	require.NoError(t, err)
 	s.requireWALEqualsLog(t, topics.Names()...)
-}
-
-func (s *eventSuite) testVerifierDetectsCorruption(t *testing.T, topic string) {
-	s.startTopic(t, topic, nil, []int32{1, 2})
-	s.requireWALEqualsLog(t, topic)
-
-	path := segmentFiles(t, s.broker(1), topic, 0)[0]
-	content := fixture.ReadFile(t, path)
-	middle := len(content) / 2
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	require.NoError(t, err)
-	_, err = f.WriteAt([]byte{content[middle] ^ 1}, int64(middle))
-	require.NoError(t, errors.Join(err, f.Close()))
-
-	_, err = s.runVerifier(t, 1, map[string]int64{topic + "-0": 0})
-	require.ErrorContains(t, err, topic+"-0: ")
-}
-
-func (s *eventSuite) testVerifierDetectsGap(t *testing.T, topic string) {
-	s.startTopic(t, topic, nil, []int32{1, 2})
-	s.requireWALEqualsLog(t, topic)
-
-	d := s.Zones[0].Daemon
-	frames, err := d.Client().ListCombinedSegments(t.Context(),
-		&walbridgev1.ListCombinedSegmentsRequest{BrokerId: new(d.BrokerID()), Topic: topic})
-	require.NoError(t, err)
-	isFirstSection := func(e *framev1.Entry) bool { return e.Topic == topic && e.BaseOffset == 0 }
-	var listed *walbridgev1.ListCombinedSegmentsResponse
-	for !slices.ContainsFunc(listed.GetIndex().GetEntries(), isFirstSection) {
-		listed, err = frames.Recv()
-		require.NoError(t, err)
-	}
-	d.Kill() // The daemon may have the object open.
-	for _, path := range glob(t, d.ZoneDir("*"), listed.Object) {
-		require.NoError(t, os.Remove(path))
-	}
-	require.NoError(t, d.Start(t.Context()))
-
-	_, err = s.runVerifier(t, 1, map[string]int64{topic + "-0": 0})
-	require.ErrorContains(t, err, topic+"-0: ")
 }

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && release
 
 package upload_test
 
@@ -23,10 +23,7 @@ const churnTopicPrefix = "wal-churn-"
 // testNoLeak repeatedly toggles the upload, restarts the daemon, and creates and deletes a topic. The broker must end up
 // with no more threads and file descriptors than after the first round.
 func (s *noHarmSuite) testNoLeak(t *testing.T) {
-	deadline := time.Now()
-	if fixture.Soak() {
-		deadline = deadline.Add(fixture.SoakDuration(t))
-	}
+	const rounds = 5
 	s.churn(t, 0)
 	// The agent reconnects in the background, so one sample can miss a connection.
 	limits := map[string]int{}
@@ -42,7 +39,7 @@ func (s *noHarmSuite) testNoLeak(t *testing.T) {
 	// remote.wal.log.manager.thread.pool.size; awaitUploadReleased proves that no earlier pool has survived.
 	limits["walbridge-wal-t"] = 2
 
-	for round := 1; round < 3 || time.Now().Before(deadline); round++ {
+	for round := 1; round < rounds; round++ {
 		s.churn(t, round)
 	}
 	require.Empty(t, logLines(t, s.leader, "Unexpected error in thread"))

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && release
 
 package upload_test
 
@@ -47,16 +47,17 @@ timeouts:
 
 // TestRetention kills daemons at random under load. GC must bound the size of the buckets, retain RF=1 data while it is
 // in the log, and eventually delete everything else.
-//
-// The integration tier uses the minimum retention and triggers GC itself. Only the soak tier relies on periodic GC, and
-// runs long enough to reach the size bound.
 func TestRetention(t *testing.T) {
 	t.Parallel()
-	const replicated, unreplicated, partitions = "replicated", "unreplicated", 3
-	zones, retention, duration := 2, time.Minute, 30*time.Second
-	if fixture.Soak() {
-		zones, retention, duration = 3, 2*time.Minute, max(fixture.SoakDuration(t), 8*time.Minute) // The size bound needs that long to fail.
-	}
+	const (
+		replicated   = "replicated"
+		unreplicated = "unreplicated"
+		partitions   = 3
+		zones        = 3
+		retention    = time.Minute
+		// duration must exceed the three minutes of bucketUsage.maxAge by enough to violate the size bound without GC.
+		duration = 5 * time.Minute
+	)
 	buckets, err := os.MkdirTemp(testbed.TmpfsDir(), "retention")
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(buckets)) })
@@ -67,7 +68,7 @@ func TestRetention(t *testing.T) {
 		RelayAll: true, FreeRequests: true,
 	})
 	require.NoError(t, c.CreateTopic(t.Context(), replicated, partitions, nil))
-	require.NoError(t, c.CreateTopicOn(t.Context(), unreplicated, nil, []int32{1}, []int32{2}, []int32{int32(zones)}))
+	require.NoError(t, c.CreateTopicOn(t.Context(), unreplicated, nil, []int32{1}, []int32{2}, []int32{zones}))
 	require.NoError(t, c.Relay(t.Context(), true))
 	deleteOldest := func(percent int64) {
 		var offsets kadm.Offsets
@@ -77,6 +78,7 @@ func TestRetention(t *testing.T) {
 		deleteRecords(t, c, offsets)
 	}
 
+	loadStart := time.Now()
 	producers := []*load.Steady{
 		c.Produce(t, load.SteadyConfig{Topic: replicated, Partitions: partitions, Rate: 60, Bytes: 4000, Producers: 4}),
 		c.Produce(t, load.SteadyConfig{Topic: unreplicated, Partitions: partitions, Rate: 5}),
@@ -116,7 +118,10 @@ func TestRetention(t *testing.T) {
 	// The RF=1 data is now older than the retention too.
 	requireFullyStored(t, c, buckets, unreplicated, partitions)
 	deleteOldest(100)
-	awaitDeletion(t, c, timeout, func() []string { return objectsOpenedBefore(t, buckets, loadEnd) })
+	// GC inspects a pinned window again after an eighth of its age. The oldest window begins up to a minute before the load.
+	oldestAge := time.Since(loadStart) + time.Minute
+	recheckInterval := oldestAge / 8
+	awaitDeletion(t, c, timeout+recheckInterval, func() []string { return objectsOpenedBefore(t, buckets, loadEnd) })
 }
 
 // awaitDeletion waits until GC has deleted all objects that remaining returns.
@@ -127,18 +132,15 @@ func awaitDeletion(t *testing.T, c *fixture.Cluster, timeout time.Duration, rema
 	for len(remaining()) > 0 && time.Since(start) < timeout {
 		time.Sleep(2 * time.Second)
 		require.NoError(t, c.ExitErr())
-		if !fixture.Soak() {
-			runGC(t, c, false)
-		}
 	}
-	require.Empty(t, remaining(), "objects left after %v:\n%s", timeout, runGC(t, c, true))
+	require.Empty(t, remaining(), "objects left after %v:\n%s", timeout, explainGC(t, c))
 	t.Logf("objects deleted after %v", time.Since(start).Round(time.Second))
 }
 
-// runGC runs a GC pass on every daemon, and returns the decision for each window.
-func runGC(t *testing.T, c *fixture.Cluster, dryRun bool) (decisions string) {
+// explainGC returns the decision for each window, from a dry run of GC on every daemon.
+func explainGC(t *testing.T, c *fixture.Cluster) (decisions string) {
 	for _, z := range c.Zones {
-		stream, err := z.Daemon.Client().RunGC(t.Context(), &walbridgev1.RunGCRequest{DryRun: dryRun})
+		stream, err := z.Daemon.Client().RunGC(t.Context(), &walbridgev1.RunGCRequest{DryRun: true})
 		for err == nil {
 			var window *walbridgev1.RunGCResponse
 			if window, err = stream.Recv(); err == nil {

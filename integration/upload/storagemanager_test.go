@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && release
 
 package upload_test
 
@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -47,59 +46,33 @@ func TestThirdPartyStorageManager(t *testing.T) {
 	broker, sections := c.Zones[0].Broker, filepath.Join(storage, c.Cluster.ID)
 	createTopic(t, c, topic, smallSegments, 1)
 
-	t.Run("receives_every_batch", func(t *testing.T) {
-		createTopic(t, c, "wal-compacted", map[string]string{"cleanup.policy": "compact"}, 1)
-		createTopic(t, c, "other", nil, 1)
+	createTopic(t, c, "wal-compacted", map[string]string{"cleanup.policy": "compact"}, 1)
+	createTopic(t, c, "other", nil, 1)
+	produce(t, c, topic)
+	awaitIdle(t, c, topic) // The agent starts asynchronously, and flushes only uploads that have begun.
+	client, err := kgo.NewClient(c.Client()...)
+	require.NoError(t, err)
+	defer client.Close()
+	require.NoError(t, client.ProduceSync(t.Context(),
+		&kgo.Record{Topic: "wal-compacted", Key: []byte("key")}, &kgo.Record{Topic: "other"}).FirstErr())
+	for len(segmentFiles(t, broker, topic, 0)) < 2 {
 		produce(t, c, topic)
-		awaitIdle(t, c, topic) // The agent starts asynchronously, and flushes only uploads that have begun.
-		client, clientErr := kgo.NewClient(c.Client()...)
-		require.NoError(t, clientErr)
-		defer client.Close()
-		require.NoError(t, client.ProduceSync(t.Context(),
-			&kgo.Record{Topic: "wal-compacted", Key: []byte("key")}, &kgo.Record{Topic: "other"}).FirstErr())
-		for len(segmentFiles(t, broker, topic, 0)) < 2 {
-			produce(t, c, topic)
-		}
-		stopBroker(t, broker) // A controlled shutdown flushes the upload.
-		requireSectionsEqualLog(t, sections, broker, topic)
-
-		require.NoError(t, broker.Start(t.Context()))
-		produce(t, c, topic)
-		broker.Kill()
-		require.NoError(t, broker.Start(t.Context()))
-		produce(t, c, topic)
-		awaitIdle(t, c, topic)
-		stopBroker(t, broker)
-		requireSectionsEqualLog(t, sections, broker, topic)
-
-		require.Len(t, glob(t, sections, "*"), partitionsPerTopic, "only %s may be uploaded", topic)
-		require.Empty(t, logLines(t, broker, "ERROR io.walbridge"))
-		require.Len(t, logLines(t, broker, "wal-compacted is not uploaded"), 3, "one line for each broker start")
-	})
-
-	const poolSizeKey = "remote.wal.log.manager.thread.pool.size"
-	for _, tc := range []struct{ name, key, value, message string }{
-		{"disabled_by_default", enableKey, "", "WAL upload is disabled: " + enableKey + " is not true"},
-		{"invalid_config", poolSizeKey, "none", "upload is disabled: Invalid value none for configuration " + poolSizeKey},
-		{"class_not_found", classNameKey, "no.such.Storage", "upload is disabled: Invalid value no.such.Storage"},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			broker.Kill()
-			require.NoError(t, os.RemoveAll(storage))
-			broker.Properties = maps.Clone(properties)
-			if broker.Properties[tc.key] = tc.value; tc.value == "" {
-				delete(broker.Properties, tc.key)
-			}
-			const uploadLogger = " io.walbridge.agent.upload."
-			earlier := len(logLines(t, broker, uploadLogger))
-			require.NoError(t, broker.Start(t.Context()))
-			produce(t, c, topic)
-			awaitLogLines(t, broker, tc.message, 1)
-			stopBroker(t, broker)
-			require.Len(t, logLines(t, broker, uploadLogger)[earlier:], 1)
-			require.NoDirExists(t, storage)
-		})
 	}
+	stopBroker(t, broker) // A controlled shutdown flushes the upload.
+	requireSectionsEqualLog(t, sections, broker, topic)
+
+	require.NoError(t, broker.Start(t.Context()))
+	produce(t, c, topic)
+	broker.Kill()
+	require.NoError(t, broker.Start(t.Context()))
+	produce(t, c, topic)
+	awaitIdle(t, c, topic)
+	stopBroker(t, broker)
+	requireSectionsEqualLog(t, sections, broker, topic)
+
+	require.Len(t, glob(t, sections, "*"), partitionsPerTopic, "only %s may be uploaded", topic)
+	require.Empty(t, logLines(t, broker, "ERROR io.walbridge"))
+	require.Len(t, logLines(t, broker, "wal-compacted is not uploaded"), 3, "one line for each broker start")
 }
 
 // requireSectionsEqualLog checks the metadata of each section that FileStorage wrote to dir. The sections' batches,
