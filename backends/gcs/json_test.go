@@ -1,4 +1,4 @@
-//go:build soak
+//go:build integration && release
 
 package gcs_test
 
@@ -26,7 +26,7 @@ import (
 )
 
 // TestConformanceOverJSON checks preconditions, ranges and listings against fake-gcs-server, an independent
-// implementation of the JSON API. `make test-soak` installs it.
+// implementation of the JSON API. `make test-release STEP=gcs` installs it.
 func TestConformanceOverJSON(t *testing.T) {
 	ports, err := process.FreePorts(1)
 	require.NoError(t, err)

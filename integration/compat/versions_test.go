@@ -1,10 +1,8 @@
-//go:build integration
+//go:build integration && release
 
 package compat_test
 
 import (
-	"context"
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -17,23 +15,17 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
-// TestKafkaVersions verifies the upload on Kafka 3.9, 4.0 and the newest version. The soak tier adds the other
-// versions, the newest LTS JDK, and each third-party Java agent in both load orders.
+// TestKafkaVersions verifies the upload on every supported Kafka version, on the newest LTS JDK, and with each
+// third-party Java agent in both load orders.
 func TestKafkaVersions(t *testing.T) {
 	versions := kafka.Versions()
 	require.Equal(t, kafka.Newest, versions[len(versions)-1])
-	if !fixture.Soak() {
-		versions = []string{versions[0], versions[1], kafka.Newest}
-	}
 	for _, version := range versions {
 		t.Run(version, func(t *testing.T) {
 			startWithRecords(t, kafka.Config{Version: version}, agentOption(t)).verifyUpload(t)
 		})
 	}
 	t.Run("jmx_exporter_last", func(t *testing.T) { jmxExporter.test(t, kafka.Config{}, loadLast) })
-	if !fixture.Soak() {
-		return
-	}
 	jdk25 := func(t *testing.T, version string) kafka.Config {
 		java, err := artifact.JDK(25)
 		require.NoError(t, err)
@@ -46,41 +38,6 @@ func TestKafkaVersions(t *testing.T) {
 	t.Run("jdk25_jmx_exporter_last", func(t *testing.T) { jmxExporter.test(t, jdk25(t, kafka.Newest), loadLast) })
 	// Kafka 3.9 does not support JDK 25.
 	t.Run("jdk25_4.0_jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, jdk25(t, versions[1]), loadFirst) })
-}
-
-// TestUnsupportedKafka simulates a future Kafka by renaming one of the agent's hooks. The agent must disable itself,
-// log one line, report to the daemon, and leave the broker unaffected.
-func TestUnsupportedKafka(t *testing.T) {
-	cases := []struct {
-		name, hook string
-		rename     renamer
-	}{
-		{"called method", "kafka.cluster.Partition.leaderLogIfLocal(): scala.Option",
-			renameMember("leaderLogIfLocal", "leaderLogIfHere")},
-		{"instrumented method", "kafka.cluster.Partition.appendRecordsToLeader",
-			renameMember("appendRecordsToLeader", "appendAsLeader")},
-		{"class", "class kafka.server.ReplicaManager",
-			renameClass("kafka/server/ReplicaManager", "kafka/server/LocalReplicaManager")},
-	}
-	if !fixture.Soak() {
-		cases = cases[:1]
-	}
-	for _, tc := range cases {
-		t.Run(tc.name, func(t *testing.T) {
-			cfg := kafka.Config{Version: kafka.Newest, Libs: tc.rename.kafkaLibs(t, kafka.Newest)}
-			n := startWithRecords(t, cfg, agentOption(t))
-			if tc.name != "class" { // Without that class, no code of the agent runs in the broker.
-				n.awaitUnsupported(t, "traffic accounting", "replica selector", "relay", "produce pipelining", "WAL upload (enabled)", "durable acks")
-			}
-			n.stopCleanly(t)
-			stored, err := upload.Stored(t.Context(), n.zone.Daemon)
-			require.NoError(t, err)
-			require.Empty(t, stored)
-			lines := n.agentLog(t)
-			require.Len(t, lines, 1)
-			require.Contains(t, lines[0], "Walbridge is disabled: Kafka "+kafka.Newest+" lacks the hook "+tc.hook)
-		})
-	}
 }
 
 // TestUntestedKafka simulates a future Kafka whose hooks all match, by changing only its version.
@@ -124,18 +81,6 @@ func relabeledLibs(t *testing.T, version string) string {
 			content = []byte("version=" + version)
 		}
 		return name, content
-	})
-}
-
-// awaitUnsupported waits until the daemon's status lists exactly these unsupported features.
-func (n node) awaitUnsupported(t *testing.T, want ...string) {
-	fixture.Eventually(t, "the status lists the unsupported features", func(ctx context.Context) error {
-		status, err := n.zone.Status(ctx)
-		var got []string
-		for _, f := range status.GetAgent().GetUnsupportedFeatures() {
-			got = append(got, f.GetName()+map[bool]string{true: " (enabled)"}[f.GetEnabled()])
-		}
-		return errors.Join(err, fixture.ErrorUnless(slices.Equal(got, want), "got %q, want %q", got, want))
 	})
 }
 

@@ -1,4 +1,4 @@
-//go:build integration && soak
+//go:build integration && release
 
 package packaging_test
 
@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
-	"github.com/walbridge/walbridge/integration/harness/socketdir"
 )
 
 func TestReproducibleRelease(t *testing.T) {
@@ -32,13 +31,5 @@ func TestPackagedDaemon(t *testing.T) {
 	root := unpackDeb(t)
 	t.Setenv("TEST_DAEMON", root+"/usr/bin/walbridge")
 	t.Setenv("TEST_AGENT", root+"/usr/share/walbridge/walbridge-agent.jar") // doctor compares their versions.
-	t.Setenv("WALBRIDGE_TIER", "")
 	fixture.Run(t, "go", "test", "-count=1", "-tags=integration", "../daemon")
-}
-
-func TestDemoStores(t *testing.T) {
-	demo := buildDemo(t)
-	for _, store := range documentedStores(t) {
-		t.Run(store, func(t *testing.T) { runDemo(t, demo, "-zones", store, "-work-dir", socketdir.New(t)) })
-	}
 }
