@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -16,6 +17,7 @@ import (
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/hostile"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/scale"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
@@ -42,7 +44,50 @@ func daemonGroup(t *trial) []Row {
 		large.row("daemon.cpu/90-brokers", "CPU-s/GB", large.cpu/large.produced()*1e9),
 		backlog.row("daemon.catch_up_seconds", "s", backlog.Recovery(rigWarmUp, rigWarmUp+pause).Seconds()),
 		backlog.row("daemon.rss", "MiB", max(small.peakRSS, large.peakRSS, backlog.peakRSS)/(1<<20)),
+		measureAttacks(t),
 	}
+}
+
+// measureAttacks returns the upload p99 during the worst attack of a hostile local client. The baseline is the p99
+// without an attack, from the same rounds. Both are medians over the rounds.
+func measureAttacks(t *trial) Row {
+	const (
+		clusterID       = "cluster"
+		rounds          = 3
+		uploadsPerRound = 300
+	)
+	d, err := daemon.New(t.ctx, daemon.Config{Dir: t.tempDir(""), ClusterID: clusterID, BrokerID: 1})
+	require.NoError(t, err)
+	t.stopWith(d.Close)
+	require.NoError(t, d.Start(t.ctx))
+	target := hostile.Target{Daemon: d, ClusterID: clusterID}
+	_, err = target.Upload(t.ctx, uploadsPerRound) // warm-up
+	require.NoError(t, err)
+
+	worst := Row{Name: "daemon.p99_under_attack", Unit: "ms"}
+	for _, attack := range hostile.Attacks {
+		busy := (&machine{}).measureBusy(t)
+		baseline, attacked := interleave(rounds, false, true, func(isAttacked bool) float64 {
+			var latencies []time.Duration
+			if isAttacked {
+				latencies, err = target.UploadDuring(t.ctx, attack, uploadsPerRound)
+			} else {
+				latencies, err = target.Upload(t.ctx, uploadsPerRound)
+			}
+			require.NoError(t, err)
+			slices.Sort(latencies)
+			return millis(latencies[len(latencies)*99/100])
+		})
+		p99 := median(attacked)
+		logf("%s: p99 %.0f ms, against %.0f ms without an attack", attack.Name, p99, median(baseline))
+		if p99 > worst.Value {
+			worst.Value = p99
+			worst.Baseline = median(baseline)
+			worst.Busy = busy()
+			worst.Note = "the worst attack: " + attack.Name
+		}
+	}
+	return worst
 }
 
 // rigWarmUp is the unscaled time before the measurement, and before a pause.
