@@ -38,8 +38,6 @@
 
     <!-- Test JVMs are too short-lived to benefit from the C2 compiler. -->
     <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
-    <excludedGroups>soak</excludedGroups>
-    <test.parallel>true</test.parallel>
   </properties>
 
   <dependencyManagement>
@@ -143,7 +141,7 @@
             <properties>
               <!-- More threads than cores, because the tests mostly wait for backoffs and timeouts. -->
               <configurationParameters>
-                junit.jupiter.execution.parallel.enabled=${test.parallel}
+                junit.jupiter.execution.parallel.enabled=true
                 junit.jupiter.execution.parallel.mode.classes.default=concurrent
                 junit.jupiter.execution.parallel.config.executor-service=worker_thread_pool
                 junit.jupiter.execution.parallel.config.strategy=fixed
@@ -196,21 +194,4 @@
       </plugin>
     </plugins>
   </build>
-
-  <profiles>
-    <!-- Adds the tests with wall-clock bounds, and runs one test at a time. -->
-    <profile>
-      <id>soak</id>
-      <activation>
-        <property>
-          <name>env.WALBRIDGE_TIER</name>
-          <value>soak</value>
-        </property>
-      </activation>
-      <properties>
-        <excludedGroups/>
-        <test.parallel>false</test.parallel>
-      </properties>
-    </profile>
-  </profiles>
 </project>

@@ -5,7 +5,7 @@ import java.util.Random;
 
 /** The seed and length of randomized tests. Set WALBRIDGE_SEED to replay the printed seed. */
 public final class Simulation {
-    public static final boolean SOAK = "soak".equals(System.getenv("WALBRIDGE_TIER"));
+    private static final boolean IS_RELEASE_TIER = "release".equals(System.getenv("WALBRIDGE_TIER"));
     private static final long SEED = seed();
 
     private Simulation() {}
@@ -14,9 +14,9 @@ public final class Simulation {
         return new Random(SEED);
     }
 
-    /** Returns the length of a simulation: {@code soak} if WALBRIDGE_TIER=soak, otherwise a quarter of it. */
-    public static int iterations(int soak) {
-        return SOAK ? soak : soak / 4;
+    /** Returns the length of a simulation: {@code full} in the release tier, and otherwise a quarter of it. */
+    public static int iterations(int full) {
+        return IS_RELEASE_TIER ? full : full / 4;
     }
 
     private static long seed() {

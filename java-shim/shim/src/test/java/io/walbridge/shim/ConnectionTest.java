@@ -10,10 +10,17 @@ import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.BrokerIdentity;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
+import java.io.IOException;
+import java.net.StandardProtocolFamily;
+import java.net.UnixDomainSocketAddress;
+import java.nio.channels.ServerSocketChannel;
+import java.nio.channels.SocketChannel;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
 class ConnectionTest extends DaemonTest {
@@ -30,37 +37,61 @@ class ConnectionTest extends DaemonTest {
 
     @Test
     void reconnectsAfterADaemonRestart() throws Exception {
-        reconnect(Duration.ofMillis(100));
-    }
-
-    /** After six seconds, gRPC's own backoff has grown to about four seconds. */
-    @Test
-    @Tag("soak")
-    void reconnectsWithinASecondAfterALongOutage() throws Exception {
-        long millis = reconnect(Duration.ofSeconds(6));
-        assertTrue(millis < 1_000, "reconnected after " + millis + " ms");
-    }
-
-    /** Returns the milliseconds from the end of the outage to the first successful call. */
-    private long reconnect(Duration outage) throws Exception {
         assertEquals("fake", client.status(TIMEOUT).getVersion());
         daemon.close();
-        long down = System.nanoTime();
-        while (System.nanoTime() - down < outage.toNanos()) {
-            assertThrows(RemoteStorageException.class, () -> client.status(TIMEOUT));
-            Thread.sleep(20);
-        }
+        assertThrows(RemoteStorageException.class, () -> client.status(TIMEOUT));
         daemon = new FakeDaemon(daemon.socket);
-        long up = System.nanoTime();
+        long deadline = System.nanoTime() + TIMEOUT.toNanos();
         while (true) {
             try {
                 client.status(TIMEOUT);
-                return TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - up);
+                return;
             } catch (RemoteStorageException e) {
-                assertTrue(System.nanoTime() - up < TIMEOUT.toNanos(), e.getMessage());
+                assertTrue(System.nanoTime() < deadline, e.getMessage());
                 Thread.sleep(20);
             }
         }
+    }
+
+    /** With gRPC's own exponential backoff, twelve connection attempts would take more than four minutes. */
+    @Test
+    void keepsReconnectingDuringALongOutage() throws Exception {
+        try (ServerSocketChannel server = listenInsteadOfTheDaemon()) {
+            server.configureBlocking(false);
+            long deadline = System.nanoTime() + TimeUnit.MINUTES.toNanos(1);
+            int attempts = 0;
+            while (attempts < 12) {
+                assertTrue(System.nanoTime() < deadline, "only " + attempts + " connection attempts");
+                assertThrows(RemoteStorageException.class, () -> client.status(Duration.ofMillis(20)));
+                SocketChannel connection = server.accept();
+                if (connection != null) {
+                    connection.close();
+                    attempts++;
+                }
+                Thread.sleep(20);
+            }
+        }
+    }
+
+    @Test
+    void copyFailsIfThePeerDoesNotSpeakHttp2() throws Exception {
+        try (ServerSocketChannel server = listenInsteadOfTheDaemon()) {
+            var copy = CompletableFuture.runAsync(
+                    () -> assertThrows(RemoteStorageException.class, this::copySmall), task -> new Thread(task).start());
+            try (SocketChannel connection = server.accept()) {
+                connection.write(StandardCharsets.US_ASCII.encode("garbage".repeat(600)));
+                copy.get(1, TimeUnit.MINUTES);
+            }
+        }
+    }
+
+    /** Points the manager and the client at a socket that the test serves itself. */
+    private ServerSocketChannel listenInsteadOfTheDaemon() throws IOException {
+        Path socket = dir.resolve("raw");
+        ServerSocketChannel server = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
+        server.bind(UnixDomainSocketAddress.of(socket));
+        configure("target", "unix://" + socket);
+        return server;
     }
 
     @Test

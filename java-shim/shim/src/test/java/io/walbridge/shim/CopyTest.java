@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.google.protobuf.ByteString;
 import io.grpc.Status;
 import io.walbridge.proto.frame.v1.Entry;
 import io.walbridge.proto.frame.v1.EpochStart;
@@ -177,6 +178,18 @@ class CopyTest extends DaemonTest {
     void rejectsAMismatchedResponse() throws Exception {
         daemon.faults.wrongLocation = true;
         assertThrowsWith(RemoteStorageException.class, "stored 9 bytes of section 0, not 10", this::copySmall);
+    }
+
+    @Test
+    void rejectsAnEmptyResponse() {
+        daemon.faults.editCopyResponse = response -> response.clear();
+        assertThrowsWith(RemoteStorageException.class, "the response does not match the request", this::copySmall);
+    }
+
+    @Test
+    void rejectsAnOversizedExtent() {
+        daemon.faults.editCopyResponse = response -> response.setExtent(ByteString.copyFrom(new byte[4096]));
+        assertThrowsWith(RemoteStorageException.class, "an extent of 4096 bytes", this::copySmall);
     }
 
     @Test

@@ -60,6 +60,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import java.util.zip.CRC32C;
@@ -108,6 +109,8 @@ final class FakeDaemon implements AutoCloseable {
         volatile boolean discard;
         volatile boolean dontRead;
         volatile boolean wrongLocation;
+        /** Changes the response to a successful upload. */
+        volatile Consumer<CopyLogSegmentDataResponse.Builder> editCopyResponse = response -> {};
         /** Rejects file sources. */
         volatile boolean noFiles;
         /** How long ReadTails sends keepalives before its result. */
@@ -357,6 +360,7 @@ final class FakeDaemon implements AutoCloseable {
                 position += entry.getLength();
             }
             extents.put(extent, ByteString.copyFrom(new byte[FIRST_POSITION]).concat(stored));
+            faults.editCopyResponse.accept(response);
             responses.onNext(response.build());
             responses.onCompleted();
         }

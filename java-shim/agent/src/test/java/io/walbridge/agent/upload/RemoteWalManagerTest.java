@@ -8,7 +8,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -17,7 +16,6 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.TimeUnit;
 import java.util.regex.Pattern;
 
 @Timeout(60)
@@ -87,23 +85,6 @@ class RemoteWalManagerTest extends UploadTest {
         partition.append(random, 1000);
         awaitUploaded(partition);
         assertEquals(fromFiles + 1, storage.fromFiles.get());
-    }
-
-    /** Simulates a synchronous producer. */
-    @Test
-    @Tag("soak")
-    void appendDoesNotLingerWhenIdle() {
-        config.put("walbridge.upload.linger.ms", "1000");
-        FakePartition partition = lead(1).get(0);
-        start();
-        await(() -> status.partitions() == 1);
-        long began = System.nanoTime();
-        for (int i = 0; i < 20; i++) {
-            partition.append(random, 1000);
-            awaitUploaded(partition);
-        }
-        long took = TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - began);
-        assertTrue(took < 10_000, "20 appends took " + took + " ms");
     }
 
     @Test

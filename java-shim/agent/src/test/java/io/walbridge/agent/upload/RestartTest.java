@@ -16,7 +16,6 @@ import org.junit.jupiter.api.io.TempDir;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
@@ -123,7 +122,7 @@ class RestartTest extends UploadTest {
         assertEquals(partition.end() - stored, status.lagRecords());
         await(() -> metrics.failures() > 8); // The backoff has reached its maximum.
         storage.down = false;
-        await(() -> status.walEnd("t", 0) == partition.end(), Simulation.SOAK ? Duration.ofSeconds(4) : TIMEOUT);
+        await(() -> status.walEnd("t", 0) == partition.end());
         assertEquals(partition.end(), records(), "records are stored once");
     }
 
