@@ -1,8 +1,8 @@
 # Walbridge. Run `make` to list the targets; CONTRIBUTING.md describes the test tiers.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-integration test-soak check check-macos format bench benchstat fuzz build agent package image vuln generate baseline \
-	tools ci-deps clean
+.PHONY: help demo test test-integration test-release release-status release-reset check check-macos format bench benchstat \
+	fuzz build agent package image vuln generate baseline tools ci-deps clean
 .NOTPARALLEL:
 MAKEFLAGS += --no-print-directory
 
@@ -30,38 +30,35 @@ export CGO_ENABLED := 0
 export GOFLAGS += -trimpath -buildvcs=false
 
 KAFKAS  := $(sort $(patsubst $(HARNESS)/kafka/%/pom.xml,%,$(wildcard $(HARNESS)/kafka/*/pom.xml)))
-MINUTES := 60
 SUITES  := relay upload recovery daemon compat packaging backends
 # RUN is a regular expression: do not expand a `$` in it.
 export WALBRIDGE_RUN := $(value RUN)
 export WALBRIDGE_KAFKA := $(KAFKA)
-export WALBRIDGE_MINUTES := $(MINUTES)
+export WALBRIDGE_ROUNDS := $(ROUNDS)
 export WALBRIDGE_SEED := $(or $(SEED),$(WALBRIDGE_SEED))
 unexport RUN
 
 # $(call validate,VARIABLE,VALUES) stops make unless the variable is empty or has one of the values.
 validate = $(if $(filter-out $(2),$($(1)))$(word 2,$($(1))),$(error $(1)=$($(1)): must be one of $(2)))
 $(call validate,KAFKA,$(KAFKAS) mixed)
-$(call validate,SUITE,$(SUITES) smoke unit)
+$(call validate,SUITE,$(SUITES) smoke)
 $(call validate,ZONES,express s3 gcs)
-$(if $(shell grep -xE '[1-9][0-9]*' <<<'$(MINUTES)'),,$(error MINUTES=$(MINUTES): must be a positive integer))
-
-# These tests of the packaging suite install their own platform, and need none of the suite's other servers and tools.
-PLATFORM_TEST := $(filter TestSystemd TestKubernetes TestTerraform,$(firstword $(subst /, ,$(WALBRIDGE_RUN))))
-SUITE ?= $(if $(PLATFORM_TEST),packaging)
+$(if $(shell grep -xE '([1-9][0-9]*)?' <<<'$(ROUNDS)' >/dev/null || echo invalid),$(error ROUNDS=$(ROUNDS): must be a positive integer))
 
 # $(call selected,SUITES) is non-empty if one of the suites will run.
 selected = $(filter $(1),$(or $(SUITE),$(SUITES)))
-packages-backends := ./backends/...
+packages-backends := ./backends/azure ./backends/s3
 packages-relay    := ./$(HARNESS)/netns ./integration/relay
-# Every package that is in no other suite, for the soak tier.
-packages-unit      = $(shell go list -tags integration,soak ./... | grep -vE '/walbridge/(backends(/|$$)|integration/($(subst $() ,|,$(SUITES)))$$)')
-PACKAGES = $(foreach suite,$(or $(SUITE),$(SUITES)),$(or $(packages-$(suite)),./integration/$(suite)))
+# $(call packages,SUITES) lists the Go packages of the suites.
+packages = $(foreach suite,$(1),$(or $(packages-$(suite)),./integration/$(suite)))
+# The backends' packages also have unit tests, which `make test` runs. This pattern selects the tests that need a server.
+SERVER_TESTS = $(shell grep -rlx '//go:build integration' backends | xargs sed -n 's/^func \(Test.*\)(t \*testing.T).*/^\1$$/p' | paste -sd '|')
+CLUSTER_SUITES = $(filter-out backends,$(or $(SUITE),$(SUITES)))
 
 help: ## list the targets
 	@echo "make <target>:"
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1 \2/p' Makefile | awk '{n = $$1; $$1 = ""; printf "  %-18s%s\n", n, $$0}'
-	@echo "SUITE: $(SUITES) smoke unit"
+	@echo "SUITE: $(SUITES) smoke"
 	@echo "KAFKA: $(KAFKAS) mixed"
 
 demo: ## show and cut the cross-AZ traffic of three stock brokers [ZONES=s3|gcs]
@@ -73,56 +70,80 @@ demo: ## show and cut the cross-AZ traffic of three stock brokers [ZONES=s3|gcs]
 	@go build -o bin/demo ./integration/demo
 	@bin/demo $(if $(ZONES),-zones $(ZONES))
 
-test: ## run the Go and Java unit tests, and a smoke test on three brokers [RUN=regex: only these Go unit tests]
-	@tools/need go gcc java javac mvn
-	@$(MAKE) -s $(BIN)/gotestsum $(BIN)/testgate
-	@# The relay suite has the long simulations, without the race detector.
-	@tools/stage unit tools/race tools/gotest unit -short -race -p 4 $(if $(WALBRIDGE_RUN),,-skip 'TestScale/(any|overload|pause|90_brokers)') ./...
+# FULL=1 is for CI. It adds the race detector, and repeats the shim's tests against the newest Kafka.
+test: ## run the Go and Java unit tests, and a smoke test on three brokers [RUN=regex: only these Go unit tests] [FULL=1]
+	@tools/need go $(if $(FULL),gcc) java javac mvn
+	@$(MAKE) -s test-tools
+	@# test-integration runs TestScale.
+	@tools/stage unit $(if $(FULL),tools/race) tools/gotest unit -short -p 4 $(if $(FULL),-race) $(if $(WALBRIDGE_RUN),,-skip '^TestScale$$') ./...
 ifeq ($(WALBRIDGE_RUN),)
 	@# The agent's hook tests load the jars of every supported version.
 	@tools/stage kafka $(HARNESS)/kafka/install
-	@tools/stage java tools/mvn -ntp verify
+	@tools/stage java tools/mvn -ntp $(if $(FULL),-Pintegration) verify
 	@tools/stage build $(MAKE) build
-	@tools/stage smoke tools/gotest smoke -tags integration ./integration/smoke
+	@tools/stage smoke tools/gotest smoke $(INTEGRATION) ./integration/smoke
 endif
 
-.PHONY: suite-deps suite-user
-# With RUN, the selected tests may not need root; if they do, they skip and the run fails.
-suite-user:
-	@$(if $(WALBRIDGE_RUN),,$(if $(call selected,relay packaging),tools/need root))
-
-suite-deps: suite-user $(BIN)/gotestsum $(BIN)/testgate
-ifneq ($(PLATFORM_TEST),)
-	@$(MAKE) -s $(if $(filter TestTerraform,$(PLATFORM_TEST)),build,agent package-tools)
-	@$(if $(filter TestKubernetes,$(PLATFORM_TEST)),$(HARNESS)/kafka/install $(lastword $(KAFKAS)))
-else
-	@$(MAKE) -s build agent
-	@$(HARNESS)/kafka/install
-	@$(if $(call selected,relay),$(HARNESS)/librdkafka/install && $(HARNESS)/frameworks/install && $(HARNESS)/upstream/install)
-	@$(if $(call selected,daemon packaging),tools/need chromium-headless-shell prometheus promtool systemd-analyze curl dpkg-deb && $(MAKE) -s tools)
-	@$(if $(call selected,packaging),$(MAKE) -s package-tools)
-	@$(if $(call selected,backends packaging),echo $(patsubst %,$(HARNESS)/%/install,versitygw s3mock azurite) | xargs -n 1 -P 3 sh)
-endif
+# Go's test cache does not track the daemon and the jars that these tests run, so -count=1 disables it.
+INTEGRATION := -tags integration -count=1 -p 1 -timeout 50m
 
 test-integration: export WALBRIDGE_TIER := integration
-test-integration: ## run the suites with real brokers and S3 and Azure servers [SUITE=relay] [RUN=regex] [KAFKA=4.0.2]
-	@tools/stage setup $(MAKE) suite-deps
+test-integration: ## run CI's tests with real brokers and S3 and Azure servers [SUITE=relay] [RUN=regex] [KAFKA=4.0.2] [ROUNDS=3] [SEED=1]
+	@tools/stage setup $(MAKE) -s suite-deps
 ifeq ($(WALBRIDGE_RUN),)
-	@$(if $(call selected,packaging),tools/stage tools-module env -C tools ./gotest tools ./...)
-	@$(if $(call selected,relay),tools/stage scale env WALBRIDGE_RUN=TestScale tools/gotest scale -short ./cmd/walbridge/internal/savings)
-	@$(if $(call selected,compat),tools/stage java tools/mvn -ntp -Pintegration -pl shim -am verify)
+	@$(if $(call selected,packaging),tools/stage tools-module env -C tools ./gotest tools -count=1 ./...)
+	@$(if $(call selected,relay),tools/stage scale tools/gotest scale -short -run '^TestScale$$' ./cmd/walbridge/internal/savings)
+	@$(if $(call selected,backends),tools/stage backends tools/gotest backends $(INTEGRATION) -run '$(SERVER_TESTS)' $(packages-backends))
+	@$(if $(CLUSTER_SUITES),tools/stage integration tools/gotest integration $(INTEGRATION) $(call packages,$(CLUSTER_SUITES)))
+else
+	@tools/stage integration tools/gotest integration $(INTEGRATION) $(call packages,$(or $(SUITE),$(SUITES)))
 endif
-	@tools/stage integration tools/gotest integration -tags integration -p 1 -timeout 50m $(PACKAGES)
 
-test-soak: export WALBRIDGE_TIER := soak
-test-soak: $(if $(call selected,backends),$(BIN)/fake-gcs-server) ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [SUITE=unit] [RUN=regex] [MINUTES=60] [SEED=1]
-	@tools/stage setup $(MAKE) suite-deps $(if $(call selected,relay),bin/walbridge-x5 bin/walbridge-x40)
-	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout $$((240 + 3 * $(MINUTES)))m $(if $(SUITE),$(PACKAGES),./...)
-ifeq ($(WALBRIDGE_RUN)$(filter-out unit,$(SUITE)),)
-	@tools/stage race tools/race tools/gotest race -race -timeout 2h ./...
-	@tools/stage java tools/mvn -ntp -Pintegration verify
-	@tools/stage fuzz $(MAKE) fuzz
+# make exports the variables of its command line, so the shell can quote them.
+RELEASE_FLAGS = $(if $(OUTPUT),--output "$$OUTPUT") $(if $(NIGHTLY),--nightly)
+
+test-release: $(BIN)/release ## run the release steps that have not passed [STEP=name [RUN=regex] [KAFKA=4.0.2] [ROUNDS=3] [WAIVE=reason]] [SEED=1] [OUTPUT=json]
+ifdef WAIVE
+	@release waive --step "$$STEP" --reason "$$WAIVE"
+else
+	@exec release run $(RELEASE_FLAGS) --step "$(if $(STEP),$$STEP)" --seed "$$WALBRIDGE_SEED" \
+		--run "$$WALBRIDGE_RUN" --kafka "$$WALBRIDGE_KAFKA" --rounds "$(or $(ROUNDS),0)"
 endif
+
+release-status: $(BIN)/release ## list the release steps and their recorded results [NIGHTLY=1] [OUTPUT=json]
+	@release list $(RELEASE_FLAGS)
+
+release-reset: $(BIN)/release ## empty the record of the release steps, to begin a new release
+	@release reset
+
+# The dependencies of the tests. The steps in tools/release/steps.go name the targets that they need.
+.PHONY: suite-deps test-tools brokers daemon-tools gcs-server
+suite-deps:
+	@# With RUN, the selected tests may not need root; if they do, they skip and the run fails.
+	@$(if $(WALBRIDGE_RUN),,$(if $(call selected,relay packaging),tools/need root))
+	@$(MAKE) test-tools $(if $(CLUSTER_SUITES),brokers)
+	@$(if $(call selected,relay),$(MAKE) install-librdkafka)
+	@$(if $(call selected,relay compat),$(MAKE) install-upstream)
+	@$(if $(call selected,daemon packaging),$(MAKE) daemon-tools)
+	@$(if $(call selected,packaging),$(MAKE) package-tools)
+	@$(if $(call selected,backends),echo $(patsubst %,$(HARNESS)/%/install,versitygw s3mock azurite) | xargs -n 1 -P 3 sh)
+
+test-tools: $(BIN)/gotestsum $(BIN)/testgate
+brokers: build agent install-kafka
+daemon-tools: need-prometheus need-promtool need-systemd-analyze need-curl need-dpkg-deb
+gcs-server: $(BIN)/fake-gcs-server
+
+# install-NAME runs the installer of a directory of the harness.
+install-%:
+	@$(HARNESS)/$*/install
+
+# need-TOOL fails if a tool is missing, and need-root unless the user is root.
+need-%:
+	@tools/need $*
+
+# debian-TOOL installs the Debian packages of a tool that only the release tier needs.
+debian-%:
+	@.ci/install $*
 
 check: ## check formatting, lint, generated code and protobuf compatibility
 	@tools/need go npm java mvn
@@ -143,8 +164,8 @@ format: generators ## format the Go, Java and protobuf sources
 	@tools/mvn -q spotless:apply
 	@buf format -w
 
-bench: build ## measure against a baseline [ONLY=relay|daemon|clients|gcs|core|restore] [QUICK=1] [OUTPUT=json]
-	@$(if $(filter-out relay clients restore,$(ONLY)),,$(MAKE) -s agent >&2 && $(HARNESS)/kafka/install $(lastword $(KAFKAS)) >&2)
+bench: build ## measure against a baseline [ONLY=relay|stall|daemon|clients|gcs|core|restore] [QUICK=1] [OUTPUT=json]
+	@$(if $(filter-out relay stall clients restore,$(ONLY)),,$(MAKE) -s agent >&2 && $(HARNESS)/kafka/install $(lastword $(KAFKAS)) >&2)
 	@$(if $(filter-out relay daemon,$(ONLY)),,$(MAKE) -s bin/walbridge-x5)
 	@$(if $(filter-out clients,$(ONLY)),,bench/clients/install $(lastword $(KAFKAS)) >&2)
 	@go build -o bin/bench ./bench
@@ -157,7 +178,7 @@ bin/walbridge-x%: build
 benchstat: $(BIN)/benchstat ## compare the Go benchmarks of the working tree with those of a commit [BASE=HEAD] [RUN=regex]
 	@tools/benchstat-diff '$(or $(BASE),HEAD)' "$${WALBRIDGE_RUN:-.}"
 
-fuzz: ## fuzz every parser [ONLY=FuzzScan] [FUZZTIME=30s]
+fuzz: ## fuzz every parser [ONLY=FuzzScan] [FUZZTIME=30s|100000x]
 	@tools/need go
 	@tools/fuzz '$(or $(FUZZTIME),30s)' '$(ONLY)'
 
@@ -194,7 +215,7 @@ baseline: generators ## accept the .proto files as the compatibility baseline; r
 
 tools: $(BIN)/grpcurl ## build grpcurl into .cache/bin
 
-ci-deps: ## install the Debian packages that all tiers need; requires root
+ci-deps: ## install the Debian packages that CI needs; requires root
 	@.ci/install
 
 clean: ## remove build output, but not .cache/
@@ -204,10 +225,16 @@ clean: ## remove build output, but not .cache/
 package-tools: $(BIN)/goreleaser $(BIN)/ociarchive
 generators: $(BIN)/protoc-gen-go $(BIN)/protoc-gen-go-grpc $(CACHE)/npm/node_modules/.bin/buf
 
-# A tool is either pinned above or a directory of the tools module. Disabling optimization saves a third of the build time.
-$(BIN)/%: Makefile tools/go.mod $(wildcard tools/*/*.go)
+# The pinned tools. Disabling optimization saves a third of the build time.
+$(BIN)/%: Makefile
 	@tools/need go
-	@GOBIN=$(BIN) go install -C tools -gcflags='github.com/...=-N -l' -ldflags=-w $(or $($*),./$*)
+	@GOBIN=$(BIN) go install -C tools -gcflags='github.com/...=-N -l' -ldflags=-w $($*)
+	@touch $@
+
+# The programs of the tools module.
+$(addprefix $(BIN)/,ociarchive release testgate): $(BIN)/%: tools/go.mod $(wildcard tools/*/*.go)
+	@tools/need go
+	@GOBIN=$(BIN) go install -C tools -gcflags='github.com/...=-N -l' -ldflags=-w ./$*
 	@touch $@
 
 $(CACHE)/npm/node_modules/.bin/buf: Makefile

@@ -13,7 +13,7 @@ jobs:
     timeout-minutes: 30
     strategy:
       fail-fast: false
-      matrix: {target: [check, check-macos, test]}
+      matrix: {target: [check, check-macos, test, test FULL=1]}
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

@@ -4,9 +4,41 @@ on:
   workflow_dispatch:
 permissions: {contents: read}
 jobs:
-  nightly:
+  # The steps of the release tier, and the nightly steps that no release waits for.
+  list:
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 10
+    outputs:
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - id: list
+        shell: bash
+        run: |
+          steps=$(make release-status NIGHTLY=1 OUTPUT=json | jq --compact-output 'map(.step)')
+          echo "steps=$steps" >>"$GITHUB_OUTPUT"
+  step:
+    needs: list
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        step: ${{ fromJSON(needs.list.outputs.steps) }}
+    # The kubernetes step needs cgroup v1, which GitHub's runners lack.
+    continue-on-error: ${{ matrix.step == 'kubernetes' }}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/setup
+      - run: sudo -E env "PATH=$PATH" "JAVA_HOME_25=$JAVA_HOME_25_X64" make test-release STEP=${{ matrix.step }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with: {name: "report-${{ matrix.step }}", path: .cache/test, include-hidden-files: true}
+  other:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
@@ -15,15 +47,6 @@ jobs:
           - test-integration KAFKA=4.0.2
           - test-integration SUITE=relay KAFKA=3.9.2
           - test-integration SUITE=relay KAFKA=mixed
-          # The whole soak tier would exceed the time limit of a job.
-          - test-soak SUITE=unit
-          - test-soak SUITE=relay
-          - test-soak SUITE=upload
-          - test-soak SUITE=recovery
-          - test-soak SUITE=daemon
-          - test-soak SUITE=compat
-          - test-soak SUITE=packaging
-          - test-soak SUITE=backends
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

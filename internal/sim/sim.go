@@ -25,11 +25,14 @@ func Seed(t testing.TB) uint64 {
 	return seed
 }
 
-// Run runs n simulations with consecutive seeds, each in its own synctest bubble, and stops at the first failure. If
-// WALBRIDGE_SEED is set, it runs only that seed and returns false, so that the caller can omit coverage assertions.
+// Run runs n simulations with consecutive seeds, each in its own synctest bubble, and stops at the first failure.
+//
+// If WALBRIDGE_SEED is set, Run replays only that seed and returns false, so that the caller can omit coverage
+// assertions. The release tier is the exception: it always sets the variable, as the first of the n seeds.
 func Run(t *testing.T, n int, simulate func(t *testing.T, seed uint64)) (ranAll bool) {
 	t.Helper()
-	if ranAll = os.Getenv(seedVariable) == ""; !ranAll {
+	isReplay := os.Getenv(seedVariable) != "" && os.Getenv("WALBRIDGE_TIER") != "release"
+	if isReplay {
 		n = 1
 	}
 	first := Seed(t)
@@ -43,10 +46,10 @@ func Run(t *testing.T, n int, simulate func(t *testing.T, seed uint64)) (ranAll 
 			simulate(t, first+i)
 		})
 	}
-	return ranAll
+	return !isReplay
 }
 
-// Size returns the size of a simulation: short with -short, and full otherwise (the soak tier).
+// Size returns the size of a simulation: short with -short, and full otherwise (the release tier).
 func Size(short, full int) int {
 	if testing.Short() {
 		return short

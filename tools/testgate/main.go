@@ -74,7 +74,7 @@ func check(report io.Reader, allowList, run string) error {
 	}
 	for _, pattern := range split(run, '|') {
 		if !slices.ContainsFunc(passed, func(test string) bool { return matches(pattern, test) }) {
-			errs = append(errs, fmt.Errorf("no test ran with RUN=%q; list the tests with: go test -tags integration,soak -list . ./...", pattern))
+			errs = append(errs, fmt.Errorf("no test ran with RUN=%q; list the tests with: go test -tags integration -list . ./...; the tests of the release tier need make test-release STEP=<step>", pattern))
 		}
 	}
 	return errors.Join(errs...)
