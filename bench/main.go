@@ -22,6 +22,7 @@ type group struct {
 
 var groups = []group{
 	{"relay", relayGroup}, {"daemon", daemonGroup}, {"clients", clientsGroup}, {"gcs", gcsGroup}, {"core", coreGroup}, {"restore", restoreGroup},
+	{"stall", stallGroup},
 }
 
 const resultsFile = "bench/results.json"
