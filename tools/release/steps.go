@@ -34,7 +34,7 @@ var steps = []Step{
 	{
 		Name:     "unsupported-kafka",
 		Summary:  "the agent disables itself on a Kafka that it does not support",
-		Minutes:  3,
+		Minutes:  2,
 		Needs:    []string{"brokers"},
 		Packages: []string{"./integration/compat", "./integration/harness/kafka"},
 		Tests: []string{
