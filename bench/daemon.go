@@ -240,7 +240,10 @@ func (r *rig) startSession(t *trial) {
 func (r *rig) Copy(ctx context.Context, sections []scale.Section) (pointers []pointer.Pointer) {
 	type request = walbridgev1.CopyLogSegmentDataRequest
 	anyID, _ := r.Topic(0)
-	header := &walbridgev1.CopyHeader{ClusterId: scale.ClusterID, BrokerId: scale.LeaderID, CombinedSegmentId: anyID}
+	header := &walbridgev1.CopyHeader{
+		ClusterId: scale.ClusterID, BrokerId: scale.LeaderID, CombinedSegmentId: anyID,
+		Durability: walbridgev1.Durability_DURABILITY_RELAY,
+	}
 	for _, s := range sections {
 		id, topic := r.Topic(s.Partition)
 		header.Readers = append(header.Readers, &walbridgev1.Readers{Ids: s.Readers})

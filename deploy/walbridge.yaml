@@ -22,7 +22,7 @@ zones:
 # Profiles and metrics for the daemon's own user; off by default.
 # admin_listen: unix:///run/walbridge/admin.sock
 
-# Minimum retention of the WAL upload. RF=1 data is retained for as long as a restore needs it.
+# Minimum retention of the backup. RF=1 data is retained for as long as a restore needs it.
 # retention: 1h
 # An optional regional bucket for RF=1 data older than the retention, at about a tenth of the price.
 # archive: s3://my-archive?region=us-east-1
@@ -47,7 +47,8 @@ zones:
 #   min_depth: 4                 # pre-warmed writers kept even when idle
 #   max_item_age: 2m             # an unused writer of this age is discarded
 
-# Followers replicate through object storage if brokers are in different racks and walbridge.relay.enable is true.
+# Selected topics replicate through object storage between brokers in different racks that have
+# remote.log.wal.storage.system.enable=true.
 # relay:
 #   latency_target: 25ms         # added median latency; by default 25ms for zonal buckets, 250ms for regional ones
 #   buffer_size: 128MiB          # bucket writes and reads in progress

@@ -14,7 +14,7 @@ func exportCommand() *cobra.Command {
 	var output outputFormat
 	cmd := &cobra.Command{
 		Use:   "export --topic TOPIC --dir DIR",
-		Short: "Export an uploaded topic as Kafka segment files",
+		Short: "Export the backup of a topic as Kafka segment files",
 		Long: `Read a topic from the buckets and the archive, and write one directory per partition in Kafka's log
 format. This needs a quorum of buckets, but no daemon or broker.
 

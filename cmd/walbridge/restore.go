@@ -27,7 +27,7 @@ func restoreCommand() *cobra.Command {
 	var o restoreOptions
 	cmd := &cobra.Command{
 		Use:   "restore --log-dir DIR",
-		Short: "Rebuild uploaded RF=1 partitions without durable acks on empty disks",
+		Short: "Rebuild RF=1 partitions without durable acks from the backup, on empty disks",
 		Long: `Write a failed broker's RF=1 partitions into the empty log directories of its replacement, from a
 quorum of buckets and the archive. Then start the broker with the same node.id; its replicated
 partitions catch up from their leaders. If restore is interrupted, run it again. The broker cannot

@@ -167,8 +167,8 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 		return nil, err
 	}
 	cluster.Assumptions.BatchSize = cmp.Or(o.assumed.BatchSize, agents.BatchSize())
-	if listErr := cluster.ApplyTopicLists(agents.Setting); listErr != nil {
-		notes = append(notes, "the estimate for the relay ignores the brokers' topic lists: "+listErr.Error())
+	if listErr := cluster.ApplyTopicList(agents.Setting(bill.TopicsKey)); listErr != nil {
+		notes = append(notes, "the estimate for the relay ignores the brokers' topic list: "+listErr.Error())
 	}
 	report := savings.New(cluster, load, cloud, &measured)
 	report.Notes = append(notes, report.Notes...)

@@ -40,9 +40,9 @@ func statusCommand() *cobra.Command {
 		Long: `Show the verdict, the share of cross-AZ replication that the relay avoids, the net savings, and what
 the replica selector avoids. Features that are not in use are omitted.
 
-Tables list the traffic between brokers, the topics that stay direct with their cost and the command
-that selects them, and the settings that latency-bound producers need. They are followed by the
-daemon's buckets, uploads and counters since it started.
+Tables list the traffic between brokers, and the topics that stay direct with their cost and the
+command that selects them. They are followed by the daemon's buckets, the backup, and the counters
+since the daemon started.
 
 The figures come from the Fetch responses of the last 10 seconds. They cover the partitions that this
 broker leads. With --cluster, they cover all brokers instead, whose agents are asked over Kafka's own
@@ -206,7 +206,7 @@ func verdict(s *walbridgev1.GetStatusResponse) string {
 	if n := len(s.GetAgent().GetReport().GetBlockedPartitions()); n > 0 {
 		faults = append(faults, fmt.Sprintf("%d partitions with durable acks are blocked", n))
 	} else if s.GetAgent().GetBlocked() {
-		faults = append(faults, "durable acks are unavailable: the broker or its upload is not running")
+		faults = append(faults, "durable acks are unavailable: the broker or its backup is not running")
 	}
 	for _, z := range s.GetZones() {
 		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
@@ -271,7 +271,7 @@ func (o *statusOptions) print(w io.Writer, s *walbridgev1.GetStatusResponse) err
 }
 
 func (v *statusView) addUploads(s *walbridgev1.GetStatusResponse) {
-	v.add("uploaded", "%d frames, %s; %d frames under-replicated; %d uploads failed",
+	v.add("backup", "%d frames, %s; %d frames under-replicated; %d uploads failed",
 		s.GetFramesWritten(), size(s.GetBytesWritten()), s.GetFramesUnderReplicated(), s.GetUploadsFailed())
 	v.add("in flight", "%s of %s", size(s.GetInflightBytes()), size(s.GetMaxInflightBytes()))
 	writers, p := s.GetWriters(), s.GetPool()
@@ -353,12 +353,12 @@ func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 	r := a.GetReport()
 	switch {
 	case r != nil:
-		v.add("agent", "%s on Kafka %s, reported at %s; uploading %d partitions, lag %d records", r.GetAgentVersion(),
+		v.add("agent", "%s on Kafka %s, reported at %s; backing up %d partitions, lag %d records", r.GetAgentVersion(),
 			r.GetKafkaVersion(), a.GetTime().AsTime().Format(time.RFC3339), r.GetPartitions(), r.GetLagRecords())
 	case connected:
 		v.add("agent", "connected for the relay")
 	case len(a.GetUnsupportedFeatures()) > 0:
-		v.add("agent", "loaded; relay and upload inactive")
+		v.add("agent", "loaded; relay and backup inactive")
 	default:
 		v.add("agent", "has not reported")
 	}
@@ -373,7 +373,6 @@ func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 		}
 	}
 	warn("risk of data loss: not restorable until the initial upload completes", r.GetUnrestorable())
-	warn("conflict: excluded topics that are uploaded because they have durable acks", r.GetConflictingTopics())
 	if ids := r.GetBrokersWithoutDurableAcks(); len(ids) > 0 {
 		v.add("WARNING", "risk of data loss: brokers %v lack the agent or walbridge.durable.acks.enable=true", ids)
 	}
@@ -382,7 +381,7 @@ func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 		name, reason := fmt.Sprintf("%s-%d", p.GetTopic(), p.GetPartition()), cmp.Or(p.GetError(), "recovering")
 		blocked.add(name, p.GetLogEndOffset(), reason)
 	}
-	t := v.addTable("NOT UPLOADED\tREASON", maxListed)
+	t := v.addTable("NOT BACKED UP\tREASON", maxListed)
 	for _, p := range r.GetIneligiblePartitions() {
 		name := p.GetTopic()
 		if p.Partition != nil {
@@ -392,7 +391,7 @@ func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 	}
 }
 
-// addGC adds GC's failures. The retention and the counters matter only to the WAL upload.
+// addGC adds GC's failures. The retention and the counters matter only to the backup.
 func (v *statusView) addGC(s *walbridgev1.GCStatus, usesUpload bool) {
 	if s.GetHaltReason() != "" {
 		v.add("gc", "halted: %s", s.GetHaltReason())

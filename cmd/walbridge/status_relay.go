@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,7 +15,7 @@ import (
 )
 
 const (
-	// maxRows limits the tables of direct topics and producers in text output.
+	// maxRows limits the table of direct topics in text output.
 	maxRows = 10
 	// minTopicRate is the lowest rate of a direct topic in text output, in bytes per second. It costs about $1 per month.
 	minTopicRate = 20e3
@@ -104,10 +103,9 @@ func (v *statusView) addSelector(c *walbridgev1.ClientTraffic, price float64) {
 	}
 }
 
-// addActions adds the direct topics, the commands that select them, and the producers without headroom.
+// addActions adds the direct topics, and the commands that select them.
 func (v *statusView) addActions(h *walbridgev1.RelayHealth, kafka kafkaFlags) {
 	topics := v.addTable("DIRECT TOPIC\tCROSS-AZ\tPER MONTH\tREASON", 0)
-	producers := v.addTable("LATENCY-BOUND PRODUCER\tTOPICS\tRATE\tREMEDY", maxRows)
 	commands := v.addTable("TO SELECT\tRUN", 0)
 	for i, t := range h.GetDirectTopics() {
 		if t.GetBytesPerSecond() < minTopicRate {
@@ -123,15 +121,12 @@ func (v *statusView) addActions(h *walbridgev1.RelayHealth, kafka kafkaFlags) {
 		}
 		topics.add(t.GetTopic(), rate(t.GetBytesPerSecond()), price, t.GetCause().GetDetail())
 		v.addRemedy(topics, 3, t.GetCause())
-		if t.GetInclude() != "" {
-			commands.add(t.GetTopic(), kafka.toolOptions().Set(bill.IncludeKey, t.GetInclude()))
+		if t.GetRelayTopics() != "" {
+			commands.add(t.GetTopic(), kafka.toolOptions().Set(bill.TopicsKey, t.GetRelayTopics()))
 		}
 	}
 	if len(commands.rows) > 1 {
 		commands.footer = "each command sets the whole list; run status again before the next one"
-	}
-	for _, p := range h.GetProducers() {
-		producers.add(strconv.Quote(p.GetClientId()), strings.Join(p.GetTopics(), ","), rate(p.GetBytesPerSecond()), p.GetRemedy())
 	}
 }
 
@@ -150,7 +145,7 @@ func (v *statusView) addRemedy(t *table, column int, c *walbridgev1.RelayCause) 
 func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.RelaySavings, wholeCluster bool) {
 	switch {
 	case s.GetCrossAzFree():
-		v.add("net savings", "none: cross-AZ traffic is free here; set walbridge.relay.enable=false")
+		v.add("net savings", "none: cross-AZ traffic is free here; set remote.log.wal.storage.system.enable=false")
 	case len(s.GetUnknownPrices()) > 0:
 		v.add("net savings", "unknown: set relay.prices to a file with %s", strings.Join(s.GetUnknownPrices(), ", "))
 	case h.GetDollarsPerHour() != 0:
@@ -166,8 +161,8 @@ func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
 		v.add("relay", "%s avoided as a leader since startup; a write takes %v on average", size(avoided),
 			r.GetMeanWrite().AsDuration().Round(precision))
 	}
-	if c := r.GetRoutingConfig(); c.GetInclude()+c.GetExclude() != "" {
-		v.add("routing", "walbridge.topics.include=%s walbridge.topics.exclude=%s", c.GetInclude(), c.GetExclude())
+	if list := r.GetRoutingConfig().GetTopics(); list != "" {
+		v.add("routing", "%s=%s", bill.TopicsKey, list)
 	}
 	writes := v.addTable("WRITTEN TO ZONE\tWRITES\tSIZE\tAVG SIZE", 0)
 	reads := v.addTable("READ FROM ZONE\tREADS\tSIZE", 0)

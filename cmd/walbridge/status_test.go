@@ -30,14 +30,14 @@ func TestPrintStatus(t *testing.T) {
 		{"zone down", `zones {name: "a" url: "s3://a" state: ZONE_STATE_DOWN last_error: "denied" missing_objects: 2}`,
 			[]string{"a down since", "s3://a", "denied", "WARNING reduced durability: 2 RF=1 objects"}},
 		{"agent report", `agent {report {agent_version: "1.2" kafka_version: "4.0.2" partitions: 12 lag_records: 34
-			unrestorable: ["clicks-1", "clicks-2"] conflicting_topics: "orders"` + ineligible + `}}`, []string{
+			unrestorable: ["clicks-1", "clicks-2"]` + ineligible + `}}`, []string{
 			"1.2 on Kafka 4.0.2", "12 partitions, lag 34 records", "risk of data loss", "completes: clicks-1, clicks-2",
-			"NOT UPLOADED REASON orders-0 compacted", "and 5 more", "conflict: excluded topics", "durable acks: orders",
+			"NOT BACKED UP REASON orders-0 compacted", "and 5 more",
 		}},
 		{"unsupported features", `agent {unsupported_features {name: "relay" reason: "no hook" enabled: true}
 			unsupported_features {name: "durable acks" reason: "too old"}}`, []string{
 			"verdict DEGRADED: enabled but not supported on this broker: relay daemon",
-			"agent loaded; relay and upload inactive unsupported relay: no hook unsupported durable acks: too old",
+			"agent loaded; relay and backup inactive unsupported relay: no hook unsupported durable acks: too old",
 		}},
 		{"not ready", `waiting_for: "a quorum of buckets" zones {name: "a"}`,
 			[]string{"verdict DEGRADED: the daemon is not ready", "a unknown"}},
@@ -58,19 +58,18 @@ func TestPrintStatus(t *testing.T) {
 			"orders 4.00 MB/s unknown slow -> batch daemon",
 		}},
 		{"actions", `relay {agent_connected: true health {
-			direct_topics {topic: "orders" bytes_per_second: 4e6 dollars_per_month: 210.2 include: "[it's,orders]"}
-			producers {client_id: "app" topics: ["orders", "audit"] bytes_per_second: 2e6 remedy: "set batch.size=65536"}}}`,
-			[]string{"orders 4.00 MB/s $210.20", `"app" orders,audit 2.00 MB/s set batch.size=65536`,
+			direct_topics {topic: "orders" bytes_per_second: 4e6 dollars_per_month: 210.2 relay_topics: "[it's,orders]"}}}`,
+			[]string{"orders 4.00 MB/s $210.20",
 				`orders kafka-configs.sh --bootstrap-server "$BOOTSTRAP_SERVER" --alter --entity-type brokers ` +
-					`--entity-default --add-config 'walbridge.topics.include=[it'\''s,orders]'`}},
+					`--entity-default --add-config 'walbridge.relay.topics=[it'\''s,orders]'`}},
 		{"no broker reports", `relay {health {missing {key: 2 value: "refused"}}}`,
 			[]string{"verdict UNKNOWN: no broker's agent has answered partial"}},
-		{"counters", `relay {routing_config {exclude: "*-pii"} savings {avoided_bytes: 52428800}
-			routes {topic: "clicks" relayed: true reason: "high volume" bytes_per_second: 20e6}
+		{"counters", `relay {routing_config {topics: "clicks.*"} savings {avoided_bytes: 52428800}
+			routes {topic: "clicks" relayed: true reason: "selected" bytes_per_second: 20e6}
 			zones {name: "a" frames: 3 bytes: 307200 reads: 7 read_bytes: 20971520}
 			peers {broker_id: 3 stored_bytes: 52428800 reads_failed: 7
 			inline_bytes [{key: "upload_timeout" value: 20480}, {key: "below_min_size" value: 100}]}}`, []string{
-			"verdict unknown", "walbridge.topics.exclude=*-pii", "clicks 20.00 MB/s high volume", "50.0 MiB avoided",
+			"verdict unknown", "walbridge.relay.topics=clicks.*", "clicks 20.00 MB/s selected", "50.0 MiB avoided",
 			"a 3 300.0 KiB 100.0 KiB", "a 7 20.0 MiB", "3 - - 7", "3 50.0 MiB below_min_size 100 bytes; upload_timeout 20.0 KiB",
 		}},
 		{"minor cause", `relay {health {flows {traffic {replicated_bytes_per_second: 4e6 avoided_ratio: 0.98}
@@ -80,7 +79,7 @@ func TestPrintStatus(t *testing.T) {
 			"selector avoids 97% of 12.30 MB/s of cross-AZ consumption, $0.80 per hour",
 			"unknown zones transfer 1.00 MB/s -> add their subnets to walbridge.subnets",
 		}},
-		{"upload", `frames_written: 1 gc {retention {seconds: 60}}`, []string{"uploaded 1 frames", "pool", "gc retention 1m0s"}},
+		{"backup", `frames_written: 1 gc {retention {seconds: 60}}`, []string{"backup 1 frames", "pool", "gc retention 1m0s"}},
 		{"GC halted without uploads", `gc {halt_reason: "superseded"}`, []string{"gc halted: superseded"}},
 		{"unknown prices", `relay {agent_connected: true savings {unknown_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"set relay.prices to a file with write_1000, read_gb"}},
@@ -108,11 +107,11 @@ func TestStatusOmitsUnusedFeatures(t *testing.T) {
 		return strings.Join(strings.Fields(out.String()), " ")
 	}
 	follower := text(statusOptions{}, `gc {retention {seconds: 3600} zones {name: "a"}} relay {agent_connected: true
-		health {verdict: RELAY_VERDICT_IDLE direct_topics {topic: "tiny" bytes_per_second: 100 include: "[tiny]"}}
+		health {verdict: RELAY_VERDICT_IDLE direct_topics {topic: "tiny" bytes_per_second: 100 relay_topics: "[tiny]"}}
 		zones {name: "a" reads: 7 read_bytes: 20971520} zones {name: "b"} clients {per_second {unknown_zone: 1}}
 		peers {broker_id: 2 reads: 7 read_bytes: 20971520 mean_read {nanos: 5000000}} peers {broker_id: 3}}`)
 	require.Contains(t, follower, "FAILED READS 2 20.0 MiB 5ms 0")
-	require.NotRegexp(t, "upload|writers|pool|quorum|retention|selector|subnets|avoided|savings|0 bytes|tiny", follower)
+	require.NotRegexp(t, "backup|upload|writers|pool|quorum|retention|selector|subnets|avoided|savings|0 bytes|tiny", follower)
 
 	require.Equal(t, "verdict disabled: no broker runs the relay with a daemon "+
 		"selector avoids 100% of 2.00 MB/s of cross-AZ consumption", text(statusOptions{cluster: true},

@@ -59,7 +59,7 @@ groups:
         expr: increase(walbridge_server_uploads_failed_total[5m]) > 0
         for: 10m
         labels: {severity: critical}
-        annotations: {summary: "{{ $labels.instance }} is failing WAL uploads"}
+        annotations: {summary: "{{ $labels.instance }} cannot write the backup"}
 
       - alert: WalbridgePartitionsBlocked
         expr: >-

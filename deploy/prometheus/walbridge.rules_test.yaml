@@ -82,7 +82,7 @@ tests:
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
-            exp_annotations: {summary: "a is failing WAL uploads"}
+            exp_annotations: {summary: "a cannot write the backup"}
       - alertname: WalbridgePartitionsBlocked
         eval_time: 2h
         exp_alerts:

@@ -1,4 +1,4 @@
-// Package topiclist reads and edits the broker properties that select topics, such as walbridge.topics.include. Their
+// Package topiclist reads and edits the broker properties that select topics, such as walbridge.relay.topics. Their
 // values are comma-separated regular expressions, optionally in the brackets of kafka-configs.sh. The agent's TopicRules
 // defines the syntax.
 package topiclist
@@ -23,11 +23,14 @@ func Compile(list string) (*regexp.Regexp, error) {
 	return regexp.Compile("^(?:(?:" + separator.ReplaceAllString(stripBrackets(list), ")|(?:") + "))$")
 }
 
-// Append adds a topic to a list, and returns it in the brackets that kafka-configs.sh needs. It returns "" if the list
+// Append adds topics to a list, and returns it in the brackets that kafka-configs.sh needs. It returns "" if the list
 // has a character class, because that tool removes all brackets.
-func Append(list, topic string) string {
+func Append(list string, topics ...string) string {
 	if list = stripBrackets(list); strings.ContainsAny(list, "[]") {
 		return ""
 	}
-	return "[" + strings.TrimPrefix(list+","+regexp.QuoteMeta(topic), ",") + "]"
+	for _, topic := range topics {
+		list += "," + regexp.QuoteMeta(topic)
+	}
+	return "[" + strings.TrimPrefix(list, ",") + "]"
 }

@@ -56,7 +56,7 @@ var Keys = []Key{
 		Doc: "The number of buckets that must store a frame before it is acknowledged. Default: a majority."},
 
 	{Path: "retention", Default: "1h", Valid: "1m or more",
-		Doc: "The minimum time for which objects of the WAL upload are retained. Those of RF=1 partitions are " +
+		Doc: "The minimum time for which objects of the backup are retained. Those of RF=1 partitions are " +
 			"retained for as long as they are needed to restore the log. The relay's own objects are deleted after " +
 			"about five minutes."},
 	{Path: "archive", Valid: bucketURL + ", or empty for none", Env: envArchive, Secret: true,

@@ -42,14 +42,18 @@ func TestCopyAndFetch(t *testing.T) {
 func TestCopyErrors(t *testing.T) {
 	s := section(100)
 	for name, change := range map[string]func(*walbridgev1.CopyHeader){
-		"other cluster": func(h *walbridgev1.CopyHeader) { h.ClusterId = "other" },
-		"other broker":  func(h *walbridgev1.CopyHeader) { h.BrokerId++ },
-		"no id":         func(h *walbridgev1.CopyHeader) { h.CombinedSegmentId = nil },
-		"no entry":      func(h *walbridgev1.CopyHeader) { h.Entries = nil },
-		"bad entry":     func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../x" },
-		"too large":     func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = 600 << 10 },
-		"truncated":     func(h *walbridgev1.CopyHeader) { h.Entries[0].Length++ },
-		"too long":      func(h *walbridgev1.CopyHeader) { h.Entries[0].Length-- },
+		"other cluster":         func(h *walbridgev1.CopyHeader) { h.ClusterId = "other" },
+		"other broker":          func(h *walbridgev1.CopyHeader) { h.BrokerId++ },
+		"no id":                 func(h *walbridgev1.CopyHeader) { h.CombinedSegmentId = nil },
+		"no durability":         func(h *walbridgev1.CopyHeader) { h.Durability = walbridgev1.Durability_DURABILITY_UNSPECIFIED },
+		"unknown durability":    func(h *walbridgev1.CopyHeader) { h.Durability = 99 },
+		"backup with readers":   func(h *walbridgev1.CopyHeader) { h.Readers = []*walbridgev1.Readers{{Ids: []int32{1}}} },
+		"relay without readers": func(h *walbridgev1.CopyHeader) { h.Durability = walbridgev1.Durability_DURABILITY_RELAY },
+		"no entry":              func(h *walbridgev1.CopyHeader) { h.Entries = nil },
+		"bad entry":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../x" },
+		"too large":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = 600 << 10 },
+		"truncated":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Length++ },
+		"too long":              func(h *walbridgev1.CopyHeader) { h.Entries[0].Length-- },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, h := start(t, nil), header(s)

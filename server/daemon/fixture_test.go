@@ -198,7 +198,10 @@ func section(length int) []byte {
 
 // header returns the upload header for sections with offsets 100 to 109 and leader epoch 4.
 func header(sections ...[]byte) *walbridgev1.CopyHeader {
-	h := &walbridgev1.CopyHeader{ClusterId: cluster, BrokerId: broker, CombinedSegmentId: id16}
+	h := &walbridgev1.CopyHeader{
+		ClusterId: cluster, BrokerId: broker, CombinedSegmentId: id16,
+		Durability: walbridgev1.Durability_DURABILITY_BACKUP,
+	}
 	for i, s := range sections {
 		h.Entries = append(h.Entries, &framev1.Entry{
 			TopicId: id16, Topic: "orders", Partition: int32(i), SegmentId: id16, Restorable: true, LeaderEpoch: 4,

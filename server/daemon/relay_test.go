@@ -120,10 +120,6 @@ func TestRelayReadIsHedgedAndTimesOut(t *testing.T) {
 
 func TestRelaySession(t *testing.T) {
 	withRelay(t, func(t *testing.T, f relayFixture) {
-		hasRoutes := func(r *sessionResponse) bool { return r.Routes != nil }
-		require.Equal(t, agenttest.Topic, f.awaitResponse(t, hasRoutes).GetRoutes().GetTopics()[0].GetName())
-		require.Empty(t, f.awaitResponse(t, hasRoutes).GetRoutes().GetTopics(), "the traffic report has expired")
-
 		for range 50 {
 			f.store(t, agenttest.Batch(300_000))
 		}
@@ -145,7 +141,7 @@ func TestRelaySession(t *testing.T) {
 func TestRelayAttributesTraffic(t *testing.T) {
 	withRelay(t, func(t *testing.T, f relayFixture) {
 		for want, state := range map[string]*walbridgev1.FollowerState{
-			"catch_up: the follower is catching up": {}, "no_daemon: the broker does not run the agent": nil,
+			"catch_up: the follower is catching up": {}, "disabled: the relay is disabled on the follower": nil,
 			"no_daemon: the broker cannot reach": {Reason: "no_daemon"}, "slow: ": {Reason: "from a future release"},
 		} {
 			for range 12 {
@@ -160,7 +156,8 @@ func TestRelayAttributesTraffic(t *testing.T) {
 			require.InDelta(t, 0.75, health.GetTraffic().GetAvoidedRatio(), 1e-9)
 			cause := health.GetFlows()[0].GetCause()
 			require.Contains(t, cause.GetReason()+": "+cause.GetDetail(), want)
-			require.Equal(t, cause.GetReason() != "catch_up", len(health.GetProblems()) == 1, want)
+			isFault := cause.GetReason() != "catch_up" && cause.GetReason() != "disabled"
+			require.Equal(t, isFault, len(health.GetProblems()) == 1, want)
 		}
 	})
 }

@@ -2,8 +2,8 @@
 //
 // As a leader, the broker's agent copies new record batches to the daemon, which writes them to a bucket if that saves
 // money. The agent puts pointers to them into its Fetch responses. As a follower, it has the daemon read the batches of
-// such pointers. The daemon also routes the topics that its broker leads, and derives the relay's health from the
-// agent's traffic reports. Daemons never connect to each other.
+// such pointers. The agent decides which topics are relayed. From its traffic reports, the daemon derives the pace of
+// the uploads and the relay's health. Daemons never connect to each other.
 package relay
 
 import (
@@ -47,7 +47,7 @@ type Options struct {
 type Relay struct {
 	opts    Options
 	memory  *buffer.Budget
-	router  router
+	topics  topicTracker
 	reader  *reader
 	stats   stats
 	savings savings
@@ -75,7 +75,8 @@ func New(opts Options) *Relay {
 		opts: opts, memory: buffer.NewBudget(opts.BufferSize), changed: make(chan struct{}, 1), needed: make(chan struct{}),
 	}
 	r.markNeeded = sync.OnceFunc(func() { close(r.needed) })
-	r.router.logger, r.router.policy, r.reader = opts.Logger, opts.Policy, newReader(opts, &r.stats, r.memory)
+	r.topics.logger = opts.Logger
+	r.reader = newReader(opts, &r.stats, r.memory)
 	r.registerMetrics()
 	return r
 }
@@ -90,7 +91,7 @@ func (r *Relay) Run(ctx context.Context) {
 }
 
 // RunStore writes batches to objects owned by id until ctx is done. While it is not running, records are sent inline.
-// It opens no writer before a follower has the relay enabled.
+// It opens no writer before the broker has the relay enabled.
 func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
 	select {
 	case <-r.needed:
@@ -129,10 +130,11 @@ func (r *Relay) Write(sections []batchstore.Section) ([]pointer.Pointer, health.
 	return pointers, reason
 }
 
-// plan returns the plan for the topics that are relayed now, and the measured latency.
-func (r *Relay) plan() (_ inlinepolicy.Plan, l inlinepolicy.Latency) {
+// plan returns the plan for the topics that are relayed now, at the measured latency.
+func (r *Relay) plan() inlinepolicy.Plan {
+	var latency inlinepolicy.Latency
 	if s := r.store.Load(); s != nil {
-		l = s.Latency()
+		latency = s.Latency()
 	}
-	return r.opts.Policy.Plan(l, r.router.current(time.Now()).load), l
+	return r.opts.Policy.Plan(latency, r.topics.current(time.Now()).load)
 }

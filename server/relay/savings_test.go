@@ -10,7 +10,6 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
 func TestSavingsRateCoversLastMinute(t *testing.T) {
@@ -45,7 +44,8 @@ func TestTopicsAreBounded(t *testing.T) {
 }
 
 func TestFollowerThatNeverSwitchesRoutesIsAFault(t *testing.T) {
-	f, table := &flow{}, &routingTable{topics: map[routing.TopicID]routing.Route{{}: {Relayed: true}}}
+	f := &flow{}
+	table := &topicTable{topics: map[topicID]topic{{}: {TopicTraffic: &walbridgev1.TopicTraffic{Relayed: true}}}}
 	all := traffic{flows: map[int32]*flow{2: f}}
 	for second := range 2 * health.Window {
 		require.Equal(t, second >= health.Window, f.directCause(&walbridgev1.ServedTopic{}, table).Reason.IsFault(), second)

@@ -9,7 +9,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
@@ -44,14 +43,11 @@ func (r *Relay) Session(ctx context.Context, stream walbridgev1.RelayService_Ses
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() { cancel(r.receive(stream)) }()
-	for sent := (&walbridgev1.Routes{}); ; {
-		response, next := r.pacing(), idleHeartbeat
-		if routes := (&walbridgev1.Routes{Topics: r.router.current(time.Now()).relayed}); !proto.Equal(routes, sent) {
-			response.Routes, sent = routes, routes
-		}
-		if err := stream.Send(response); err != nil {
+	for {
+		if err := stream.Send(r.pacing()); err != nil {
 			return err
 		}
+		next := idleHeartbeat
 		if time.Since(time.Unix(0, r.activeAt.Load())) < activePeriod {
 			next = activeHeartbeat
 		}
@@ -73,10 +69,9 @@ func (r *Relay) pacing() *walbridgev1.SessionResponse {
 	if s := r.store.Load(); s != nil {
 		reason = s.InlineReason()
 	}
-	plan, latency := r.plan()
+	plan := r.plan()
 	return &walbridgev1.SessionResponse{
 		UploadIntervalMicros: uint32(plan.Interval.Microseconds()),
-		LatencyMicros:        uint32(max(policy.Target, policy.Added(latency, plan.Interval)).Microseconds()),
 		ObjectBytes:          uint32(plan.ObjectSize),
 		CopyPerReader:        plan.PerReader,
 		WithholdMillis:       uint32(policy.Withhold().Milliseconds()),
@@ -121,7 +116,7 @@ func (r *Relay) receive(stream walbridgev1.RelayService_SessionServer) error {
 		r.recordServed(md, m.GetFollowers())
 		if report := m.GetTraffic(); report != nil {
 			r.markNeeded()
-			if err := r.router.update(time.Now(), md, report); err != nil {
+			if err := r.topics.update(time.Now(), md, report); err != nil {
 				return status.Error(codes.InvalidArgument, fmt.Sprint("traffic: ", err))
 			}
 		}

@@ -18,11 +18,11 @@ import (
 func (r *Relay) Status() *walbridgev1.RelayStatus {
 	leaders, meanWrite := r.stats.snapshot()
 	s := &walbridgev1.RelayStatus{
-		Routes: r.router.status(time.Now()), MeanWrite: durationpb.New(meanWrite), Savings: r.savingsStatus(),
+		Routes: r.topics.status(time.Now()), MeanWrite: durationpb.New(meanWrite), Savings: r.savingsStatus(),
 	}
 	o := r.observe()
 	s.AgentConnected, s.Enabled, s.Health = o.AgentConnected, o.Enabled, health.Assess(o)
-	s.Health.DollarsPerHour, s.Health.Producers = s.Savings.DollarsPerHour, r.router.producers(time.Now())
+	s.Health.DollarsPerHour = s.Savings.DollarsPerHour
 	md, peers := r.metadata.Load(), slices.Collect(maps.Keys(leaders))
 	for _, f := range o.Flows {
 		peers = append(peers, f.Follower)
@@ -35,7 +35,7 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 			}
 		}
 	}
-	s.Health.DirectTopics = health.DirectTopics(o.Flows, s.Routes, s.RoutingConfig.GetInclude())
+	s.Health.DirectTopics = health.DirectTopics(o.Flows, s.Routes, s.RoutingConfig.GetTopics())
 	if _, isKnown := r.opts.Prices[cost.CrossZone]; isKnown {
 		s.Health.CrossAzPrice = new(r.opts.Prices.Dollars(cost.Usage{cost.CrossZone: 1 << 30}))
 		for _, t := range s.Health.DirectTopics {
@@ -75,7 +75,7 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 
 // sizing assumes that the other leaders in this zone are like this one. It returns nil without relayed traffic.
 func (r *Relay) sizing(md *metadata) *walbridgev1.RelaySizing {
-	plan, _ := r.plan()
+	plan := r.plan()
 	if !r.opts.Policy.IsWorthStoring(plan.Second) {
 		return nil
 	}

@@ -12,7 +12,6 @@ import (
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
 // maxTopics bounds the per-topic counters. Further topics are aggregated under an empty id.
@@ -99,7 +98,7 @@ func (f *flow) add(p path, cause health.Cause, topic string, bytes uint64) {
 
 // recordServed attributes the bytes in a request from the agent to their causes.
 func (r *Relay) recordServed(md *metadata, followers []*walbridgev1.FollowerTraffic) {
-	table := r.router.current(time.Now())
+	table := r.topics.current(time.Now())
 	r.traffic.mu.Lock()
 	defer r.traffic.mu.Unlock()
 	if r.traffic.flows == nil {
@@ -175,9 +174,7 @@ func (r *Relay) informStore(served *walbridgev1.FollowerTraffic) {
 // blockedCause returns why a follower fetches all topics directly, or the zero value.
 func blockedCause(md *metadata, served *walbridgev1.FollowerTraffic) health.Cause {
 	switch state := served.GetState(); {
-	case state == nil && md.enabled:
-		return health.Cause{Reason: health.NoDaemon, Detail: "the broker does not run the agent"}
-	case state == nil || state.GetReason() == string(health.Disabled):
+	case state == nil:
 		return health.Cause{Reason: health.Disabled}
 	case md.rack == "":
 		return health.Cause{Reason: health.Misconfigured, Detail: "broker.rack is not set on the leader"}
@@ -189,7 +186,7 @@ func blockedCause(md *metadata, served *walbridgev1.FollowerTraffic) health.Caus
 	return health.Cause{}
 }
 
-func (f *flow) record(served *walbridgev1.FollowerTraffic, blocked health.Cause, table *routingTable) {
+func (f *flow) record(served *walbridgev1.FollowerTraffic, blocked health.Cause, table *topicTable) {
 	f.fetchers, f.blocked = served.GetFetchers(), blocked
 	f.add(pathPointer, health.Cause{}, "", served.GetPointerBytes())
 	if blocked.Reason != "" && !blocked.Reason.IsCooldown() { // It is a fault even if no records are produced.
@@ -206,17 +203,17 @@ func (f *flow) record(served *walbridgev1.FollowerTraffic, blocked health.Cause,
 	}
 }
 
-func (f *flow) directCause(t *walbridgev1.ServedTopic, table *routingTable) health.Cause {
-	var id routing.TopicID
+func (f *flow) directCause(t *walbridgev1.ServedTopic, table *topicTable) health.Cause {
+	var id topicID
 	copy(id[:], t.GetTopicId())
-	isRelayed := table.topics[id].Relayed
+	reported := table.topics[id]
 	switch {
 	// Internal topics are never relayed, and a cooldown affects only the topics that are.
-	case f.blocked.Reason != "" && !strings.HasPrefix(t.GetName(), "__") && (isRelayed || !f.blocked.Reason.IsCooldown()):
+	case f.blocked.Reason != "" && !strings.HasPrefix(t.GetName(), "__") && (reported.GetRelayed() || !f.blocked.Reason.IsCooldown()):
 		return f.blocked
-	case table.lagging[laggingKey{id, f.follower}]:
+	case reported.isCatchingUp(f.follower):
 		return health.Cause{Reason: health.CatchUp}
-	case !isRelayed || table.topics[id].DirectPartitions > 0:
+	case !reported.isWhollyRelayed():
 		return health.Cause{Reason: health.Policy}
 	}
 	if f.isSwitching = true; f.switchingSamples >= health.Window {

@@ -23,7 +23,7 @@ import (
 type copyStream = grpc.ClientStreamingServer[walbridgev1.CopyLogSegmentDataRequest,
 	walbridgev1.CopyLogSegmentDataResponse]
 
-// CopyLogSegmentData responds when a quorum has stored the upload durably, or one bucket if it is for the relay.
+// CopyLogSegmentData responds once the upload is stored: in a quorum of buckets for the backup, or in one for the relay.
 func (s *Service) CopyLogSegmentData(stream copyStream) error {
 	ctx, cancel := s.withUploadTimeout(stream.Context())
 	defer cancel()
@@ -69,7 +69,7 @@ func (s *Service) handleUpload(
 		return nil, r.err
 	}
 	s.inflight.markReceived(r.reserved)
-	if len(r.readers) > 0 {
+	if r.durability == walbridgev1.Durability_DURABILITY_RELAY {
 		defer r.free()
 		return s.writeRelayed(r)
 	}
@@ -109,15 +109,16 @@ func (s *Service) trace(ctx context.Context, x frame.Extent, entries int) {
 
 // upload is a received request or a receive error. The reservation must be released in both cases.
 type upload struct {
-	store    *Store
-	id       []byte
-	readers  []*walbridgev1.Readers
-	sections []frame.Section
-	waited   time.Duration   // time spent at the broker
-	chunks   mem.BufferSlice // buffers of the sections that were received
-	files    *buffer.Buffer  // buffer of the sections that were read from files
-	reserved *reservation
-	err      error
+	store      *Store
+	id         []byte
+	durability walbridgev1.Durability
+	readers    []*walbridgev1.Readers
+	sections   []frame.Section
+	waited     time.Duration   // time spent at the broker
+	chunks     mem.BufferSlice // buffers of the sections that were received
+	files      *buffer.Buffer  // buffer of the sections that were read from files
+	reserved   *reservation
+	err        error
 }
 
 // free recycles the buffers of the sections.
@@ -153,7 +154,9 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
 			errFull, s.inflight.used(), s.inflight.max, size)
 		return r
 	}
-	r.id, r.readers = header.GetCombinedSegmentId(), header.GetReaders()
+	r.id = header.GetCombinedSegmentId()
+	r.durability = header.GetDurability()
+	r.readers = header.GetReaders()
 	r.waited = time.Duration(header.GetWaitedMs()) * time.Millisecond
 	if r.files, r.err = fileBuffers.Get(fileBytes(header)); r.err != nil {
 		return r
@@ -248,11 +251,12 @@ func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error)
 	if err := s.checkIdentity("upload", h.GetClusterId(), h.GetBrokerId()); err != nil {
 		return 0, err
 	}
+	if err := checkDurability(h); err != nil {
+		return 0, err
+	}
 	switch {
 	case len(h.GetCombinedSegmentId()) != 16:
 		return 0, fmt.Errorf("%w: combined_segment_id has %d bytes, want 16", errInvalid, len(h.GetCombinedSegmentId()))
-	case len(h.GetReaders()) != 0 && len(h.GetReaders()) != len(h.GetEntries()):
-		return 0, fmt.Errorf("%w: %d lists of readers for %d entries", errInvalid, len(h.GetReaders()), len(h.GetEntries()))
 	case len(h.GetEntries()) == 0:
 		return 0, fmt.Errorf("%w: an upload needs at least one entry", errInvalid)
 	case len(h.GetSources()) != 0 && len(h.GetSources()) != len(h.GetEntries()):
@@ -271,4 +275,21 @@ func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error)
 		return 0, fmt.Errorf("%w: the upload has %d bytes, at most %d are allowed", errInvalid, size, s.opts.MaxCopyBytes)
 	}
 	return size, nil
+}
+
+// checkDurability rejects a header that does not state its durability class, or whose readers contradict the class.
+func checkDurability(h *walbridgev1.CopyHeader) error {
+	var wantReaders int
+	switch h.GetDurability() {
+	case walbridgev1.Durability_DURABILITY_BACKUP:
+	case walbridgev1.Durability_DURABILITY_RELAY:
+		wantReaders = len(h.GetEntries())
+	default:
+		return fmt.Errorf("%w: durability is %v, want DURABILITY_BACKUP or DURABILITY_RELAY", errInvalid, h.GetDurability())
+	}
+	if len(h.GetReaders()) != wantReaders {
+		return fmt.Errorf("%w: %d lists of readers, want %d for %d entries with %v",
+			errInvalid, len(h.GetReaders()), wantReaders, len(h.GetEntries()), h.GetDurability())
+	}
+	return nil
 }

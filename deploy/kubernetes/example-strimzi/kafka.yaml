@@ -54,7 +54,8 @@ spec:
       # The rest of this file configures Walbridge.
       walbridge.daemon.command: sh /mnt/walbridge-config/start.sh
       rwsm.config.target: unix:///mnt/walbridge-run/walbridge.sock
-      walbridge.relay.enable: true
+      remote.log.wal.storage.system.enable: true
+      walbridge.relay.topics: clicks
     template:
       serviceAccount:
         metadata:

@@ -20,7 +20,10 @@ type UploadRequest []*walbridgev1.CopyLogSegmentDataRequest
 // the sections, and the first chunk has only one byte.
 func NewUpload(clusterID string, brokerID int32, sections ...[]byte) UploadRequest {
 	id := []byte("0123456789abcdef")
-	header := &walbridgev1.CopyHeader{ClusterId: clusterID, BrokerId: brokerID, CombinedSegmentId: id}
+	header := &walbridgev1.CopyHeader{
+		ClusterId: clusterID, BrokerId: brokerID, CombinedSegmentId: id,
+		Durability: walbridgev1.Durability_DURABILITY_BACKUP,
+	}
 	trailer := &walbridgev1.CopyTrailer{}
 	for i, section := range sections {
 		header.Entries = append(header.Entries, &framev1.Entry{

@@ -61,17 +61,17 @@ func (f *fetcher) newReport() *walbridgev1.FollowerTraffic {
 	return &walbridgev1.FollowerTraffic{BrokerId: f.broker, State: &walbridgev1.FollowerState{}, Fetchers: 1}
 }
 
-// isReader reports whether the fetcher would read an upload of the partition.
-func (f *fetcher) isReader(partition int) bool {
-	return f.acceptsPointers(partition) && !f.isCatchingUp
+// isReader reports whether the fetcher would read an upload.
+func (f *fetcher) isReader() bool {
+	return f.acceptsPointers() && !f.isCatchingUp
 }
 
-func (f *fetcher) acceptsPointers(partition int) bool {
-	return f.leader.relayed[partition%topics] && !f.readFailed && time.Now().After(f.directUntil)
+func (f *fetcher) acceptsPointers() bool {
+	return !f.readFailed && time.Now().After(f.directUntil)
 }
 
-func (f *fetcher) withholdsNothing(partition int) bool {
-	return !f.isReader(partition) || f.leader.pacing.GetInlineReason() != ""
+func (f *fetcher) withholdsNothing() bool {
+	return !f.isReader() || f.leader.pacing.GetInlineReason() != ""
 }
 
 // addBacklog reports whether more stored bytes fit into the next response.
@@ -145,7 +145,7 @@ func (f *fetcher) read(r *response, partition int) int {
 	}
 	first := p.batches[from].run
 	isStored := first.isStored(f)
-	if !f.acceptsPointers(partition) || !isStored && f.withholdsNothing(partition) {
+	if !f.acceptsPointers() || !isStored && f.withholdsNothing() {
 		end = min(len(p.batches), from+max(1, inlinePartitionBytes/l.BatchSize))
 		r.inline += (end - from) * l.BatchSize
 		return end

@@ -55,7 +55,6 @@ type Leader struct {
 	mu         sync.Mutex
 	partitions []partition
 	pacing     *walbridgev1.SessionResponse
-	relayed    [topics]bool
 	produced   [topics]int // batches since the last report
 	traffic    Traffic
 	start      time.Time
@@ -137,7 +136,7 @@ func (l *Leader) Recv(ctx context.Context) (*walbridgev1.SessionRequest, error) 
 	r := &walbridgev1.SessionRequest{
 		ClusterId: ClusterID, BrokerId: LeaderID, Enabled: true, Racks: map[int32]string{},
 		Traffic: &walbridgev1.TrafficReport{
-			IntervalMillis: uint32(reportInterval.Milliseconds()), AutoRouting: true, ReplicaFetchers: uint32(l.Fetchers),
+			IntervalMillis: uint32(reportInterval.Milliseconds()), ReplicaFetchers: uint32(l.Fetchers),
 		},
 	}
 	for i := range int32(l.Brokers) {
@@ -145,10 +144,8 @@ func (l *Leader) Recv(ctx context.Context) (*walbridgev1.SessionRequest, error) 
 	}
 	shares := l.shares()
 	for topic := range min(topics, l.Partitions) {
-		t, followers := &walbridgev1.TopicTraffic{Rule: walbridgev1.TopicRule_TOPIC_RULE_INCLUDED}, map[int32]uint32{}
-		if t.TopicId, t.Name = l.Topic(topic); l.Automatic {
-			t.Rule = walbridgev1.TopicRule_TOPIC_RULE_NONE
-		}
+		t, followers := &walbridgev1.TopicTraffic{Rule: walbridgev1.TopicRule_TOPIC_RULE_LISTED, Relayed: true}, map[int32]uint32{}
+		t.TopicId, t.Name = l.Topic(topic)
 		batches := float64(l.produced[topic])
 		for p := topic; p < l.Partitions; p += topics {
 			if t.Partitions++; l.start.IsZero() {
@@ -180,12 +177,7 @@ func zoneName(zone int) string { return fmt.Sprintf("zone-%c", 'a'+zone) }
 func (l *Leader) Send(r *walbridgev1.SessionResponse) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.pacing = r; r.GetRoutes() != nil {
-		l.relayed = [topics]bool{}
-		for _, t := range r.GetRoutes().GetTopics() {
-			l.relayed[t.GetTopicId()[15]-1] = true
-		}
-	}
+	l.pacing = r
 	return nil
 }
 
@@ -213,7 +205,7 @@ func (l *Leader) produce(ctx context.Context) {
 			p, topic := &l.partitions[left[0].partition], left[0].partition%topics
 			p.batches, l.produced[topic] = append(p.batches, batch{appended: now}), l.produced[topic]+1
 			for _, f := range p.fetchers {
-				if f.withholdsNothing(left[0].partition) {
+				if f.withholdsNothing() {
 					wake(f.news)
 				}
 			}
@@ -257,7 +249,7 @@ func (l *Leader) scan() (sections []Section, batches int, _ *walbridgev1.Session
 		}
 		s := Section{Partition: i, From: p.uploaded, To: len(p.batches)}
 		for _, f := range p.fetchers {
-			if f.isReader(i) {
+			if f.isReader() {
 				s.Readers = append(s.Readers, f.id)
 			}
 		}

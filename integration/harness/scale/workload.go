@@ -53,8 +53,6 @@ type Workload struct {
 	Narrow int
 	// Fetchers is num.replica.fetchers. Default 1.
 	Fetchers int
-	// Automatic leaves the topics to automatic routing, instead of selecting them.
-	Automatic bool
 	// TimeScale slows the model down by a factor. Rate and Duration are unscaled. Default 1.
 	TimeScale int
 	Seed      uint64

@@ -99,8 +99,6 @@ type RelayHealth struct {
 	DirectTopics []*DirectTopic `protobuf:"bytes,6,rep,name=direct_topics,json=directTopics,proto3" json:"direct_topics,omitempty"`
 	// With `status --cluster`: the error of each broker that did not report. The partitions that it leads are omitted.
 	Missing map[int32]string `protobuf:"bytes,7,rep,name=missing,proto3" json:"missing,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The 100 busiest connections without headroom, in descending order.
-	Producers []*Producer `protobuf:"bytes,8,rep,name=producers,proto3" json:"producers,omitempty"`
 	// The price of cross-AZ traffic, in dollars per GiB. Unset if no daemon knows it.
 	CrossAzPrice  *float64 `protobuf:"fixed64,9,opt,name=cross_az_price,json=crossAzPrice,proto3,oneof" json:"cross_az_price,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -182,13 +180,6 @@ func (x *RelayHealth) GetDirectTopics() []*DirectTopic {
 func (x *RelayHealth) GetMissing() map[int32]string {
 	if x != nil {
 		return x.Missing
-	}
-	return nil
-}
-
-func (x *RelayHealth) GetProducers() []*Producer {
-	if x != nil {
-		return x.Producers
 	}
 	return nil
 }
@@ -501,9 +492,9 @@ type DirectTopic struct {
 	Leader int32       `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
 	// The price of this traffic. Unset if it is unknown.
 	DollarsPerMonth *float64 `protobuf:"fixed64,5,opt,name=dollars_per_month,json=dollarsPerMonth,proto3,oneof" json:"dollars_per_month,omitempty"`
-	// The value of walbridge.topics.include that also selects this topic. Empty if that would not relay it, or if
+	// The value of walbridge.relay.topics that also selects this topic. Empty if that would not relay it, or if
 	// kafka-configs.sh cannot set the value.
-	Include       string `protobuf:"bytes,6,opt,name=include,proto3" json:"include,omitempty"`
+	RelayTopics   string `protobuf:"bytes,6,opt,name=relay_topics,json=relayTopics,proto3" json:"relay_topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -573,161 +564,9 @@ func (x *DirectTopic) GetDollarsPerMonth() float64 {
 	return 0
 }
 
-func (x *DirectTopic) GetInclude() string {
+func (x *DirectTopic) GetRelayTopics() string {
 	if x != nil {
-		return x.Include
-	}
-	return ""
-}
-
-// Producer describes the acks=all requests of one client connection (ADR 20). Rates are moving averages over the time
-// in which it was active.
-type Producer struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Untrusted, and truncated to 64 characters.
-	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Up to 16 of the topics to which it has written.
-	Topics []string `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
-	// Whether the latest of them is routed automatically. The requests are then not delayed, and save nothing.
-	Protected         bool    `protobuf:"varint,3,opt,name=protected,proto3" json:"protected,omitempty"`
-	RequestsPerSecond float64 `protobuf:"fixed64,4,opt,name=requests_per_second,json=requestsPerSecond,proto3" json:"requests_per_second,omitempty"`
-	BytesPerSecond    float64 `protobuf:"fixed64,5,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	// An upper bound of the rate to any one partition.
-	PartitionBytesPerSecond float64 `protobuf:"fixed64,6,opt,name=partition_bytes_per_second,json=partitionBytesPerSecond,proto3" json:"partition_bytes_per_second,omitempty"`
-	MaxBatchBytes           uint32  `protobuf:"varint,7,opt,name=max_batch_bytes,json=maxBatchBytes,proto3" json:"max_batch_bytes,omitempty"`
-	// The measured mean latency, or the relay's if that is higher.
-	LatencySeconds float64 `protobuf:"fixed64,8,opt,name=latency_seconds,json=latencySeconds,proto3" json:"latency_seconds,omitempty"`
-	// The requests that it is assumed to allow in flight for one partition: 5 if it has overlapped two, and otherwise
-	// this leader's share of one.
-	Window        float64 `protobuf:"fixed64,9,opt,name=window,proto3" json:"window,omitempty"`
-	Transactional bool    `protobuf:"varint,10,opt,name=transactional,proto3" json:"transactional,omitempty"`
-	// Whether a quota has suspended pipelining.
-	Throttled bool `protobuf:"varint,11,opt,name=throttled,proto3" json:"throttled,omitempty"`
-	// The fraction of its capacity that it needs at that latency. From 0.5, it is latency-bound.
-	Load float64 `protobuf:"fixed64,12,opt,name=load,proto3" json:"load,omitempty"`
-	// The settings that give it headroom. Set only in RelayHealth.
-	Remedy        string `protobuf:"bytes,13,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Producer) Reset() {
-	*x = Producer{}
-	mi := &file_walbridge_v1_health_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Producer) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Producer) ProtoMessage() {}
-
-func (x *Producer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_health_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Producer.ProtoReflect.Descriptor instead.
-func (*Producer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *Producer) GetClientId() string {
-	if x != nil {
-		return x.ClientId
-	}
-	return ""
-}
-
-func (x *Producer) GetTopics() []string {
-	if x != nil {
-		return x.Topics
-	}
-	return nil
-}
-
-func (x *Producer) GetProtected() bool {
-	if x != nil {
-		return x.Protected
-	}
-	return false
-}
-
-func (x *Producer) GetRequestsPerSecond() float64 {
-	if x != nil {
-		return x.RequestsPerSecond
-	}
-	return 0
-}
-
-func (x *Producer) GetBytesPerSecond() float64 {
-	if x != nil {
-		return x.BytesPerSecond
-	}
-	return 0
-}
-
-func (x *Producer) GetPartitionBytesPerSecond() float64 {
-	if x != nil {
-		return x.PartitionBytesPerSecond
-	}
-	return 0
-}
-
-func (x *Producer) GetMaxBatchBytes() uint32 {
-	if x != nil {
-		return x.MaxBatchBytes
-	}
-	return 0
-}
-
-func (x *Producer) GetLatencySeconds() float64 {
-	if x != nil {
-		return x.LatencySeconds
-	}
-	return 0
-}
-
-func (x *Producer) GetWindow() float64 {
-	if x != nil {
-		return x.Window
-	}
-	return 0
-}
-
-func (x *Producer) GetTransactional() bool {
-	if x != nil {
-		return x.Transactional
-	}
-	return false
-}
-
-func (x *Producer) GetThrottled() bool {
-	if x != nil {
-		return x.Throttled
-	}
-	return false
-}
-
-func (x *Producer) GetLoad() float64 {
-	if x != nil {
-		return x.Load
-	}
-	return 0
-}
-
-func (x *Producer) GetRemedy() string {
-	if x != nil {
-		return x.Remedy
+		return x.RelayTopics
 	}
 	return ""
 }
@@ -736,7 +575,7 @@ var File_walbridge_v1_health_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"\x19walbridge/v1/health.proto\x12\fwalbridge.v1\"\xd6\x04\n" +
+	"\x19walbridge/v1/health.proto\x12\fwalbridge.v1\"\xa0\x04\n" +
 	"\vRelayHealth\x124\n" +
 	"\averdict\x18\x01 \x01(\x0e2\x1a.walbridge.v1.RelayVerdictR\averdict\x126\n" +
 	"\bproblems\x18\x02 \x03(\v2\x1a.walbridge.v1.RelayProblemR\bproblems\x124\n" +
@@ -744,8 +583,7 @@ const file_walbridge_v1_health_proto_rawDesc = "" +
 	"\x10dollars_per_hour\x18\x04 \x01(\x01H\x00R\x0edollarsPerHour\x88\x01\x01\x12-\n" +
 	"\x05flows\x18\x05 \x03(\v2\x17.walbridge.v1.RelayFlowR\x05flows\x12>\n" +
 	"\rdirect_topics\x18\x06 \x03(\v2\x19.walbridge.v1.DirectTopicR\fdirectTopics\x12@\n" +
-	"\amissing\x18\a \x03(\v2&.walbridge.v1.RelayHealth.MissingEntryR\amissing\x124\n" +
-	"\tproducers\x18\b \x03(\v2\x16.walbridge.v1.ProducerR\tproducers\x12)\n" +
+	"\amissing\x18\a \x03(\v2&.walbridge.v1.RelayHealth.MissingEntryR\amissing\x12)\n" +
 	"\x0ecross_az_price\x18\t \x01(\x01H\x01R\fcrossAzPrice\x88\x01\x01\x1a:\n" +
 	"\fMissingEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
@@ -773,30 +611,15 @@ const file_walbridge_v1_health_proto_rawDesc = "" +
 	"\fRelayProblem\x12.\n" +
 	"\x05cause\x18\x01 \x01(\v2\x18.walbridge.v1.RelayCauseR\x05cause\x12\x18\n" +
 	"\aleaders\x18\x02 \x03(\x05R\aleaders\x12\x1c\n" +
-	"\tfollowers\x18\x03 \x03(\x05R\tfollowers\"\xf6\x01\n" +
+	"\tfollowers\x18\x03 \x03(\x05R\tfollowers\"\xff\x01\n" +
 	"\vDirectTopic\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x01R\x0ebytesPerSecond\x12.\n" +
 	"\x05cause\x18\x03 \x01(\v2\x18.walbridge.v1.RelayCauseR\x05cause\x12\x16\n" +
 	"\x06leader\x18\x04 \x01(\x05R\x06leader\x12/\n" +
-	"\x11dollars_per_month\x18\x05 \x01(\x01H\x00R\x0fdollarsPerMonth\x88\x01\x01\x12\x18\n" +
-	"\ainclude\x18\x06 \x01(\tR\aincludeB\x14\n" +
-	"\x12_dollars_per_month\"\xcd\x03\n" +
-	"\bProducer\x12\x1b\n" +
-	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x16\n" +
-	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x1c\n" +
-	"\tprotected\x18\x03 \x01(\bR\tprotected\x12.\n" +
-	"\x13requests_per_second\x18\x04 \x01(\x01R\x11requestsPerSecond\x12(\n" +
-	"\x10bytes_per_second\x18\x05 \x01(\x01R\x0ebytesPerSecond\x12;\n" +
-	"\x1apartition_bytes_per_second\x18\x06 \x01(\x01R\x17partitionBytesPerSecond\x12&\n" +
-	"\x0fmax_batch_bytes\x18\a \x01(\rR\rmaxBatchBytes\x12'\n" +
-	"\x0flatency_seconds\x18\b \x01(\x01R\x0elatencySeconds\x12\x16\n" +
-	"\x06window\x18\t \x01(\x01R\x06window\x12$\n" +
-	"\rtransactional\x18\n" +
-	" \x01(\bR\rtransactional\x12\x1c\n" +
-	"\tthrottled\x18\v \x01(\bR\tthrottled\x12\x12\n" +
-	"\x04load\x18\f \x01(\x01R\x04load\x12\x16\n" +
-	"\x06remedy\x18\r \x01(\tR\x06remedy*\xb1\x01\n" +
+	"\x11dollars_per_month\x18\x05 \x01(\x01H\x00R\x0fdollarsPerMonth\x88\x01\x01\x12!\n" +
+	"\frelay_topics\x18\x06 \x01(\tR\vrelayTopicsB\x14\n" +
+	"\x12_dollars_per_month*\xb1\x01\n" +
 	"\fRelayVerdict\x12\x1d\n" +
 	"\x19RELAY_VERDICT_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16RELAY_VERDICT_DISABLED\x10\x01\x12\x16\n" +
@@ -819,7 +642,7 @@ func file_walbridge_v1_health_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_health_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_walbridge_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_walbridge_v1_health_proto_goTypes = []any{
 	(RelayVerdict)(0),    // 0: walbridge.v1.RelayVerdict
 	(*RelayHealth)(nil),  // 1: walbridge.v1.RelayHealth
@@ -828,8 +651,7 @@ var file_walbridge_v1_health_proto_goTypes = []any{
 	(*RelayCause)(nil),   // 4: walbridge.v1.RelayCause
 	(*RelayProblem)(nil), // 5: walbridge.v1.RelayProblem
 	(*DirectTopic)(nil),  // 6: walbridge.v1.DirectTopic
-	(*Producer)(nil),     // 7: walbridge.v1.Producer
-	nil,                  // 8: walbridge.v1.RelayHealth.MissingEntry
+	nil,                  // 7: walbridge.v1.RelayHealth.MissingEntry
 }
 var file_walbridge_v1_health_proto_depIdxs = []int32{
 	0,  // 0: walbridge.v1.RelayHealth.verdict:type_name -> walbridge.v1.RelayVerdict
@@ -837,17 +659,16 @@ var file_walbridge_v1_health_proto_depIdxs = []int32{
 	2,  // 2: walbridge.v1.RelayHealth.traffic:type_name -> walbridge.v1.RelayTraffic
 	3,  // 3: walbridge.v1.RelayHealth.flows:type_name -> walbridge.v1.RelayFlow
 	6,  // 4: walbridge.v1.RelayHealth.direct_topics:type_name -> walbridge.v1.DirectTopic
-	8,  // 5: walbridge.v1.RelayHealth.missing:type_name -> walbridge.v1.RelayHealth.MissingEntry
-	7,  // 6: walbridge.v1.RelayHealth.producers:type_name -> walbridge.v1.Producer
-	2,  // 7: walbridge.v1.RelayFlow.traffic:type_name -> walbridge.v1.RelayTraffic
-	4,  // 8: walbridge.v1.RelayFlow.cause:type_name -> walbridge.v1.RelayCause
-	4,  // 9: walbridge.v1.RelayProblem.cause:type_name -> walbridge.v1.RelayCause
-	4,  // 10: walbridge.v1.DirectTopic.cause:type_name -> walbridge.v1.RelayCause
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	7,  // 5: walbridge.v1.RelayHealth.missing:type_name -> walbridge.v1.RelayHealth.MissingEntry
+	2,  // 6: walbridge.v1.RelayFlow.traffic:type_name -> walbridge.v1.RelayTraffic
+	4,  // 7: walbridge.v1.RelayFlow.cause:type_name -> walbridge.v1.RelayCause
+	4,  // 8: walbridge.v1.RelayProblem.cause:type_name -> walbridge.v1.RelayCause
+	4,  // 9: walbridge.v1.DirectTopic.cause:type_name -> walbridge.v1.RelayCause
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_health_proto_init() }
@@ -863,7 +684,7 @@ func file_walbridge_v1_health_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_health_proto_rawDesc), len(file_walbridge_v1_health_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   8,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -36,10 +36,9 @@ const (
 	// remote.wal.storage.enable is false or true.
 	TopicRule_TOPIC_RULE_TOPIC_DISABLED TopicRule = 2
 	TopicRule_TOPIC_RULE_TOPIC_ENABLED  TopicRule = 3
-	// walbridge.topics.exclude or walbridge.topics.include matches.
-	TopicRule_TOPIC_RULE_EXCLUDED TopicRule = 4
-	TopicRule_TOPIC_RULE_INCLUDED TopicRule = 5
-	// The topic is routed automatically.
+	// walbridge.relay.topics matches.
+	TopicRule_TOPIC_RULE_LISTED TopicRule = 5
+	// No setting selects the topic.
 	TopicRule_TOPIC_RULE_NONE TopicRule = 6
 )
 
@@ -50,8 +49,7 @@ var (
 		1: "TOPIC_RULE_INTERNAL",
 		2: "TOPIC_RULE_TOPIC_DISABLED",
 		3: "TOPIC_RULE_TOPIC_ENABLED",
-		4: "TOPIC_RULE_EXCLUDED",
-		5: "TOPIC_RULE_INCLUDED",
+		5: "TOPIC_RULE_LISTED",
 		6: "TOPIC_RULE_NONE",
 	}
 	TopicRule_value = map[string]int32{
@@ -59,8 +57,7 @@ var (
 		"TOPIC_RULE_INTERNAL":       1,
 		"TOPIC_RULE_TOPIC_DISABLED": 2,
 		"TOPIC_RULE_TOPIC_ENABLED":  3,
-		"TOPIC_RULE_EXCLUDED":       4,
-		"TOPIC_RULE_INCLUDED":       5,
+		"TOPIC_RULE_LISTED":         5,
 		"TOPIC_RULE_NONE":           6,
 	}
 )
@@ -98,14 +95,14 @@ type SessionRequest struct {
 	// Both must match the daemon's identity; otherwise FAILED_PRECONDITION.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId  int32  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
-	// walbridge.relay.enable, which applies to this broker's own fetches.
+	// The broker's remote.log.wal.storage.system.enable.
 	Enabled bool `protobuf:"varint,3,opt,name=enabled,proto3" json:"enabled,omitempty"`
 	// The broker.rack of each registered broker, including this one. It is empty if a broker has none.
 	Racks map[int32]string `protobuf:"bytes,4,rep,name=racks,proto3" json:"racks,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Sent twice a second while a follower has the relay enabled. Without it, the last report applies until it expires.
+	// Sent twice a second while the relay is enabled.
 	Traffic       *TrafficReport `protobuf:"bytes,5,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	RoutingConfig *RoutingConfig `protobuf:"bytes,6,opt,name=routing_config,json=routingConfig,proto3" json:"routing_config,omitempty"`
-	// The followers that have fetched from this broker in the last five seconds.
+	// The followers that have fetched from this broker in the last five seconds, while its relay was enabled.
 	Followers     []*FollowerTraffic `protobuf:"bytes,7,rep,name=followers,proto3" json:"followers,omitempty"`
 	Clients       *ClientTraffic     `protobuf:"bytes,8,opt,name=clients,proto3" json:"clients,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -202,7 +199,7 @@ func (x *SessionRequest) GetClients() *ClientTraffic {
 type FollowerTraffic struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	BrokerId int32                  `protobuf:"varint,1,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
-	// From its latest request. Unset if it does not run the agent.
+	// From its latest request. Unset if it has the relay disabled, or does not run the agent.
 	State *FollowerState `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	// The number of its replica fetchers that accept pointers.
 	Fetchers     uint32         `protobuf:"varint,3,opt,name=fetchers,proto3" json:"fetchers,omitempty"`
@@ -370,10 +367,9 @@ func (x *ServedTopic) GetDirectBytes() uint64 {
 // RoutingConfig holds the broker's routing properties for display.
 type RoutingConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// walbridge.topics.include and walbridge.topics.exclude, unparsed.
-	Include string `protobuf:"bytes,1,opt,name=include,proto3" json:"include,omitempty"`
-	Exclude string `protobuf:"bytes,2,opt,name=exclude,proto3" json:"exclude,omitempty"`
-	// Set if a routing property is invalid. All topics are then direct.
+	// walbridge.relay.topics, unparsed.
+	Topics string `protobuf:"bytes,1,opt,name=topics,proto3" json:"topics,omitempty"`
+	// Set if that property is invalid, or if a removed property of the relay is set. All topics are then direct.
 	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -409,16 +405,9 @@ func (*RoutingConfig) Descriptor() ([]byte, []int) {
 	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
 }
 
-func (x *RoutingConfig) GetInclude() string {
+func (x *RoutingConfig) GetTopics() string {
 	if x != nil {
-		return x.Include
-	}
-	return ""
-}
-
-func (x *RoutingConfig) GetExclude() string {
-	if x != nil {
-		return x.Exclude
+		return x.Topics
 	}
 	return ""
 }
@@ -434,12 +423,8 @@ func (x *RoutingConfig) GetError() string {
 type TrafficReport struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	IntervalMillis uint32                 `protobuf:"varint,1,opt,name=interval_millis,json=intervalMillis,proto3" json:"interval_millis,omitempty"`
-	// walbridge.relay.auto.routing.enable.
-	AutoRouting bool `protobuf:"varint,2,opt,name=auto_routing,json=autoRouting,proto3" json:"auto_routing,omitempty"`
 	// Includes idle topics. A topic that is not listed is direct.
 	Topics []*TopicTraffic `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
-	// The 100 busiest connections without headroom.
-	Producers []*Producer `protobuf:"bytes,6,rep,name=producers,proto3" json:"producers,omitempty"`
 	// This broker's num.replica.fetchers, which its followers are assumed to share.
 	ReplicaFetchers uint32 `protobuf:"varint,7,opt,name=replica_fetchers,json=replicaFetchers,proto3" json:"replica_fetchers,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -483,23 +468,9 @@ func (x *TrafficReport) GetIntervalMillis() uint32 {
 	return 0
 }
 
-func (x *TrafficReport) GetAutoRouting() bool {
-	if x != nil {
-		return x.AutoRouting
-	}
-	return false
-}
-
 func (x *TrafficReport) GetTopics() []*TopicTraffic {
 	if x != nil {
 		return x.Topics
-	}
-	return nil
-}
-
-func (x *TrafficReport) GetProducers() []*Producer {
-	if x != nil {
-		return x.Producers
 	}
 	return nil
 }
@@ -517,7 +488,9 @@ type TopicTraffic struct {
 	TopicId []byte    `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	Name    string    `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Rule    TopicRule `protobuf:"varint,3,opt,name=rule,proto3,enum=walbridge.v1.TopicRule" json:"rule,omitempty"`
-	// Bytes of record batches produced during the interval, and those that did not go to the direct partitions below.
+	// The agent's decision (ADR 20): the rule selects the topic, and a follower in another rack has the relay enabled.
+	Relayed bool `protobuf:"varint,14,opt,name=relayed,proto3" json:"relayed,omitempty"`
+	// Bytes of record batches produced during the interval, and those that did not go to leader_change_partitions.
 	Bytes         uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	EligibleBytes uint64 `protobuf:"varint,10,opt,name=eligible_bytes,json=eligibleBytes,proto3" json:"eligible_bytes,omitempty"`
 	// The number of appends that eligible_bytes came in. A producer appends one batch at a time.
@@ -525,9 +498,7 @@ type TopicTraffic struct {
 	Followers       []*TopicFollower `protobuf:"bytes,6,rep,name=followers,proto3" json:"followers,omitempty"`
 	// The number of replicated partitions that this broker leads.
 	Partitions uint32 `protobuf:"varint,8,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	// Those that are direct even if the topic is relayed (ADR 20): because latency-bound producers write to them
-	// frequently, and because the metadata predicts a leader change.
-	LatencyBoundPartitions []int32 `protobuf:"varint,11,rep,packed,name=latency_bound_partitions,json=latencyBoundPartitions,proto3" json:"latency_bound_partitions,omitempty"`
+	// The partitions that are direct even if the topic is relayed, because the metadata predicts a leader change.
 	LeaderChangePartitions []int32 `protobuf:"varint,12,rep,packed,name=leader_change_partitions,json=leaderChangePartitions,proto3" json:"leader_change_partitions,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
@@ -584,6 +555,13 @@ func (x *TopicTraffic) GetRule() TopicRule {
 	return TopicRule_TOPIC_RULE_UNSPECIFIED
 }
 
+func (x *TopicTraffic) GetRelayed() bool {
+	if x != nil {
+		return x.Relayed
+	}
+	return false
+}
+
 func (x *TopicTraffic) GetBytes() uint64 {
 	if x != nil {
 		return x.Bytes
@@ -617,13 +595,6 @@ func (x *TopicTraffic) GetPartitions() uint32 {
 		return x.Partitions
 	}
 	return 0
-}
-
-func (x *TopicTraffic) GetLatencyBoundPartitions() []int32 {
-	if x != nil {
-		return x.LatencyBoundPartitions
-	}
-	return nil
 }
 
 func (x *TopicTraffic) GetLeaderChangePartitions() []int32 {
@@ -695,11 +666,10 @@ func (x *TopicFollower) GetPartitions() uint32 {
 	return 0
 }
 
+// SessionResponse paces the agent's uploads. Each response is also a heartbeat.
 type SessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The relayed topics that this broker leads, initially none. Set only when they change.
-	Routes *Routes `protobuf:"bytes,1,opt,name=routes,proto3" json:"routes,omitempty"`
-	// The minimum time between the agent's uploads of their new batches, and the preferred size of one copy.
+	// The minimum time between two uploads of new batches, and the preferred size of one copy.
 	UploadIntervalMicros uint32 `protobuf:"varint,2,opt,name=upload_interval_micros,json=uploadIntervalMicros,proto3" json:"upload_interval_micros,omitempty"`
 	ObjectBytes          uint32 `protobuf:"varint,3,opt,name=object_bytes,json=objectBytes,proto3" json:"object_bytes,omitempty"`
 	// How long new batches may be withheld from followers while they are being stored.
@@ -711,8 +681,6 @@ type SessionResponse struct {
 	// Whether a copy should repeat each entry for each of its readers, so that a reader's entries are contiguous.
 	// object_bytes does not count the repetitions.
 	CopyPerReader bool `protobuf:"varint,8,opt,name=copy_per_reader,json=copyPerReader,proto3" json:"copy_per_reader,omitempty"`
-	// The expected median latency of an acks=all request to a relayed topic.
-	LatencyMicros uint32 `protobuf:"varint,7,opt,name=latency_micros,json=latencyMicros,proto3" json:"latency_micros,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -745,13 +713,6 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
 	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *SessionResponse) GetRoutes() *Routes {
-	if x != nil {
-		return x.Routes
-	}
-	return nil
 }
 
 func (x *SessionResponse) GetUploadIntervalMicros() uint32 {
@@ -794,13 +755,6 @@ func (x *SessionResponse) GetCopyPerReader() bool {
 		return x.CopyPerReader
 	}
 	return false
-}
-
-func (x *SessionResponse) GetLatencyMicros() uint32 {
-	if x != nil {
-		return x.LatencyMicros
-	}
-	return 0
 }
 
 // Routes lists relayed topics. All others are direct.
@@ -851,11 +805,9 @@ func (x *Routes) GetTopics() []*RelayedTopic {
 type RelayedTopic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// These partitions are direct until the follower has caught up. Set only in FetchResponseTag.
+	// These partitions are direct until the follower has caught up.
 	LaggingPartitions []int32 `protobuf:"varint,2,rep,packed,name=lagging_partitions,json=laggingPartitions,proto3" json:"lagging_partitions,omitempty"`
-	// 16 bytes. Set only in SessionResponse.
-	TopicId []byte `protobuf:"bytes,3,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
-	// These partitions are direct by the decision of the leader's agent. Set only in FetchResponseTag.
+	// These partitions are direct because the leader expects to lose them.
 	DirectPartitions []int32 `protobuf:"varint,4,rep,packed,name=direct_partitions,json=directPartitions,proto3" json:"direct_partitions,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -901,13 +853,6 @@ func (x *RelayedTopic) GetName() string {
 func (x *RelayedTopic) GetLaggingPartitions() []int32 {
 	if x != nil {
 		return x.LaggingPartitions
-	}
-	return nil
-}
-
-func (x *RelayedTopic) GetTopicId() []byte {
-	if x != nil {
-		return x.TopicId
 	}
 	return nil
 }
@@ -1167,8 +1112,9 @@ func (x *RelayObject) GetKey() []byte {
 	return nil
 }
 
-// FetchRequestTag is the tagged field 1176 of a replica's Fetch request. The leader ignores it unless the sender has
-// ClusterAction. A request that accepts pointers also has the rack id "walbridge/1".
+// FetchRequestTag is the tagged field 1176 of a replica's Fetch request, if the follower has the relay enabled. The
+// leader ignores it unless it has the relay enabled too, and the sender has ClusterAction. A request that accepts
+// pointers also has the rack id "walbridge/1".
 type FetchRequestTag struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State *FollowerState         `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
@@ -1234,7 +1180,7 @@ func (x *FetchRequestTag) GetReadFailed() bool {
 // FollowerState explains why a follower fetches all topics from a leader directly. It is empty otherwise.
 type FollowerState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A RelayCause.reason: disabled, no_daemon, read_failed or slow.
+	// A RelayCause.reason: no_daemon, read_failed or slow.
 	Reason        string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1687,13 +1633,13 @@ type RelayStatus struct {
 	Savings        *RelaySavings `protobuf:"bytes,5,opt,name=savings,proto3" json:"savings,omitempty"`
 	// The topics that followers fetched from this broker. Set only if GetStatusRequest.topics is set.
 	Topics []*RelayTopic `protobuf:"bytes,6,rep,name=topics,proto3" json:"topics,omitempty"`
-	// The routes of the replicated topics that this broker leads: the 1,000 busiest, in descending order. Empty unless a
-	// follower has the relay enabled.
+	// The routes of the replicated topics that this broker leads: the 1,000 busiest, in descending order. Empty unless
+	// the relay is enabled.
 	Routes        []*TopicRoute  `protobuf:"bytes,7,rep,name=routes,proto3" json:"routes,omitempty"`
 	RoutingConfig *RoutingConfig `protobuf:"bytes,8,opt,name=routing_config,json=routingConfig,proto3" json:"routing_config,omitempty"`
 	// The replication of the partitions that this broker leads.
 	Health *RelayHealth `protobuf:"bytes,9,opt,name=health,proto3" json:"health,omitempty"`
-	// The broker's walbridge.relay.enable.
+	// The broker's remote.log.wal.storage.system.enable.
 	Enabled bool `protobuf:"varint,10,opt,name=enabled,proto3" json:"enabled,omitempty"`
 	// The mean duration of the copies that were stored.
 	MeanWrite *durationpb.Duration `protobuf:"bytes,11,opt,name=mean_write,json=meanWrite,proto3" json:"mean_write,omitempty"`
@@ -1918,12 +1864,10 @@ type TopicRoute struct {
 	// How to have a direct topic relayed. Empty if no action is needed.
 	Remedy string `protobuf:"bytes,40,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	// The number of partitions that are direct even if the topic is relayed. `reason` then explains them.
-	DirectPartitions uint32 `protobuf:"varint,5,opt,name=direct_partitions,json=directPartitions,proto3" json:"direct_partitions,omitempty"`
-	// Whether adding the topic to walbridge.topics.include would relay more of it.
-	Selectable    bool      `protobuf:"varint,6,opt,name=selectable,proto3" json:"selectable,omitempty"`
-	Rule          TopicRule `protobuf:"varint,7,opt,name=rule,proto3,enum=walbridge.v1.TopicRule" json:"rule,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DirectPartitions uint32    `protobuf:"varint,5,opt,name=direct_partitions,json=directPartitions,proto3" json:"direct_partitions,omitempty"`
+	Rule             TopicRule `protobuf:"varint,7,opt,name=rule,proto3,enum=walbridge.v1.TopicRule" json:"rule,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *TopicRoute) Reset() {
@@ -1996,13 +1940,6 @@ func (x *TopicRoute) GetDirectPartitions() uint32 {
 		return x.DirectPartitions
 	}
 	return 0
-}
-
-func (x *TopicRoute) GetSelectable() bool {
-	if x != nil {
-		return x.Selectable
-	}
-	return false
 }
 
 func (x *TopicRoute) GetRule() TopicRule {
@@ -2407,21 +2344,19 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\fdirect_bytes\x18\x05 \x01(\x04R\vdirectBytes\x1a>\n" +
 	"\x10InlineBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"Y\n" +
-	"\rRoutingConfig\x12\x18\n" +
-	"\ainclude\x18\x01 \x01(\tR\ainclude\x12\x18\n" +
-	"\aexclude\x18\x02 \x01(\tR\aexclude\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xf0\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"=\n" +
+	"\rRoutingConfig\x12\x16\n" +
+	"\x06topics\x18\x01 \x01(\tR\x06topics\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\x97\x01\n" +
 	"\rTrafficReport\x12'\n" +
-	"\x0finterval_millis\x18\x01 \x01(\rR\x0eintervalMillis\x12!\n" +
-	"\fauto_routing\x18\x02 \x01(\bR\vautoRouting\x122\n" +
-	"\x06topics\x18\x03 \x03(\v2\x1a.walbridge.v1.TopicTrafficR\x06topics\x124\n" +
-	"\tproducers\x18\x06 \x03(\v2\x16.walbridge.v1.ProducerR\tproducers\x12)\n" +
-	"\x10replica_fetchers\x18\a \x01(\rR\x0freplicaFetchers\"\xa1\x03\n" +
+	"\x0finterval_millis\x18\x01 \x01(\rR\x0eintervalMillis\x122\n" +
+	"\x06topics\x18\x03 \x03(\v2\x1a.walbridge.v1.TopicTrafficR\x06topics\x12)\n" +
+	"\x10replica_fetchers\x18\a \x01(\rR\x0freplicaFetchers\"\x81\x03\n" +
 	"\fTopicTraffic\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
-	"\x04rule\x18\x03 \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\x12\x14\n" +
+	"\x04rule\x18\x03 \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\x12\x18\n" +
+	"\arelayed\x18\x0e \x01(\bR\arelayed\x12\x14\n" +
 	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12%\n" +
 	"\x0eeligible_bytes\x18\n" +
 	" \x01(\x04R\religibleBytes\x12)\n" +
@@ -2430,30 +2365,26 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\b \x01(\rR\n" +
 	"partitions\x128\n" +
-	"\x18latency_bound_partitions\x18\v \x03(\x05R\x16latencyBoundPartitions\x128\n" +
 	"\x18leader_change_partitions\x18\f \x03(\x05R\x16leaderChangePartitions\"{\n" +
 	"\rTopicFollower\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12-\n" +
 	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x04 \x01(\rR\n" +
-	"partitions\"\xd6\x02\n" +
-	"\x0fSessionResponse\x12,\n" +
-	"\x06routes\x18\x01 \x01(\v2\x14.walbridge.v1.RoutesR\x06routes\x124\n" +
+	"partitions\"\x81\x02\n" +
+	"\x0fSessionResponse\x124\n" +
 	"\x16upload_interval_micros\x18\x02 \x01(\rR\x14uploadIntervalMicros\x12!\n" +
 	"\fobject_bytes\x18\x03 \x01(\rR\vobjectBytes\x12'\n" +
 	"\x0fwithhold_millis\x18\x04 \x01(\rR\x0ewithholdMillis\x12#\n" +
 	"\rinline_reason\x18\x05 \x01(\tR\finlineReason\x12\x1f\n" +
 	"\vfetch_bytes\x18\x06 \x01(\rR\n" +
 	"fetchBytes\x12&\n" +
-	"\x0fcopy_per_reader\x18\b \x01(\bR\rcopyPerReader\x12%\n" +
-	"\x0elatency_micros\x18\a \x01(\rR\rlatencyMicros\"<\n" +
+	"\x0fcopy_per_reader\x18\b \x01(\bR\rcopyPerReader\"<\n" +
 	"\x06Routes\x122\n" +
-	"\x06topics\x18\x01 \x03(\v2\x1a.walbridge.v1.RelayedTopicR\x06topics\"\x99\x01\n" +
+	"\x06topics\x18\x01 \x03(\v2\x1a.walbridge.v1.RelayedTopicR\x06topics\"~\n" +
 	"\fRelayedTopic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
-	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x19\n" +
-	"\btopic_id\x18\x03 \x01(\fR\atopicId\x12+\n" +
+	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12+\n" +
 	"\x11direct_partitions\x18\x04 \x03(\x05R\x10directPartitions\"m\n" +
 	"\x17FetchLogSegmentsRequest\x12\x1d\n" +
 	"\aobjects\x18\x01 \x03(\fB\x03\x80\x01\x01R\aobjects\x123\n" +
@@ -2534,7 +2465,7 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
 	"read_limit\x18\x04 \x01(\x01R\treadLimit\x12\x14\n" +
 	"\x05cores\x18\x05 \x01(\x01R\x05cores\x12\x1a\n" +
-	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"\x90\x02\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"\xf0\x01\n" +
 	"\n" +
 	"TopicRoute\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
@@ -2542,10 +2473,7 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12(\n" +
 	"\x10bytes_per_second\x18\x04 \x01(\x01R\x0ebytesPerSecond\x12\x16\n" +
 	"\x06remedy\x18( \x01(\tR\x06remedy\x12+\n" +
-	"\x11direct_partitions\x18\x05 \x01(\rR\x10directPartitions\x12\x1e\n" +
-	"\n" +
-	"selectable\x18\x06 \x01(\bR\n" +
-	"selectable\x12+\n" +
+	"\x11direct_partitions\x18\x05 \x01(\rR\x10directPartitions\x12+\n" +
 	"\x04rule\x18\a \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\"\xd8\x01\n" +
 	"\fRelaySavings\x12#\n" +
 	"\ravoided_bytes\x18\x01 \x01(\x04R\favoidedBytes\x12-\n" +
@@ -2583,14 +2511,13 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05reads\x18\x06 \x01(\x04R\x05reads\x12\x1d\n" +
 	"\n" +
-	"read_bytes\x18\a \x01(\x04R\treadBytes*\xc4\x01\n" +
+	"read_bytes\x18\a \x01(\x04R\treadBytes*\xa9\x01\n" +
 	"\tTopicRule\x12\x1a\n" +
 	"\x16TOPIC_RULE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13TOPIC_RULE_INTERNAL\x10\x01\x12\x1d\n" +
 	"\x19TOPIC_RULE_TOPIC_DISABLED\x10\x02\x12\x1c\n" +
-	"\x18TOPIC_RULE_TOPIC_ENABLED\x10\x03\x12\x17\n" +
-	"\x13TOPIC_RULE_EXCLUDED\x10\x04\x12\x17\n" +
-	"\x13TOPIC_RULE_INCLUDED\x10\x05\x12\x13\n" +
+	"\x18TOPIC_RULE_TOPIC_ENABLED\x10\x03\x12\x15\n" +
+	"\x11TOPIC_RULE_LISTED\x10\x05\x12\x13\n" +
 	"\x0fTOPIC_RULE_NONE\x10\x062\xbd\x01\n" +
 	"\fRelayService\x12J\n" +
 	"\aSession\x12\x1c.walbridge.v1.SessionRequest\x1a\x1d.walbridge.v1.SessionResponse(\x010\x01\x12a\n" +
@@ -2645,11 +2572,10 @@ var file_walbridge_v1_relay_proto_goTypes = []any{
 	nil,                              // 30: walbridge.v1.ServedTopic.InlineBytesEntry
 	nil,                              // 31: walbridge.v1.RelayPeer.InlineBytesEntry
 	(*ClientTraffic)(nil),            // 32: walbridge.v1.ClientTraffic
-	(*Producer)(nil),                 // 33: walbridge.v1.Producer
-	(*TrafficAccount)(nil),           // 34: walbridge.v1.TrafficAccount
-	(*RelayHealth)(nil),              // 35: walbridge.v1.RelayHealth
-	(*durationpb.Duration)(nil),      // 36: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),    // 37: google.protobuf.Timestamp
+	(*TrafficAccount)(nil),           // 33: walbridge.v1.TrafficAccount
+	(*RelayHealth)(nil),              // 34: walbridge.v1.RelayHealth
+	(*durationpb.Duration)(nil),      // 35: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),    // 36: google.protobuf.Timestamp
 }
 var file_walbridge_v1_relay_proto_depIdxs = []int32{
 	29, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
@@ -2661,42 +2587,40 @@ var file_walbridge_v1_relay_proto_depIdxs = []int32{
 	3,  // 6: walbridge.v1.FollowerTraffic.topics:type_name -> walbridge.v1.ServedTopic
 	30, // 7: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
 	6,  // 8: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
-	33, // 9: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.Producer
-	0,  // 10: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
-	7,  // 11: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
-	9,  // 12: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.Routes
-	10, // 13: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
-	12, // 14: walbridge.v1.FetchLogSegmentsRequest.entries:type_name -> walbridge.v1.StoredEntry
-	16, // 15: walbridge.v1.FetchRequestTag.state:type_name -> walbridge.v1.FollowerState
-	9,  // 16: walbridge.v1.FetchResponseTag.routes:type_name -> walbridge.v1.Routes
-	18, // 17: walbridge.v1.FetchResponseTag.combined_segments:type_name -> walbridge.v1.CombinedSegment
-	19, // 18: walbridge.v1.FetchResponseTag.pointers:type_name -> walbridge.v1.Pointer
-	22, // 19: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
-	32, // 20: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
-	34, // 21: walbridge.v1.AgentResponse.account:type_name -> walbridge.v1.TrafficAccount
-	27, // 22: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	28, // 23: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	25, // 24: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	26, // 25: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	24, // 26: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	4,  // 27: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	35, // 28: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
-	36, // 29: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
-	23, // 30: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
-	32, // 31: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
-	0,  // 32: walbridge.v1.TopicRoute.rule:type_name -> walbridge.v1.TopicRule
-	31, // 33: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	36, // 34: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	37, // 35: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	1,  // 36: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
-	11, // 37: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
-	8,  // 38: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
-	13, // 39: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
-	38, // [38:40] is the sub-list for method output_type
-	36, // [36:38] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	0,  // 9: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
+	7,  // 10: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
+	10, // 11: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
+	12, // 12: walbridge.v1.FetchLogSegmentsRequest.entries:type_name -> walbridge.v1.StoredEntry
+	16, // 13: walbridge.v1.FetchRequestTag.state:type_name -> walbridge.v1.FollowerState
+	9,  // 14: walbridge.v1.FetchResponseTag.routes:type_name -> walbridge.v1.Routes
+	18, // 15: walbridge.v1.FetchResponseTag.combined_segments:type_name -> walbridge.v1.CombinedSegment
+	19, // 16: walbridge.v1.FetchResponseTag.pointers:type_name -> walbridge.v1.Pointer
+	22, // 17: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
+	32, // 18: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
+	33, // 19: walbridge.v1.AgentResponse.account:type_name -> walbridge.v1.TrafficAccount
+	27, // 20: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	28, // 21: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	25, // 22: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	26, // 23: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	24, // 24: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	4,  // 25: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	34, // 26: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
+	35, // 27: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
+	23, // 28: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
+	32, // 29: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
+	0,  // 30: walbridge.v1.TopicRoute.rule:type_name -> walbridge.v1.TopicRule
+	31, // 31: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	35, // 32: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	36, // 33: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	1,  // 34: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
+	11, // 35: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
+	8,  // 36: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
+	13, // 37: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
+	36, // [36:38] is the sub-list for method output_type
+	34, // [34:36] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }

@@ -30,12 +30,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// RelayService routes the topics that the broker leads, and reads the batches that other leaders have stored.
+// RelayService paces the uploads of the topics that the broker relays, and reads the batches that other leaders
+// have stored.
 type RelayServiceClient interface {
 	// Stays open while the broker runs. The daemon responds to every request and on every change of its own. It also
 	// sends a heartbeat every second, and every 100 ms while it copies or fetches records.
 	Session(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SessionRequest, SessionResponse], error)
-	// Reads, authenticates and decrypts whole entries of copies with CopyHeader.readers. Errors are as in WalService.
+	// Reads, authenticates and decrypts whole entries of copies with DURABILITY_RELAY. Errors are as in WalService.
 	FetchLogSegments(ctx context.Context, in *FetchLogSegmentsRequest, opts ...grpc.CallOption) (*FetchLogSegmentsResponse, error)
 }
 
@@ -74,12 +75,13 @@ func (c *relayServiceClient) FetchLogSegments(ctx context.Context, in *FetchLogS
 // All implementations must embed UnimplementedRelayServiceServer
 // for forward compatibility.
 //
-// RelayService routes the topics that the broker leads, and reads the batches that other leaders have stored.
+// RelayService paces the uploads of the topics that the broker relays, and reads the batches that other leaders
+// have stored.
 type RelayServiceServer interface {
 	// Stays open while the broker runs. The daemon responds to every request and on every change of its own. It also
 	// sends a heartbeat every second, and every 100 ms while it copies or fetches records.
 	Session(grpc.BidiStreamingServer[SessionRequest, SessionResponse]) error
-	// Reads, authenticates and decrypts whole entries of copies with CopyHeader.readers. Errors are as in WalService.
+	// Reads, authenticates and decrypts whole entries of copies with DURABILITY_RELAY. Errors are as in WalService.
 	FetchLogSegments(context.Context, *FetchLogSegmentsRequest) (*FetchLogSegmentsResponse, error)
 	mustEmbedUnimplementedRelayServiceServer()
 }

@@ -87,7 +87,8 @@ type TrafficAccount struct {
 	Totals []*TrafficEntry `protobuf:"bytes,3,rep,name=totals,proto3" json:"totals,omitempty"`
 	// The largest contributors to the totals, at most 8,192.
 	Entries []*TrafficEntry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
-	// The broker's walbridge.relay.enable, walbridge.selector.enable, walbridge.subnets and walbridge.topics.*, if set.
+	// Those of these broker properties that are set: remote.log.wal.storage.system.enable, walbridge.relay.topics,
+	// walbridge.selector.enable and walbridge.subnets.
 	Settings      map[string]string `protobuf:"bytes,5,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

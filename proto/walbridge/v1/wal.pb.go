@@ -26,6 +26,60 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Durability states how an upload is stored.
+type Durability int32
+
+const (
+	// The daemon rejects the upload with INVALID.
+	Durability_DURABILITY_UNSPECIFIED Durability = 0
+	// The sections are written to a quorum of buckets, and kept for the backup's retention.
+	Durability_DURABILITY_BACKUP Durability = 1
+	// The sections are encrypted and written to one bucket, if that saves money. RelayService.FetchLogSegments reads them
+	// for a few minutes. They cannot be restored: Kafka's replicas make them durable.
+	Durability_DURABILITY_RELAY Durability = 2
+)
+
+// Enum value maps for Durability.
+var (
+	Durability_name = map[int32]string{
+		0: "DURABILITY_UNSPECIFIED",
+		1: "DURABILITY_BACKUP",
+		2: "DURABILITY_RELAY",
+	}
+	Durability_value = map[string]int32{
+		"DURABILITY_UNSPECIFIED": 0,
+		"DURABILITY_BACKUP":      1,
+		"DURABILITY_RELAY":       2,
+	}
+)
+
+func (x Durability) Enum() *Durability {
+	p := new(Durability)
+	*p = x
+	return p
+}
+
+func (x Durability) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Durability) Descriptor() protoreflect.EnumDescriptor {
+	return file_walbridge_v1_wal_proto_enumTypes[0].Descriptor()
+}
+
+func (Durability) Type() protoreflect.EnumType {
+	return &file_walbridge_v1_wal_proto_enumTypes[0]
+}
+
+func (x Durability) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Durability.Descriptor instead.
+func (Durability) EnumDescriptor() ([]byte, []int) {
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{0}
+}
+
 type ZoneState int32
 
 const (
@@ -61,11 +115,11 @@ func (x ZoneState) String() string {
 }
 
 func (ZoneState) Descriptor() protoreflect.EnumDescriptor {
-	return file_walbridge_v1_wal_proto_enumTypes[0].Descriptor()
+	return file_walbridge_v1_wal_proto_enumTypes[1].Descriptor()
 }
 
 func (ZoneState) Type() protoreflect.EnumType {
-	return &file_walbridge_v1_wal_proto_enumTypes[0]
+	return &file_walbridge_v1_wal_proto_enumTypes[1]
 }
 
 func (x ZoneState) Number() protoreflect.EnumNumber {
@@ -74,7 +128,7 @@ func (x ZoneState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ZoneState.Descriptor instead.
 func (ZoneState) EnumDescriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{0}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{1}
 }
 
 // BrokerIdentity is sent by the agent with every call of either service, in the metadata key "walbridge-broker-bin".
@@ -260,10 +314,10 @@ type CopyHeader struct {
 	// The sections' locations in the broker's files: one per entry, or none. The daemon reads a section that has a source
 	// itself, so the stream has neither chunks nor a checksum for it.
 	Sources []*Source `protobuf:"bytes,6,rep,name=sources,proto3" json:"sources,omitempty"`
-	// Selects the relay's durability class instead of a quorum: one list per entry, or none. The daemon encrypts the
-	// sections and writes them to one bucket, if that saves money. RelayService.FetchLogSegments reads them for a few
-	// minutes; they cannot be restored.
-	Readers       []*Readers `protobuf:"bytes,7,rep,name=readers,proto3" json:"readers,omitempty"`
+	// One list per entry with DURABILITY_RELAY, and none with DURABILITY_BACKUP.
+	Readers []*Readers `protobuf:"bytes,7,rep,name=readers,proto3" json:"readers,omitempty"`
+	// Required.
+	Durability    Durability `protobuf:"varint,8,opt,name=durability,proto3,enum=walbridge.v1.Durability" json:"durability,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -345,6 +399,13 @@ func (x *CopyHeader) GetReaders() []*Readers {
 		return x.Readers
 	}
 	return nil
+}
+
+func (x *CopyHeader) GetDurability() Durability {
+	if x != nil {
+		return x.Durability
+	}
+	return Durability_DURABILITY_UNSPECIFIED
 }
 
 // Readers identifies the replica fetchers in other racks that will read an entry.
@@ -498,11 +559,11 @@ type CopyLogSegmentDataResponse struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	CombinedSegmentId []byte                 `protobuf:"bytes,1,opt,name=combined_segment_id,json=combinedSegmentId,proto3" json:"combined_segment_id,omitempty"`
 	// The location of the frame with these sections: at most 64 bytes, see docs/reference/format.md. The agent decodes it only to
-	// order objects. With CopyHeader.readers, it is a RelayObject instead, which contains a key.
+	// order objects. With DURABILITY_RELAY, it is a RelayObject instead, which contains a key.
 	Extent []byte `protobuf:"bytes,2,opt,name=extent,proto3" json:"extent,omitempty"`
 	// One for each section, in the header's order.
 	Entries []*EntryLocation `protobuf:"bytes,3,rep,name=entries,proto3" json:"entries,omitempty"`
-	// Set instead of extent and entries if a copy with CopyHeader.readers was not stored: a RelayCause.reason.
+	// Set instead of extent and entries if a copy with DURABILITY_RELAY was not stored: a RelayCause.reason.
 	InlineReason  string `protobuf:"bytes,4,opt,name=inline_reason,json=inlineReason,proto3" json:"inline_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1031,7 +1092,7 @@ func (x *ReportAgentRequest) GetUnsupportedFeatures() []*UnsupportedFeature {
 // UnsupportedFeature is a feature that the agent cannot provide on this broker.
 type UnsupportedFeature struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "relay", "produce pipelining", "WAL upload" or "durable acks".
+	// "relay", "produce pipelining", "backup" or "durable acks".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Usually the Kafka version and the first hook that does not match it.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -1145,9 +1206,6 @@ type AgentReport struct {
 	// Selected RF=1 partitions, as topic-partition, whose logs are not fully uploaded yet. A disk loss now would lose
 	// some of their records. At most 1,000.
 	Unrestorable []string `protobuf:"bytes,8,rep,name=unrestorable,proto3" json:"unrestorable,omitempty"`
-	// Topics that are uploaded because they have durable acks, although remote.wal.storage.enable=false or
-	// walbridge.topics.exclude excludes them. At most 1,000.
-	ConflictingTopics []string `protobuf:"bytes,9,rep,name=conflicting_topics,json=conflictingTopics,proto3" json:"conflicting_topics,omitempty"`
 	// Whether walbridge.durable.acks.enable is set.
 	DurableAcks bool `protobuf:"varint,50,opt,name=durable_acks,json=durableAcks,proto3" json:"durable_acks,omitempty"`
 	// The leader partitions that reject clients until they are recovered. At most 1,000.
@@ -1240,13 +1298,6 @@ func (x *AgentReport) GetRetentionPins() *RetentionPins {
 func (x *AgentReport) GetUnrestorable() []string {
 	if x != nil {
 		return x.Unrestorable
-	}
-	return nil
-}
-
-func (x *AgentReport) GetConflictingTopics() []string {
-	if x != nil {
-		return x.ConflictingTopics
 	}
 	return nil
 }
@@ -2942,7 +2993,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x18.walbridge.v1.CopyHeaderH\x00R\x06header\x12\x16\n" +
 	"\x05chunk\x18\x02 \x01(\fH\x00R\x05chunk\x125\n" +
 	"\atrailer\x18\x03 \x01(\v2\x19.walbridge.v1.CopyTrailerH\x00R\atrailerB\t\n" +
-	"\apayload\"\xab\x02\n" +
+	"\apayload\"\xe5\x02\n" +
 	"\n" +
 	"CopyHeader\x12\x1d\n" +
 	"\n" +
@@ -2952,7 +3003,10 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\x12\x1b\n" +
 	"\twaited_ms\x18\x05 \x01(\rR\bwaitedMs\x12.\n" +
 	"\asources\x18\x06 \x03(\v2\x14.walbridge.v1.SourceR\asources\x12/\n" +
-	"\areaders\x18\a \x03(\v2\x15.walbridge.v1.ReadersR\areaders\"\x1b\n" +
+	"\areaders\x18\a \x03(\v2\x15.walbridge.v1.ReadersR\areaders\x128\n" +
+	"\n" +
+	"durability\x18\b \x01(\x0e2\x18.walbridge.v1.DurabilityR\n" +
+	"durability\"\x1b\n" +
 	"\aReaders\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x05R\x03ids\"8\n" +
 	"\x06Source\x12\x12\n" +
@@ -3006,7 +3060,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
 	"\aenabled\x18\x03 \x01(\bR\aenabled\"\x15\n" +
-	"\x13ReportAgentResponse\"\xd5\x04\n" +
+	"\x13ReportAgentResponse\"\xa6\x04\n" +
 	"\vAgentReport\x12#\n" +
 	"\ragent_version\x18\x01 \x01(\tR\fagentVersion\x12#\n" +
 	"\rkafka_version\x18\x02 \x01(\tR\fkafkaVersion\x12\x19\n" +
@@ -3018,8 +3072,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"lagRecords\x12V\n" +
 	"\x15ineligible_partitions\x18\x06 \x03(\v2!.walbridge.v1.IneligiblePartitionR\x14ineligiblePartitions\x12B\n" +
 	"\x0eretention_pins\x18\a \x01(\v2\x1b.walbridge.v1.RetentionPinsR\rretentionPins\x12\"\n" +
-	"\funrestorable\x18\b \x03(\tR\funrestorable\x12-\n" +
-	"\x12conflicting_topics\x18\t \x03(\tR\x11conflictingTopics\x12!\n" +
+	"\funrestorable\x18\b \x03(\tR\funrestorable\x12!\n" +
 	"\fdurable_acks\x182 \x01(\bR\vdurableAcks\x12M\n" +
 	"\x12blocked_partitions\x183 \x03(\v2\x1e.walbridge.v1.BlockedPartitionR\x11blockedPartitions\x12?\n" +
 	"\x1cbrokers_without_durable_acks\x18< \x03(\x05R\x19brokersWithoutDurableAcks\"\xc2\x01\n" +
@@ -3174,7 +3227,12 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\n" +
 	"down_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12'\n" +
 	"\x0fmissing_objects\x18\a \x01(\x04R\x0emissingObjects\x12\x14\n" +
-	"\x05proxy\x18( \x01(\tR\x05proxy*T\n" +
+	"\x05proxy\x18( \x01(\tR\x05proxy*U\n" +
+	"\n" +
+	"Durability\x12\x1a\n" +
+	"\x16DURABILITY_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11DURABILITY_BACKUP\x10\x01\x12\x14\n" +
+	"\x10DURABILITY_RELAY\x10\x02*T\n" +
 	"\tZoneState\x12\x1a\n" +
 	"\x16ZONE_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12ZONE_STATE_HEALTHY\x10\x01\x12\x13\n" +
@@ -3202,113 +3260,115 @@ func file_walbridge_v1_wal_proto_rawDescGZIP() []byte {
 	return file_walbridge_v1_wal_proto_rawDescData
 }
 
-var file_walbridge_v1_wal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_walbridge_v1_wal_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_walbridge_v1_wal_proto_goTypes = []any{
-	(ZoneState)(0),                       // 0: walbridge.v1.ZoneState
-	(*BrokerIdentity)(nil),               // 1: walbridge.v1.BrokerIdentity
-	(*CopyLogSegmentDataRequest)(nil),    // 2: walbridge.v1.CopyLogSegmentDataRequest
-	(*CopyHeader)(nil),                   // 3: walbridge.v1.CopyHeader
-	(*Readers)(nil),                      // 4: walbridge.v1.Readers
-	(*Source)(nil),                       // 5: walbridge.v1.Source
-	(*CopyTrailer)(nil),                  // 6: walbridge.v1.CopyTrailer
-	(*CopyLogSegmentDataResponse)(nil),   // 7: walbridge.v1.CopyLogSegmentDataResponse
-	(*EntryLocation)(nil),                // 8: walbridge.v1.EntryLocation
-	(*EntryRange)(nil),                   // 9: walbridge.v1.EntryRange
-	(*FetchLogSegmentRequest)(nil),       // 10: walbridge.v1.FetchLogSegmentRequest
-	(*FetchLogSegmentResponse)(nil),      // 11: walbridge.v1.FetchLogSegmentResponse
-	(*ListCombinedSegmentsRequest)(nil),  // 12: walbridge.v1.ListCombinedSegmentsRequest
-	(*ListCombinedSegmentsResponse)(nil), // 13: walbridge.v1.ListCombinedSegmentsResponse
-	(*ReportAgentRequest)(nil),           // 14: walbridge.v1.ReportAgentRequest
-	(*UnsupportedFeature)(nil),           // 15: walbridge.v1.UnsupportedFeature
-	(*ReportAgentResponse)(nil),          // 16: walbridge.v1.ReportAgentResponse
-	(*AgentReport)(nil),                  // 17: walbridge.v1.AgentReport
-	(*BlockedPartition)(nil),             // 18: walbridge.v1.BlockedPartition
-	(*RetentionPins)(nil),                // 19: walbridge.v1.RetentionPins
-	(*IneligiblePartition)(nil),          // 20: walbridge.v1.IneligiblePartition
-	(*AgentStatus)(nil),                  // 21: walbridge.v1.AgentStatus
-	(*RunGCRequest)(nil),                 // 22: walbridge.v1.RunGCRequest
-	(*RunGCResponse)(nil),                // 23: walbridge.v1.RunGCResponse
-	(*ReadTailsRequest)(nil),             // 24: walbridge.v1.ReadTailsRequest
-	(*LocalLog)(nil),                     // 25: walbridge.v1.LocalLog
-	(*OffsetRange)(nil),                  // 26: walbridge.v1.OffsetRange
-	(*UploadCheckpoint)(nil),             // 27: walbridge.v1.UploadCheckpoint
-	(*ReadTailsResponse)(nil),            // 28: walbridge.v1.ReadTailsResponse
-	(*GetStatusRequest)(nil),             // 29: walbridge.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),            // 30: walbridge.v1.GetStatusResponse
-	(*GCStatus)(nil),                     // 31: walbridge.v1.GCStatus
-	(*ArchiveStatus)(nil),                // 32: walbridge.v1.ArchiveStatus
-	(*GCZoneStatus)(nil),                 // 33: walbridge.v1.GCZoneStatus
-	(*PoolStatus)(nil),                   // 34: walbridge.v1.PoolStatus
-	(*WriterStatus)(nil),                 // 35: walbridge.v1.WriterStatus
-	(*ZoneStatus)(nil),                   // 36: walbridge.v1.ZoneStatus
-	(*v1.Entry)(nil),                     // 37: walbridge.frame.v1.Entry
-	(*v1.FrameIndex)(nil),                // 38: walbridge.frame.v1.FrameIndex
-	(*v1.Pin)(nil),                       // 39: walbridge.frame.v1.Pin
-	(*timestamppb.Timestamp)(nil),        // 40: google.protobuf.Timestamp
-	(*v1.EpochStart)(nil),                // 41: walbridge.frame.v1.EpochStart
-	(*durationpb.Duration)(nil),          // 42: google.protobuf.Duration
-	(*RelayStatus)(nil),                  // 43: walbridge.v1.RelayStatus
+	(Durability)(0),                      // 0: walbridge.v1.Durability
+	(ZoneState)(0),                       // 1: walbridge.v1.ZoneState
+	(*BrokerIdentity)(nil),               // 2: walbridge.v1.BrokerIdentity
+	(*CopyLogSegmentDataRequest)(nil),    // 3: walbridge.v1.CopyLogSegmentDataRequest
+	(*CopyHeader)(nil),                   // 4: walbridge.v1.CopyHeader
+	(*Readers)(nil),                      // 5: walbridge.v1.Readers
+	(*Source)(nil),                       // 6: walbridge.v1.Source
+	(*CopyTrailer)(nil),                  // 7: walbridge.v1.CopyTrailer
+	(*CopyLogSegmentDataResponse)(nil),   // 8: walbridge.v1.CopyLogSegmentDataResponse
+	(*EntryLocation)(nil),                // 9: walbridge.v1.EntryLocation
+	(*EntryRange)(nil),                   // 10: walbridge.v1.EntryRange
+	(*FetchLogSegmentRequest)(nil),       // 11: walbridge.v1.FetchLogSegmentRequest
+	(*FetchLogSegmentResponse)(nil),      // 12: walbridge.v1.FetchLogSegmentResponse
+	(*ListCombinedSegmentsRequest)(nil),  // 13: walbridge.v1.ListCombinedSegmentsRequest
+	(*ListCombinedSegmentsResponse)(nil), // 14: walbridge.v1.ListCombinedSegmentsResponse
+	(*ReportAgentRequest)(nil),           // 15: walbridge.v1.ReportAgentRequest
+	(*UnsupportedFeature)(nil),           // 16: walbridge.v1.UnsupportedFeature
+	(*ReportAgentResponse)(nil),          // 17: walbridge.v1.ReportAgentResponse
+	(*AgentReport)(nil),                  // 18: walbridge.v1.AgentReport
+	(*BlockedPartition)(nil),             // 19: walbridge.v1.BlockedPartition
+	(*RetentionPins)(nil),                // 20: walbridge.v1.RetentionPins
+	(*IneligiblePartition)(nil),          // 21: walbridge.v1.IneligiblePartition
+	(*AgentStatus)(nil),                  // 22: walbridge.v1.AgentStatus
+	(*RunGCRequest)(nil),                 // 23: walbridge.v1.RunGCRequest
+	(*RunGCResponse)(nil),                // 24: walbridge.v1.RunGCResponse
+	(*ReadTailsRequest)(nil),             // 25: walbridge.v1.ReadTailsRequest
+	(*LocalLog)(nil),                     // 26: walbridge.v1.LocalLog
+	(*OffsetRange)(nil),                  // 27: walbridge.v1.OffsetRange
+	(*UploadCheckpoint)(nil),             // 28: walbridge.v1.UploadCheckpoint
+	(*ReadTailsResponse)(nil),            // 29: walbridge.v1.ReadTailsResponse
+	(*GetStatusRequest)(nil),             // 30: walbridge.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),            // 31: walbridge.v1.GetStatusResponse
+	(*GCStatus)(nil),                     // 32: walbridge.v1.GCStatus
+	(*ArchiveStatus)(nil),                // 33: walbridge.v1.ArchiveStatus
+	(*GCZoneStatus)(nil),                 // 34: walbridge.v1.GCZoneStatus
+	(*PoolStatus)(nil),                   // 35: walbridge.v1.PoolStatus
+	(*WriterStatus)(nil),                 // 36: walbridge.v1.WriterStatus
+	(*ZoneStatus)(nil),                   // 37: walbridge.v1.ZoneStatus
+	(*v1.Entry)(nil),                     // 38: walbridge.frame.v1.Entry
+	(*v1.FrameIndex)(nil),                // 39: walbridge.frame.v1.FrameIndex
+	(*v1.Pin)(nil),                       // 40: walbridge.frame.v1.Pin
+	(*timestamppb.Timestamp)(nil),        // 41: google.protobuf.Timestamp
+	(*v1.EpochStart)(nil),                // 42: walbridge.frame.v1.EpochStart
+	(*durationpb.Duration)(nil),          // 43: google.protobuf.Duration
+	(*RelayStatus)(nil),                  // 44: walbridge.v1.RelayStatus
 }
 var file_walbridge_v1_wal_proto_depIdxs = []int32{
-	3,  // 0: walbridge.v1.CopyLogSegmentDataRequest.header:type_name -> walbridge.v1.CopyHeader
-	6,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
-	37, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
-	5,  // 3: walbridge.v1.CopyHeader.sources:type_name -> walbridge.v1.Source
-	4,  // 4: walbridge.v1.CopyHeader.readers:type_name -> walbridge.v1.Readers
-	8,  // 5: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
-	8,  // 6: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
-	9,  // 7: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
-	38, // 8: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
-	17, // 9: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
-	15, // 10: walbridge.v1.ReportAgentRequest.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
-	20, // 11: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
-	19, // 12: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
-	18, // 13: walbridge.v1.AgentReport.blocked_partitions:type_name -> walbridge.v1.BlockedPartition
-	39, // 14: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
-	17, // 15: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
-	40, // 16: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
-	15, // 17: walbridge.v1.AgentStatus.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
-	40, // 18: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	25, // 19: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
-	41, // 20: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
-	26, // 21: walbridge.v1.LocalLog.gaps:type_name -> walbridge.v1.OffsetRange
-	27, // 22: walbridge.v1.LocalLog.checkpoint:type_name -> walbridge.v1.UploadCheckpoint
-	26, // 23: walbridge.v1.ReadTailsResponse.durable:type_name -> walbridge.v1.OffsetRange
-	40, // 24: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
-	42, // 25: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
-	36, // 26: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
-	34, // 27: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
-	35, // 28: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
-	21, // 29: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
-	43, // 30: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
-	31, // 31: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
-	42, // 32: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
-	33, // 33: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	32, // 34: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
-	40, // 35: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
-	0,  // 36: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	40, // 37: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	40, // 38: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
-	2,  // 39: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
-	10, // 40: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
-	12, // 41: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
-	29, // 42: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	14, // 43: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	24, // 44: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
-	22, // 45: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	7,  // 46: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
-	11, // 47: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
-	13, // 48: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
-	30, // 49: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	16, // 50: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	28, // 51: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
-	23, // 52: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	46, // [46:53] is the sub-list for method output_type
-	39, // [39:46] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	4,  // 0: walbridge.v1.CopyLogSegmentDataRequest.header:type_name -> walbridge.v1.CopyHeader
+	7,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
+	38, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
+	6,  // 3: walbridge.v1.CopyHeader.sources:type_name -> walbridge.v1.Source
+	5,  // 4: walbridge.v1.CopyHeader.readers:type_name -> walbridge.v1.Readers
+	0,  // 5: walbridge.v1.CopyHeader.durability:type_name -> walbridge.v1.Durability
+	9,  // 6: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
+	9,  // 7: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
+	10, // 8: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
+	39, // 9: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	18, // 10: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
+	16, // 11: walbridge.v1.ReportAgentRequest.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
+	21, // 12: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
+	20, // 13: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
+	19, // 14: walbridge.v1.AgentReport.blocked_partitions:type_name -> walbridge.v1.BlockedPartition
+	40, // 15: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
+	18, // 16: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
+	41, // 17: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
+	16, // 18: walbridge.v1.AgentStatus.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
+	41, // 19: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
+	26, // 20: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
+	42, // 21: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
+	27, // 22: walbridge.v1.LocalLog.gaps:type_name -> walbridge.v1.OffsetRange
+	28, // 23: walbridge.v1.LocalLog.checkpoint:type_name -> walbridge.v1.UploadCheckpoint
+	27, // 24: walbridge.v1.ReadTailsResponse.durable:type_name -> walbridge.v1.OffsetRange
+	41, // 25: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
+	43, // 26: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
+	37, // 27: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
+	35, // 28: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
+	36, // 29: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
+	22, // 30: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
+	44, // 31: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
+	32, // 32: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
+	43, // 33: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
+	34, // 34: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
+	33, // 35: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
+	41, // 36: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	1,  // 37: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
+	41, // 38: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	41, // 39: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	3,  // 40: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
+	11, // 41: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
+	13, // 42: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
+	30, // 43: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	15, // 44: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	25, // 45: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
+	23, // 46: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	8,  // 47: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
+	12, // 48: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
+	14, // 49: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
+	31, // 50: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	17, // 51: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	29, // 52: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
+	24, // 53: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	47, // [47:54] is the sub-list for method output_type
+	40, // [40:47] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_wal_proto_init() }
@@ -3330,7 +3390,7 @@ func file_walbridge_v1_wal_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_wal_proto_rawDesc), len(file_walbridge_v1_wal_proto_rawDesc)),
-			NumEnums:      1,
+			NumEnums:      2,
 			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -51,9 +51,9 @@ const (
 //	FULL         RESOURCE_EXHAUSTED   the limit on in-flight bytes is reached; retry later
 //	UNAVAILABLE  UNAVAILABLE          there is no quorum, or the outcome is unknown
 type WalServiceClient interface {
-	// Uploads the sections of one combined segment and returns once they are durable in a quorum of buckets. After any
-	// error, treat them as not stored. The stream consists of a header, the concatenated sections in chunks of any size,
-	// and a trailer.
+	// Uploads the sections of one combined segment and returns once they are stored with the header's durability. After
+	// any error, treat them as not stored. The stream consists of a header, the concatenated sections in chunks of any
+	// size, and a trailer.
 	CopyLogSegmentData(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[CopyLogSegmentDataRequest, CopyLogSegmentDataResponse], error)
 	// Reads a range of one entry.
 	FetchLogSegment(ctx context.Context, in *FetchLogSegmentRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchLogSegmentResponse], error)
@@ -211,9 +211,9 @@ type WalService_RunGCClient = grpc.ServerStreamingClient[RunGCResponse]
 //	FULL         RESOURCE_EXHAUSTED   the limit on in-flight bytes is reached; retry later
 //	UNAVAILABLE  UNAVAILABLE          there is no quorum, or the outcome is unknown
 type WalServiceServer interface {
-	// Uploads the sections of one combined segment and returns once they are durable in a quorum of buckets. After any
-	// error, treat them as not stored. The stream consists of a header, the concatenated sections in chunks of any size,
-	// and a trailer.
+	// Uploads the sections of one combined segment and returns once they are stored with the header's durability. After
+	// any error, treat them as not stored. The stream consists of a header, the concatenated sections in chunks of any
+	// size, and a trailer.
 	CopyLogSegmentData(grpc.ClientStreamingServer[CopyLogSegmentDataRequest, CopyLogSegmentDataResponse]) error
 	// Reads a range of one entry.
 	FetchLogSegment(*FetchLogSegmentRequest, grpc.ServerStreamingServer[FetchLogSegmentResponse]) error

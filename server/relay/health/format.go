@@ -28,7 +28,7 @@ func Describe(h *walbridgev1.RelayHealth) string {
 	case walbridgev1.RelayVerdict_RELAY_VERDICT_IDLE:
 		return "idle: no follower in another rack is fetching records"
 	case walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED:
-		return "disabled: walbridge.relay.enable is false"
+		return "disabled: remote.log.wal.storage.system.enable is false"
 	}
 	return "unknown: no broker's agent is connected to a daemon"
 }

@@ -27,7 +27,7 @@ const (
 	minorCauseRatio = 0.05
 	// minAvoidedRatio exceeds the measurement error of a relay that sends everything inline.
 	minAvoidedRatio = 0.01
-	// maxListed limits the direct topics and the producers.
+	// maxListed limits the direct topics.
 	maxListed = 100
 )
 
@@ -175,8 +175,8 @@ func Assess(o Observation) *walbridgev1.RelayHealth {
 }
 
 // DirectTopics returns the topics with the most direct traffic. routes explain those that are direct by policy, and
-// include is the value of walbridge.topics.include. It omits the prices.
-func DirectTopics(flows []Flow, routes []*walbridgev1.TopicRoute, include string) []*walbridgev1.DirectTopic {
+// list is the value of walbridge.relay.topics. It omits the prices.
+func DirectTopics(flows []Flow, routes []*walbridgev1.TopicRoute, list string) []*walbridgev1.DirectTopic {
 	topics, followers := map[string]*walbridgev1.DirectTopic{}, map[topicReason][]int32{}
 	for _, f := range flows {
 		causes, bytes := f.causes(), map[topicReason]int64{}
@@ -196,7 +196,7 @@ func DirectTopics(flows []Flow, routes []*walbridgev1.TopicRoute, include string
 	top := busiest(slices.Collect(maps.Values(topics)))
 	for _, t := range top {
 		if reason := Reason(t.Cause.Reason); reason == Policy {
-			explainPolicy(t, routes, include)
+			explainPolicy(t, routes, list)
 		} else {
 			t.Cause.Detail = describeBrokers("follower", followers[topicReason{t.Topic, reason}]) + ": " + t.Cause.Detail
 		}
@@ -293,7 +293,7 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 	h := &walbridgev1.RelayHealth{
 		Traffic: &walbridgev1.RelayTraffic{}, DollarsPerHour: proto.Float64(0), Missing: map[int32]string{},
 	}
-	topics, includes, enabled := map[string]*walbridgev1.DirectTopic{}, map[string]bool{}, false
+	topics, lists, enabled := map[string]*walbridgev1.DirectTopic{}, map[string]bool{}, false
 	usesDaemons := slices.ContainsFunc(slices.Collect(maps.Values(reports)), func(r Report) bool {
 		return r.Status != nil || r.NeedsDaemon
 	})
@@ -314,28 +314,23 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 		} else if h.DollarsPerHour != nil {
 			*h.DollarsPerHour += savings.GetDollarsPerHour()
 		}
-		includes[s.GetRoutingConfig().GetInclude()] = true
+		lists[s.GetRoutingConfig().GetTopics()] = true
 		enabled = enabled || s.GetEnabled()
 		if own := s.GetHealth(); own != nil {
 			h.CrossAzPrice = cmp.Or(h.CrossAzPrice, own.CrossAzPrice)
 		}
 		addRoutingError(h, id, s.GetRoutingConfig().GetError())
 		h.Flows = append(h.Flows, s.GetHealth().GetFlows()...)
-		h.Producers = append(h.Producers, s.GetHealth().GetProducers()...)
 		for _, t := range s.GetHealth().GetDirectTopics() {
 			topics[t.GetTopic()] = mergeTopics(topics[t.GetTopic()], t)
 		}
 	}
 	h.DirectTopics = busiest(slices.Collect(maps.Values(topics)))
-	if len(includes) > 1 { // A broker overrides the cluster's value.
+	if len(lists) > 1 { // A broker overrides the cluster's value.
 		for _, t := range h.DirectTopics {
-			t.Include = ""
+			t.RelayTopics = ""
 		}
 	}
-	slices.SortStableFunc(h.Producers, func(a, b *walbridgev1.Producer) int {
-		return cmp.Compare(b.BytesPerSecond, a.BytesPerSecond)
-	})
-	h.Producers = h.Producers[:min(len(h.Producers), maxListed)]
 	sumFlows(h)
 	if usesDaemons || len(h.Missing) < len(reports) {
 		h.Verdict = verdict(h, enabled)
@@ -351,14 +346,16 @@ func mergeTopics(a, b *walbridgev1.DirectTopic) *walbridgev1.DirectTopic {
 		*merged.DollarsPerMonth += a.GetDollarsPerMonth()
 	}
 	if a.GetCause().GetBytesPerSecond() > b.GetCause().GetBytesPerSecond() {
-		merged.Cause, merged.Leader, merged.Include = a.GetCause(), a.GetLeader(), a.GetInclude()
+		merged.Cause = a.GetCause()
+		merged.Leader = a.GetLeader()
+		merged.RelayTopics = a.GetRelayTopics()
 	}
 	return merged
 }
 
 // explainPolicy replaces the generic cause with the routing decision. A topic that has just become relayed
 // still has direct traffic in the window.
-func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute, include string) {
+func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute, list string) {
 	for _, r := range routes {
 		switch {
 		case r.GetTopic() != t.Topic:
@@ -366,8 +363,8 @@ func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute,
 			t.Cause.Detail, t.Cause.Remedy = "was direct until recently; now relayed", ""
 		default:
 			t.Cause.Detail, t.Cause.Remedy = r.GetReason(), r.GetRemedy()
-			if r.GetSelectable() {
-				t.Include = topiclist.Append(include, t.Topic)
+			if r.GetRule() == walbridgev1.TopicRule_TOPIC_RULE_NONE {
+				t.RelayTopics = topiclist.Append(list, t.Topic)
 			}
 		}
 	}

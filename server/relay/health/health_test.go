@@ -81,13 +81,12 @@ func TestRareCausesHaveNoRemedy(t *testing.T) {
 }
 
 func TestMerge(t *testing.T) {
-	route := &walbridgev1.TopicRoute{Topic: "orders", Reason: "is slow", Remedy: "batch", Selectable: true}
+	route := &walbridgev1.TopicRoute{Topic: "orders", Reason: "is slow", Remedy: "batch", Rule: walbridgev1.TopicRule_TOPIC_RULE_NONE}
 	report := func(leader int32, samples []Sample) Report {
 		flows := []Flow{{Leader: leader, Follower: 3, Samples: samples}}
 		h := Assess(Observation{AgentConnected: true, Flows: flows})
 		h.DirectTopics = DirectTopics(flows, []*walbridgev1.TopicRoute{route}, "logs-.*")
 		h.DirectTopics[0].DollarsPerMonth = proto.Float64(10)
-		h.Producers = []*walbridgev1.Producer{{BytesPerSecond: float64(leader)}}
 		return Report{Status: &walbridgev1.RelayStatus{
 			Enabled: true, Health: h, Savings: &walbridgev1.RelaySavings{DollarsPerHour: proto.Float64(1)},
 		}}
@@ -100,11 +99,10 @@ func TestMerge(t *testing.T) {
 	require.Len(t, h.DirectTopics, 1)
 	topic := h.DirectTopics[0]
 	require.Equal(t, []any{50.0, 20.0, "is slow", "batch", "[logs-.*,orders]"},
-		[]any{topic.BytesPerSecond, topic.GetDollarsPerMonth(), topic.Cause.Detail, topic.Cause.Remedy, topic.Include})
-	require.Equal(t, 2.0, h.Producers[0].BytesPerSecond)
+		[]any{topic.BytesPerSecond, topic.GetDollarsPerMonth(), topic.Cause.Detail, topic.Cause.Remedy, topic.RelayTopics})
 
-	reports[2].Status.RoutingConfig = &walbridgev1.RoutingConfig{Include: "override"}
-	require.Empty(t, Merge(reports).DirectTopics[0].Include)
+	reports[2].Status.RoutingConfig = &walbridgev1.RoutingConfig{Topics: "override"}
+	require.Empty(t, Merge(reports).DirectTopics[0].RelayTopics)
 
 	route.Relayed = true
 	topic = report(1, mostlyRelayed).Status.Health.DirectTopics[0]
@@ -128,7 +126,7 @@ func TestReasons(t *testing.T) {
 		require.True(t, e.summary != "" && (e.remedy != "" || !e.isFault), "%s is not explained", reason)
 		require.NotContains(t, e.remedy, "doctor", "doctor prints the remedy")
 	}
-	require.Len(t, reasons, 12)
+	require.Len(t, reasons, 11)
 	require.Equal(t, Slow, Parse("from a future release", Slow))
 }
 
@@ -146,7 +144,7 @@ func TestDescribe(t *testing.T) {
 
 func TestDirectTopicNamesTheFollower(t *testing.T) {
 	flows := []Flow{{Follower: 2, Samples: seconds(10, 100, 0, "")}, {Follower: 3, Samples: seconds(10, 0, 100, Disabled)}}
-	require.Equal(t, "follower 3: walbridge.relay.enable is false", DirectTopics(flows, nil, "")[0].Cause.Detail)
+	require.Equal(t, "follower 3: "+Disabled.Summary(), DirectTopics(flows, nil, "")[0].Cause.Detail)
 }
 
 func TestDetailsSeparateProblems(t *testing.T) {

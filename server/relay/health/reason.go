@@ -25,14 +25,13 @@ const (
 	StoreUnavailable Reason = "store_unavailable"
 	UploadTimeout    Reason = "upload_timeout"
 	CatchUp          Reason = "catch_up"
-	Protected        Reason = "protected"
 	BufferFull       Reason = "buffer_full"
 	ReadFailed       Reason = "read_failed"
 )
 
 // Inline lists the reasons for sending records inline.
 var Inline = []Reason{
-	BelowMinSize, StoreUnavailable, UploadTimeout, CatchUp, Protected, BufferFull, ReadFailed, Policy,
+	BelowMinSize, StoreUnavailable, UploadTimeout, CatchUp, BufferFull, ReadFailed, Policy,
 }
 
 type explanation struct {
@@ -42,16 +41,15 @@ type explanation struct {
 }
 
 var reasons = map[Reason]explanation{
-	Policy:   {false, "direct by the leader's policy", ""},
-	Disabled: {false, "walbridge.relay.enable is false", "set walbridge.relay.enable=true on the follower"},
-	CatchUp:  {false, "the follower is catching up or switching routes", "none: the partitions are relayed afterwards"},
-	Protected: {false, "sent inline: a latency-bound or new producer waits for these records",
-		"tune the latency-bound producers, and select their topics"},
+	Policy: {false, "direct by the leader's policy", ""},
+	Disabled: {false, "the relay is disabled on the follower, or it does not run the agent",
+		"load the agent on the follower, and set remote.log.wal.storage.system.enable=true"},
+	CatchUp: {false, "the follower is catching up or switching routes", "none: the partitions are relayed afterwards"},
 	BelowMinSize: {false, "sent inline: the uploads are too small to save money",
 		"raise relay.latency_target on the leader"},
 
 	NoDaemon: {true, "the broker cannot reach its daemon, or cannot create its storage manager",
-		"on that host, start or restart the daemon, load the agent, or correct the broker property in the message"},
+		"on that host, start or restart the daemon, or correct the broker property in the message"},
 	Misconfigured: {true, "a broker property is missing or invalid", "set or correct the broker property"},
 	Slow:          {true, "the relay is too slow", "check the CPU limits and the logs of both daemons, and the buckets' latency"},
 	StoreUnavailable: {true, "sent inline: bucket writes fail or time out",

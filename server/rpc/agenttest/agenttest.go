@@ -28,7 +28,7 @@ type Agent struct {
 // Report returns a SessionRequest with followers, each in another rack and with the relay enabled. It completes their
 // topics with Topic's name and id.
 func (a Agent) Report(followers ...*walbridgev1.FollowerTraffic) *walbridgev1.SessionRequest {
-	topic := &walbridgev1.TopicTraffic{TopicId: id, Name: Topic, Rule: walbridgev1.TopicRule_TOPIC_RULE_INCLUDED}
+	topic := &walbridgev1.TopicTraffic{TopicId: id, Name: Topic, Rule: walbridgev1.TopicRule_TOPIC_RULE_LISTED, Relayed: true}
 	r := &walbridgev1.SessionRequest{
 		ClusterId: a.Cluster, BrokerId: a.Broker, Enabled: true, Racks: map[int32]string{a.Broker: "a"}, Followers: followers,
 		Traffic: &walbridgev1.TrafficReport{IntervalMillis: 500, Topics: []*walbridgev1.TopicTraffic{topic}},
@@ -51,7 +51,10 @@ func Batch(size int) []byte {
 // Copy uploads each batch for its own partition, with two readers.
 func (a Agent) Copy(ctx context.Context, batches ...[]byte) (*walbridgev1.CopyLogSegmentDataResponse, error) {
 	type request = walbridgev1.CopyLogSegmentDataRequest
-	header := &walbridgev1.CopyHeader{ClusterId: a.Cluster, BrokerId: a.Broker, CombinedSegmentId: id}
+	header := &walbridgev1.CopyHeader{
+		ClusterId: a.Cluster, BrokerId: a.Broker, CombinedSegmentId: id,
+		Durability: walbridgev1.Durability_DURABILITY_RELAY,
+	}
 	trailer := &walbridgev1.CopyTrailer{}
 	requests := []*request{{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header}}}
 	for i, b := range batches {

@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"github.com/walbridge/walbridge/internal/topiclist"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
 const (
@@ -25,9 +23,9 @@ const (
 
 // The broker properties that actions set.
 const (
-	relayKey    = "walbridge.relay.enable"
+	RelayKey    = "remote.log.wal.storage.system.enable"
 	selectorKey = "walbridge.selector.enable"
-	IncludeKey  = "walbridge.topics.include"
+	TopicsKey   = "walbridge.relay.topics"
 )
 
 // Action is one way to reduce the bill.
@@ -198,45 +196,68 @@ func (p *planner) relay(streams []stream) Action {
 	names := slices.Sorted(maps.Keys(topics))
 	a := Action{
 		Kind: "relay", Title: "Replicate " + List(names) + " through the relay",
-		Caveat: fmt.Sprintf("It adds about %d ms for consumers and acks=all producers. Producers that it would slow down stay "+
-			"direct, and save nothing, until you select their topics; walbridge status names them.", p.Relay.AddedLatency.Milliseconds()),
+		Caveat: fmt.Sprintf("It adds about %d ms for the consumers and acks=all producers of these topics. A thread that waits "+
+			"for each record before it sends the next is slowed accordingly.", p.Relay.AddedLatency.Milliseconds()),
 	}
-	if p.isEnabled(relayKey) {
+	if withTransactions := p.withTransactions(names); len(withTransactions) > 0 {
+		a.Caveat += fmt.Sprintf(" Transactions write to %s. Their commits would wait for the bucket, and so delay the commits "+
+			"of other applications, even on direct topics.", List(withTransactions))
+	}
+	unselected := slices.DeleteFunc(slices.Clone(names), func(topic string) bool { return p.Relay.Selected[topic] })
+	isEnabled := p.isEnabled(RelayKey)
+	if isEnabled && len(unselected) == 0 {
 		a.Steps = []Step{{Text: "The relay is enabled. Run walbridge status --cluster to see why these topics are direct, and the remedy."}}
 		return a
 	}
-	a.Steps = append(p.tuneProducers(names), Step{Text: p.Relay.Setup}, p.ToolOptions.Set(relayKey, "true"))
+	a.Steps = p.tuneProducers(names)
+	if !isEnabled {
+		a.Steps = append(a.Steps, Step{Text: p.Relay.Setup}, p.ToolOptions.Set(RelayKey, "true"))
+	}
+	if len(unselected) > 0 {
+		a.Steps = append(a.Steps, p.selectTopics(unselected))
+	}
 	return a
 }
 
-// tuneProducers returns the settings for the producers that lack headroom, and the command that then selects their topics.
-func (p *planner) tuneProducers(topics []string) (steps []Step) {
-	include, isUniform := p.meter.Setting(IncludeKey)
+// withTransactions returns those of the topics that have a transactional producer.
+func (p *planner) withTransactions(topics []string) (found []string) {
 	for _, topic := range topics {
-		before := len(steps)
+		producers := slices.Collect(maps.Values(p.producers[topic]))
+		if slices.ContainsFunc(producers, func(c counters) bool { return c[transactional] > 0 }) {
+			found = append(found, topic)
+		}
+	}
+	return found
+}
+
+// tuneProducers returns the settings for the topics' producers that would otherwise lose throughput.
+func (p *planner) tuneProducers(topics []string) (steps []Step) {
+	for _, topic := range topics {
 		for _, client := range slices.Sorted(maps.Keys(p.producers[topic])) {
 			c := p.producers[topic][client]
-			remedy := routing.EstimateRemedy(&walbridgev1.Producer{
-				BytesPerSecond: c[acksAll], RequestsPerSecond: c[batches], LatencySeconds: p.Relay.AddedLatency.Seconds(),
-				PartitionBytesPerSecond: c[acksAll] / float64(max(1, len(p.Topics[topic]))),
-				MaxBatchBytes:           uint32(c[bytes] / max(c[batches], 1e-9)), Transactional: c[transactional] > 0,
-			})
-			if remedy != "" {
-				steps = append(steps, Step{Client: &client, Text: remedy})
+			observed := producer{
+				bytesPerSecond:    c[acksAll],
+				requestsPerSecond: c[batches],
+				batchBytes:        c[bytes] / max(c[batches], 1e-9),
+				partitions:        len(p.Topics[topic]),
+				isTransactional:   c[transactional] > 0,
+			}
+			if settings := observed.tuning(p.Relay.AddedLatency.Seconds()); settings != "" {
+				steps = append(steps, Step{Client: &client, Text: settings})
 			}
 		}
-		if len(steps) > before && isUniform {
-			include = topiclist.Append(include, topic)
-			isUniform = include != ""
-		}
 	}
-	switch {
-	case len(steps) == 0:
-		return nil
-	case !isUniform:
-		return append(steps, Step{Text: "Add their topics to " + IncludeKey + " on every broker."})
+	return steps
+}
+
+// selectTopics returns the command that adds topics to the brokers' list, or an instruction if no command can.
+func (p *planner) selectTopics(topics []string) Step {
+	current, isUniform := p.meter.Setting(TopicsKey)
+	list := topiclist.Append(current, topics...)
+	if !isUniform || list == "" {
+		return Step{Text: fmt.Sprintf("Add these topics to %s on every broker: %s.", TopicsKey, strings.Join(topics, ", "))}
 	}
-	return append(steps, p.ToolOptions.Set(IncludeKey, include))
+	return p.ToolOptions.Set(TopicsKey, list)
 }
 
 // placement selects the partitions of a topic that are led in a zone, and have a replica in another. The empty topic stands

@@ -50,6 +50,8 @@ type Partition struct {
 type Relay struct {
 	// Topics has the replication cost of each topic without and with the relay.
 	Topics map[string]Change
+	// Selected has the topics that are already selected for the relay.
+	Selected map[string]bool
 	// Setup describes the buckets and the daemon's configuration.
 	Setup        string
 	AddedLatency time.Duration

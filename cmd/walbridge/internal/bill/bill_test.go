@@ -23,8 +23,9 @@ const (
 // example has three brokers in three zones. Each leads a partition of the topic t, receives 90 GB a month, and sends them
 // to two followers and to three consumers. The relay would cost a quarter.
 type example struct {
-	producers []string // their zones
-	software  string
+	isSelected bool
+	producers  []string // their zones
+	software   string
 	// produced and consumed may change the counters of each entry.
 	produced, consumed func(*walbridgev1.TrafficCounters)
 	settings           map[string]string
@@ -65,6 +66,7 @@ func (e example) bill() *Bill {
 		m.Add(leader, &walbridgev1.TrafficAccount{})
 		m.Add(leader, account)
 	}
+	c.Relay.Selected = map[string]bool{"t": e.isSelected}
 	return New(c, &m)
 }
 
@@ -100,8 +102,16 @@ func TestActions(t *testing.T) {
 			[]string{`cannot redirect: "reader"`},
 		},
 		"already enabled": {
-			example{producers: everywhere, replicas: 3, settings: map[string]string{selectorKey: "true", relayKey: "true"}}, "relay $405",
-			[]string{"status --cluster"},
+			example{producers: everywhere, replicas: 3, settings: map[string]string{selectorKey: "true", RelayKey: "true"}}, "relay $405",
+			[]string{"'walbridge.relay.topics=[t]'"},
+		},
+		"already selected": {
+			example{producers: everywhere, replicas: 3, isSelected: true, settings: map[string]string{selectorKey: "true", RelayKey: "true"}},
+			"relay $405", []string{"status --cluster"},
+		},
+		"transactions": {
+			example{producers: everywhere, replicas: 3, produced: func(c *walbridgev1.TrafficCounters) { c.TransactionalBytes = 1 }},
+			"selector $540 relay $405", []string{"Transactions write to t", "'remote.log.wal.storage.system.enable=true'"},
 		},
 		"a misnamed zone": {example{producers: []string{"az1"}, replicas: 3}, "selector $540 relay $405", []string{"without a broker: az1"}},
 		"an alternative": {
@@ -130,9 +140,9 @@ func TestActions(t *testing.T) {
 	}
 }
 
-func TestProducerWithoutHeadroom(t *testing.T) {
+func TestProducerTuning(t *testing.T) {
 	var m Meter
-	m.Add(0, &walbridgev1.TrafficAccount{Settings: map[string]string{IncludeKey: "logs.*"}})
+	m.Add(0, &walbridgev1.TrafficAccount{Settings: map[string]string{TopicsKey: "logs.*"}})
 	p := planner{
 		Cluster: Cluster{Relay: Relay{AddedLatency: 30 * time.Millisecond}}, meter: &m, producers: map[string]map[string]counters{
 			"a.b": {"fast": {bytes: 4e6, acksAll: 4e6, batches: 250}, "slow": {bytes: 1e5, acksAll: 1e5, batches: 20}},
@@ -140,9 +150,9 @@ func TestProducerWithoutHeadroom(t *testing.T) {
 		},
 	}
 	steps := p.tuneProducers([]string{"a.b", "c"})
-	require.Len(t, steps, 2)
+	require.Len(t, steps, 1)
 	require.Equal(t, `producer "fast": set at least batch.size=131072, with linger.ms=10`, steps[0].String())
-	require.Contains(t, steps[1].Command, `'walbridge.topics.include=[logs.*,a\.b]'`)
+	require.Contains(t, p.selectTopics([]string{"a.b", "c"}).Command, `'walbridge.relay.topics=[logs.*,a\.b,c]'`)
 }
 
 func TestMeter(t *testing.T) {

@@ -33,7 +33,7 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 	report := s.GetReport()
 	age := time.Since(s.GetTime().AsTime()).Round(time.Second)
 	if connected && (report == nil || age > maxReportAge) {
-		ck.pass("broker", "agent connected for the relay; upload inactive")
+		ck.pass("broker", "agent connected for the relay; backup inactive")
 		return
 	}
 	if report == nil {
@@ -72,7 +72,7 @@ func (ck *checker) checkAgentVersion(status *walbridgev1.GetStatusResponse) {
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && status.GetRelay().GetAgentConnected():
-		ck.skip("agent", "version not checked: it is reported only while the upload is active")
+		ck.skip("agent", "version not checked: it is reported only while the backup is active")
 	case errors.Is(err, fs.ErrNotExist):
 		ck.skip("agent", "version not checked: %s does not exist; pass the jar's path with --agent", ck.AgentJar)
 	case err != nil:

@@ -23,13 +23,6 @@ func (ck *checker) checkRelay(r *walbridgev1.RelayStatus) {
 			ck.warn("sizing", "see docs/guides/sizing.md", "%s", warning)
 		}
 	}
-	for _, route := range r.GetRoutes() {
-		isEnabled := route.GetRule() == walbridgev1.TopicRule_TOPIC_RULE_TOPIC_ENABLED
-		if isEnabled || route.GetRule() == walbridgev1.TopicRule_TOPIC_RULE_TOPIC_DISABLED {
-			ck.warn("topics", "use walbridge.topics.include or exclude, unless only MirrorMaker 2 copies its configuration",
-				"%s has remote.wal.storage.enable=%t, which a cluster without the agent rejects", route.GetTopic(), isEnabled)
-		}
-	}
 	effect := "records cross AZs until a bucket recovers"
 	if slices.ContainsFunc(r.GetZones(), func(z *walbridgev1.RelayZone) bool { return z.GetError() == "" }) {
 		effect = "the relay uses another bucket until it recovers"

@@ -21,7 +21,9 @@ import (
 
 const (
 	// These broker properties enable durable acks. DescribeConfigs returns their values only if the agent runs.
-	acksKey, uploadKey, topicsKey = "walbridge.durable.acks.enable", "remote.log.wal.storage.system.enable", "walbridge.upload.topics"
+	acksKey   = "walbridge.durable.acks.enable"
+	backupKey = "walbridge.backup.enable"
+	topicsKey = "walbridge.backup.topics"
 	// noTarget is the target of a partition that no broker can recover.
 	noTarget = -1
 
@@ -93,7 +95,7 @@ func (f *Failover) Run(ctx context.Context) (*FailoverReport, error) {
 	}
 	if err == nil && slices.ContainsFunc(moves, func(m Move) bool { return m.Target == noTarget }) {
 		err = errors.New("some partitions stay offline, because no live target has durable acks for their topics: " +
-			"restart the broker, or use walbridge restore if it uploaded them")
+			"restart the broker, or use walbridge restore if it backed them up")
 	}
 	report := &FailoverReport{OK: err == nil, DryRun: f.DryRun, Partitions: moves}
 	if err != nil {
@@ -148,7 +150,7 @@ func (f *Failover) findTargets(ctx context.Context, cluster *clusterState) error
 	}
 	f.selections = map[int32]*regexp.Regexp{}
 	for _, id := range cluster.brokers {
-		acks, upload := findConfig(configs, fmt.Sprint(id), acksKey), findConfig(configs, fmt.Sprint(id), uploadKey)
+		acks, upload := findConfig(configs, fmt.Sprint(id), acksKey), findConfig(configs, fmt.Sprint(id), backupKey)
 		if !isTrue(acks) || acks.Source != kmsg.ConfigSourceStaticBrokerConfig || !isTrue(upload) ||
 			len(f.Targets) > 0 && !slices.Contains(f.Targets, id) {
 			continue
@@ -158,7 +160,7 @@ func (f *Failover) findTargets(ctx context.Context, cluster *clusterState) error
 			return fmt.Errorf("%s of broker %d: %w; replace it with RE2 syntax, such as a list of topic names, and repeat this command", topicsKey, id, err)
 		}
 	}
-	const requirement = "the agent with walbridge.durable.acks.enable=true and the upload enabled"
+	const requirement = "the agent with walbridge.durable.acks.enable=true and walbridge.backup.enable=true"
 	for _, id := range f.Targets {
 		if f.selections[id] == nil {
 			return fmt.Errorf("target %d is not a live broker that runs %s", id, requirement)

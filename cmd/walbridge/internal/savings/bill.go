@@ -18,8 +18,9 @@ func (r *Report) AddBill(c Cluster, l Load, agents *bill.Meter, tools bill.ToolO
 	cluster := bill.Cluster{
 		Racks: map[int32]string{}, Topics: map[string][]bill.Partition{}, PerGB: r.crossAZPrice().USD, ToolOptions: tools,
 		Relay: bill.Relay{
-			Topics: map[string]bill.Change{}, AddedLatency: time.Duration(best.AddedMS * float64(time.Millisecond)),
-			Setup: fmt.Sprintf("Create %s. Run the daemon on every broker host, with relay: {latency_target: %v}.", best.Buckets, best.target()),
+			Topics: map[string]bill.Change{}, Selected: map[string]bool{},
+			AddedLatency: time.Duration(best.AddedMS * float64(time.Millisecond)),
+			Setup:        fmt.Sprintf("Create %s. Run the daemon on every broker host, with relay: {latency_target: %v}.", best.Buckets, best.target()),
 		},
 	}
 	for id, b := range c.Brokers {
@@ -31,6 +32,7 @@ func (r *Report) AddBill(c Cluster, l Load, agents *bill.Meter, tools bill.ToolO
 	}
 	for _, t := range r.Topics {
 		cluster.Relay.Topics[t.Name] = bill.Change{Now: t.Stock, After: t.Walbridge[r.Best]}
+		cluster.Relay.Selected[t.Name] = t.Routing.isSelected()
 	}
 	if r.Bill = bill.New(cluster, agents); r.hasAgents() {
 		for _, id := range r.Bill.MissingAgents {

@@ -9,7 +9,7 @@ import (
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
-// leader is the load of one broker: of all topics that may be relayed, and of the selected ones.
+// leader is the load of one broker: of all topics that are selected or worth selecting, and of the selected ones.
 type leader struct {
 	rack               string
 	eligible, selected inlinepolicy.Load
@@ -56,8 +56,8 @@ type plan struct {
 	added time.Duration
 	// saved is the monthly saving in USD, on a load with this cross-AZ rate in bytes per second.
 	saved, crossAZRate float64
-	// isAutomatic reports whether the load includes the topics without an explicit setting.
-	isAutomatic bool
+	// hasRecommended reports whether the load includes the recommended topics, besides the selected ones.
+	hasRecommended bool
 }
 
 func (m model) plan(load inlinepolicy.Load) (p plan) {
@@ -93,16 +93,14 @@ func (m model) estimate(leaders map[int32]leader) estimate {
 	byRack := map[string][]inlinepolicy.Plan{}
 	for id, l := range leaders {
 		p := m.plan(l.selected)
-		e.Certain += p.saved
 		if l.eligible.Rate >= m.policy.MinRate(l.eligible) {
 			p = m.plan(l.eligible)
-			p.isAutomatic = true
+			p.hasRecommended = true
 		}
 		e.plans[id], byRack[l.rack] = p, append(byRack[l.rack], p.Plan)
 		e.Saved, e.AddedMS = e.Saved+p.saved, max(e.AddedMS, p.added.Seconds()*1000)
 		written, writes = written+p.Second.Bytes*p.Second.Attempts, writes+p.Second.Writes
 	}
-	e.Conditional = e.Saved - e.Certain
 	if writes > 0 {
 		e.ObjectBytes = int64(math.Round(written / writes))
 	}
@@ -115,7 +113,7 @@ func (m model) estimate(leaders map[int32]leader) estimate {
 // saved returns a flow's share of its leader's monthly saving, in USD.
 func (e estimate) saved(f flow) float64 {
 	p := e.plans[f.leader]
-	if p.saved == 0 || !f.isEligible || !f.routing.isSelected() && !p.isAutomatic {
+	if p.saved == 0 || !f.isEligible || !f.routing.isSelected() && !p.hasRecommended {
 		return 0
 	}
 	return p.saved * f.crossAZRate() / p.crossAZRate

@@ -84,7 +84,7 @@ func TestDescribeRouting(t *testing.T) {
 		DeniedConfigs: []string{"denied"},
 	}
 	want := map[string]savings.Routing{
-		"unset": savings.RoutingAutomatic, "on": savings.RoutingEnabled, "off": savings.RoutingDisabled,
+		"unset": savings.RoutingUnselected, "on": savings.RoutingEnabled, "off": savings.RoutingDisabled,
 		"denied": savings.RoutingUnknown, "__consumer_offsets": savings.RoutingInternal,
 	}
 	withCluster(t, cfg, func(t *testing.T, client *kgo.Client) {

@@ -14,7 +14,7 @@ import (
 type Cluster struct {
 	ID      string
 	Brokers map[int32]Broker
-	// Routing has the routing of each topic. A topic that is missing counts as RoutingAutomatic.
+	// Routing has the routing of each topic. A topic that is missing counts as RoutingUnselected.
 	Routing map[string]Routing
 	// DeniedConfigs lists the topics whose configuration the user is not authorized to read.
 	DeniedConfigs []string

@@ -13,13 +13,15 @@ import (
 
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
+
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
 )
 
 // maxTextTopics limits the number of topics in text output.
 const maxTextTopics = 15
 
-const latencyCaveat = "The added latency applies to consumers and acks=all producers. On a selected " +
-	"topic,\nan acks=all producer without headroom loses throughput."
+const latencyCaveat = "The added latency applies to the consumers and acks=all producers of the selected topics. A\n" +
+	"producer that is not tuned for it loses throughput; see docs/guides/producers.md."
 
 // Text writes the report as a table with a recommendation.
 func (r *Report) Text(w io.Writer) error {
@@ -78,8 +80,7 @@ func (r *Report) Text(w io.Writer) error {
 		topic(rest)
 	}
 	topic(r.Total)
-	optionRow("certain saving", "", "", func(o Option) string { return number(o.Certain) })
-	optionRow("saving that depends on acks", "", "", func(o Option) string { return number(o.Conditional) })
+	optionRow("saving", "", "", func(o Option) string { return number(o.Saved) })
 	optionRow("mean object size", "", "", func(o Option) string {
 		if o.ObjectBytes == 0 {
 			return "none"
@@ -101,15 +102,23 @@ func (r *Report) Text(w io.Writer) error {
 	switch {
 	case r.hasAgents(): // The recommendation is among the actions.
 	case r.Recommended:
-		best := r.Options[r.Best]
-		_, _ = p.Fprintf(w, "Walbridge saves up to $%.0f a month (%.0f %%), of which $%.0f is certain.\n",
-			best.Saved, 100*best.Saved/r.Total.Stock, best.Certain)
-		fmt.Fprintf(w, "Use %s, and set:\n  relay: {latency_target: %v}\n\n%s\n%s\n",
-			best.Buckets, best.target(), scope, latencyCaveat)
+		r.printRecommendation(w, p)
 	default:
 		fmt.Fprintf(w, "No savings: %s.\n", r.Reason)
 	}
 	return r.printNotes(w, classes)
+}
+
+// printRecommendation writes the best option with its settings, for a cluster without agents.
+func (r *Report) printRecommendation(w io.Writer, p *message.Printer) {
+	best := r.Options[r.Best]
+	_, _ = p.Fprintf(w, "Walbridge saves $%.0f a month (%.0f %%).\n", best.Saved, 100*best.Saved/r.Total.Stock)
+	fmt.Fprintf(w, "Use %s, and set:\n  relay: {latency_target: %v}\n", best.Buckets, best.target())
+	fmt.Fprintf(w, "On the brokers, set %s=true.\n", bill.RelayKey)
+	if len(r.TopicsToSelect) > 0 {
+		fmt.Fprintf(w, "Add these topics to %s: %s.\n", bill.TopicsKey, strings.Join(r.TopicsToSelect, ", "))
+	}
+	fmt.Fprintf(w, "\n%s\n", latencyCaveat)
 }
 
 // printNotes writes the notes, and the prices of the given classes.

@@ -13,7 +13,6 @@ import (
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
-	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
 const (
@@ -22,12 +21,10 @@ const (
 	retention = 5 * time.Minute
 	// goodEnough is the fraction of the largest saving that the recommended option must achieve.
 	goodEnough = 0.75
+	// minTopicRate is the lowest rate on one leader, in bytes per second, at which a topic is recommended. A slower topic
+	// saves too little to justify delaying its clients: less than $10 a month with RF=3 on AWS.
+	minTopicRate = 0.1e6
 )
-
-// scope qualifies every estimate, because the admin protocol does not expose the producers' acks.
-const scope = "The certain saving comes from the topics that " + bill.IncludeKey + " or " + routingConfig + "\n" +
-	"selects. Other topics save money only if their producers use acks=0 or acks=1, or use acks=all (Kafka's\n" +
-	"default) and have headroom at the added latency."
 
 // storageClass holds the assumptions about a storage class.
 type storageClass struct {
@@ -60,8 +57,8 @@ type Report struct {
 	// Recommended reports whether any option saves money. If none does, Reason explains why.
 	Recommended bool   `json:"recommended"`
 	Reason      string `json:"reason,omitempty"`
-	// Scope states which part of the estimate depends on the producers' acks.
-	Scope string `json:"scope,omitempty"`
+	// TopicsToSelect lists the topics that save money with the best option, and are not selected yet.
+	TopicsToSelect []string `json:"topics_to_select,omitempty"`
 	// Notes list the limitations of this measurement.
 	Notes  []string `json:"notes,omitempty"`
 	Topics []Topic  `json:"topics"`
@@ -108,11 +105,8 @@ type Option struct {
 	// AddedMS is the estimated median latency that the slowest leader adds on a relayed topic, for consumers and for
 	// acks=all producers.
 	AddedMS float64 `json:"added_latency_ms"`
-	// Saved is the monthly saving in USD if no topic stays direct because of its producers' acks. Certain is the saving
-	// if only the selected topics are relayed, and Conditional is the difference.
-	Saved       float64 `json:"month_usd_saved"`
-	Certain     float64 `json:"month_usd_saved_certain"`
-	Conditional float64 `json:"month_usd_saved_conditional"`
+	// Saved is the monthly saving in USD if the recommended topics are selected too.
+	Saved float64 `json:"month_usd_saved"`
 	// Reads and Writes are the requests per second to the busiest zonal bucket, or to the busiest leader's prefix in a
 	// regional one. The limits are the defaults of S3.
 	Reads      float64 `json:"reads_per_second"`
@@ -139,7 +133,7 @@ type flow struct {
 	// rate is the produce rate in bytes per second. Each of the followers is in another AZ than the leader.
 	rate      float64
 	followers []int32
-	// isEligible reports whether the topic is selected, or has enough traffic on this leader for automatic routing.
+	// isEligible reports whether the topic is selected, or has enough traffic on this leader to be recommended.
 	isEligible bool
 }
 
@@ -169,7 +163,7 @@ func NoSavingsReason(c Cluster, known cost.List, prices cost.Prices) string {
 // measured, which may be nil, replaces the assumed latencies of its class.
 func New(c Cluster, l Load, cloud cost.Cloud, measured *Latencies) Report {
 	r := Report{
-		Cluster: c.ID, Seconds: l.Duration.Seconds(), Scope: strings.ReplaceAll(scope, "\n", " "),
+		Cluster: c.ID, Seconds: l.Duration.Seconds(),
 		Cloud: cloud.Name, Prices: map[cost.Class]cost.Prices{}, Coverage: newCoverage(c, l),
 		Assumptions: c.Assumptions.WithDefaults(),
 	}
@@ -212,7 +206,7 @@ func crossAZFlows(c Cluster, l Load) (flows []flow) {
 		}
 		if len(followers) > 0 && f.Bytes > 0 {
 			flows = append(flows, flow{
-				topic: f.Topic, routing: cmp.Or(c.Routing[f.Topic], RoutingAutomatic), leader: f.Leader,
+				topic: f.Topic, routing: cmp.Or(c.Routing[f.Topic], RoutingUnselected), leader: f.Leader,
 				rate: f.Bytes / l.Duration.Seconds(), followers: followers,
 			})
 		}
@@ -226,7 +220,7 @@ func crossAZFlows(c Cluster, l Load) (flows []flow) {
 		rates[key{f.topic, f.leader}] += f.rate
 	}
 	for i, f := range flows {
-		flows[i].isEligible = f.routing.isSelected() || !f.routing.isDirect() && rates[key{f.topic, f.leader}] >= routing.MinTopicRate
+		flows[i].isEligible = f.routing.isSelected() || !f.routing.isDirect() && rates[key{f.topic, f.leader}] >= minTopicRate
 	}
 	return flows
 }
@@ -275,17 +269,27 @@ func (r *Report) recommend(leaders map[int32]leader, estimates []estimate) {
 	switch {
 	case maxSaved > 0:
 		r.Recommended = true
+		r.TopicsToSelect = r.topicsToSelect()
 	case len(r.Topics) == 0:
 		r.Reason = "no cross-AZ replication was measured"
 	case len(leaders) == 0:
-		r.Reason = fmt.Sprintf("all topics with cross-AZ traffic are internal, are excluded, or have less than %s/s per leader",
-			size(routing.MinTopicRate))
+		r.Reason = fmt.Sprintf("all topics with cross-AZ traffic are internal, have %s=false, or have less than %s/s per leader",
+			routingConfig, size(minTopicRate))
 	case math.IsInf(minRate, 1):
 		r.Reason = "at these prices, object storage saves too little at any throughput"
 	default:
 		r.Reason = fmt.Sprintf("throughput is too low: the busiest leader receives %s/s, but at least %s/s is needed",
 			size(busiest.Rate), size(minRate))
 	}
+}
+
+func (r *Report) topicsToSelect() (names []string) {
+	for _, t := range r.Topics {
+		if t.Walbridge[r.Best] < t.Stock && !t.Routing.isSelected() {
+			names = append(names, t.Name)
+		}
+	}
+	return names
 }
 
 func (r *Report) addNotes(c Cluster, l Load) {
@@ -299,21 +303,13 @@ func (r *Report) addNotes(c Cluster, l Load) {
 			strings.Join(l.Unknown, ", ")))
 	}
 	unknown := 0
-	var configured []string
 	for _, t := range r.Topics {
-		if t.Routing == RoutingEnabled || t.Routing == RoutingDisabled {
-			configured = append(configured, t.Name)
-		}
 		if t.Routing == RoutingUnknown {
 			unknown++
 		}
 	}
-	if len(configured) > 0 {
-		r.Notes = append(r.Notes, fmt.Sprintf("a cluster without the agent rejects a copy of %s, so prefer "+
-			"walbridge.topics.include and exclude for: %s", routingConfig, strings.Join(configured, ", ")))
-	}
 	if unknown > 0 {
-		r.Notes = append(r.Notes, fmt.Sprintf("cannot read %s of %d of the topics, so their saving is not certain; "+
+		r.Notes = append(r.Notes, fmt.Sprintf("cannot read %s of %d of the topics, so they count as not selected; "+
 			"check the DescribeConfigs permission", routingConfig, unknown))
 	}
 	var noRack []string

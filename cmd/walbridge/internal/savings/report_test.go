@@ -84,34 +84,37 @@ func TestLargeUploadsAreSplit(t *testing.T) {
 	require.EqualValues(t, 300_000, savings.New(c, l, aws(t), nil).Options[0].ObjectBytes)
 }
 
-// With zonal buckets and the default target, automatic routing needs 2.7 MB/s per leader, and an upload is worth
+// With zonal buckets and the default target, topics are recommended from 2.7 MB/s per leader, and an upload is worth
 // storing from 1.7 MB/s.
-func TestCertainSaving(t *testing.T) {
+func TestRecommendedTopics(t *testing.T) {
 	for _, tc := range []struct {
-		name                       string
-		enabled, automatic         float64 // bytes per second and leader
-		hasCertain, hasConditional bool
+		name string
+		// The rates are in bytes per second and leader.
+		selected, unselected float64
+		// saving lists the topics that cost less with the relay.
+		saving []string
 	}{
-		{"only automatic", 0, 30e6, false, true},
-		{"only enabled", 30e6, 0, true, false},
-		{"both", 10e6, 20e6, true, true},
-		{"enabled, but worth storing only with the other topic", 1e6, 20e6, false, true},
-		{"automatic below the minimum rate", 0, 2.5e6, false, false},
-		{"both below the minimum rate", 2.2e6, 0.3e6, true, false},
-		{"enabled, but not worth storing", 1e6, 0, false, false},
+		{"only unselected", 0, 30e6, []string{"unset"}},
+		{"only selected", 30e6, 0, []string{"on"}},
+		{"selected, but worth storing only with the other topic", 1e6, 20e6, []string{"unset", "on"}},
+		{"a quiet topic next to a busy one", 30e6, 0.05e6, []string{"on"}},
+		{"unselected below the minimum rate", 0, 2.5e6, nil},
+		{"both below the minimum rate", 2.2e6, 0.3e6, []string{"on"}},
+		{"selected, but not worth storing", 1e6, 0, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			report := func(automatic float64) savings.Report {
-				c, l := example("us-east-1x", 3, map[string]float64{"on": 3 * tc.enabled, "unset": 3 * automatic})
-				c.Routing = map[string]savings.Routing{"on": savings.RoutingEnabled}
-				return savings.New(c, l, aws(t), nil)
+			c, l := example("us-east-1x", 3, map[string]float64{"on": 3 * tc.selected, "unset": 3 * tc.unselected})
+			c.Routing = map[string]savings.Routing{"on": savings.RoutingEnabled}
+			r := savings.New(c, l, aws(t), nil)
+			var saving []string
+			for _, topic := range r.Topics {
+				if topic.Walbridge[0] < topic.Stock {
+					saving = append(saving, topic.Name)
+				}
 			}
-			r := report(tc.automatic)
-			o := r.Options[0]
-			require.Equal(t, tc.hasCertain, o.Certain > 0, "%+v", o)
-			require.Equal(t, tc.hasConditional, o.Conditional > 0, "%+v", o)
-			require.InDelta(t, report(0).Options[0].Saved, o.Certain, 0.01)
-			require.InDelta(t, r.Total.Stock-r.Total.Walbridge[0], o.Certain+o.Conditional, 0.01)
+			require.Equal(t, tc.saving, saving)
+			require.InDelta(t, r.Total.Stock-r.Total.Walbridge[0], r.Options[0].Saved, 0.01)
+			require.NotContains(t, r.TopicsToSelect, "on")
 		})
 	}
 }
@@ -168,33 +171,22 @@ func TestDirectTopicsSaveNothing(t *testing.T) {
 	}
 }
 
-func TestTopicLists(t *testing.T) {
-	c, l := example("us-east-1x", 3, map[string]float64{"logs": 30e6, "logs-pii": 30e6, "logs-off": 30e6, "orders": 30e6})
+func TestTopicList(t *testing.T) {
+	c, l := example("us-east-1x", 3, map[string]float64{"logs": 30e6, "logs-off": 30e6, "orders": 30e6})
 	before := map[string]savings.Routing{
-		"logs": savings.RoutingAutomatic, "logs-pii": savings.RoutingAutomatic, "logs-off": savings.RoutingDisabled,
-		"orders": savings.RoutingAutomatic,
+		"logs": savings.RoutingUnselected, "logs-off": savings.RoutingDisabled, "orders": savings.RoutingUnselected,
 	}
 	c.Routing = maps.Clone(before)
-	apply := func(include, exclude string, isUniform bool) error {
-		return c.ApplyTopicLists(func(key string) (string, bool) {
-			return map[string]string{"walbridge.topics.include": include, "walbridge.topics.exclude": exclude}[key], isUniform
-		})
-	}
-	require.NoError(t, apply("", "", true))
-	require.ErrorContains(t, apply("logs.*", ".*-pii", false), "differs between the brokers")
-	require.ErrorContains(t, apply("(?!orders).*", ".*-pii", true), "walbridge.topics.include is not in RE2 syntax")
+	require.NoError(t, c.ApplyTopicList("", true))
+	require.ErrorContains(t, c.ApplyTopicList("logs.*", false), "differs between the brokers")
+	require.ErrorContains(t, c.ApplyTopicList("(?!orders).*", true), "walbridge.relay.topics is not in RE2 syntax")
 	require.Equal(t, before, c.Routing)
 
-	require.NoError(t, apply("[logs.*,clicks]", ".*-pii", true))
+	require.NoError(t, c.ApplyTopicList("[logs.*,clicks]", true))
 	require.Equal(t, map[string]savings.Routing{
-		"logs": savings.RoutingIncluded, "logs-pii": savings.RoutingExcluded, "logs-off": savings.RoutingDisabled,
-		"orders": savings.RoutingAutomatic,
+		"logs": savings.RoutingListed, "logs-off": savings.RoutingDisabled, "orders": savings.RoutingUnselected,
 	}, c.Routing)
-	r := savings.New(c, l, aws(t), nil)
-	require.Positive(t, r.Options[r.Best].Certain)
-	for _, topic := range r.Topics {
-		require.Equal(t, topic.Name == "logs" || topic.Name == "orders", topic.Walbridge[r.Best] < topic.Stock, topic.Name)
-	}
+	require.Equal(t, []string{"orders"}, savings.New(c, l, aws(t), nil).TopicsToSelect)
 }
 
 func TestNoSavings(t *testing.T) {

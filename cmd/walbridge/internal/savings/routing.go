@@ -1,10 +1,8 @@
 package savings
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,53 +15,39 @@ import (
 	"github.com/walbridge/walbridge/internal/topiclist"
 )
 
-const routingConfig, excludeKey = "remote.wal.storage.enable", "walbridge.topics.exclude"
+// routingConfig is the topic configuration of KIP-1176.
+const routingConfig = "remote.wal.storage.enable"
 
 // Routing is the rule that selects a topic's route.
 type Routing string
 
 const (
-	RoutingAutomatic Routing = "automatic" // no setting: depends on the volume and the producers' acks
-	RoutingEnabled   Routing = "enabled"   // remote.wal.storage.enable=true
-	RoutingDisabled  Routing = "disabled"  // remote.wal.storage.enable=false
-	RoutingIncluded  Routing = "included"  // matches walbridge.topics.include
-	RoutingExcluded  Routing = "excluded"  // matches walbridge.topics.exclude
-	RoutingInternal  Routing = "internal"  // always direct
-	RoutingUnknown   Routing = "unknown"   // the setting is unreadable
+	RoutingUnselected Routing = "unselected" // no setting selects it
+	RoutingEnabled    Routing = "enabled"    // remote.wal.storage.enable=true
+	RoutingDisabled   Routing = "disabled"   // remote.wal.storage.enable=false
+	RoutingListed     Routing = "listed"     // matches walbridge.relay.topics
+	RoutingInternal   Routing = "internal"   // always direct
+	RoutingUnknown    Routing = "unknown"    // the setting is unreadable
 )
 
-func (r Routing) isDirect() bool {
-	return r == RoutingDisabled || r == RoutingExcluded || r == RoutingInternal
-}
+// isDirect reports whether walbridge.relay.topics cannot select the topic.
+func (r Routing) isDirect() bool { return r == RoutingDisabled || r == RoutingInternal }
 
-func (r Routing) isSelected() bool { return r == RoutingEnabled || r == RoutingIncluded }
+func (r Routing) isSelected() bool { return r == RoutingEnabled || r == RoutingListed }
 
-// ApplyTopicLists applies walbridge.topics.exclude and include to the topics without a setting of their own. setting is
-// [bill.Meter.Setting]. If a list cannot be evaluated, it returns an error and changes nothing.
-func (c *Cluster) ApplyTopicLists(setting func(key string) (value string, isUniform bool)) error {
-	compile := func(key string) (*regexp.Regexp, error) {
-		list, isUniform := setting(key)
-		if !isUniform {
-			return nil, fmt.Errorf("%s differs between the brokers", key)
-		}
-		re, err := topiclist.Compile(list)
-		if err != nil {
-			return nil, fmt.Errorf("%s is not in RE2 syntax: %w", key, err)
-		}
-		return re, nil
+// ApplyTopicList applies walbridge.relay.topics to the topics without a setting of their own. The arguments are the
+// results of [bill.Meter.Setting]. If the list cannot be evaluated, it returns an error and changes nothing.
+func (c *Cluster) ApplyTopicList(list string, isUniform bool) error {
+	if !isUniform {
+		return fmt.Errorf("%s differs between the brokers", bill.TopicsKey)
 	}
-	exclude, excludeErr := compile(excludeKey)
-	include, includeErr := compile(bill.IncludeKey)
-	if err := cmp.Or(excludeErr, includeErr); err != nil {
-		return err
+	listed, err := topiclist.Compile(list)
+	if err != nil {
+		return fmt.Errorf("%s is not in RE2 syntax: %w", bill.TopicsKey, err)
 	}
 	for topic, routing := range c.Routing {
-		switch {
-		case routing != RoutingAutomatic:
-		case exclude.MatchString(topic):
-			c.Routing[topic] = RoutingExcluded
-		case include.MatchString(topic):
-			c.Routing[topic] = RoutingIncluded
+		if routing == RoutingUnselected && listed.MatchString(topic) {
+			c.Routing[topic] = RoutingListed
 		}
 	}
 	return nil
@@ -118,5 +102,5 @@ func parseRouting(topic kmsg.DescribeConfigsResponseResource) Routing {
 			return RoutingDisabled
 		}
 	}
-	return RoutingAutomatic
+	return RoutingUnselected
 }

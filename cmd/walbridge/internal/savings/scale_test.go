@@ -66,7 +66,7 @@ func run(t *testing.T, w scale.Workload, check func(*testing.T, *scale.Simulatio
 func name(sc scale.Scenario) string {
 	parts := []string{cmp.Or(sc.Profile.Name, "express"), fmt.Sprint(sc.Brokers, "_brokers"), fmt.Sprint(sc.Rate/1e6, "MBps")}
 	for label, isSet := range map[string]bool{
-		string(sc.Shape): sc.Shape != "", "skewed": sc.Skewed, "automatic": sc.Automatic, fmt.Sprint("RF=", sc.RF): sc.RF != 0,
+		string(sc.Shape): sc.Shape != "", "skewed": sc.Skewed, fmt.Sprint("RF=", sc.RF): sc.RF != 0,
 		fmt.Sprint("batch=", sc.BatchSize): sc.BatchSize != 0, fmt.Sprint("fetchers=", sc.Fetchers): sc.Fetchers != 0,
 	} {
 		if isSet {
@@ -153,8 +153,8 @@ func testAnyScenario(t *testing.T) {
 		for _, rate := range []float64{0.5e6, 1.5e6, 2.3e6, 4e6, 10e6, 30e6, 200e6} {
 			for _, brokers := range []int{3, 12, 90} {
 				for _, w := range []scale.Workload{
-					{}, {Automatic: true}, {Skewed: true}, {Shape: scale.Bursty}, {Shape: scale.Falling}, {RF: 2}, {Fetchers: 4},
-					{BatchSize: 2000}, {Skewed: true, Shape: scale.Bursty, Automatic: true},
+					{}, {Skewed: true}, {Shape: scale.Bursty}, {Shape: scale.Falling}, {RF: 2}, {Fetchers: 4},
+					{BatchSize: 2000}, {Skewed: true, Shape: scale.Bursty},
 				} {
 					w.Brokers, w.Rate = brokers, rate
 					all = append(all, scale.Scenario{Workload: w, Profile: profile})
@@ -226,9 +226,7 @@ func estimate(t *testing.T, sc scale.Scenario) (savings.Option, float64) {
 	for p, f := range sc.Flows() {
 		_, topic := leader.Topic(p)
 		l.Flows = append(l.Flows, savings.Flow{Topic: topic, Leader: scale.LeaderID, Replicas: slices.Collect(maps.Keys(f.Followers)), Bytes: f.Rate})
-		if !sc.Automatic {
-			c.Routing[topic] = savings.RoutingEnabled
-		}
+		c.Routing[topic] = savings.RoutingEnabled
 	}
 	r := savings.New(c, l, aws(t), nil)
 	return r.Options[slices.IndexFunc(r.Options, func(o savings.Option) bool { return o.TargetMS == sc.Policy().Target.Milliseconds() })], r.Total.Stock

@@ -6,7 +6,9 @@ import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.Zones;
-import io.walbridge.agent.upload.RemoteWalManagerConfig;
+import io.walbridge.agent.upload.BackupConfig;
+import io.walbridge.agent.upload.PoolConfig;
+import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import org.apache.kafka.common.config.ConfigDef;
 
@@ -28,12 +30,14 @@ final class AgentKeys {
         Set<String> staticKeys = new HashSet<>(keys.keySet());
         staticKeys.add(AckEvents.ENABLE);
         keys.remove(DaemonProcess.COMMAND); // It may contain secrets, so it stays hidden.
-        keys.putAll(RemoteWalManagerConfig.DEFINITION.configKeys());
+        keys.putAll(BackupConfig.DEFINITION.configKeys());
+        keys.putAll(StorageConfig.DEFINITION.configKeys());
+        keys.putAll(PoolConfig.DEFINITION.configKeys());
         keys.putAll(Zones.DEFINITION.configKeys());
         keys.putAll(RelayConfig.DEFINITION.configKeys());
         GrpcRemoteWalStorageManagerConfig.DEFINITION.configKeys().forEach((name, key) -> {
             if (key.hasDefault() && !key.internalConfig) { // The agent sets the others.
-                keys.put(RemoteWalManagerConfig.DEFAULT_IMPL_PREFIX + name, key);
+                keys.put(StorageConfig.DEFAULT_IMPL_PREFIX + name, key);
             }
         });
         return new BrokerKeys(keys, staticKeys);

@@ -9,9 +9,9 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.function.LongSupplier;
 
-/** Registers the upload's metrics with the broker, so that every MetricsReporter receives them. */
+/** Registers the backup's metrics with the broker, so that every MetricsReporter receives them. */
 final class BrokerMetrics implements AutoCloseable {
-    private static final String GROUP = "remote-wal-manager-metrics";
+    private static final String GROUP = "walbridge-backup-metrics";
 
     private final Metrics registry;
     private final List<MetricName> added = new ArrayList<>();
@@ -20,7 +20,7 @@ final class BrokerMetrics implements AutoCloseable {
     BrokerMetrics(Metrics registry, RemoteWalManagerMXBean upload) {
         this.registry = registry;
         try {
-            add("enabled", "1 if the WAL upload is running, otherwise 0", () -> upload.isEnabled() ? 1 : 0);
+            add("enabled", "1 if the backup is running, otherwise 0", () -> upload.isEnabled() ? 1 : 0);
             add("upload-requests-total", "Successful upload requests", upload::getUploadRequests);
             add("failed-upload-requests-total", "Failed upload requests", upload::getFailedUploadRequests);
             add("sections-total", "Sections uploaded", upload::getSections);

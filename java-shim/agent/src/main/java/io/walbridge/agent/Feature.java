@@ -24,7 +24,7 @@ enum Feature {
     SELECTOR("replica selector"),
     RELAY("relay"),
     PRODUCE_PIPELINING("produce pipelining"),
-    WAL_UPLOAD("WAL upload"),
+    BACKUP("backup"),
     DURABLE_ACKS("durable acks");
 
     private final String title;
@@ -61,11 +61,11 @@ enum Feature {
     }
 
     /**
-     * Returns why this feature must not run even if its hooks match. The WAL upload only observes the broker, so it is
+     * Returns why this feature must not run even if its hooks match. The backup only observes the broker, so it is
      * never refused.
      */
     Optional<String> refusal(String version, KafkaTransformer.Selection woven, Map<String, ?> properties) {
-        if (this == WAL_UPLOAD) {
+        if (this == BACKUP) {
             return Optional.empty();
         }
         Object override = properties.get(KafkaVersion.ALLOW_UNTESTED);
@@ -96,7 +96,7 @@ enum Feature {
             case SELECTOR -> List.of(broker, new SelectorHooks(loader));
             case RELAY -> List.of(broker, new Requests(loader), new RelayHooks(loader));
             case PRODUCE_PIPELINING -> List.of(broker, new Requests(loader), new RelayHooks(loader), new PipelineHooks(loader));
-            case WAL_UPLOAD -> List.of(broker);
+            case BACKUP -> List.of(broker);
             case DURABLE_ACKS -> List.of(broker, new AckHooks(loader));
         };
     }

@@ -5,7 +5,7 @@ import io.walbridge.agent.broker.MetaProperties;
 import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.Zones;
-import io.walbridge.agent.upload.RemoteWalManagerConfig;
+import io.walbridge.agent.upload.BackupConfig;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.UnsupportedFeature;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
@@ -26,7 +26,7 @@ import java.util.stream.Stream;
 
 /**
  * Reports the unsupported features to the daemon, for {@code walbridge status}. It uses no hook and has its own
- * connection, because the relay and the upload may be the ones that cannot run. Failures are only logged at debug
+ * connection, because the relay and the backup may be the ones that cannot run. Failures are only logged at debug
  * level: the broker's log already has the reasons.
  */
 final class FeatureReporter {
@@ -105,7 +105,7 @@ final class FeatureReporter {
             case RELAY -> isTrue(properties.get(RelayConfig.ENABLE), false);
             case PRODUCE_PIPELINING ->
                     isEnabled(Feature.RELAY, properties) && isTrue(properties.get(RelayConfig.PIPELINING), true);
-            case WAL_UPLOAD -> isTrue(properties.get(RemoteWalManagerConfig.ENABLE), false);
+            case BACKUP -> isTrue(properties.get(BackupConfig.ENABLE), false);
             case DURABLE_ACKS -> isTrue(properties.get(AckEvents.ENABLE), false);
         };
     }

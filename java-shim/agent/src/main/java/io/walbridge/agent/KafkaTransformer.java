@@ -26,9 +26,9 @@ final class KafkaTransformer implements ClassFileTransformer {
     private static final String MAIN = "kafka.Kafka";
 
     /**
-     * The optional advice to apply. That of the WAL upload and of the configuration is always applied.
+     * The optional advice to apply. That of the backup and of the configuration is always applied.
      *
-     * @param dynamic selects the features that can be enabled at run time, except the WAL upload
+     * @param dynamic selects the features that can be enabled at run time, except the backup
      */
     record Selection(boolean dynamic, boolean durableAcks) {}
 

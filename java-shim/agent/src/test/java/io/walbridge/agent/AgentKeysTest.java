@@ -11,19 +11,23 @@ import org.junit.jupiter.params.provider.CsvSource;
 class AgentKeysTest {
     @ParameterizedTest
     @CsvSource(delimiter = '|', textBlock = """
-            walbridge.relay.enable          | off       | true or false
-            walbridge.relay.enabled         | false     | walbridge.relay.enable,
-            remote.wal.storage.enable       | false     | Unknown configuration
-            walbridge.subnets               | ::1/8=a   | has host bits set
-            walbridge.selector.enable       | on        | true or false
-            walbridge.relay.cooldown.ms     | 0         | at least 1
-            walbridge.topics.exclude        | a,*-pii   | regular expression
-            walbridge.upload.topics         | a(b       | regular expression
-            rwsm.config.target              | host:9000 | unix://
-            rwsm.config.daemon.user         | nobody    | Unknown configuration
-            walbridge.durable.acks.enable   | true      | server.properties
-            walbridge.daemon.command        | sh        | server.properties
-            walbridge.untested.kafka.enable | true      | server.properties
+            remote.log.wal.storage.system.enable  | off       | true or false
+            remote.log.wal.storage.system.enabled | false     | remote.log.wal.storage.system.enable,
+            remote.wal.storage.enable             | false     | Unknown configuration
+            walbridge.subnets                     | ::1/8=a   | has host bits set
+            walbridge.selector.enable             | on        | true or false
+            walbridge.relay.cooldown.ms           | 0         | at least 1
+            walbridge.relay.topics                | a,*-pii   | regular expression
+            walbridge.backup.topics               | a(b       | regular expression
+            rwsm.config.target                    | host:9000 | unix://
+            rwsm.config.daemon.user               | nobody    | Unknown configuration
+            walbridge.durable.acks.enable         | true      | server.properties
+            walbridge.daemon.command              | sh        | server.properties
+            walbridge.untested.kafka.enable       | true      | server.properties
+            walbridge.relay.enable                | true      | set remote.log.wal.storage.system.enable
+            walbridge.topics.include              | a         | set walbridge.relay.topics
+            walbridge.upload.topics               | a         | set walbridge.backup.topics
+            walbridge.upload.linger.ms            | 5         | set walbridge.backup.linger.ms
             """)
     void rejects(String key, String value, String reason) {
         var error = assertThrows(InvalidConfigurationException.class, () -> AgentKeys.ALL.check(key, value));
@@ -32,10 +36,11 @@ class AgentKeysTest {
 
     @ParameterizedTest
     @CsvSource(delimiter = '|', textBlock = """
-            walbridge.relay.enable   | FALSE
-            walbridge.relay.enable   | ${env:RELAY}
-            walbridge.topics.include | [a,b.*]
-            log.retention.ms         | left to Kafka
+            remote.log.wal.storage.system.enable | FALSE
+            remote.log.wal.storage.system.enable | ${env:RELAY}
+            remote.wal.log.manager.thread.pool.size | 4
+            walbridge.relay.topics               | [a,b.*]
+            log.retention.ms                     | left to Kafka
             """)
     void accepts(String key, String value) {
         AgentKeys.ALL.check(key, value);

@@ -7,7 +7,9 @@ import io.walbridge.agent.config.ConfigEvents;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.Zones;
-import io.walbridge.agent.upload.RemoteWalManagerConfig;
+import io.walbridge.agent.upload.BackupConfig;
+import io.walbridge.agent.upload.PoolConfig;
+import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.junit.jupiter.api.Test;
@@ -43,20 +45,25 @@ class BrokerConfigReferenceTest {
             All relay properties are dynamic.
 
             %s
-            ## WAL upload
+            ## Backup
 
-            `remote.log.wal.storage.system.enable`, `walbridge.upload.topics`, `walbridge.topics.exclude`,
-            `walbridge.durable.accept.loss` and `walbridge.upload.shutdown.timeout.ms` are dynamic.
-            `walbridge.durable.acks.enable` must be set in
-            `server.properties` and requires a broker restart. Changes to the others apply when the upload is next
-            enabled.
+            `walbridge.backup.enable`, `walbridge.backup.topics`, `walbridge.durable.accept.loss` and
+            `walbridge.backup.shutdown.timeout.ms` are dynamic. `walbridge.durable.acks.enable` must be set in
+            `server.properties`, and requires a broker restart. Changes to the others apply when the backup is next enabled.
 
             %s
-            ## Connection to the daemon
+            ## Pools and queues
 
-            The upload reads these when it is enabled. The relay reads them, and the three
-            `remote.log.wal.storage.manager.*` properties, at broker startup.
+            The relay and the backup each have their own threads and queue, of these sizes. A change applies when the
+            feature is next enabled.
 
+            %s
+            ## Storage manager
+
+            The relay reads these properties at broker startup, and the backup when it is enabled. The `rwsm.config.`
+            properties are those of the default storage manager, which connects to the daemon.
+
+            %s
             %s
             ## Daemon process
 
@@ -68,6 +75,12 @@ class BrokerConfigReferenceTest {
             `%s=true` in `server.properties` allows all features on an [untested
             version](kafka-versions.md#untested-versions). It requires a broker restart.
 
+            ## Removed properties
+
+            Setting a property of an earlier build, such as `walbridge.relay.enable` or `walbridge.upload.topics`, fails with an
+            error that names its replacement. While one is still set, the broker logs that error and its feature does not run.
+            Partitions that may need durable acks then reject records.
+
             ## Topic configuration
 
             %s""";
@@ -77,7 +90,7 @@ class BrokerConfigReferenceTest {
         ConfigDef topic = new ConfigDef();
         ConfigEvents.topicConfigsDefined(topic);
         String page = TEMPLATE.formatted(table("", Zones.DEFINITION), table("", RelayConfig.DEFINITION),
-                table("", RemoteWalManagerConfig.DEFINITION),
+                table("", BackupConfig.DEFINITION), table("", PoolConfig.DEFINITION), table("", StorageConfig.DEFINITION),
                 table("rwsm.config.", GrpcRemoteWalStorageManagerConfig.DEFINITION),
                 table("", DaemonProcess.DEFINITION), KafkaVersion.ALLOW_UNTESTED, table("", topic));
         if (Boolean.getBoolean("update")) {

@@ -15,7 +15,7 @@ import java.util.List;
 import java.util.stream.Collectors;
 
 class BrokerMetricsTest {
-    private static final String GROUP = "remote-wal-manager-metrics";
+    private static final String GROUP = "walbridge-backup-metrics";
 
     private final UploadController upload = new UploadController(new FakeBroker());
 

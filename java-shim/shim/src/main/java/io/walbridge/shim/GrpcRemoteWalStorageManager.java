@@ -34,7 +34,7 @@ import java.util.function.Consumer;
  * errors, interrupts and memory use.
  *
  * <p>The custom metadata of a copy is its extent, at most 64 bytes. A retried copy gets a new extent, and both remain
- * readable. A copy with readers is encrypted and kept for a few minutes instead; its custom metadata contains the key,
+ * readable. A copy for the relay is encrypted and kept for a few minutes instead; its custom metadata contains the key,
  * and it fails with {@link CopyDeclinedException} if it is not stored.
  *
  * <p>FileRecords with segment metadata are passed as file ranges that the daemon reads itself. If
@@ -108,7 +108,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 Math.max(0, Math.min(length, whole.remaining() - startPosition)));
     }
 
-    /** Reads the copies that have readers with one call, in which the daemon combines and hedges the bucket reads. */
+    /** Reads the relay's copies with one call, in which the daemon combines and hedges the bucket reads. */
     @Override
     public ByteBuffer fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
         return segments.stream().allMatch(ProtoMapping::isRelayed) ? relay.fetch(ProtoMapping.fetchRequest(segments))
@@ -179,6 +179,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 .setClusterId(config.clusterId())
                 .setBrokerId(config.brokerId())
                 .setCombinedSegmentId(ProtoMapping.bytes(combined.combinedSegmentId()))
+                .setDurability(ProtoMapping.durability(combined))
                 .addAllEntries(entries)
                 .setWaitedMs(waitedMs(combined))
                 .addAllSources(sources)

@@ -5,6 +5,7 @@ import com.google.protobuf.ByteString;
 import io.walbridge.proto.frame.v1.Entry;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
+import io.walbridge.proto.v1.Durability;
 import io.walbridge.proto.v1.EntryLocation;
 import io.walbridge.proto.v1.EntryRange;
 import io.walbridge.proto.v1.FetchLogSegmentsRequest;
@@ -104,13 +105,20 @@ public final class ProtoMapping {
         return Math.toIntExact(end - start + 1);
     }
 
+    static Durability durability(RemoteWalCombinedLogSegmentMetadata combined) {
+        return switch (combined.durability()) {
+            case BACKUP -> Durability.DURABILITY_BACKUP;
+            case RELAY -> Durability.DURABILITY_RELAY;
+        };
+    }
+
     /** Validates and converts a response. The extent becomes the custom metadata. */
     static RemoteWalCombinedLogSegmentMetadataUpdate update(RemoteWalCombinedLogSegmentMetadata copied,
                                                             List<Entry> entries, CopyLogSegmentDataResponse response,
                                                             long eventTimestampMs) throws RemoteStorageException {
         String operation = "copy of " + copied.combinedSegmentId();
         int extent = response.getExtent().size();
-        boolean isRelayed = !copied.readers().isEmpty();
+        boolean isRelayed = durability(copied) == Durability.DURABILITY_RELAY;
         if (!response.getCombinedSegmentId().equals(bytes(copied.combinedSegmentId()))
                 || response.getEntriesCount() != entries.size() || extent == 0
                 || extent > MAX_EXTENT && !isRelayed) {
@@ -138,7 +146,7 @@ public final class ProtoMapping {
                 RemoteLogSegmentState.COPY_SEGMENT_FINISHED, copied.brokerId(), eventTimestampMs);
     }
 
-    /** Whether the segment was copied with readers. */
+    /** Whether the segment was copied for the relay. */
     static boolean isRelayed(RemoteWalLogSegmentMetadata segment) {
         return segment.customMetadata().map(CustomMetadata::value)
                 .filter(custom -> custom.length > 0 && custom[0] == RELAYED.byteAt(0)).isPresent();

@@ -70,8 +70,9 @@ public final class WalClient implements AutoCloseable {
     }
 
     /**
-     * Uploads the sections that the header's entries describe. On return they are durable in a quorum of buckets; after
-     * an exception they must be treated as not stored. A retry gets a new extent.
+     * Uploads the sections that the header's entries describe. On return they are stored with the header's durability,
+     * unless the response has an inline reason. After an exception they must be treated as not stored.
+     * A retry gets a new extent.
      *
      * <p>The daemon reads sections that have a source in the header. If it cannot, all sections are sent as bytes.
      *

@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import com.google.protobuf.ByteString;
 import com.google.protobuf.UnsafeByteOperations;
 import io.grpc.Status;
+import io.walbridge.proto.v1.Durability;
 import io.walbridge.proto.v1.EntryLocation;
 import io.walbridge.proto.v1.EntryRange;
 import io.walbridge.proto.v1.ListCombinedSegmentsRequest;
@@ -42,11 +43,12 @@ class FetchTest extends DaemonTest {
     }
 
     @Test
-    void copiesWithReadersAreFetchedThroughTheRelay() throws Exception {
+    void relayCopiesAreFetchedThroughTheRelay() throws Exception {
         var segments = Fixture.segments(2);
-        var combined = Fixture.combined(segments).withReaders(List.of(List.of(1), List.of(1, 2)));
+        var combined = Fixture.combined(segments).forRelay(List.of(List.of(1), List.of(1, 2)));
         var stored = Fixture.copied(segments, manager.copyLogSegmentData(combined,
                 TestRecords.list(TestRecords.inMemory(bytes), TestRecords.inMemory(new byte[] {1, 2, 3})), segments));
+        assertEquals(Durability.DURABILITY_RELAY, daemon.lastHeader.getDurability());
         assertEquals(List.of(1, 2), daemon.lastHeader.getReaders(1).getIdsList());
         assertEquals(ByteBuffer.allocate(SIZE + 3).put(new byte[] {1, 2, 3}).put(bytes).flip(),
                 manager.fetchLogSegments(List.of(stored.get(1), stored.get(0))));

@@ -16,7 +16,7 @@ import javax.management.remote.JMXServiceURL;
 /** {@code Jmx PID [true|false]} optionally enables or disables a broker's upload, then prints its MBean as JSON. */
 @SuppressWarnings("BanJNDI") // It connects only to the tests' own brokers.
 public final class Jmx {
-    private static final String MBEAN = "walbridge:type=RemoteWalManager";
+    private static final String MBEAN = "walbridge:type=Backup";
 
     private Jmx() {}
 

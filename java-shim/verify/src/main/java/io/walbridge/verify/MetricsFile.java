@@ -21,7 +21,7 @@ import java.util.stream.Collectors;
  * value" line each.
  */
 public final class MetricsFile implements MetricsReporter {
-    private static final String GROUP = "remote-wal-manager-metrics";
+    private static final String GROUP = "walbridge-backup-metrics";
     private static final long PERIOD_MS = 100;
 
     private final Map<String, KafkaMetric> metrics = new ConcurrentSkipListMap<>();

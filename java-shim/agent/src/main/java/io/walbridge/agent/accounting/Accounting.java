@@ -51,7 +51,7 @@ public final class Accounting implements AutoCloseable {
     /** The first Fetch version with a preferred read replica. */
     private static final short REDIRECTING_VERSION = 11;
     private static final List<String> SETTINGS =
-            List.of("walbridge.relay.enable", Zones.SELECTOR, Zones.SUBNETS, TopicRules.INCLUDE, TopicRules.EXCLUDE);
+            List.of("remote.log.wal.storage.system.enable", TopicRules.TOPICS, Zones.SELECTOR, Zones.SUBNETS);
 
     private final long instance = ThreadLocalRandom.current().nextLong();
     private final long startedAt = System.nanoTime();

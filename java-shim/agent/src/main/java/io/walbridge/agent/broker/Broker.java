@@ -50,9 +50,6 @@ public interface Broker {
     /** Whether a broker of the cluster ran the agent with durable acks when it last registered. */
     boolean supportsDurableAcks(int brokerId);
 
-    /** The configuration that is set on the topic, unparsed and without defaults. */
-    Map<?, ?> topicConfig(String topic);
-
     /** The log directories, by their ids. */
     Map<Uuid, Path> logDirectories();
 

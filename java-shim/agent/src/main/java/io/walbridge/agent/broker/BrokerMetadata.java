@@ -4,7 +4,6 @@ package io.walbridge.agent.broker;
 import io.walbridge.agent.hook.HookCallException;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
-import org.apache.kafka.common.config.ConfigResource;
 
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -141,12 +140,6 @@ public class BrokerMetadata {
     /** The ConfigurationsImage. Kafka replaces it only when a topic's or broker's configuration changes. */
     public Object configs() {
         return HookCallException.call(() -> (Object) hooks.configs.invokeExact(image()));
-    }
-
-    /** See {@link Broker#topicConfig}. */
-    public Map<?, ?> topicConfig(String topic) {
-        Object resource = new ConfigResource(ConfigResource.Type.TOPIC, topic);
-        return HookCallException.call(() -> (Map<?, ?>) (Object) hooks.resourceConfig.invokeExact(configs(), resource));
     }
 
     protected int brokerId() {

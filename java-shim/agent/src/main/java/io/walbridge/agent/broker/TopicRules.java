@@ -11,31 +11,28 @@ import java.util.Optional;
 import java.util.regex.Pattern;
 import java.util.regex.PatternSyntaxException;
 
-/** Resolves the configuration that selects a topic for object storage or keeps it out. Immutable. */
+/** Resolves the configuration that selects a topic for the relay. Immutable. */
 public final class TopicRules {
     /** The topic configuration of KIP-1176: true, false, or {@link #AUTO}. */
     public static final String TOPIC_KEY = "remote.wal.storage.enable";
-    /** The default of {@link #TOPIC_KEY}, equivalent to no setting. */
+    /** The default of {@link #TOPIC_KEY}, which leaves the choice to {@link #TOPICS}. */
     public static final String AUTO = "auto";
-    /** Broker properties: comma-separated regular expressions that match whole topic names. */
-    public static final String INCLUDE = "walbridge.topics.include";
-    public static final String EXCLUDE = "walbridge.topics.exclude";
+    /** The broker property that selects topics: comma-separated regular expressions that match whole names. */
+    public static final String TOPICS = "walbridge.relay.topics";
 
     /** The rules, in order of precedence. */
     public enum Rule {
-        INTERNAL, TOPIC_DISABLED, TOPIC_ENABLED, EXCLUDED, INCLUDED, NONE
+        INTERNAL, TOPIC_DISABLED, TOPIC_ENABLED, LISTED, NONE
     }
 
-    private final List<Pattern> include;
-    private final List<Pattern> exclude;
+    private final List<Pattern> topics;
 
     /**
      * @param broker the broker's properties
      * @throws ConfigException if a pattern is not a regular expression
      */
     public TopicRules(Map<String, ?> broker) {
-        include = patterns(broker, INCLUDE);
-        exclude = patterns(broker, EXCLUDE);
+        topics = patterns(broker, TOPICS);
     }
 
     /**
@@ -55,10 +52,7 @@ public final class TopicRules {
         } catch (ConfigException e) {
             return Rule.TOPIC_DISABLED;
         }
-        if (matches(exclude, topic)) {
-            return Rule.EXCLUDED;
-        }
-        return matches(include, topic) ? Rule.INCLUDED : Rule.NONE;
+        return matches(topics, topic) ? Rule.LISTED : Rule.NONE;
     }
 
     /**
@@ -97,7 +91,7 @@ public final class TopicRules {
 
     /**
      * Accepts the list syntax of kafka-configs.sh, {@code [a,b]}, everywhere. As a regular expression it would be a
-     * character class, and an exclusion would silently not apply.
+     * character class, and would silently select no topic.
      */
     private static String stripBrackets(String list) {
         int depth = 0;
@@ -111,7 +105,8 @@ public final class TopicRules {
         return list;
     }
 
-    private static boolean matches(List<Pattern> patterns, String topic) {
+    /** Whether one of the patterns matches the whole name. */
+    public static boolean matches(List<Pattern> patterns, String topic) {
         return patterns.stream().anyMatch(pattern -> pattern.matcher(topic).matches());
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.config;
 
+import io.walbridge.agent.broker.RemovedKeys;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.durable.AckEvents;
 import org.apache.kafka.common.config.ConfigDef;
@@ -18,7 +19,7 @@ import java.util.TreeMap;
 public final class BrokerKeys {
     /** Every dynamic property with one of these prefixes must be defined. */
     private static final List<String> NAMESPACES = List.of("walbridge.", "remote.log.wal.", "remote.wal.", "rwsm.config.");
-    private static final Set<String> TOPIC_PATTERNS = Set.of(TopicRules.INCLUDE, TopicRules.EXCLUDE, AckEvents.TOPICS);
+    private static final Set<String> TOPIC_PATTERNS = Set.of(TopicRules.TOPICS, AckEvents.TOPICS);
 
     private final SortedMap<String, ConfigKey> keys;
     private final Set<String> staticKeys;
@@ -44,31 +45,42 @@ public final class BrokerKeys {
     /**
      * Validates a dynamic value. One that refers to a config provider is only checked when it is applied.
      *
-     * @throws InvalidConfigurationException if the value is invalid, or the property is misspelled or not dynamic
+     * @throws InvalidConfigurationException if the value is invalid, or the property is misspelled, removed or not
+     *     dynamic
      */
     public void check(String name, String value) {
-        ConfigKey key = keys.get(name);
+        try {
+            checkName(name);
+            checkValue(name, value);
+        } catch (ConfigException e) {
+            throw new InvalidConfigurationException(e.getMessage());
+        }
+    }
+
+    private void checkName(String name) {
+        RemovedKeys.RELAY.check(Set.of(name));
+        RemovedKeys.BACKUP.check(Set.of(name));
         if (staticKeys.contains(name)) {
-            throw new InvalidConfigurationException(
+            throw new ConfigException(
                     "Cannot update " + name + " dynamically; set it in server.properties and restart the broker");
         }
-        if (key == null && NAMESPACES.stream().anyMatch(name::startsWith)) {
-            throw new InvalidConfigurationException("Unknown configuration " + name + "; Walbridge's dynamic broker "
+        if (!keys.containsKey(name) && NAMESPACES.stream().anyMatch(name::startsWith)) {
+            throw new ConfigException("Unknown configuration " + name + "; Walbridge's dynamic broker "
                     + "configurations are " + keys.keySet().stream().filter(this::isDynamic).toList());
         }
+    }
+
+    private void checkValue(String name, String value) {
+        ConfigKey key = keys.get(name);
         if (key == null || value == null || value.contains("${")) {
             return;
         }
-        try {
-            Object parsed = ConfigDef.parseType(name, value, key.type);
-            if (key.validator != null) {
-                key.validator.ensureValid(name, parsed);
-            }
-            if (TOPIC_PATTERNS.contains(name)) {
-                TopicRules.patterns(Map.of(name, value), name);
-            }
-        } catch (ConfigException e) {
-            throw new InvalidConfigurationException(e.getMessage());
+        Object parsed = ConfigDef.parseType(name, value, key.type);
+        if (key.validator != null) {
+            key.validator.ensureValid(name, parsed);
+        }
+        if (TOPIC_PATTERNS.contains(name)) {
+            TopicRules.patterns(Map.of(name, value), name);
         }
     }
 }

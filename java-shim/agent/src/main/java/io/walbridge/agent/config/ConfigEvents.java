@@ -24,11 +24,11 @@ public final class ConfigEvents {
 
     /** Registers the KIP's topic configuration, which Kafka would otherwise reject or drop as unknown. */
     public static void topicConfigsDefined(ConfigDef settings) {
-        // Not a BOOLEAN: DescribeConfigs would then show true or false for a topic that is routed automatically.
+        // Not a BOOLEAN: DescribeConfigs would then show false for a topic that the broker's list selects.
         settings.define(TopicRules.TOPIC_KEY, ConfigDef.Type.STRING, TopicRules.AUTO,
                 (name, value) -> TopicRules.parseSetting(value), ConfigDef.Importance.MEDIUM,
-                "Whether this topic replicates through Walbridge's object storage: true, false or auto. False also "
-                        + "stops its WAL upload, unless it has durable acks.");
+                "Whether this topic is relayed through object storage: true, false or auto. With auto, it is relayed "
+                        + "only if the broker property `" + TopicRules.TOPICS + "` matches its name.");
     }
 
     /**

@@ -14,8 +14,8 @@ import java.util.concurrent.locks.LockSupport;
 public final class AckEvents {
     /** Enables {@link DurableAcks}. Read only at broker startup. */
     public static final String ENABLE = "walbridge.durable.acks.enable";
-    /** The broker property that selects the topics to upload, and thereby those with durable acks. */
-    public static final String TOPICS = "walbridge.upload.topics";
+    /** The broker property that selects the topics to back up, and thereby those with durable acks. */
+    public static final String TOPICS = "walbridge.backup.topics";
     /** The broker property that lists the recoveries that may lose records; see {@link #lossAcceptance}. */
     public static final String ACCEPT_LOSS = "walbridge.durable.accept.loss";
 

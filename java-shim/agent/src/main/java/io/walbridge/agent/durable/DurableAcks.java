@@ -136,7 +136,7 @@ public final class DurableAcks {
             boolean rejects = backpressure == Backpressure.REJECT_ALL
                     || backpressure == Backpressure.REJECT_ACKS_ALL && requiredAcks == ACKS_ALL;
             return rejects && fromClient
-                    ? new NotEnoughReplicasException("The WAL upload backlog is too large") : null;
+                    ? new NotEnoughReplicasException("The backup backlog is too large") : null;
         } catch (Throwable e) {
             // The advice would suppress the exception and append.
             return new NotEnoughReplicasException("Cannot determine whether durable acks apply", e);
@@ -147,12 +147,13 @@ public final class DurableAcks {
         if (isAvailable()) {
             return new NotEnoughReplicasException(name + " is being recovered from the WAL");
         }
-        String reason = topics() == null ? AckEvents.TOPICS + " is invalid" : "the WAL upload is not running";
+        String reason = topics() == null ? AckEvents.TOPICS + " is invalid, or a removed name of it is set"
+                : "the backup is not running";
         long now = System.nanoTime();
         if (now - nextLogNanos >= 0) {
             nextLogNanos = now + LOG_PERIOD_NANOS;
             LOG.error("Durable acks are unavailable because {}; rejecting records for RF=1 partitions such as {} with "
-                    + "NOT_ENOUGH_REPLICAS. Enable the upload and correct its configuration", reason, name);
+                    + "NOT_ENOUGH_REPLICAS. Enable the backup and correct its configuration", reason, name);
         }
         return new NotEnoughReplicasException("Durable acks for " + name + " are unavailable because " + reason);
     }

@@ -2,6 +2,7 @@
 package io.walbridge.agent.durable;
 
 import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.broker.RemovedKeys;
 import io.walbridge.agent.broker.TopicRules;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigException;
@@ -11,12 +12,9 @@ import java.util.regex.Pattern;
 
 /**
  * The topics for which durable acks are configured. They are read directly from the broker's configuration, so they are
- * known even if the upload is disabled or another property is invalid. Thread-safe.
+ * known even if the backup is disabled or another property is invalid. Thread-safe.
  */
 final class DurableTopics {
-    /** Ignoring this key would deselect its topics. A dynamic value survives an upgrade in the cluster metadata. */
-    private static final String RENAMED_TOPICS = "remote.log.wal.topics";
-
     private final BrokerMetadata metadata;
     private AbstractConfig parsed;
     private boolean parsedAfterStart;
@@ -35,9 +33,7 @@ final class DurableTopics {
         AbstractConfig config = metadata.config();
         if (config != parsed) {
             try {
-                if (config.originals().containsKey(RENAMED_TOPICS)) {
-                    throw new ConfigException(RENAMED_TOPICS + " is now " + AckEvents.TOPICS);
-                }
+                RemovedKeys.DURABLE_ACKS.check(config.originals().keySet()); // Ignoring one would deselect its topics.
                 patterns = TopicRules.patterns(config.originals(), AckEvents.TOPICS);
             } catch (ConfigException e) {
                 patterns = parsedAfterStart ? patterns : null;

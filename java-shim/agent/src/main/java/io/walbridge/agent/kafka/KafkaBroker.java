@@ -189,11 +189,6 @@ public final class KafkaBroker implements Broker {
     }
 
     @Override
-    public Map<?, ?> topicConfig(String topic) {
-        return metadata.topicConfig(topic);
-    }
-
-    @Override
     public Map<Uuid, Path> logDirectories() {
         return logDirectories;
     }

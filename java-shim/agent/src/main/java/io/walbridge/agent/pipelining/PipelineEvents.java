@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.pipelining;
 
-import io.walbridge.proto.v1.Producer;
 import org.apache.kafka.common.network.KafkaChannel.ChannelMuteEvent;
 import org.apache.kafka.common.network.Selector;
 
@@ -73,9 +72,7 @@ public final class PipelineEvents {
     @SuppressWarnings("ReturnValueIgnored")
     static void prepare() {
         // Load these classes now. On a network thread, loading would fail if the jar has been overwritten by then.
-        List.of(ProcessorPipeline.class, PipelinedConnection.class, ProducerMeter.class)
-                .forEach(Class::getNestMembers);
-        Producer.newBuilder().setClientId("").build();
+        List.of(ProcessorPipeline.class, PipelinedConnection.class).forEach(Class::getNestMembers);
     }
 
     static void activate(ProducePipelining active) {

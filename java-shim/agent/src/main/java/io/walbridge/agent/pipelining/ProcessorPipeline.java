@@ -8,14 +8,10 @@ import org.apache.kafka.common.network.NetworkReceive;
 import org.apache.kafka.common.network.NetworkSend;
 import org.apache.kafka.common.network.Selector;
 import org.apache.kafka.common.protocol.ApiKeys;
-import org.apache.kafka.common.requests.AbstractRequest;
-import org.apache.kafka.common.requests.ProduceRequest;
 import org.apache.kafka.common.requests.RequestAndSize;
 import org.apache.kafka.common.requests.RequestContext;
 
-import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.nio.channels.SocketChannel;
 import java.time.Duration;
 import java.util.Deque;
 import java.util.HashMap;
@@ -25,12 +21,11 @@ import java.util.Map;
 import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.ConcurrentLinkedQueue;
-import java.util.function.Predicate;
 
 /**
  * Applies the decisions of {@link PipelinedConnection} to the connections of one network thread, which Kafka calls a
  * processor. A connection is tracked from a relayed produce request until it is idle. Only {@link #appended} may be
- * called from other threads. It also feeds the {@link ProducerMeter}.
+ * called from other threads.
  */
 final class ProcessorPipeline {
     /** Above this number of incomplete requests, further ones are not pipelined. It bounds the produce purgatory. */
@@ -46,8 +41,6 @@ final class ProcessorPipeline {
     private final Queue<RequestContext> appended = new ConcurrentLinkedQueue<>();
     /** Tracked requests without a response, including those of closed connections. */
     private final Set<RequestContext> incomplete = new HashSet<>();
-    private final ProducerMeter meter;
-    private final Predicate<String> hasUnreadBytes = this::hasUnreadBytes;
     private long sweptAt = System.nanoTime();
 
     ProcessorPipeline(ProducePipelining pipelining, Selector selector, Deque<Object> responseQueue) {
@@ -55,14 +48,12 @@ final class ProcessorPipeline {
         this.hooks = pipelining.hooks;
         this.selector = selector;
         this.responseQueue = responseQueue;
-        meter = pipelining.meter;
     }
 
     /** Kafka is about to queue the request for a handler, and then to mute its connection. */
     void received(Object request) throws Throwable {
         RequestContext context = pipelining.requests.context(request);
         RequestAndSize body = pipelining.requests.bodyAndSize(request);
-        measureRequest(context, body.request);
         Kind kind = incomplete.size() < MAX_REQUESTS ? pipelining.classify(body.request) : Kind.OTHER;
         PipelinedConnection connection = connections.get(context.connectionId);
         if (connection == null) {
@@ -78,24 +69,6 @@ final class ProcessorPipeline {
         incomplete.add(context);
         if (connection.received(context, kind, body.size, System.nanoTime())) {
             pipelining.appending.put(context, this);
-        }
-    }
-
-    private void measureRequest(RequestContext context, AbstractRequest request) {
-        if (pipelining.isMeasuring() && request instanceof ProduceRequest produce && produce.acks() == -1) {
-            meter.received(context.connectionId, context.clientId(), produce.transactionalId() != null);
-        } else {
-            meter.receivedOther(context.connectionId);
-        }
-    }
-
-    private boolean hasUnreadBytes(String id) {
-        KafkaChannel channel = selector.channel(id);
-        try {
-            return channel != null && (channel.hasBytesBuffered()
-                    || ((SocketChannel) channel.selectionKey().channel()).socket().getInputStream().available() > 0);
-        } catch (IOException | RuntimeException e) {
-            return false; // The connection is closing.
         }
     }
 
@@ -121,7 +94,6 @@ final class ProcessorPipeline {
             sweptAt = now;
             connections.entrySet().removeIf(e -> e.getValue().isIdle(now, pipelining.isEnabled())
                     || releaseIfClosed(e.getKey(), e.getValue()));
-            meter.removeClosed(this::exists);
         }
     }
 
@@ -149,7 +121,6 @@ final class ProcessorPipeline {
             return false;
         }
         RequestContext context = pipelining.requests.context((Object) hooks.requestOf.invokeExact(response));
-        meter.responding(context.connectionId, hasUnreadBytes);
         incomplete.remove(context);
         if (pipelining.appending.remove(context) != null) { // The handler responded before it returned, or never ran.
             appended(context);
@@ -160,11 +131,6 @@ final class ProcessorPipeline {
 
     /** Returns false if the connection is not tracked, so that Kafka handles the event. */
     boolean handleMuteEvent(String id, ChannelMuteEvent event) {
-        if (event == ChannelMuteEvent.RESPONSE_SENT) {
-            meter.responseSent(id);
-        } else if (event == ChannelMuteEvent.THROTTLE_STARTED || event == ChannelMuteEvent.THROTTLE_ENDED) {
-            meter.throttled(id);
-        }
         PipelinedConnection connection = connections.get(id);
         if (connection == null) {
             return false;

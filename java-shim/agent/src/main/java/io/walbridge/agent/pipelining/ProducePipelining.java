@@ -5,10 +5,7 @@ import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.pipelining.PipelinedConnection.Kind;
-import io.walbridge.proto.v1.Producer;
-import io.walbridge.proto.v1.RelayedTopic;
-import io.walbridge.proto.v1.Routes;
-import io.walbridge.shim.ProtoMapping;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.message.ProduceRequestData.TopicProduceData;
 import org.apache.kafka.common.requests.AbstractRequest;
 import org.apache.kafka.common.requests.ProduceRequest;
@@ -16,9 +13,7 @@ import org.apache.kafka.common.requests.RequestContext;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-import java.time.Duration;
 import java.util.HashSet;
-import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -35,13 +30,11 @@ public final class ProducePipelining {
     final Map<RequestContext, ProcessorPipeline> appending = new ConcurrentHashMap<>();
     final LongAdder pipelinedRequests = new LongAdder();
     final Requests requests;
-    final ProducerMeter meter = new ProducerMeter(System::nanoTime);
     /** Resolved when pipelining is first enabled. */
     volatile PipelineHooks hooks;
 
     private final ClassLoader loader;
     private volatile boolean enabled;
-    private volatile boolean measuring;
     /** Names and Uuids: Produce identifies topics by ID from version 13, in Kafka 4.1. */
     private volatile Set<Object> relayedTopics = Set.of();
 
@@ -61,66 +54,34 @@ public final class ProducePipelining {
             }
             PipelineEvents.prepare();
             enabled = enable;
+            activateIfNeeded();
             LOG.info("Produce pipelining is {}", enabled ? "enabled" : "disabled");
         } catch (HookMismatchException | LinkageError e) {
             LOG.error("Produce pipelining is not supported on Kafka {}", KafkaVersion.get(), e);
         }
     }
 
-    /** Replaces the relayed topics that this broker leads. */
-    public void setRoutes(Routes routes) {
-        Set<Object> topics = new HashSet<>();
-        for (RelayedTopic topic : routes.getTopicsList()) {
-            topics.add(topic.getName());
-            topics.add(ProtoMapping.uuid(topic.getTopicId()));
-        }
+    /**
+     * Replaces the relayed topics that this broker leads. The hooks are inactive until there is one.
+     *
+     * @param names the name of each topic, by id
+     */
+    public synchronized void setTopics(Map<Uuid, String> names) {
+        Set<Object> topics = new HashSet<>(names.keySet());
+        topics.addAll(names.values());
         relayedTopics = topics;
+        activateIfNeeded();
+    }
+
+    private void activateIfNeeded() {
+        if (enabled && !relayedTopics.isEmpty()) {
+            PipelineEvents.activate(this);
+        }
     }
 
     /** Returns how many requests were read while their connection had a pending one. */
     public long pipelinedRequests() {
         return pipelinedRequests.sum();
-    }
-
-    /**
-     * Updates the verdicts on the acks=all producers, and returns the busiest ones without headroom. While pipelining is
-     * disabled, none has headroom and none is returned. The first call activates the hooks, so they never run on a
-     * broker without relayed followers. For one thread.
-     */
-    public List<Producer> sampleProducers(Duration relayLatency) {
-        if (!enabled) {
-            stopMeasuring();
-        } else if (measuring) {
-            return meter.sample(relayLatency);
-        } else {
-            PipelineEvents.activate(this);
-            meter.clear();
-            measuring = true;
-        }
-        return List.of();
-    }
-
-    /** Stops measuring until the next {@link #sampleProducers}. */
-    public void stopMeasuring() {
-        measuring = false;
-        meter.clear();
-    }
-
-    boolean isMeasuring() {
-        return measuring;
-    }
-
-    /**
-     * Counts a batch that this thread has appended with acks=all, and returns whether its producer has headroom. A
-     * transaction marker has no measured producer.
-     */
-    public boolean measureAppend(ProducerMeter.Topic topic, int partition, int bytes) throws Throwable {
-        Object request = measuring ? requests.current() : null;
-        if (request == null) {
-            return false;
-        }
-        RequestContext context = requests.context(request);
-        return meter.appended(context.connectionId, context.correlationId(), topic, partition, bytes);
     }
 
     boolean isEnabled() {

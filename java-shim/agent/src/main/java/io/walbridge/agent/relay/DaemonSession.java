@@ -5,7 +5,6 @@ import io.grpc.Status;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.proto.v1.AgentResponse;
-import io.walbridge.proto.v1.Routes;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.RelayClient;
@@ -30,7 +29,6 @@ final class DaemonSession implements Storage {
     private final AtomicBoolean isQuerying = new AtomicBoolean();
     private volatile String failure = "the daemon has not responded yet";
     private volatile SessionResponse pacing = UNAVAILABLE;
-    private volatile Routes routes = Routes.getDefaultInstance();
     private volatile long lastHeartbeat = System.nanoTime();
     private volatile long reconnectAt = lastHeartbeat;
     private volatile boolean isOpen;
@@ -39,7 +37,7 @@ final class DaemonSession implements Storage {
     private volatile long statusExpiresAt = lastHeartbeat;
     private ClientCallStreamObserver<SessionRequest> requests;
 
-    /** @param onChange called when the routes or the failure have changed; must not block */
+    /** @param onChange called when the daemon has become available or unavailable; must not block */
     DaemonSession(RelayClient daemon, Runnable onChange) {
         this.daemon = daemon;
         this.onChange = onChange;
@@ -64,11 +62,6 @@ final class DaemonSession implements Storage {
             requests = (ClientCallStreamObserver<SessionRequest>) daemon.session(new ResponseObserver());
             requests.onNext(state);
         }
-    }
-
-    @Override
-    public Routes routes() {
-        return failure == null ? routes : Routes.getDefaultInstance();
     }
 
     @Override
@@ -155,10 +148,6 @@ final class DaemonSession implements Storage {
         public void onNext(SessionResponse response) {
             lastHeartbeat = System.nanoTime();
             pacing = response;
-            if (response.hasRoutes()) {
-                routes = response.getRoutes();
-                onChange.run();
-            }
             setFailure(null);
         }
 
@@ -177,7 +166,6 @@ final class DaemonSession implements Storage {
         }
 
         private void onClosed(String reason, Duration backoff) {
-            routes = Routes.getDefaultInstance();
             reconnectAt = System.nanoTime() + backoff.toNanos();
             setFailure(reason);
             isOpen = false;

@@ -24,7 +24,7 @@ final class FollowerMeter {
 
     private record Sent(Map<Uuid, Long> bytes, long at) {}
 
-    /** @param state null if the follower does not run the agent */
+    /** @param state null if the follower has the relay disabled, or does not run the agent */
     synchronized void seen(FollowerState state, long now) {
         seenAt = now;
         if (state == null) {
@@ -40,7 +40,7 @@ final class FollowerMeter {
 
     /** Whether the follower runs the agent with the relay enabled. */
     synchronized boolean isEnabled() {
-        return traffic.hasState() && !traffic.getState().getReason().equals(Reasons.DISABLED);
+        return traffic.hasState();
     }
 
     synchronized void addDirect(Uuid topicId, int bytes) {

@@ -15,12 +15,14 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 import java.util.function.LongSupplier;
+import java.util.stream.Collectors;
 
 /** Serves the followers of this broker's partitions: sends them routes and pointers, and counts their traffic. */
 final class Followers implements FollowerFetches {
@@ -80,9 +82,10 @@ final class Followers implements FollowerFetches {
         routes = next;
     }
 
-    /** Whether a follower with the relay enabled has fetched recently. */
-    boolean anyEnabled() {
-        return followers.values().stream().anyMatch(follower -> follower.meter.isEnabled());
+    /** Returns the ids of the followers that have fetched recently, with the relay enabled. */
+    Set<Integer> withRelayEnabled() {
+        return followers.entrySet().stream().filter(follower -> follower.getValue().meter.isEnabled())
+                .map(Map.Entry::getKey).collect(Collectors.toSet());
     }
 
     /** Whether a replica fetcher accepts pointers. */

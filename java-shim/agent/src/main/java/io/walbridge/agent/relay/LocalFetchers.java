@@ -42,6 +42,9 @@ final class LocalFetchers implements ReplicaFetchers {
     private static final Pattern THREAD = Pattern.compile("ReplicaFetcherThread-(-?\\d+)-(\\d+)");
     /** This many consecutive failed reads start a cooldown. */
     private static final int MAX_FAILURES = 3;
+    /** Stands in for the missing tag if either broker has the relay disabled, or the leader does not run the agent. */
+    private static final FetchResponseTag NOTHING_RELAYED =
+            FetchResponseTag.newBuilder().setRoutes(Routes.getDefaultInstance()).build();
 
     private static final Logger LOG = LoggerFactory.getLogger(LocalFetchers.class);
 
@@ -102,6 +105,9 @@ final class LocalFetchers implements ReplicaFetchers {
 
     @Override
     public void beforeFetch(FetchRequest request) {
+        if (!routing.isEnabled()) {
+            return;
+        }
         State state = states.get();
         FetchRequestData data = request.data();
         if (state == null || request.version() < FetchPath.MIN_VERSION || TaggedField.get(data) != null) {
@@ -130,9 +136,7 @@ final class LocalFetchers implements ReplicaFetchers {
         int leader = state.fetcher.leader();
         try {
             byte[] bytes = TaggedField.get(response);
-            // A leader without the agent relays nothing.
-            FetchResponseTag tag = bytes != null ? FetchResponseTag.parseFrom(bytes)
-                    : FetchResponseTag.newBuilder().setRoutes(Routes.getDefaultInstance()).build();
+            FetchResponseTag tag = bytes == null ? NOTHING_RELAYED : FetchResponseTag.parseFrom(bytes);
             if (tag.hasRoutes()) {
                 routing.update(leader, tag.getRoutes(), tag.getRoutesVersion());
             }

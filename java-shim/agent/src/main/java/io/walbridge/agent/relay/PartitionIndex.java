@@ -74,10 +74,8 @@ final class PartitionIndex {
     private final Deque<Appended> pending = new ArrayDeque<>();
     /** Lower offsets precede the upload, or have been evicted. */
     private long start;
-    /** Lower offsets are no longer withheld: each has a run, has timed out, or is protected. */
+    /** Lower offsets are no longer withheld: each has a run, or has timed out. */
     private long released;
-    /** A latency-bound producer waits for the offsets below this one. They are sent inline even if they are stored. */
-    private long protectedEnd;
 
     PartitionIndex(long start) {
         this.start = start;
@@ -88,12 +86,6 @@ final class PartitionIndex {
     synchronized boolean add(Run run) {
         runs.put(run.from, run);
         return isAwaited(run.to);
-    }
-
-    /** Sends the offsets below this one inline. */
-    synchronized void protect(long end) {
-        protectedEnd = Math.max(protectedEnd, end);
-        released = Math.max(released, end);
     }
 
     /** Whether some offsets below this one are withheld until they are uploaded. */
@@ -111,9 +103,6 @@ final class PartitionIndex {
         Run first = find(offset);
         if (first != null && now - first.addedAt > TTL.toNanos() || first == null && offset < start) {
             return Plan.inline(Reasons.CATCH_UP);
-        }
-        if (offset < protectedEnd) {
-            return Plan.inline(Reasons.PROTECTED);
         }
         if (inlineReason != null && (first == null || !first.isStored(fetcher))) {
             return Plan.inline(inlineReason);
@@ -136,7 +125,7 @@ final class PartitionIndex {
     }
 
     /**
-     * Releases the offsets that have been withheld for longer than the timeout, and returns whether there were any. It
+     * Releases the offsets that have been withheld for the timeout, and returns whether there were any. It
      * also evicts the runs that no in-sync follower needs.
      */
     synchronized boolean expire(long logEndOffset, long highWatermark, long timeoutNanos, long now) {
@@ -149,7 +138,7 @@ final class PartitionIndex {
                 released = run.to;
             }
             if (pending.peek().end > released) {
-                if (now - pending.peek().at <= timeoutNanos) {
+                if (now - pending.peek().at < timeoutNanos) {
                     break;
                 }
                 released = pending.peek().end;

@@ -9,6 +9,7 @@ import io.walbridge.agent.relay.hooks.FetchPath;
 import io.walbridge.agent.relay.hooks.FetcherEvents;
 import io.walbridge.agent.relay.hooks.LeaderTraffic;
 import io.walbridge.agent.upload.RelayUpload;
+import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.AgentResponse;
@@ -31,7 +32,7 @@ import java.util.function.Supplier;
 /**
  * The broker's side of the relay (ADR 11). As a leader it uploads the relayed topics, and answers their followers with
  * pointers. As a follower it moves relayed partitions to separate fetcher threads, and reads the pointers through the
- * storage manager. Its configuration is dynamic and independent of the WAL upload.
+ * storage manager. Its configuration is dynamic and independent of the backup.
  */
 public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
@@ -49,7 +50,8 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private final RelayUpload upload;
     private final Followers followers;
     private final Router router;
-    private final TrafficReporter reporter;
+    private final FetchPath path;
+    private final LeaderTraffic traffic;
     private final ProducePipelining pipelining;
     private final RoutingTable routing;
     private final SegmentReader reader;
@@ -66,27 +68,27 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
      */
     public Relay(Broker broker, ClusterView view, Map<String, ?> properties, Supplier<ClientTraffic> clients) {
         this.broker = broker;
-        storage = RelayUpload.newDaemonClient(broker, properties)
+        StorageConfig storageConfig = new StorageConfig(properties);
+        storage = RelayUpload.newDaemonClient(broker, storageConfig)
                 .<Storage>map(daemon -> new DaemonSession(daemon, this::wake)).orElseGet(ThirdPartyStorage::new);
         Duration maxLag = Duration.ofMillis(view.config().getLong("replica.lag.time.max.ms"));
         Duration progressTimeout = progressTimeout(maxLag.toMillis(), view.config().getInt("replica.fetch.wait.max.ms"));
 
         index = new UploadIndex(storage, progressTimeout, System::nanoTime);
-        upload = new RelayUpload(broker, properties, index);
+        upload = new RelayUpload(broker, storageConfig, index);
         followers = new Followers(index, progressTimeout, maxLag, System::nanoTime);
         pipelining = view.newProducePipelining();
-        LeaderTraffic traffic = view.newLeaderTraffic(broker.id(), pipelining, index::release);
-        reporter = new TrafficReporter(traffic, pipelining, progressTimeout);
+        traffic = view.newLeaderTraffic();
         SessionRequest self = SessionRequest.newBuilder().setClusterId(broker.clusterId()).setBrokerId(broker.id()).build();
-        router = new Router(() -> self.toBuilder().setClients(clients.get()), view, storage, upload, followers, reporter, pipelining::setRoutes,
-                this::isEnabled, routerWakeup);
-        FetchPath path = view.newFetchPath(followers);
+        router = new Router(() -> self.toBuilder().setClients(clients.get()), view, storage, upload, followers, traffic,
+                pipelining, progressTimeout, routerWakeup);
+        path = view.newFetchPath(followers);
 
         routing = new RoutingTable(router::failure, this::wake, System::nanoTime);
         PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);
         reader = new SegmentReader(upload::storage, storage);
         fetchers = new LocalFetchers(routing, storage, reader, view::topicName, path::setRecords, mover::pauseForHandoff);
-        FetcherEvents.enable(fetchers, path, traffic);
+        FetcherEvents.setFollowerHooks(fetchers);
         start("walbridge-relay", router);
         start("walbridge-relay-index", index);
         start("walbridge-relay-mover", mover);
@@ -130,7 +132,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
 
     @Override
     public Set<String> reconfigurableConfigs() {
-        return RelayConfig.DEFINITION.names();
+        return RelayConfig.NAMES;
     }
 
     /** Accepts everything, because a rejection would also discard Kafka's own changes in the same update (ADR 5). */
@@ -144,11 +146,31 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     }
 
     private void apply(Map<String, ?> properties) {
-        reporter.configure(properties);
-        applyIfValid(() -> routing.setEnabled(RelayConfig.isEnabled(properties)));
+        selectTopics(properties);
+        applyIfValid(() -> upload.configurePools(properties));
+        applyIfValid(() -> setEnabled(RelayConfig.isEnabled(properties)));
         applyIfValid(() -> routing.setCooldown(RelayConfig.cooldown(properties)));
         applyIfValid(() -> pipelining.setEnabled(RelayConfig.isPipeliningEnabled(properties)));
         applyIfValid(() -> RelayConfig.checkKeys(properties));
+    }
+
+    private void selectTopics(Map<String, ?> properties) {
+        TopicSelector selector = new TopicSelector(properties);
+        router.setSelector(selector);
+        String error = selector.description().getError();
+        if (!error.isEmpty()) {
+            LOG.error("Invalid routing configuration; all topics that this broker leads are direct: {}", error);
+        }
+    }
+
+    private void setEnabled(boolean enable) {
+        if (enable) {
+            FetcherEvents.enableLeaderHooks(path, traffic);
+        } else {
+            FetcherEvents.disableLeaderHooks();
+        }
+        router.setEnabled(enable);
+        routing.setEnabled(enable);
     }
 
     private static void applyIfValid(Runnable change) {
@@ -191,7 +213,8 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     /** Stops the threads and the upload. Remaining fetches are served as by stock Kafka. */
     @Override
     public void close() {
-        FetcherEvents.disable();
+        FetcherEvents.setFollowerHooks(null);
+        FetcherEvents.disableLeaderHooks();
         pipelining.setEnabled(false);
         workers.values().forEach(WorkerLoop::stop);
         wake();

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
+import io.walbridge.agent.broker.RemovedKeys;
 import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.agent.upload.PoolConfig;
+import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.worker.Backoff;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
@@ -12,34 +15,31 @@ import org.apache.kafka.common.config.ConfigException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
 /**
  * The relay's broker properties, all of them dynamic. They are parsed individually, so that an invalid value of another
  * property cannot prevent disabling the relay. The accessors throw ConfigException if a value is invalid.
  */
 public final class RelayConfig {
-    public static final String ENABLE = "walbridge.relay.enable";
-    static final String AUTO_ROUTING = "walbridge.relay.auto.routing.enable";
+    public static final String ENABLE = "remote.log.wal.storage.system.enable";
     public static final String PIPELINING = "walbridge.relay.produce.pipelining.enable";
     static final String COOLDOWN_MS = "walbridge.relay.cooldown.ms";
     static final String COOLDOWN_MAX_MS = "walbridge.relay.cooldown.max.ms";
 
     public static final ConfigDef DEFINITION = new ConfigDef()
             .define(ENABLE, Type.BOOLEAN, false, Importance.HIGH,
-                    "Whether this broker's replica fetchers may read records from object storage. "
-                            + "Independent of the WAL upload.")
-            .define(AUTO_ROUTING, Type.BOOLEAN, true, Importance.MEDIUM,
-                    "Whether topics without an explicit setting are relayed when their throughput is high. The "
-                            + "requests of their latency-bound producers are never delayed for an upload.")
-            .define(TopicRules.INCLUDE, Type.LIST, List.of(), Importance.MEDIUM,
-                    "Topics to relay regardless of throughput and `acks`: regular expressions that match whole names.")
-            .define(TopicRules.EXCLUDE, Type.LIST, List.of(), Importance.MEDIUM,
-                    "Topics that are not relayed unless they set `" + TopicRules.TOPIC_KEY + "=true`: regular "
-                            + "expressions that match whole names. Overrides the include list.")
+                    "Whether this broker relays the selected topics through object storage, as a leader and as a "
+                            + "follower. Independent of the backup.")
+            .define(TopicRules.TOPICS, Type.LIST, List.of(), Importance.HIGH,
+                    "The topics to relay in addition to those with `" + TopicRules.TOPIC_KEY + "=true`: regular "
+                            + "expressions that match whole names. A topic with `" + TopicRules.TOPIC_KEY
+                            + "=false` is never relayed.")
             .define(PIPELINING, Type.BOOLEAN, true, Importance.MEDIUM,
                     "Whether the broker reads a connection's next request while an `acks=all` request to a relayed "
-                            + "topic waits for replication. Without it, every `acks=all` producer counts as "
-                            + "latency-bound.")
+                            + "topic waits for replication.")
             .define(COOLDOWN_MS, Type.INT, 1_000, Range.atLeast(1), Importance.LOW,
                     "How long fetches from a leader stay direct after three failed reads in a row, or a lagging "
                             + "partition. The cooldown doubles with each further failure and resets after one minute "
@@ -47,14 +47,16 @@ public final class RelayConfig {
             .define(COOLDOWN_MAX_MS, Type.INT, 60_000, Range.atLeast(1), Importance.LOW,
                     "The maximum cooldown. It also caps `" + COOLDOWN_MS + "`.");
 
+    /** The relay's own properties, those that it shares with the backup, and those that were removed. */
+    static final Set<String> NAMES = Stream.of(DEFINITION.names(), StorageConfig.DEFINITION.names(),
+            PoolConfig.DEFINITION.names(), RemovedKeys.RELAY.names()).flatMap(Set::stream).collect(Collectors.toSet());
+
+    private static final List<String> NAMESPACES = List.of("remote.log.wal.", "remote.wal.", "walbridge.relay.");
+
     private RelayConfig() {}
 
     static boolean isEnabled(Map<String, ?> properties) {
         return (Boolean) parse(properties, ENABLE);
-    }
-
-    static boolean isAutoRoutingEnabled(Map<String, ?> properties) {
-        return (Boolean) parse(properties, AUTO_ROUTING);
     }
 
     static boolean isPipeliningEnabled(Map<String, ?> properties) {
@@ -66,13 +68,9 @@ public final class RelayConfig {
                 Duration.ofMillis((Integer) parse(properties, COOLDOWN_MAX_MS)));
     }
 
-    /** @throws ConfigException if a property with the relay's prefix is not defined */
+    /** @throws ConfigException if a property with one of the relay's prefixes is misspelled */
     static void checkKeys(Map<String, ?> properties) {
-        for (String key : properties.keySet()) {
-            if (key.startsWith("walbridge.relay.") && !DEFINITION.names().contains(key)) {
-                throw new ConfigException("Unknown configuration " + key);
-            }
-        }
+        StorageConfig.checkKeys(properties, NAMESPACES, NAMES);
     }
 
     private static Object parse(Map<String, ?> properties, String key) {

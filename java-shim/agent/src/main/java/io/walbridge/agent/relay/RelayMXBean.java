@@ -3,10 +3,10 @@ package io.walbridge.agent.relay;
 
 /** The relay's metrics, registered as {@code walbridge:type=Relay}. */
 public interface RelayMXBean {
-    /** Whether this broker's replica fetchers may accept pointers: walbridge.relay.enable. */
+    /** The value of remote.log.wal.storage.system.enable. */
     boolean isEnabled();
 
-    /** Record bytes that they have read from the storage manager since the broker started. */
+    /** Record bytes that the replica fetchers have read from the storage manager since the broker started. */
     long getFetchedBytes();
 
     /** Fetch responses whose pointers they could not read, so that the records were fetched again, inline. */

@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import com.google.protobuf.ByteString;
+import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.hooks.ClusterView;
+import io.walbridge.agent.relay.hooks.LeaderTraffic;
 import io.walbridge.agent.upload.RelayUpload;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.AgentResponse;
-import io.walbridge.proto.v1.RelayedTopic;
-import io.walbridge.proto.v1.Routes;
 import io.walbridge.proto.v1.SessionRequest;
-import io.walbridge.proto.v1.TopicFollower;
 import io.walbridge.proto.v1.TopicTraffic;
 import io.walbridge.proto.v1.TrafficReport;
 import io.walbridge.shim.ProtoMapping;
@@ -19,20 +17,21 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
-import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
-import java.util.function.BooleanSupplier;
-import java.util.function.Consumer;
 import java.util.function.Supplier;
-import java.util.stream.Collectors;
 
-/** Reports the leader's traffic to the {@link Storage}, and applies its routes to the upload and the followers. */
+/**
+ * Decides the {@link LeaderRoutes} twice a second, applies them to the upload and the followers, and reports the
+ * leader's traffic to the {@link Storage}.
+ */
 final class Router implements WorkerLoop.Step {
-    /** Applies while neither this broker nor a follower has the relay enabled. */
+    private static final Duration INTERVAL = Duration.ofMillis(500);
+    /** Applies while the relay is disabled. The reports then have only the clients' traffic. */
     private static final Duration IDLE_INTERVAL = Duration.ofSeconds(1);
     private static final Duration OPEN_BACKOFF = Duration.ofSeconds(10);
 
@@ -43,34 +42,52 @@ final class Router implements WorkerLoop.Step {
     private final Storage storage;
     private final RelayUpload upload;
     private final Followers followers;
-    private final TrafficReporter reporter;
-    private final Consumer<Routes> onRoutes;
-    private final BooleanSupplier isEnabled;
+    private final LeaderTraffic traffic;
+    private final ProducePipelining pipelining;
+    private final Duration maxLag;
     private final Semaphore wakeup;
+    private volatile boolean isEnabled;
+    private volatile TopicSelector selector = new TopicSelector(Map.of());
     private volatile String openFailure = "the storage manager is not created yet";
     private volatile boolean isWithdrawn;
-    private long reportAt = System.nanoTime();
-    private long openAt = reportAt;
-    private SessionRequest state = SessionRequest.getDefaultInstance();
-    private volatile Routes applied = Routes.getDefaultInstance();
+    private volatile LeaderRoutes applied = LeaderRoutes.NONE;
+
+    // The remaining fields belong to the thread.
+    private long sampledAt = System.nanoTime();
+    private long reportAt = sampledAt;
+    private long openAt = sampledAt;
+    /** The routes that apply while the storage manager is available. */
+    private LeaderRoutes decided = LeaderRoutes.NONE;
+    private boolean hasReported;
     private String loggedFailure;
 
     /**
      * @param newRequest returns a request with the fields that do not concern the relay
-     * @param onRoutes receives the relayed topics that this broker leads, whenever they change
+     * @param maxLag a follower that has not caught up with a partition for this long must fetch it directly
      * @param wakeup a permit makes it apply the routes
      */
     Router(Supplier<SessionRequest.Builder> newRequest, ClusterView view, Storage storage, RelayUpload upload,
-            Followers followers, TrafficReporter reporter, Consumer<Routes> onRoutes, BooleanSupplier isEnabled, Semaphore wakeup) {
+            Followers followers, LeaderTraffic traffic, ProducePipelining pipelining, Duration maxLag, Semaphore wakeup) {
         this.newRequest = newRequest;
         this.view = view;
         this.storage = storage;
         this.upload = upload;
         this.followers = followers;
-        this.reporter = reporter;
-        this.onRoutes = onRoutes;
-        this.isEnabled = isEnabled;
+        this.traffic = traffic;
+        this.pipelining = pipelining;
+        this.maxLag = maxLag;
         this.wakeup = wakeup;
+    }
+
+    /** Thread-safe. */
+    void setEnabled(boolean enable) {
+        isEnabled = enable;
+        wakeup.release();
+    }
+
+    /** Applies from the next decision. Thread-safe. */
+    void setSelector(TopicSelector next) {
+        selector = next;
     }
 
     /** Returns why the storage manager cannot serve fetches, or null if it can. Thread-safe. */
@@ -82,14 +99,13 @@ final class Router implements WorkerLoop.Step {
     /** Returns the response to {@code walbridge status --cluster}. Thread-safe. */
     AgentResponse status() {
         String failure = openFailure;
-        return failure == null || !isEnabled.getAsBoolean() ? storage.status()
+        return failure == null || !isEnabled ? storage.status()
                 : AgentResponse.newBuilder().setNeedsDaemon(true).setError(failure).build();
     }
 
     /** Makes all topics direct for good, and returns the ids of those that were relayed. Thread-safe. */
     Set<Uuid> withdraw() {
-        Set<Uuid> relayed = applied.getTopicsList().stream().map(topic -> ProtoMapping.uuid(topic.getTopicId()))
-                .collect(Collectors.toSet());
+        Set<Uuid> relayed = applied.topics().keySet();
         isWithdrawn = true;
         wakeup.release();
         return relayed;
@@ -99,18 +115,22 @@ final class Router implements WorkerLoop.Step {
     public void runOnce() throws InterruptedException {
         wakeup.tryAcquire(reportAt - System.nanoTime(), TimeUnit.NANOSECONDS);
         wakeup.drainPermits();
-        boolean hasFollowers = followers.anyEnabled();
-        boolean isInUse = hasFollowers || isEnabled.getAsBoolean();
-        if (isInUse) {
+        boolean enabled = isEnabled;
+        if (enabled) {
             open();
         }
         if (System.nanoTime() - reportAt >= 0) {
-            reportAt = System.nanoTime() + (isInUse ? TrafficReporter.INTERVAL : IDLE_INTERVAL).toNanos();
-            logFailure(isEnabled.getAsBoolean() && state.getRacksCount() > 0 ? failure() : null);
-            report(hasFollowers);
+            reportAt = System.nanoTime() + (enabled ? INTERVAL : IDLE_INTERVAL).toNanos();
+            logFailure(enabled && hasReported ? failure() : null);
+            decideAndReport(enabled);
         }
-        boolean canRelay = state.hasTraffic() && openFailure == null && !isWithdrawn;
-        apply(canRelay ? withDirectPartitions(storage.routes(), state.getTraffic()) : Routes.getDefaultInstance());
+        boolean canRelay = enabled && !isWithdrawn && failure() == null;
+        apply(canRelay ? decided : LeaderRoutes.NONE);
+        if (!enabled) {
+            decided = LeaderRoutes.NONE;
+            traffic.stop();
+            upload.stop();
+        }
     }
 
     private void open() {
@@ -134,65 +154,45 @@ final class Router implements WorkerLoop.Step {
         loggedFailure = failure;
     }
 
-    private void report(boolean hasFollowers) {
+    private void decideAndReport(boolean enabled) {
         Map<Integer, String> racks = view.racks();
         if (racks.isEmpty()) {
             return; // The metadata is not loaded yet.
         }
-        SessionRequest.Builder next = newRequest.get().setEnabled(isEnabled.getAsBoolean()).putAllRacks(racks)
-                .setRoutingConfig(reporter.routingConfig()).addAllFollowers(followers.drain(view::topicName));
-        reporter.sample(hasFollowers, Duration.ofNanos(1000L * storage.pacing().getLatencyMicros()))
-                .ifPresent(traffic -> next.setTraffic(
-                        traffic.toBuilder().setReplicaFetchers(view.config().getInt("num.replica.fetchers"))));
-        if (isWithdrawn) {
-            next.getTrafficBuilder().clearTopics(); // Otherwise the daemon would report the direct fetches as a fault.
+        long now = System.nanoTime();
+        Duration interval = Duration.ofNanos(now - sampledAt);
+        sampledAt = now;
+        TopicSelector current = selector;
+        SessionRequest.Builder request = newRequest.get().setEnabled(enabled).putAllRacks(racks)
+                .setRoutingConfig(current.description()).addAllFollowers(followers.drain(view::topicName));
+        if (enabled) {
+            // After a withdrawal, the daemon must not report the direct fetches of selected topics as a fault.
+            List<TopicTraffic> topics = isWithdrawn ? List.of() : traffic.sample(current::resolve, maxLag);
+            Set<Integer> readers = LeaderRoutes.readers(followers.withRelayEnabled(), racks, request.getBrokerId());
+            decided = LeaderRoutes.decide(topics, readers);
+            request.setTraffic(describe(topics, interval));
         }
-        state = next.build();
-        storage.report(state);
+        storage.report(request.build());
+        hasReported = true;
     }
 
-    /** Adds the partitions that the report lists as direct. */
-    static Routes withDirectPartitions(Routes relayed, TrafficReport traffic) {
-        Map<ByteString, TopicTraffic> byId = new HashMap<>();
-        traffic.getTopicsList().forEach(topic -> byId.put(topic.getTopicId(), topic));
-        Routes.Builder routes = relayed.toBuilder();
-        for (RelayedTopic.Builder route : routes.getTopicsBuilderList()) {
-            TopicTraffic topic = byId.getOrDefault(route.getTopicId(), TopicTraffic.getDefaultInstance());
-            route.addAllDirectPartitions(topic.getLatencyBoundPartitionsList())
-                    .addAllDirectPartitions(topic.getLeaderChangePartitionsList());
+    private TrafficReport describe(List<TopicTraffic> topics, Duration interval) {
+        TrafficReport.Builder report = TrafficReport.newBuilder()
+                .setIntervalMillis((int) interval.toMillis())
+                .setReplicaFetchers(view.config().getInt("num.replica.fetchers"));
+        for (TopicTraffic topic : topics) {
+            boolean isRelayed = decided.topics().containsKey(ProtoMapping.uuid(topic.getTopicId()));
+            report.addTopics(topic.toBuilder().setRelayed(isRelayed));
         }
-        return routes.build();
+        return report.build();
     }
 
-    private void apply(Routes relayed) {
-        if (!relayed.equals(applied)) {
-            upload.setTopics(relayed.getTopicsList().stream().collect(Collectors.toMap(
-                    topic -> ProtoMapping.uuid(topic.getTopicId()), topic -> Set.copyOf(topic.getDirectPartitionsList()))));
-            onRoutes.accept(relayed);
-            applied = relayed;
+    private void apply(LeaderRoutes routes) {
+        if (!routes.topics().equals(applied.topics())) {
+            upload.setTopics(routes.directPartitions());
+            pipelining.setTopics(routes.names());
         }
-        followers.setRoutes(byFollower(relayed, state.getTraffic(), state.getRacksMap(), state.getBrokerId()));
-    }
-
-    /** Returns the routes of the followers in other racks. */
-    static Map<Integer, Routes> byFollower(Routes relayed, TrafficReport traffic, Map<Integer, String> racks, int self) {
-        Map<ByteString, RelayedTopic> byId = new HashMap<>();
-        relayed.getTopicsList().forEach(topic -> byId.put(topic.getTopicId(), topic));
-        String ownRack = racks.getOrDefault(self, "");
-        Map<Integer, Routes.Builder> routes = new HashMap<>();
-        for (TopicTraffic topic : traffic.getTopicsList()) {
-            if (ownRack.isEmpty() || !byId.containsKey(topic.getTopicId())) {
-                continue;
-            }
-            for (TopicFollower follower : topic.getFollowersList()) {
-                String rack = racks.getOrDefault(follower.getBrokerId(), "");
-                if (!rack.isEmpty() && !rack.equals(ownRack)) {
-                    routes.computeIfAbsent(follower.getBrokerId(), any -> Routes.newBuilder()).addTopicsBuilder()
-                            .setName(topic.getName()).addAllLaggingPartitions(follower.getLaggingPartitionsList())
-                            .addAllDirectPartitions(byId.get(topic.getTopicId()).getDirectPartitionsList());
-                }
-            }
-        }
-        return routes.entrySet().stream().collect(Collectors.toMap(Map.Entry::getKey, each -> each.getValue().build()));
+        followers.setRoutes(routes.byFollower());
+        applied = routes;
     }
 }

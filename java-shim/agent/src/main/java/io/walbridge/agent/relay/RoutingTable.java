@@ -19,7 +19,6 @@ import java.util.stream.Collectors;
 final class RoutingTable {
     /** Limits the detail in a FollowerState, which is part of every request. */
     private static final int MAX_DETAIL = 300;
-    private static final FollowerState DISABLED = FollowerState.newBuilder().setReason(Reasons.DISABLED).build();
     private static final Leader UNKNOWN = new Leader(Map.of(), 0);
 
     private static final Logger LOG = LoggerFactory.getLogger(RoutingTable.class);
@@ -87,11 +86,8 @@ final class RoutingTable {
         }
     }
 
-    /** Returns why all fetches from the leader are direct, or the default instance. */
+    /** Returns why all fetches from the leader are direct although the relay is enabled, or the default instance. */
     FollowerState state(int leader) {
-        if (!enabled) {
-            return DISABLED;
-        }
         String failure = storageFailure.get();
         if (failure != null) {
             return state(Reasons.NO_DAEMON, failure);
@@ -108,6 +104,7 @@ final class RoutingTable {
 
     /** Returns the topics to fetch from the leader through the relay. */
     Map<String, Exceptions> relayedTopics(int leader) {
-        return state(leader).getReason().isEmpty() ? leaders.getOrDefault(leader, UNKNOWN).topics : Map.of();
+        boolean isAvailable = enabled && state(leader).getReason().isEmpty();
+        return isAvailable ? leaders.getOrDefault(leader, UNKNOWN).topics : Map.of();
     }
 }

@@ -2,15 +2,14 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.proto.v1.AgentResponse;
-import io.walbridge.proto.v1.Routes;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 
 import java.time.Duration;
 
 /**
- * What the relay needs to know about the storage manager beyond the KIP's interface: which topics to relay, at what
- * pace, and whether it is alive. Thread-safe, and no method blocks.
+ * What the relay needs to know about the storage manager beyond the KIP's interface: at what pace to upload, and
+ * whether it is alive. Thread-safe, and no method blocks.
  */
 interface Storage extends AutoCloseable {
     /** A copy or a fetch is abandoned once it has seen no heartbeat for this long. */
@@ -18,9 +17,6 @@ interface Storage extends AutoCloseable {
 
     /** Reports the broker's state. One thread calls it, at least once a second. */
     void report(SessionRequest state);
-
-    /** Returns the relayed topics that this broker leads. */
-    Routes routes();
 
     /** Returns the current sizes and intervals. */
     SessionResponse pacing();

@@ -120,15 +120,6 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
                 : partition.index.plan(fetcher.id, position.offset(), maxBytes, reason, now);
     }
 
-    /** Sends all current records of a partition inline. Call it after an append, before Kafka checks delayed fetches. */
-    void release(Uuid topicId, int partitionIndex) {
-        Tracked partition = partitions.get(new Key(topicId, partitionIndex));
-        if (partition != null) {
-            partition.index.protect(partition.leader.logEndOffset());
-            partition.readers.values().forEach(reader -> reader.fetcher.wake());
-        }
-    }
-
     @Override
     public Duration interval() {
         return Duration.ofNanos(1000L * storage.pacing().getUploadIntervalMicros());

@@ -68,7 +68,6 @@ final class AgentReporter implements WorkerLoop.Step {
                 .map(topic -> IneligiblePartition.newBuilder().setTopic(topic.getKey()).setReason(topic.getValue()))
                 .forEach(report::addIneligiblePartitions);
         status.unrestorable().limit(MAX_NAMES).forEach(report::addUnrestorable);
-        status.conflictingTopics().limit(MAX_NAMES).forEach(report::addConflictingTopics);
         status.blocked().limit(MAX_NAMES).forEach(report::addBlockedPartitions);
         List<Integer> live = broker.liveBrokers();
         if (live.stream().anyMatch(broker::supportsDurableAcks)) {

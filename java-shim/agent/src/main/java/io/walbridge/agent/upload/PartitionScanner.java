@@ -26,7 +26,6 @@ final class PartitionScanner implements WorkerLoop.Step {
     /** Partitions with unread records, longest waiting first. */
     private final Set<WalPartition> unread = new LinkedHashSet<>();
 
-    /** @param readers null to read on the scanner's thread */
     PartitionScanner(UploadPolicy policy, UploadEngine.Limits limits, DirtyPartitions dirtyPartitions,
             SectionQueue queue, MemoryBudget buffered, Executor readers, UploadMetrics metrics, LogThrottle throttle) {
         this.policy = policy;
@@ -85,8 +84,7 @@ final class PartitionScanner implements WorkerLoop.Step {
 
     private void submit(List<WalPartition> group, long since) {
         RLMWalTask task = new RLMWalTask(group, since, limits.readBytes(), queue, buffered, metrics, throttle);
-        boolean needsRead = !task.addFileRanges();
-        if (!needsRead || readers == null) {
+        if (task.addFileRanges()) {
             task.run();
             return;
         }

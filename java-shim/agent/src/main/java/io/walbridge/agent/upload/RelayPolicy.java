@@ -67,8 +67,11 @@ final class RelayPolicy implements UploadPolicy {
     }
 
     private void end(LeaderPartition leader) {
-        uploads.remove(leader).stop();
-        index.end(leader);
+        WalPartition upload = uploads.remove(leader);
+        if (upload != null) { // A scanner that outlasts its stop may have ended it too.
+            upload.stop();
+            index.end(leader);
+        }
     }
 
     @Override
@@ -170,7 +173,7 @@ final class RelayPolicy implements UploadPolicy {
         }
         try {
             Map<WalSection, Map<Integer, RemoteWalLogSegmentMetadata>> stored = new IdentityHashMap<>();
-            for (StoredSection one : uploader.uploadEntries(entries)) {
+            for (StoredSection one : uploader.uploadForRelay(entries)) {
                 var segments = stored.computeIfAbsent(one.section(), any -> new HashMap<>(4));
                 one.readers().forEach(id -> segments.put(id, one.metadata()));
             }

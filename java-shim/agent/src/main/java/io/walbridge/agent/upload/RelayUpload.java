@@ -13,23 +13,25 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.function.Supplier;
 
 /**
  * Owns the relay's instance of the storage manager, and runs an {@link UploadEngine} with the {@link RelayPolicy}. It
- * starts neither until it is needed. Only {@link #storage} is thread-safe.
+ * starts neither until it is needed. Only {@link #storage} and {@link #configurePools} are thread-safe.
  */
 public final class RelayUpload implements AutoCloseable {
-    private static final int MAX_PARTITIONS = 10_000;
-    /** One task without readers queues a whole scan at once. Each combiner waits for one bucket write. */
-    private static final UploadEngine.Limits LIMITS =
-            new UploadEngine.Limits(0, 32, MAX_PARTITIONS, 8 << 20, 16 << 20, MAX_PARTITIONS, 32 << 20);
+    /** Each combiner waits for one bucket write. */
+    static final int DEFAULT_COMBINERS = 32;
+
+    /** One task takes all partitions of a scan, so that their sections share an object. */
+    private static final int TASK_PARTITIONS = 10_000;
+    private static final int READ_BYTES = 8 << 20;
+    private static final int REQUEST_BYTES = 16 << 20;
+    private static final int BUFFER_BYTES = 32 << 20;
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
 
@@ -37,21 +39,23 @@ public final class RelayUpload implements AutoCloseable {
 
     private final Broker broker;
     private final Supplier<RemoteWalStorageManager> newStorage;
-    private final DirtyPartitions dirtyPartitions = new DirtyPartitions();
+    private final RelayIndex index;
     private final LogThrottle throttle = new LogThrottle(LOG_PERIOD);
-    private final RelayPolicy policy;
+    private volatile PoolConfig pools = new PoolConfig(Map.of());
     private volatile RemoteWalStorageManager storage;
-    private UploadEngine engine;
+    /** Null while the upload has no threads. */
+    private Running running;
 
-    /** @param properties the broker's configuration at startup */
-    public RelayUpload(Broker broker, Map<String, ?> properties, RelayIndex index) {
-        this(broker, () -> StorageManagerLoader.create(storageConfig(properties), broker), index);
+    private record Running(UploadEngine engine, RelayPolicy policy) {}
+
+    public RelayUpload(Broker broker, StorageConfig config, RelayIndex index) {
+        this(broker, () -> StorageManagerLoader.create(config, broker), index);
     }
 
     RelayUpload(Broker broker, Supplier<RemoteWalStorageManager> newStorage, RelayIndex index) {
         this.broker = broker;
         this.newStorage = newStorage;
-        policy = new RelayPolicy(broker, dirtyPartitions, index, new UploadFailureLog(throttle));
+        this.index = index;
     }
 
     /**
@@ -59,22 +63,22 @@ public final class RelayUpload implements AutoCloseable {
      *
      * @throws ConfigException if the storage manager's properties are invalid
      */
-    public static Optional<RelayClient> newDaemonClient(Broker broker, Map<String, ?> properties) {
-        RemoteWalManagerConfig config = storageConfig(properties);
-        return config.usesDaemon() ? Optional.of(new RelayClient(
-                new GrpcRemoteWalStorageManagerConfig(StorageManagerLoader.properties(config, broker), false)))
-                : Optional.empty();
+    public static Optional<RelayClient> newDaemonClient(Broker broker, StorageConfig config) {
+        if (!config.usesDaemon()) {
+            return Optional.empty();
+        }
+        Map<String, Object> properties = StorageManagerLoader.properties(config, broker);
+        return Optional.of(new RelayClient(new GrpcRemoteWalStorageManagerConfig(properties, false)));
     }
 
-    /** Keeps only the storage manager's properties, so that an invalid one of the WAL upload cannot stop the relay. */
-    private static RemoteWalManagerConfig storageConfig(Map<String, ?> properties) {
-        String prefix = Objects.toString(properties.get(RemoteWalManagerConfig.IMPL_PREFIX),
-                RemoteWalManagerConfig.DEFAULT_IMPL_PREFIX).trim();
-        Set<String> keys = Set.of(RemoteWalManagerConfig.CLASS_NAME, RemoteWalManagerConfig.CLASS_PATH,
-                RemoteWalManagerConfig.IMPL_PREFIX, RelayClient.DAEMON_USER);
-        Map<String, Object> own = new HashMap<>(properties);
-        own.keySet().removeIf(key -> !keys.contains(key) && !key.startsWith(prefix));
-        return new RemoteWalManagerConfig(own);
+    /**
+     * Sets the sizes with which the upload next starts.
+     *
+     * @param properties the broker's configuration
+     * @throws ConfigException if a size is invalid
+     */
+    public void configurePools(Map<String, ?> properties) {
+        pools = new PoolConfig(properties);
     }
 
     /**
@@ -106,26 +110,49 @@ public final class RelayUpload implements AutoCloseable {
      * @param topics the direct partitions of each, by topic id
      */
     public void setTopics(Map<Uuid, Set<Integer>> topics) {
-        policy.setTopics(topics);
-        if (engine == null && !topics.isEmpty()) {
-            engine = new UploadEngine("walbridge-relay-", policy, LIMITS, dirtyPartitions, broker, storage,
-                    new UploadMetrics(), throttle);
-            engine.start();
+        if (running == null && !topics.isEmpty()) {
+            start();
+        }
+        if (running != null) {
+            running.policy.setTopics(topics);
         }
     }
 
-    /** Stops the upload permanently. */
-    @Override
-    public void close() {
+    private void start() {
+        PoolConfig sizes = pools;
+        var limits = new UploadEngine.Limits(sizes.readers(), sizes.combiners(DEFAULT_COMBINERS), TASK_PARTITIONS,
+                READ_BYTES, REQUEST_BYTES, sizes.queuedSections(), BUFFER_BYTES);
+        DirtyPartitions dirtyPartitions = new DirtyPartitions();
+        RelayPolicy policy = new RelayPolicy(broker, dirtyPartitions, index, new UploadFailureLog(throttle));
+        UploadEngine engine = new UploadEngine("walbridge-relay-", policy, limits, dirtyPartitions, broker, storage,
+                new UploadMetrics(), throttle);
+        running = new Running(engine, policy);
+        engine.start();
+    }
+
+    /** Ends all uploads and their threads, within a second. The next relayed topic starts new threads. */
+    public void stop() {
+        if (running == null) {
+            return;
+        }
+        Running stopping = running;
+        running = null;
+        stopping.engine.stop();
         try {
-            if (engine != null) {
-                engine.stop();
-                engine.join(System.nanoTime() + STOP_TIMEOUT.toNanos());
-            }
+            stopping.engine.join(System.nanoTime() + STOP_TIMEOUT.toNanos());
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         } finally {
-            policy.stopUploads();
+            stopping.policy.stopUploads();
+        }
+    }
+
+    /** Stops the upload, and closes the storage manager. */
+    @Override
+    public void close() {
+        try {
+            stop();
+        } finally {
             if (storage != null) {
                 StorageManagerLoader.close(storage);
             }

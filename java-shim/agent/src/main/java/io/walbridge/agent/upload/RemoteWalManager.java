@@ -30,6 +30,9 @@ import java.util.stream.Stream;
  * adds checkpoints, recovery and status reports. Only flush and close block their callers.
  */
 final class RemoteWalManager {
+    /** During an outage, their requests take a quarter of the daemon's default memory limit, which the relay shares. */
+    static final int DEFAULT_COMBINERS = 8;
+
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
     private static final int RESUME_THREADS = 4;
     private static final int TASK_PARTITIONS = 128;
@@ -67,7 +70,7 @@ final class RemoteWalManager {
      *
      * @param storage already configured; {@link #close} closes it
      */
-    RemoteWalManager(RemoteWalManagerConfig config, Broker broker, RemoteWalStorageManager storage,
+    RemoteWalManager(BackupConfig config, Broker broker, RemoteWalStorageManager storage,
                      UploadMetrics metrics, UploadPositions stoppedUploads, PinReporter pins) {
         this.storage = storage;
         this.broker = broker;
@@ -88,10 +91,10 @@ final class RemoteWalManager {
         checkpointThread = threadFactory("walbridge-checkpoint-").newThread(checkpointer);
 
         // What is uploaded, and when.
-        long maxBacklog = config.getLong(RemoteWalManagerConfig.MAX_BACKLOG_BYTES);
+        long maxBacklog = config.getLong(BackupConfig.MAX_BACKLOG_BYTES);
         partitions = new UploadRegistry(broker, config.selection(), dirtyPartitions, stoppedUploads, verifier,
                 pins, recovery, newAckExecutor(throttle), maxBacklog);
-        Duration linger = Duration.ofMillis(config.getLong(RemoteWalManagerConfig.LINGER_MS));
+        Duration linger = Duration.ofMillis(config.getLong(BackupConfig.LINGER_MS));
         UploadPolicy policy = new WalPolicy(partitions, dirtyPartitions, maxBacklog, linger, metrics, throttle);
         engine = new UploadEngine("walbridge-", policy, limits(config), dirtyPartitions, broker, storage, metrics,
                 throttle);
@@ -101,13 +104,11 @@ final class RemoteWalManager {
                 .map(loop -> new Reporter(loop, threadFactory("walbridge-report-").newThread(loop)));
     }
 
-    private static UploadEngine.Limits limits(RemoteWalManagerConfig config) {
-        return new UploadEngine.Limits(config.getInt(RemoteWalManagerConfig.THREADS),
-                config.getInt(RemoteWalManagerConfig.COMBINER_THREADS), TASK_PARTITIONS,
-                RemoteWalManagerConfig.READ_BYTES,
-                config.getInt(RemoteWalManagerConfig.COMBINER_MAX_BYTES),
-                config.getInt(RemoteWalManagerConfig.COMBINER_QUEUE),
-                config.getLong(RemoteWalManagerConfig.BUFFER_BYTES));
+    private static UploadEngine.Limits limits(BackupConfig config) {
+        PoolConfig pools = config.pools();
+        return new UploadEngine.Limits(pools.readers(), pools.combiners(DEFAULT_COMBINERS), TASK_PARTITIONS,
+                BackupConfig.READ_BYTES, config.getInt(BackupConfig.COMBINER_MAX_BYTES), pools.queuedSections(),
+                config.getLong(BackupConfig.BUFFER_BYTES));
     }
 
     private void onRecovered() {

@@ -5,7 +5,7 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * The WAL upload's JMX interface, registered as {@code walbridge:type=RemoteWalManager}. Counters accumulate since the
+ * The backup's JMX interface, registered as {@code walbridge:type=Backup}. Counters accumulate since the
  * broker started. Gauges are 0 or empty while the upload is disabled.
  */
 public interface RemoteWalManagerMXBean {
@@ -19,7 +19,7 @@ public interface RemoteWalManagerMXBean {
      */
     void setEnabled(boolean enabled);
 
-    /** The patterns in walbridge.upload.topics. */
+    /** The patterns in walbridge.backup.topics. */
     List<String> getTopics();
 
     /** The selected topics that cannot be uploaded, with the reasons. */

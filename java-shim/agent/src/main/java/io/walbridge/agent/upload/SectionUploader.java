@@ -9,6 +9,7 @@ import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
+import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata.Durability;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata.RemoteLogSegmentMetadataEntry;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
@@ -40,12 +41,16 @@ final class SectionUploader {
      * @return the sections that are now durable
      */
     List<StoredSection> upload(List<WalSection> sections) throws RemoteStorageException {
-        return uploadEntries(sections.stream().map(section -> new Entry(section, List.of())).toList());
+        return send(sections.stream().map(section -> new Entry(section, List.of())).toList(), Durability.BACKUP);
     }
 
-    /** Like {@link #upload}. Either all entries have readers or none, and with readers a section may repeat. */
-    List<StoredSection> uploadEntries(List<Entry> entries) throws RemoteStorageException {
-        Request request = request(entries);
+    /** Like {@link #upload}, but the copy is not durable, and a section may repeat. */
+    List<StoredSection> uploadForRelay(List<Entry> entries) throws RemoteStorageException {
+        return send(entries, Durability.RELAY);
+    }
+
+    private List<StoredSection> send(List<Entry> entries, Durability durability) throws RemoteStorageException {
+        Request request = request(entries, durability);
         if (request == null) {
             return List.of();
         }
@@ -68,7 +73,7 @@ final class SectionUploader {
     }
 
     /** Returns null if this broker no longer leads any of the partitions. */
-    private Request request(List<Entry> sections) {
+    private Request request(List<Entry> sections, Durability durability) {
         Uuid combinedSegmentId = Uuid.randomUuid();
         long now = System.currentTimeMillis();
         long since = now;
@@ -95,10 +100,11 @@ final class SectionUploader {
             return null;
         }
         boolean replicated = included.get(0).section.partition().replicated();
-        return new Request(
-                new RemoteWalCombinedLogSegmentMetadata(combinedSegmentId, entries, broker.id(), since, replicated)
-                        .withReaders(included.stream().map(Entry::readers).filter(ids -> !ids.isEmpty()).toList()),
-                included, segments, records);
+        var combined = new RemoteWalCombinedLogSegmentMetadata(combinedSegmentId, entries, broker.id(), since, replicated);
+        if (durability == Durability.RELAY) {
+            combined = combined.forRelay(included.stream().map(Entry::readers).toList());
+        }
+        return new Request(combined, included, segments, records);
     }
 
     /** Derives a section id from the combined segment's id, which is cheaper than a random one. */
@@ -142,7 +148,7 @@ final class SectionUploader {
             long overhead = location.endFilePosition() - location.startFilePosition() + 1
                     - included.get(i).section.sizeInBytes();
             matches = location.remoteLogSegmentId().equals(requested)
-                    && (combined.readers().isEmpty() ? overhead == 0 : overhead >= 0);
+                    && (combined.durability() == Durability.BACKUP ? overhead == 0 : overhead >= 0);
         }
         if (!matches) {
             throw new RemoteStorageException("The storage manager's response does not match the upload request: "

@@ -37,13 +37,13 @@ final class StorageManagerLoader extends URLClassLoader {
      *
      * @throws ConfigException if the class cannot be instantiated or rejects its configuration
      */
-    static RemoteWalStorageManager create(RemoteWalManagerConfig config, Broker broker) {
-        RemoteWalStorageManager storage = create(config.getString(RemoteWalManagerConfig.CLASS_NAME),
-                config.getString(RemoteWalManagerConfig.CLASS_PATH), StorageManagerLoader.class.getClassLoader());
+    static RemoteWalStorageManager create(StorageConfig config, Broker broker) {
+        RemoteWalStorageManager storage = create(config.getString(StorageConfig.CLASS_NAME),
+                config.getString(StorageConfig.CLASS_PATH), StorageManagerLoader.class.getClassLoader());
         try {
             storage.configure(properties(config, broker));
             if (broker.hasDurableAcks() && !(storage instanceof GrpcRemoteWalStorageManager)) {
-                throw new ConfigException(RemoteWalManagerConfig.CLASS_NAME, storage.getClass().getName(),
+                throw new ConfigException(StorageConfig.CLASS_NAME, storage.getClass().getName(),
                         "cannot recover logs, which " + AckEvents.ENABLE
                                 + "=true requires; use the built-in storage manager");
             }
@@ -54,7 +54,7 @@ final class StorageManagerLoader extends URLClassLoader {
         return storage;
     }
 
-    static Map<String, Object> properties(RemoteWalManagerConfig config, Broker broker) {
+    static Map<String, Object> properties(StorageConfig config, Broker broker) {
         Map<String, Object> properties = config.storageManagerConfig();
         properties.put("cluster.id", broker.clusterId());
         properties.put("broker.id", broker.id());
@@ -90,7 +90,7 @@ final class StorageManagerLoader extends URLClassLoader {
                     .getDeclaredConstructor().newInstance();
         } catch (ReflectiveOperationException | ClassCastException | LinkageError e) {
             closeJars(loader);
-            throw new ConfigException(RemoteWalManagerConfig.CLASS_NAME, className, "cannot be created: " + e);
+            throw new ConfigException(StorageConfig.CLASS_NAME, className, "cannot be created: " + e);
         }
     }
 
@@ -127,7 +127,7 @@ final class StorageManagerLoader extends URLClassLoader {
         try {
             return file.toURI().toURL();
         } catch (MalformedURLException e) {
-            throw new ConfigException(RemoteWalManagerConfig.CLASS_PATH, file, e.getMessage());
+            throw new ConfigException(StorageConfig.CLASS_PATH, file, e.getMessage());
         }
     }
 }

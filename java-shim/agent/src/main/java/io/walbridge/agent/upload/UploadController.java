@@ -25,8 +25,8 @@ import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
 
 /**
- * Starts and stops the upload at runtime, through dynamic configuration or JMX; the latest change wins. It keeps the
- * counters, positions and pins across restarts of the upload. A disabled upload has no threads, connections or buffers.
+ * Starts and stops the backup at runtime, through dynamic configuration or JMX; the latest change wins. It keeps the
+ * counters, positions and pins across restarts of the backup. A disabled backup has no threads, connections or buffers.
  *
  * <p>Thread-safe: all changes run on a single-threaded executor.
  */
@@ -43,7 +43,7 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
     private final PinReporter pins = new PinReporter();
     private final ThreadPoolExecutor executor;
     /** The last valid configuration, or null. */
-    private volatile RemoteWalManagerConfig config;
+    private volatile BackupConfig config;
     /** Null while the upload is disabled. */
     private volatile RemoteWalManager manager;
     private volatile boolean reconfigured;
@@ -69,25 +69,25 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
         });
     }
 
-    /** Waits for the upload of the records appended so far, for at most walbridge.upload.shutdown.timeout.ms. */
+    /** Waits for the upload of the records appended so far, for at most walbridge.backup.shutdown.timeout.ms. */
     public void flush() throws InterruptedException {
         RemoteWalManager running = manager;
         if (running != null) {
-            running.flush(Duration.ofMillis(config.getLong(RemoteWalManagerConfig.SHUTDOWN_TIMEOUT_MS)));
+            running.flush(Duration.ofMillis(config.getLong(BackupConfig.SHUTDOWN_TIMEOUT_MS)));
         }
     }
 
-    /** Flushes and stops the upload, within walbridge.upload.shutdown.timeout.ms plus two seconds. Idempotent. */
+    /** Flushes and stops the upload, within walbridge.backup.shutdown.timeout.ms plus two seconds. Idempotent. */
     public void close() throws InterruptedException {
-        RemoteWalManagerConfig last = config;
+        BackupConfig last = config;
         Duration flush = last == null ? Duration.ZERO
-                : Duration.ofMillis(last.getLong(RemoteWalManagerConfig.SHUTDOWN_TIMEOUT_MS));
+                : Duration.ofMillis(last.getLong(BackupConfig.SHUTDOWN_TIMEOUT_MS));
         if (!executor.isShutdown()) {
             executor.submit(() -> stopUpload(flush));
             executor.shutdown();
         }
         if (!executor.awaitTermination(flush.plus(STOP_TIMEOUT).plus(STOP_TIMEOUT).toMillis(), TimeUnit.MILLISECONDS)) {
-            LOG.warn("Timed out waiting for the WAL upload to stop; continuing the broker's shutdown");
+            LOG.warn("Timed out waiting for the backup to stop; continuing the broker's shutdown");
         }
     }
 
@@ -96,7 +96,7 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
 
     @Override
     public Set<String> reconfigurableConfigs() {
-        return RemoteWalManagerConfig.DEFINITION.names();
+        return BackupConfig.NAMES;
     }
 
     /** Accepts everything: Kafka also calls this for committed changes, and would discard its own with ours (ADR 5). */
@@ -115,24 +115,23 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
     }
 
     private void apply(Map<String, ?> properties) {
-        RemoteWalManagerConfig before = config;
+        BackupConfig before = config;
         try {
-            config = new RemoteWalManagerConfig(properties);
+            config = new BackupConfig(properties);
             if (config.getBoolean(AckEvents.ENABLE) != broker.hasDurableAcks()) {
                 LOG.error("Ignoring the dynamic value of {}, which remains {}. Set it in server.properties, and restart "
                         + "the broker", AckEvents.ENABLE, broker.hasDurableAcks());
             }
             if (before == null || before.enabled() != config.enabled()) {
                 applyEnabled(config.enabled());
-            } else if (!before.topicPatterns().equals(config.topicPatterns())
-                    || !before.excludedTopics().equals(config.excludedTopics())) {
+            } else if (!before.topicPatterns().equals(config.topicPatterns())) {
                 select();
             }
         } catch (ConfigException e) {
-            LOG.error("Invalid WAL upload configuration; {}: {}",
-                    manager == null ? "the upload is disabled" : "keeping the previous one", e.getMessage());
+            LOG.error("Invalid backup configuration; {}: {}",
+                    manager == null ? "the backup is disabled" : "keeping the previous one", e.getMessage());
         } catch (Exception | Error e) {
-            LOG.error("Cannot apply the WAL upload configuration", e);
+            LOG.error("Cannot apply the backup configuration", e);
         } finally {
             blockAcksIfOff();
         }
@@ -150,15 +149,14 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
             startUpload();
         } else {
             stopUpload(Duration.ZERO);
-            LOG.info("WAL upload is disabled: {} is not true", RemoteWalManagerConfig.ENABLE);
+            LOG.info("Backup is disabled: {} is not true", BackupConfig.ENABLE);
         }
     }
 
     private void select() {
         if (manager != null) {
             manager.select(config.selection());
-            LOG.info("WAL upload topics changed to {}, excluding {}", config.topicPatterns(),
-                    config.excludedTopics());
+            LOG.info("Backup topics changed to {}", config.topicPatterns());
         }
     }
 
@@ -167,7 +165,7 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
         if (manager != null) {
             return;
         }
-        RemoteWalStorageManager storage = StorageManagerLoader.create(config, broker);
+        RemoteWalStorageManager storage = StorageManagerLoader.create(config.storage(), broker);
         RemoteWalManager starting = null;
         try {
             starting = new RemoteWalManager(config, broker, storage, metrics, uploadPositions, pins);
@@ -181,7 +179,7 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
                 StorageManagerLoader.close(storage);
             }
         }
-        LOG.info("WAL upload started for topics {} of cluster {}, using {}", config.topicPatterns(),
+        LOG.info("Backup started for topics {} of cluster {}, using {}", config.topicPatterns(),
                 broker.clusterId(), storage.getClass().getName());
     }
 
@@ -212,7 +210,7 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
                         startUpload();
                     } else {
                         stopUpload(Duration.ZERO);
-                        LOG.info("WAL upload is disabled over JMX");
+                        LOG.info("Backup is disabled over JMX");
                     }
                 } finally {
                     blockAcksIfOff();
@@ -220,10 +218,10 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
                 return null;
             });
         } catch (ExecutionException e) {
-            LOG.error("Cannot enable or disable the WAL upload over JMX", e.getCause());
-            throw new IllegalStateException("Cannot enable or disable the WAL upload: " + e.getCause());
+            LOG.error("Cannot enable or disable the backup over JMX", e.getCause());
+            throw new IllegalStateException("Cannot enable or disable the backup: " + e.getCause());
         } catch (TimeoutException e) {
-            throw new IllegalStateException("The WAL upload is still starting or stopping after " + JMX_TIMEOUT);
+            throw new IllegalStateException("The backup is still starting or stopping after " + JMX_TIMEOUT);
         } catch (RejectedExecutionException e) {
             throw new IllegalStateException("the broker is shutting down");
         } catch (InterruptedException e) {
@@ -239,7 +237,7 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
 
     @Override
     public List<String> getTopics() {
-        RemoteWalManagerConfig current = config;
+        BackupConfig current = config;
         return current == null ? List.of() : current.topicPatterns();
     }
 

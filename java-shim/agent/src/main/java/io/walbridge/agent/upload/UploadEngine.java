@@ -17,13 +17,13 @@ import java.util.concurrent.ThreadFactory;
  * Uploads leader partitions as they are appended: the scanner finds dirty partitions, RLMWalTasks locate or read their
  * new batches, and RLMWalCombinerTasks pass those to the storage manager. Any backlog stays in the logs.
  *
- * <p>The WAL upload and the relay each have an engine, so that a stalled quorum cannot delay followers.
+ * <p>The backup and the relay each have an engine, so that a stalled quorum cannot delay followers.
  */
 final class UploadEngine {
     /**
      * The sizes of an engine.
      *
-     * @param readers the threads that read logs, or 0 if the scanner reads them
+     * @param readers the threads that read logs
      * @param combiners the threads that call the storage manager
      * @param taskPartitions the maximum partitions per task, whose sections share an upload request if they fit
      * @param readBytes the maximum bytes of one partition per task, and the approximate bytes that are queued together
@@ -36,7 +36,6 @@ final class UploadEngine {
 
     private final DirtyPartitions dirtyPartitions;
     private final MemoryBudget memoryBudget;
-    /** Null if the scanner reads the logs. */
     private final ExecutorService readers;
     private final List<WorkerLoop> loops = new ArrayList<>();
     private final Thread scanner;
@@ -53,8 +52,7 @@ final class UploadEngine {
         ClassLoader loader = storage.getClass().getClassLoader();
         SectionQueue queue = new SectionQueue(limits.queuedSections());
         memoryBudget = new MemoryBudget(limits.bufferBytes());
-        readers = limits.readers() == 0 ? null
-                : Executors.newFixedThreadPool(limits.readers(), Threads.factory(name + "wal-task-", loader));
+        readers = Executors.newFixedThreadPool(limits.readers(), Threads.factory(name + "wal-task-", loader));
         scanner = newThread(Threads.factory(name + "scanner-", loader),
                 new PartitionScanner(policy, limits, dirtyPartitions, queue, memoryBudget, readers, metrics, throttle),
                 throttle);
@@ -90,9 +88,7 @@ final class UploadEngine {
     /** After {@link #stop}, waits for the threads until a deadline in {@link System#nanoTime} units. */
     void join(long deadlineNanos) throws InterruptedException {
         Threads.join(scanner, deadlineNanos);
-        if (readers != null) {
-            readers.shutdown(); // Not shutdownNow: an interrupt would close a segment's file channel.
-        }
+        readers.shutdown(); // Not shutdownNow: an interrupt would close a segment's file channel.
         for (Thread combiner : combiners) {
             Threads.join(combiner, deadlineNanos);
         }

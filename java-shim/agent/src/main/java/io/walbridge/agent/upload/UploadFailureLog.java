@@ -44,7 +44,7 @@ final class UploadFailureLog {
         WalPartition failed = failing.get();
         if (failed != null && (!failed.leader().isStillLeader() || contains(sections, failed))
                 && failing.compareAndSet(failed, null)) {
-            LOG.info("WAL upload has recovered");
+            LOG.info("Backup has recovered");
         }
     }
 

@@ -6,7 +6,7 @@ import java.util.Collection;
 import java.util.List;
 
 /**
- * The decisions in which the WAL upload and the relay differ. An {@link UploadEngine} does the rest. The last two methods
+ * The decisions in which the backup and the relay differ. An {@link UploadEngine} does the rest. The last two methods
  * run on its combiner threads, and the others on its scanner thread.
  */
 interface UploadPolicy {

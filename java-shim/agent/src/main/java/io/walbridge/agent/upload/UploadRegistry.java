@@ -5,7 +5,6 @@ import com.google.protobuf.ByteString;
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.Broker.Backpressure;
 import io.walbridge.agent.broker.LeaderPartition;
-import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.checkpoint.CheckpointVerifier;
 import io.walbridge.agent.checkpoint.ResumePoint;
 import io.walbridge.agent.checkpoint.UploadPosition;
@@ -53,7 +52,6 @@ final class UploadRegistry {
     private final Map<TopicIdPartition, WalPartition> uploads = new HashMap<>();
     private volatile List<WalPartition> current = List.of();
     private volatile Map<String, String> ineligibleTopics = Map.of();
-    private volatile Set<String> conflicts = Set.of();
     private final Map<String, String> loggedIneligible = new HashMap<>();
     private String loggedFailure;
     private long refreshed = System.nanoTime();
@@ -85,11 +83,6 @@ final class UploadRegistry {
     /** The selected topics that cannot be uploaded, with the reasons. */
     Map<String, String> ineligibleTopics() {
         return ineligibleTopics;
-    }
-
-    /** The topics that are excluded, but are uploaded because they have durable acks. */
-    Set<String> conflicts() {
-        return conflicts;
     }
 
     /** The uploaded partitions that reject their producers because of their configuration. */
@@ -137,12 +130,11 @@ final class UploadRegistry {
         seenInvalidCount = verifier.invalidCount();
         Set<TopicIdPartition> uploaded = new HashSet<>();
         Map<String, String> ineligible = new HashMap<>();
-        Set<String> conflicting = new HashSet<>();
         List<Recovery.Request> unrecovered = new ArrayList<>();
         String failure = null;
         for (LeaderPartition leader : broker.leaderPartitions()) {
             try {
-                if (reconcile(leader, isSelected(leader, ineligible, conflicting), unrecovered)) {
+                if (reconcile(leader, isSelected(leader, ineligible), unrecovered)) {
                     uploaded.add(leader.id());
                 }
             } catch (RuntimeException e) {
@@ -151,14 +143,13 @@ final class UploadRegistry {
         }
         retain(uploaded);
         ineligibleTopics = Map.copyOf(ineligible);
-        conflicts = Set.copyOf(conflicting);
         // A safety net for missed append notifications.
         current.stream().filter(WalPartition::hasUnread).forEach(WalPartition::markDirty);
         current.forEach(this::check);
         recovery.track(unrecovered);
         recovery.startDue(System.nanoTime());
         if (failure != null && !failure.equals(loggedFailure)) {
-            LOG.warn("Cannot start the WAL upload of some partitions; retrying. Last error: {}", failure);
+            LOG.warn("Cannot start the backup of some partitions; retrying. Last error: {}", failure);
         }
         loggedFailure = failure;
         seenVersion = version;
@@ -314,26 +305,20 @@ final class UploadRegistry {
         backpressure = level;
         broker.setBackpressure(level);
         switch (level) {
-            case NONE -> LOG.info("WAL upload has caught up; accepting produce requests again");
-            case REJECT_ACKS_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the limit; "
+            case NONE -> LOG.info("Backup has caught up; accepting produce requests again");
+            case REJECT_ACKS_ALL -> LOG.warn("Backup backlog of RF=1 partitions ({} bytes) exceeds the limit; "
                     + "rejecting acks=all produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
-            case REJECT_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the free disk space; "
+            case REJECT_ALL -> LOG.warn("Backup backlog of RF=1 partitions ({} bytes) exceeds the free disk space; "
                     + "rejecting all their produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
         }
     }
 
-    private boolean isSelected(LeaderPartition leader, Map<String, String> ineligible, Set<String> conflicting) {
+    private boolean isSelected(LeaderPartition leader, Map<String, String> ineligible) {
         String topic = leader.id().topic();
-        boolean excluded = selection.excludes(topic, broker.topicConfig(topic));
         if (leader.requiresDurableAcks()) {
-            if (excluded && conflicting.add(topic) && !conflicts.contains(topic)) {
-                LOG.warn("Topic {} is excluded by {} or {}, but its upload continues because it has durable acks. "
-                        + "Remove it from {} to stop both", topic, TopicRules.TOPIC_KEY, TopicRules.EXCLUDE,
-                        RemoteWalManagerConfig.TOPICS);
-            }
             return true; // The selection may be out of date, if another property is invalid.
         }
-        if (excluded || !selection.matches(topic)) {
+        if (!selection.matches(topic)) {
             return false;
         }
         Optional<String> reason = TopicSelection.ineligibilityReason(topic, leader.isCompacted());
@@ -344,7 +329,7 @@ final class UploadRegistry {
         ineligible.put(topic, reason.get());
         // Log once, even across leader changes.
         if (!reason.get().equals(loggedIneligible.put(topic, reason.get()))) {
-            LOG.warn("Topic {} is not uploaded: {}", topic, reason.get());
+            LOG.warn("Topic {} is not backed up: {}", topic, reason.get());
         }
         return false;
     }

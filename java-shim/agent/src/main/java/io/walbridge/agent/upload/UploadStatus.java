@@ -8,7 +8,7 @@ import java.util.Map;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
-/** A live, read-only view of the WAL upload. {@link RemoteWalManagerMXBean} documents its gauges. Thread-safe. */
+/** A live, read-only view of the backup. {@link RemoteWalManagerMXBean} documents its gauges. Thread-safe. */
 record UploadStatus(UploadRegistry registry, Recovery recovery, UploadEngine engine) {
     /** Omits partitions whose leadership was lost since the last refresh. */
     Stream<WalPartition> active() {
@@ -52,10 +52,6 @@ record UploadStatus(UploadRegistry registry, Recovery recovery, UploadEngine eng
 
     Map<String, String> ineligibleTopics() {
         return registry.ineligibleTopics();
-    }
-
-    Stream<String> conflictingTopics() {
-        return registry.conflicts().stream().sorted();
     }
 
     private static String name(WalPartition partition) {

@@ -13,7 +13,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The policy of the WAL upload. Partitions resume from their checkpoint, failed requests are retried, and records are
+ * The policy of the backup. Partitions resume from their checkpoint, failed requests are retried, and records are
  * skipped only if a replicated partition exceeds the backlog limit.
  */
 final class WalPolicy implements UploadPolicy {

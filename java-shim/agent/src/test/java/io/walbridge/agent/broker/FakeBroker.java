@@ -28,7 +28,6 @@ public final class FakeBroker implements Broker {
     private final List<FakePartition> partitions = new CopyOnWriteArrayList<>();
     private final AtomicLong leadershipVersion = new AtomicLong();
     private final AtomicReference<Runnable> onLeadershipChange = new AtomicReference<>();
-    private final Map<String, Map<String, String>> topicConfigs = new ConcurrentHashMap<>();
     public volatile long epoch = 5;
     public final Set<Uuid> deletedTopics = ConcurrentHashMap.newKeySet();
     public volatile Map<Uuid, Path> logDirectories = Map.of();
@@ -114,16 +113,6 @@ public final class FakeBroker implements Broker {
     @Override
     public boolean supportsDurableAcks(int brokerId) {
         return durableAcks;
-    }
-
-    @Override
-    public Map<?, ?> topicConfig(String topic) {
-        return topicConfigs.getOrDefault(topic, Map.of());
-    }
-
-    public void configureTopic(String topic, Map<String, String> config) {
-        topicConfigs.put(topic, config);
-        leadershipChanged();
     }
 
     @Override

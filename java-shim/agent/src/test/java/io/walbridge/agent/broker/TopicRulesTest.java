@@ -16,26 +16,25 @@ class TopicRulesTest {
     @ParameterizedTest
     @CsvSource({
         "orders,,NONE", "orders,Auto,NONE", "orders,True,TOPIC_ENABLED", "logs-a,False,TOPIC_DISABLED",
-        "logs-a,' FALSE ',TOPIC_DISABLED", "logs-a,no,TOPIC_DISABLED", "logs-a,,INCLUDED", "my-logs-a,,NONE",
-        "logs-pii,,EXCLUDED", "logs-pii,auto,EXCLUDED", "logs-pii,true,TOPIC_ENABLED",
-        "__consumer_offsets,true,INTERNAL",
+        "logs-a,' FALSE ',TOPIC_DISABLED", "logs-a,no,TOPIC_DISABLED", "logs-a,,LISTED", "logs-a,auto,LISTED",
+        "my-logs-a,,NONE", "__consumer_offsets,true,INTERNAL",
     })
     void resolvesInOrderOfPrecedence(String topic, String setting, TopicRules.Rule expected) {
-        TopicRules rules = new TopicRules(Map.of(TopicRules.INCLUDE, "__.*, logs-.*", TopicRules.EXCLUDE, ".*-pii"));
+        TopicRules rules = new TopicRules(Map.of(TopicRules.TOPICS, "__.*, logs-.*"));
         assertEquals(expected, rules.resolve(topic, setting));
     }
 
     @ParameterizedTest
     @CsvSource({"[.*-pii]", "' [other, [a-z]-pii] '", "[a-z]-pi[a-z]"})
-    void acceptsTheListSyntaxOfKafkaConfigs(String exclude) {
-        assertEquals(TopicRules.Rule.EXCLUDED,
-                new TopicRules(Map.of(TopicRules.EXCLUDE, exclude)).resolve("x-pii", null));
+    void acceptsTheListSyntaxOfKafkaConfigs(String topics) {
+        assertEquals(TopicRules.Rule.LISTED,
+                new TopicRules(Map.of(TopicRules.TOPICS, topics)).resolve("x-pii", null));
     }
 
     @Test
     void errorsNameTheKeyAndTheValidValues() {
-        assertTrue(assertThrows(ConfigException.class, () -> new TopicRules(Map.of(TopicRules.EXCLUDE, "*-pii")))
-                .getMessage().contains("walbridge.topics.exclude: Expected a regular expression"));
+        assertTrue(assertThrows(ConfigException.class, () -> new TopicRules(Map.of(TopicRules.TOPICS, "*-pii")))
+                .getMessage().contains("walbridge.relay.topics: Expected a regular expression"));
         assertTrue(assertThrows(ConfigException.class, () -> TopicRules.parseSetting("no"))
                 .getMessage().contains("remote.wal.storage.enable: Expected true, false or auto"));
     }

@@ -309,6 +309,8 @@ class HighWatermarkTest {
         assertFalse(acks.isRequired(log), "a topic that may not be selected is not uploaded");
         config = config("remote.log.wal.topics", "other");
         assertBlocked();
+        config = config("walbridge.upload.topics", "other");
+        assertBlocked();
         config = config(AckEvents.TOPICS, "other");
         acks.release(partition, log);
         assertAccepts(logEnd);

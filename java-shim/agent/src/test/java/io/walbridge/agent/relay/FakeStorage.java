@@ -2,7 +2,6 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.proto.v1.AgentResponse;
-import io.walbridge.proto.v1.Routes;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 
@@ -17,11 +16,6 @@ final class FakeStorage implements Storage {
 
     @Override
     public void report(SessionRequest state) {}
-
-    @Override
-    public Routes routes() {
-        return Routes.getDefaultInstance();
-    }
 
     @Override
     public SessionResponse pacing() {

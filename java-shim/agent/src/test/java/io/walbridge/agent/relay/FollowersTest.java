@@ -172,23 +172,6 @@ class FollowersTest {
     }
 
     @Test
-    void neverWithholdsAProtectedAppend() {
-        appendAndStore();
-        assertEquals("stored", fetch());
-        assertEquals("withheld", fetch());
-        partition.append(random, 100);
-        index.release(partition.id().topicId(), 0);
-        assertFalse(followers.mustWait(FETCHER, request));
-        assertEquals(List.of(), index.readers(partition.leader(), partition.end()), "it is not uploaded");
-        assertEquals("inline", fetch());
-        publish(copy("none"));
-        sleep(1000);
-        appendAndStore();
-        assertEquals("stored", fetch());
-        assertEquals(Set.of(Reasons.PROTECTED), served().getInlineBytesMap().keySet());
-    }
-
-    @Test
     void whatExceedsOneResponseIsSentInline() {
         assertEquals("withheld", fetch());
         while (concat(missing()).length < MAX_BYTES / 2) {
@@ -285,7 +268,7 @@ class FollowersTest {
         for (int seconds = 1; seconds < 40; seconds++) {
             now += 1_000_000_000;
             assertEquals(seconds < 5 ? 1 : 0, followers.drain(id -> "t").size());
-            assertEquals(seconds < 30, followers.anyEnabled());
+            assertEquals(seconds < 30, followers.withRelayEnabled().contains(FETCHER.follower()));
         }
     }
 
@@ -323,11 +306,6 @@ class FollowersTest {
                     }
                 }
                 case 4 -> sleep(random.nextInt(20));
-                case 5 -> {
-                    if (random.nextInt(10) == 0) {
-                        index.release(partition.id().topicId(), 0);
-                    }
-                }
                 default -> fetch();
             }
         }

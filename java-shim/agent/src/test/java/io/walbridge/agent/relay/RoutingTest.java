@@ -3,16 +3,22 @@ package io.walbridge.agent.relay;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.walbridge.agent.broker.TaggedField;
+import io.walbridge.agent.relay.hooks.FetchPath;
 import io.walbridge.agent.relay.hooks.FetcherPool.FetcherThread;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.proto.v1.RelayedTopic;
 import io.walbridge.proto.v1.Routes;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigException;
+import org.apache.kafka.common.message.FetchRequestData;
+import org.apache.kafka.common.requests.FetchRequest;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
@@ -48,6 +54,30 @@ class RoutingTest {
         assertFalse(moves(DIRECT, "bulk", 2, true));
         assertTrue(moves(RELAYED, "bulk", 2, true));
         assertEquals("", routing.state(2).getReason());
+    }
+
+    @Test
+    void disablingTheRelayMakesEveryPartitionDirect() {
+        routing.setEnabled(false);
+        assertTrue(moves(RELAYED, "bulk", 0, true));
+        assertFalse(moves(DIRECT, "bulk", 0, true));
+    }
+
+    @Test
+    void aFetchIsTaggedOnlyWhileTheRelayIsEnabled() throws InterruptedException {
+        assertNotNull(TaggedField.get(sendFetch()));
+        routing.setEnabled(false);
+        assertNull(TaggedField.get(sendFetch()));
+    }
+
+    /** Returns a request as a replica fetcher would send it. */
+    private FetchRequestData sendFetch() throws InterruptedException {
+        var fetchers = new LocalFetchers(routing, new FakeStorage(), null, null, null, null);
+        var request = new FetchRequest(new FetchRequestData(), FetchPath.MIN_VERSION);
+        Thread fetcher = new Thread(() -> fetchers.beforeFetch(request), "ReplicaFetcherThread-0-2");
+        fetcher.start();
+        fetcher.join();
+        return request.data();
     }
 
     @Test
@@ -93,7 +123,7 @@ class RoutingTest {
 
     @Test
     void invalidPropertiesAreRejectedIndividually() {
-        Map<String, String> properties = Map.of(RelayConfig.COOLDOWN_MS, "0", "walbridge.relay.enabled", "true");
+        Map<String, String> properties = Map.of(RelayConfig.COOLDOWN_MS, "0", "remote.log.wal.storage.system.enabled", "true");
         assertThrows(ConfigException.class, () -> RelayConfig.cooldown(properties));
         assertThrows(ConfigException.class, () -> RelayConfig.checkKeys(properties));
         assertFalse(RelayConfig.isEnabled(properties));

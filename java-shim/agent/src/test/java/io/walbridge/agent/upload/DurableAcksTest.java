@@ -102,7 +102,7 @@ class DurableAcksTest extends UploadTest {
 
     @Test
     void rejectsProducersWhileTheBacklogIsTooLarge() {
-        config.put("walbridge.upload.max.backlog.bytes", "10000");
+        config.put("walbridge.backup.max.backlog.bytes", "10000");
         start();
         await(() -> partition.acknowledged == 0);
         storage.down = true;

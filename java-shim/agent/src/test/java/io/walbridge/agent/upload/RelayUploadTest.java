@@ -20,6 +20,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -121,6 +122,25 @@ class RelayUploadTest extends UploadTest {
 
         route(List.of());
         await(() -> !partition.hasListener());
+    }
+
+    @Test
+    void restartsWithTheKipsPoolSizes() {
+        upload.configurePools(Map.of(PoolConfig.COMBINER_THREADS, "1"));
+        upload.stop();
+        assertFalse(partition.hasListener());
+
+        route(List.of(partition));
+        await(partition::hasListener);
+        Set<Thread> combiners = ConcurrentHashMap.newKeySet();
+        storage.rejected = segment -> {
+            combiners.add(Thread.currentThread());
+            return false;
+        };
+        for (int i = 0; i < 10; i++) {
+            assertUploadsNextBatch();
+        }
+        assertEquals(1, combiners.size());
     }
 
     @Test

@@ -102,8 +102,8 @@ class RemoteWalManagerTest extends UploadTest {
 
     @Test
     void memoryIsBoundedDuringAnOutage() {
-        config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
-        config.put("walbridge.upload.max.request.bytes", String.valueOf(2 << 20));
+        config.put("walbridge.backup.buffer.bytes", String.valueOf(4 << 20));
+        config.put("walbridge.backup.max.request.bytes", String.valueOf(2 << 20));
         List<FakePartition> partitions = lead(8);
         storage.down = true;
         partitions.forEach(partition -> append(partition, random, 20, 300_000));
@@ -120,8 +120,8 @@ class RemoteWalManagerTest extends UploadTest {
 
     @Test
     void replicatedPartitionsSkipAnExcessiveBacklog() {
-        config.put("walbridge.upload.max.backlog.bytes", String.valueOf(4 << 20));
-        config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
+        config.put("walbridge.backup.max.backlog.bytes", String.valueOf(4 << 20));
+        config.put("walbridge.backup.buffer.bytes", String.valueOf(4 << 20));
         FakePartition unreplicated = lead(1).get(0);
         storage.down = true;
         // The RF=1 partition fills the buffer, so the other partition's backlog stays in its log.
@@ -148,7 +148,7 @@ class RemoteWalManagerTest extends UploadTest {
 
     @Test
     void uploadsAnOversizedBatch() {
-        config.put("walbridge.upload.max.request.bytes", "1000");
+        config.put("walbridge.backup.max.request.bytes", "1000");
         FakePartition partition = lead(1).get(0);
         partition.append(random, 5 << 20);
         start();
@@ -249,7 +249,7 @@ class RemoteWalManagerTest extends UploadTest {
 
     @Test
     void countsRecordsDeletedBeforeTheirUpload() {
-        config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
+        config.put("walbridge.backup.buffer.bytes", String.valueOf(4 << 20));
         FakePartition partition = lead(1).get(0);
         storage.down = true;
         append(partition, random, 60, 400_000);

@@ -10,13 +10,14 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.broker.FakeBroker;
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
-import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.durable.AckEvents;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.parallel.Isolated;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 import java.io.ByteArrayOutputStream;
 import java.io.PrintStream;
@@ -33,9 +34,9 @@ class UploadControllerTest {
     private final FakeBroker broker = new FakeBroker();
     private final Random random = Simulation.random();
     private final Map<String, String> config = new HashMap<>(Map.of(
-            RemoteWalManagerConfig.ENABLE, "true",
-            RemoteWalManagerConfig.TOPICS, "t",
-            RemoteWalManagerConfig.CLASS_NAME, CountingStorage.class.getName()));
+            BackupConfig.ENABLE, "true",
+            BackupConfig.TOPICS, "t",
+            StorageConfig.CLASS_NAME, CountingStorage.class.getName()));
     private final UploadController upload = new UploadController(broker);
     private FakePartition partition;
 
@@ -100,22 +101,22 @@ class UploadControllerTest {
 
     @Test
     void latestConfigOrJmxChangeWins() {
-        upload.configureInitial(configured(RemoteWalManagerConfig.ENABLE, "false"));
-        upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "true"));
+        upload.configureInitial(configured(BackupConfig.ENABLE, "false"));
+        upload.reconfigure(configured(BackupConfig.ENABLE, "true"));
         await(this::caughtUp);
         upload.setEnabled(false);
-        upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "t,u"));
+        upload.reconfigure(configured(BackupConfig.TOPICS, "t,u"));
         await(() -> upload.getTopics().equals(List.of("t", "u")));
         assertFalse(upload.isEnabled(), "an unrelated change enabled the upload");
         upload.setEnabled(true);
-        upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "false"));
+        upload.reconfigure(configured(BackupConfig.ENABLE, "false"));
         await(() -> !upload.isEnabled());
     }
 
     @Test
     void initialConfigDoesNotOverrideADynamicUpdate() {
-        upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "true"));
-        upload.configureInitial(configured(RemoteWalManagerConfig.ENABLE, "false"));
+        upload.reconfigure(configured(BackupConfig.ENABLE, "true"));
+        upload.configureInitial(configured(BackupConfig.ENABLE, "false"));
         await(this::caughtUp);
     }
 
@@ -126,48 +127,32 @@ class UploadControllerTest {
         other.append(random, 100);
         upload.configureInitial(config);
         await(this::caughtUp);
-        upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "u"));
+        upload.reconfigure(configured(BackupConfig.TOPICS, "u"));
         await(() -> upload.getWalEnds().equals(Map.of("u-0", other.end())));
         append(5);
-        upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "t|u"));
+        upload.reconfigure(configured(BackupConfig.TOPICS, "t|u"));
         await(() -> upload.getPartitions() == 2 && upload.getLagRecords() == 0);
         await(() -> upload.getRecords() >= partition.end() + other.end());
         assertEquals(partition.end() + other.end(), upload.getRecords(), "every record is stored once");
         assertEquals(1, CountingStorage.CREATED.get());
     }
 
-    @Test
-    void theTopicConfigStopsAndResumesTheUpload() {
-        upload.configureInitial(config);
+    @ParameterizedTest
+    @ValueSource(strings = {"walbridge.upload.topics", "walbridge.upload.linger.ms", "walbridge.topics.exclude"})
+    void startsOnlyOnceARemovedKeyIsDeleted(String key) {
+        upload.configureInitial(configured(key, "1"));
+        assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
+        assertTrue(upload.reconfigurableConfigs().contains(key), "Kafka must report the deletion");
+        upload.reconfigure(config);
         await(this::caughtUp);
-        for (String value : List.of("false", "False", " FALSE ")) {
-            broker.configureTopic("t", Map.of(TopicRules.TOPIC_KEY, value));
-            await(() -> upload.getPartitions() == 0);
-            append(5);
-            broker.configureTopic("t", Map.of());
-            await(this::caughtUp);
-        }
-    }
-
-    @Test
-    void excludePatternsApplyToTopicsWithoutASetting() {
-        broker.create("unselected", 0).lead(1);
-        broker.configureTopic("unselected", Map.of(TopicRules.TOPIC_KEY, "true"));
-        upload.configureInitial(config);
-        await(this::caughtUp);
-        upload.reconfigure(configured(TopicRules.EXCLUDE, "a, t.*"));
-        await(() -> upload.getPartitions() == 0);
-        broker.configureTopic("t", Map.of(TopicRules.TOPIC_KEY, "true"));
-        await(this::caughtUp);
-        assertEquals(1, upload.getPartitions());
     }
 
     @Test
     void ignoresInvalidValues() {
         upload.configureInitial(config);
         await(this::caughtUp);
-        upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "a(b"));
-        upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "perhaps"));
+        upload.reconfigure(configured(BackupConfig.TOPICS, "a(b"));
+        upload.reconfigure(configured(BackupConfig.ENABLE, "perhaps"));
         upload.setEnabled(true); // Waits for both reconfigurations.
         assertEquals(List.of("t"), upload.getTopics());
         append(5);
@@ -187,7 +172,7 @@ class UploadControllerTest {
 
     @Test
     void staysDisabledIfTheConfigOrStorageClassIsInvalid() {
-        for (String key : List.of(RemoteWalManagerConfig.THREADS, RemoteWalManagerConfig.CLASS_NAME)) {
+        for (String key : List.of(PoolConfig.THREADS, StorageConfig.CLASS_NAME)) {
             upload.reconfigure(configured(key, "invalid"));
             assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
             assertFalse(upload.isEnabled());
@@ -206,7 +191,7 @@ class UploadControllerTest {
     @Test
     void closeTimesOutIfStorageHangs() throws InterruptedException {
         CountingStorage.released = new CompletableFuture<>();
-        upload.configureInitial(configured(RemoteWalManagerConfig.SHUTDOWN_TIMEOUT_MS, "100"));
+        upload.configureInitial(configured(BackupConfig.SHUTDOWN_TIMEOUT_MS, "100"));
         await(() -> CountingStorage.UPLOADS.get() > 0);
         upload.close();
         CountingStorage.released.complete(null);

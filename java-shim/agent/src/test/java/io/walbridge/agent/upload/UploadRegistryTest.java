@@ -10,7 +10,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.broker.FakeBroker;
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
-import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.checkpoint.CheckpointVerifier;
 import io.walbridge.agent.checkpoint.Sections;
 import io.walbridge.agent.checkpoint.UploadPosition;
@@ -24,10 +23,8 @@ import org.junit.jupiter.api.Test;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.List;
-import java.util.Map;
 import java.util.Queue;
 import java.util.Random;
-import java.util.Set;
 import java.util.regex.Pattern;
 
 /** Tests which upload controls the high watermark while uploads start and stop. */
@@ -119,18 +116,6 @@ class UploadRegistryTest {
         runAcks();
         assertEquals(1, partitions.current().stream().mapToLong(WalPartition::lag).sum());
         assertEquals(UNCAPPED, moved.acknowledged);
-    }
-
-    @Test
-    void uploadsAnExcludedTopicWithDurableAcksAndReportsTheConflict() {
-        List<WalPartition> before = partitions.current();
-        broker.configureTopic("t", Map.of(TopicRules.TOPIC_KEY, "false"));
-        partitions.refreshIfChanged();
-        assertEquals(before, partitions.current());
-        assertEquals(Set.of("t"), partitions.conflicts());
-        broker.configureTopic("t", Map.of());
-        partitions.refreshIfChanged();
-        assertEquals(Set.of(), partitions.conflicts());
     }
 
     @Test

@@ -36,7 +36,7 @@ abstract class UploadTest {
     final Random random = Simulation.random();
     final FakeBroker broker = new FakeBroker();
     final FakeStorage storage = new FakeStorage();
-    final Map<String, String> config = new HashMap<>(Map.of("walbridge.upload.topics", "t.*"));
+    final Map<String, String> config = new HashMap<>(Map.of("walbridge.backup.topics", "t.*"));
     UploadMetrics metrics;
     RemoteWalManager manager;
     UploadStatus status;
@@ -44,7 +44,7 @@ abstract class UploadTest {
     /** Simulates a broker start, without in-memory state from earlier ones. */
     void start() {
         metrics = new UploadMetrics();
-        manager = new RemoteWalManager(new RemoteWalManagerConfig(config), broker, storage, metrics,
+        manager = new RemoteWalManager(new BackupConfig(config), broker, storage, metrics,
                 new UploadPositions(), new PinReporter());
         status = manager.status();
         manager.start();

@@ -6,10 +6,8 @@ import io.walbridge.agent.broker.BrokerMetadata;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.pipelining.ProducePipelining;
-import org.apache.kafka.common.Uuid;
 
 import java.time.Duration;
-import java.util.function.ObjIntConsumer;
 
 /** The relay's view of the broker and of the cluster metadata. Thread-safe. */
 public final class ClusterView extends BrokerMetadata {
@@ -31,11 +29,10 @@ public final class ClusterView extends BrokerMetadata {
         return new FetcherPool(relay, replicaManager);
     }
 
-    /** @param release called on the appending thread with the topic id and partition of each protected append */
-    public LeaderTraffic newLeaderTraffic(int brokerId, ProducePipelining pipelining, ObjIntConsumer<Uuid> release) {
+    public LeaderTraffic newLeaderTraffic() {
         // The controller elects preferred leaders at this interval.
         Duration imbalanceCheck = Duration.ofSeconds(config().getLong("leader.imbalance.check.interval.seconds"));
-        return new LeaderTraffic(hooks, relay, replicaManager, brokerId, pipelining, imbalanceCheck.plusMinutes(1), release);
+        return new LeaderTraffic(hooks, relay, replicaManager, imbalanceCheck.plusMinutes(1));
     }
 
     public ProducePipelining newProducePipelining() {

@@ -9,6 +9,7 @@ import org.apache.kafka.common.requests.FetchResponse;
 public final class FetcherEvents {
     /** Null while there is no relay. */
     private static volatile ReplicaFetchers fetchers;
+    // These two are null while the relay is disabled.
     private static volatile LeaderTraffic traffic;
     private static volatile FetchPath path;
 
@@ -74,22 +75,28 @@ public final class FetcherEvents {
     }
 
     /** A leader has appended records. */
-    public static void produced(Object partition, Object records, int requiredAcks) throws Throwable {
+    public static void produced(Object partition, Object records) throws Throwable {
         LeaderTraffic current = traffic;
         if (current != null) {
-            current.record(partition, records, requiredAcks);
+            current.record(partition, records);
         }
     }
 
-    /** Activates the hooks. */
-    public static void enable(ReplicaFetchers replicaFetchers, FetchPath fetchPath, LeaderTraffic leaderTraffic) {
+    /**
+     * Activates the follower's hooks, or deactivates them with null. They stay active while the relay is disabled,
+     * because a fetch that is in flight may still return pointers, and partitions must move back to the direct fetchers.
+     */
+    public static void setFollowerHooks(ReplicaFetchers replicaFetchers) {
         fetchers = replicaFetchers;
+    }
+
+    public static void enableLeaderHooks(FetchPath fetchPath, LeaderTraffic leaderTraffic) {
         path = fetchPath;
         traffic = leaderTraffic;
     }
 
-    public static void disable() {
-        fetchers = null;
+    /** Kafka then serves all fetches by itself, including those that are waiting: their records are never replaced. */
+    public static void disableLeaderHooks() {
         path = null;
         traffic = null;
     }

@@ -58,7 +58,7 @@ public interface FollowerFetches {
     /**
      * A response is about to be sent.
      *
-     * @param tag null if the follower does not run the agent
+     * @param tag null if the follower has the relay disabled, or does not run the agent
      * @return the response's tag, whose pointers replace the records of their partitions; null if tag is
      */
     FetchResponseTag respond(FetcherId fetcher, FetchRequestTag tag, boolean isMarked, List<Served> partitions);

@@ -4,9 +4,7 @@ package io.walbridge.agent.relay.hooks;
 import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.hook.HookCallException;
-import io.walbridge.agent.pipelining.ProducePipelining;
-import io.walbridge.agent.pipelining.ProducerMeter;
-import io.walbridge.agent.relay.hooks.PartitionRoute.Assignment;
+import io.walbridge.agent.relay.hooks.LeaderChangeForecast.Assignment;
 import io.walbridge.proto.v1.TopicFollower;
 import io.walbridge.proto.v1.TopicRule;
 import io.walbridge.proto.v1.TopicTraffic;
@@ -16,51 +14,31 @@ import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigResource;
 
 import java.time.Duration;
-import java.util.EnumSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BiFunction;
-import java.util.function.ObjIntConsumer;
 
-/**
- * Measures produce traffic and follower lag on the replicated partitions that this broker leads, and protects the
- * appends of latency-bound producers (ADR 20).
- */
+/** Measures produce traffic and follower lag on the replicated partitions that this broker leads. */
 public final class LeaderTraffic {
-    private static final Set<TopicRule> RELAYABLE =
-            EnumSet.of(TopicRule.TOPIC_RULE_NONE, TopicRule.TOPIC_RULE_INCLUDED, TopicRule.TOPIC_RULE_TOPIC_ENABLED);
-
     private final BrokerHooks hooks;
     private final RelayHooks relay;
     private final Object replicaManager;
-    private final int brokerId;
-    private final ProducePipelining pipelining;
     private final Duration maxImbalance;
-    private final ObjIntConsumer<Uuid> release;
-    /** Only {@link #sample} adds entries, so the produce path does one failed lookup while the relay is not in use. */
+    /** Only {@link #sample} adds entries. */
     private final Map<TopicPartition, Counter> counters = new ConcurrentHashMap<>();
 
     private static final class Counter {
         final AtomicLong bytes = new AtomicLong();
         final AtomicLong appends = new AtomicLong();
-        final AtomicBoolean hasProtectedAppends = new AtomicBoolean();
-        final PartitionRoute route = new PartitionRoute(System.nanoTime());
-        volatile Uuid topicId;
-        /** Null if the topic is direct by its configuration. */
-        volatile ProducerMeter.Topic measured;
+        final LeaderChangeForecast forecast = new LeaderChangeForecast(System.nanoTime());
         boolean sampled;
     }
 
-    /**
-     * @param assignments Kafka's PartitionRegistrations, by partition
-     * @param share the fraction of them that this broker leads
-     */
-    private record Topic(Uuid id, Map<?, ?> assignments, double share, TopicTraffic.Builder traffic,
+    /** @param assignments Kafka's PartitionRegistrations, by partition */
+    private record Topic(Map<?, ?> assignments, TopicTraffic.Builder traffic,
             Map<Integer, TopicFollower.Builder> followers) {
         TopicTraffic build() {
             followers.values().forEach(traffic::addFollowers);
@@ -68,23 +46,16 @@ public final class LeaderTraffic {
         }
     }
 
-    /**
-     * @param maxImbalance how long a preferred election is expected once it is possible
-     * @param release called on the appending thread with the topic id and partition of each protected append
-     */
-    LeaderTraffic(BrokerHooks hooks, RelayHooks relay, Object replicaManager, int brokerId,
-            ProducePipelining pipelining, Duration maxImbalance, ObjIntConsumer<Uuid> release) {
+    /** @param maxImbalance how long a preferred election is expected once it is possible */
+    LeaderTraffic(BrokerHooks hooks, RelayHooks relay, Object replicaManager, Duration maxImbalance) {
         this.hooks = hooks;
         this.relay = relay;
         this.replicaManager = replicaManager;
-        this.brokerId = brokerId;
-        this.pipelining = pipelining;
         this.maxImbalance = maxImbalance;
-        this.release = release;
     }
 
     /** Counts a completed append. Called concurrently by request handler threads. */
-    void record(Object partition, Object records, int requiredAcks) throws Throwable {
+    void record(Object partition, Object records) throws Throwable {
         TopicPartition name = (TopicPartition) (Object) hooks.topicPartition.invokeExact(partition);
         Counter counter = counters.get(name);
         if (counter == null) {
@@ -93,12 +64,6 @@ public final class LeaderTraffic {
         int bytes = (int) hooks.recordsSize.invokeExact(records);
         counter.bytes.addAndGet(bytes);
         counter.appends.incrementAndGet();
-        ProducerMeter.Topic topic = counter.measured;
-        if (requiredAcks == -1 && topic != null && !pipelining.measureAppend(topic, name.partition(), bytes)
-                && topic.isAutomatic()) {
-            counter.hasProtectedAppends.set(true);
-            release.accept(counter.topicId, name.partition());
-        }
     }
 
     /** Stops counting until the next {@link #sample}. */
@@ -130,7 +95,7 @@ public final class LeaderTraffic {
                 Topic topic = topics.computeIfAbsent(name.topic(),
                         key -> HookCallException.call(() -> findTopic(image, key, rules)));
                 if (topic != null) {
-                    sampleRoute(topic, name);
+                    sampleAppends(topic, name);
                     sampleLag(topic, name.partition(), (Object) hooks.get.invokeExact(log), replicas, maxLag);
                 }
             }
@@ -149,36 +114,27 @@ public final class LeaderTraffic {
         Map<?, ?> settings = (Map<?, ?>) (Object) hooks.resourceConfig.invokeExact(
                 (Object) hooks.configs.invokeExact(image), (Object) new ConfigResource(ConfigResource.Type.TOPIC, name));
         Map<?, ?> assignments = (Map<?, ?>) (Object) hooks.partitions.invokeExact(topic);
-        double led = 0;
-        for (Object registration : assignments.values()) {
-            led += (int) hooks.assignedLeader.invokeExact(registration) == brokerId ? 1 : 0;
-        }
-        return new Topic(id, assignments, led / assignments.size(),
-                TopicTraffic.newBuilder().setName(name).setTopicId(ProtoMapping.bytes(id))
-                        .setRule(rules.apply(name, settings.get(TopicRules.TOPIC_KEY))), new TreeMap<>());
+        TopicTraffic.Builder traffic = TopicTraffic.newBuilder().setName(name).setTopicId(ProtoMapping.bytes(id))
+                .setRule(rules.apply(name, settings.get(TopicRules.TOPIC_KEY)));
+        return new Topic(assignments, traffic, new TreeMap<>());
     }
 
-    private void sampleRoute(Topic topic, TopicPartition name) throws Throwable {
-        TopicTraffic.Builder traffic = topic.traffic.setPartitions(topic.traffic.getPartitions() + 1);
+    private void sampleAppends(Topic topic, TopicPartition name) throws Throwable {
         Counter counter = counters.computeIfAbsent(name, any -> new Counter());
         counter.sampled = true;
-        counter.topicId = topic.id;
-        boolean isAutomatic = traffic.getRule() == TopicRule.TOPIC_RULE_NONE;
-        counter.measured = RELAYABLE.contains(traffic.getRule())
-                ? new ProducerMeter.Topic(name.topic(), isAutomatic, topic.share) : null;
-        long now = System.nanoTime();
         long bytes = counter.bytes.getAndSet(0);
         long appends = counter.appends.getAndSet(0);
+        TopicTraffic.Builder traffic = topic.traffic;
+        traffic.setPartitions(traffic.getPartitions() + 1);
         traffic.setBytes(traffic.getBytes() + bytes);
+
         Object registration = topic.assignments.get(name.partition());
-        boolean isLatencyBound = counter.route.isLatencyBound(counter.hasProtectedAppends.getAndSet(false), now);
-        if (registration != null && counter.route.expectsLeaderChange(assignment(registration), maxImbalance, now)) {
+        if (registration != null
+                && counter.forecast.expectsLeaderChange(assignment(registration), maxImbalance, System.nanoTime())) {
             traffic.addLeaderChangePartitions(name.partition());
-        } else if (isLatencyBound && isAutomatic) {
-            traffic.addLatencyBoundPartitions(name.partition());
         } else {
-            traffic.setEligibleBytes(traffic.getEligibleBytes() + bytes)
-                    .setEligibleBatches(traffic.getEligibleBatches() + appends);
+            traffic.setEligibleBytes(traffic.getEligibleBytes() + bytes);
+            traffic.setEligibleBatches(traffic.getEligibleBatches() + appends);
         }
     }
 

@@ -123,9 +123,8 @@ public final class RelayAdvice {
     /** For Partition.appendRecordsToLeader. */
     static final class Produced {
         @Advice.OnMethodExit(suppress = Throwable.class)
-        static void exit(@Advice.This Object partition, @Advice.Argument(0) Object records,
-                         @Advice.Argument(2) int requiredAcks) throws Throwable {
-            FetcherEvents.produced(partition, records, requiredAcks);
+        static void exit(@Advice.This Object partition, @Advice.Argument(0) Object records) throws Throwable {
+            FetcherEvents.produced(partition, records);
         }
     }
 }

@@ -16,8 +16,17 @@ import java.util.Optional;
  */
 public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
 
+    /** How a copy must be stored. Not in the KIP. */
+    public enum Durability {
+        /** The copy must survive the loss of a zone, and is kept until its retention expires. */
+        BACKUP,
+        /** Followers fetch the copy within seconds. It need not be durable, and is not needed after a minute. */
+        RELAY
+    }
+
     private final Fields fields;
     private final boolean replicated;
+    private final Durability durability;
     private final List<List<Integer>> readers;
 
     /**
@@ -42,13 +51,15 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
     }
 
     private RemoteWalCombinedLogSegmentMetadata(Fields fields, boolean replicated) {
-        this(fields, replicated, List.of());
+        this(fields, replicated, Durability.BACKUP, List.of());
     }
 
-    private RemoteWalCombinedLogSegmentMetadata(Fields fields, boolean replicated, List<List<Integer>> readers) {
+    private RemoteWalCombinedLogSegmentMetadata(Fields fields, boolean replicated, Durability durability,
+                                                List<List<Integer>> readers) {
         super(fields.brokerId(), fields.eventTimestampMs());
         this.fields = fields;
         this.replicated = replicated;
+        this.durability = durability;
         this.readers = List.copyOf(readers);
     }
 
@@ -116,17 +127,29 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
         return replicated;
     }
 
+    /** @return how the copy must be stored: {@link Durability#BACKUP}, unless {@link #forRelay} created this instance. */
+    public Durability durability() {
+        return durability;
+    }
+
     /**
-     * @return for each entry, ids of the replica fetchers that will read it; or an empty list if the copy is a backup.
-     *         A copy with readers is fetched within seconds, and need not be durable. Not in the KIP.
+     * @return for each entry, the ids of the replica fetchers that will read it. The list is empty with
+     *         {@link Durability#BACKUP}. Not in the KIP.
      */
     public List<List<Integer>> readers() {
         return readers;
     }
 
-    /** @return a copy of this instance with the given {@link #readers()}. */
-    public RemoteWalCombinedLogSegmentMetadata withReaders(List<List<Integer>> readers) {
-        return new RemoteWalCombinedLogSegmentMetadata(fields, replicated, readers);
+    /**
+     * @return a copy of this instance with {@link Durability#RELAY} and the given {@link #readers()}.
+     * @throws IllegalArgumentException unless there is one list of readers for each entry.
+     */
+    public RemoteWalCombinedLogSegmentMetadata forRelay(List<List<Integer>> readers) {
+        int entries = remoteLogSegmentMetadataEntries().size();
+        if (readers.size() != entries) {
+            throw new IllegalArgumentException(readers.size() + " lists of readers for " + entries + " entries");
+        }
+        return new RemoteWalCombinedLogSegmentMetadata(fields, replicated, Durability.RELAY, readers);
     }
 
     /** A combined log segment belongs to many partitions. Returns that of the first entry. */
@@ -147,23 +170,25 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
         if (!combinedSegmentId().equals(rwclsmUpdate.combinedSegmentId())) {
             throw new IllegalArgumentException("Given rwclsmUpdate does not have this instance's combinedSegmentId.");
         }
-        return new RemoteWalCombinedLogSegmentMetadata(rwclsmUpdate.fields, replicated, readers);
+        return new RemoteWalCombinedLogSegmentMetadata(rwclsmUpdate.fields, replicated, durability, readers);
     }
 
     @Override
     public boolean equals(Object o) {
         return o instanceof RemoteWalCombinedLogSegmentMetadata that && getClass() == o.getClass()
-                && fields.equals(that.fields) && replicated == that.replicated && readers.equals(that.readers);
+                && fields.equals(that.fields) && replicated == that.replicated && durability == that.durability
+                && readers.equals(that.readers);
     }
 
     @Override
     public int hashCode() {
-        return Objects.hash(fields, replicated, readers);
+        return Objects.hash(fields, replicated, durability, readers);
     }
 
     @Override
     public String toString() {
-        return "RemoteWalCombinedLogSegmentMetadata{" + fields + ", replicated=" + replicated + "}";
+        return "RemoteWalCombinedLogSegmentMetadata{" + fields + ", replicated=" + replicated + ", durability="
+                + durability + "}";
     }
 
     /**

@@ -5,36 +5,18 @@ import java.time.Duration;
 import java.util.Arrays;
 
 /**
- * Decides when a leader partition is direct although its topic is relayed (ADR 20). It has no clock; times are those of
- * System.nanoTime. Not thread-safe.
+ * Predicts the planned leader changes of one partition, before which it is direct although its topic is relayed
+ * (ADR 20). It has no clock; times are those of System.nanoTime. Not thread-safe.
  */
-final class PartitionRoute {
-    /** Protected appends are frequent if every interval has had one for this long. */
-    static final Duration FREQUENT = Duration.ofSeconds(3);
-    /** The partition is direct for this long after they were last frequent. */
-    static final Duration QUIET = Duration.ofSeconds(10);
-
-    private long unprotectedAt;
-    private long frequentAt;
+final class LeaderChangeForecast {
+    /** When a preferred election was last impossible. */
     private long balancedAt;
 
     /** A partition's assignment in the metadata. The first replica is the preferred leader. */
     record Assignment(int leader, int[] replicas, int[] isr, int[] removing) {}
 
-    PartitionRoute(long now) {
-        unprotectedAt = now;
-        frequentAt = now - QUIET.toNanos();
+    LeaderChangeForecast(long now) {
         balancedAt = now;
-    }
-
-    /** Ends an interval, and returns whether latency-bound producers keep the partition direct. */
-    boolean isLatencyBound(boolean hadProtectedAppends, long now) {
-        if (!hadProtectedAppends) {
-            unprotectedAt = now;
-        } else if (now - unprotectedAt >= FREQUENT.toNanos()) {
-            frequentAt = now;
-        }
-        return now - frequentAt < QUIET.toNanos();
     }
 
     /**

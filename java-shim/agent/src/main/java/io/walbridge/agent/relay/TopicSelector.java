@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay;
+
+import io.walbridge.agent.broker.RemovedKeys;
+import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.proto.v1.RoutingConfig;
+import io.walbridge.proto.v1.TopicRule;
+import org.apache.kafka.common.config.ConfigException;
+
+import java.util.Map;
+import java.util.Objects;
+
+/** Finds the rule that applies to each topic, and describes the broker's properties for the status. Immutable. */
+final class TopicSelector {
+    /** Null if the properties are invalid. */
+    private final TopicRules rules;
+    private final RoutingConfig description;
+
+    /** If a property is invalid or was removed, the operator's choice is unknown, and so no topic is selected. */
+    TopicSelector(Map<String, ?> properties) {
+        RoutingConfig.Builder config =
+                RoutingConfig.newBuilder().setTopics(Objects.toString(properties.get(TopicRules.TOPICS), ""));
+        TopicRules parsed = null;
+        try {
+            RemovedKeys.RELAY.check(properties.keySet());
+            parsed = new TopicRules(properties);
+        } catch (ConfigException e) {
+            config.setError(e.getMessage());
+        }
+        rules = parsed;
+        description = config.build();
+    }
+
+    /** @param setting the topic's value of {@link TopicRules#TOPIC_KEY}, or null */
+    TopicRule resolve(String topic, Object setting) {
+        if (rules == null) {
+            return TopicRule.TOPIC_RULE_UNSPECIFIED;
+        }
+        return TopicRule.valueOf("TOPIC_RULE_" + rules.resolve(topic, setting));
+    }
+
+    RoutingConfig description() {
+        return description;
+    }
+}

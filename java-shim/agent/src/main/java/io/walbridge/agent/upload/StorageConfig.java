@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.upload;
+
+import io.walbridge.shim.GrpcRemoteWalStorageManager;
+import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
+import io.walbridge.shim.RelayClient;
+import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.config.ConfigDef.Importance;
+import org.apache.kafka.common.config.ConfigDef.Type;
+import org.apache.kafka.common.config.ConfigException;
+
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+
+/** The broker properties of KIP-1176 that name the storage manager. The relay and the backup share them. */
+public final class StorageConfig extends AbstractConfig {
+    public static final String DEFAULT_IMPL_PREFIX = "rwsm.config.";
+    static final String CLASS_NAME = "remote.log.wal.storage.manager.class.name";
+    static final String CLASS_PATH = "remote.log.wal.storage.manager.class.path";
+    static final String IMPL_PREFIX = "remote.log.wal.storage.manager.impl.prefix";
+
+    public static final ConfigDef DEFINITION = new ConfigDef()
+            .define(CLASS_NAME, Type.STRING, "io.walbridge.shim.GrpcRemoteWalStorageManager",
+                    new ConfigDef.NonEmptyString(), Importance.MEDIUM, "The RemoteWalStorageManager implementation. "
+                            + "Durable acks require the default, because no other can recover logs.")
+            .define(CLASS_PATH, Type.STRING, "", Importance.MEDIUM,
+                    "The class path of the storage manager: jars, directories and wildcards, as for `java -cp`. Leave "
+                            + "it empty if the class is in the agent's jar or on the broker's class path.")
+            .define(IMPL_PREFIX, Type.STRING, DEFAULT_IMPL_PREFIX, new ConfigDef.NonEmptyString(), Importance.MEDIUM,
+                    "Properties with this prefix are passed to the storage manager, with the prefix removed.");
+
+    /**
+     * @param broker the broker's properties
+     * @throws ConfigException if a value is invalid
+     */
+    public StorageConfig(Map<String, ?> broker) {
+        super(DEFINITION, broker, false);
+    }
+
+    /**
+     * Rejects misspelled properties. Those that are passed to the storage manager are not checked.
+     *
+     * @param namespaces the prefixes of the keys to check
+     * @throws ConfigException if one of the broker's properties has such a prefix, and is not known
+     */
+    public static void checkKeys(Map<String, ?> broker, List<String> namespaces, Set<String> known) {
+        String implPrefix = Objects.toString(broker.get(IMPL_PREFIX), DEFAULT_IMPL_PREFIX).trim();
+        for (String key : broker.keySet()) {
+            boolean isChecked = namespaces.stream().anyMatch(key::startsWith) && !key.startsWith(implPrefix);
+            if (isChecked && !known.contains(key)) {
+                throw new ConfigException("Unknown configuration " + key);
+            }
+        }
+    }
+
+    /** Whether the storage manager is the built-in one. */
+    boolean usesDaemon() {
+        return getString(CLASS_NAME).equals(GrpcRemoteWalStorageManager.class.getName());
+    }
+
+    /** Returns the storage manager's own properties, without their prefix. */
+    Map<String, Object> storageManagerConfig() {
+        Map<String, Object> properties = originalsWithPrefix(getString(IMPL_PREFIX));
+        Object daemonUser = originals().get(RelayClient.DAEMON_USER);
+        if (usesDaemon() && daemonUser != null) {
+            properties.put(GrpcRemoteWalStorageManagerConfig.DAEMON_USER, daemonUser);
+        }
+        return properties;
+    }
+}
