@@ -81,6 +81,30 @@ public final class RecordBatches {
         return runs;
     }
 
+    /**
+     * Divides bytes between batches, into parts of at most maxBytes. A larger batch is a part by itself. A trailing
+     * partial batch is left out.
+     *
+     * @throws CorruptRecordException if the bytes are not v2 record batches
+     */
+    public static List<ByteBuffer> divide(ByteBuffer bytes, int maxBytes) {
+        List<ByteBuffer> parts = new ArrayList<>();
+        ByteBuffer rest = bytes.duplicate();
+        int partStart = rest.position();
+        for (ByteBuffer batch = first(rest); batch != null; batch = first(rest)) {
+            int partSize = rest.position() - partStart;
+            if (partSize > 0 && batch.remaining() > maxBytes - partSize) {
+                parts.add(bytes.slice(partStart, partSize));
+                partStart = rest.position();
+            }
+            rest.position(rest.position() + batch.remaining());
+        }
+        if (rest.position() > partStart) {
+            parts.add(bytes.slice(partStart, rest.position() - partStart));
+        }
+        return parts;
+    }
+
     /** Returns the size of the leading batches whose offsets are all below the given one. */
     public static int bytesBefore(ByteBuffer bytes, long offset) {
         ByteBuffer rest = bytes.duplicate();

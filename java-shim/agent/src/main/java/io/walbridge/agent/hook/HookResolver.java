@@ -111,13 +111,27 @@ public class HookResolver {
 
     /** Finds a field whose type is assignable to {@code type}. */
     protected final MethodHandle getter(Class<?> owner, String name, Class<?> type) throws HookMismatchException {
+        return field(owner, name, type, LOOKUP::unreflectGetter);
+    }
+
+    /** Like {@link #getter}. The field may be final, but neither static nor a component of a record. */
+    protected final MethodHandle setter(Class<?> owner, String name, Class<?> type) throws HookMismatchException {
+        return field(owner, name, type, LOOKUP::unreflectSetter);
+    }
+
+    private interface FieldAccess {
+        MethodHandle of(Field field) throws IllegalAccessException;
+    }
+
+    private static MethodHandle field(Class<?> owner, String name, Class<?> type, FieldAccess access)
+            throws HookMismatchException {
         String hook = owner.getName() + "." + name + ": " + type.getTypeName();
         try {
             Field field = owner.getDeclaredField(name);
             if (!type.isAssignableFrom(field.getType())) {
                 throw new NoSuchFieldException("its type is " + field.getType().getTypeName());
             }
-            return erased(LOOKUP.unreflectGetter(accessible(field)));
+            return erased(access.of(accessible(field)));
         } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
             throw new HookMismatchException(hook, e);
         }

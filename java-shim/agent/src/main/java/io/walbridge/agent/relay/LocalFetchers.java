@@ -7,6 +7,7 @@ import io.walbridge.agent.broker.TaggedField;
 import io.walbridge.agent.relay.hooks.FetchPath;
 import io.walbridge.agent.relay.hooks.FetcherPool.FetcherThread;
 import io.walbridge.agent.relay.hooks.FollowerFetches;
+import io.walbridge.agent.relay.hooks.FollowerLog;
 import io.walbridge.agent.relay.hooks.ReplicaFetchers;
 import io.walbridge.proto.v1.FetchRequestTag;
 import io.walbridge.proto.v1.FetchResponseTag;
@@ -55,6 +56,7 @@ final class LocalFetchers implements ReplicaFetchers {
     private final RoutingTable routing;
     private final Storage storage;
     private final SegmentReader reader;
+    private final FollowerLog log;
     private final Function<Uuid, String> topicNames;
     private final BiConsumer<PartitionData, ByteBuffer> setRecords;
     private final Runnable betweenFetches;
@@ -77,11 +79,12 @@ final class LocalFetchers implements ReplicaFetchers {
     }
 
     /** @param betweenFetches called by each fetcher thread between two fetches */
-    LocalFetchers(RoutingTable routing, Storage storage, SegmentReader reader, Function<Uuid, String> topicNames,
-            BiConsumer<PartitionData, ByteBuffer> setRecords, Runnable betweenFetches) {
+    LocalFetchers(RoutingTable routing, Storage storage, SegmentReader reader, FollowerLog log,
+            Function<Uuid, String> topicNames, BiConsumer<PartitionData, ByteBuffer> setRecords, Runnable betweenFetches) {
         this.routing = routing;
         this.storage = storage;
         this.reader = reader;
+        this.log = log;
         this.topicNames = topicNames;
         this.setRecords = setRecords;
         this.betweenFetches = betweenFetches;
@@ -152,6 +155,13 @@ final class LocalFetchers implements ReplicaFetchers {
         } catch (InvalidProtocolBufferException | TimeoutException | RuntimeException e) {
             failed(state, e);
         }
+    }
+
+    @Override
+    public Object append(Object partition, Object records, int leaderEpoch) throws Throwable {
+        State state = states.get();
+        boolean isRelayed = state != null && state.fetcher.isRelayed();
+        return isRelayed ? log.appendInParts(partition, records, leaderEpoch) : null;
     }
 
     private void resolve(FetchResponseTag tag, FetchResponseData response, int leader)

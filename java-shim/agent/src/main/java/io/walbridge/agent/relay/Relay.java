@@ -87,7 +87,8 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         routing = new RoutingTable(router::failure, this::wake, System::nanoTime);
         PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);
         reader = new SegmentReader(upload::storage, storage);
-        fetchers = new LocalFetchers(routing, storage, reader, view::topicName, path::setRecords, mover::pauseForHandoff);
+        fetchers = new LocalFetchers(routing, storage, reader, view.newFollowerLog(), view::topicName, path::setRecords,
+                mover::pauseForHandoff);
         FetcherEvents.setFollowerHooks(fetchers);
         start("walbridge-relay", router);
         start("walbridge-relay-index", index);

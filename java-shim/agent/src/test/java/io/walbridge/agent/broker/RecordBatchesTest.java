@@ -12,6 +12,7 @@ import org.junit.jupiter.api.Test;
 import java.io.ByteArrayOutputStream;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Random;
 
@@ -32,6 +33,18 @@ class RecordBatchesTest {
         List<RecordBatches.Run> runs = RecordBatches.split(joined(first, second, third));
         assertEquals(List.of(joined(first), joined(second, third)),
                 runs.stream().map(RecordBatches.Run::bytes).toList());
+    }
+
+    @Test
+    void dividesBetweenBatches() {
+        byte[] small = Batches.batch(0, 1, 1, 0, new byte[100 - Batches.HEADER]);
+        byte[] large = Batches.batch(1, 1, 1, 0, new byte[300 - Batches.HEADER]);
+        byte[] partial = Arrays.copyOf(large, 200);
+        ByteBuffer all = joined(large, small, small, small, large, small, partial);
+        assertEquals(List.of(joined(large), joined(small, small), joined(small), joined(large), joined(small)),
+                RecordBatches.divide(all, 200));
+        assertEquals(List.of(joined(large, small, small, small, large, small)), RecordBatches.divide(all, 1000));
+        assertEquals(List.of(), RecordBatches.divide(joined(partial), 200));
     }
 
     @Test

@@ -39,6 +39,10 @@ public final class ClusterView extends BrokerMetadata {
         return new ProducePipelining(replicaManager.getClass().getClassLoader(), requests);
     }
 
+    public FollowerLog newFollowerLog() {
+        return new FollowerLog(hooks, relay, config().getInt("replica.fetch.max.bytes"));
+    }
+
     public FetchPath newFetchPath(FollowerFetches fetches) {
         return new FetchPath(hooks, relay, requests, fetches);
     }

@@ -31,6 +31,12 @@ public final class FetcherEvents {
         }
     }
 
+    /** A follower is about to append records. Returns the result if they have been appended, and otherwise null. */
+    public static Object appending(Object partition, Object records, int leaderEpoch) throws Throwable {
+        ReplicaFetchers current = fetchers;
+        return current == null ? null : current.append(partition, records, leaderEpoch);
+    }
+
     /** A replica fetcher has no request in flight and holds no lock. */
     public static void betweenFetches() {
         ReplicaFetchers current = fetchers;

@@ -5,6 +5,7 @@ import io.walbridge.agent.broker.BrokerAdvice;
 import io.walbridge.agent.hook.HookModule;
 import io.walbridge.agent.hook.WovenMethod;
 import net.bytebuddy.asm.Advice;
+import net.bytebuddy.implementation.bytecode.assign.Assigner;
 import org.apache.kafka.clients.ClientResponse;
 import org.apache.kafka.common.requests.FetchRequest;
 
@@ -14,11 +15,12 @@ import java.util.Optional;
 /** The advice for the relay. */
 public final class RelayAdvice {
     public static final HookModule MODULE = new HookModule("the relay", "io.walbridge.agent.relay.hooks.FetcherEvents", List.of(
-            // A replica fetcher is between two fetches, builds a request, and receives the response.
+            // A replica fetcher is between two fetches, builds a request, receives the response, and appends it.
             new WovenMethod("kafka.server.ReplicaFetcherThread", "doWork", BetweenFetches.class),
             new WovenMethod("org.apache.kafka.common.requests.FetchRequest$Builder", "build",
                     FetchBuilt.class),
             new WovenMethod("kafka.server.BrokerBlockingSender", "sendRequest", Received.class),
+            new WovenMethod("kafka.cluster.Partition", "appendRecordsToFollowerOrFutureReplica", Appending.class),
             // A leader reads for a fetch, tracks the follower, lets the fetch wait, and responds.
             new WovenMethod("kafka.cluster.Partition", "fetchRecords", ReadingForFetch.class),
             new WovenMethod("kafka.cluster.Partition", "updateFollowerFetchState", TrackingFollower.class),
@@ -67,6 +69,23 @@ public final class RelayAdvice {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Return ClientResponse response) {
             FetcherEvents.received(response);
+        }
+    }
+
+    /** For Partition.appendRecordsToFollowerOrFutureReplica, which is skipped if the agent has appended the records. */
+    static final class Appending {
+        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
+        static Object enter(@Advice.This Object partition, @Advice.Argument(0) Object records,
+                            @Advice.Argument(2) int leaderEpoch) throws Throwable {
+            return FetcherEvents.appending(partition, records, leaderEpoch);
+        }
+
+        @Advice.OnMethodExit
+        static void exit(@Advice.Enter Object appended,
+                         @Advice.Return(readOnly = false, typing = Assigner.Typing.DYNAMIC) Object result) {
+            if (appended != null) {
+                result = appended;
+            }
         }
     }
 

@@ -7,6 +7,7 @@ import io.walbridge.agent.hook.HookResolver;
 import org.apache.kafka.common.Uuid;
 
 import java.lang.invoke.MethodHandle;
+import java.nio.ByteBuffer;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
@@ -52,6 +53,17 @@ public final class RelayHooks extends HookResolver {
     final MethodHandle replicaLogEnd = method(state, "logEndOffset", long.class);
     final MethodHandle lastCaughtUpMs = method(state, "lastCaughtUpTimeMs", long.class);
 
+    // An append on a follower.
+    private final Class<?> partition = type("kafka.cluster.Partition");
+    private final Class<?> memoryRecords = recordType("MemoryRecords");
+    private final Class<?> appendInfo = type("org.apache.kafka.storage.internals.log.LogAppendInfo");
+    final MethodHandle localLog = method(partition, "localLogOrException", Object.class);
+    final MethodHandle appendToFollower = method(partition, "appendRecordsToFollowerOrFutureReplica",
+            type("scala.Option"), memoryRecords, boolean.class, int.class);
+    final MethodHandle recordsBuffer = method(memoryRecords, "buffer", ByteBuffer.class);
+    final MethodHandle validBytes = method(appendInfo, "validBytes", int.class);
+    final MethodHandle setValidBytes = setter(appendInfo, "validBytes", int.class);
+
     // The pool of replica fetcher threads.
     private final Class<?> manager = type("kafka.server.AbstractFetcherManager");
     private final Class<?> key = type("kafka.server.BrokerIdAndFetcherId");
@@ -84,7 +96,6 @@ public final class RelayHooks extends HookResolver {
     public RelayHooks(ClassLoader loader) throws HookMismatchException {
         super(loader);
         // The advice accesses these parameters by position.
-        Class<?> partition = type("kafka.cluster.Partition");
         method(partition, "fetchRecords", Object.class, params,
                 type("org.apache.kafka.common.requests.FetchRequest$PartitionData"), long.class, int.class,
                 boolean.class, boolean.class);

@@ -14,4 +14,7 @@ public interface ReplicaFetchers {
 
     /** This thread has received the response, and Kafka has not processed it yet. The call may block. */
     void afterFetch(FetchResponseData response);
+
+    /** This thread is about to append fetched records. Returns null, or the result of {@link FollowerLog#appendInParts}. */
+    Object append(Object partition, Object records, int leaderEpoch) throws Throwable;
 }
