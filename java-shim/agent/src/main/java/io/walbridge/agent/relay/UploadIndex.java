@@ -31,6 +31,9 @@ import java.util.function.LongSupplier;
  *
  * <p>After a timeout, nothing is withheld or uploaded for a backoff period, which an upload in time resets. A pause
  * therefore costs few inline bytes, and a slow storage manager few late copies.
+ *
+ * <p>Nothing is withheld either while the thread is overdue. Each fetch checks that by itself, because a withheld follower
+ * counts as caught up, so neither Kafka nor the follower would notice that replication has stopped.
  */
 final class UploadIndex implements RelayIndex, WorkerLoop.Step {
     private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofSeconds(5));
@@ -44,7 +47,10 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
     /** Work for the thread. */
     private final Queue<Runnable> events = new ConcurrentLinkedQueue<>();
     private volatile Thread thread;
+    /** Whether the thread is waiting for an event, without records that could time out. */
     private volatile boolean isIdle = true;
+    /** When the thread last began a pass, or got work while it was idle. */
+    private volatile long busySince;
     private volatile long suspendedUntil;
 
     // The remaining fields belong to the thread.
@@ -79,7 +85,7 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
         void activate() {
             if (!isActive) {
                 isActive = true;
-                events.add(() -> active.add(this));
+                enqueue(() -> active.add(this));
                 if (isIdle) { // Otherwise the next tick is soon enough.
                     wake();
                 }
@@ -103,7 +109,21 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
     }
 
     private boolean isSuspended() {
-        return nanoClock.getAsLong() - suspendedUntil < 0;
+        long now = nanoClock.getAsLong();
+        return now - suspendedUntil < 0 || isOverdue(now);
+    }
+
+    /** Whether the thread has work, and has not begun a pass for longer than records may be withheld. */
+    private boolean isOverdue(long now) {
+        return hasWork() && now - busySince > withholdNanos() + TICK_NANOS;
+    }
+
+    private boolean hasWork() {
+        return !isIdle || !events.isEmpty();
+    }
+
+    private long withholdNanos() {
+        return TimeUnit.MILLISECONDS.toNanos(storage.pacing().getWithholdMillis());
     }
 
     /** Registers a reader, and returns its plan. Returns null unless the partition is uploaded in that leader epoch. */
@@ -177,7 +197,9 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
     /** All results are added before any fetch completes, so that a follower reads each object once. */
     @Override
     public void publish(List<Result> results) {
-        submit(() -> results.forEach(this::add));
+        if (!isOverdue(nanoClock.getAsLong())) { // Otherwise the events would grow without limit.
+            submit(() -> results.forEach(this::add));
+        }
     }
 
     private void add(Result result) {
@@ -203,8 +225,15 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
     }
 
     private void submit(Runnable event) {
-        events.add(event);
+        enqueue(event);
         wake();
+    }
+
+    private void enqueue(Runnable event) {
+        if (!hasWork()) {
+            busySince = nanoClock.getAsLong();
+        }
+        events.add(event);
     }
 
     void wake() {
@@ -215,7 +244,6 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
     public void runOnce() {
         thread = Thread.currentThread();
         process();
-        isIdle = active.isEmpty();
         if (events.isEmpty()) {
             LockSupport.parkNanos(this, isIdle ? IDLE_NANOS : tickedAt + TICK_NANOS - nanoClock.getAsLong());
         }
@@ -223,6 +251,8 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
 
     /** Applies the events and timeouts, and completes the affected fetches. */
     void process() {
+        busySince = nanoClock.getAsLong();
+        isIdle = false;
         for (Runnable event; (event = events.poll()) != null; ) {
             event.run();
         }
@@ -240,10 +270,11 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
         changed.clear();
         waking.forEach(partition -> partition.readers.values().forEach(reader -> reader.fetcher.wake()));
         waking.forEach(partition -> partition.leader.completeDelayedRequests());
+        isIdle = active.isEmpty();
     }
 
     private void tick(long now) {
-        long timeout = TimeUnit.MILLISECONDS.toNanos(storage.pacing().getWithholdMillis());
+        long timeout = withholdNanos();
         if (now - storage.lastHeartbeat() > Storage.HEARTBEAT_TIMEOUT.toNanos()) {
             timeout = Math.min(timeout, Storage.HEARTBEAT_TIMEOUT.toNanos());
         }

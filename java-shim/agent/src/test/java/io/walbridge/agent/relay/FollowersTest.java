@@ -29,6 +29,8 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.RepeatedTest;
 import org.junit.jupiter.api.RepetitionInfo;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 import java.io.ByteArrayOutputStream;
 import java.nio.ByteBuffer;
@@ -214,6 +216,33 @@ class FollowersTest {
             assertNull(index.inlineReason());
         }
         assertEquals(Map.of(Reasons.UPLOAD_TIMEOUT, (long) replica.size()), served().getInlineBytesMap());
+    }
+
+    /** The thread is stuck if the test advances the clock without {@link #sleep}. */
+    @ParameterizedTest
+    @ValueSource(ints = {0, 10, 60_000})
+    void withholdingEndsAlthoughTheIndexThreadIsStuck(int idleMs) {
+        sleep(idleMs);
+        partition.append(random, 100);
+        assertEquals("withheld", fetch());
+        now += Duration.ofMillis(176).toNanos();
+        assertEquals(partition.end(), offer(1).endOffset(partition.end()), "the follower does not count as caught up");
+        assertFalse(followers.mustWait(FETCHER, request));
+        assertEquals("inline", fetch());
+        assertEquals(Set.of(Reasons.UPLOAD_TIMEOUT), served().getInlineBytesMap().keySet());
+
+        publish(copy(null));
+        sleep(1000);
+        appendAndStore();
+        assertEquals("stored", fetch());
+    }
+
+    @Test
+    void anIdleIndexThreadIsNotOverdue() {
+        sleep(100);
+        now += Duration.ofMinutes(1).toNanos();
+        partition.append(random, 100);
+        assertEquals("withheld", fetch());
     }
 
     @Test
