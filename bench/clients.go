@@ -21,8 +21,7 @@ import (
 const (
 	// neighborRate is the bulk traffic next to the clients, in bytes per second.
 	neighborRate = 5e6
-	// throughputWindow is the duration of a throughput workload on stock Kafka. It exceeds the 3 s after which automatic
-	// routing could relay the workload's own topic.
+	// throughputWindow is the duration of a throughput workload on stock Kafka.
 	throughputWindow = 5 * time.Second
 	stepTimeout      = 2 * time.Minute
 )
@@ -127,7 +126,6 @@ func planSteps() (paced, saturating []step) {
 			workload := func(kind clients.Kind, topic string, count, rate int) clients.Workload {
 				return clients.Workload{Library: library, Kind: kind, Topic: topic, Partitions: n, Count: count, Rate: rate}
 			}
-			// 50 KB/s is half of the rate from which automatic routing relays a topic.
 			paced = append(paced, step{workload(clients.Produce, latencyTopic(n), 100, 50)})
 			offsets = append(offsets, workload(clients.OffsetCommit, latencyTopic(n), 20, 10))
 			transactions = append(transactions, workload(clients.TransactionCommit, latencyTopic(n), 8, 4))

@@ -52,7 +52,7 @@ func startWalbridge(t *trial, m *machine, countsCrossAZ bool) *cluster {
 func startCluster(t *trial, m *machine, cfg testbed.Config) *cluster {
 	cfg.Dir, cfg.Benchmark = t.tempDir(testbed.TmpfsDir()), true
 	cfg.Kafka = kafka.Config{Heap: "1g", Properties: map[string]string{
-		"walbridge.topics.include":     bulkTopic + "," + probeTopic,
+		"walbridge.relay.topics":       bulkTopic + "," + probeTopic,
 		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 		// Retention bounds the memory that the logs use.
 		"log.segment.bytes": "16777216", "log.retention.bytes": "16777216", "log.segment.delete.delay.ms": "1000",

@@ -45,6 +45,11 @@ groups:
                 / sum by (instance) (rate(walbridge_relay_replicated_bytes_total[1d])) > 0.2)
           and sum by (instance) (rate(walbridge_relay_replicated_bytes_total[10m]))
             > 0.5 * sum by (instance) (rate(walbridge_relay_replicated_bytes_total[1d]))
+          # A broker with the relay disabled does not count its replication.
+          or (1 - sum by (instance) (rate(walbridge_relay_cross_az_bytes_total[1d]))
+                / sum by (instance) (rate(walbridge_relay_replicated_bytes_total[1d])) > 0.2)
+            and on (instance) walbridge_relay_enabled == 0
+            and on (instance) walbridge_relay_agent_connected == 1
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "The broker at {{ $labels.instance }} has lost over half of its saving"}

@@ -14,6 +14,11 @@ tests:
       - {series: 'walbridge_relay_cross_az_bytes_total{instance="a"}', values: '0+10x80 1800+1000x39'}
       - {series: 'walbridge_relay_replicated_bytes_total{instance="b"}', values: '0+1000x120'}
       - {series: 'walbridge_relay_cross_az_bytes_total{instance="b"}', values: '0+1000x120'}
+      - {series: 'walbridge_relay_replicated_bytes_total{instance="disabled"}', values: '0+1000x80 80000x39'}
+      - {series: 'walbridge_relay_cross_az_bytes_total{instance="disabled"}', values: '0+10x80 800x39'}
+      - {series: 'walbridge_relay_enabled{instance="disabled"}', values: '1x80 0x39'}
+      - {series: 'walbridge_relay_enabled{instance="b"}', values: '0x120'}
+      - {series: 'walbridge_relay_agent_connected{instance="disabled"}', values: '1x120'}
       - {series: 'walbridge_relay_failing{instance="a"}', values: '1x120'}
       - {series: 'walbridge_relay_failing{instance="b"}', values: '0x120'}
       - {series: 'walbridge_relay_agent_connected{instance="a"}', values: '0x120'}
@@ -73,6 +78,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations: {summary: "The broker at a has lost over half of its saving"}
+          - exp_labels: {severity: warning, instance: disabled}
+            exp_annotations: {summary: "The broker at disabled has lost over half of its saving"}
       - alertname: WalbridgeNegativeSavings
         eval_time: 2h
         exp_alerts:

@@ -26,7 +26,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
-const relayEnable = "walbridge.relay.enable"
+const relayEnable = "remote.log.wal.storage.system.enable"
 
 // configCluster is a broker with the agent, and a dedicated controller.
 type configCluster struct {
@@ -116,8 +116,8 @@ func (c *configCluster) testKafkaConfigs(t *testing.T, version string) {
 	run := func(args ...string) (string, error) {
 		return kafkaConfigs(t, version, append(args, "--bootstrap-server", c.broker.Address())...)
 	}
-	want := map[string]string{relayEnable: "true", "walbridge.topics.exclude": "a.*," + version}
-	out, err := run("--alter", "--add-config", relayEnable+"=true,walbridge.topics.exclude=[a.*,"+version+"]")
+	want := map[string]string{relayEnable: "true", "walbridge.relay.topics": "a.*," + version}
+	out, err := run("--alter", "--add-config", relayEnable+"=true,walbridge.relay.topics=[a.*,"+version+"]")
 	require.NoError(t, err, out)
 	c.awaitDefaults(t, want)
 
@@ -162,7 +162,7 @@ func (c *configCluster) testReadModifyWrite(t *testing.T) {
 		return found
 	}
 	ours := []kadm.AlterConfig{
-		kafka.Setting(relayEnable, "false"), kafka.Setting("walbridge.upload.topics", "a,b"),
+		kafka.Setting(relayEnable, "false"), kafka.Setting("walbridge.backup.topics", "a,b"),
 		kafka.Setting("rwsm.config.copy.timeout.ms", "5000"),
 	}
 	require.NoError(t, kafka.Configure(t.Context(), c.admin, ours, broker))
@@ -175,8 +175,8 @@ func (c *configCluster) testReadModifyWrite(t *testing.T) {
 
 func (c *configCluster) testInvalidValues(t *testing.T) {
 	for _, invalid := range []kadm.AlterConfig{
-		kafka.Setting(relayEnable, "0"), kafka.Setting(relayEnable+"d", "false"),
-		kafka.Setting("walbridge.topics.exclude", "*-pii"), kafka.Setting("walbridge.durable.acks.enable", "true"),
+		kafka.Setting(relayEnable, "0"), kafka.Setting(relayEnable+"d", "false"), kafka.Setting("walbridge.relay.enable", "true"),
+		kafka.Setting("walbridge.relay.topics", "*-pii"), kafka.Setting("walbridge.durable.acks.enable", "true"),
 	} {
 		change := []kadm.AlterConfig{invalid}
 		require.ErrorIs(t, kafka.Configure(t.Context(), c.admin, change), kerr.InvalidConfig, invalid.Name)

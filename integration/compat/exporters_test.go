@@ -41,7 +41,7 @@ var jmxExporter = exporter{
 `,
 	minimums: map[string]float64{
 		`kafka_server_BrokerTopicMetrics_Count\{[^}]*name="MessagesInPerSec"[^}]*\}`: records,
-		`walbridge_RemoteWalManager_Records`:                                         records,
+		`walbridge_Backup_Records`: records,
 		// The alerts in deploy/prometheus depend on this name.
 		`kafka_server_ReplicaFetcherManager_Value\{[^}]*name="FailedPartitionsCount"[^}]*\}`: 0,
 	},
@@ -55,7 +55,7 @@ var openTelemetry = exporter{
 		"-Dotel.jmx.target.system=kafka-broker", "-Dotel.jmx.config={config}", "-Dotel.jmx.discovery.delay=1000",
 	},
 	config: `rules:
-  - bean: walbridge:type=RemoteWalManager
+  - bean: walbridge:type=Backup
     mapping:
       Records: {metric: walbridge.records, type: counter, unit: "{record}", desc: Records stored}
 `,

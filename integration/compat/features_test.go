@@ -66,7 +66,7 @@ func TestZooKeeperMode(t *testing.T) {
 		fixture.TempFile(t, fmt.Sprintf("dataDir=%s/zookeeper\nclientPortAddress=127.0.0.1\nclientPort=%d", dir, ports[0])))
 	log := start("broker", agentOption(t), "kafka.Kafka", fixture.TempFile(t, fmt.Sprintf(
 		"broker.id=1\nlog.dirs=%s/logs\nzookeeper.connect=127.0.0.1:%d\nlisteners=PLAINTEXT://127.0.0.1:%d\n"+
-			"log.cleaner.enable=false\nwalbridge.relay.enable=true", dir, ports[0], ports[1])))
+			"log.cleaner.enable=false\nremote.log.wal.storage.system.enable=true", dir, ports[0], ports[1])))
 	fixture.Eventually(t, "the broker has started", func(context.Context) error {
 		output := fixture.ReadFile(t, log)
 		isStarted := strings.Contains(output, "[KafkaServer id=1] started") && agentLine.MatchString(output)

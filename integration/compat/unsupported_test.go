@@ -34,7 +34,7 @@ func TestUnsupportedKafka(t *testing.T) {
 			cfg := kafka.Config{Version: kafka.Newest, Libs: tc.rename.kafkaLibs(t, kafka.Newest)}
 			n := startWithRecords(t, cfg, agentOption(t))
 			if tc.name != "class" { // Without that class, no code of the agent runs in the broker.
-				n.awaitUnsupported(t, "traffic accounting", "replica selector", "relay", "produce pipelining", "WAL upload (enabled)", "durable acks")
+				n.awaitUnsupported(t, "traffic accounting", "replica selector", "relay", "produce pipelining", "backup (enabled)", "durable acks")
 			}
 			n.stopCleanly(t)
 			stored, err := upload.Stored(t.Context(), n.zone.Daemon)

@@ -75,9 +75,9 @@ zones: [{name: zone-a, url: "file://%s"}, {name: zone-b, url: "file://%s"}]
 	agent, err := upload.AgentOption()
 	require.NoError(t, err)
 	brokers := kafka.Config{Options: []string{agent}, Properties: map[string]string{
-		"walbridge.daemon.command": daemonBinary(t) + " serve --config " + config,
-		"walbridge.relay.enable":   "true",
-		"rwsm.config.target":       "unix://" + socket,
+		"walbridge.daemon.command":             daemonBinary(t) + " serve --config " + config,
+		"remote.log.wal.storage.system.enable": "true",
+		"rwsm.config.target":                   "unix://" + socket,
 	}}
 	c := fixture.Start(t, testbed.Config{Dir: dir, Zones: 1, Stock: true, Kafka: brokers})
 	broker, status := c.Zones[0].Broker.PID(), statusCommand("unix://"+socket)

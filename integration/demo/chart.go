@@ -17,13 +17,13 @@ const (
 )
 
 // drawChart plots the cross-AZ traffic of each direction, and the latencies, over time.
-func drawChart(store string, phases []phase) string {
+func drawChart(store string, phases []phase, result outcome) string {
 	var all []sample
 	for _, p := range phases {
-		all = append(all, p.samples...)
+		all = append(all, p.samples()...)
 	}
 	c := chart.New(chartHeight, all[len(all)-1].end.Seconds(), "Three brokers, three producers and three consumer groups in three zones",
-		fmt.Sprintf("%s: %d MB/s with acks=1. %s: %d records/s with acks=all. Buckets: %s.", bulkTopic, bulkMBps, ordersTopic, ordersRate, store))
+		fmt.Sprintf("%s: %g MB/s with acks=1. %s: %d records/s with acks=all. Buckets: %s.", bulkTopic, bulkMBps, ordersTopic, ordersRate, store))
 
 	top := chart.Scale(points(all, func(s sample) float64 { return s.rate(0, 3) }))
 	c.Axis("Cross-AZ traffic, MB/s", trafficTop, trafficBottom, top)
@@ -49,6 +49,7 @@ func drawChart(store string, phases []phase) string {
 		c.Key(curve.class, float64(170+215*i), latencyTop-8, curve.name)
 	}
 	markPhases(c, phases)
+	markSaving(c, phases[relayPhase].sum(), result)
 	c.Seconds(latencyBottom)
 	return c.String()
 }
@@ -62,7 +63,7 @@ func points(all []sample, value func(sample) float64) (points []chart.Point) {
 	return points
 }
 
-// markPhases labels the phases, and the saving of the last one.
+// markPhases labels the phases.
 func markPhases(c *chart.Chart, phases []phase) {
 	var begin, end float64
 	for i, p := range phases {
@@ -73,6 +74,12 @@ func markPhases(c *chart.Chart, phases []phase) {
 		}
 		c.Text("strong", c.X(begin)+6, phaseLabelY, "start", p.name)
 	}
-	c.Text("saved", c.X((begin+end)/2), (trafficTop+trafficBottom)/2+10, "middle", fmt.Sprintf("−%.0f %%", math.Floor(savedPercent(phases))))
-	c.Text("", c.X((begin+end)/2), trafficBottom-42, "middle", "of the bytes, not of the bill")
+}
+
+// markSaving labels the relay's settled time with the saving.
+func markSaving(c *chart.Chart, relayed sample, result outcome) {
+	x := c.X((relayed.end - relayed.duration/2).Seconds())
+	c.Text("saved", x, trafficTop+50, "middle", fmt.Sprintf("−%.0f %%", math.Floor(result.savedPercent())))
+	c.Text("", x, trafficTop+72, "middle", "of the bill, net of")
+	c.Text("", x, trafficTop+88, "middle", "the buckets' cost")
 }

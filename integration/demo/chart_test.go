@@ -18,14 +18,14 @@ func TestChart(t *testing.T) {
 		next := phase{name: p.name}
 		for range 30 {
 			at += sampleInterval
-			next.samples = append(next.samples, sample{
+			next.settled = append(next.settled, sample{
 				end: at, duration: sampleInterval, crossAZ: [3]int64{1: int64(p.crossAZRate) * 500_000},
 				consumer: latencies{time.Duration(p.latency) * time.Millisecond},
 			})
 		}
 		phases = append(phases, next)
 	}
-	svg := drawChart("a store", phases)
+	svg := drawChart("a store", phases, outcome{before: bill{crossAZ: 1000}, after: bill{crossAZ: 25, buckets: 100}})
 	require.NoError(t, xml.Unmarshal([]byte(svg), new(struct{})))
 	require.NotContains(t, svg, "NaN", "the chart plots samples without records")
 	for _, want := range []string{"−87 %", "replicate", "a &lt;bucket&gt; lost", "a store", "MB/s", "default Java producer", "end to end"} {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,15 +20,17 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 const (
-	// bulkMBps gives each leader a third more than the automatic routing threshold of S3 Express. Large records keep the
-	// request rate low enough for three brokers on two cores.
-	bulkTopic       = "clicks"
-	bulkMBps        = 12
+	bulkTopic = "clicks"
+	// modeledMBps gives each leader a third more than the minimum rate of S3 Express. The demo runs a fraction of it: see
+	// loadScale.
+	modeledMBps     = 12
+	bulkMBps        = 1.0 * modeledMBps / loadScale
 	bulkPartitions  = 6
-	bulkRecordBytes = 200_000
+	bulkRecordBytes = 20_000
 
 	ordersTopic       = "orders"
 	ordersPartitions  = 3
@@ -35,10 +38,18 @@ const (
 	ordersRate        = 20 // records per second
 
 	// warmUp is how long the load runs before anything is measured.
-	warmUp      = 8 * time.Second
-	phaseLength = 15 * time.Second
-	// lowSaving is the percentage below which the demo prints the status.
-	lowSaving = 80
+	warmUp = 8 * time.Second
+	// settleTime is how long a setting gets to take effect, and phaseLength how long its effect is measured.
+	settleTime  = 5 * time.Second
+	phaseLength = 12 * time.Second
+	// lowSaving is the percentage of the bill below which the demo prints the status.
+	lowSaving = 70
+)
+
+// These are the indexes of two phases.
+const (
+	stockPhase = 0
+	relayPhase = 2
 )
 
 // cluster holds the demo's brokers, object store and clients.
@@ -48,9 +59,15 @@ type cluster struct {
 	load    *load.Steady
 	clients zonedClients
 	orders  *javaProducer
+	// prices are scaled to the load, and pricesFile has the same.
+	prices     cost.Prices
+	pricesFile string
+	// startedAt is the start of the first phase.
+	startedAt time.Time
 	// The time and the counters of the last sample.
 	sampledAt time.Time
 	crossAZ   [3]int64
+	buckets   cost.Usage
 }
 
 // runDemo runs the demo on the named store, writes the chart and the report to workDir, and returns its summary line.
@@ -81,22 +98,25 @@ func runDemo(ctx context.Context, workDir, store string) (summary string, err er
 	if err != nil {
 		return "", err
 	}
+	result := outcome{monthlyBill(phases[stockPhase].sum(), c.prices), monthlyBill(phases[relayPhase].sum(), c.prices)}
 	verdict := "ok"
-	if savedPercent(phases) < lowSaving {
+	if result.savedPercent() < lowSaving {
 		status, _ := c.walbridge(ctx, "status", "--cluster").CombinedOutput() // It exits with 1 if the relay is failing.
 		logf("the saving is below %d %%; the machine may be overloaded:\n%s", lowSaving, status)
 		verdict = "low saving (see above)"
 	}
 	chart := filepath.Join(workDir, "demo.svg")
-	if err := os.WriteFile(chart, []byte(drawChart(c.store.name, phases)), 0o644); err != nil {
+	if err := os.WriteFile(chart, []byte(drawChart(c.store.name, phases, result)), 0o644); err != nil {
 		return "", err
 	}
 	if err := c.verify(ctx); err != nil {
 		return "", err
 	}
 	logf("the chart and the report are %s and bill.html next to it", chart)
-	return fmt.Sprintf("%s records=%d cross_az_before=%.2fMB/s cross_az_after=%.2fMB/s saved=%.1f%% lost=0", verdict,
-		c.ackedRecords(), phases[0].sum().rate(0, 3), phases[len(phases)-1].sum().rate(0, 3), savedPercent(phases)), nil
+	logf("a month at %d MB/s costs $%.0f on stock Kafka, and $%.0f with Walbridge: $%.0f of cross-AZ traffic and $%.0f for the buckets",
+		modeledMBps, result.before.total(), result.after.total(), result.after.crossAZ, result.after.buckets)
+	return fmt.Sprintf("%s records=%d lost=0 saved=%.0f%% net_saving=$%.0f/month", verdict, c.ackedRecords(),
+		result.savedPercent(), result.saved()), nil
 }
 
 // start starts the buckets, the daemons, the brokers and the load.
@@ -106,8 +126,17 @@ func (c *cluster) start(ctx context.Context, dir, store string) (err error) {
 	if c.store, err = stores[store](ctx, dir); err != nil {
 		return err
 	}
+	if c.prices, err = scaledPrices(); err != nil {
+		return err
+	}
+	c.pricesFile = filepath.Join(dir, "scaled-prices.yaml")
+	if err = writePrices(c.pricesFile, c.prices); err != nil {
+		return err
+	}
+	relay := map[string]string{"prices": c.pricesFile}
+	maps.Copy(relay, c.store.relay)
 	c.bed, err = testbed.Start(ctx, testbed.Config{
-		Dir: dir, Latency: latency.Express, Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
+		Dir: dir, Latency: latency.Express, Buckets: c.store.urls, Env: c.store.env, Relay: relay,
 	})
 	if err != nil {
 		return err
@@ -130,8 +159,10 @@ func (c *cluster) start(ctx context.Context, dir, store string) (err error) {
 		Client: c.bed.Client(), Produce: c.clients.produce, Topic: bulkTopic, Partitions: bulkPartitions, Producers: 12,
 		Bytes: bulkRecordBytes, Acks: kgo.LeaderAck(), Rate: bulkMBps * 1e6 / bulkRecordBytes,
 	})
-	logf("%s: %d MB/s with acks=1 to three consumer groups; %s: %d records/s from a default Java producer (acks=all)",
+	logf("%s: %g MB/s with acks=1 to three consumer groups; %s: %d records/s from a default Java producer (acks=all)",
 		bulkTopic, bulkMBps, ordersTopic, ordersRate)
+	logf("scale: this is 1/%d of the modeled %d MB/s, so that two cores have headroom; request prices are divided by %[1]d to match",
+		loadScale, modeledMBps)
 	return err
 }
 
@@ -145,6 +176,14 @@ func (c *cluster) walbridge(ctx context.Context, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, binary, append(args, "--bootstrap-server", c.bed.Cluster.Addresses()[0])...)
 }
 
+// step is a change, and the phase that it starts.
+type step struct {
+	name string
+	// settle is how long the change takes to have its effect.
+	settle time.Duration
+	apply  func() error
+}
+
 // runPhases prints a table row for each phase. During the first, it measures the bill.
 func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []phase, err error) {
 	const row = "%-24s %8v %10v %8v %16v %16v %16v"
@@ -153,54 +192,69 @@ func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []ph
 		return nil, err
 	}
 	defer report.Close()
-	savings := c.walbridge(ctx, "savings", "--cloud", "aws-us-east-1", "--for", (phaseLength - 2*time.Second).String(), "--output", "html")
+	savings := c.walbridge(ctx, "savings", "--cloud", priceList, "--prices", c.pricesFile,
+		"--for", (phaseLength - 2*time.Second).String(), "--output", "html")
 	savings.Stdout = report
-	if _, err := c.measure(ctx, phase{name: "warming up"}, 0, warmUp); err != nil {
+	if _, err := c.measure(ctx, "warming up", warmUp); err != nil {
 		return nil, err
 	}
+	c.startedAt = c.sampledAt
 	logf("%-24s %28s %50s", "", "cross-AZ MB/s", "latency: p50 / p99")
 	logf(row, "", directions[0], directions[1], directions[2], ordersTopic+" producer", bulkTopic+" producer", bulkTopic+" consumer")
-	var elapsed time.Duration
-	for _, step := range []struct {
-		name  string
-		begin func() error
-	}{
-		{"stock settings", savings.Start},
-		{"+ selector, rack-aware", func() error {
+	for _, next := range []step{
+		{"stock settings", 0, savings.Start},
+		{"+ selector, rack-aware", settleTime, func() error {
 			return errors.Join(savings.Wait(), c.configure(ctx, "walbridge.selector.enable", "true"), c.clients.setProducers(true))
 		}},
-		{"+ relay", func() error { return c.bed.SetRelay(ctx, true) }},
-		{"one bucket lost", func() error { return c.store.lose(c.bed.Zones[0]) }},
+		{"+ relay", settleTime, func() error { return c.enableRelay(ctx) }},
+		{"one bucket lost", 0, func() error { return c.store.lose(c.bed.Zones[0]) }},
 	} {
-		p := phase{name: step.name}
-		if err = step.begin(); err == nil {
-			p, err = c.measure(ctx, p, elapsed, phaseLength)
-		}
+		p, err := c.runPhase(ctx, next)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", step.name, errors.Join(err, c.bed.ExitErr()))
+			return nil, fmt.Errorf("%s: %w", next.name, errors.Join(err, c.bed.ExitErr()))
 		}
 		s := p.sum()
-		rate := func(i int) string { return fmt.Sprintf("%.1f", s.rate(i, i+1)) }
+		rate := func(i int) string { return fmt.Sprintf("%.2f", s.rate(i, i+1)) }
 		logf(row, p.name, rate(0), rate(1), rate(2), s.orders, s.bulk, s.consumer)
-		phases, elapsed = append(phases, p), s.end
+		phases = append(phases, p)
 	}
-	logf("each row includes the seconds until its change takes effect, so the last one is the first that is fully relayed")
+	logf("the rows with + begin %v after their settings; the last row includes the moment of the loss", settleTime)
 	return phases, c.logRoutes(ctx)
 }
 
-// measure samples the load for a phase that begins at the given time.
-func (c *cluster) measure(ctx context.Context, p phase, at, length time.Duration) (phase, error) {
+// enableRelay applies the two settings of KIP-1176.
+func (c *cluster) enableRelay(ctx context.Context) error {
+	return errors.Join(
+		c.configure(ctx, "remote.log.wal.storage.system.enable", "true"),
+		kafka.ConfigureTopic(ctx, c.bed.Admin(), bulkTopic, kafka.Setting("remote.wal.storage.enable", "true")))
+}
+
+func (c *cluster) runPhase(ctx context.Context, s step) (p phase, err error) {
+	p.name = s.name
+	if err = s.apply(); err != nil {
+		return p, err
+	}
+	if p.transition, err = c.measure(ctx, s.name, s.settle); err != nil {
+		return p, err
+	}
+	p.settled, err = c.measure(ctx, s.name, phaseLength)
+	return p, err
+}
+
+// measure samples the load for the given time, and shows the progress under the label.
+func (c *cluster) measure(ctx context.Context, label string, length time.Duration) (samples []sample, err error) {
 	for range length / sampleInterval {
 		if err := errors.Join(await.Sleep(ctx, sampleInterval), c.bed.ExitErr(), c.orders.process.ExitErr()); err != nil {
-			return p, err
+			return nil, err
 		}
-		s := c.sample()
-		at += s.duration
-		s.end = at
-		p.samples = append(p.samples, s)
-		showf("         %s: %.1f MB/s cross-AZ", p.name, s.rate(0, 3))
+		s, err := c.sample(ctx)
+		if err != nil {
+			return nil, err
+		}
+		samples = append(samples, s)
+		showf("         %s: %.2f MB/s cross-AZ", label, s.rate(0, 3))
 	}
-	return p, nil
+	return samples, nil
 }
 
 // logRoutes prints what the first broker reports about the topics that it leads.
@@ -253,7 +307,7 @@ func (c *cluster) close() {
 	if c.bed != nil {
 		c.bed.Close()
 		for _, b := range c.bed.Cluster.Brokers {
-			_ = os.RemoveAll(b.LogDirs[0]) // They hold gigabytes.
+			_ = os.RemoveAll(b.LogDirs[0]) // They hold hundreds of megabytes.
 		}
 	}
 	if c.store != nil {

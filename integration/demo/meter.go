@@ -1,10 +1,13 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"slices"
 	"time"
+
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 const sampleInterval = time.Second
@@ -17,6 +20,8 @@ type sample struct {
 	// end is relative to the start of the first phase.
 	end, duration time.Duration
 	crossAZ       [3]int64
+	// buckets is the daemons' use of the buckets.
+	buckets cost.Usage
 	// orders and bulk are the producers' latencies; consumer is the bulk topic's end-to-end latency.
 	orders, bulk, consumer latencies
 }
@@ -44,39 +49,58 @@ func (l latencies) String() string {
 	return fmt.Sprintf("%.1f / %.0f ms", l.quantile(0.5), l.quantile(0.99))
 }
 
+// phase is the time from one change to the next.
 type phase struct {
-	name    string
-	samples []sample
+	name string
+	// transition has the samples during which the change takes effect, and settled has the rest.
+	transition, settled []sample
 }
 
-// sum merges the samples.
+func (p phase) samples() []sample { return slices.Concat(p.transition, p.settled) }
+
+// sum merges the settled samples.
 func (p phase) sum() (all sample) {
-	for _, s := range p.samples {
-		all.end, all.duration = s.end, all.duration+s.duration
+	for _, s := range p.settled {
+		all.end = s.end
+		all.duration += s.duration
 		for i, bytes := range s.crossAZ {
 			all.crossAZ[i] += bytes
 		}
-		all.orders, all.bulk, all.consumer = append(all.orders, s.orders...), append(all.bulk, s.bulk...), append(all.consumer, s.consumer...)
+		for item, quantity := range s.buckets {
+			all.buckets[item] += quantity
+		}
+		all.orders = append(all.orders, s.orders...)
+		all.bulk = append(all.bulk, s.bulk...)
+		all.consumer = append(all.consumer, s.consumer...)
 	}
 	return all
 }
 
-// savedPercent compares the cross-AZ bytes per record of the last phase with those of the first.
-func savedPercent(phases []phase) float64 {
-	perRecord := func(s sample) float64 { return s.rate(0, 3) * s.duration.Seconds() / float64(max(len(s.bulk), 1)) }
-	return 100 * (1 - perRecord(phases[len(phases)-1].sum())/max(perRecord(phases[0].sum()), 1e-9))
-}
-
 // sample measures the interval since the previous call.
-func (c *cluster) sample() sample {
-	now, crossAZ := time.Now(), [3]int64{c.clients.produced.Load(), c.bed.CrossAZBytes(), c.clients.consumed.Load()}
-	s := sample{duration: now.Sub(c.sampledAt), orders: c.orders.drain(), consumer: c.clients.endToEnd.drain()}
+func (c *cluster) sample(ctx context.Context) (sample, error) {
+	buckets, err := c.bucketUsage(ctx)
+	if err != nil {
+		return sample{}, err
+	}
+	now := time.Now()
+	crossAZ := [3]int64{c.clients.produced.Load(), c.bed.CrossAZBytes(), c.clients.consumed.Load()}
+	s := sample{
+		end:      now.Sub(c.startedAt),
+		duration: now.Sub(c.sampledAt),
+		orders:   c.orders.drain(),
+		consumer: c.clients.endToEnd.drain(),
+	}
 	for i := range crossAZ {
 		s.crossAZ[i] = crossAZ[i] - c.crossAZ[i]
+	}
+	for item := range buckets {
+		s.buckets[item] = buckets[item] - c.buckets[item]
 	}
 	for _, ack := range c.load.Acks(c.sampledAt) {
 		s.bulk = append(s.bulk, ack.Latency)
 	}
-	c.sampledAt, c.crossAZ = now, crossAZ
-	return s
+	c.sampledAt = now
+	c.crossAZ = crossAZ
+	c.buckets = buckets
+	return s, nil
 }

@@ -94,6 +94,6 @@ func startGCS(context.Context, string) (*store, error) {
 		assumption: fmt.Sprintf("%s; opening an object takes %v", describeLatency(rapid, rapid), open),
 		lose:       func(z *testbed.Zone) error { server.Lose(z.Name); return nil },
 		close:      server.Stop,
-		relay:      map[string]string{"latency_target": "100ms"}, // At half of AWS's cross-AZ price, 25 ms would need 7.5 MB/s per broker.
+		relay:      map[string]string{"latency_target": "100ms"}, // A read may have to open its object first.
 	}, nil
 }

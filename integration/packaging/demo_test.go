@@ -50,7 +50,7 @@ func buildDemo(t *testing.T) string {
 }
 
 var demoSummary = regexp.MustCompile(`\ndemo: (?:ok|low saving \(see above\)) records=\d{4,} ` +
-	`cross_az_before=\d+\.\d\dMB/s cross_az_after=\d+\.\d\dMB/s saved=-?\d+\.\d% lost=0\n$`)
+	`lost=0 saved=-?\d+% net_saving=\$-?\d+/month\n$`)
 
 // runDemo runs the demo and requires that it relayed the bulk topic only, and lost no records.
 func runDemo(t *testing.T, demo string, args ...string) string {

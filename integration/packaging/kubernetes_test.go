@@ -44,10 +44,10 @@ func TestKubernetes(t *testing.T) {
 	require.NoError(t, err)
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	// The load is below the volume for automatic routing, but each record is large enough to be worth storing.
+	// The load is low, but each record is large enough to be worth storing.
 	configs := map[string]string{"remote.wal.storage.enable": "true", "min.insync.replicas": "2"}
 	require.NoError(t, kafka.CreateTopic(t.Context(), client, topic, configs, []int32{0, 1, 2}, []int32{1, 2, 0}, []int32{2, 0, 1}))
-	require.NoError(t, kafka.Configure(t.Context(), admin, []kadm.AlterConfig{kafka.Setting("walbridge.relay.enable", "true")}))
+	require.NoError(t, kafka.Configure(t.Context(), admin, []kadm.AlterConfig{kafka.Setting("remote.log.wal.storage.system.enable", "true")}))
 	producer, err := load.StartSteady(load.SteadyConfig{
 		Client: options, Topic: topic, Partitions: partitions, Rate: 9, Bytes: 128 << 10, Pipelined: true,
 	})

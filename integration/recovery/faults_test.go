@@ -26,8 +26,8 @@ import (
 )
 
 const (
-	enableKey = "remote.log.wal.storage.system.enable"
-	topicsKey = "walbridge.upload.topics"
+	enableKey = "walbridge.backup.enable"
+	topicsKey = "walbridge.backup.topics"
 )
 
 // stallFile stops a broker from applying metadata while it exists. It requires [withStallAgent].

@@ -44,7 +44,7 @@ func startSingleBroker(t *testing.T, topics string) *fixture.Cluster {
 		Zones: 1, BucketOnlyZones: 2, Upload: topics,
 		Kafka: kafka.Config{Heap: "384m", Properties: map[string]string{
 			durableAcksKey:                       "true",
-			"walbridge.upload.max.backlog.bytes": strconv.Itoa(maxBacklogBytes),
+			"walbridge.backup.max.backlog.bytes": strconv.Itoa(maxBacklogBytes),
 			// A killed broker can register again only after its session has expired.
 			"broker.session.timeout.ms":    "3000",
 			"broker.heartbeat.interval.ms": "300",

@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"testing"
 	"time"
 
@@ -75,7 +74,7 @@ func TestRecoveryAfterRestart(t *testing.T) {
 		n.checkRecovered(t, topics)
 	})
 	t.Run("invalid configuration and deselected topics", func(t *testing.T) {
-		const lingerKey = "walbridge.upload.linger.ms"
+		const lingerKey = "walbridge.backup.linger.ms"
 		require.NoError(t, kafka.CreateTopic(ctx, n.client, "other", nil, []int32{1}))
 		topics := n.losePower(t, "durable-invalid")
 		n.broker.Properties[lingerKey] = "invalid"
@@ -91,25 +90,6 @@ func TestRecoveryAfterRestart(t *testing.T) {
 		require.FileExists(t, filepath.Join(n.broker.LogDirs[0], elected+"-0", markerFile))
 		n.configure(t, lingerKey, "10")
 		n.checkRecovered(t, topics)
-	})
-	t.Run("durable acks override an exclusion", func(t *testing.T) {
-		topics := []string{"disabled", "excluded"}
-		n.configure(t, topicsKey, "disabled,excluded")
-		n.configure(t, "walbridge.topics.exclude", "ex.*")
-		for _, topic := range topics {
-			require.NoError(t, kafka.CreateTopic(ctx, n.client, topic, nil, []int32{1}))
-			n.produce(t, topic, 1)
-		}
-		require.NoError(t, kafka.ConfigureTopic(ctx, kadm.NewClient(n.client), "disabled",
-			kadm.AlterConfig{Name: "remote.wal.storage.enable", Value: new("False")}))
-		fixture.Eventually(t, "the conflict is reported", func(ctx context.Context) error {
-			status, err := n.daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{})
-			if got := status.GetAgent().GetReport().GetConflictingTopics(); !slices.Equal(got, topics) {
-				return errors.Join(err, fmt.Errorf("conflicts: %q", got))
-			}
-			return nil
-		})
-		n.produce(t, "disabled", 1)
 	})
 }
 

@@ -196,11 +196,11 @@ func (s *schedule) runStep(t *testing.T, c cluster) {
 	require.NoError(t, disruption.RepairAll(t.Context(), repairs...))
 }
 
-// toggleRoutes switches one topic, or all, between direct and relayed in the background. Call restore only once all
+// toggleRoutes switches some or all topics between direct and relayed in the background. Call restore only once all
 // brokers are in sync: a paused broker applies a request when it resumes, even if the request has timed out.
 func (s *schedule) toggleRoutes(t *testing.T, c cluster) (restore func()) {
 	topic := chaosLoads[s.IntN(len(chaosLoads))].Topic
-	choices := [][2]string{{topicKey, "false"}, {topicKey, "false"}, {excludeKey, topic}, {excludeKey, ".*"}}
+	choices := [][2]string{{topicKey, "false"}, {topicKey, "false"}, {topicsKey, topic}, {topicsKey, "none"}}
 	choice := choices[s.IntN(len(choices))]
 	key, direct, interval := choice[0], choice[1], time.Duration(500+s.IntN(2000))*time.Millisecond
 	set := func(value string) error { // Admin requests fail or stall while a broker or the controller is down.

@@ -28,10 +28,9 @@ import (
 )
 
 const (
-	relayKey   = "walbridge.relay.enable"
-	topicKey   = "remote.wal.storage.enable"
-	includeKey = "walbridge.topics.include"
-	excludeKey = "walbridge.topics.exclude"
+	relayKey  = "remote.log.wal.storage.system.enable"
+	topicKey  = "remote.wal.storage.enable"
+	topicsKey = "walbridge.relay.topics"
 
 	fallbackMessage  = "Falling back to direct"
 	isrShrinkMessage = "Shrinking ISR"

@@ -35,7 +35,7 @@ func TestFrameworks(t *testing.T) {
 	dir, err := artifact.Install(t.Context(), "frameworks")
 	require.NoError(t, err)
 	c := startCluster(t, testbed.Config{NoProxies: true, Kafka: kafka.Config{
-		Properties: map[string]string{relayKey: "true", includeKey: `bulk,copy[.].*`},
+		Properties: map[string]string{relayKey: "true", topicsKey: `bulk,copy[.].*`},
 	}})
 	// This load brings the leader to the relay's minimum rate.
 	c.createTopic(t, "bulk", 1, nil)

@@ -70,7 +70,7 @@ func (l *leaderChanges) zone() *testbed.Zone { return l.Zones[l.leader-1] }
 func (l *leaderChanges) change(t *testing.T, move func(*testing.T)) {
 	for _, w := range l.workloads() {
 		w.awaitAcks(t, 1)
-		awaitRoute(t, l.zone(), w.topic, true, "matches "+includeKey)
+		awaitRoute(t, l.zone(), w.topic, true, "matches "+topicsKey)
 	}
 	l.idempotent.awaitAcks(t, 50)
 	move(t)

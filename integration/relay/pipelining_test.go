@@ -75,7 +75,7 @@ func startPipeliningSuite(t *testing.T, version string) *pipeliningSuite {
 	brokers := security.Kafka(t)
 	brokers.Version = version
 	maps.Copy(brokers.Properties, map[string]string{
-		includeKey:                  "relayed",
+		topicsKey:                   "relayed",
 		"connections.max.reauth.ms": "3600000",
 		"num.network.threads":       "1",
 		"queued.max.request.bytes":  strconv.Itoa(requestPoolSize),

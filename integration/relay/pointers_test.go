@@ -26,7 +26,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/server/relay/health"
 )
 
 // mark and tag are described at walbridge.v1.FetchRequestTag.
@@ -163,7 +162,7 @@ func (c hardenedCluster) testPointersNeverReachClients(t *testing.T) {
 			return string(out)
 		}
 		require.Contains(t, status(reader, readerPassword), "grant Describe on the cluster")
-		awaitProblem(t, c.Zones[0], 3, health.NoDaemon, "the broker does not run the agent")
+		awaitStatus(t, c.Zones[0], 0, "or it does not run the agent")
 		require.Regexp(t, "broker 3 leads are not included: it does not run the agent", status(fixture.User, fixture.Password))
 	})
 	w.verify(t)

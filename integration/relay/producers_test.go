@@ -5,8 +5,6 @@ package relay_test
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,7 +15,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 // TestProducers offers 4 MB/s to one partition of a selected topic, with each client library and the settings of
@@ -36,12 +33,7 @@ func TestProducers(t *testing.T) {
 		since := time.Now()
 		require.NoError(t, w.AwaitAcks(t.Context(), 2000))
 		w.logRate(t, since)
-		fixture.Eventually(t, "the status names the producer", func(context.Context) error {
-			producers := relayStatus(t, c.Zones[0]).GetHealth().GetProducers()
-			return fixture.ErrorUnless(slices.ContainsFunc(producers, func(p *walbridgev1.Producer) bool {
-				return p.GetClientId() == "untuned" && strings.HasPrefix(p.GetRemedy(), "set at least batch.size=")
-			}), "producers: %v", producers)
-		})
+		w.verify(t)
 	})
 	for name, client := range map[string]library{
 		"java":       javaClient("batch.size=262144", "linger.ms=10"),

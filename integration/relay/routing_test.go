@@ -59,7 +59,7 @@ func awaitRoute(t *testing.T, leader *testbed.Zone, topic string, relayed bool, 
 	})
 }
 
-// testBackedUpTopic checks that the relay and the WAL upload each store a topic that uses both.
+// testBackedUpTopic checks that the relay and the backup each store a topic that uses both.
 func (c cluster) testBackedUpTopic(t *testing.T) {
 	c.createTopic(t, "backed-up", 1, map[string]string{topicKey: "true"})
 	w := c.produceBulk(t, "backed-up", 5)

@@ -15,11 +15,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -29,7 +31,7 @@ import (
 // testStatusMatchesTraffic takes a loaded cluster through the misconfigurations of the field trials. After each one, it
 // compares the cross-AZ bytes that status has reported since the previous one with the packets between the hosts.
 func (c cluster) testStatusMatchesTraffic(t *testing.T) {
-	c.configureBrokers(t, setting(includeKey, ".*"), setting(excludeKey, "audit"))
+	c.configureBrokers(t, setting(topicsKey, "bulk"))
 	meter := &trafficMeter{cluster: c}
 	ctx, first, third := t.Context(), c.Zones[0], c.Zones[2]
 	for _, topic := range []string{"bulk", "audit"} {
@@ -61,12 +63,19 @@ func (c cluster) testStatusMatchesTraffic(t *testing.T) {
 	}
 
 	awaitStatus(t, first, 0, "disabled: ")
+	require.NoError(t, c.Relay(ctx, true)) // A leader with the relay disabled reports no traffic.
 	meter.compareTraffic(t)
-	step("disabled", func(t *testing.T) {
-		awaitStatus(t, first, 0, "avoided 0% of", "-> set "+relayKey+"=true")
+	step("disabled on a follower", func(t *testing.T) {
+		setOnThird := func(value string) {
+			require.NoError(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{setting(relayKey, value)}, int32(third.Broker.ID)))
+		}
+		setOnThird("false")
+		awaitStatus(t, first, 0, health.Disabled.Summary(), "-> "+health.Disabled.Remedy())
+		setOnThird("")
+		require.NoError(t, c.AwaitRelayed(ctx))
+		delete(meter.previous, third) // It has not counted its traffic in between.
 	})
 	step("dead daemon", func(t *testing.T) {
-		require.NoError(t, c.Relay(ctx, true))
 		third.Daemon.Kill()
 		awaitProblem(t, first, 3, health.NoDaemon, "Connection refused")
 		cluster := c.clusterStatus(t)
@@ -111,7 +120,7 @@ func (c cluster) testStatusMatchesTraffic(t *testing.T) {
 			require.Less(t, h.GetTraffic().GetAvoidedRatio(), 0.8)
 			return nil
 		})
-		awaitStatus(t, first, 0, "verdict working", "net savings $", "audit", "-> remove the topic from")
+		awaitStatus(t, first, 0, "verdict working", "net savings $", "audit", "not selected", topicsKey+"=[bulk,audit]")
 		out, err := runDoctor(t, first)
 		require.NoError(t, err, out)
 		require.Contains(t, out, "relay: working")

@@ -5,14 +5,12 @@ package upload_test
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,7 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
@@ -79,7 +76,7 @@ func runJDKTool(t *testing.T, name string, args ...string) []byte {
 	return out
 }
 
-// mbean holds attributes of the agent's RemoteWalManager MBean.
+// mbean holds attributes of the agent's Backup MBean.
 type mbean struct {
 	Enabled          bool
 	Topics           []string
@@ -95,11 +92,7 @@ type mbean struct {
 // readMBean reads the agent's MBean. With an argument, "true" or "false", it first sets the Enabled attribute.
 func readMBean(t *testing.T, b *kafka.Broker, setEnabled ...string) (m mbean) {
 	t.Helper()
-	jar, err := artifact.VerifyJar()
-	require.NoError(t, err)
-	args := []string{"-XX:TieredStopAtLevel=1", "-cp", jar, "io.walbridge.verify.Jmx", strconv.Itoa(b.PID())}
-	out := runJDKTool(t, "java", append(args, setEnabled...)...)
-	require.NoError(t, json.Unmarshal(out, &m), "%s", out)
+	fixture.ReadMBean(t, b, "walbridge:type=Backup", &m, setEnabled...)
 	return m
 }
 

@@ -66,8 +66,8 @@ func startNoHarmSuite(t *testing.T) *noHarmSuite {
 			s.connectDaemon(t)
 			maps.Copy(z.Broker.Properties, upload.Settings("unix://"+s.socket.path, "wal-.*"))
 			maps.Copy(z.Broker.Properties, map[string]string{
-				"walbridge.upload.max.backlog.bytes": strconv.Itoa(maxBacklogBytes),
-				"walbridge.upload.buffer.bytes":      strconv.Itoa(4 << 20),
+				"walbridge.backup.max.backlog.bytes": strconv.Itoa(maxBacklogBytes),
+				"walbridge.backup.buffer.bytes":      strconv.Itoa(4 << 20),
 				"rwsm.config.copy.timeout.ms":        "2000",
 				"metric.reporters":                   "io.walbridge.verify.MetricsFile",
 				"verify.metrics.file":                s.metricsFile,

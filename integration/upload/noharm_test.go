@@ -58,8 +58,8 @@ func TestNoHarm(t *testing.T) {
 }
 
 const (
-	enableKey           = "remote.log.wal.storage.system.enable"
-	topicsKey           = "walbridge.upload.topics"
+	enableKey           = "walbridge.backup.enable"
+	topicsKey           = "walbridge.backup.topics"
 	failedUploadsMetric = "failed-upload-requests-total"
 )
 
@@ -121,7 +121,7 @@ func (s *noHarmSuite) testCompactedTopic(t *testing.T) {
 	createTopic(t, s.Cluster, topic, map[string]string{"cleanup.policy": "compact"}, 1)
 	s.awaitMetric(t, "ineligible-topics", equals(1))
 	require.Contains(t, readMBean(t, s.leader).IneligibleTopics[topic], "compacted")
-	require.Len(t, logLines(t, s.leader, "Topic "+topic+" is not uploaded"), 1)
+	require.Len(t, logLines(t, s.leader, "Topic "+topic+" is not backed up"), 1)
 }
 
 // testSASLListener shows that the agent needs no Kafka credentials to upload the exact log.
@@ -213,7 +213,7 @@ func (s *noHarmSuite) testShutdownWithHungDaemon(t *testing.T) {
 	s.socket.serve(t, rawServer(discardInput))
 	produce(t, s.Cluster, rf1Topic)
 	stopBroker(t, s.leader)
-	assert.Empty(t, logLines(t, s.leader, "Timed out waiting for the WAL upload to stop"))
+	assert.Empty(t, logLines(t, s.leader, "Timed out waiting for the backup to stop"))
 	s.connectDaemon(t)
 	require.NoError(t, s.leader.Start(t.Context()))
 }
@@ -227,7 +227,7 @@ func (s *noHarmSuite) testBrokerRestartWithoutDaemon(t *testing.T) {
 		return m.Partitions >= partitionsPerTopic && m.LagRecords >= s.appendedRecords(t)
 	})
 
-	const recovered = "WAL upload has recovered"
+	const recovered = "Backup has recovered"
 	recoveries := len(logLines(t, s.leader, recovered))
 	s.connectDaemon(t)
 	require.NoError(t, await.Until(t.Context(), resumeTimeout, "the upload resumes", func(context.Context) error {

@@ -37,7 +37,7 @@ func TestThirdPartyStorageManager(t *testing.T) {
 	properties := map[string]string{
 		enableKey: "true", topicsKey: "wal-.*", classNameKey: "com.example.FileStorage",
 		"remote.log.wal.storage.manager.class.path": classes + "/", "rwsm.config.dir": storage,
-		"walbridge.upload.shutdown.timeout.ms": "60000", // A busy host can exceed the default of 3 s.
+		"walbridge.backup.shutdown.timeout.ms": "60000", // A busy host can exceed the default of 3 s.
 	}
 	c := fixture.Start(t, testbed.Config{Dir: dir, Zones: 1, Stock: true, Prepare: func(z *testbed.Zone) error {
 		z.Broker.Options, z.Broker.Properties = []string{"-javaagent:" + agentJar}, properties
@@ -72,7 +72,7 @@ func TestThirdPartyStorageManager(t *testing.T) {
 
 	require.Len(t, glob(t, sections, "*"), partitionsPerTopic, "only %s may be uploaded", topic)
 	require.Empty(t, logLines(t, broker, "ERROR io.walbridge"))
-	require.Len(t, logLines(t, broker, "wal-compacted is not uploaded"), 3, "one line for each broker start")
+	require.Len(t, logLines(t, broker, "wal-compacted is not backed up"), 3, "one line for each broker start")
 }
 
 // requireSectionsEqualLog checks the metadata of each section that FileStorage wrote to dir. The sections' batches,

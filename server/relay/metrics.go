@@ -21,6 +21,8 @@ var (
 		nil, nil)
 	agentDesc = prometheus.NewDesc("walbridge_relay_agent_connected",
 		"1 if the broker's agent is connected. Without it, replication to and from the broker is direct and not counted.", nil, nil)
+	enabledDesc = prometheus.NewDesc("walbridge_relay_enabled",
+		"1 if the broker has the relay enabled. Otherwise the replication from this broker is direct and not counted.", nil, nil)
 	replicatedDesc = prometheus.NewDesc("walbridge_relay_replicated_bytes_total",
 		"Record bytes that a follower in another rack fetched from this broker, on any route.", []string{"follower"}, nil)
 	crossAZDesc = prometheus.NewDesc("walbridge_relay_cross_az_bytes_total",
@@ -54,7 +56,7 @@ type trafficCollector struct{ *Relay }
 // Describe implements prometheus.Collector.
 func (trafficCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{
-		recordBytesDesc, clientDesc, failingDesc, agentDesc, replicatedDesc, crossAZDesc, directDesc,
+		recordBytesDesc, clientDesc, failingDesc, agentDesc, enabledDesc, replicatedDesc, crossAZDesc, directDesc,
 	} {
 		ch <- desc
 	}
@@ -69,6 +71,7 @@ func (c trafficCollector) Collect(ch chan<- prometheus.Metric) {
 	o, value := c.observe(), map[bool]float64{true: 1}
 	ch <- prometheus.MustNewConstMetric(failingDesc, prometheus.GaugeValue, value[c.traffic.isFailing.Load()])
 	ch <- prometheus.MustNewConstMetric(agentDesc, prometheus.GaugeValue, value[o.AgentConnected])
+	ch <- prometheus.MustNewConstMetric(enabledDesc, prometheus.GaugeValue, value[o.Enabled])
 	for _, f := range o.Flows {
 		count(replicatedDesc, float64(f.Replicated), strconv.Itoa(int(f.Follower)))
 		count(crossAZDesc, float64(f.CrossAZ), strconv.Itoa(int(f.Follower)))

@@ -15,9 +15,9 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// SetRelay sets walbridge.relay.enable for all brokers.
+// SetRelay sets remote.log.wal.storage.system.enable for all brokers.
 func (t *Testbed) SetRelay(ctx context.Context, on bool) error {
-	enable := kafka.Setting("walbridge.relay.enable", strconv.FormatBool(on))
+	enable := kafka.Setting("remote.log.wal.storage.system.enable", strconv.FormatBool(on))
 	return kafka.Configure(ctx, t.Admin(), []kadm.AlterConfig{enable})
 }
 

@@ -70,7 +70,7 @@ type Config struct {
 	Relay map[string]string
 	// FreeRequests sets the price of bucket requests to zero, so that the relay stores records at any volume.
 	FreeRequests bool
-	// RelayAll selects every topic for the relay, regardless of its volume and acks. Default: automatic routing.
+	// RelayAll selects every topic for the relay. Default: none.
 	RelayAll bool
 	// DaemonYAML is YAML that is appended to the daemons' configuration.
 	DaemonYAML string
@@ -237,7 +237,7 @@ func (t *Testbed) newCluster(ctx context.Context) (*kafka.Cluster, error) {
 	cfg.Properties = map[string]string{"broker.session.timeout.ms": "6000"}
 	maps.Copy(cfg.Properties, t.cfg.Kafka.Properties)
 	if t.cfg.RelayAll {
-		cfg.Properties["walbridge.topics.include"] = ".*"
+		cfg.Properties["walbridge.relay.topics"] = ".*"
 	}
 	t.cfg.Kafka = cfg
 	return kafka.New(ctx, cfg)

@@ -1,4 +1,4 @@
-// Package upload configures the agent's WAL upload, waits for it, and compares the WAL with the broker's logs.
+// Package upload configures the agent's backup, waits for it, and compares the WAL with the broker's logs.
 package upload
 
 import (
@@ -8,10 +8,10 @@ import (
 // Settings returns broker properties that upload the topics, a list of regular expressions, to the daemon at target.
 func Settings(target, topics string) map[string]string {
 	return map[string]string{
-		"remote.log.wal.storage.system.enable":      "true",
+		"walbridge.backup.enable":                   "true",
 		"remote.log.wal.storage.manager.class.name": "io.walbridge.shim.GrpcRemoteWalStorageManager",
 		"rwsm.config.target":                        target,
-		"walbridge.upload.topics":                   topics,
+		"walbridge.backup.topics":                   topics,
 	}
 }
 

@@ -13,11 +13,9 @@ import javax.management.remote.JMXConnector;
 import javax.management.remote.JMXConnectorFactory;
 import javax.management.remote.JMXServiceURL;
 
-/** {@code Jmx PID [true|false]} optionally enables or disables a broker's upload, then prints its MBean as JSON. */
+/** {@code Jmx PID MBEAN [true|false]} optionally sets the attribute Enabled of a broker's MBean, then prints it as JSON. */
 @SuppressWarnings("BanJNDI") // It connects only to the tests' own brokers.
 public final class Jmx {
-    private static final String MBEAN = "walbridge:type=Backup";
-
     private Jmx() {}
 
     public static void main(String[] args) throws Exception {
@@ -25,9 +23,9 @@ public final class Jmx {
         try (JMXConnector connector =
                      JMXConnectorFactory.connect(new JMXServiceURL(broker.startLocalManagementAgent()))) {
             MBeanServerConnection server = connector.getMBeanServerConnection();
-            ObjectName name = new ObjectName(MBEAN);
-            if (args.length > 1) {
-                server.setAttribute(name, new Attribute("Enabled", Boolean.valueOf(args[1])));
+            ObjectName name = new ObjectName(args[1]);
+            if (args.length > 2) {
+                server.setAttribute(name, new Attribute("Enabled", Boolean.valueOf(args[2])));
             }
             Map<String, Object> attributes = new TreeMap<>();
             for (MBeanAttributeInfo attribute : server.getMBeanInfo(name).getAttributes()) {

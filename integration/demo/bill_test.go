@@ -1,0 +1,24 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/server/relay/cost"
+)
+
+// The bill of the scaled load must equal that of the modeled load at list prices.
+func TestMonthlyBill(t *testing.T) {
+	scaled, err := scaledPrices()
+	require.NoError(t, err)
+	cloud, err := cost.ListPrices().Cloud(priceList)
+	require.NoError(t, err)
+	list := cloud.Prices[cost.Zonal]
+
+	hour := sample{duration: time.Hour, crossAZ: [3]int64{1 << 30, 2 << 30, 3 << 30}, buckets: cost.Usage{cost.Writes: 1000, cost.Written: 1e9}}
+	got := monthlyBill(hour, scaled)
+	require.InDelta(t, 730*loadScale*6*0.02, got.crossAZ, 1e-6)
+	require.InDelta(t, 730*list.Dollars(cost.Usage{cost.Writes: 1000, cost.Written: loadScale * 1e9}), got.buckets, 1e-6)
+}
