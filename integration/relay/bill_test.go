@@ -63,10 +63,9 @@ type billedCluster struct {
 }
 
 // testReportAndActions compares the report of `walbridge savings` with the packets between the zones, takes its
-// actions, and measures their effect.
+// actions, and measures their effect. The printed commands select the topics for the relay.
 func testReportAndActions(t *testing.T, metered cluster, prices string) {
 	c := &billedCluster{cluster: metered, prices: prices, hosts: map[string][]*netns.Host{}}
-	c.configureBrokers(t, setting(includeKey, "clicks,orders"))
 	for _, topic := range []string{"clicks", "orders"} {
 		require.NoError(t, c.CreateTopic(t.Context(), topic, 6, nil))
 		c.deleteOnCleanup(t, topic)
