@@ -78,7 +78,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         upload = new RelayUpload(broker, storageConfig, index);
         followers = new Followers(index, progressTimeout, maxLag, System::nanoTime);
         pipelining = view.newProducePipelining();
-        traffic = view.newLeaderTraffic();
+        traffic = view.newLeaderTraffic(upload::endInterval);
         SessionRequest self = SessionRequest.newBuilder().setClusterId(broker.clusterId()).setBrokerId(broker.id()).build();
         router = new Router(() -> self.toBuilder().setClients(clients.get()), view, storage, upload, followers, traffic,
                 pipelining, progressTimeout, routerWakeup);

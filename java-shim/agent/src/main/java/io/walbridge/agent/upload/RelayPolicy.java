@@ -6,9 +6,12 @@ import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.upload.RelayIndex.Result;
 import io.walbridge.agent.upload.SectionUploader.Entry;
 import io.walbridge.shim.CopyDeclinedException;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
 import java.util.ArrayList;
@@ -22,7 +25,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.locks.LockSupport;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.Collectors;
 
 /**
  * The upload policy of relayed partitions (ADR 24). They start at the log end, skip a backlog, and are never retried,
@@ -35,12 +40,18 @@ final class RelayPolicy implements UploadPolicy {
     private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
     private static final Duration IDLE_INTERVAL = Duration.ofMinutes(1);
 
+    private static final Logger LOG = LoggerFactory.getLogger(RelayPolicy.class);
+
     private final Broker broker;
     private final DirtyPartitions dirtyPartitions;
     private final RelayIndex index;
     private final UploadFailureLog log;
     private final Map<LeaderPartition, WalPartition> uploads = new ConcurrentHashMap<>();
     private volatile Map<Uuid, Set<Integer>> topics = Map.of();
+    /** The names of the keys of {@link #uploads}. */
+    private volatile Set<TopicPartition> uploadedNames = Set.of();
+    /** A permit ends the current upload interval. */
+    private final Semaphore intervalEnd = new Semaphore(0);
 
     // The remaining fields belong to the scanner's thread.
     private Map<Uuid, Set<Integer>> seenTopics = Map.of();
@@ -61,6 +72,18 @@ final class RelayPolicy implements UploadPolicy {
         dirtyPartitions.wake();
     }
 
+    /** See {@link RelayUpload#endInterval}. Does not block. */
+    void endInterval(TopicPartition partition) {
+        if (uploadedNames.contains(partition)) {
+            endInterval();
+        }
+    }
+
+    /** Wakes the scanner, if it is waiting for the next upload. */
+    void endInterval() {
+        intervalEnd.release();
+    }
+
     /** Removes the append listeners, once the engine has stopped. */
     void stopUploads() {
         uploads.keySet().forEach(this::end);
@@ -76,6 +99,7 @@ final class RelayPolicy implements UploadPolicy {
 
     @Override
     public void refresh(long now) {
+        intervalEnd.drainPermits(); // This scan finds the markers that have been appended so far.
         Map<Uuid, Set<Integer>> relayed = topics;
         long version = broker.leadershipVersion();
         boolean isCheckDue = now - lagCheckedAt >= MAX_LAG.toNanos();
@@ -87,6 +111,7 @@ final class RelayPolicy implements UploadPolicy {
                 || relayed.get(leader.id().topicId()).contains(leader.id().partition()));
         uploads.keySet().stream().filter(leader -> !leaders.contains(leader)).toList().forEach(this::end);
         leaders.forEach(leader -> uploads.computeIfAbsent(leader, this::begin));
+        uploadedNames = leaders.stream().map(leader -> leader.id().topicPartition()).collect(Collectors.toSet());
         seenTopics = relayed;
         seenVersion = version;
         if (isCheckDue) {
@@ -121,11 +146,14 @@ final class RelayPolicy implements UploadPolicy {
                 .forEach(partition -> partition.skipTo(partition.leader().firstRequiredOffset()));
     }
 
-    /** Waits for the whole interval, because each upload costs a bucket write. */
+    /** Waits for the whole interval, because each upload costs a bucket write. Only a transaction marker ends it early. */
     @Override
     public void linger(long scanStartNanos) {
-        for (long left; (left = scanStartNanos + index.interval().toNanos() - System.nanoTime()) > 0; ) {
-            LockSupport.parkNanos(this, left);
+        try {
+            intervalEnd.tryAcquire(scanStartNanos + index.interval().toNanos() - System.nanoTime(), TimeUnit.NANOSECONDS);
+        } catch (InterruptedException e) {
+            // The interrupt is not restored, because it would close the log file that the scanner reads next.
+            LOG.debug("The relay's scanner was interrupted", e);
         }
     }
 

@@ -5,6 +5,7 @@ import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import io.walbridge.shim.RelayClient;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
@@ -21,7 +22,8 @@ import java.util.function.Supplier;
 
 /**
  * Owns the relay's instance of the storage manager, and runs an {@link UploadEngine} with the {@link RelayPolicy}. It
- * starts neither until it is needed. Only {@link #storage} and {@link #configurePools} are thread-safe.
+ * starts neither until it is needed. Only {@link #storage}, {@link #configurePools} and {@link #endInterval} are
+ * thread-safe.
  */
 public final class RelayUpload implements AutoCloseable {
     /** Each combiner waits for one bucket write. */
@@ -44,7 +46,7 @@ public final class RelayUpload implements AutoCloseable {
     private volatile PoolConfig pools = new PoolConfig(Map.of());
     private volatile RemoteWalStorageManager storage;
     /** Null while the upload has no threads. */
-    private Running running;
+    private volatile Running running;
 
     private record Running(UploadEngine engine, RelayPolicy policy) {}
 
@@ -130,6 +132,17 @@ public final class RelayUpload implements AutoCloseable {
         engine.start();
     }
 
+    /**
+     * Starts the next upload at once, if the partition is relayed. It is called after a transaction marker. A coordinator
+     * has one request with markers in flight per broker, so a withheld marker delays the commits of all topics.
+     */
+    public void endInterval(TopicPartition partition) {
+        Running current = running;
+        if (current != null) {
+            current.policy.endInterval(partition);
+        }
+    }
+
     /** Ends all uploads and their threads, within a second. The next relayed topic starts new threads. */
     public void stop() {
         if (running == null) {
@@ -138,6 +151,7 @@ public final class RelayUpload implements AutoCloseable {
         Running stopping = running;
         running = null;
         stopping.engine.stop();
+        stopping.policy.endInterval();
         try {
             stopping.engine.join(System.nanoTime() + STOP_TIMEOUT.toNanos());
         } catch (InterruptedException e) {

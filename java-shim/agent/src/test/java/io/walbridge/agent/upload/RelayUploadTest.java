@@ -37,10 +37,11 @@ class RelayUploadTest extends UploadTest {
         volatile List<Integer> readers = List.of(1, 2);
         volatile int objectBytes = 1 << 20;
         volatile boolean copiesPerReader;
+        volatile Duration interval = Duration.ofMillis(1);
 
         @Override
         public Duration interval() {
-            return Duration.ofMillis(1);
+            return interval;
         }
 
         @Override
@@ -141,6 +142,17 @@ class RelayUploadTest extends UploadTest {
             assertUploadsNextBatch();
         }
         assertEquals(1, combiners.size());
+    }
+
+    @Test
+    void aMarkerOnARelayedPartitionEndsTheInterval() {
+        index.interval = Duration.ofDays(1);
+        for (int i = 0; i < 3; i++) {
+            storage.stored.clear();
+            partition.append(random, 100);
+            upload.endInterval(partition.id().topicPartition());
+            await(() -> !storage.stored.isEmpty());
+        }
     }
 
     @Test

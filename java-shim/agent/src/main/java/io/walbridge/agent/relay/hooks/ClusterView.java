@@ -6,8 +6,10 @@ import io.walbridge.agent.broker.BrokerMetadata;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.pipelining.ProducePipelining;
+import org.apache.kafka.common.TopicPartition;
 
 import java.time.Duration;
+import java.util.function.Consumer;
 
 /** The relay's view of the broker and of the cluster metadata. Thread-safe. */
 public final class ClusterView extends BrokerMetadata {
@@ -29,10 +31,11 @@ public final class ClusterView extends BrokerMetadata {
         return new FetcherPool(relay, replicaManager);
     }
 
-    public LeaderTraffic newLeaderTraffic() {
+    /** @param onMarker called on the appending thread after a transaction marker; must not block */
+    public LeaderTraffic newLeaderTraffic(Consumer<TopicPartition> onMarker) {
         // The controller elects preferred leaders at this interval.
         Duration imbalanceCheck = Duration.ofSeconds(config().getLong("leader.imbalance.check.interval.seconds"));
-        return new LeaderTraffic(hooks, relay, replicaManager, imbalanceCheck.plusMinutes(1));
+        return new LeaderTraffic(hooks, relay, replicaManager, imbalanceCheck.plusMinutes(1), onMarker);
     }
 
     public ProducePipelining newProducePipelining() {

@@ -80,11 +80,15 @@ public final class FetcherEvents {
         }
     }
 
-    /** A leader has appended records. */
-    public static void produced(Object partition, Object records) throws Throwable {
+    /**
+     * A leader has appended records.
+     *
+     * @param origin an AppendOrigin
+     */
+    public static void produced(Object partition, Object records, Enum<?> origin) throws Throwable {
         LeaderTraffic current = traffic;
         if (current != null) {
-            current.record(partition, records);
+            current.record(partition, records, origin.name().equals("COORDINATOR"));
         }
     }
 

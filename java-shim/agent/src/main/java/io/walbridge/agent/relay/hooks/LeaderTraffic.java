@@ -20,6 +20,7 @@ import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BiFunction;
+import java.util.function.Consumer;
 
 /** Measures produce traffic and follower lag on the replicated partitions that this broker leads. */
 public final class LeaderTraffic {
@@ -27,6 +28,7 @@ public final class LeaderTraffic {
     private final RelayHooks relay;
     private final Object replicaManager;
     private final Duration maxImbalance;
+    private final Consumer<TopicPartition> onMarker;
     /** Only {@link #sample} adds entries. */
     private final Map<TopicPartition, Counter> counters = new ConcurrentHashMap<>();
 
@@ -46,16 +48,25 @@ public final class LeaderTraffic {
         }
     }
 
-    /** @param maxImbalance how long a preferred election is expected once it is possible */
-    LeaderTraffic(BrokerHooks hooks, RelayHooks relay, Object replicaManager, Duration maxImbalance) {
+    /**
+     * @param maxImbalance how long a preferred election is expected once it is possible
+     * @param onMarker see {@link ClusterView#newLeaderTraffic}
+     */
+    LeaderTraffic(BrokerHooks hooks, RelayHooks relay, Object replicaManager, Duration maxImbalance,
+            Consumer<TopicPartition> onMarker) {
         this.hooks = hooks;
         this.relay = relay;
         this.replicaManager = replicaManager;
         this.maxImbalance = maxImbalance;
+        this.onMarker = onMarker;
     }
 
-    /** Counts a completed append. Called concurrently by request handler threads. */
-    void record(Object partition, Object records) throws Throwable {
+    /**
+     * Counts a completed append. Called concurrently by request handler threads.
+     *
+     * @param isFromCoordinator outside internal topics, a coordinator appends only the markers that end transactions
+     */
+    void record(Object partition, Object records, boolean isFromCoordinator) throws Throwable {
         TopicPartition name = (TopicPartition) (Object) hooks.topicPartition.invokeExact(partition);
         Counter counter = counters.get(name);
         if (counter == null) {
@@ -64,6 +75,9 @@ public final class LeaderTraffic {
         int bytes = (int) hooks.recordsSize.invokeExact(records);
         counter.bytes.addAndGet(bytes);
         counter.appends.incrementAndGet();
+        if (isFromCoordinator) {
+            onMarker.accept(name);
+        }
     }
 
     /** Stops counting until the next {@link #sample}. */

@@ -142,8 +142,9 @@ public final class RelayAdvice {
     /** For Partition.appendRecordsToLeader. */
     static final class Produced {
         @Advice.OnMethodExit(suppress = Throwable.class)
-        static void exit(@Advice.This Object partition, @Advice.Argument(0) Object records) throws Throwable {
-            FetcherEvents.produced(partition, records);
+        static void exit(@Advice.This Object partition, @Advice.Argument(0) Object records,
+                         @Advice.Argument(1) Enum<?> origin) throws Throwable {
+            FetcherEvents.produced(partition, records, origin);
         }
     }
 }
