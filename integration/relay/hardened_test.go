@@ -3,7 +3,6 @@
 package relay_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,11 +33,6 @@ import (
 // reader and readerPassword are the credentials of a user who has only the ACLs that a subtest grants.
 const reader, readerPassword = "mallory", "secret"
 
-const fetchersKey = "num.replica.fetchers"
-
-// hardenedFetchers is the initial number of replica fetchers per leader.
-const hardenedFetchers = 2
-
 // TestHardenedCluster runs the relay on one cluster that combines the conditions of a restrictive production site:
 //
 //   - The brokers run different Kafka versions, as during a rolling upgrade.
@@ -54,6 +48,8 @@ func TestHardenedCluster(t *testing.T) {
 	require.NoError(t, c.Relay(t.Context(), true))
 	runStep(t, "minimal_config", c.testMinimalConfig)
 	runStep(t, "bucket_is_untrusted", c.testBucketIsUntrusted)
+
+	c.resizeFetcherPool(t, 2)
 	runStep(t, "disruptions", func(t *testing.T) {
 		var cases []disruptionCase
 		for _, d := range disruption.DaemonsAndBuckets() {
@@ -82,7 +78,6 @@ func startHardenedCluster(t *testing.T) hardenedCluster {
 	maps.Copy(withShortCooldown(brokers.Properties), map[string]string{
 		"authorizer.class.name":  "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		"super.users":            "User:" + fixture.User + ";User:ANONYMOUS", // The controller listener is PLAINTEXT.
-		fetchersKey:              strconv.Itoa(hardenedFetchers),
 		"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector",
 
 		"share.coordinator.state.topic.num.partitions": "1",
@@ -106,29 +101,34 @@ func (c hardenedCluster) produceOnAllLeaders(t *testing.T, topic string) workloa
 	return c.produce(t, load.SteadyConfig{Topic: topic, Partitions: partitions, Producers: 6, Rate: 120, Bytes: 4 << 10})
 }
 
-// awaitFetchers waits until every leader reports that all replica fetchers of its followers are relayed.
-func (c hardenedCluster) awaitFetchers(t *testing.T) {
+// awaitFetchers waits until every broker has the given number of relayed fetchers for every other one.
+func (c hardenedCluster) awaitFetchers(t *testing.T, fetchers int) {
 	t.Helper()
 	for _, z := range c.Zones {
-		c.awaitPeers(t, z, "all fetchers are relayed", func(p *walbridgev1.RelayPeer) bool {
-			follower := c.Zones[p.GetBrokerId()-1].Broker
-			want := cmp.Or(follower.Properties[fetchersKey], strconv.Itoa(hardenedFetchers))
-			return fmt.Sprint(p.GetFetchers()) == want
+		c.awaitPeers(t, z, fmt.Sprintf("%d fetchers are relayed", fetchers), func(p *walbridgev1.RelayPeer) bool {
+			return int(p.GetFetchers()) == fetchers
 		})
 	}
+}
+
+// resizeFetcherPool sets num.replica.fetchers, which Kafka allows to double at most, and waits for the effect.
+func (c hardenedCluster) resizeFetcherPool(t *testing.T, fetchers int) {
+	t.Helper()
+	c.configureBrokers(t, setting("num.replica.fetchers", strconv.Itoa(fetchers)))
+	c.awaitFetchers(t, fetchers)
 }
 
 // testConnectionLimit enables the relay under load. It must need only one more connection per fetcher.
 func (c hardenedCluster) testConnectionLimit(t *testing.T) {
 	const limitKey = "max.connections.per.ip.overrides"
-	const followers, routes = 2, 2 // The routes are direct and relayed.
-	c.configureBrokers(t, setting(limitKey, fmt.Sprintf("%s:%d", c.NATSource(), followers*routes*hardenedFetchers)))
-	require.NoError(t, c.CreateTopic(t.Context(), "direct", hardenedFetchers*len(c.Zones), map[string]string{topicKey: "false"}))
+	// Each of two followers has a direct and a relayed fetcher.
+	c.configureBrokers(t, setting(limitKey, c.NATSource()+":4"))
+	require.NoError(t, c.CreateTopic(t.Context(), "direct", len(c.Zones), map[string]string{topicKey: "false"}))
 	c.deleteOnCleanup(t, "direct")
 	w := c.produceOnAllLeaders(t, "limited")
 	w.awaitAcks(t, 100)
 	require.NoError(t, c.SetRelay(t.Context(), true))
-	c.awaitFetchers(t)
+	c.awaitFetchers(t, 1)
 	c.awaitStored(t, "after enabling the relay")
 	w.verify(t)
 	require.NoError(t, w.Err())
@@ -189,15 +189,12 @@ func listeningPorts(pid int) (addresses []string) {
 	return addresses
 }
 
-// testEightFetchers restarts a broker with a large fetcher pool. All of its fetchers must be relayed.
+// testEightFetchers checks that all fetchers of a large pool use the buckets. The pool has two fetchers before. On Kafka
+// 3.9 with TLS, a resize takes the locks that the agent needs to create and close fetchers.
 func (c hardenedCluster) testEightFetchers(t *testing.T) {
-	follower := c.Zones[followerZone].Broker
-	require.NoError(t, follower.Stop(t.Context()))
-	follower.Properties[fetchersKey] = "8"
-	require.NoError(t, follower.Start(t.Context()))
-	require.NoError(t, c.AwaitInSync(t.Context(), disruption.MeshTopic))
 	w := c.produceOnAllLeaders(t, "wide")
-	c.awaitFetchers(t)
+	c.resizeFetcherPool(t, 4)
+	c.resizeFetcherPool(t, 8)
 	c.awaitStored(t, "with eight fetchers")
 	w.verify(t)
 	require.NoError(t, w.Err())

@@ -28,7 +28,7 @@ public final class ClusterView extends BrokerMetadata {
     }
 
     public FetcherPool newFetcherPool() {
-        return new FetcherPool(relay, replicaManager);
+        return new FetcherPool(hooks, relay, replicaManager);
     }
 
     /** @param onMarker called on the appending thread after a transaction marker; must not block */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay.hooks;
 
+import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.hook.HookCallException;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.internals.PartitionStates;
@@ -12,7 +13,9 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.concurrent.locks.ReentrantReadWriteLock;
 import java.util.function.Predicate;
 
 /**
@@ -24,6 +27,10 @@ import java.util.function.Predicate;
  *
  * <p>Lock order: the manager's lock, then the fetchers' partition locks. Never call this class from a fetcher thread,
  * because Kafka joins those threads while it holds the manager's lock.
+ *
+ * <p>On Kafka 3.9 with TLS, creating or closing a fetcher also takes the lock of the dynamic configuration. A change of
+ * num.replica.fetchers takes that lock before the manager's, and a leader change after it. No order is safe, so this
+ * class takes it with a timeout.
  */
 public final class FetcherPool {
     /** A fetcher holds its partition lock during disk and network I/O. A blocked one must not delay the others. */
@@ -32,6 +39,7 @@ public final class FetcherPool {
     private final RelayHooks hooks;
     private final Object manager;
     private final Object managerLock;
+    private final Lock configLock;
     /** A live view of the manager's threads by BrokerIdAndFetcherId, guarded by managerLock. */
     private final Map<Object, Thread> threads;
 
@@ -54,11 +62,13 @@ public final class FetcherPool {
     }
 
     @SuppressWarnings("unchecked")
-    FetcherPool(RelayHooks hooks, Object replicaManager) {
+    FetcherPool(BrokerHooks broker, RelayHooks hooks, Object replicaManager) {
         this.hooks = hooks;
         try {
             manager = (Object) hooks.fetcherManager.invokeExact(replicaManager);
             managerLock = (Object) hooks.managerLock.invokeExact(manager);
+            Object dynamicConfig = (Object) broker.dynamicConfig.invokeExact((Object) broker.config.invokeExact(replicaManager));
+            configLock = ((ReentrantReadWriteLock) (Object) hooks.configLock.invokeExact(dynamicConfig)).writeLock();
             Object map = (Object) hooks.fetcherThreads.invokeExact(manager);
             threads = (Map<Object, Thread>) (Object) hooks.asJavaMap.invokeExact(map);
         } catch (Throwable e) {
@@ -122,19 +132,26 @@ public final class FetcherPool {
     public void shutDownIdle() {
         for (FetcherThread fetcher : fetchers()) {
             if (isIdle(fetcher.thread)) {
-                HookCallException.call(() -> {
-                    synchronized (managerLock) {
-                        if (isIdle(fetcher.thread) && threads.remove(key(fetcher.leader, fetcher.id), fetcher.thread)) {
-                            hooks.shutDownFetcher.invokeExact((Object) fetcher.thread);
-                        }
-                    }
-                    return null;
-                });
+                synchronized (managerLock) {
+                    tryLocked(configLock, false, () -> shutDownIfIdle(fetcher));
+                }
             }
         }
     }
 
-    /** Returns null if Kafka has retired the source, or if the twin has died or uses another address of the leader. */
+    /** Requires the manager's lock. Returns whether the fetcher was shut down. */
+    private boolean shutDownIfIdle(FetcherThread fetcher) throws Throwable {
+        boolean isRemoved = isIdle(fetcher.thread) && threads.remove(key(fetcher.leader, fetcher.id), fetcher.thread);
+        if (isRemoved) {
+            hooks.shutDownFetcher.invokeExact((Object) fetcher.thread);
+        }
+        return isRemoved;
+    }
+
+    /**
+     * Returns null if Kafka has retired the source, or if the twin has died, uses another address of the leader, or cannot be
+     * created now.
+     */
     private Thread twinOf(FetcherThread source) throws Throwable {
         if (threads.get(key(source.leader, source.id)) != source.thread) {
             return null;
@@ -144,9 +161,11 @@ public final class FetcherPool {
         if (twin != null) {
             return twin.isAlive() && endpoint(twin).equals(endpoint(source.thread)) ? twin : null;
         }
-        twin = (Thread) (Object) hooks.createFetcher.invokeExact(manager, id, endpoint(source.thread));
-        threads.put(key(source.leader, id), twin);
-        return twin;
+        return tryLocked(configLock, null, () -> {
+            Thread created = (Thread) (Object) hooks.createFetcher.invokeExact(manager, id, endpoint(source.thread));
+            threads.put(key(source.leader, id), created);
+            return created;
+        });
     }
 
     /** Kafka ignores the moved partitions in a response that the source has in flight. */
@@ -180,8 +199,11 @@ public final class FetcherPool {
     }
 
     private boolean withLock(Thread fetcher, boolean onTimeout, HookCallException.Call<Boolean> action) {
+        return HookCallException.call(() -> tryLocked(lock(fetcher), onTimeout, action));
+    }
+
+    private static <T> T tryLocked(Lock lock, T onTimeout, HookCallException.Call<T> action) {
         return HookCallException.call(() -> {
-            ReentrantLock lock = lock(fetcher);
             if (!lock.tryLock(LOCK_TIMEOUT_MS, TimeUnit.MILLISECONDS)) {
                 return onTimeout;
             }

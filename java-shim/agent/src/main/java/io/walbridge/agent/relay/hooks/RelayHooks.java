@@ -13,6 +13,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.concurrent.locks.ReentrantReadWriteLock;
 
 /** The members of Kafka that the relay uses, besides the {@link BrokerHooks}. */
 public final class RelayHooks extends HookResolver {
@@ -72,6 +73,7 @@ public final class RelayHooks extends HookResolver {
             type("org.apache.kafka.server.network.BrokerEndPoint", "kafka.cluster.BrokerEndPoint");
     final MethodHandle fetcherManager = method(type(BrokerAdvice.REPLICA_MANAGER), "replicaFetcherManager", manager);
     final MethodHandle managerLock = getter(manager, "lock", Object.class);
+    final MethodHandle configLock = getter(type("kafka.server.DynamicBrokerConfig"), "lock", ReentrantReadWriteLock.class);
     final MethodHandle fetcherThreads = method(manager, "fetcherThreadMap", scalaMap);
     final MethodHandle createFetcher = method(manager, "createFetcherThread", Thread.class, int.class, endpoint);
     final MethodHandle fetcherKey = method(key, "apply", key, int.class, int.class);
