@@ -69,7 +69,7 @@ public interface LeaderPartition {
 
     /**
      * Copies up to maxBytes, but at least one complete batch, starting with the batch that contains offset. The last
-     * batch may be partial. The result is empty at the log end.
+     * batch may be partial. A read stops at the end of its segment, and the result is empty at the log end.
      *
      * @throws org.apache.kafka.common.errors.OffsetOutOfRangeException if offset is not in the log
      */

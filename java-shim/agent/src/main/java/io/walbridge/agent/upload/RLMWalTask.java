@@ -116,19 +116,43 @@ final class RLMWalTask implements Runnable {
         }
     }
 
+    /**
+     * Reads up to readBytes, across the ends of segments. The relay scans only once per upload interval, so with one segment
+     * per scan, a burst on a topic with small segments would be withheld until it times out.
+     */
     private void readSections(WalPartition partition) throws IOException {
-        LeaderPartition leader = partition.leader();
         followLogStart(partition);
-        if (!buffered.tryReserve(readBytes)) {
-            return;
+        long logEnd = partition.leader().logEndOffset();
+        int remaining = readBytes;
+        while (remaining > 0) {
+            int size = readSegment(partition, remaining);
+            if (size == 0 || !canContinue(partition, logEnd)) {
+                return;
+            }
+            remaining -= size;
         }
-        long reserved = readBytes;
+    }
+
+    /** Whether the partition has more records below logEnd, and was neither rewound nor skipped during the last read. */
+    private boolean canContinue(WalPartition partition, long logEnd) {
+        long readTo = sections.get(sections.size() - 1).to();
+        return readTo < logEnd && partition.next() == readTo && partition.hasUnread();
+    }
+
+    /** Adds the sections of one read, and returns its size, or 0 if it has added none. */
+    private int readSegment(WalPartition partition, int maxBytes) throws IOException {
+        LeaderPartition leader = partition.leader();
+        if (!buffered.tryReserve(maxBytes)) {
+            return 0;
+        }
+        long reserved = maxBytes;
         try {
             long from = partition.next();
-            ByteBuffer read = leader.read(from, readBytes);
+            ByteBuffer read = leader.read(from, maxBytes);
+            int size = read.remaining();
             List<RecordBatches.Run> runs = RecordBatches.split(read);
             if (!leader.isStillLeader()) {
-                return; // The log may have been truncated during the read.
+                return 0; // The log may have been truncated during the read.
             }
             if (runs.isEmpty() && read.hasRemaining()) {
                 throw new IOException("the record batch at offset " + from + " is truncated");
@@ -143,6 +167,7 @@ final class RLMWalTask implements Runnable {
                 reserved -= share;
                 from = section.to();
             }
+            return size;
         } finally {
             buffered.release(reserved);
         }

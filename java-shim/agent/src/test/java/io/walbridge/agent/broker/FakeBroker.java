@@ -183,6 +183,8 @@ public final class FakeBroker implements Broker {
         public volatile boolean lossAccepted;
         /** The number of recovery appends to reject. */
         public int appendFailures;
+        /** Whether each batch is in its own log segment, at whose end a read stops. */
+        public volatile boolean rollsAfterEachBatch;
         private Runnable onAppend;
 
         private FakePartition(TopicIdPartition id, Runnable leadershipChanged) {
@@ -356,7 +358,7 @@ public final class FakeBroker implements Broker {
             synchronized (partition) {
                 List<Batch> batches = partition.log.stream().filter(batch -> batch.baseOffset() >= offset).toList();
                 int size = batches.stream().mapToInt(batch -> batch.bytes().length).sum();
-                if (!isStillLeader() || batches.isEmpty() || size > maxBytes
+                if (!isStillLeader() || batches.isEmpty() || size > maxBytes || partition.rollsAfterEachBatch
                         || batches.get(0).baseOffset() != offset
                         || batches.stream().anyMatch(batch -> batch.leaderEpoch() != leaderEpoch)) {
                     return null;
@@ -381,6 +383,9 @@ public final class FakeBroker implements Broker {
                     if (batch.lastOffset() >= offset) {
                         limit = limit == 0 ? Math.max(maxBytes, batch.bytes().length) : limit;
                         read.write(batch.bytes(), 0, Math.min(batch.bytes().length, limit - read.size()));
+                        if (partition.rollsAfterEachBatch) {
+                            break;
+                        }
                     }
                 }
                 return ByteBuffer.wrap(read.toByteArray());

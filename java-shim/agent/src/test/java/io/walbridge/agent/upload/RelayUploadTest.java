@@ -219,6 +219,25 @@ class RelayUploadTest extends UploadTest {
     }
 
     @Test
+    void uploadsSeveralSegmentsInOneScan() throws InterruptedException {
+        int segments = 5;
+        partition.rollsAfterEachBatch = true;
+        CountDownLatch scanning = new CountDownLatch(1);
+        CountDownLatch appended = new CountDownLatch(1);
+        broker.beforeLeadershipVersion = () -> {
+            scanning.countDown();
+            assertDoesNotThrow(() -> appended.await());
+        };
+        scanning.await();
+        for (int i = 0; i < segments; i++) {
+            partition.append(random, 100);
+        }
+        appended.countDown();
+        await(() -> storage.stored.size() == segments);
+        assertEquals(1, storage.stored.stream().map(each -> each.metadata().combinedSegmentId()).distinct().count());
+    }
+
+    @Test
     void skipsABacklogThatOutlastsALagCheck() {
         FakePartition lagging = broker.create("lagging", 0);
         lagging.lead(1);
