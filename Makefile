@@ -145,6 +145,10 @@ need-%:
 debian-%:
 	@.ci/install $*
 
+.PHONY: simulate
+simulate: ## run whole clusters in virtual time, under random faults [SEEDS=1-100|scenarios] [KAFKA=4.4.0] [OUTPUT=json]
+	@tools/simulate '$(or $(KAFKA),$(lastword $(KAFKAS)))' --output '$(or $(OUTPUT),text)' '$(or $(SEEDS),1-100)'
+
 check: ## check formatting, lint, generated code and protobuf compatibility
 	@tools/need go npm java mvn
 	@tools/stage tools $(MAKE) -s generators $(BIN)/golangci-lint $(BIN)/actionlint

@@ -194,4 +194,19 @@
       </plugin>
     </plugins>
   </build>
+
+  <profiles>
+    <!-- The simulator is not shipped, so the builds of the agent's jar, which skip the tests, leave it out. -->
+    <profile>
+      <id>simulator</id>
+      <activation>
+        <property>
+          <name>!skipTests</name>
+        </property>
+      </activation>
+      <modules>
+        <module>simulator</module>
+      </modules>
+    </profile>
+  </profiles>
 </project>

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator;
+
+import io.walbridge.agent.hook.KafkaVersion;
+import io.walbridge.simulator.plan.Plan;
+import io.walbridge.simulator.plan.PlanSelection;
+import io.walbridge.simulator.runtime.Scheduler;
+import picocli.CommandLine;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Option;
+import picocli.CommandLine.Parameters;
+
+import java.io.IOException;
+import java.io.PrintStream;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.Callable;
+
+/** The command line. tools/simulate starts it with the JVM options and the Kafka jars that it needs. */
+@Command(name = "tools/simulate", description = "Runs Kafka clusters with Walbridge in virtual time, under random faults.")
+public final class Main implements Callable<Integer> {
+    @Parameters(split = ",", paramLabel = "SEEDS", defaultValue = "1-100",
+            description = "Seeds, ranges such as 1-100, names of scenarios, or 'scenarios' for all of them.")
+    private List<String> selection;
+
+    @Option(names = "--output", defaultValue = "text", description = "text, or json for one object per line.")
+    private Report.Format format;
+
+    @Option(names = "--measure", split = ",", paramLabel = "TABLE",
+            description = "Print the documentation's tables instead: stalls, or loss for the acks=1 loss windows.")
+    private List<Measurements.Table> tables;
+
+    @Option(names = "--stock", description = "Run without Walbridge, to find out whether a violation is Kafka's own.")
+    private boolean isStock;
+
+    @Option(names = "--verbose", description = "Report passing plans too, and log Kafka's INFO messages.")
+    private boolean isVerbose;
+
+    @Option(names = "--fail-fast", description = "Stop at the first failure.")
+    private boolean failsFast;
+
+    @Option(names = "--trace", paramLabel = "FILE", description = "Write each time slice to a file, to compare two runs.")
+    private Path traceFile;
+
+    @Option(names = "--logs", paramLabel = "DIRECTORY", defaultValue = ".", description = "Where to write the logs of failures.")
+    private Path logDirectory;
+
+    @Option(names = "--scratch", paramLabel = "DIRECTORY", defaultValue = "${sys:java.io.tmpdir}",
+            description = "Where the brokers keep their data. A file system in memory is much faster.")
+    private Path scratch;
+
+    @Option(names = {"-h", "--help"}, usageHelp = true, description = "Print this help.")
+    private boolean isHelpRequested;
+
+    @CommandLine.Spec
+    private CommandLine.Model.CommandSpec command;
+
+    public static void main(String[] arguments) {
+        int status = new CommandLine(new Main()).setCaseInsensitiveEnumValuesAllowed(true).execute(arguments);
+        // Kafka's shutdown hooks would run outside a simulation.
+        Runtime.getRuntime().halt(status);
+    }
+
+    @Override
+    public Integer call() throws IOException, InterruptedException {
+        List<Plan> plans = selectPlans();
+        Watchdog.start();
+        if (traceFile != null) {
+            Scheduler.logTraceTo(new PrintStream(traceFile.toFile()));
+        }
+        Simulator simulator = new Simulator(scratch, isVerbose);
+        if (tables != null) {
+            Measurements measurements = new Measurements(simulator, KafkaVersion.get());
+            for (Measurements.Table table : tables) {
+                measurements.print(table);
+            }
+            return 0;
+        }
+        Report report = new Report(format, KafkaVersion.get(), logDirectory, plans.size(), isVerbose);
+        for (Plan plan : plans) {
+            report.starting(plan);
+            Duration cpuBefore = Watchdog.cpuTime();
+            Verdict verdict = isStock ? simulator.judgeStock(plan) : simulator.judge(plan);
+            report.add(verdict, Watchdog.cpuTime().minus(cpuBefore));
+            if (failsFast && !verdict.hasPassed()) {
+                break;
+            }
+        }
+        return report.finish() ? 0 : 1;
+    }
+
+    private List<Plan> selectPlans() {
+        try {
+            return selection.stream().flatMap(item -> PlanSelection.parse(item).stream()).toList();
+        } catch (IllegalArgumentException e) {
+            throw new CommandLine.ParameterException(command.commandLine(), e.getMessage());
+        }
+    }
+}

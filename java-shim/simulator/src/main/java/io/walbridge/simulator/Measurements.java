@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator;
+
+import io.walbridge.simulator.check.Outcome;
+import io.walbridge.simulator.cluster.Operator;
+import io.walbridge.simulator.cluster.Zone;
+import io.walbridge.simulator.fault.ConfigFaults;
+import io.walbridge.simulator.fault.Fault;
+import io.walbridge.simulator.fault.LeaderChanges;
+import io.walbridge.simulator.fault.Outages;
+import io.walbridge.simulator.fault.RelayFaults;
+import io.walbridge.simulator.observe.Interval;
+import io.walbridge.simulator.plan.Plan;
+import io.walbridge.simulator.plan.PlanBuilder;
+import io.walbridge.simulator.storage.StorageHost;
+import io.walbridge.simulator.storage.StorageKind;
+import io.walbridge.simulator.workload.ProducerSpec;
+import io.walbridge.simulator.workload.Stall;
+import org.apache.kafka.common.TopicPartition;
+
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Locale;
+import java.util.LongSummaryStatistics;
+import java.util.SplittableRandom;
+import java.util.stream.Stream;
+
+/** Measures the tables of the documentation in virtual time, and prints them as Markdown. */
+final class Measurements {
+    enum Table { STALLS, LOSS }
+
+    private static final String TOPIC = "relayed";
+    private static final TopicPartition PARTITION = new TopicPartition(TOPIC, 0);
+    private static final int STALL_REPETITIONS = 4;
+    /** It lets the relay resume between two events, after its longest cooldown or backoff. */
+    private static final Duration STALL_PAUSE = Duration.ofSeconds(6);
+    private static final Duration STALL_EVENT_DURATION = Duration.ofSeconds(3);
+    private static final int CRASHES = 15;
+    private static final Duration LOSS_RECORD_INTERVAL = Duration.ofMillis(8);
+    private static final Duration LOSS_PAUSE = Duration.ofSeconds(2);
+
+    private final Simulator simulator;
+    private final String kafka;
+
+    /** The columns of both tables. */
+    private enum Setup {
+        STOCK("stock Kafka", StorageKind.EXPRESS),
+        EXPRESS("S3 Express", StorageKind.EXPRESS),
+        REGIONAL("regional bucket", StorageKind.REGIONAL);
+
+        final String title;
+        final StorageKind storage;
+
+        Setup(String title, StorageKind storage) {
+            this.title = title;
+            this.storage = storage;
+        }
+    }
+
+    /** A row of the stall table. Its faults take turns. */
+    private record Event(String title, List<Fault> faults) {}
+
+    Measurements(Simulator simulator, String kafka) {
+        this.simulator = simulator;
+        this.kafka = kafka;
+    }
+
+    void print(Table table) throws IOException, InterruptedException {
+        switch (table) {
+            case STALLS -> printStalls();
+            case LOSS -> printLossWindows();
+        }
+        System.out.println();
+    }
+
+    private static List<Event> events() {
+        int all = Operator.ALL_BROKERS;
+        return List.of(
+                new Event("none", List.of(new ConfigFaults.SetTopicConfig(TOPIC, "retention.ms", "-1"))),
+                new Event("the relay is disabled and enabled", List.of(new ConfigFaults.DisableRelay(all), new ConfigFaults.DeselectTopic(TOPIC))),
+                new Event("a daemon exits", onLeaderAndFollower(StorageHost.ProcessState.EXITED)),
+                new Event("a daemon hangs", onLeaderAndFollower(StorageHost.ProcessState.HUNG)),
+                new Event("all buckets fail or return corrupt data", List.of(
+                        new RelayFaults.BucketFault(all, StorageHost.Operation.WRITE, StorageHost.BucketState.FAILING),
+                        new RelayFaults.BucketFault(all, StorageHost.Operation.READ, StorageHost.BucketState.FAILING),
+                        new RelayFaults.BucketFault(all, StorageHost.Operation.READ, StorageHost.BucketState.CORRUPTING))),
+                new Event("all buckets hang", List.of(
+                        new RelayFaults.BucketFault(all, StorageHost.Operation.WRITE, StorageHost.BucketState.HANGING),
+                        new RelayFaults.BucketFault(all, StorageHost.Operation.READ, StorageHost.BucketState.HANGING))),
+                new Event("the leader's index thread blocks", List.of(new RelayFaults.SuspendAgentThread(1, "walbridge-relay-index", 0))),
+                new Event("a preferred election", List.of(new LeaderChanges.Election(PARTITION, 0, true))),
+                new Event("a rolling restart", List.of(new LeaderChanges.Restart(1), new LeaderChanges.Restart(2), new LeaderChanges.Restart(3))),
+                new Event("the leader crashes, with a session timeout of 3 s", List.of(new Outages.CrashLeader(PARTITION))));
+    }
+
+    private static List<Fault> onLeaderAndFollower(StorageHost.ProcessState state) {
+        return List.of(new RelayFaults.DaemonFault(1, state), new RelayFaults.DaemonFault(2, state));
+    }
+
+    private void printStalls() throws IOException, InterruptedException {
+        System.out.printf("The longest wait of a synchronous acks=all producer in %d events each, simulated on Kafka %s.%n%n",
+                STALL_REPETITIONS, kafka);
+        printRow("event", Stream.of(Setup.values()).map(setup -> setup.title).toList());
+        printRow("---", Collections.nCopies(Setup.values().length, "---"));
+        for (Event event : events()) {
+            List<String> cells = new ArrayList<>();
+            for (Setup setup : Setup.values()) {
+                cells.add(longestStall(event, setup).toMillis() + " ms");
+            }
+            printRow(event.title, cells);
+        }
+    }
+
+    private Duration longestStall(Event event, Setup setup) throws IOException, InterruptedException {
+        PlanBuilder plan = new PlanBuilder(event.title, setup.storage).topic(TOPIC, true)
+                .producer(new ProducerSpec("producer", Zone.A, TOPIC, true, ProducerSpec.Style.SYNCHRONOUS, Duration.ofMillis(60), 1, 2000));
+        for (int i = 0; i < STALL_REPETITIONS; i++) {
+            plan.fault(STALL_PAUSE, event.faults.get(i % event.faults.size()), STALL_EVENT_DURATION);
+        }
+        return run(plan.build(), setup).stalls().stream().map(Stall::length).max(Comparator.naturalOrder()).orElseThrow();
+    }
+
+    private void printLossWindows() throws IOException, InterruptedException {
+        System.out.printf("The acknowledged acks=1 records lost in %d crashes of the leader, with a record every %d ms on average, "
+                + "simulated on Kafka %s. A window is the period of traffic that one crash loses.%n%n",
+                CRASHES, LOSS_RECORD_INTERVAL.toMillis(), kafka);
+        printRow("replication", List.of("lost records", "mean window", "largest window"));
+        printRow("---", List.of("---", "---", "---"));
+        for (Setup setup : Setup.values()) {
+            LongSummaryStatistics lost = lostRecordsPerCrash(setup);
+            long intervalMs = LOSS_RECORD_INTERVAL.toMillis();
+            printRow(setup.title, List.of(Long.toString(lost.getSum()),
+                    String.format(Locale.ROOT, "%.1f ms", lost.getAverage() * intervalMs), lost.getMax() * intervalMs + " ms"));
+        }
+    }
+
+    private LongSummaryStatistics lostRecordsPerCrash(Setup setup) throws IOException, InterruptedException {
+        PlanBuilder plan = new PlanBuilder("loss", setup.storage).topic(TOPIC, true)
+                .producer(new ProducerSpec("producer", Zone.A, TOPIC, false, ProducerSpec.Style.PIPELINED, LOSS_RECORD_INTERVAL, 1, 200));
+        SplittableRandom random = new SplittableRandom(0);
+        for (int i = 0; i < CRASHES; i++) {
+            plan.fault(LOSS_PAUSE.plusMillis(random.nextInt(500)), new Outages.CrashLeader(PARTITION), Duration.ZERO);
+            plan.fault(Duration.ZERO, new LeaderChanges.PreferCurrentLeaders(), Duration.ZERO);
+        }
+        Outcome outcome = run(plan.build(), setup);
+        return outcome.timeline().stream().filter(entry -> entry.fault() instanceof Outages.CrashLeader).mapToLong(crash -> {
+            Interval period = new Interval(crash.interval().start().minus(LOSS_PAUSE), crash.interval().end());
+            return outcome.lostRecords().stream().filter(record -> period.overlaps(Interval.instant(record.acknowledgedAt()))).count();
+        }).summaryStatistics();
+    }
+
+    private Outcome run(Plan plan, Setup setup) throws IOException, InterruptedException {
+        Outcome outcome = simulator.run(plan, setup != Setup.STOCK);
+        if (!outcome.violations().isEmpty() || !outcome.laggards().isEmpty()) {
+            throw new IllegalStateException("cannot measure " + plan.name() + ": " + outcome.violations() + outcome.laggards());
+        }
+        return outcome;
+    }
+
+    private static void printRow(String title, List<String> cells) {
+        System.out.println("| " + title + " | " + String.join(" | ", cells) + " |");
+    }
+}

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator;
+
+import io.walbridge.simulator.check.HarmCheck;
+import io.walbridge.simulator.check.Outcome;
+import io.walbridge.simulator.plan.Plan;
+
+import java.io.IOException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Comparator;
+import java.util.Optional;
+
+/** Runs and judges plans, one at a time. */
+final class Simulator {
+    private final Path scratch;
+    private final boolean isVerbose;
+
+    /** @param scratch where the brokers keep their logs */
+    Simulator(Path scratch, boolean isVerbose) {
+        this.scratch = scratch;
+        this.isVerbose = isVerbose;
+    }
+
+    Outcome run(Plan plan, boolean hasAgent) throws IOException, InterruptedException {
+        return new Simulation(plan, hasAgent, Duration.ZERO, isVerbose).run(scratch);
+    }
+
+    /** Runs a plan with Walbridge, and again on stock Kafka if that is needed to judge the outcome. */
+    Verdict judge(Plan plan) throws IOException, InterruptedException {
+        Outcome outcome = run(plan, true);
+        HarmCheck harm = new HarmCheck(plan, outcome);
+        if (!outcome.violations().isEmpty() || harm.descriptions().isEmpty()) {
+            return new Verdict(plan, outcome, Optional.empty(), harm.descriptions(), outcome.violations());
+        }
+        // The rerun must cover the times of all stalls, including those while the relay was resuming.
+        Duration lastStall = outcome.stalls().stream().map(stall -> stall.interval().end()).max(Comparator.naturalOrder())
+                .orElse(Duration.ZERO);
+        Outcome stock = new Simulation(plan, false, lastStall, isVerbose).run(scratch);
+        return new Verdict(plan, outcome, Optional.of(stock), harm.descriptions(), harm.compareWith(stock));
+    }
+
+    /** Runs a plan only on stock Kafka, to find out whether a violation is Kafka's own. */
+    Verdict judgeStock(Plan plan) throws IOException, InterruptedException {
+        Outcome outcome = run(plan, false);
+        return new Verdict(plan, outcome, Optional.empty(), new HarmCheck(plan, outcome).descriptions(), outcome.violations());
+    }
+}

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.check;
+
+import io.walbridge.agent.broker.TaggedField;
+import io.walbridge.proto.v1.AgentRequest;
+import io.walbridge.proto.v1.AgentResponse;
+import io.walbridge.proto.v1.Direction;
+import io.walbridge.proto.v1.TrafficCounters;
+import io.walbridge.proto.v1.TrafficEntry;
+import io.walbridge.simulator.cluster.Cluster;
+import io.walbridge.simulator.cluster.KafkaNode;
+import io.walbridge.simulator.cluster.Settings;
+import io.walbridge.simulator.cluster.Zone;
+import io.walbridge.simulator.observe.Invariant;
+import io.walbridge.simulator.observe.Violations;
+import io.walbridge.simulator.plan.Plan;
+import io.walbridge.simulator.storage.StorageHost;
+import io.walbridge.simulator.wire.RawConnection;
+import io.walbridge.simulator.wire.Traffic;
+import io.walbridge.simulator.workload.ProducerSpec;
+import org.apache.kafka.common.message.DescribeClusterRequestData;
+import org.apache.kafka.common.message.DescribeClusterResponseData;
+
+import java.io.IOException;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
+import java.util.Map;
+import java.util.Set;
+import javax.management.JMException;
+
+/** Compares one broker's counters with what the network and the storage carried for its process, once all traffic has ended. */
+public final class AccountingCheck {
+    private static final short DESCRIBE_CLUSTER_VERSION = 0;
+    /** A pointer covers a whole upload, of which Kafka may have read and charged only a part. */
+    private static final double MIN_THROTTLED_SHARE = 0.9;
+
+    private final Plan plan;
+    private final KafkaNode broker;
+    private final StorageHost.ReadCounts reads;
+    private final Map<Traffic.Flow, Traffic.Tally> carried;
+    private final Violations violations;
+
+    public AccountingCheck(Plan plan, Cluster cluster, KafkaNode broker, Traffic traffic, Violations violations) {
+        this.plan = plan;
+        this.broker = broker;
+        this.violations = violations;
+        reads = cluster.storageOf(broker.id()).readCounts();
+        carried = traffic.of(broker.process());
+    }
+
+    public void check() throws IOException, JMException {
+        Map<Traffic.Flow, TrafficCounters> counted = queryAccount();
+        Set<Traffic.Flow> flows = new LinkedHashSet<>(carried.keySet());
+        flows.addAll(counted.keySet());
+        for (Traffic.Flow flow : flows) {
+            if (flow.direction() != Direction.DIRECTION_REPLICATE) {
+                checkClient(flow, counted.getOrDefault(flow, TrafficCounters.getDefaultInstance()));
+            }
+        }
+        plan.cluster().topics().forEach(topic -> checkReplication(topic.name(), counted));
+        checkStorageReads();
+        checkReplicationQuota();
+    }
+
+    /** Queries the agent as {@code walbridge savings} does. Internal topics are left out. */
+    private Map<Traffic.Flow, TrafficCounters> queryAccount() throws IOException {
+        DescribeClusterRequestData request = new DescribeClusterRequestData();
+        TaggedField.add(request, AgentRequest.newBuilder().setAccount(true).build());
+        DescribeClusterResponseData response;
+        try (RawConnection connection = new RawConnection(broker.address(), "savings")) {
+            response = new DescribeClusterResponseData(connection.call(request, DESCRIBE_CLUSTER_VERSION), DESCRIBE_CLUSTER_VERSION);
+        }
+        Map<Traffic.Flow, TrafficCounters> counted = new LinkedHashMap<>();
+        for (TrafficEntry entry : AgentResponse.parseFrom(TaggedField.get(response)).getAccount().getEntriesList()) {
+            if (!entry.getTopic().startsWith("__")) {
+                counted.put(new Traffic.Flow(entry.getDirection(), entry.getZone(), entry.getTopic(), entry.getClientId()),
+                        entry.getCounters());
+            }
+        }
+        return counted;
+    }
+
+    private void checkClient(Traffic.Flow flow, TrafficCounters counters) {
+        Traffic.Tally tally = carried.getOrDefault(flow, new Traffic.Tally());
+        expect("bytes of " + flow, counters.getBytes(), tally.bytes(), tally.bytes() + tally.uncertainBytes());
+        if (flow.direction() == Direction.DIRECTION_PRODUCE) {
+            ProducerSpec producer = plan.workload().producer(flow.clientId()).orElseThrow();
+            expect("acks=all bytes of " + flow, counters.getAcksAllBytes(), producer.isAcksAll() ? counters.getBytes() : 0);
+            expect("transactional bytes of " + flow, counters.getTransactionalBytes(),
+                    producer.style() == ProducerSpec.Style.TRANSACTIONAL ? counters.getBytes() : 0);
+        } else if (plan.allFaults().stream().noneMatch(fault -> fault.impact().affectsReplicas())) {
+            expect("avoided bytes of " + flow, counters.getAvoidedBytes(), tally.avoidedBytes());
+        }
+    }
+
+    /** For up to a second after a follower has joined, the agent counts it under the unknown zone. */
+    private void checkReplication(String topic, Map<Traffic.Flow, TrafficCounters> counted) {
+        TrafficCounters none = TrafficCounters.getDefaultInstance();
+        TrafficCounters unknown = counted.getOrDefault(new Traffic.Flow(Direction.DIRECTION_REPLICATE, "", topic, ""), none);
+        Traffic.Tally total = new Traffic.Tally();
+        long countedBytes = unknown.getBytes();
+        long countedAvoided = unknown.getAvoidedBytes();
+        for (Zone zone : Zone.values()) {
+            Traffic.Flow flow = new Traffic.Flow(Direction.DIRECTION_REPLICATE, zone.rack(), topic, "");
+            Traffic.Tally tally = carried.getOrDefault(flow, new Traffic.Tally());
+            TrafficCounters counters = counted.getOrDefault(flow, none);
+            expect("bytes of " + flow, counters.getBytes(), tally.bytes() - unknown.getBytes(), tally.bytes());
+            total.add(tally);
+            countedBytes += counters.getBytes();
+            countedAvoided += counters.getAvoidedBytes();
+        }
+        expect("replicated bytes of " + topic, countedBytes, total.bytes());
+        expect("avoided replication bytes of " + topic, countedAvoided, total.avoidedBytes());
+    }
+
+    /** A read that the agent has abandoned can still complete, without being counted. */
+    private void checkStorageReads() throws JMException {
+        long fetched = broker.relayCounter("FetchedBytes");
+        boolean hasAbandonedReads = broker.relayCounter("FailedFetches") != reads.failures();
+        expect("FetchedBytes", fetched, hasAbandonedReads ? 0 : reads.intactBytes(), reads.intactBytes());
+    }
+
+    private void checkReplicationQuota() {
+        long throttled = 0;
+        for (Map.Entry<Traffic.Flow, Traffic.Tally> entry : carried.entrySet()) {
+            Traffic.Flow flow = entry.getKey();
+            if (flow.direction() == Direction.DIRECTION_REPLICATE
+                    && plan.cluster().topic(flow.topic()).configs().containsKey(Settings.LEADER_THROTTLED_REPLICAS)) {
+                throttled += entry.getValue().avoidedBytes();
+            }
+        }
+        if (broker.throttledBytes() < MIN_THROTTLED_SHARE * throttled) {
+            violations.add(Invariant.THROTTLING, "broker " + broker.id() + " charged " + broker.throttledBytes()
+                    + " bytes to its quota, but relayed " + throttled);
+        }
+    }
+
+    private void expect(String counter, long actual, long expected) {
+        expect(counter, actual, expected, expected);
+    }
+
+    private void expect(String counter, long actual, long min, long max) {
+        if (actual < min || actual > max) {
+            violations.add(Invariant.ACCOUNTING, "broker " + broker.id() + " counted " + actual + " as " + counter + ", instead of "
+                    + (min == max ? min : min + " to " + max));
+        }
+    }
+}

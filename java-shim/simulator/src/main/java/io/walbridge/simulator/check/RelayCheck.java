@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.check;
+
+import io.walbridge.simulator.cluster.ClusterSpec;
+import io.walbridge.simulator.cluster.Settings;
+import io.walbridge.simulator.fault.Impact;
+import io.walbridge.simulator.fault.Timeline;
+import io.walbridge.simulator.observe.Interval;
+import io.walbridge.simulator.observe.Invariant;
+import io.walbridge.simulator.observe.LogCapture;
+import io.walbridge.simulator.observe.Violations;
+import io.walbridge.simulator.plan.Plan;
+import io.walbridge.simulator.runtime.Scheduler;
+import io.walbridge.simulator.runtime.VirtualTime;
+import io.walbridge.simulator.wire.Traffic;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+import java.util.stream.Collectors;
+
+/** Checks that the relay is used when it should be, and only then. */
+public final class RelayCheck {
+    /** A change of the configuration has reached all routes after this time. */
+    private static final Duration ROUTE_CHANGE_TIME = Duration.ofMillis(1500);
+    /** A follower can notice its lag this long after the cause has ended. */
+    private static final Duration FALLBACK_DELAY = Duration.ofSeconds(4);
+    private static final Duration SHARE_WINDOW = Duration.ofMillis(1500);
+    /** It exceeds the longest cooldown and the longest backoff of the upload together. */
+    private static final Duration RESUME_TIMEOUT = Duration.ofSeconds(15);
+    private static final double MIN_SHARE = 0.8;
+    /** A follower gets a backlog inline if it exceeds one response. Only the daemon raises that limit. */
+    private static final long AMPLE_RESPONSE_BYTES = 10 << 20;
+
+    private final Plan plan;
+    private final Traffic traffic;
+    private final Violations violations;
+
+    public RelayCheck(Plan plan, Traffic traffic, Violations violations) {
+        this.plan = plan;
+        this.traffic = traffic;
+        this.violations = violations;
+    }
+
+    /** Waits until each follower in another zone reads most bytes of each relayed topic from the storage. */
+    public void awaitSaving() throws InterruptedException {
+        long deadline = VirtualTime.after(RESUME_TIMEOUT);
+        while (true) {
+            int first = traffic.replications().size();
+            VirtualTime.sleep(SHARE_WINDOW);
+            Optional<String> shortfall = findShortfall(traffic.replications().subList(first, traffic.replications().size()));
+            if (shortfall.isEmpty()) {
+                return;
+            }
+            if (Scheduler.now() > deadline) {
+                violations.addNow(Invariant.SAVING, shortfall.get());
+                return;
+            }
+        }
+    }
+
+    private Optional<String> findShortfall(List<Traffic.Replication> window) {
+        Map<String, List<Traffic.Replication>> routes = window.stream()
+                .filter(replication -> replication.crossesZones() && plan.cluster().topic(replication.topic()).isRelayed())
+                .collect(Collectors.groupingBy(RelayCheck::describeRoute, TreeMap::new, Collectors.toList()));
+        if (routes.isEmpty()) {
+            return Optional.of("no relayed topic is replicated");
+        }
+        ClusterSpec cluster = plan.cluster();
+        if (!cluster.storage().hasDaemon()
+                && cluster.values(Settings.FETCH_RESPONSE_BYTES, AMPLE_RESPONSE_BYTES).getMin() < AMPLE_RESPONSE_BYTES) {
+            return storedShare(window) > 0 ? Optional.empty() : Optional.of("the relay carries nothing");
+        }
+        return routes.entrySet().stream().filter(route -> storedShare(route.getValue()) < MIN_SHARE).findFirst()
+                .map(route -> "the relay carries only " + Math.round(100 * storedShare(route.getValue())) + " % of " + route.getKey());
+    }
+
+    private static String describeRoute(Traffic.Replication replication) {
+        return replication.topic() + " from broker " + replication.leader().id() + " to broker " + replication.follower().id();
+    }
+
+    private static double storedShare(List<Traffic.Replication> replications) {
+        double stored = replications.stream().mapToLong(Traffic.Replication::storedBytes).sum();
+        return stored / (stored + replications.stream().mapToLong(Traffic.Replication::inlineBytes).sum());
+    }
+
+    /** Checks all pointers and fallbacks of the simulation. */
+    public void checkHistory(List<Timeline.Entry> timeline, List<LogCapture.Entry> fallbacks) {
+        traffic.replications().stream().filter(replication -> replication.storedBytes() > 0 && !mayRelay(replication, timeline))
+                .findFirst().ifPresent(replication -> violations.add(Invariant.ROUTING,
+                        "at " + VirtualTime.format(replication.time()) + ", pointers were sent for " + describeRoute(replication)));
+        for (LogCapture.Entry fallback : fallbacks) {
+            if (!isDisturbed(Interval.instant(fallback.time()), timeline)) {
+                violations.add(Invariant.SAVING, fallback.toString());
+            }
+        }
+    }
+
+    private boolean mayRelay(Traffic.Replication replication, List<Timeline.Entry> timeline) {
+        if (!replication.crossesZones() || !plan.cluster().topic(replication.topic()).isRelayed()) {
+            return false;
+        }
+        for (Timeline.Entry entry : timeline) {
+            Duration start = entry.interval().start();
+            Duration age = replication.time().minus(start);
+            boolean isInEffect = age.compareTo(ROUTE_CHANGE_TIME) > 0 && age.compareTo(entry.step().duration()) < 0;
+            if (isInEffect && entry.fault().forbidsPointers(replication) && !isDisturbed(entry.interval(), timeline)
+                    && !isUndoneByAnother(entry, timeline)) {
+                return false;
+            }
+        }
+        return true;
+    }
+
+    /** Whether the same fault in another sequence overlaps this one, so that its end restores the setting early. */
+    private static boolean isUndoneByAnother(Timeline.Entry entry, List<Timeline.Entry> timeline) {
+        return timeline.stream().anyMatch(other -> other != entry && other.fault().equals(entry.fault())
+                && other.interval().overlaps(entry.interval()));
+    }
+
+    private static boolean isDisturbed(Interval interval, List<Timeline.Entry> timeline) {
+        return timeline.stream().anyMatch(entry -> entry.fault().impact() != Impact.NONE && entry.fault().impact() != Impact.QUOTA
+                && entry.interval().extendedBy(FALLBACK_DELAY).overlaps(interval));
+    }
+}

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.cluster;
+
+import io.walbridge.simulator.storage.StorageKind;
+import org.apache.kafka.common.TopicPartition;
+
+import java.util.List;
+import java.util.LongSummaryStatistics;
+
+/**
+ * The brokers, topics and storage of a simulation.
+ *
+ * @param brokers in the order of their ids, which count from 1
+ * @param copiesPerReader whether the daemon requests a copy of each section for each follower
+ */
+public record ClusterSpec(List<BrokerSpec> brokers, List<TopicSpec> topics, StorageKind storage, boolean copiesPerReader) {
+    public BrokerSpec broker(int id) {
+        return brokers.get(id - 1);
+    }
+
+    public TopicSpec topic(String name) {
+        return topics.stream().filter(topic -> topic.name().equals(name)).findFirst().orElseThrow();
+    }
+
+    public List<TopicPartition> partitions() {
+        return topics.stream().flatMap(topic -> topic.partitions().stream()).toList();
+    }
+
+    /** Returns the values of a numeric broker property on all brokers. */
+    public LongSummaryStatistics values(String key, long defaultValue) {
+        return brokers.stream().map(broker -> broker.properties().get(key))
+                .mapToLong(value -> value == null ? defaultValue : Long.parseLong(value)).summaryStatistics();
+    }
+}

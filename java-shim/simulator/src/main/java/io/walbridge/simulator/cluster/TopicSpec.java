@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.cluster;
+
+import org.apache.kafka.common.TopicPartition;
+
+import java.util.List;
+import java.util.Map;
+import java.util.stream.IntStream;
+
+/**
+ * A topic that exists from the start.
+ *
+ * @param isRelayed whether the configuration selects it for the relay
+ * @param replicas the brokers of each partition, with the preferred leader first
+ */
+public record TopicSpec(String name, boolean isRelayed, List<List<Integer>> replicas, Map<String, String> configs) {
+    public List<TopicPartition> partitions() {
+        return IntStream.range(0, replicas.size()).mapToObj(index -> new TopicPartition(name, index)).toList();
+    }
+}

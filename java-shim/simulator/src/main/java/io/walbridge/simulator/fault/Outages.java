@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.fault;
+
+import io.walbridge.simulator.cluster.Cluster;
+import io.walbridge.simulator.cluster.KafkaNode;
+import io.walbridge.simulator.cluster.Operator;
+import io.walbridge.simulator.cluster.Settings;
+import io.walbridge.simulator.runtime.VirtualTime;
+import org.apache.kafka.common.ElectionType;
+import org.apache.kafka.common.TopicPartition;
+
+import java.io.IOException;
+import java.nio.channels.FileChannel;
+import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
+import java.time.Duration;
+import java.util.List;
+
+/** Failures of brokers and of the network. */
+public final class Outages {
+    private Outages() {}
+
+    private interface Outage extends Fault {
+        @Override
+        default Impact impact() {
+            return Impact.OUTAGE;
+        }
+    }
+
+    /** Kills a broker with SIGKILL, and restarts it. */
+    public record Crash(int broker) implements Outage {
+        @Override
+        public void inject(Injection injection) throws IOException, InterruptedException {
+            injection.cluster().broker(broker).kill();
+            injection.hold();
+            injection.cluster().restart(broker);
+        }
+    }
+
+    /** Crashes the broker that currently leads a partition. */
+    public record CrashLeader(TopicPartition partition) implements Outage {
+        @Override
+        public void inject(Injection injection) throws IOException, InterruptedException {
+            int leader = injection.operator().describe(partition).leader();
+            injection.note("broker " + leader);
+            if (leader >= 0) {
+                new Crash(leader).inject(injection);
+            }
+        }
+    }
+
+    /**
+     * Crashes a broker, which also loses the end of each active segment, as if it had not left the page cache. Kafka
+     * tolerates that only while other replicas are in sync, so otherwise nothing is lost.
+     */
+    public record PowerLoss(int broker, int lostBytes) implements Outage {
+        @Override
+        public void inject(Injection injection) throws IOException, InterruptedException {
+            boolean isSafe = injection.operator().describeAll().stream().allMatch(Operator.PartitionState::isFullyReplicated);
+            KafkaNode node = injection.cluster().broker(broker);
+            node.kill();
+            if (isSafe) {
+                for (TopicPartition partition : injection.cluster().spec().partitions()) {
+                    truncateLastSegment(node.segmentsOf(partition));
+                }
+            } else {
+                injection.note("nothing is lost, because an ISR is incomplete");
+            }
+            injection.hold();
+            injection.cluster().restart(broker);
+        }
+
+        private void truncateLastSegment(List<Path> segments) throws IOException {
+            if (segments.isEmpty()) {
+                return;
+            }
+            try (FileChannel segment = FileChannel.open(segments.get(segments.size() - 1), StandardOpenOption.WRITE)) {
+                segment.truncate(Math.max(0, segment.size() - lostBytes));
+            }
+        }
+    }
+
+    /** Stops all threads of a broker. */
+    public record Pause(int broker) implements Outage {
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            injection.cluster().broker(broker).process().pauseUntil(injection.end());
+            injection.hold();
+        }
+    }
+
+    /** Cuts a broker off from all other hosts. It still reaches the buckets. */
+    public record Isolate(int broker) implements Outage {
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            injection.network().isolate(injection.cluster().broker(broker).address(), injection.end());
+            injection.hold();
+        }
+    }
+
+    /**
+     * Cuts a follower off from its leader only, so that the controller does not fence it.
+     *
+     * @param choice a non-negative number that selects the follower
+     */
+    public record CutFollower(TopicPartition partition, int choice) implements Outage {
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            Operator.PartitionState state = injection.operator().describe(partition);
+            if (state.leader() >= 0) {
+                int follower = state.followers().get(choice % state.followers().size());
+                Cluster cluster = injection.cluster();
+                injection.network().cut(cluster.broker(follower).address(), cluster.broker(state.leader()).address(), injection.end());
+                injection.note("broker " + follower + " from broker " + state.leader());
+            }
+            injection.hold();
+        }
+    }
+
+    /** Resets all connections of a broker. */
+    public record ResetConnections(int broker) implements Outage {
+        @Override
+        public void inject(Injection injection) {
+            injection.network().resetConnections(injection.cluster().broker(broker).address());
+        }
+    }
+
+    /** Elects a replica that lacks committed records: kills the followers, later the leader, and restarts the followers first. */
+    public record UncleanElection(TopicPartition partition) implements Outage {
+        private static final Duration FENCING_TIME = Settings.SESSION_TIMEOUT.plusSeconds(1);
+
+        @Override
+        public void inject(Injection injection) throws IOException, InterruptedException {
+            Operator.PartitionState state = injection.operator().describe(partition);
+            if (state.leader() < 0 || state.replicas().size() > 2) {
+                injection.note("skipped, because the partition is offline or being reassigned");
+                return;
+            }
+            Cluster cluster = injection.cluster();
+            int follower = state.followers().get(0);
+            injection.note("from broker " + state.leader() + " to broker " + follower);
+            cluster.broker(follower).kill();
+            VirtualTime.sleep(FENCING_TIME);
+            cluster.broker(state.leader()).kill();
+            cluster.restart(follower);
+            VirtualTime.sleep(FENCING_TIME);
+            injection.operator().elect(ElectionType.UNCLEAN, List.of(partition));
+            injection.hold();
+            cluster.restart(state.leader());
+        }
+
+        @Override
+        public boolean losesCommittedRecords(String topic) {
+            return partition.topic().equals(topic);
+        }
+    }
+}

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.fault;
+
+import io.walbridge.simulator.runtime.Scheduler;
+import io.walbridge.simulator.runtime.Task;
+import io.walbridge.simulator.storage.StorageHost;
+
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.stream.Collectors;
+
+/** Failures of the parts that Walbridge adds. They have no effect on stock Kafka. A broker id can be Operator.ALL_BROKERS. */
+public final class RelayFaults {
+    private RelayFaults() {}
+
+    /** A broker's reads or writes go wrong. */
+    public record BucketFault(int broker, StorageHost.Operation operation, StorageHost.BucketState state) implements Fault {
+        @Override
+        public Impact impact() {
+            return Impact.STORAGE;
+        }
+
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            set(injection, state);
+            injection.hold();
+            set(injection, StorageHost.BucketState.HEALTHY);
+        }
+
+        private void set(Injection injection, StorageHost.BucketState next) {
+            injection.brokers(broker).forEach(id -> injection.cluster().storageOf(id).setBucket(operation, next));
+        }
+    }
+
+    /** A broker's daemon, or its third-party equivalent, exits, hangs or gets too little CPU time. */
+    public record DaemonFault(int broker, StorageHost.ProcessState state) implements Fault {
+        @Override
+        public Impact impact() {
+            return state == StorageHost.ProcessState.STARVED ? Impact.STARVATION : Impact.STORAGE;
+        }
+
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            set(injection, state);
+            injection.hold();
+            set(injection, StorageHost.ProcessState.RUNNING);
+        }
+
+        private void set(Injection injection, StorageHost.ProcessState next) {
+            injection.brokers(broker).forEach(id -> injection.cluster().storageOf(id).setProcess(next));
+        }
+    }
+
+    /**
+     * Suspends one thread of a broker's agent. The threads are found at run time, so new ones are covered too.
+     *
+     * @param prefix the start of the thread's name
+     * @param choice a non-negative number that selects one of the matching pools, and one of its threads
+     */
+    public record SuspendAgentThread(int broker, String prefix, int choice) implements Fault {
+        public static final String ANY_THREAD = "walbridge-";
+
+        @Override
+        public Impact impact() {
+            return Impact.AGENT_THREAD;
+        }
+
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            Map<String, List<Task>> pools = Scheduler.tasksOf(injection.cluster().broker(broker).process()).stream()
+                    .filter(task -> task.name().startsWith(prefix))
+                    .collect(Collectors.groupingBy(task -> task.name().replaceAll("\\d", ""), TreeMap::new, Collectors.toList()));
+            if (pools.isEmpty()) {
+                injection.note("no such thread");
+            } else {
+                List<Task> pool = List.copyOf(pools.values()).get(choice % pools.size());
+                Task task = pool.get(choice / pools.size() % pool.size());
+                task.suspendUntil(injection.end());
+                injection.note(task.name());
+            }
+            injection.hold();
+        }
+    }
+}

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.observe;
+
+/** What a simulation checks. */
+public enum Invariant {
+    NO_CRASH("no thread or process crashes, and the agent logs no error"),
+    IDENTICAL_REPLICAS("all replicas of a partition have the same bytes"),
+    DURABILITY("an acks=all record stays at its acknowledged offset, once and in order"),
+    ATOMICITY("the log has the outcome of each transaction that its producer saw"),
+    CONSUMER_VIEW("a consumer receives exactly the committed records, in order"),
+    PROTOCOL("responses are in order, and only followers receive tags or pointers"),
+    ROUTING("pointers are sent only for relayed topics, across zones, and while the relay is enabled"),
+    ACCOUNTING("the agents' counters equal the bytes that the network and the storage carried"),
+    THROTTLING("replication quotas count relayed records at their real size"),
+    SAVING("without a fault, the relay carries most bytes and followers do not fall back"),
+    BOUNDED_STALLS("no client stalls for longer than its bound, unless it does on stock Kafka"),
+    FULL_ISR("only a broker's or the network's fault shrinks the ISR, unless it shrinks on stock Kafka"),
+    BOUNDED_LOSS("a planned leader change loses no more acks=1 records than on stock Kafka"),
+    RECOVERY("replicas and clients catch up after the faults, unless they do not on stock Kafka");
+
+    private final String statement;
+
+    Invariant(String statement) {
+        this.statement = statement;
+    }
+
+    public String statement() {
+        return statement;
+    }
+}

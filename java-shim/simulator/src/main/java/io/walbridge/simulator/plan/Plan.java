@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.plan;
+
+import io.walbridge.simulator.cluster.ClusterSpec;
+import io.walbridge.simulator.cluster.Settings;
+import io.walbridge.simulator.fault.ConfigFaults;
+import io.walbridge.simulator.fault.Fault;
+import io.walbridge.simulator.fault.FaultSequence;
+import io.walbridge.simulator.workload.WorkloadSpec;
+
+import java.util.List;
+
+/**
+ * Everything that a simulation does. With the Kafka version and the agent, it determines the trace.
+ *
+ * @param name the seed or the name of the scenario
+ * @param summary a few words for the report
+ * @param seed seeds the scheduler and the clients
+ */
+public record Plan(String name, String summary, long seed, ClusterSpec cluster, WorkloadSpec workload, List<FaultSequence> faults) {
+    public List<Fault> allFaults() {
+        return faults.stream().flatMap(sequence -> sequence.steps().stream()).map(FaultSequence.Step::fault).toList();
+    }
+
+    /** Whether a fault makes Kafka lose committed records of the topic. */
+    public boolean losesCommittedRecords(String topic) {
+        return allFaults().stream().anyMatch(fault -> fault.losesCommittedRecords(topic));
+    }
+
+    /** Whether a broker has produce pipelining disabled at any time. */
+    public boolean disablesPipelining() {
+        return cluster.brokers().stream().anyMatch(broker -> "false".equals(broker.properties().get(Settings.PIPELINING)))
+                || allFaults().contains(new ConfigFaults.SetBrokerConfig(Settings.PIPELINING, "false"));
+    }
+}

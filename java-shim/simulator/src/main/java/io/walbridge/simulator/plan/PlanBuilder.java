@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.plan;
+
+import io.walbridge.simulator.cluster.BrokerSpec;
+import io.walbridge.simulator.cluster.ClusterSpec;
+import io.walbridge.simulator.cluster.Settings;
+import io.walbridge.simulator.cluster.TopicSpec;
+import io.walbridge.simulator.cluster.Zone;
+import io.walbridge.simulator.fault.Fault;
+import io.walbridge.simulator.fault.FaultSequence;
+import io.walbridge.simulator.storage.StorageKind;
+import io.walbridge.simulator.workload.ConsumerSpec;
+import io.walbridge.simulator.workload.ProducerSpec;
+import io.walbridge.simulator.workload.WorkloadSpec;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+
+/** Builds a fixed plan for three brokers in three zones. Broker 1 leads the only partition of each topic. */
+public final class PlanBuilder {
+    private static final List<Integer> REPLICAS = List.of(1, 2, 3);
+
+    private final String name;
+    private final StorageKind storage;
+    private final List<TopicSpec> topics = new ArrayList<>();
+    private final List<ProducerSpec> producers = new ArrayList<>();
+    private final List<ConsumerSpec> consumers = new ArrayList<>();
+    private final List<FaultSequence.Step> steps = new ArrayList<>();
+    private final Map<String, String> brokerProperties = new TreeMap<>();
+
+    public PlanBuilder(String name, StorageKind storage) {
+        this.name = name;
+        this.storage = storage;
+    }
+
+    public PlanBuilder brokerProperty(String key, String value) {
+        brokerProperties.put(key, value);
+        return this;
+    }
+
+    public PlanBuilder topic(String topic, boolean isRelayed) {
+        Map<String, String> configs = Map.of("min.insync.replicas", "2", Settings.TOPIC_RELAY_ENABLE, Boolean.toString(isRelayed));
+        topics.add(new TopicSpec(topic, isRelayed, List.of(REPLICAS), configs));
+        return this;
+    }
+
+    public PlanBuilder producer(ProducerSpec producer) {
+        producers.add(producer);
+        return this;
+    }
+
+    /** Adds a read_committed consumer that polls without a pause. */
+    public PlanBuilder consumer(String topic) {
+        consumers.add(new ConsumerSpec(topic + "-consumer", Zone.B, "", List.of(topic), true, Duration.ZERO));
+        return this;
+    }
+
+    /** Appends a fault, which starts a pause after the previous one has ended. */
+    public PlanBuilder fault(Duration pause, Fault fault, Duration duration) {
+        steps.add(new FaultSequence.Step(pause, fault, duration));
+        return this;
+    }
+
+    public Plan build() {
+        List<BrokerSpec> brokers = REPLICAS.stream().map(id -> new BrokerSpec(id, Zone.values()[id - 1], brokerProperties)).toList();
+        return new Plan(name, "scenario", name.hashCode(), new ClusterSpec(brokers, topics, storage, false),
+                new WorkloadSpec(producers, consumers), List.of(new FaultSequence(steps)));
+    }
+}

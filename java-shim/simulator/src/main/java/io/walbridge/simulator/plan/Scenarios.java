@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.plan;
+
+import io.walbridge.simulator.cluster.Settings;
+import io.walbridge.simulator.cluster.Zone;
+import io.walbridge.simulator.fault.ConfigFaults;
+import io.walbridge.simulator.fault.RelayFaults;
+import io.walbridge.simulator.storage.StorageKind;
+import io.walbridge.simulator.workload.ProducerSpec;
+
+import java.time.Duration;
+import java.util.List;
+
+/** Reproductions of fixed faults. Unlike a seed, a scenario keeps its meaning when the random plans change. */
+final class Scenarios {
+    private static final String TOPIC = "relayed";
+
+    private Scenarios() {}
+
+    static List<Plan> all() {
+        return List.of(segmentBytes(), blockedThread(), smallSegments());
+    }
+
+    /**
+     * An operator lowers segment.bytes while followers have a backlog of several MB. They appended the whole backlog at once,
+     * which Kafka rejects if it exceeds a segment, and failed the partition until the next leader change.
+     */
+    private static Plan segmentBytes() {
+        PlanBuilder plan = new PlanBuilder("segment-bytes", StorageKind.REGIONAL)
+                .brokerProperty(Settings.MAX_LAG_MS, "10000")
+                .topic(TOPIC, true)
+                .producer(new ProducerSpec("bulk", Zone.A, TOPIC, false, ProducerSpec.Style.PIPELINED, Duration.ofMillis(30), 1, 500_000));
+        for (int i = 0; i < 4; i++) {
+            String size = i % 2 == 0 ? RandomCluster.SMALLEST_SEGMENT : RandomCluster.DEFAULT_SEGMENT;
+            plan.fault(Duration.ofMillis(700), new ConfigFaults.SetTopicConfig(TOPIC, "segment.bytes", size), Duration.ZERO);
+        }
+        return plan.build();
+    }
+
+    /** The leader's index thread blocks. Only that thread ended the withholding, so acks=all stopped, with a full ISR. */
+    private static Plan blockedThread() {
+        return new PlanBuilder("blocked-thread", StorageKind.EXPRESS)
+                .topic(TOPIC, true)
+                .producer(new ProducerSpec("producer", Zone.A, TOPIC, true, ProducerSpec.Style.SYNCHRONOUS, Duration.ofMillis(100), 1, 1000))
+                .fault(Duration.ZERO, new RelayFaults.SuspendAgentThread(1, "walbridge-relay-index", 0), Duration.ofSeconds(8))
+                .build();
+    }
+
+    /**
+     * A topic fills several small segments per upload interval. The upload read one segment per interval, so it fell behind,
+     * and the records were withheld until they timed out.
+     */
+    private static Plan smallSegments() {
+        return new PlanBuilder("small-segments", StorageKind.REGIONAL)
+                .brokerProperty("log.segment.bytes", RandomCluster.SMALLEST_SEGMENT)
+                .topic(TOPIC, true)
+                .producer(new ProducerSpec("bulk", Zone.A, TOPIC, false, ProducerSpec.Style.PIPELINED, Duration.ofMillis(30), 1, 500_000))
+                .build();
+    }
+}

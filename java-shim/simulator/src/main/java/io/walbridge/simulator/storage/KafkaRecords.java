@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.storage;
+
+import org.apache.kafka.common.message.ProduceRequestData;
+
+import java.io.IOException;
+import java.lang.reflect.InvocationTargetException;
+import java.nio.ByteBuffer;
+
+/** Calls Kafka's record classes by reflection, because Kafka 4.3 moved them to another package. */
+public final class KafkaRecords {
+    private KafkaRecords() {}
+
+    /** Returns the size of the records in one partition of a Produce request. */
+    public static int sizeOf(ProduceRequestData.PartitionProduceData partition) {
+        try {
+            return sizeOf(partition.getClass().getMethod("records").invoke(partition));
+        } catch (ReflectiveOperationException e) {
+            throw new LinkageError("cannot get a request's records", e);
+        }
+    }
+
+    static int sizeOf(Object records) {
+        try {
+            return (int) records.getClass().getMethod("sizeInBytes").invoke(records);
+        } catch (ReflectiveOperationException e) {
+            throw new LinkageError("cannot get the size of " + records.getClass(), e);
+        }
+    }
+
+    /** Appends MemoryRecords or FileRecords to a buffer. */
+    static void copy(Object records, ByteBuffer target) throws IOException {
+        Class<?> type = records.getClass();
+        int size = sizeOf(records);
+        ByteBuffer section = target.slice(target.position(), size);
+        target.position(target.position() + size);
+        try {
+            if (type.getSimpleName().equals("MemoryRecords")) {
+                section.put((ByteBuffer) type.getMethod("buffer").invoke(records));
+            } else {
+                type.getMethod("readInto", ByteBuffer.class, int.class).invoke(records, section, 0);
+            }
+        } catch (InvocationTargetException e) {
+            throw new IOException(e.getCause());
+        } catch (ReflectiveOperationException e) {
+            throw new LinkageError("cannot read " + type, e);
+        }
+    }
+}

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.workload;
+
+import io.walbridge.simulator.observe.Interval;
+import io.walbridge.simulator.runtime.VirtualTime;
+import org.apache.kafka.common.TopicPartition;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+
+/** Everything that the clients have sent and received. */
+public final class History {
+    private final List<SentRecord> sent = new ArrayList<>();
+    private final Map<ClientPartition, List<Received>> received = new HashMap<>();
+    private final Map<ClientPartition, Duration> lastProgress = new HashMap<>();
+    private final List<Stall> stalls = new ArrayList<>();
+
+    /** A record in a log, or as a consumer received it. */
+    public record Received(long offset, int id) {}
+
+    private record ClientPartition(String client, TopicPartition partition) {}
+
+    SentRecord send(ProducerSpec producer, TopicPartition partition) {
+        SentRecord record = new SentRecord(sent.size(), producer, partition);
+        sent.add(record);
+        return record;
+    }
+
+    void acknowledge(SentRecord record, long offset) {
+        record.acknowledge(offset);
+        recordProgress(new ClientPartition(record.producer().name(), record.partition()), record.sentAt());
+    }
+
+    void receive(ConsumerSpec consumer, TopicPartition partition, Received record) {
+        ClientPartition key = new ClientPartition(consumer.name(), partition);
+        received.computeIfAbsent(key, any -> new ArrayList<>()).add(record);
+        Duration readableSince = sent.get(record.id).readableSince(consumer.isReadCommitted());
+        recordProgress(key, readableSince == null ? VirtualTime.now() : readableSince);
+    }
+
+    private void recordProgress(ClientPartition key, Duration waitingSince) {
+        Duration previous = lastProgress.put(key, VirtualTime.now());
+        boolean wasBusy = previous != null && previous.compareTo(waitingSince) > 0;
+        recordWait(key.client, key.partition.topic(), wasBusy ? previous : waitingSince);
+    }
+
+    /** Records a wait that ends now. */
+    void recordWait(String client, String topic, Duration start) {
+        if (!start.equals(VirtualTime.now())) {
+            stalls.add(new Stall(client, topic, new Interval(start, VirtualTime.now())));
+        }
+    }
+
+    /** Returns all records, in the order of their ids. */
+    public List<SentRecord> sent() {
+        return Collections.unmodifiableList(sent);
+    }
+
+    public List<Received> receivedBy(ConsumerSpec consumer, TopicPartition partition) {
+        return received.getOrDefault(new ClientPartition(consumer.name(), partition), List.of());
+    }
+
+    public List<Stall> stalls() {
+        return List.copyOf(stalls);
+    }
+}
