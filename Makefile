@@ -71,7 +71,7 @@ demo: ## show and cut the cross-AZ traffic of three stock brokers [ZONES=s3|gcs]
 	@bin/demo $(if $(ZONES),-zones $(ZONES))
 
 # FULL=1 is for CI. It adds the race detector, and repeats the shim's tests against the newest Kafka.
-test: ## run the Go and Java unit tests, and a smoke test on three brokers [RUN=regex: only these Go unit tests] [FULL=1]
+test: ## run the Go and Java unit tests, three simulated clusters, and a smoke test on three brokers [RUN=regex: only these Go unit tests] [FULL=1]
 	@tools/need go $(if $(FULL),gcc) java javac mvn
 	@$(MAKE) -s test-tools
 	@# test-integration runs TestScale.
@@ -80,6 +80,7 @@ ifeq ($(WALBRIDGE_RUN),)
 	@# The agent's hook tests load the jars of every supported version.
 	@tools/stage kafka $(HARNESS)/kafka/install
 	@tools/stage java tools/mvn -ntp $(if $(FULL),-Pintegration) verify
+	@tools/stage simulate $(MAKE) simulate SEEDS=1-3 KAFKA=$(lastword $(KAFKAS))
 	@tools/stage build $(MAKE) build
 	@tools/stage smoke tools/gotest smoke $(INTEGRATION) ./integration/smoke
 endif
@@ -93,11 +94,19 @@ test-integration: ## run CI's tests with real brokers and S3 and Azure servers [
 ifeq ($(WALBRIDGE_RUN),)
 	@$(if $(call selected,packaging),tools/stage tools-module env -C tools ./gotest tools -count=1 ./...)
 	@$(if $(call selected,relay),tools/stage scale tools/gotest scale -short -run '^TestScale$$' ./cmd/walbridge/internal/savings)
+	@$(if $(call selected,relay),tools/stage simulate $(MAKE) -s simulate-ci)
 	@$(if $(call selected,backends),tools/stage backends tools/gotest backends $(INTEGRATION) -run '$(SERVER_TESTS)' $(packages-backends))
 	@$(if $(CLUSTER_SUITES),tools/stage integration tools/gotest integration $(INTEGRATION) $(call packages,$(CLUSTER_SUITES)))
 else
 	@tools/stage integration tools/gotest integration $(INTEGRATION) $(call packages,$(or $(SUITE),$(SUITES)))
 endif
+
+# The scenarios and 40 seeds, divided between the newest and the oldest Kafka, which run in parallel. `make test` runs seeds
+# 1 to 3. The first command builds the simulator.
+.PHONY: simulate-ci
+simulate-ci:
+	@tools/simulate $(lastword $(KAFKAS)) --help >/dev/null
+	@echo $(lastword $(KAFKAS)) scenarios,4-19 $(firstword $(KAFKAS)) 20-43 | xargs -n 2 -P 2 tools/simulate
 
 # make exports the variables of its command line, so the shell can quote them.
 RELEASE_FLAGS = $(if $(OUTPUT),--output "$$OUTPUT") $(if $(NIGHTLY),--nightly)

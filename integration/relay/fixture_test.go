@@ -284,3 +284,28 @@ func (c cluster) awaitTrafficReport(t *testing.T) {
 		return fixture.ErrorUnless(total() > before, "still %d bytes", before)
 	})
 }
+
+// awaitRoute waits until the leader reports the route for a topic and both followers use it. No other topic of that
+// leader may be relayed.
+func awaitRoute(t *testing.T, leader *testbed.Zone, topic string, relayed bool, reason string) {
+	t.Helper()
+	fixture.Eventually(t, fmt.Sprintf("%s has relayed=%t (%s)", topic, relayed, reason), func(context.Context) error {
+		status := relayStatus(t, leader)
+		decided := slices.ContainsFunc(status.GetRoutes(), func(r *walbridgev1.TopicRoute) bool {
+			return r.GetTopic() == topic && (r.GetRelayed() && r.GetDirectPartitions() == 0) == relayed &&
+				strings.Contains(r.GetReason()+"; "+r.GetRemedy(), reason)
+		})
+		pending := slices.ContainsFunc(status.GetPeers(), func(p *walbridgev1.RelayPeer) bool {
+			return (p.GetFetchers() > 0) != relayed || p.GetFallbackReason() != ""
+		})
+		return fixture.ErrorUnless(decided && !pending, "status: %v", status)
+	})
+}
+
+// findRoute returns a leader's route for a topic, or nil.
+func findRoute(status *walbridgev1.RelayStatus, topic string) *walbridgev1.TopicRoute {
+	if i := slices.IndexFunc(status.GetRoutes(), func(r *walbridgev1.TopicRoute) bool { return r.GetTopic() == topic }); i >= 0 {
+		return status.GetRoutes()[i]
+	}
+	return nil
+}

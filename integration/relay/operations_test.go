@@ -20,14 +20,18 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// TestOperations is like TestDisruptions, for administrative operations and for the Kafka features that use the
-// replication path.
+// TestOperations applies the operations and Kafka features that the simulator lacks, under a relayed acks=all load.
+// TestHardenedCluster covers the failures of daemons and buckets.
 func TestOperations(t *testing.T) {
 	startDisruptionCluster(t, kafka.Config{LogDirs: 2, Tiered: true}).runDisruptions(t,
+		disruptionCase{name: "reassignment", apply: (*scenario).reassignReplicas},
+		disruptionCase{name: "power_loss", apply: (*scenario).losePower, mayShrinkISR: true},
 		disruptionCase{name: "log_dir_move", apply: (*scenario).moveLogDirs},
 		disruptionCase{name: "topic_recreated", apply: (*scenario).recreateTopic},
 		disruptionCase{name: "topic_excluded", apply: (*scenario).excludeTopic},
@@ -190,4 +194,76 @@ func (s *scenario) uninstall(t *testing.T) {
 	s.configureBrokers(t, setting(relayKey, ""))
 	// Stock brokers would reject this if the topic still had a key that only the agent defines.
 	s.configureTopic(t, topic, "retention.ms", "604800000")
+}
+
+// sidePartitions is the partition count of the topics that a disruption creates in addition to the probe topic.
+const sidePartitions = 3
+
+// startDisruptionCluster starts a cluster that relays all topics. It overrides the brokers' version and properties.
+func startDisruptionCluster(t *testing.T, brokers kafka.Config) cluster {
+	brokers.Version = mixedUnlessSelected()
+	brokers.Properties = withShortCooldown(map[string]string{
+		"num.replica.fetchers":    "2",
+		"replica.fetch.max.bytes": "65536", // A few MB/s saturate a partition.
+		"replica.selector.class":  "org.apache.kafka.common.replica.RackAwareReplicaSelector",
+	})
+	c := startCluster(t, testbed.Config{Namespaces: netns.Supported(), RelayAll: true, FreeRequests: true, Kafka: brokers})
+	require.NoError(t, disruption.CreateMeshTopic(t.Context(), c.Testbed))
+	require.NoError(t, c.Relay(t.Context(), true))
+	return c
+}
+
+// measureStoredBytes is like countStoredBytes, but the counter includes all traffic between the two calls and no other.
+func (s *scenario) measureStoredBytes(t *testing.T, topic string) func() int {
+	storedBytes := s.countStoredBytes(t, topic)
+	total := func() int {
+		s.awaitTrafficReport(t) // This one may have been under way already.
+		s.awaitTrafficReport(t)
+		return storedBytes()
+	}
+	initial := total()
+	return func() int { return total() - initial }
+}
+
+// fillTopic creates cfg.Topic and produces the given number of records. Broker 1 leads it, except that a topic with
+// configs has leaders on all brokers, to cover each Kafka version of a mixed cluster.
+func (s *scenario) fillTopic(t *testing.T, records int, cfg load.SteadyConfig, configs map[string]string) workload {
+	cfg.Partitions = sidePartitions
+	if configs == nil {
+		s.createTopic(t, cfg.Topic, cfg.Partitions, nil)
+	} else {
+		require.NoError(t, s.CreateTopic(t.Context(), cfg.Topic, cfg.Partitions, configs))
+		s.deleteOnCleanup(t, cfg.Topic)
+	}
+	w := s.produce(t, cfg)
+	w.send(t, records)
+	return w
+}
+
+func (s *scenario) reassign(t *testing.T, topic string, replicas ...int32) {
+	t.Helper()
+	require.NoError(t, s.Reassign(t.Context(), topic, replicas...))
+}
+
+// reassignReplicas removes a replica and adds it back. Catch-up traffic must bypass the bucket: no other follower
+// needs it, and it would delay in-sync partitions.
+func (s *scenario) reassignReplicas(t *testing.T) {
+	const records, size = 3000, 10_000
+	history := s.fillTopic(t, records, load.SteadyConfig{Topic: "history", Bytes: size}, nil)
+	s.reassign(t, history.topic, 1, 2)
+	s.reassign(t, s.probe.Topic, 1, 2)
+	storedBytes := s.measureStoredBytes(t, history.topic)
+	s.reassign(t, history.topic, 1, 2, 3)
+	s.reassign(t, s.probe.Topic, 1, 2, 3)
+	assert.LessOrEqual(t, storedBytes(), records*size/10, "catch-up bytes replicated through a bucket")
+	history.verify(t)
+}
+
+// losePower restarts a follower with a shorter log, whose missing records are no longer in the leader's index.
+func (s *scenario) losePower(t *testing.T) {
+	z := s.Zones[followerZone]
+	z.Broker.Kill()
+	require.NoError(t, s.TruncateLogs(z, s.probe.Topic, disruption.ProbePartitions))
+	require.NoError(t, z.Broker.Start(t.Context()))
+	s.awaitFullISR(t)
 }

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && release
 
 package relay_test
 
@@ -19,7 +19,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// TestThirdPartyRelay replicates through an implementation of the plain KIP interface, without daemons.
+// TestThirdPartyRelay compiles the guide's example of a storage manager, and replicates through it without daemons.
 func TestThirdPartyRelay(t *testing.T) {
 	agent, err := artifact.AgentJar()
 	require.NoError(t, err)

@@ -77,6 +77,12 @@ var steps = []Step{
 		Minutes: 3,
 		Command: []string{"tools/fuzz", "100000x"},
 	},
+	simulation("3.9.2", "101-150"),
+	simulation("4.0.2", "151-200"),
+	simulation("4.1.2", "201-250"),
+	simulation("4.2.2", "251-300"),
+	simulation("4.3.2", "301-350"),
+	simulation("4.4.0", "351-400"),
 	{
 		Name:     "relay-hardened",
 		Summary:  "daemon and bucket faults, SASL_SSL, ACLs and share groups on the newest Kafka",
@@ -87,20 +93,19 @@ var steps = []Step{
 	},
 	{
 		Name:     "relay-operations",
-		Summary:  "log directory moves, tiered storage, transactions, large batches, 5,000 partitions",
+		Summary:  "reassignments, a power loss, log directory moves, tiered storage, transactions, large batches, 5,000 partitions",
 		Minutes:  7,
 		Needs:    []string{"need-root", "brokers"},
 		Packages: relay,
 		Tests:    []string{"TestOperations"},
 	},
 	{
-		Name:     "relay-routes",
-		Summary:  "route changes of 1,000 partitions during leader changes, on the oldest Kafka",
-		Minutes:  3,
-		Needs:    []string{"need-root", "brokers"},
+		Name:     "relay-storage",
+		Summary:  "a topic with both the relay and the backup, and a third-party storage manager",
+		Minutes:  2,
+		Needs:    []string{"brokers"},
 		Packages: relay,
-		Tests:    []string{"TestRouting"},
-		Kafka:    oldestKafka,
+		Tests:    []string{"TestRelayWithBackup", "TestThirdPartyRelay"},
 	},
 	{
 		Name:     "relay-pipelining",
@@ -305,4 +310,14 @@ var steps = []Step{
 		Tests:     []string{"TestDurabilityChaos"},
 		Rounds:    10,
 	},
+}
+
+// simulation returns the step that runs a range of the cluster simulator's seeds on one Kafka version.
+func simulation(kafka, seeds string) Step {
+	return Step{
+		Name:    "simulate-" + kafka,
+		Summary: "simulated clusters on Kafka " + kafka + ", seeds " + seeds,
+		Minutes: 6,
+		Command: []string{"tools/simulate", kafka, seeds},
+	}
 }

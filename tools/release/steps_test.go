@@ -95,7 +95,7 @@ func TestStepsAreWellFormed(t *testing.T) {
 	seen := map[string]bool{}
 	for _, step := range steps {
 		t.Run(step.Name, func(t *testing.T) {
-			assert.Regexp(t, `^[a-z0-9-]+$`, step.Name)
+			assert.Regexp(t, `^[a-z0-9.-]+$`, step.Name)
 			assert.False(t, seen[step.Name], "duplicate name")
 			seen[step.Name] = true
 			assert.NotEmpty(t, step.Summary)
