@@ -216,10 +216,13 @@ func queryAccount(t *testing.T, broker kmsg.Requestor) *walbridgev1.AgentRespons
 	require.NoError(t, err)
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.UnknownTags.Set(tag, field)
-	response, err := request.RequestWith(t.Context(), broker)
-	require.NoError(t, err)
 	account := &walbridgev1.AgentResponse{}
-	response.UnknownTags.Each(func(_ uint32, value []byte) { require.NoError(t, proto.Unmarshal(value, account)) })
+	fixture.Eventually(t, "the agent has built its account", func(context.Context) error {
+		response, requestErr := request.RequestWith(t.Context(), broker)
+		require.NoError(t, requestErr)
+		response.UnknownTags.Each(func(_ uint32, value []byte) { require.NoError(t, proto.Unmarshal(value, account)) })
+		return fixture.ErrorUnless(!account.GetPending(), "it is pending")
+	})
 	return account
 }
 

@@ -49,7 +49,8 @@ func (c counters) replicated() uint64 { return c.sum(pathStore, pathInline, path
 func (c counters) crossAZ() uint64    { return c.sum(pathPointer, pathInline, pathDirect) }
 func (c counters) avoided() uint64    { return c.replicated() - min(c.crossAZ(), c.replicated()) }
 
-// traffic counts what the followers fetch from this broker. The zero value is ready for concurrent use.
+// traffic is the daemon's view of the agent's ledger: it sums the reported changes, and derives the reasons of direct
+// fetches. The zero value is ready for concurrent use.
 type traffic struct {
 	isFailing atomic.Bool
 

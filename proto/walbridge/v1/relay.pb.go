@@ -97,7 +97,7 @@ type SessionRequest struct {
 	BrokerId  int32  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	// The broker's remote.log.wal.storage.system.enable.
 	Enabled bool `protobuf:"varint,3,opt,name=enabled,proto3" json:"enabled,omitempty"`
-	// The broker.rack of each registered broker, including this one. It is empty if a broker has none.
+	// The zone of each registered broker, including this one. It is empty if a broker has no broker.rack.
 	Racks map[int32]string `protobuf:"bytes,4,rep,name=racks,proto3" json:"racks,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Sent twice a second while the relay is enabled.
 	Traffic       *TrafficReport `protobuf:"bytes,5,opt,name=traffic,proto3" json:"traffic,omitempty"`
@@ -1529,7 +1529,7 @@ type AgentResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The client lacks Describe on the cluster. No other field is set.
 	Denied bool `protobuf:"varint,1,opt,name=denied,proto3" json:"denied,omitempty"`
-	// The agent is querying its daemon; repeat the request.
+	// The agent is querying its daemon, or building the account; repeat the request.
 	Pending bool `protobuf:"varint,2,opt,name=pending,proto3" json:"pending,omitempty"`
 	// Whether the broker has the relay enabled, and uses a daemon for it.
 	NeedsDaemon bool `protobuf:"varint,3,opt,name=needs_daemon,json=needsDaemon,proto3" json:"needs_daemon,omitempty"`

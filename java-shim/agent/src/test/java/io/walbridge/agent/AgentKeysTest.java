@@ -15,6 +15,7 @@ class AgentKeysTest {
             remote.log.wal.storage.system.enabled | false     | remote.log.wal.storage.system.enable,
             remote.wal.storage.enable             | false     | Unknown configuration
             walbridge.subnets                     | ::1/8=a   | has host bits set
+            walbridge.racks                       | a/1       | is not RACK=ZONE
             walbridge.selector.enable             | on        | true or false
             walbridge.relay.cooldown.ms           | 0         | at least 1
             walbridge.relay.topics                | a,*-pii   | regular expression

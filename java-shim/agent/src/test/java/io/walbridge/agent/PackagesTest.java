@@ -25,9 +25,10 @@ class PackagesTest {
     private static final Map<String, Set<String>> IMPORTS = Map.ofEntries(
             Map.entry("hook", Set.of()),
             Map.entry("worker", Set.of()),
+            Map.entry("ledger", Set.of()),
             Map.entry("broker", Set.of("hook")),
             Map.entry("selector", Set.of("hook", "broker")),
-            Map.entry("accounting", Set.of("hook", "broker", "selector", "worker")),
+            Map.entry("accounting", Set.of("hook", "broker", "ledger", "selector", "worker")),
             Map.entry("durable", Set.of("hook", "broker")),
             Map.entry("config", Set.of("hook", "broker", "durable")),
             Map.entry("kafka", Set.of("hook", "broker", "durable")),
@@ -35,7 +36,7 @@ class PackagesTest {
             Map.entry("upload", Set.of("hook", "broker", "checkpoint", "durable", "worker")),
             Map.entry("pipelining", Set.of("hook", "broker")),
             Map.entry("relay.hooks", Set.of("hook", "broker", "pipelining")),
-            Map.entry("relay", Set.of("broker", "pipelining", "relay.hooks", "upload", "worker")));
+            Map.entry("relay", Set.of("broker", "ledger", "pipelining", "relay.hooks", "upload", "worker")));
 
     @Test
     void dependenciesAreAcyclic() throws IOException {

@@ -1,13 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.accounting;
 
-import io.walbridge.agent.accounting.TrafficTable.Counter;
 import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.broker.TaggedField;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.hook.HookMismatchException;
+import io.walbridge.agent.ledger.Counter;
+import io.walbridge.agent.ledger.Entry;
+import io.walbridge.agent.ledger.Key;
+import io.walbridge.agent.ledger.Ledger;
 import io.walbridge.agent.selector.Zones;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.Threads;
@@ -16,14 +20,13 @@ import io.walbridge.proto.v1.AgentRequest;
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.Direction;
-import io.walbridge.proto.v1.FetchResponseTag;
-import io.walbridge.proto.v1.Pointer;
 import io.walbridge.proto.v1.TrafficAccount;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.acl.AclOperation;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.ShareFetchResponseData;
+import org.apache.kafka.common.requests.AbstractResponse;
 import org.apache.kafka.common.requests.DescribeClusterResponse;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.apache.kafka.common.requests.FetchResponse;
@@ -31,32 +34,38 @@ import org.apache.kafka.common.requests.ProduceRequest;
 import org.apache.kafka.common.requests.RequestContext;
 import org.apache.kafka.common.requests.ShareFetchResponse;
 
-import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 
 /**
- * Attributes the broker's traffic to directions, zones, topics and clients, and answers the queries of {@code walbridge
- * savings} and {@code status --cluster}. It counts only records that Kafka has appended or returned, so a client without
- * authorization has no effect. Thread-safe.
+ * Enters the broker's Produce and Fetch traffic in the {@link Ledger}, and answers the queries of {@code walbridge
+ * savings}, {@code exporter} and {@code status --cluster}. Only partitions that Kafka has served get an entry, so a client
+ * without authorization can add nothing but the size of its Fetch requests to a total. Thread-safe.
  */
 public final class Accounting implements AutoCloseable {
     private static final long REFRESH_NANOS = TimeUnit.SECONDS.toNanos(1);
     /** The first Fetch version with a preferred read replica. */
     private static final short REDIRECTING_VERSION = 11;
-    private static final List<String> SETTINGS =
-            List.of("remote.log.wal.storage.system.enable", TopicRules.TOPICS, Zones.SELECTOR, Zones.SUBNETS);
+    private static final List<String> SETTINGS = List.of("remote.log.wal.storage.system.enable", "num.replica.fetchers",
+            TopicRules.TOPICS, Zones.SELECTOR, Zones.SUBNETS);
 
     private final long instance = ThreadLocalRandom.current().nextLong();
     private final long startedAt = System.nanoTime();
-    private final TrafficTable table = new TrafficTable(System::nanoTime);
     private final ClientWindow window = new ClientWindow();
+    private final LingerModel linger = new LingerModel();
+    private final Semaphore wakeup = new Semaphore(0);
+    private final AccountCache accounts = new AccountCache(this::account, wakeup::release, System::nanoTime);
+    private final ThreadLocal<LastAppend> lastAppend = ThreadLocal.withInitial(LastAppend::new);
+    private final Ledger ledger;
     private final BrokerHooks broker;
     private final AccountingHooks hooks;
     private final Requests requests;
@@ -67,27 +76,34 @@ public final class Accounting implements AutoCloseable {
     private final WorkerLoop worker = new WorkerLoop(this::work, new LogThrottle(Duration.ofMinutes(10)));
 
     /** This broker's rack, or "". */
-    private final String zone;
+    private final String rack;
 
-    private volatile Map<Integer, String> racks = Map.of();
+    private volatile Map<Integer, String> brokerZones = Map.of();
     private volatile ClientTraffic clients = ClientTraffic.getDefaultInstance();
     private long refreshAt = startedAt;
+
+    /** A thread's previous append. The appends of one request follow each other, and share its overhead. */
+    private static final class LastAppend {
+        RequestContext context;
+        String topic;
+    }
 
     /**
      * Starts counting.
      *
      * @param relayStatus must not block
      */
-    public Accounting(BrokerHooks broker, Object replicaManager, Zones zones, Supplier<AgentResponse> relayStatus)
-            throws HookMismatchException {
+    public Accounting(BrokerHooks broker, Object replicaManager, Ledger ledger, Zones zones,
+            Supplier<AgentResponse> relayStatus) throws HookMismatchException {
         this.broker = broker;
+        this.ledger = ledger;
         this.zones = zones;
         this.relayStatus = relayStatus;
         hooks = new AccountingHooks(replicaManager.getClass().getClassLoader());
         requests = new Requests(replicaManager.getClass().getClassLoader());
         metadata = new BrokerMetadata(broker, replicaManager);
-        zone = Objects.toString(metadata.config().originals().get("broker.rack"), "").trim();
-        sampler = new BatchSampler(broker, hooks);
+        rack = Objects.toString(metadata.config().originals().get("broker.rack"), "").trim();
+        sampler = new BatchSampler(broker, hooks, wakeup::release);
         Threads.factory("walbridge-accounting-", getClass().getClassLoader()).newThread(worker).start();
         AccountingEvents.accounting = this;
     }
@@ -96,10 +112,18 @@ public final class Accounting implements AutoCloseable {
         long now = System.nanoTime();
         if (now - refreshAt >= 0) {
             refreshAt = now + REFRESH_NANOS;
-            racks = metadata.racks();
-            clients = window.add(table.totals(), zone, now).setSelectorEnabled(zones.isSelectorEnabled()).build();
+            brokerZones = zones.ofRacks(metadata.racks());
+            clients = window.add(ledger.totals(names()), zones.ofRack(rack), now)
+                    .setSelectorEnabled(zones.isSelectorEnabled()).build();
         }
-        sampler.inspectNext(refreshAt - now);
+        accounts.refresh();
+        sampler.inspectPending();
+        wakeup.tryAcquire(refreshAt - System.nanoTime(), TimeUnit.NANOSECONDS);
+        wakeup.drainPermits();
+    }
+
+    private Ledger.Names names() {
+        return new Ledger.Names(brokerZones, metadata::topicName);
     }
 
     /** Returns the sums for producers and consumers, which are up to a second old. */
@@ -113,96 +137,178 @@ public final class Accounting implements AutoCloseable {
             return;
         }
         RequestContext context = requests.context(request);
-        String topic = ((TopicPartition) (Object) broker.topicPartition.invokeExact(partition)).topic();
+        TopicPartition topicPartition = (TopicPartition) (Object) broker.topicPartition.invokeExact(partition);
+        String topic = topicPartition.topic();
         int bytes = (int) broker.recordsSize.invokeExact(records);
-        TrafficTable.Entry entry = table.entry(Direction.DIRECTION_PRODUCE, subnetZone(context), topic, context.clientId());
+        Entry.Source source = source(context, false);
+        Entry entry = ledger.entry(clientKey(Direction.DIRECTION_PRODUCE, source.addressZone(), topic, context));
+        entry.setSource(source);
         entry.add(Counter.BYTES, bytes);
         entry.add(Counter.BATCHES, 1);
         entry.add(Counter.ACKS_ALL_BYTES, produce.acks() == -1 ? bytes : 0);
-        entry.add(Counter.TRANSACTIONAL_BYTES, produce.transactionalId() != null ? bytes : 0);
-        sampler.offer(entry, records, context.clientInformation);
+        if (produce.transactionalId() != null) {
+            entry.add(Counter.TRANSACTIONAL_BYTES, bytes);
+        } else if (linger.add(31 * context.connectionId.hashCode() + topicPartition.hashCode(), bytes,
+                TimeUnit.NANOSECONDS.toMillis(System.nanoTime()))) {
+            entry.add(Counter.MERGEABLE_BATCHES, 1);
+        }
+        countProduceOverhead(entry, context, produce, topic);
+
+        ByteBuffer batch = RecordBatches.first((ByteBuffer) (Object) hooks.buffer.invokeExact(records));
+        if (batch != null) {
+            entry.add(Counter.RECORDS, RecordBatches.recordCount(batch));
+            sampler.offer(entry, topic, batch);
+        }
     }
 
-    private String subnetZone(RequestContext context) {
-        return Objects.requireNonNullElse(zones.of(context.clientAddress), "");
+    private void countProduceOverhead(Entry entry, RequestContext context, ProduceRequest request, String topic) {
+        LastAppend last = lastAppend.get();
+        boolean isNewRequest = last.context != context;
+        if (isNewRequest) {
+            Overhead.ofProduceRequest(context, request).addTo(entry, context);
+        }
+        int topicBytes = isNewRequest || !topic.equals(last.topic) ? Overhead.produceTopicBytes(request, topic) : 0;
+        entry.add(Counter.PROTOCOL_BYTES, (long) topicBytes + Overhead.producePartitionBytes(request));
+        last.context = context;
+        last.topic = topic;
+    }
+
+    private Entry.Source source(RequestContext context, boolean hasRack) {
+        return new Entry.Source(context.clientAddress, Objects.requireNonNullElse(zones.of(context.clientAddress), ""), hasRack);
+    }
+
+    private static Key.Client clientKey(Direction direction, String zone, String topic, RequestContext context) {
+        return new Key.Client(direction, zone, topic, context.principal.getName(), context.clientId(),
+                context.clientInformation.softwareName(), context.clientInformation.softwareVersion());
     }
 
     void countFetch(Object request, Object response) throws Throwable {
         if (response instanceof FetchResponse fetched && requests.body(request) instanceof FetchRequest fetch) {
+            if (isForMetadataLog(fetched.data())) {
+                return;
+            }
             if (fetch.isFromFollower()) {
-                countReplication(racks.getOrDefault(fetch.replicaId(), ""), fetched.data());
+                countReplication(request, fetch.replicaId(), fetched);
             } else {
-                countConsumption(requests.context(request), fetch, fetched.data());
+                countConsumer(request, fetch, fetched);
             }
         } else if (response instanceof ShareFetchResponse shared) {
-            countShareGroup(requests.context(request), shared.data());
+            countShareGroup(request, shared);
         }
     }
 
-    private void countReplication(String follower, FetchResponseData response) throws IOException {
-        byte[] tag = TaggedField.get(response);
-        List<Pointer> pointers = tag == null ? List.of() : FetchResponseTag.parseFrom(tag).getPointersList();
-        int partitions = 0;
-        int next = 0;
-        for (var topic : response.responses()) {
-            long bytes = 0;
-            for (var partition : topic.partitions()) {
-                bytes += FetchResponse.recordsSize(partition);
-            }
-            long avoided = 0;
-            for (partitions += topic.partitions().size(); next < pointers.size() && pointers.get(next).getPartition() < partitions; next++) {
-                bytes += tag.length / pointers.size();
-                avoided += pointers.get(next).getSize();
-            }
-            if (bytes > 0 && !isMetadataLog(topic)) {
-                TrafficTable.Entry entry = table.entry(Direction.DIRECTION_REPLICATE, follower, topic.topic(), "");
-                entry.add(Counter.BYTES, bytes);
-                entry.add(Counter.AVOIDED_BYTES, avoided);
-            }
+    /** On a node that is also a controller, Raft's fetches pass through the same method. They have only that topic. */
+    private static boolean isForMetadataLog(FetchResponseData response) {
+        if (response.responses().isEmpty()) {
+            return false;
+        }
+        var topic = response.responses().get(0);
+        return topic.topicId().equals(Uuid.METADATA_TOPIC_ID) || "__cluster_metadata".equals(topic.topic()); // An unknown id has no name.
+    }
+
+    /** The relay enters the records and the pointers of the responses that it tags, because it knows their path. */
+    private void countReplication(Object request, int follower, FetchResponse response) throws Throwable {
+        RequestContext context = requests.context(request);
+        byte[] tag = TaggedField.get(response.data());
+        List<FetchedTopic> topics = fetchedTopics(response.data(), null);
+        long protocolBytes = protocolBytes(request, response, topics) - (tag == null ? 0 : tag.length);
+        if (topics.isEmpty() && brokerZones.containsKey(follower)) { // Any client can claim to be a follower.
+            new Overhead(protocolBytes, 2).addTo(ledger.total(Key.Follower.direct(follower, Uuid.ZERO_UUID)), context);
+        }
+        int partitions = partitionCount(topics);
+        for (FetchedTopic topic : topics) {
+            Entry entry = ledger.entry(Key.Follower.direct(follower, topic.id));
+            entry.add(Counter.BYTES, tag == null ? topic.bytes : 0);
+            entry.add(Counter.BATCHES, topic.partitionsWithRecords);
+            topic.share(protocolBytes, partitions, topics).addTo(entry, context);
         }
     }
 
-    /** On a node that is also a controller, Raft's fetches pass through the same method. */
-    private static boolean isMetadataLog(FetchResponseData.FetchableTopicResponse topic) {
-        return topic.topicId().equals(Uuid.METADATA_TOPIC_ID) || topic.topic().equals("__cluster_metadata");
+    private void countConsumer(Object request, FetchRequest fetch, FetchResponse response) throws Throwable {
+        String namedZone = zones.ofRack(Objects.requireNonNullElse(fetch.rackId(), ""));
+        boolean hasRack = !namedZone.isEmpty() && (brokerZones.containsValue(namedZone) || zones.hasSubnet(namedZone));
+        Entry.Source source = source(requests.context(request), hasRack);
+        String zone = hasRack ? namedZone : source.addressZone();
+        boolean isRedirectable = fetch.version() >= REDIRECTING_VERSION && (hasRack || namedZone.isEmpty());
+        String localZone = zone.equals(zones.ofRack(rack)) ? zone : null;
+        countConsumption(request, response, fetchedTopics(response.data(), localZone), new Consumer(zone, source, isRedirectable));
     }
 
-    private void countConsumption(RequestContext context, FetchRequest request, FetchResponseData response) throws Throwable {
-        String rack = Objects.requireNonNullElse(request.rackId(), "");
-        boolean isKnownRack = !rack.isEmpty() && (racks.containsValue(rack) || zones.hasSubnet(rack));
-        String consumer = isKnownRack ? rack : subnetZone(context);
-        boolean isRedirectable = request.version() >= REDIRECTING_VERSION && (isKnownRack || rack.isEmpty());
+    private void countShareGroup(Object request, ShareFetchResponse response) throws Throwable {
+        List<FetchedTopic> topics = new ArrayList<>();
+        for (Object each : (Collection<?>) (Object) hooks.sharedTopics.invokeExact((Object) response.data())) {
+            var topic = (ShareFetchResponseData.ShareFetchableTopicResponse) each;
+            FetchedTopic sum = new FetchedTopic(topic.topicId(), metadata.topicName(topic.topicId()));
+            topic.partitions().stream().mapToInt(ShareFetchResponse::recordsSize).filter(size -> size > 0).forEach(sum::addPartition);
+            if (sum.partitions > 0) {
+                topics.add(sum);
+            }
+        }
+        Entry.Source source = source(requests.context(request), false);
+        countConsumption(request, response, topics, new Consumer(source.addressZone(), source, false));
+    }
+
+    private record Consumer(String zone, Entry.Source source, boolean isRedirectable) {}
+
+    private void countConsumption(Object request, AbstractResponse response, List<FetchedTopic> topics, Consumer consumer)
+            throws Throwable {
+        RequestContext context = requests.context(request);
+        long protocolBytes = protocolBytes(request, response, topics);
+        if (topics.isEmpty()) {
+            Entry total = ledger.total(clientKey(Direction.DIRECTION_CONSUME, consumer.zone, "", context));
+            new Overhead(protocolBytes, 2).addTo(total, context);
+        }
+        int partitions = partitionCount(topics);
+        for (FetchedTopic topic : topics) {
+            Entry entry = ledger.entry(clientKey(Direction.DIRECTION_CONSUME, consumer.zone, topic.name, context));
+            entry.setSource(consumer.source);
+            entry.add(Counter.BYTES, topic.bytes);
+            entry.add(Counter.BATCHES, topic.partitionsWithRecords);
+            entry.add(Counter.AVOIDED_BYTES, topic.avoidedBytes);
+            entry.add(Counter.LEADER_ONLY_BYTES, consumer.isRedirectable ? 0 : topic.bytes);
+            topic.share(protocolBytes, partitions, topics).addTo(entry, context);
+        }
+    }
+
+    /** @param localZone this broker's zone if the response is for a consumer in it, and otherwise null */
+    private List<FetchedTopic> fetchedTopics(FetchResponseData response, String localZone) throws Throwable {
+        List<FetchedTopic> topics = new ArrayList<>(response.responses().size());
         for (var topic : response.responses()) {
-            long bytes = 0;
-            long avoided = 0;
+            FetchedTopic sum = new FetchedTopic(topic.topicId(), topic.topic());
             for (var partition : topic.partitions()) {
                 int size = FetchResponse.recordsSize(partition);
-                bytes += size;
-                if (size > 0 && consumer.equals(zone)
-                        && !racks.getOrDefault(metadata.leader(topic.topic(), partition.partitionIndex()), zone).equals(zone)) {
-                    avoided += size;
+                if (size > 0 || partition.errorCode() == 0) {
+                    sum.addPartition(size);
+                }
+                if (size > 0 && localZone != null && !isLedIn(localZone, topic.topic(), partition.partitionIndex())) {
+                    sum.avoidedBytes += size;
                 }
             }
-            if (bytes > 0 && !isMetadataLog(topic)) {
-                TrafficTable.Entry entry = table.entry(Direction.DIRECTION_CONSUME, consumer, topic.topic(), context.clientId());
-                entry.add(Counter.BYTES, bytes);
-                entry.add(Counter.AVOIDED_BYTES, avoided);
-                entry.add(Counter.LEADER_ONLY_BYTES, isRedirectable ? 0 : bytes);
+            if (sum.partitions > 0) {
+                topics.add(sum);
             }
         }
+        return topics;
     }
 
-    private void countShareGroup(RequestContext context, Object response) throws Throwable {
-        for (Object each : (Collection<?>) (Object) hooks.sharedTopics.invokeExact(response)) {
-            var topic = (ShareFetchResponseData.ShareFetchableTopicResponse) each;
-            long bytes = topic.partitions().stream().mapToLong(ShareFetchResponse::recordsSize).sum();
-            if (bytes > 0) {
-                TrafficTable.Entry entry = table.entry(Direction.DIRECTION_CONSUME, subnetZone(context),
-                        metadata.topicName(topic.topicId()), context.clientId());
-                entry.add(Counter.BYTES, bytes);
-                entry.add(Counter.LEADER_ONLY_BYTES, bytes);
-            }
+    private boolean isLedIn(String zone, String topic, int partition) throws Throwable {
+        return brokerZones.getOrDefault(metadata.leader(topic, partition), zone).equals(zone);
+    }
+
+    private static int partitionCount(List<FetchedTopic> topics) {
+        int count = 0;
+        for (FetchedTopic topic : topics) {
+            count += topic.partitions;
         }
+        return count;
+    }
+
+    private long protocolBytes(Object request, AbstractResponse response, List<FetchedTopic> topics) throws Throwable {
+        long bytes = Overhead.exchangeBytes(requests.context(request), requests.bodyAndSize(request).size, response);
+        for (FetchedTopic topic : topics) {
+            bytes -= topic.bytes;
+        }
+        return bytes;
     }
 
     /** Adds the agent's response to that of a DescribeCluster request with an {@link AgentRequest}. */
@@ -214,21 +320,24 @@ public final class Accounting implements AutoCloseable {
         if (tag == null) {
             return;
         }
-        AgentResponse.Builder answer = AgentResponse.newBuilder();
         if (!requests.isAuthorized(request, AclOperation.DESCRIBE, true)) {
-            answer.setDenied(true);
-        } else if (AgentRequest.parseFrom(tag).getAccount()) {
-            sampler.activate();
-            answer.setAccount(account());
-        } else {
-            answer.mergeFrom(relayStatus.get()).setClients(clients);
+            TaggedField.add(cluster.data(), AgentResponse.newBuilder().setDenied(true).build());
+            return;
         }
-        TaggedField.add(cluster.data(), answer.build());
+        AgentRequest query = AgentRequest.parseFrom(tag);
+        if (!query.getAccount()) {
+            TaggedField.add(cluster.data(), relayStatus.get().toBuilder().setClients(clients).build());
+            return;
+        }
+        sampler.activate();
+        TaggedField.add(cluster.data(), accounts.get());
     }
 
+    /** The entries are read before the totals, so that they never exceed them. */
     private TrafficAccount account() {
         TrafficAccount.Builder account = TrafficAccount.newBuilder().setInstance(instance)
-                .setSeconds((System.nanoTime() - startedAt) / 1e9).addAllEntries(table.entries()).addAllTotals(table.totals());
+                .setSeconds((System.nanoTime() - startedAt) / 1e9).putAllBrokerZones(brokerZones)
+                .addAllEntries(ledger.entries(names())).addAllTotals(ledger.totals(names())).setEvictions(ledger.evictions());
         Map<String, Object> properties = metadata.config().originals();
         SETTINGS.stream().filter(key -> properties.get(key) != null)
                 .forEach(key -> account.putSettings(key, properties.get(key).toString()));

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.accounting;
 
-import io.walbridge.agent.accounting.TrafficTable.Counter;
 import io.walbridge.agent.broker.BrokerHooks;
-import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.hook.HookCallException;
-import org.apache.kafka.common.network.ClientInformation;
+import io.walbridge.agent.ledger.Counter;
+import io.walbridge.agent.ledger.Entry;
 
 import java.io.Closeable;
 import java.nio.ByteBuffer;
@@ -15,6 +14,8 @@ import java.util.concurrent.ArrayBlockingQueue;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicLongArray;
+import java.util.zip.Deflater;
 
 /**
  * Measures how many produced bytes lack a key, and how well they would compress. It is active only for a minute after a
@@ -25,6 +26,13 @@ final class BatchSampler {
     private static final long INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
     /** Keeps the busiest entries from taking all samples. */
     private static final long ENTRY_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
+    /** Keeps a topic with many producers from taking all samples. Topics with the same hash share the interval. */
+    private static final long TOPIC_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
+    private static final int TOPIC_SLOTS = 256;
+    /** Gzip is about ten times slower than zstd, so only this much of a batch is compressed. Its window is 32 KiB. */
+    private static final int MAX_GZIP_BYTES = 64 << 10;
+    /** The header and the trailer around the deflated data (RFC 1952). */
+    private static final int GZIP_FRAME_BYTES = 18;
     private static final int MAX_BATCH_BYTES = 2 << 20;
     private static final int MAX_RECORDS = 32;
 
@@ -33,15 +41,19 @@ final class BatchSampler {
     private static final int CODEC_MASK = 7;
     private static final int HEADER_BYTES = 61;
 
-    private record Sample(TrafficTable.Entry entry, ByteBuffer batch) {}
+    private record Sample(Entry entry, ByteBuffer batch) {}
 
     private final BrokerHooks broker;
     private final AccountingHooks hooks;
     private final BlockingQueue<Sample> queue = new ArrayBlockingQueue<>(1);
     private final AtomicLong nextAt = new AtomicLong(System.nanoTime());
+    private final AtomicLongArray topicSampledAt = new AtomicLongArray(TOPIC_SLOTS);
+    private final Runnable wakeInspector;
     private volatile long activeUntil = System.nanoTime();
 
-    BatchSampler(BrokerHooks broker, AccountingHooks hooks) {
+    /** @param wakeInspector makes another thread call {@link #inspectPending} */
+    BatchSampler(BrokerHooks broker, AccountingHooks hooks, Runnable wakeInspector) {
+        this.wakeInspector = wakeInspector;
         this.broker = broker;
         this.hooks = hooks;
     }
@@ -50,33 +62,43 @@ final class BatchSampler {
         activeUntil = System.nanoTime() + ACTIVE_NANOS;
     }
 
-    /** Copies the first batch of a MemoryRecords if a sample is due. It does not block. */
-    void offer(TrafficTable.Entry entry, Object records, ClientInformation client) throws Throwable {
+    /** Copies a record batch if a sample is due. It does not block. */
+    void offer(Entry entry, String topic, ByteBuffer batch) {
         long now = System.nanoTime();
         long due = nextAt.get();
-        if (now - activeUntil >= 0 || now - due < 0 || entry.sampledAt != 0 && now - entry.sampledAt < ENTRY_INTERVAL_NANOS
+        if (now - activeUntil >= 0 || now - due < 0 || batch.remaining() > MAX_BATCH_BYTES) {
+            return;
+        }
+        int topicSlot = Math.floorMod(topic.hashCode(), TOPIC_SLOTS);
+        if (isRecent(entry.sampledAt, now, ENTRY_INTERVAL_NANOS) || isRecent(topicSampledAt.get(topicSlot), now, TOPIC_INTERVAL_NANOS)
                 || !nextAt.compareAndSet(due, now + INTERVAL_NANOS)) {
             return;
         }
         entry.sampledAt = now;
-        entry.software = TrafficTable.truncate(client.softwareName() + " " + client.softwareVersion());
-        ByteBuffer batch = RecordBatches.first((ByteBuffer) (Object) hooks.buffer.invokeExact(records));
-        if (batch != null && batch.remaining() <= MAX_BATCH_BYTES) {
-            queue.offer(new Sample(entry, ByteBuffer.allocate(batch.remaining()).put(batch).flip()));
-        }
+        topicSampledAt.set(topicSlot, now);
+        queue.offer(new Sample(entry, ByteBuffer.allocate(batch.remaining()).put(batch).flip()));
+        wakeInspector.run();
     }
 
-    /** Inspects the next sample, if one arrives in time. */
-    void inspectNext(long timeoutNanos) throws InterruptedException {
-        Sample sample = queue.poll(timeoutNanos, TimeUnit.NANOSECONDS);
-        if (sample != null) {
-            long bytes = sample.batch.remaining();
-            long unkeyed = (long) (bytes * HookCallException.call(() -> unkeyedRatio(sample.batch)));
-            long compressible = compressibleBytes(sample.batch);
-            sample.entry.add(Counter.SAMPLED_BYTES, bytes);
-            sample.entry.add(Counter.UNKEYED_BYTES, unkeyed);
-            sample.entry.add(Counter.COMPRESSIBLE_BYTES, compressible);
+    private static boolean isRecent(long sampledAt, long now, long intervalNanos) {
+        return sampledAt != 0 && now - sampledAt < intervalNanos;
+    }
+
+    /** Inspects the waiting sample, if there is one. For one thread. */
+    void inspectPending() {
+        Sample sample = queue.poll();
+        if (sample == null) {
+            return;
         }
+        long bytes = sample.batch.remaining();
+        long unkeyed = (long) (bytes * HookCallException.call(() -> unkeyedRatio(sample.batch)));
+        if ((sample.batch.getShort(ATTRIBUTES) & CODEC_MASK) == 0) {
+            byte[] records = Arrays.copyOfRange(sample.batch.array(), HEADER_BYTES, sample.batch.limit());
+            sample.entry.add(Counter.COMPRESSIBLE_BYTES, savedByZstd(records));
+            sample.entry.add(Counter.GZIP_COMPRESSIBLE_BYTES, savedByGzip(records));
+        }
+        sample.entry.add(Counter.SAMPLED_BYTES, bytes);
+        sample.entry.add(Counter.UNKEYED_BYTES, unkeyed);
     }
 
     private double unkeyedRatio(ByteBuffer batch) throws Throwable {
@@ -92,11 +114,24 @@ final class BatchSampler {
         return (double) unkeyed / Math.max(1, count);
     }
 
-    private long compressibleBytes(ByteBuffer batch) {
-        if ((batch.getShort(ATTRIBUTES) & CODEC_MASK) != 0) {
-            return 0;
+    static long savedByGzip(byte[] records) {
+        int length = Math.min(records.length, MAX_GZIP_BYTES);
+        Deflater deflater = new Deflater(Deflater.DEFAULT_COMPRESSION, true);
+        try {
+            deflater.setInput(records, 0, length);
+            deflater.finish();
+            byte[] discarded = new byte[4096];
+            while (!deflater.finished()) {
+                deflater.deflate(discarded);
+            }
+            long compressed = deflater.getBytesWritten() * records.length / Math.max(1, length) + GZIP_FRAME_BYTES;
+            return Math.max(0, records.length - compressed);
+        } finally {
+            deflater.end();
         }
-        byte[] records = Arrays.copyOfRange(batch.array(), HEADER_BYTES, batch.limit());
+    }
+
+    private long savedByZstd(byte[] records) {
         try {
             return Math.max(0, records.length - HookCallException.call(() -> (byte[]) hooks.compress.invoke(records)).length);
         } catch (LinkageError e) {

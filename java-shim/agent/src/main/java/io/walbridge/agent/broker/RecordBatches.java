@@ -59,6 +59,11 @@ public final class RecordBatches {
         return size > bytes.remaining() ? null : bytes.slice(at, size);
     }
 
+    /** Returns the number of records in a result of {@link #first}. */
+    public static int recordCount(ByteBuffer batch) {
+        return batch.getInt(RECORD_COUNT);
+    }
+
     /**
      * Splits bytes at leader epoch changes, ignoring a trailing partial batch.
      *

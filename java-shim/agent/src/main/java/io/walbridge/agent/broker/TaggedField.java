@@ -23,6 +23,11 @@ public final class TaggedField {
 
     /** The message must have a flexible version, and lack the field. */
     public static void add(Message message, MessageLite value) {
-        message.unknownTaggedFields().add(new RawTaggedField(TAG, value.toByteArray()));
+        add(message, value.toByteArray());
+    }
+
+    /** Adds a serialized value without copying it. */
+    public static void add(Message message, byte[] value) {
+        message.unknownTaggedFields().add(new RawTaggedField(TAG, value));
     }
 }

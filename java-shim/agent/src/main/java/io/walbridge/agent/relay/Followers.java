@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
+import io.walbridge.agent.ledger.Counter;
+import io.walbridge.agent.ledger.Entry;
+import io.walbridge.agent.ledger.Key;
+import io.walbridge.agent.ledger.Ledger;
 import io.walbridge.agent.relay.PartitionIndex.Plan;
 import io.walbridge.agent.relay.PartitionIndex.Run;
 import io.walbridge.agent.relay.hooks.FollowerFetches;
@@ -24,13 +28,17 @@ import java.util.function.Function;
 import java.util.function.LongSupplier;
 import java.util.stream.Collectors;
 
-/** Serves the followers of this broker's partitions: sends them routes and pointers, and counts their traffic. */
+/**
+ * Serves the followers of this broker's partitions with routes and pointers. It enters the records of every response that
+ * it tags in the ledger, with their path. The accounting enters those of all other responses.
+ */
 final class Followers implements FollowerFetches {
     /** How long a follower is reported after its last fetch. */
     private static final Duration REPORT_TTL = Duration.ofSeconds(5);
     private static final VersionedRoutes NO_ROUTES = new VersionedRoutes(Routes.getDefaultInstance(), 0);
 
     private final UploadIndex index;
+    private final Ledger ledger;
     private final long readerTimeoutNanos;
     private final long maxLagNanos;
     private final LongSupplier nanoClock;
@@ -41,7 +49,7 @@ final class Followers implements FollowerFetches {
     private record VersionedRoutes(Routes routes, long version) {}
 
     /** @param fetchers by client id */
-    private record Follower(FollowerMeter meter, Map<String, Fetcher> fetchers) {}
+    private record Follower(int id, FollowerSession session, Map<String, Fetcher> fetchers) {}
 
     private record PlannedRead(Fetcher fetcher, Plan plan, long offset) implements Offer {
         @Override
@@ -64,9 +72,10 @@ final class Followers implements FollowerFetches {
      * @param readerTimeout how long a fetcher counts as relayed after its last request
      * @param maxLag how long a follower may stay in the ISR without fetching; its topics stay relayed that long
      */
-    Followers(UploadIndex index, Duration readerTimeout, Duration maxLag, LongSupplier nanoClock) {
+    Followers(UploadIndex index, Ledger ledger, Duration readerTimeout, Duration maxLag, LongSupplier nanoClock) {
         maxLagNanos = maxLag.toNanos();
         this.index = index;
+        this.ledger = ledger;
         this.nanoClock = nanoClock;
         readerTimeoutNanos = readerTimeout.toNanos();
     }
@@ -84,7 +93,7 @@ final class Followers implements FollowerFetches {
 
     /** Returns the ids of the followers that have fetched recently, with the relay enabled. */
     Set<Integer> withRelayEnabled() {
-        return followers.entrySet().stream().filter(follower -> follower.getValue().meter.isEnabled())
+        return followers.entrySet().stream().filter(follower -> follower.getValue().session.isEnabled())
                 .map(Map.Entry::getKey).collect(Collectors.toSet());
     }
 
@@ -98,13 +107,16 @@ final class Followers implements FollowerFetches {
     /** Returns the traffic since the previous call, and forgets the followers that have stopped fetching. */
     List<FollowerTraffic> drain(Function<Uuid, String> topicNames) {
         long now = nanoClock.getAsLong();
+        Map<Integer, ServedTraffic> served = ServedTraffic.byFollower(ledger.drainReplication());
         List<FollowerTraffic> all = new ArrayList<>();
         followers.forEach((id, follower) -> {
             long fetchers = follower.fetchers.values().stream()
                     .filter(fetcher -> fetcher.acceptsPointers(now - readerTimeoutNanos)).count();
-            if (follower.meter.isSeenSince(now - REPORT_TTL.toNanos())) {
-                all.add(follower.meter.drain(topicNames).setBrokerId(id).setFetchers((int) fetchers).build());
-            } else if (fetchers == 0 && !follower.meter.isSeenSince(now - maxLagNanos)) {
+            if (follower.session.isSeenSince(now - REPORT_TTL.toNanos())) {
+                FollowerTraffic.Builder report = follower.session.drain().setBrokerId(id).setFetchers((int) fetchers);
+                served.getOrDefault(id, new ServedTraffic()).addTo(report, topicNames);
+                all.add(report.build());
+            } else if (fetchers == 0 && !follower.session.isSeenSince(now - maxLagNanos)) {
                 followers.remove(id);
             }
         });
@@ -113,7 +125,7 @@ final class Followers implements FollowerFetches {
 
     private Follower follower(FetcherId id) {
         return followers.computeIfAbsent(id.follower(),
-                any -> new Follower(new FollowerMeter(), new ConcurrentHashMap<>()));
+                any -> new Follower(id.follower(), new FollowerSession(), new ConcurrentHashMap<>()));
     }
 
     @Override
@@ -128,7 +140,7 @@ final class Followers implements FollowerFetches {
             }
             long now = nanoClock.getAsLong();
             fetcher.begin(request, responseBytes, now);
-            follower.meter.confirm(fetcher, true, now);
+            confirm(follower, fetcher, true, now);
         }
         Plan plan = index.plan(id.follower(), fetcher, position, responseBytes);
         if (plan == null) {
@@ -151,23 +163,19 @@ final class Followers implements FollowerFetches {
     public FetchResponseTag respond(FetcherId id, FetchRequestTag tag, boolean isMarked, List<Served> partitions) {
         long now = nanoClock.getAsLong();
         Follower follower = follower(id);
-        follower.meter.seen(tag == null ? null : tag.getState(), now);
+        follower.session.seen(tag == null ? null : tag.getState(), now);
         Fetcher fetcher = follower.fetchers.get(id.clientId());
         FetchResponseTag.Builder reply = FetchResponseTag.newBuilder();
         if (fetcher != null && tag != null && isMarked) {
-            addPointers(reply, follower.meter, fetcher, partitions, now);
+            addPointers(reply, follower, fetcher, partitions, now);
         } else {
             boolean readFailed = tag != null && tag.getReadFailed();
             if (fetcher != null) {
                 fetcher.begin(null, 0, now);
-                follower.meter.confirm(fetcher, !readFailed, now);
+                confirm(follower, fetcher, !readFailed, now);
             }
-            for (Served partition : partitions) {
-                if (readFailed) {
-                    follower.meter.addInline(partition.topicId(), Reasons.READ_FAILED, partition.bytes());
-                } else {
-                    follower.meter.addDirect(partition.topicId(), partition.bytes());
-                }
+            if (tag != null) {
+                countUnmarked(follower, partitions, readFailed);
             }
         }
         if (fetcher != null) {
@@ -183,7 +191,20 @@ final class Followers implements FollowerFetches {
         return reply.build();
     }
 
-    private static void addPointers(FetchResponseTag.Builder reply, FollowerMeter meter, Fetcher fetcher,
+    private void countUnmarked(Follower follower, List<Served> partitions, boolean readFailed) {
+        for (Served partition : partitions) {
+            Key key = readFailed ? Key.Follower.inline(follower.id, partition.topicId(), Reasons.READ_FAILED)
+                    : Key.Follower.direct(follower.id, partition.topicId());
+            ledger.entry(key).add(Counter.BYTES, partition.bytes());
+        }
+    }
+
+    private void confirm(Follower follower, Fetcher fetcher, boolean wasRead, long now) {
+        follower.session.confirm(fetcher, wasRead, now).forEach((topicId, bytes) ->
+                ledger.entry(Key.Follower.stored(follower.id, topicId)).add(Counter.CONFIRMED_BYTES, bytes));
+    }
+
+    private void addPointers(FetchResponseTag.Builder reply, Follower follower, Fetcher fetcher,
             List<Served> partitions, long now) {
         Pointers pointers = new Pointers(reply);
         Map<Uuid, Long> stored = new HashMap<>();
@@ -191,8 +212,8 @@ final class Followers implements FollowerFetches {
             Fetcher.Read read = fetcher.take(partition.records());
             List<Run> runs = read == null ? List.of() : read.plan().stored(partition.bytes());
             if (runs.isEmpty()) {
-                meter.addInline(partition.topicId(), read == null ? Reasons.POLICY : read.plan().inlineReason(),
-                        partition.bytes());
+                String reason = read == null ? Reasons.POLICY : read.plan().inlineReason();
+                ledger.entry(Key.Follower.inline(follower.id, partition.topicId(), reason)).add(Counter.BYTES, partition.bytes());
             }
             for (Run run : runs) {
                 pointers.add(partition.index(), run, fetcher.id, read.offset());
@@ -200,7 +221,13 @@ final class Followers implements FollowerFetches {
             }
         }
         if (!stored.isEmpty()) {
-            meter.addPointers(fetcher, stored, reply.build().getSerializedSize(), now);
+            int pointerBytesPerTopic = reply.build().getSerializedSize() / stored.size();
+            stored.forEach((topicId, bytes) -> {
+                Entry entry = ledger.entry(Key.Follower.stored(follower.id, topicId));
+                entry.add(Counter.AVOIDED_BYTES, bytes);
+                entry.add(Counter.PROTOCOL_BYTES, pointerBytesPerTopic);
+            });
+            follower.session.sentPointers(fetcher, stored, now);
         }
     }
 }

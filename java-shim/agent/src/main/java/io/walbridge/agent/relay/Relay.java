@@ -3,6 +3,7 @@ package io.walbridge.agent.relay;
 
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.ledger.Ledger;
 import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.hooks.ClusterView;
 import io.walbridge.agent.relay.hooks.FetchPath;
@@ -28,6 +29,7 @@ import java.util.Set;
 import java.util.concurrent.Semaphore;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
 
 /**
  * The broker's side of the relay (ADR 11). As a leader it uploads the relayed topics, and answers their followers with
@@ -64,9 +66,11 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
      *
      * @param properties the broker's configuration at startup
      * @param clients is passed on to the daemon, for its status and metrics
+     * @param zonesOfRacks translates the racks of brokers to their zones
      * @throws ConfigException if a property of the storage manager is invalid
      */
-    public Relay(Broker broker, ClusterView view, Map<String, ?> properties, Supplier<ClientTraffic> clients) {
+    public Relay(Broker broker, ClusterView view, Map<String, ?> properties, Ledger ledger,
+            Supplier<ClientTraffic> clients, UnaryOperator<Map<Integer, String>> zonesOfRacks) {
         this.broker = broker;
         StorageConfig storageConfig = new StorageConfig(properties);
         storage = RelayUpload.newDaemonClient(broker, storageConfig)
@@ -76,12 +80,12 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
 
         index = new UploadIndex(storage, progressTimeout, System::nanoTime);
         upload = new RelayUpload(broker, storageConfig, index);
-        followers = new Followers(index, progressTimeout, maxLag, System::nanoTime);
+        followers = new Followers(index, ledger, progressTimeout, maxLag, System::nanoTime);
         pipelining = view.newProducePipelining();
         traffic = view.newLeaderTraffic(upload::endInterval);
         SessionRequest self = SessionRequest.newBuilder().setClusterId(broker.clusterId()).setBrokerId(broker.id()).build();
-        router = new Router(() -> self.toBuilder().setClients(clients.get()), view, storage, upload, followers, traffic,
-                pipelining, progressTimeout, routerWakeup);
+        router = new Router(() -> self.toBuilder().setClients(clients.get()), () -> zonesOfRacks.apply(view.racks()), view,
+                storage, upload, followers, traffic, pipelining, progressTimeout, routerWakeup);
         path = view.newFetchPath(followers);
 
         routing = new RoutingTable(router::failure, this::wake, System::nanoTime);

@@ -38,6 +38,7 @@ final class Router implements WorkerLoop.Step {
     private static final Logger LOG = LoggerFactory.getLogger(Router.class);
 
     private final Supplier<SessionRequest.Builder> newRequest;
+    private final Supplier<Map<Integer, String>> brokerZones;
     private final ClusterView view;
     private final Storage storage;
     private final RelayUpload upload;
@@ -66,9 +67,11 @@ final class Router implements WorkerLoop.Step {
      * @param maxLag a follower that has not caught up with a partition for this long must fetch it directly
      * @param wakeup a permit makes it apply the routes
      */
-    Router(Supplier<SessionRequest.Builder> newRequest, ClusterView view, Storage storage, RelayUpload upload,
-            Followers followers, LeaderTraffic traffic, ProducePipelining pipelining, Duration maxLag, Semaphore wakeup) {
+    Router(Supplier<SessionRequest.Builder> newRequest, Supplier<Map<Integer, String>> brokerZones, ClusterView view,
+            Storage storage, RelayUpload upload, Followers followers, LeaderTraffic traffic, ProducePipelining pipelining,
+            Duration maxLag, Semaphore wakeup) {
         this.newRequest = newRequest;
+        this.brokerZones = brokerZones;
         this.view = view;
         this.storage = storage;
         this.upload = upload;
@@ -155,7 +158,7 @@ final class Router implements WorkerLoop.Step {
     }
 
     private void decideAndReport(boolean enabled) {
-        Map<Integer, String> racks = view.racks();
+        Map<Integer, String> racks = brokerZones.get();
         if (racks.isEmpty()) {
             return; // The metadata is not loaded yet.
         }

@@ -15,6 +15,9 @@ import java.util.regex.Pattern;
 final class Subnets {
     static final String FORM = "a list of SUBNET=ZONE, such as 10.0.0.0/20=zone-a,2001:db8:1::/48=zone-b";
 
+    /** The zone of addresses that do not show where a client is, such as those of a load balancer. */
+    static final String UNKNOWN = "unknown";
+
     private static final Pattern ENTRY = Pattern.compile("([^/=]+)/(\\d{1,3})=([^=]+)");
 
     private final List<Subnet> longestFirst;
@@ -31,19 +34,19 @@ final class Subnets {
         }
     }
 
-    /** Returns null if no subnet contains the address. */
+    /** Returns null if no subnet contains the address, or if its subnet is marked as unknown. */
     String rack(InetAddress address) {
         byte[] bytes = address.getAddress();
         for (Subnet subnet : longestFirst) {
             if (subnet.contains(bytes)) {
-                return subnet.rack;
+                return subnet.rack.equals(UNKNOWN) ? null : subnet.rack;
             }
         }
         return null;
     }
 
     boolean hasRack(String rack) {
-        return longestFirst.stream().anyMatch(subnet -> subnet.rack.equals(rack));
+        return !rack.equals(UNKNOWN) && longestFirst.stream().anyMatch(subnet -> subnet.rack.equals(rack));
     }
 
     private static byte masked(byte[] address, int bits, int index) {

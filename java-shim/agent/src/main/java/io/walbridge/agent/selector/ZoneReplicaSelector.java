@@ -33,11 +33,11 @@ final class ZoneReplicaSelector implements ReplicaSelector {
     public Optional<ReplicaView> select(TopicPartition partition, ClientMetadata client, PartitionView view) {
         Optional<ReplicaView> leader = Optional.of(view.leader());
         String rack = rack(client);
-        if (rack == null || rack.equals(view.leader().endpoint().rack()) || !shouldRedirect.getAsBoolean()) {
+        if (rack == null || rack.equals(zones.ofRack(view.leader().endpoint().rack())) || !shouldRedirect.getAsBoolean()) {
             return leader;
         }
         Optional<ReplicaView> local = view.replicas().stream()
-                .filter(replica -> rack.equals(replica.endpoint().rack()))
+                .filter(replica -> rack.equals(zones.ofRack(replica.endpoint().rack())))
                 .filter(replica -> replica.timeSinceLastCaughtUpMs() <= MAX_LAG_MS)
                 .max(ReplicaView.comparator());
         return local.isPresent() && !isForShareGroup() ? local : leader;
@@ -46,7 +46,7 @@ final class ZoneReplicaSelector implements ReplicaSelector {
     /** The client's rack; null if it is unknown. */
     private String rack(ClientMetadata client) {
         String rack = client.rackId();
-        return rack == null || rack.isEmpty() ? zones.of(client.clientAddress()) : rack;
+        return rack == null || rack.isEmpty() ? zones.of(client.clientAddress()) : zones.ofRack(rack);
     }
 
     /**

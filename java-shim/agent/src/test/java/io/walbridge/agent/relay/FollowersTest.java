@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.walbridge.agent.broker.FakeBroker;
 import io.walbridge.agent.broker.FakeBroker.Batch;
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.ledger.Ledger;
 import io.walbridge.agent.relay.hooks.FollowerFetches.FetcherId;
 import io.walbridge.agent.relay.hooks.FollowerFetches.Offer;
 import io.walbridge.agent.relay.hooks.FollowerFetches.Position;
@@ -56,7 +57,8 @@ class FollowersTest {
     private final ByteArrayOutputStream replica = new ByteArrayOutputStream();
     private long now;
     private final UploadIndex index = new UploadIndex(storage, Duration.ofMillis(2500), () -> now);
-    private final Followers followers = new Followers(index, Duration.ofMillis(2500), Duration.ofSeconds(30), () -> now);
+    private final Followers followers =
+            new Followers(index, new Ledger(() -> now), Duration.ofMillis(2500), Duration.ofSeconds(30), () -> now);
     private int uploaded;
     private Object request;
 

@@ -106,6 +106,20 @@ class ZoneReplicaSelectorTest {
     }
 
     @Test
+    void ignoresAddressesThatAreMarkedAsUnknown() throws Exception {
+        zones.reconfigure(Map.of(Zones.SUBNETS, "10.0.16.0/20=b," + IN_B + "/32=unknown"));
+        assertEquals(leader, selected("", IN_B, leader, replica(3, "unknown", 100, 0), follower));
+    }
+
+    @Test
+    void comparesTheZonesOfRacks() throws Exception {
+        zones.reconfigure(Map.of(Zones.SUBNETS, "10.0.16.0/20=b", Zones.RACKS, "b/1=b,b/2=b"));
+        ReplicaView racked = replica(2, "b/1", 100, 0);
+        assertEquals(racked, selected("", IN_B, leader, racked));
+        assertEquals(racked, selected("b/2", "192.0.2.1", leader, racked));
+    }
+
+    @Test
     void keepsTheSubnetsIfTheNewOnesAreInvalid() throws Exception {
         zones.reconfigure(Map.of(Zones.SUBNETS, "10.0.17.0/20=c", Zones.SELECTOR, "true"));
         assertEquals(follower, selected("", IN_B, leader, follower));

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.ledger;
+
+/** The fields of TrafficCounters, in the order of their numbers. traffic.proto defines them. */
+public enum Counter {
+    BYTES,
+    AVOIDED_BYTES,
+    LEADER_ONLY_BYTES,
+    BATCHES,
+    ACKS_ALL_BYTES,
+    TRANSACTIONAL_BYTES,
+    SAMPLED_BYTES,
+    UNKEYED_BYTES,
+    COMPRESSIBLE_BYTES,
+    PROTOCOL_BYTES,
+    WRITES,
+    ENCRYPTED_WRITES,
+    CONFIRMED_BYTES,
+    RECORDS,
+    MERGEABLE_BATCHES,
+    GZIP_COMPRESSIBLE_BYTES
+}
