@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -16,7 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/agentclient"
-	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/ledger"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
@@ -31,8 +33,9 @@ type savingsOptions struct {
 	cloud, prices string
 	pricesClass   string
 	latencies     string
+	baseline      string
 	output        string
-	assumed       savings.Assumptions
+	assumed       model.Assumptions
 }
 
 func savingsCommand() *cobra.Command {
@@ -40,9 +43,12 @@ func savingsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "savings",
 		Short: "Show a cluster's cross-AZ bill, and how to cut it",
-		Long: `Measure a cluster's cross-AZ traffic, and show its monthly cost by direction, topic and client. Then list
-the actions that reduce it, largest saving first, each with its setting or command. --output html writes
-one self-contained page.
+		Long: `Measure a cluster's cross-AZ traffic, and show its monthly cost by direction, topic and application. Then
+plan the actions that reduce it, each with the applications that it affects, its settings or commands,
+and its undo. --output html writes one self-contained page.
+
+To see what an action achieved, save a report with --output json before it, and pass that file to
+--baseline afterwards. The comparison also names the applications whose rate has fallen.
 
 Producers and consumers are visible only on brokers that run the agent, and their zones only with
 walbridge.subnets or client.rack. Without the agent, the report covers replication. The command is
@@ -60,7 +66,8 @@ storage classes, and the other prices to --prices-class. A class with unknown pr
 Bucket latencies are assumed, unless --latencies names a file from walbridge doctor --measure --save.
 The number of requests also depends on --batch-size, --replica-fetchers and --burst-factor.`,
 		Example: `  walbridge savings --bootstrap-server broker-1:9092
-  walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output html >bill.html`,
+  walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output html >bill.html
+  walbridge savings --bootstrap-server broker-1:9092 --baseline before.json`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			printReport, ok := map[string]func(*savings.Report, io.Writer) error{
@@ -76,10 +83,12 @@ The number of requests also depends on --batch-size, --replica-fetchers and --bu
 				return usageErrorf("--prices-class %q: must be zonal or regional", o.pricesClass)
 			case cmd.Flags().Changed("batch-size") && o.assumed.BatchSize < minBatchSize:
 				return usageErrorf("--batch-size %d: must be %d bytes or more", o.assumed.BatchSize, minBatchSize)
-			case o.assumed.Fetchers < 1 || o.assumed.Fetchers > 128:
+			case cmd.Flags().Changed("replica-fetchers") && (o.assumed.Fetchers < 1 || o.assumed.Fetchers > 128):
 				return usageErrorf("--replica-fetchers %d: must be 1 to 128", o.assumed.Fetchers)
 			case !(o.assumed.BurstFactor >= 1 && o.assumed.BurstFactor <= 20):
 				return usageErrorf("--burst-factor %v: must be 1 to 20", o.assumed.BurstFactor)
+			case o.baseline != "" && o.output == "csv":
+				return usageErrorf("--baseline: --output must be text, json or html")
 			case o.measure < time.Second:
 				return usageErrorf("--for %v: must be 1s or more", o.measure)
 			}
@@ -104,7 +113,8 @@ The number of requests also depends on --batch-size, --replica-fetchers and --bu
 	flags.StringVar(&o.latencies, "latencies", "", "file with the measured latencies of one storage class")
 	flags.IntVar(&o.assumed.BatchSize, "batch-size", 0, fmt.Sprintf(
 		"mean size of a record batch after compression, in bytes (default: from the agents, or %d)", inlinepolicy.DefaultBatchSize))
-	flags.IntVar(&o.assumed.Fetchers, "replica-fetchers", 1, "the brokers' num.replica.fetchers")
+	flags.IntVar(&o.assumed.Fetchers, "replica-fetchers", 0, "the brokers' num.replica.fetchers (default: from the agents, or 1)")
+	flags.StringVar(&o.baseline, "baseline", "", "JSON output of an earlier run, to compare with")
 	flags.Float64Var(&o.assumed.BurstFactor, "burst-factor", 1, "rate during bursts of under a second, relative to the mean rate")
 	flags.StringVar(&o.output, "output", "text", "output format: text, json, csv or html")
 	return cmd
@@ -116,6 +126,13 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if o.latencies != "" {
 		if err := measured.Load(o.latencies); err != nil {
 			return nil, usageErrorf("--latencies: %w", err)
+		}
+	}
+	var baseline *savings.Report
+	if o.baseline != "" {
+		var err error
+		if baseline, err = savings.LoadBaseline(o.baseline); err != nil {
+			return nil, usageErrorf("--baseline: %w", err)
 		}
 	}
 	known := cost.ListPrices()
@@ -135,7 +152,14 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if err != nil {
 		return nil, fmt.Errorf("cluster at %s: %w", o.kafka.bootstrap, err)
 	}
-	if found, ok := known.Detect(cluster.Racks()); ok && o.cloud == "" {
+	if baseline != nil && baseline.Cluster != cluster.ID {
+		return nil, usageErrorf("--baseline: %s is a report of the cluster %s, but this is %s", o.baseline, baseline.Cluster, cluster.ID)
+	}
+	var agents ledger.Measurement
+	pollAgents := func() { agents.Add(agentclient.Accounts(ctx, kafka, slices.Collect(maps.Keys(cluster.Brokers)))) }
+	pollAgents()
+	cluster.SetZones(agents.BrokerZones())
+	if found, ok := known.Detect(cluster.Zones()); ok && o.cloud == "" {
 		cloud = found
 	}
 	if err = o.overridePrices(cloud); err != nil {
@@ -144,16 +168,10 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if reason := savings.NoSavingsReason(cluster, known, cloud.Prices[cost.Zonal]); reason != "" {
 		return savings.NewUnmeasured(cluster, reason, cloud.Name), nil
 	}
-	var agents bill.Meter
-	pollAgents := func() {
-		for id, account := range agentclient.Accounts(ctx, kafka, slices.Collect(maps.Keys(cluster.Brokers))) {
-			agents.Add(id, account)
-		}
-	}
 	var notes []string
 	if len(cloud.Prices[cost.Zonal].Unknown()) > 0 && len(cloud.Prices[cost.Regional].Unknown()) > 0 {
 		_, isPriced := cloud.Prices[cost.Zonal][cost.CrossZone]
-		if pollAgents(); agents.IsEmpty() || !isPriced {
+		if agents.IsEmpty() || !isPriced {
 			return nil, exitError{exitUsage, missingPricesError(cluster, cloud, cost.Class(o.pricesClass))}
 		}
 		for class, prices := range cloud.Prices { // Most of the bill does not depend on them.
@@ -167,12 +185,18 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 		return nil, err
 	}
 	cluster.Assumptions.BatchSize = cmp.Or(o.assumed.BatchSize, agents.BatchSize())
-	if listErr := cluster.ApplyTopicList(agents.Setting(bill.TopicsKey)); listErr != nil {
+	if setting, isUniform := agents.Setting(model.FetchersKey); isUniform && o.assumed.Fetchers == 0 {
+		cluster.Assumptions.Fetchers, _ = strconv.Atoi(strings.TrimSpace(setting)) // If it is unset, zero selects the default.
+	}
+	if listErr := cluster.ApplyTopicList(agents.Setting(model.TopicsKey)); listErr != nil {
 		notes = append(notes, "the estimate for the relay ignores the brokers' topic list: "+listErr.Error())
 	}
 	report := savings.New(cluster, load, cloud, &measured)
 	report.Notes = append(notes, report.Notes...)
-	report.AddBill(cluster, load, &agents, o.kafka.toolOptions())
+	report.AddBill(load, &agents, o.kafka.toolOptions())
+	if baseline != nil {
+		report.Compare(baseline)
+	}
 	if err != nil {
 		err = fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), err)
 	}
@@ -216,11 +240,11 @@ func (o *savingsOptions) overridePrices(cloud cost.Cloud) error {
 }
 
 // missingPricesError returns an error that includes a template for the --prices file.
-func missingPricesError(c savings.Cluster, cloud cost.Cloud, class cost.Class) error {
+func missingPricesError(c model.Cluster, cloud cost.Cloud, class cost.Class) error {
 	var lines strings.Builder
 	if cloud.Name == "" {
 		fmt.Fprintf(&lines, "cannot detect the cloud from the racks %s: pass --cloud, or put these prices in a file",
-			strings.Join(c.Racks(), ", "))
+			strings.Join(c.Zones(), ", "))
 	} else {
 		fmt.Fprintf(&lines, "some prices of %s are unknown: put them in a file", cloud.Name)
 	}

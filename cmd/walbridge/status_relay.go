@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
@@ -122,7 +122,7 @@ func (v *statusView) addActions(h *walbridgev1.RelayHealth, kafka kafkaFlags) {
 		topics.add(t.GetTopic(), rate(t.GetBytesPerSecond()), price, t.GetCause().GetDetail())
 		v.addRemedy(topics, 3, t.GetCause())
 		if t.GetRelayTopics() != "" {
-			commands.add(t.GetTopic(), kafka.toolOptions().Set(bill.TopicsKey, t.GetRelayTopics()))
+			commands.add(t.GetTopic(), kafka.toolOptions().Set(model.TopicsKey, t.GetRelayTopics()))
 		}
 	}
 	if len(commands.rows) > 1 {
@@ -162,7 +162,7 @@ func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
 			r.GetMeanWrite().AsDuration().Round(precision))
 	}
 	if list := r.GetRoutingConfig().GetTopics(); list != "" {
-		v.add("routing", "%s=%s", bill.TopicsKey, list)
+		v.add("routing", "%s=%s", model.TopicsKey, list)
 	}
 	writes := v.addTable("WRITTEN TO ZONE\tWRITES\tSIZE\tAVG SIZE", 0)
 	reads := v.addTable("READ FROM ZONE\tREADS\tSIZE", 0)

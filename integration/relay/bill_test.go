@@ -4,6 +4,7 @@ package relay_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -24,20 +25,38 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// bill is a part of the JSON output of `walbridge savings`.
-type bill struct {
-	Total      billLine
-	Directions map[string]billLine
-	Avoided    map[string]float64 `json:"month_usd_avoided"`
-	Actions    []struct {
-		Kind  string
-		Steps []struct {
-			Command, Zone string
-			Client        string `json:"client_id"`
-			Settings      []string
+// report is a part of the JSON output of `walbridge savings`.
+type report struct {
+	Bill     bill
+	Baseline struct {
+		Total struct {
+			Before   float64 `json:"month_usd_before"`
+			Realized float64 `json:"month_usd_realized"`
 		}
+	}
+}
+
+type bill struct {
+	Total             billLine
+	Directions        map[string]billLine
+	Doubtful          billLine           `json:"doubtful_zone"`
+	DoubtfulAddresses []string           `json:"doubtful_addresses"`
+	Avoided           map[string]float64 `json:"month_usd_avoided"`
+	Applications      []struct{ Application string }
+	Actions           []action
+}
+
+type action struct {
+	Kind  string
+	Saved float64 `json:"month_usd_saved"`
+	Steps []struct {
+		Command, Zone string
+		Client        struct{ Application string }
+		Settings      []string
 	}
 }
 
@@ -47,130 +66,211 @@ type billLine struct {
 	After float64 `json:"month_usd_after"`
 }
 
+func (b bill) kinds() (kinds []string) {
+	for _, a := range b.Actions {
+		kinds = append(kinds, a.Kind)
+	}
+	return kinds
+}
+
+// settings returns those that the actions print for an application's instances in a zone.
+func settings(actions []action, application, zone string) (all []string) {
+	for _, a := range actions {
+		for _, step := range a.Steps {
+			if step.Client.Application == application && (step.Zone == "" || step.Zone == zone) {
+				all = append(all, step.Settings...)
+			}
+		}
+	}
+	return all
+}
+
 // feed is a Java producer with default settings on its own host.
 type feed struct {
 	client, zone string
-	settings     []string
 	stdin        io.Writer
 }
+
+// hidden names the traffic of the clients behind source NAT, in addition to the three directions.
+const hidden = "hidden"
 
 // billedCluster has producers and consumers on their own hosts, by direction.
 type billedCluster struct {
 	cluster
-	prices string
+	prices scaledPrices
 	feeds  []*feed
 	hosts  map[string][]*netns.Host
 }
 
+func (c *billedCluster) addHost(t *testing.T, direction string, z *testbed.Zone) *netns.Host {
+	host, err := c.Host(z)
+	require.NoError(t, err)
+	c.hosts[direction] = append(c.hosts[direction], host)
+	return host
+}
+
+func (c *billedCluster) startConsumers(t *testing.T, topics ...string) (consumers []*consumer) {
+	for _, z := range c.Zones {
+		co := c.startFranzGo(t, z, topics...)
+		consumers = append(consumers, co)
+		c.hosts["consume"] = append(c.hosts["consume"], co.host)
+	}
+	return consumers
+}
+
+// testSmallBatches checks the report on batches of one 200-byte record, as in the field trial.
+// The rate must outweigh the 5 KB/s of the controllers, which the report omits.
+func testSmallBatches(t *testing.T, metered cluster, prices scaledPrices) {
+	c := &billedCluster{cluster: metered, prices: prices, hosts: map[string][]*netns.Host{}}
+	c.createTopic(t, "readings", 1, nil)
+	c.startFleet(t, fleetConfig{
+		topic: "readings", clientIDs: []string{"meter"}, recordsPerSecond: 120, value: randomValue(200),
+		dialers: []dialer{c.addHost(t, "produce", c.Zones[2]).Dial},
+	})
+	for _, co := range c.startConsumers(t, "readings") {
+		co.awaitRecords(t, 240)
+	}
+	m := c.measure(t, 10*time.Second)
+	m.checkDirections(t)
+	require.Contains(t, settings(m.Bill.Actions, "meter", ""), "kgo.ProducerLinger(100*time.Millisecond)")
+
+}
+
 // testReportAndActions compares the report of `walbridge savings` with the packets between the zones, takes its
 // actions, and measures their effect. The printed commands select the topics for the relay.
-func testReportAndActions(t *testing.T, metered cluster, prices string) {
+func testReportAndActions(t *testing.T, metered cluster, prices scaledPrices) {
 	c := &billedCluster{cluster: metered, prices: prices, hosts: map[string][]*netns.Host{}}
-	for _, topic := range []string{"clicks", "orders"} {
+	for _, topic := range []string{"clicks", "orders", "telemetry", "payments"} {
 		require.NoError(t, c.CreateTopic(t.Context(), topic, 6, nil))
 		c.deleteOnCleanup(t, topic)
 	}
-	avoided := recordAvoidedBytes(t, c.Zones[0])
+	savings := recordSavings(t, c.Zones[0], prices.Prices)
 	c.startFeed(t, "checkout", "orders", c.Zones[1])
-	var consumers []*consumer
+	var podDialers []dialer
 	for _, z := range c.Zones {
 		c.startFeed(t, "tracker", "clicks", z)
-		consumers = append(consumers, c.startFranzGo(t, z, "clicks", "orders"))
-		c.hosts["consume"] = append(c.hosts["consume"], consumers[len(consumers)-1].host)
+		podDialers = append(podDialers, c.addHost(t, "produce", z).Dial)
 	}
+	pods := c.startFleet(t, fleetConfig{
+		topic: "telemetry", clientIDs: podNames("sensor", 200), recordsPerSecond: 30, value: compressibleValue(8000), dialers: podDialers,
+	})
+	nat := c.startNAT(t)
+	c.startHiddenClients(t, nat, "payments")
+	consumers := c.startConsumers(t, "clicks", "orders", "telemetry")
 	fixture.Eventually(t, "all producers run", func(context.Context) error {
-		isIdle := func(h *netns.Host) bool { return h.CrossAZSent() < 1e6 }
+		isIdle := func(h *netns.Host) bool { return h.CrossAZSent() < 400e3 }
 		return fixture.ErrorUnless(!slices.ContainsFunc(c.hosts["produce"], isIdle), "a producer has not started")
 	})
 
-	report, before := c.measure(t)
-	for _, direction := range []string{"produce", "replicate", "consume"} {
-		assertNear(t, direction+" bytes per second", before[direction], report.Directions[direction].Rate)
+	before := c.measure(t, 20*time.Second)
+	before.checkDirections(t)
+	assertNear(t, "hidden bytes per second", before.rates[hidden], before.Bill.Doubtful.Rate, directionTolerance)
+	assert.ElementsMatch(t, nat.addresses(), before.Bill.DoubtfulAddresses)
+	assert.LessOrEqual(t, len(before.Bill.Applications), 10, "the pods are one application")
+	require.Subset(t, before.Bill.kinds(), []string{"relay", "selector", "rack_aware", "leaders", "compression"})
+	require.Contains(t, settings(before.Bill.Actions, "sensor", ""), "kgo.ProducerBatchCompression(kgo.ZstdCompression())")
+
+	for _, f := range c.feeds {
+		f.restart(settings(before.Bill.Actions, f.client, f.zone))
 	}
-	var kinds []string
-	for _, a := range report.Actions {
-		kinds = append(kinds, a.Kind)
-	}
-	require.Subset(t, kinds, []string{"relay", "selector", "rack_aware", "leaders"})
-	c.takeActions(t, report)
+	pods.restart(t, settings(before.Bill.Actions, "sensor", ""))
+	c.runCommands(t, before.Bill.Actions)
 	require.NoError(t, c.AwaitRelayed(t.Context()))
 	fixture.Eventually(t, "the routes have settled", func(context.Context) error {
 		h := c.clusterStatus(t).GetRelay().GetHealth()
-		return fixture.ErrorUnless(h.GetTraffic().GetAvoidedRatio() > 0.5 && checkLocality(t, consumers, 48) == nil, "%v", h)
+		return fixture.ErrorUnless(h.GetTraffic().GetAvoidedRatio() > 0.5 && checkLocality(t, consumers, 150) == nil, "%v", h)
 	})
 
-	second, after := c.measure(t)
-	saved, predicted := 1-after["all"]/before["all"], 1-report.Total.After/report.Total.Now
-	t.Logf("actions %v: predicted %.1f %%, measured %.1f %%; bytes per second before %v, after %v", kinds, 100*predicted,
-		100*saved, before, after)
-	assert.GreaterOrEqual(t, saved, 0.9)
-	assert.InEpsilon(t, saved, predicted, 0.1)
-	assert.Positive(t, second.Avoided["replicate"])
-	assert.Positive(t, second.Avoided["consume"])
-	avoided.checkDollarsPerHour(t)
+	after := c.measure(t, 20*time.Second, "--baseline", fixture.TempFile(t, string(before.output)))
+	realized := before.dollars - after.dollars
+	t.Logf("actions %v: predicted from $%.2f to $%.2f, measured from $%.2f to $%.2f; bytes per second before %v, after %v",
+		before.Bill.kinds(), before.Bill.Total.Now, before.Bill.Total.After, before.dollars, after.dollars, before.rates, after.rates)
+	assert.Less(t, after.visibleRate(), 0.1*before.visibleRate())
+	assertNear(t, "predicted saving", realized, before.Bill.Total.Now-before.Bill.Total.After, predictionTolerance)
+	assertNear(t, "saving since the baseline", realized, after.Baseline.Total.Before-after.Baseline.Total.Realized, predictionTolerance)
+	assert.ElementsMatch(t, nat.addresses(), after.Bill.DoubtfulAddresses, "the actions make no other client doubtful")
+	assert.Positive(t, after.Bill.Avoided["replicate"])
+	assert.Positive(t, after.Bill.Avoided["consume"])
+	savings.checkDollarsPerHour(t)
 	c.checkReplication(t)
 }
 
-// avoidedHistory holds a daemon's counter of avoided cross-AZ bytes over time, starting at zero.
-type avoidedHistory struct {
+// bucketUsage returns a daemon's requests and bytes since it started. It omits the storage, which costs less than 1 %.
+func bucketUsage(status *walbridgev1.RelayStatus) (usage cost.Usage) {
+	for _, bucket := range status.GetZones() {
+		usage[cost.Writes] += float64(bucket.GetFrames())
+		usage[cost.Written] += float64(bucket.GetBytes())
+		usage[cost.Reads] += float64(bucket.GetReads())
+		usage[cost.Read] += float64(bucket.GetReadBytes())
+	}
+	return usage
+}
+
+// savingsHistory holds a daemon's net saving over time, starting at zero.
+type savingsHistory struct {
 	zone    *testbed.Zone
-	samples []avoidedSample
+	prices  cost.Prices
+	samples []savingsSample
 	stop    func()
 }
 
-type avoidedSample struct {
-	at    time.Time
-	bytes float64
+type savingsSample struct {
+	at      time.Time
+	dollars float64
 }
 
-// recordAvoidedBytes samples the counter every second. The relay must not have been enabled yet.
-func recordAvoidedBytes(t *testing.T, z *testbed.Zone) *avoidedHistory {
-	h := &avoidedHistory{zone: z}
+// recordSavings samples the daemon's counters every second. The relay must not have been enabled yet.
+func recordSavings(t *testing.T, z *testbed.Zone, prices cost.Prices) *savingsHistory {
+	h := &savingsHistory{zone: z, prices: prices}
 	h.stop = repeat(t, func(int) error {
 		status, err := z.Status(t.Context())
 		if err != nil {
 			return err
 		}
-		avoided := status.GetRelay().GetSavings().GetAvoidedBytes()
-		h.samples = append(h.samples, avoidedSample{at: time.Now(), bytes: float64(avoided)})
+		h.samples = append(h.samples, savingsSample{at: time.Now(), dollars: h.saved(status.GetRelay())})
 		return await.Sleep(t.Context(), time.Second)
 	})
 	return h
 }
 
-// checkDollarsPerHour checks the daemon's savings rate at unitPrices. The daemon averages it over a window that starts
+func (h *savingsHistory) saved(status *walbridgev1.RelayStatus) float64 {
+	avoided := cost.Usage{cost.CrossZone: float64(status.GetSavings().GetAvoidedBytes())}
+	return h.prices.Dollars(avoided) - h.prices.Dollars(bucketUsage(status))
+}
+
+// checkDollarsPerHour checks the daemon's savings rate. The daemon averages it over a window that starts
 // 50 to 60 seconds in the past, or at its own start, so the rate must lie between those that the samples allow.
-func (h *avoidedHistory) checkDollarsPerHour(t *testing.T) {
+func (h *savingsHistory) checkDollarsPerHour(t *testing.T) {
 	const minWindow, maxWindow = 50 * time.Second, 60 * time.Second
 	h.stop()
-	savings := relayStatus(t, h.zone).GetSavings()
+	status := relayStatus(t, h.zone)
+	savings := status.GetSavings()
 	now := time.Now()
-	// The counter at the start of the window is between these two values.
+	// The saving at the start of the window is between these two values.
 	earliest := 0.0
-	latest := float64(savings.GetAvoidedBytes())
+	latest := h.saved(status)
 	for _, s := range h.samples {
 		age := now.Sub(s.at)
 		if age > maxWindow {
-			earliest = s.bytes
+			earliest = s.dollars
 		}
 		if age < minWindow {
-			latest = min(latest, s.bytes)
+			latest = min(latest, s.dollars)
 		}
 	}
-	rate := func(startBytes float64, window time.Duration) float64 {
-		return (float64(savings.GetAvoidedBytes()) - startBytes) / (1 << 30) / window.Hours()
+	rate := func(startDollars float64, window time.Duration) float64 {
+		return (h.saved(status) - startDollars) / window.Hours()
 	}
 	low := rate(latest, maxWindow)
 	high := rate(earliest, min(minWindow, now.Sub(h.samples[0].at)))
-	t.Logf("dollars per hour: reported %.2f, expected %.2f to %.2f", savings.GetDollarsPerHour(), low, high)
+	t.Logf("dollars per hour: reported %.4f, expected %.4f to %.4f", savings.GetDollarsPerHour(), low, high)
 	require.Positive(t, low)
-	assert.GreaterOrEqual(t, savings.GetDollarsPerHour(), low*(1-savingsTolerance))
-	assert.LessOrEqual(t, savings.GetDollarsPerHour(), high*(1+savingsTolerance))
+	assert.GreaterOrEqual(t, savings.GetDollarsPerHour(), low*(1-rateTolerance))
+	assert.LessOrEqual(t, savings.GetDollarsPerHour(), high*(1+rateTolerance))
 }
 
 func (c *billedCluster) startFeed(t *testing.T, client, topic string, z *testbed.Zone) {
-	host, err := c.Host(z)
-	require.NoError(t, err)
+	host := c.addHost(t, "produce", z)
 	stdin, writer, err := os.Pipe()
 	require.NoError(t, err)
 	defer stdin.Close()
@@ -182,39 +282,80 @@ func (c *billedCluster) startFeed(t *testing.T, client, topic string, z *testbed
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { p.Kill(); _ = writer.Close() })
-	f := &feed{client: client, zone: z.Name, settings: []string{"client.id=" + client}, stdin: writer}
-	c.feeds, c.hosts["produce"] = append(c.feeds, f), append(c.hosts["produce"], host)
-	fmt.Fprintln(f.stdin, f.settings[0])
+	f := &feed{client: client, zone: z.Name, stdin: writer}
+	c.feeds = append(c.feeds, f)
+	f.restart(nil)
 }
 
-// measure runs `walbridge savings`, and returns the cross-AZ bytes per second of each direction and of all.
-func (c *billedCluster) measure(t *testing.T) (bill, map[string]float64) {
-	count := func() map[string]float64 {
-		bytes := map[string]float64{"all": float64(c.CrossAZBytes())}
-		for direction, hosts := range c.hosts {
-			for _, h := range hosts {
-				_, received := h.Received()
-				bytes[direction] += float64(received + h.CrossAZSent())
-			}
-		}
-		bytes["replicate"] = bytes["all"] - bytes["produce"] - bytes["consume"]
-		return bytes
+func (f *feed) restart(settings []string) {
+	fmt.Fprintln(f.stdin, strings.Join(append(settings, "client.id="+f.client), " "))
+}
+
+// measurement is a report, with what the network and the daemons counted meanwhile.
+type measurement struct {
+	report
+	output json.RawMessage
+	// rates has the cross-AZ bytes per second of each direction, and of the hidden clients.
+	rates map[string]float64
+	// dollars is the monthly cost of the three directions and the buckets.
+	dollars float64
+}
+
+func (m measurement) visibleRate() float64 {
+	return m.rates["produce"] + m.rates["replicate"] + m.rates["consume"]
+}
+
+func (m measurement) checkDirections(t *testing.T) {
+	t.Helper()
+	for _, direction := range []string{"produce", "replicate", "consume"} {
+		assertNear(t, direction+" bytes per second", m.rates[direction], m.Bill.Directions[direction].Rate, directionTolerance)
 	}
-	var report struct{ Bill bill }
-	start, before := time.Now(), count()
+}
+
+// crossAZBytes returns the bytes so far, by direction. Those of no client's host are replication.
+func (c *billedCluster) crossAZBytes() map[string]float64 {
+	bytes := map[string]float64{"replicate": float64(c.CrossAZBytes())}
+	for direction, hosts := range c.hosts {
+		for _, h := range hosts {
+			_, received := h.Received()
+			both := float64(received + h.CrossAZSent())
+			bytes[direction] += both
+			bytes["replicate"] -= both
+		}
+	}
+	return bytes
+}
+
+func (c *billedCluster) bucketDollars(t *testing.T) (sum float64) {
+	for _, z := range c.Zones {
+		sum += c.prices.Dollars(bucketUsage(relayStatus(t, z)))
+	}
+	return sum
+}
+
+// measure runs `walbridge savings`.
+func (c *billedCluster) measure(t *testing.T, d time.Duration, args ...string) measurement {
+	m := measurement{rates: map[string]float64{}}
+	args = append([]string{"savings", "--cloud", priceList, "--prices", c.prices.file, "--for", d.String()}, args...)
+	bucketsBefore := c.bucketDollars(t)
+	start := time.Now()
+	bytesBefore := c.crossAZBytes()
 	require.NoError(t, c.Zones[0].Host().Do(func() error {
-		c.runCLI(t, &report, "savings", "--cloud", "aws-us-east-1", "--prices", c.prices, "--for", "20s")
+		c.runCLI(t, &m.output, args...)
 		return nil
 	}))
-	rates := count()
-	for direction := range rates {
-		rates[direction] = (rates[direction] - before[direction]) / time.Since(start).Seconds()
+	seconds := time.Since(start).Seconds()
+	for direction, bytes := range c.crossAZBytes() {
+		m.rates[direction] = (bytes - bytesBefore[direction]) / seconds
 	}
-	return report.Bill, rates
+	bucketsPerSecond := (c.bucketDollars(t) - bucketsBefore) / seconds
+	m.dollars = (c.prices.Dollars(cost.Usage{cost.CrossZone: m.visibleRate()}) + bucketsPerSecond) * cost.Month.Seconds()
+	require.NoError(t, json.Unmarshal(m.output, &m.report))
+	return m
 }
 
-// takeActions runs the printed commands in a shell with Kafka's tools, and restarts the producers with the printed settings.
-func (c *billedCluster) takeActions(t *testing.T, report bill) {
+// runCommands runs the printed commands in a shell with Kafka's tools.
+func (c *billedCluster) runCommands(t *testing.T, actions []action) {
 	upstream, err := artifact.Install(t.Context(), "upstream")
 	require.NoError(t, err)
 	script := "set -e\n"
@@ -223,18 +364,12 @@ func (c *billedCluster) takeActions(t *testing.T, report bill) {
 	} {
 		script += fmt.Sprintf("kafka-%s.sh() { java -XX:TieredStopAtLevel=1 -cp '%s/libs/*' org.apache.kafka.tools.%s \"$@\"; }\n", tool, upstream, class)
 	}
-	for _, a := range report.Actions {
+	for _, a := range actions {
 		for _, step := range a.Steps {
-			script += step.Command + "\n"
-			for _, f := range c.feeds {
-				if step.Client == f.client && (step.Zone == "" || step.Zone == f.zone) {
-					f.settings = append(f.settings, step.Settings...)
-				}
+			if step.Command != "" {
+				script += step.Command + "\n"
 			}
 		}
-	}
-	for _, f := range c.feeds {
-		fmt.Fprintln(f.stdin, strings.Join(f.settings, " "))
 	}
 	require.NoError(t, c.Zones[0].Host().Do(func() error {
 		shell := exec.CommandContext(fixture.Deadline(t, 3*time.Minute), "bash", "-c", script)

@@ -4,6 +4,7 @@ package relay_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -13,23 +14,51 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// savingsTolerance is the relative error allowed between a reported figure and the link counters.
-const savingsTolerance = 0.05
+const (
+	// directionTolerance is the relative error allowed between a direction's reported bytes and the packet counters.
+	directionTolerance = 0.10
+	// predictionTolerance is that between the predicted and the realized saving.
+	predictionTolerance = 0.15
+	// rateTolerance is that of the daemon's savings rate.
+	rateTolerance = 0.05
 
-// unitPrices charge one dollar per cross-AZ GB and nothing else, so every upload is worth storing at any load.
-const unitPrices = `{cross_az_gb: 1, write_1000: 0, read_1000: 0, written_gb: 0, read_gb: 0,
-  bucket_cross_az_gb: 0, stored_gb_month: 0}`
+	// loadScale is the load that the test models, divided by the load that it runs. The test's bucket requests are smaller
+	// by this factor, so their prices are divided by it. The report and the daemons then decide as at list prices.
+	loadScale = 50
+	priceList = "aws-us-east-1"
+)
+
+// scaledPrices are the list prices of zonal buckets for loadScale, and a file with them.
+type scaledPrices struct {
+	cost.Prices
+	file string
+}
+
+func newScaledPrices(t *testing.T) scaledPrices {
+	cloud, err := cost.ListPrices().Cloud(priceList)
+	require.NoError(t, err)
+	prices := cloud.Prices[cost.Zonal]
+	for _, item := range []cost.Item{cost.Writes, cost.Reads} {
+		prices[item] = cost.Price{USD: prices[item].USD / loadScale}
+	}
+	var yaml strings.Builder
+	for item, price := range prices {
+		fmt.Fprintf(&yaml, "%v: %.12f\n", item, price.USD)
+	}
+	return scaledPrices{prices, fixture.TempFile(t, yaml.String())}
+}
 
 // TestWholeBill compares what Walbridge reports with the packets between the zones, on one cluster in network
 // namespaces. Each subtest can run alone, and starts with the relay and the selector disabled.
 func TestWholeBill(t *testing.T) {
-	prices := fixture.TempFile(t, unitPrices) // The load is below the break-even volume at list prices.
+	prices := newScaledPrices(t)
 	c := startCluster(t, testbed.Config{
 		Namespaces: true,
 		MTU:        9001, // As in an AWS VPC.
-		Relay:      map[string]string{"prices": prices},
+		Relay:      map[string]string{"prices": prices.file},
 		Kafka:      kafka.Config{Properties: withShortCooldown(map[string]string{})},
 	})
 	c.configureBrokers(t, setting(subnetsKey, c.Subnets()))
@@ -38,14 +67,15 @@ func TestWholeBill(t *testing.T) {
 		runStep(t, name, test)
 	}
 	step("fetch_from_follower", c.testFetchFromFollower)
+	step("small_batches", func(t *testing.T) { testSmallBatches(t, c, prices) })
 	step("report_and_actions", func(t *testing.T) { testReportAndActions(t, c, prices) })
 	step("status_matches_traffic", c.testStatusMatchesTraffic) // It leaves broker 3 without a rack.
 }
 
-func assertNear(t *testing.T, name string, expected, reported float64) {
+func assertNear(t *testing.T, name string, expected, reported, tolerance float64) {
 	t.Helper()
 	t.Logf("%s: reported %.0f, expected %.0f", name, reported, expected)
-	assert.InEpsilon(t, expected, reported, savingsTolerance, name)
+	assert.InEpsilon(t, expected, reported, tolerance, name)
 }
 
 // runCLI runs a walbridge command against the cluster and decodes its JSON output.

@@ -165,7 +165,10 @@ func (f *fake) describeLogDirs(r kmsg.Request) kmsg.Response {
 
 func (f *fake) account(r kmsg.Request) kmsg.Response {
 	response := r.ResponseKind().(*kmsg.DescribeClusterResponse)
-	account := &walbridgev1.TrafficAccount{Seconds: time.Since(f.start).Seconds()}
+	account := &walbridgev1.TrafficAccount{Seconds: time.Since(f.start).Seconds(), BrokerZones: map[int32]string{}}
+	for id, rack := range f.Racks {
+		account.BrokerZones[int32(id)] = rack
+	}
 	for i, e := range f.Clients {
 		e = proto.CloneOf(e)
 		e.Id, e.Counters.Bytes = uint64(i), uint64(float64(e.Counters.Bytes)*account.Seconds)

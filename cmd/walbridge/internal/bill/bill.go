@@ -1,4 +1,4 @@
-// Package bill prices a Kafka cluster's cross-AZ traffic by direction, topic and client, and finds the actions that
+// Package bill prices a Kafka cluster's cross-AZ traffic by direction, topic and application, and plans the actions that
 // reduce it. It does no I/O. All amounts are US dollars a month.
 package bill
 
@@ -6,105 +6,96 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"time"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/ledger"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // gigabyte is the unit of cloud bills.
 const gigabyte = 1 << 30
 
-// Direction is the kind of a request that carries records.
-type Direction string
-
-const (
-	Produce   Direction = "produce"
-	Replicate Direction = "replicate"
-	Consume   Direction = "consume"
-)
-
-// Directions lists the directions in the order of a record's path.
-var Directions = []Direction{Produce, Replicate, Consume}
-
-// Cluster is what the admin protocol shows of a cluster.
-type Cluster struct {
-	// Racks has the broker.rack of each broker, or "".
-	Racks map[int32]string
-	// Topics has the partitions of each topic.
-	Topics map[string][]Partition
+// Input is a measured cluster with its prices.
+type Input struct {
+	Cluster model.Cluster
+	Agents  *ledger.Measurement
+	Network ledger.Network
 	// PerGB is the price of 2^30 cross-AZ bytes.
 	PerGB float64
 	Relay Relay
-	// ToolOptions connect Kafka's shell tools to the cluster.
-	ToolOptions ToolOptions
+	// Tools connect Kafka's shell tools to the cluster.
+	Tools ToolOptions
 }
 
-// Partition has a partition's replicas, and the growth of its log in bytes per second.
-type Partition struct {
-	Number, Leader int32
-	Replicas       []int32
-	Rate           float64
+// price returns the monthly cost of a cross-AZ rate.
+func (in *Input) price(bytesPerSecond float64) float64 {
+	return bytesPerSecond * cost.Month.Seconds() / gigabyte * in.PerGB
 }
 
-// Relay is the estimate for the recommended buckets.
-type Relay struct {
-	// Topics has the replication cost of each topic without and with the relay.
-	Topics map[string]Change
-	// Selected has the topics that are already selected for the relay.
-	Selected map[string]bool
-	// Setup describes the buckets and the daemon's configuration.
-	Setup        string
-	AddedLatency time.Duration
-}
-
-// Change is a cost now, and after an action.
+// Change is a cost now, and after the actions.
 type Change struct {
 	Now   float64 `json:"month_usd"`
 	After float64 `json:"month_usd_after"`
 }
 
-// Saved returns the difference, and Percent its share of the cost.
-func (c Change) Saved() float64   { return c.Now - c.After }
+// Saved returns the difference.
+func (c Change) Saved() float64 { return c.Now - c.After }
+
+// Percent returns the saving's share of the cost.
 func (c Change) Percent() float64 { return 100 * c.Saved() / max(c.Now, 1e-9) }
 
 // Bill is the cost of all cross-AZ traffic, and of the relay's buckets. JSON fields may be added, but not changed.
 type Bill struct {
 	// Agents is the number of brokers whose agents reported. Of the others, only the replication is estimated, as if it
 	// were direct.
-	Agents        int                `json:"agents"`
-	MissingAgents []int32            `json:"brokers_without_agent,omitempty"`
-	Total         Line               `json:"total"`
-	Directions    map[Direction]Line `json:"directions"`
-	// Topics and Clients are ordered by cost. An empty topic stands for those that the agents do not list, as does
-	// [OtherClients].
-	Topics  []Item `json:"topics"`
-	Clients []Item `json:"clients"`
-	Flows   []Flow `json:"flows"`
-	// Actions are ordered by their saving. That of each assumes that the previous ones have been taken.
+	Agents        int                       `json:"agents"`
+	MissingAgents []int32                   `json:"brokers_without_agent,omitempty"`
+	Total         Line                      `json:"total"`
+	Directions    map[ledger.Direction]Line `json:"directions"`
+	// Topics and Applications are ordered by cost, and each adds up to the total. An empty topic stands for those that the
+	// agents do not list, as does [ledger.OtherApplications].
+	Topics       []Topic       `json:"topics"`
+	Applications []Application `json:"applications"`
+	Flows        []Flow        `json:"flows"`
+	// Actions are in the order in which to take them. The saving of each assumes that the previous ones have been taken.
 	Actions []Action `json:"actions"`
-	// Unknown is the traffic of clients and brokers whose zone is unknown, priced as if all of it crossed zones. It is
-	// not part of any other figure.
-	Unknown Line `json:"unknown_zone"`
+	// Unknown is the traffic of clients and brokers whose zone is unknown, priced as if all of it crossed zones. Doubtful
+	// is the traffic whose zone is contradicted, with the share that crosses zones if its clients are spread evenly. Neither
+	// is part of any other figure.
+	Unknown           Line     `json:"unknown_zone"`
+	Doubtful          Line     `json:"doubtful_zone"`
+	DoubtfulAddresses []string `json:"doubtful_addresses,omitempty"`
 	// Avoided is the price of the traffic that the relay and fetching from followers already avoid.
-	Avoided map[Direction]float64 `json:"month_usd_avoided"`
-	Notes   []string              `json:"notes,omitempty"`
+	Avoided map[ledger.Direction]float64 `json:"month_usd_avoided"`
+	Notes   []string                     `json:"notes,omitempty"`
 }
 
-// OtherClients is the name of the clients that the agents do not list.
-const OtherClients = "(other clients)"
-
-// Line is a cost with its cross-AZ traffic.
+// Line is a cost with its cross-AZ traffic, which includes the overhead of Kafka's protocol, TLS and TCP.
 type Line struct {
 	Change
 	BytesPerSecond      float64 `json:"bytes_per_second"`
 	BytesPerSecondAfter float64 `json:"bytes_per_second_after"`
 }
 
-// Item is the cost of a topic or a client id.
-type Item struct {
-	Name string `json:"name"`
+// Costs is the cost of a topic or an application.
+type Costs struct {
 	Change
-	Directions map[Direction]float64 `json:"month_usd_by_direction"`
+	Directions map[ledger.Direction]float64 `json:"month_usd_by_direction"`
+}
+
+// Topic is the cost of a topic.
+type Topic struct {
+	Name string `json:"name"`
+	Costs
+}
+
+// Application is the cost of an application. It includes the replication of what the application produces.
+type Application struct {
+	ledger.Application
+	Costs
+	// RecordsPerSecond has the rates at which it produces and consumes, in all zones. The latter is estimated from the
+	// topics' mean record sizes.
+	RecordsPerSecond map[ledger.Direction]float64 `json:"records_per_second"`
 }
 
 // Flow is the cost of the records that one zone sends to another.
@@ -114,150 +105,176 @@ type Flow struct {
 	Dollars float64 `json:"month_usd"`
 }
 
-// stream is the traffic between one broker and its peers in one zone, for one topic and client.
-type stream struct {
-	entryKey
-	// brokerZone and entryKey.zone are empty if they are unknown.
-	brokerZone string
-	software   string
-	// rates are per second.
-	rates counters
-
-	// Actions change brokerZone and the following. volume scales the bytes, local is the fraction of them that no longer
-	// crosses zones, and buckets is the cost of the relay's buckets.
-	volume, local, buckets float64
-}
-
-func (s stream) isUnknown() bool { return s.zone == "" || s.brokerZone == "" }
-
-// billedClient returns the client id, or OtherClients for the rest of a total.
-func (s stream) billedClient() string {
-	if s.topic == "" {
-		return OtherClients
+// New computes the bill.
+func New(in Input) *Bill {
+	b := &Bill{DoubtfulAddresses: in.Agents.DoubtfulAddresses()}
+	rates := in.Agents.Rates()
+	for _, id := range slices.Sorted(maps.Keys(in.Cluster.Brokers)) {
+		if in.Agents.IsMeasured(id) {
+			b.Agents++
+		} else {
+			b.MissingAgents = append(b.MissingAgents, id)
+			addReplication(rates, in.Cluster, id)
+		}
 	}
-	return s.client
+	now := newState(&in, rates)
+	p := newPlan(now)
+	b.Actions = p.actions
+	b.addCosts(now.sum(), p.result.sum(), recordRates(rates))
+	b.addUncounted(&in, rates)
+	b.Notes = append(b.notes(now), p.notes...)
+	return b
 }
 
-// crossing returns the cross-AZ bytes per second.
-func (s stream) crossing() float64 {
-	if s.isUnknown() || s.zone == s.brokerZone {
-		return 0
+// addReplication estimates the traffic of a leader without an agent from the growth of its logs.
+func addReplication(rates ledger.Traffic, c model.Cluster, leader int32) {
+	for _, p := range c.Partitions {
+		for _, follower := range p.Replicas {
+			if p.Leader != leader || follower == leader || p.Rate == 0 {
+				continue
+			}
+			key := ledger.Key{
+				Direction: ledger.Replicate, BrokerZone: c.Brokers[leader].Zone, PeerZone: c.Brokers[follower].Zone, Topic: p.Topic,
+			}
+			rates.Add(key, ledger.Counters{ledger.RecordBytes: p.Rate})
+		}
 	}
-	return s.rates[bytes] * s.volume * (1 - s.local)
 }
 
-func (c Cluster) price(bytesPerSecond float64) float64 {
-	return bytesPerSecond * cost.Month.Seconds() / gigabyte * c.PerGB
-}
+// byDirection holds an amount for each direction.
+type byDirection map[ledger.Direction]float64
 
-func (c Cluster) cost(streams ...stream) (sum float64) {
-	for _, s := range streams {
-		sum += c.price(s.crossing()) + s.buckets
+func (d byDirection) total() (sum float64) {
+	for _, direction := range ledger.Directions {
+		sum += d[direction]
 	}
 	return sum
 }
 
-// New computes the bill.
-func New(c Cluster, m *Meter) *Bill {
-	b := &Bill{Directions: map[Direction]Line{}, Avoided: map[Direction]float64{}}
-	var now []stream
-	for _, id := range slices.Sorted(maps.Keys(c.Racks)) {
-		if m.isMeasured(id) {
-			b.Agents, now = b.Agents+1, append(now, m.brokers[id].streams(c.Racks[id])...)
-		} else {
-			b.MissingAgents, now = append(b.MissingAgents, id), append(now, c.replication(id)...)
-		}
+// breakdown holds the amounts of each topic or application.
+type breakdown[K comparable] map[K]byDirection
+
+func (b breakdown[K]) add(key K, d ledger.Direction, amount float64) {
+	if b[key] == nil {
+		b[key] = byDirection{}
 	}
-	p := newPlanner(c, m, now)
-	p.addRunningBuckets(now)
-	var after []stream
-	b.Actions, after, b.Notes = p.plan(now)
-	b.sum(c, now, after)
-	b.Notes = append(b.notes(c, now), b.Notes...)
-	return b
+	b[key][d] += amount
 }
 
-// streams returns the measured traffic, in a stable order.
-func (b *brokerMeter) streams(zone string) (all []stream) {
-	for key, c := range b.entries {
-		if c[bytes] > 0 {
-			rates := counters{}.plus(c, 1/b.seconds)
-			all = append(all, stream{entryKey: key, brokerZone: zone, software: b.software[key], rates: rates, volume: 1})
-		}
-	}
-	slices.SortFunc(all, func(a, b stream) int {
-		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.client, b.client), cmp.Compare(a.zone, b.zone),
-			cmp.Compare(a.direction, b.direction))
-	})
-	return all
+// sums is the cost of one state.
+type sums struct {
+	dollars, bytesPerSecond byDirection
+	topics                  breakdown[string]
+	applications            breakdown[ledger.Application]
+	zones                   map[ledger.ZonePair]float64
 }
 
-// replication estimates the traffic of a leader without an agent from the growth of its logs.
-func (c Cluster) replication(leader int32) (all []stream) {
-	for topic, partitions := range c.Topics {
-		for _, p := range partitions {
-			for _, follower := range p.Replicas {
-				if p.Leader == leader && follower != leader && p.Rate > 0 {
-					all = append(all, stream{
-						entryKey:   entryKey{direction: Replicate, zone: c.Racks[follower], topic: topic},
-						brokerZone: c.Racks[leader], rates: counters{bytes: p.Rate}, volume: 1,
-					})
-				}
-			}
-		}
+func (s *state) sum() sums {
+	result := sums{
+		dollars: byDirection{}, bytesPerSecond: byDirection{}, topics: breakdown[string]{},
+		applications: breakdown[ledger.Application]{}, zones: map[ledger.ZonePair]float64{},
 	}
-	return all
-}
-
-// sum adds up the streams. now[i] and after[i] are the same stream.
-func (b *Bill) sum(c Cluster, now, after []stream) {
-	topics, clients, flows := map[string]Item{}, map[string]Item{}, map[[2]string]float64{}
-	for i, s := range now {
-		if s.isUnknown() {
-			dollars, rate := c.price(s.rates[bytes]), s.rates[bytes]
-			b.Unknown = b.Unknown.plus(Line{Change{dollars, dollars}, rate, rate})
+	shares := s.traffic().ProducerShares()
+	for _, f := range s.flows {
+		if !f.IsCrossAZ() {
 			continue
 		}
-		line := Line{Change{c.cost(s), c.cost(after[i])}, s.crossing(), after[i].crossing()}
-		b.Total, b.Directions[s.direction] = b.Total.plus(line), b.Directions[s.direction].plus(line)
-		b.Avoided[s.direction] += c.price(s.rates[avoided])
-		addItem(topics, s.topic, s.direction, line.Change)
-		if s.direction != Replicate {
-			addItem(clients, s.billedClient(), s.direction, line.Change)
-		}
-		if s.direction == Produce {
-			flows[[2]string{s.zone, s.brokerZone}] += line.Now
-		} else {
-			flows[[2]string{s.brokerZone, s.zone}] += line.Now
+		dollars := s.flowCost(f)
+		result.dollars[f.Direction] += dollars
+		result.bytesPerSecond[f.Direction] += s.crossing(f)
+		result.topics.add(f.Topic, f.Direction, dollars)
+		result.zones[f.Zones()] += dollars
+		for application, share := range shares.Payers(f.Key) {
+			result.applications.add(application, f.Direction, dollars*share)
 		}
 	}
-	b.Topics, b.Clients, b.Flows = byCost(topics), byCost(clients), []Flow{}
-	for zones, dollars := range flows {
-		if zones[0] != zones[1] {
-			b.Flows = append(b.Flows, Flow{zones[0], zones[1], dollars})
+	return result
+}
+
+// recordRates returns the records per second of each application. The agents count only produced records, so consumed
+// bytes are divided by the topic's mean record size.
+func recordRates(rates ledger.Traffic) breakdown[ledger.Application] {
+	produced := map[string]ledger.Counters{}
+	for key, c := range rates {
+		if key.Direction == ledger.Produce {
+			produced[key.Topic] = produced[key.Topic].Plus(c)
 		}
 	}
-	slices.SortFunc(b.Flows, func(a, b Flow) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
-}
-
-func (l Line) plus(o Line) Line {
-	return Line{
-		Change{l.Now + o.Now, l.After + o.After}, l.BytesPerSecond + o.BytesPerSecond, l.BytesPerSecondAfter + o.BytesPerSecondAfter,
+	result := breakdown[ledger.Application]{}
+	for key, c := range rates {
+		topic := produced[key.Topic]
+		switch {
+		case key.Topic == "":
+		case key.Direction == ledger.Produce:
+			result.add(key.Client.Application, key.Direction, c[ledger.Records])
+		case key.Direction == ledger.Consume && topic[ledger.RecordBytes] > 0:
+			result.add(key.Client.Application, key.Direction, c[ledger.RecordBytes]/topic[ledger.RecordBytes]*topic[ledger.Records])
+		}
 	}
+	return result
 }
 
-func addItem(items map[string]Item, name string, d Direction, c Change) {
-	item, ok := items[name]
-	if !ok {
-		item = Item{Name: name, Directions: map[Direction]float64{}}
+func newCosts(now, after byDirection) Costs {
+	directions := map[ledger.Direction]float64{}
+	maps.Copy(directions, now)
+	return Costs{Change: Change{Now: now.total(), After: after.total()}, Directions: directions}
+}
+
+// keysOf returns the keys of all maps, without duplicates and in unspecified order.
+func keysOf[K comparable](all ...breakdown[K]) []K {
+	union := breakdown[K]{}
+	for _, each := range all {
+		maps.Copy(union, each)
 	}
-	item.Now, item.After, item.Directions[d] = item.Now+c.Now, item.After+c.After, item.Directions[d]+c.Now
-	items[name] = item
+	return slices.Collect(maps.Keys(union))
 }
 
-// byCost returns the items that cost something, the most expensive first.
-func byCost(items map[string]Item) []Item {
-	sorted := slices.AppendSeq([]Item{}, maps.Values(items))
-	slices.SortFunc(sorted, func(a, b Item) int { return cmp.Or(cmp.Compare(b.Now, a.Now), cmp.Compare(a.Name, b.Name)) })
-	return slices.DeleteFunc(sorted, func(i Item) bool { return i.Now == 0 })
+func (b *Bill) addCosts(now, after sums, records breakdown[ledger.Application]) {
+	b.Total = Line{Change{now.dollars.total(), after.dollars.total()}, now.bytesPerSecond.total(), after.bytesPerSecond.total()}
+	b.Directions = map[ledger.Direction]Line{}
+	for _, d := range ledger.Directions {
+		b.Directions[d] = Line{Change{now.dollars[d], after.dollars[d]}, now.bytesPerSecond[d], after.bytesPerSecond[d]}
+	}
+
+	b.Topics = []Topic{}
+	for _, name := range keysOf(now.topics, after.topics) {
+		b.Topics = append(b.Topics, Topic{name, newCosts(now.topics[name], after.topics[name])})
+	}
+	slices.SortFunc(b.Topics, func(x, y Topic) int { return cmp.Or(cmp.Compare(y.Now, x.Now), cmp.Compare(x.Name, y.Name)) })
+
+	b.Applications = []Application{}
+	for _, a := range keysOf(now.applications, after.applications, records) {
+		b.Applications = append(b.Applications, Application{a, newCosts(now.applications[a], after.applications[a]), records[a]})
+	}
+	slices.SortFunc(b.Applications, func(x, y Application) int {
+		return cmp.Or(cmp.Compare(y.Now, x.Now), x.Compare(y.Application))
+	})
+
+	b.Flows = []Flow{}
+	for zones, dollars := range now.zones {
+		b.Flows = append(b.Flows, Flow{zones.From, zones.To, dollars})
+	}
+	slices.SortFunc(b.Flows, func(x, y Flow) int { return cmp.Or(cmp.Compare(x.From, y.From), cmp.Compare(x.To, y.To)) })
 }
+
+// addUncounted prices the traffic that is not part of the total.
+func (b *Bill) addUncounted(in *Input, rates ledger.Traffic) {
+	var unknown, doubtful float64
+	b.Avoided = map[ledger.Direction]float64{}
+	for key, c := range rates {
+		switch {
+		case key.IsDoubtful:
+			doubtful += in.Network.WireBytes(c)
+		case key.IsUnknown():
+			unknown += in.Network.WireBytes(c)
+		default:
+			b.Avoided[key.Direction] += in.price(c.Avoided(key.Direction))
+		}
+	}
+	unchanged := func(rate float64) Line { return Line{Change{in.price(rate), in.price(rate)}, rate, rate} }
+	b.Unknown = unchanged(unknown)
+	b.Doubtful = unchanged(doubtful * likelyCrossAZShare(in.Cluster))
+}
+
+// likelyCrossAZShare returns the share of the traffic that crosses zones if clients are spread evenly over them.
+func likelyCrossAZShare(c model.Cluster) float64 { return 1 - 1/float64(max(1, len(c.Zones()))) }

@@ -1,12 +1,16 @@
 package bill
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/ledger"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/library"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
@@ -18,163 +22,260 @@ const (
 	produce   = walbridgev1.Direction_DIRECTION_PRODUCE
 	replicate = walbridgev1.Direction_DIRECTION_REPLICATE
 	consume   = walbridgev1.Direction_DIRECTION_CONSUME
+
+	java = "apache-kafka-java 4.4.0"
 )
 
+// fakeRelay saves three quarters of the replication of a partition that receives at least 40 GB a month.
+type fakeRelay struct{ isEnabled bool }
+
+func (r fakeRelay) Running(c model.Cluster) RelayEstimate {
+	if !r.isEnabled || !c.Routing["t"].IsSelected() {
+		return RelayEstimate{}
+	}
+	return r.Recommended(c)
+}
+
+func (fakeRelay) Recommended(c model.Cluster) RelayEstimate {
+	e := RelayEstimate{SavedShare: map[TopicLeader]float64{}, AddedLatency: 30 * time.Millisecond}
+	for _, p := range c.Partitions {
+		if p.Rate >= 40*unit {
+			e.SavedShare[TopicLeader{p.Topic, p.Leader}] = 0.75
+		}
+	}
+	return e
+}
+
+type change = func(*walbridgev1.TrafficEntry)
+
 // example has three brokers in three zones. Each leads a partition of the topic t, receives 90 GB a month, and sends them
-// to two followers and to three consumers. The relay would cost a quarter.
+// to two followers and to three consumers.
 type example struct {
 	isSelected bool
-	producers  []string // their zones
-	software   string
-	// produced and consumed may change the counters of each entry.
-	produced, consumed func(*walbridgev1.TrafficCounters)
-	settings           map[string]string
-	replicas           int
+	// producers has the zone of each producer. The default is one in each zone.
+	producers []string
+	// These may change each entry.
+	produced, replicated, consumed change
+	settings                       map[string]string
+	// replicas is 3 by default.
+	replicas int
 }
 
 func (e example) bill() *Bill {
 	zones := []string{"a", "b", "c"}
-	c := Cluster{
-		Racks: map[int32]string{}, Topics: map[string][]Partition{}, PerGB: 1, ToolOptions: ToolOptions{"k:9092", "it's"},
-		Relay: Relay{Topics: map[string]Change{"t": {540, 135}}, AddedLatency: 30 * time.Millisecond},
+	if e.producers == nil {
+		e.producers = zones
 	}
-	var m Meter
+	if e.replicas == 0 {
+		e.replicas = 3
+	}
+	c := model.Cluster{Brokers: map[int32]model.Broker{}, Routing: map[string]model.Routing{}}
+	if e.isSelected {
+		c.Routing["t"] = model.RoutingListed
+	}
+	first := map[int32]*walbridgev1.TrafficAccount{}
+	second := map[int32]*walbridgev1.TrafficAccount{}
 	for id, zone := range zones {
 		leader := int32(id)
-		c.Racks[leader] = zone
-		c.Topics["t"] = append(c.Topics["t"], Partition{leader, leader, []int32{leader, (leader + 1) % 3, (leader + 2) % 3}[:e.replicas], 90 * unit})
-		account := &walbridgev1.TrafficAccount{Seconds: cost.Month.Seconds(), Settings: e.settings}
-		add := func(d walbridgev1.Direction, peer, client string, gb int, change func(*walbridgev1.TrafficCounters)) {
-			n := &walbridgev1.TrafficCounters{Bytes: uint64(gb) * gigabyte}
-			if change != nil {
-				change(n)
+		c.Brokers[leader] = model.Broker{Zone: zone}
+		replicas := []int32{leader, (leader + 1) % 3, (leader + 2) % 3}[:e.replicas]
+		c.Partitions = append(c.Partitions, model.Partition{Topic: "t", Number: leader, Leader: leader, Replicas: replicas, Rate: 90 * unit})
+		account := &walbridgev1.TrafficAccount{Seconds: cost.Month.Seconds(), Settings: e.settings, BrokerZones: map[int32]string{leader: zone}}
+		add := func(d walbridgev1.Direction, peer, client string, bytes int, apply change) {
+			entry := &walbridgev1.TrafficEntry{
+				Direction: d, Zone: peer, Topic: "t", ClientId: client, Software: java,
+				Counters: &walbridgev1.TrafficCounters{Bytes: uint64(bytes), Records: uint64(bytes) / 1000},
 			}
-			id := uint64(2 * len(account.Entries))
-			account.Totals = append(account.Totals, &walbridgev1.TrafficEntry{Id: id, Direction: d, Zone: peer, Counters: n})
-			account.Entries = append(account.Entries, &walbridgev1.TrafficEntry{
-				Id: id + 1, Direction: d, Zone: peer, Topic: "t", ClientId: client, Software: e.software, Counters: n,
-			})
-		}
-		for _, peer := range e.producers {
-			add(produce, peer, "app\x1b", 90/len(e.producers), e.produced)
-		}
-		for i, peer := range zones {
-			if add(consume, peer, "reader", 90, e.consumed); i > 0 && i < e.replicas {
-				add(replicate, zones[(id+i)%3], "", 90, nil)
+			if apply != nil {
+				apply(entry)
 			}
+			account.Entries = append(account.Entries, entry)
 		}
-		m.Add(leader, &walbridgev1.TrafficAccount{})
-		m.Add(leader, account)
+		for i, peer := range e.producers {
+			add(produce, peer, fmt.Sprint("app\x1b-", i), 90*gigabyte/len(e.producers), e.produced)
+		}
+		for _, peer := range zones {
+			add(consume, peer, "reader", 90*gigabyte, e.consumed)
+		}
+		for _, follower := range replicas[1:] {
+			add(replicate, zones[follower], "", 90*gigabyte, e.replicated)
+		}
+		first[leader] = &walbridgev1.TrafficAccount{}
+		second[leader] = account
 	}
-	c.Relay.Selected = map[string]bool{"t": e.isSelected}
-	return New(c, &m)
+	var agents ledger.Measurement
+	agents.Add(first)
+	agents.Add(second)
+	return New(Input{
+		Cluster: c, Agents: &agents, PerGB: 1, Tools: ToolOptions{"k:9092", "it's"},
+		Network: ledger.Network{MTU: 1e18}, // Without writes, there is then no overhead.
+		Relay:   fakeRelay{agents.IsEnabled(model.RelayKey)},
+	})
+}
+
+func unkeyed(e *walbridgev1.TrafficEntry) {
+	e.Counters.SampledBytes = 100
+	e.Counters.UnkeyedBytes = 100
+}
+
+// compressible lets zstd save a percentage, and gzip ten points less.
+func compressible(percent uint64) change {
+	return func(e *walbridgev1.TrafficEntry) {
+		e.Counters.SampledBytes = 100
+		e.Counters.CompressibleBytes = percent
+		e.Counters.GzipCompressibleBytes = percent - 10
+	}
+}
+
+func software(name string) change { return func(e *walbridgev1.TrafficEntry) { e.Software = name } }
+
+func both(a, b change) change {
+	return func(e *walbridgev1.TrafficEntry) {
+		a(e)
+		b(e)
+	}
 }
 
 func TestActions(t *testing.T) {
-	everywhere, java := []string{"a", "b", "c"}, "apache-kafka-java 4.4.0"
-	unkeyed := func(c *walbridgev1.TrafficCounters) { c.SampledBytes, c.UnkeyedBytes = 100, 100 }
+	enabled := map[string]string{model.SelectorKey: "true", model.RelayKey: "true"}
+	stored := func(e *walbridgev1.TrafficEntry) {
+		e.Counters = &walbridgev1.TrafficCounters{ConfirmedBytes: e.Counters.Bytes}
+	}
 	for name, tc := range map[string]struct {
 		example
 		want string // the actions with their savings
 		text []string
 	}{
 		"all three directions": {
-			example{producers: everywhere, software: java, produced: unkeyed, replicas: 3}, "selector $540 relay $405 rack_aware $180",
-			[]string{"costs $1,260 a month", `producer "app\x1b" in b: partitioner.rack.aware=true client.rack=b`,
-				`--command-config 'it'\''s' --alter --entity-type brokers --entity-default --add-config 'walbridge.selector.enable=true'`},
+			example{produced: unkeyed}, "selector $540 rack_aware $180 relay $405",
+			[]string{
+				"costs $1,260 a month", `producer "app\x1b" (apache-kafka-java 4.4.0) in b: partitioner.rack.aware=true client.rack=b`,
+				`--command-config 'it'\''s' --alter --entity-type brokers --entity-default --add-config 'walbridge.selector.enable=true'`,
+				"Affects:\n     consumer \"reader\"", "'walbridge.selector.enable=false'", "--delete-config walbridge.relay.topics",
+			},
 		},
-		"a client without KIP-1123": {
-			example{producers: everywhere, software: "apache-kafka-java 3.9.2", produced: unkeyed, replicas: 3}, "selector $540 relay $405", nil,
-		},
-		"keyed records": {example{producers: everywhere, software: java, replicas: 3}, "selector $540 relay $405", nil},
+		"a client without KIP-1123": {example{produced: both(unkeyed, software("apache-kafka-java 3.9.2"))}, "selector $540 relay $405", nil},
+		"keyed records":             {example{}, "selector $540 relay $405", nil},
 		"one source": {
-			example{producers: []string{"b"}, software: java, produced: unkeyed, replicas: 3}, "selector $540 relay $405 leaders $180",
-			[]string{`[{"topic":"t","partition":0,"replicas":[1,0,2]},{"topic":"t","partition":2,"replicas":[1,2,0]}]`},
+			example{producers: []string{"b"}, produced: unkeyed}, "selector $540 leaders $180 relay $405",
+			[]string{
+				`[{"topic":"t","partition":0,"replicas":[1,0,2]},{"topic":"t","partition":2,"replicas":[1,2,0]}]`,
+				`[{"topic":"t","partition":0,"replicas":[0,1,2]},{"topic":"t","partition":2,"replicas":[2,0,1]}]`,
+			},
 		},
 		"no byte is saved twice": {
-			example{producers: everywhere, replicas: 3, produced: func(c *walbridgev1.TrafficCounters) { c.SampledBytes, c.CompressibleBytes = 2, 1 }},
-			"compression $630 selector $270 relay $135", []string{"2.0:1", "compression.type=zstd"},
+			example{produced: compressible(50)}, "compression $630 selector $270 relay $202", []string{"2.0:1", "compression.type=zstd"},
+		},
+		"compression takes the topic below the minimum rate": {
+			example{produced: compressible(70)}, "compression $882 selector $162", []string{"would save $405 a month alone"},
+		},
+		"compression would end a running relay's saving": {
+			example{produced: compressible(70), replicated: stored, isSelected: true, settings: enabled}, "compression $477",
+			[]string{"costs $855 a month", "already avoids $540"},
+		},
+		"1,500 pods": {
+			example{producers: strings.Split(strings.Repeat("abc", 500), ""), produced: compressible(70)}, "compression $882 selector $162", nil,
+		},
+		"a consumer that may lack zstd": {
+			example{produced: both(compressible(60), software("sarama v1.62.0")), consumed: software("kafka-python 2.2.0")},
+			"compression $630 selector $270 relay $202",
+			[]string{"Producer.Compression=sarama.CompressionGZIP", `consumer "reader" (kafka-python 2.2.0): only if you prefer zstd, first install`},
+		},
+		"an unknown library": {
+			example{produced: both(compressible(60), software("unknown unknown"))}, "compression $630 selector $270 relay $202",
+			[]string{"(unknown library): enable gzip compression"},
 		},
 		"a zone without a replica": {example{producers: []string{"b"}, replicas: 2}, "selector $270 relay $202", nil},
 		"RF=1":                     {example{producers: []string{"b"}, replicas: 1}, "", nil},
 		"share groups": {
-			example{producers: everywhere, replicas: 3, consumed: func(c *walbridgev1.TrafficCounters) { c.LeaderOnlyBytes = c.Bytes }}, "relay $405",
+			example{consumed: func(e *walbridgev1.TrafficEntry) { e.Counters.LeaderOnlyBytes = e.Counters.Bytes }}, "relay $405",
 			[]string{`cannot redirect: "reader"`},
 		},
 		"already enabled": {
-			example{producers: everywhere, replicas: 3, settings: map[string]string{selectorKey: "true", RelayKey: "true"}}, "relay $405",
-			[]string{"'walbridge.relay.topics=[t]'"},
+			example{settings: map[string]string{model.SelectorKey: "true", model.RelayKey: "true", model.TopicsKey: "logs.*"}}, "relay $405",
+			[]string{"'walbridge.relay.topics=[logs.*,t]'", "'walbridge.relay.topics=[logs.*]'"},
 		},
-		"already selected": {
-			example{producers: everywhere, replicas: 3, isSelected: true, settings: map[string]string{selectorKey: "true", RelayKey: "true"}},
-			"relay $405", []string{"status --cluster"},
-		},
+		"already selected": {example{isSelected: true, settings: enabled}, "relay $405", []string{"status --cluster"}},
+		"already relayed":  {example{isSelected: true, settings: enabled, replicated: stored}, "", nil},
 		"transactions": {
-			example{producers: everywhere, replicas: 3, produced: func(c *walbridgev1.TrafficCounters) { c.TransactionalBytes = 1 }},
+			example{produced: func(e *walbridgev1.TrafficEntry) { e.Counters.TransactionalBytes = 1 }},
 			"selector $540 relay $405", []string{"Transactions write to t", "'remote.log.wal.storage.system.enable=true'"},
 		},
-		"a misnamed zone": {example{producers: []string{"az1"}, replicas: 3}, "selector $540 relay $405", []string{"without a broker: az1"}},
-		"an alternative": {
-			example{producers: []string{"b"}, replicas: 3, produced: func(c *walbridgev1.TrafficCounters) { c.SampledBytes, c.CompressibleBytes = 1000, 995 }},
-			"compression $1,254", []string{"would save $180 a month alone"},
+		"a misnamed zone": {example{producers: []string{"az1"}}, "selector $540 relay $405", []string{"without a broker: az1"}},
+		"unknown zones":   {example{producers: []string{""}}, "selector $540 relay $405", []string{"costs $1,080", "up to $270 a month"}},
+		"a load balancer": {
+			example{produced: func(e *walbridgev1.TrafficEntry) {
+				e.ClientId = "app-7d9f8c6b5d-x2b4z"
+				e.Address = fmt.Sprint("10.0.0.", e.Zone[0])
+				e.AddressZone = e.Zone
+			}},
+			"selector $540 relay $405", []string{"costs $1,080", "likely cost another $180", "10.0.0.97/32=unknown,10.0.0.98/32=unknown"},
 		},
-		"unknown zones": {example{producers: []string{""}, replicas: 3}, "selector $540 relay $405", []string{"costs $1,080", "up to $270 a month"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := tc.bill()
 			var got []string
-			var saved float64
+			var saved, byApplication float64
 			for _, a := range b.Actions {
-				got, saved = append(got, a.Kind, Dollars(a.Saved-1e-6)), saved+a.Saved
+				got = append(got, a.Kind, Dollars(a.Saved-1e-6))
+				saved += a.Saved
+				require.NotEmpty(t, a.Undo, a.Kind)
+			}
+			for _, a := range b.Applications {
+				byApplication += a.Now
 			}
 			require.Equal(t, tc.want, strings.Join(got, " "))
 			require.InDelta(t, b.Total.Saved(), saved, 1e-6)
+			require.InDelta(t, b.Total.Now, byApplication, 1e-6)
 			var text strings.Builder
 			require.NoError(t, b.Text(&text))
 			for _, want := range tc.text {
 				require.Contains(t, text.String()+strings.Join(b.Notes, "\n"), want)
 			}
-			require.NoError(t, b.HTML(&text, Context{}))
+			require.NoError(t, b.HTML(&text, Context{Baseline: Compare(b, b)}))
 			require.NotRegexp(t, "\x1b|NaN", text.String())
 		})
 	}
 }
 
 func TestProducerTuning(t *testing.T) {
-	var m Meter
-	m.Add(0, &walbridgev1.TrafficAccount{Settings: map[string]string{TopicsKey: "logs.*"}})
-	p := planner{
-		Cluster: Cluster{Relay: Relay{AddedLatency: 30 * time.Millisecond}}, meter: &m, producers: map[string]map[string]counters{
-			"a.b": {"fast": {bytes: 4e6, acksAll: 4e6, batches: 250}, "slow": {bytes: 1e5, acksAll: 1e5, batches: 20}},
-			"c":   {"acks=1": {bytes: 4e6, batches: 250}},
-		},
+	s := &state{in: &Input{Agents: &ledger.Measurement{}}}
+	client := func(name string, software library.Library) topicClient {
+		return topicClient{"t", ledger.Client{Application: ledger.Application{Name: name}, Library: software}}
 	}
-	steps := p.tuneProducers([]string{"a.b", "c"})
-	require.Len(t, steps, 1)
-	require.Equal(t, `producer "fast": set at least batch.size=131072, with linger.ms=10`, steps[0].String())
-	require.Contains(t, p.selectTopics([]string{"a.b", "c"}).Command, `'walbridge.relay.topics=[logs.*,a\.b,c]'`)
+	load := func(bytes, requests float64) ledger.Counters {
+		return ledger.Counters{ledger.RecordBytes: bytes, ledger.AcksAllBytes: bytes, ledger.Batches: requests, ledger.Writes: 2 * requests}
+	}
+	steps := s.tuneProducers(map[topicClient]ledger.Counters{
+		client("fast", java): load(4e6, 250), client("native", "librdkafka 2.3.0"): load(4e6, 250), client("slow", java): load(1e5, 20),
+	}, 30*time.Millisecond)
+	var lines []string
+	for _, step := range steps {
+		_, text, _ := strings.Cut(step.String(), ": ")
+		lines = append(lines, step.Client.Name+": "+text)
+	}
+	require.Equal(t, []string{
+		"fast: for its 250 requests per second to t, it must keep 8 more in flight, over all its instances and threads",
+		"fast: set at least batch.size=131072, with linger.ms=10",
+		"native: for its 250 requests per second to t, it must keep 8 more in flight, over all its instances and threads",
+		"native: enable.idempotence=true linger.ms=10",
+		"slow: for its 20 requests per second to t, it must keep 1 more in flight, over all its instances and threads",
+	}, lines)
 }
 
-func TestMeter(t *testing.T) {
-	entry := func(id, n uint64, client string) []*walbridgev1.TrafficEntry {
-		return []*walbridgev1.TrafficEntry{{
-			Id: id, Direction: produce, Zone: "b", Topic: client, ClientId: client, Counters: &walbridgev1.TrafficCounters{Bytes: n},
-		}}
-	}
-	var m Meter
-	for _, account := range []*walbridgev1.TrafficAccount{
-		{Seconds: 100, Totals: entry(1, 5000, ""), Entries: entry(2, 4000, "x")},
-		{Seconds: 110, Totals: entry(1, 5300, ""), Entries: entry(2, 4200, "x")},
-		{Seconds: 120, Totals: entry(1, 5600, ""), Entries: entry(3, 100, "x")},       // It was evicted.
-		{Instance: 1, Seconds: 5, Totals: entry(1, 9, ""), Entries: entry(2, 9, "x")}, // The broker has restarted.
-		{Instance: 1, Seconds: 15, Totals: entry(1, 309, ""), Entries: entry(2, 309, "x")},
-	} {
-		m.Add(0, account)
-	}
-	b := New(Cluster{Racks: map[int32]string{0: "a", 1: "b"}, PerGB: unit}, &m)
-	require.InDelta(t, 30, b.Total.BytesPerSecond, 1e-9)
-	require.Equal(t, []string{"x", OtherClients}, []string{b.Clients[0].Name, b.Clients[1].Name})
-	require.InDelta(t, 20, b.Clients[0].Now, 1e-9)
-	require.Equal(t, "b a", b.Flows[0].From+" "+b.Flows[0].To)
-	require.Equal(t, []int32{1}, b.MissingAgents)
+func TestCompare(t *testing.T) {
+	halved := func(e *walbridgev1.TrafficEntry) { e.Counters.Bytes /= 2 }
+	before := example{produced: compressible(50)}.bill()
+
+	compressed := Compare(before, example{produced: halved, replicated: halved, consumed: halved}.bill())
+	require.Empty(t, compressed.Slowed, "compression lowers the bytes, but not the records")
+	var text strings.Builder
+	require.NoError(t, compressed.Text(&text))
+	require.Contains(t, text.String(), "fallen by $630 a month")
+	require.Regexp(t, `\$540 +\$0(\.00)? +\$270 +application "reader"`, text.String())
+
+	lagging := Compare(before, example{consumed: halved}.bill())
+	require.Len(t, lagging.Slowed, 1)
+	require.Contains(t, lagging.Slowed[0].String(), `"reader" now consumes`)
+	require.InDelta(t, lagging.Slowed[0].Before/2, lagging.Slowed[0].Now, 1e-6)
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/go-analyze/charts"
+
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/ledger"
 )
 
 //go:embed report.html
@@ -19,6 +21,8 @@ type Context struct {
 	Subtitle string
 	// Warnings precede the figures, and Assumptions follow them.
 	Warnings, Assumptions []string
+	// Baseline may be nil.
+	Baseline *Comparison
 }
 
 // HTML writes one page that needs no other file and runs no script.
@@ -35,14 +39,19 @@ func (b *Bill) HTML(w io.Writer, c Context) error {
 	}
 	type table struct {
 		Title      string
-		Rows       []Item
-		Directions []Direction
+		Rows       []row
+		Directions []ledger.Direction
+	}
+	var outcomes []outcomeRow
+	if c.Baseline != nil {
+		outcomes = c.Baseline.rows()
 	}
 	return t.Execute(w, map[string]any{
-		"Bill": b, "Context": c, "Flows": b.matrix(), "Chart": template.HTML(chart), // It has no untrusted text.
+		"Outcomes": outcomes,
+		"Bill":     b, "Context": c, "Flows": b.matrix(), "Chart": template.HTML(chart), // It has no untrusted text.
 		"Tables": []table{
-			{"Largest topics", largest(b.Topics, topicName), Directions},
-			{"Largest clients", largest(b.Clients, clientName), []Direction{Produce, Consume}},
+			{"Largest topics", b.topicRows(), ledger.Directions},
+			{"Largest applications", b.applicationRows(), ledger.Directions},
 		},
 	})
 }
@@ -51,7 +60,7 @@ func (b *Bill) HTML(w io.Writer, c Context) error {
 func (b *Bill) chart() ([]byte, error) {
 	var names []string
 	values := make([][]float64, 2)
-	for _, d := range Directions {
+	for _, d := range ledger.Directions {
 		names = append(names, string(d))
 		values[0], values[1] = append(values[0], b.Directions[d].Now), append(values[1], b.Directions[d].After)
 	}

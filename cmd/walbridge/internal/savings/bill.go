@@ -1,46 +1,65 @@
 package savings
 
 import (
-	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/ledger"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// AddBill sets Bill, from the recommended option and what the agents have counted.
-func (r *Report) AddBill(c Cluster, l Load, agents *bill.Meter, tools bill.ToolOptions) {
-	best := r.Options[r.Best]
-	cluster := bill.Cluster{
-		Racks: map[int32]string{}, Topics: map[string][]bill.Partition{}, PerGB: r.crossAZPrice().USD, ToolOptions: tools,
-		Relay: bill.Relay{
-			Topics: map[string]bill.Change{}, Selected: map[string]bool{},
-			AddedLatency: time.Duration(best.AddedMS * float64(time.Millisecond)),
-			Setup:        fmt.Sprintf("Create %s. Run the daemon on every broker host, with relay: {latency_target: %v}.", best.Buckets, best.target()),
-		},
-	}
-	for id, b := range c.Brokers {
-		cluster.Racks[id] = b.Rack
-	}
-	for _, f := range slices.SortedFunc(slices.Values(l.Flows), func(a, b Flow) int { return cmp.Compare(a.Number, b.Number) }) {
-		cluster.Topics[f.Topic] = append(cluster.Topics[f.Topic],
-			bill.Partition{Number: f.Number, Leader: f.Leader, Replicas: f.Replicas, Rate: f.Bytes / r.Seconds})
-	}
-	for _, t := range r.Topics {
-		cluster.Relay.Topics[t.Name] = bill.Change{Now: t.Stock, After: t.Walbridge[r.Best]}
-		cluster.Relay.Selected[t.Name] = t.Routing.isSelected()
-	}
-	if r.Bill = bill.New(cluster, agents); r.hasAgents() {
+// AddBill sets Bill, from what the agents have counted. l must be the load that was passed to [New].
+func (r *Report) AddBill(l Load, agents *ledger.Measurement, tools bill.ToolOptions) {
+	r.Bill = bill.New(bill.Input{
+		Cluster: r.cluster,
+		Agents:  agents,
+		Network: ledger.NetworkOf(r.Cloud),
+		PerGB:   r.crossAZPrice().USD,
+		Relay:   newRelay(r.cluster, r.storages, agents.IsEnabled(model.RelayKey)),
+		Tools:   tools,
+	})
+	if r.hasAgents() {
 		for _, id := range r.Bill.MissingAgents {
 			if l.FailedBrokers[id] == nil { // Otherwise it has a gap already.
 				r.MeasuredBrokers--
 				r.addGap("the agent of broker %d did not report twice, so its clients are missing and its replication counts as direct", id)
 			}
 		}
+	}
+}
+
+// LoadBaseline reads an earlier report. Its errors include the path.
+func LoadBaseline(path string) (*Report, error) {
+	const remedy = "create the file with walbridge savings --output json"
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	var r Report
+	if err := json.Unmarshal(content, &r); err != nil {
+		return nil, fmt.Errorf("%s: %w; %s", path, err, remedy)
+	}
+	if r.Bill == nil {
+		return nil, fmt.Errorf("%s has no bill; %s", path, remedy)
+	}
+	return &r, nil
+}
+
+// Compare sets Baseline. Both reports must have a bill.
+func (r *Report) Compare(baseline *Report) {
+	r.Baseline = bill.Compare(baseline.Bill, r.Bill)
+	if baseline.Partial || baseline.Bill.Agents != r.Bill.Agents {
+		r.Notes = append(r.Notes, "the baseline is partial or has another number of agents, so the comparison may be wrong")
+	}
+	if baseline.Cloud != r.Cloud {
+		r.Notes = append(r.Notes, fmt.Sprintf("the baseline uses the prices of %q, so the comparison may be wrong", baseline.Cloud))
 	}
 }
 
@@ -63,7 +82,7 @@ func (r *Report) AllNotes() []string {
 
 // HTML writes the bill as one self-contained page.
 func (r *Report) HTML(w io.Writer) error {
-	page := bill.Context{Subtitle: "Cluster " + r.Cluster}
+	page := bill.Context{Subtitle: "Cluster " + r.Cluster, Baseline: r.Baseline}
 	for _, gap := range r.Gaps {
 		page.Warnings = append(page.Warnings, "The report is partial: "+gap)
 	}
@@ -74,16 +93,17 @@ func (r *Report) HTML(w io.Writer) error {
 	for _, note := range r.Bill.Notes {
 		page.Warnings = append(page.Warnings, "Note: "+note)
 	}
-	price, best := r.crossAZPrice(), r.Options[r.Best]
+	price := r.crossAZPrice()
 	page.Subtitle += fmt.Sprintf(", %d brokers, measured for %v", r.BrokerCount, r.duration())
 	page.Assumptions = []string{
 		"The whole month is like the measured time. Amounts are US dollars before discounts",
 		fmt.Sprintf("Cross-AZ traffic costs $%g per GB, in both directions together (%s)", price.USD,
 			strings.TrimSpace(price.Date+" "+price.Source)),
-		"Only record batches are counted. The overhead of requests, TLS and TCP is significant if batches are below 10 KB",
+		fmt.Sprintf("Produce and Fetch requests are counted with their responses. The headers of TLS and TCP are estimated, "+
+			"for an MTU of %.0f bytes", ledger.NetworkOf(r.Cloud).MTU),
+		"A topic's replication is charged to its producers",
 		"Each action's saving assumes that those above it have been taken, so no byte is counted twice",
-		fmt.Sprintf("Replication through the relay includes the estimated cost of %s, at a latency target of %v and with %s "+
-			"bucket latencies. On AWS it needs a gateway VPC endpoint", best.Buckets, best.target(), best.BucketLatency),
+		"Replication through the relay includes the estimated cost of its buckets. On AWS it needs a gateway VPC endpoint",
 	}
 	for _, note := range r.Notes {
 		page.Assumptions = append(page.Assumptions, "Note: "+note)

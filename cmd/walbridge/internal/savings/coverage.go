@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 )
 
 // Coverage states which part of the cluster a report is based on.
@@ -24,17 +25,17 @@ type Coverage struct {
 }
 
 // NewUnmeasured returns the report for a cluster that has a [NoSavingsReason].
-func NewUnmeasured(c Cluster, reason, cloud string) *Report {
+func NewUnmeasured(c model.Cluster, reason, cloud string) *Report {
 	r := &Report{Cluster: c.ID, Reason: reason, Cloud: cloud}
 	r.Coverage = Coverage{BrokerCount: len(c.Brokers) + len(c.Offline), TopicCount: len(c.Routing)}
 	r.addOffline(c.Offline) // They may be in other AZs.
 	return r
 }
 
-func newCoverage(c Cluster, l Load) (v Coverage) {
+func newCoverage(c model.Cluster, l Load) (v Coverage) {
 	offline, topics := slices.Clone(c.Offline), map[string]bool{}
 	for _, f := range l.Flows {
-		offline, topics[f.Topic] = append(offline, c.unknownBrokers(f.Replicas)...), true
+		offline, topics[f.Topic] = append(offline, c.UnknownBrokers(f.Replicas)...), true
 	}
 	offline = sortedSet(offline)
 	v.addOffline(offline)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
@@ -16,7 +17,8 @@ type leader struct {
 }
 
 // groupByLeader returns the brokers that lead a partition that may be relayed.
-func groupByLeader(c Cluster, flows []flow, a Assumptions) map[int32]leader {
+func groupByLeader(c model.Cluster, flows []flow) map[int32]leader {
+	a := c.Assumptions.WithDefaults()
 	eligible, selected := map[int32][]inlinepolicy.Flow{}, map[int32][]inlinepolicy.Flow{}
 	for _, f := range flows {
 		modeled := inlinepolicy.Flow{
@@ -28,21 +30,21 @@ func groupByLeader(c Cluster, flows []flow, a Assumptions) map[int32]leader {
 		if f.isEligible {
 			eligible[f.leader] = append(eligible[f.leader], modeled)
 		}
-		if f.routing.isSelected() {
+		if f.routing.IsSelected() {
 			selected[f.leader] = append(selected[f.leader], modeled)
 		}
 	}
 	leaders := map[int32]leader{}
 	for id := range eligible {
 		leaders[id] = leader{
-			c.Brokers[id].Rack, inlinepolicy.NewLoad(eligible[id], a.Fetchers), inlinepolicy.NewLoad(selected[id], a.Fetchers),
+			c.Brokers[id].Zone, inlinepolicy.NewLoad(eligible[id], a.Fetchers), inlinepolicy.NewLoad(selected[id], a.Fetchers),
 		}
 	}
 	return leaders
 }
 
-// model applies the daemon's policy to a steady load on a storage class.
-type model struct {
+// storage applies the daemon's policy to a steady load on a storage class.
+type storage struct {
 	class  storageClass
 	policy inlinepolicy.Policy
 	// measured replaces the latency of the class, unless it is nil.
@@ -60,13 +62,13 @@ type plan struct {
 	hasRecommended bool
 }
 
-func (m model) plan(load inlinepolicy.Load) (p plan) {
+func (m storage) plan(load inlinepolicy.Load) (p plan) {
 	p.Plan, p.added = m.policy.Forecast(load, m.burstFactor, m.medians)
 	p.saved, p.crossAZRate = m.policy.Saved(p.Second)*month.Seconds(), load.Rate*load.Followers
 	return p
 }
 
-func (m model) medians(bytes int) (write, read time.Duration) {
+func (m storage) medians(bytes int) (write, read time.Duration) {
 	if m.measured != nil {
 		return m.measured.medians(bytes)
 	}
@@ -76,14 +78,14 @@ func (m model) medians(bytes int) (write, read time.Duration) {
 // estimate is an Option with the plan of each leader.
 type estimate struct {
 	Option
-	model
+	storage
 	plans map[int32]plan
 }
 
-func (m model) estimate(leaders map[int32]leader) estimate {
+func (m storage) estimate(leaders map[int32]leader) estimate {
 	e := estimate{
-		Option: Option{Class: m.class.name, Buckets: m.class.buckets, TargetMS: m.policy.Target.Milliseconds()},
-		model:  m, plans: map[int32]plan{},
+		Option:  Option{Class: m.class.name, Buckets: m.class.buckets, TargetMS: m.policy.Target.Milliseconds()},
+		storage: m, plans: map[int32]plan{},
 	}
 	e.BucketLatency = "assumed"
 	if m.measured != nil {
@@ -113,7 +115,7 @@ func (m model) estimate(leaders map[int32]leader) estimate {
 // saved returns a flow's share of its leader's monthly saving, in USD.
 func (e estimate) saved(f flow) float64 {
 	p := e.plans[f.leader]
-	if p.saved == 0 || !f.isEligible || !f.routing.isSelected() && !p.hasRecommended {
+	if p.saved == 0 || !f.isEligible || !f.routing.IsSelected() && !p.hasRecommended {
 		return 0
 	}
 	return p.saved * f.crossAZRate() / p.crossAZRate

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 )
 
 const (
@@ -17,26 +19,26 @@ const (
 )
 
 // Describe returns the cluster's brokers and topic routing.
-func Describe(ctx context.Context, client *kgo.Client) (Cluster, error) {
+func Describe(ctx context.Context, client *kgo.Client) (model.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	m, err := kadm.NewClient(client).Metadata(ctx)
 	if err != nil {
-		return Cluster{}, err
+		return model.Cluster{}, err
 	}
-	c := Cluster{ID: m.Cluster, Brokers: map[int32]Broker{}}
+	c := model.Cluster{ID: m.Cluster, Brokers: map[int32]model.Broker{}}
 	for _, b := range m.Brokers {
-		broker := Broker{Host: b.Host}
+		broker := model.Broker{Host: b.Host}
 		if b.Rack != nil {
-			broker.Rack = *b.Rack
+			broker.Zone = *b.Rack
 		}
 		c.Brokers[b.NodeID] = broker
 	}
 	m.Topics.EachPartition(func(p kadm.PartitionDetail) {
-		c.Offline = append(c.Offline, c.unknownBrokers(p.Replicas)...)
+		c.Offline = append(c.Offline, c.UnknownBrokers(p.Replicas)...)
 	})
 	c.Offline = sortedSet(c.Offline)
-	err = c.describeRouting(ctx, client, m.Topics)
+	err = describeRouting(ctx, client, &c, m.Topics)
 	return c, err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/integration/harness/fakekafka"
 )
@@ -55,7 +56,7 @@ func TestMeasure(t *testing.T) {
 		c, err := savings.Describe(t.Context(), client)
 		require.NoError(t, err)
 		require.Equal(t, "fake", c.ID)
-		require.Equal(t, threeZones, c.Racks())
+		require.Equal(t, threeZones, c.Zones())
 		reports := 0
 		l, err := savings.Measure(t.Context(), client, 10*time.Minute, func(savings.Load) { reports++ })
 		require.NoError(t, err)
@@ -83,9 +84,9 @@ func TestDescribeRouting(t *testing.T) {
 		},
 		DeniedConfigs: []string{"denied"},
 	}
-	want := map[string]savings.Routing{
-		"unset": savings.RoutingUnselected, "on": savings.RoutingEnabled, "off": savings.RoutingDisabled,
-		"denied": savings.RoutingUnknown, "__consumer_offsets": savings.RoutingInternal,
+	want := map[string]model.Routing{
+		"unset": model.RoutingUnselected, "on": model.RoutingEnabled, "off": model.RoutingDisabled,
+		"denied": model.RoutingUnknown, "__consumer_offsets": model.RoutingInternal,
 	}
 	withCluster(t, cfg, func(t *testing.T, client *kgo.Client) {
 		c, err := savings.Describe(t.Context(), client)

@@ -1,5 +1,5 @@
-// Package savings measures a Kafka cluster's cross-AZ replication traffic and estimates its cost with and without
-// Walbridge.
+// Package savings measures a Kafka cluster's logs, estimates the relay with each kind of bucket, and assembles the report
+// of `walbridge savings`.
 package savings
 
 import (
@@ -7,62 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 )
-
-// Cluster holds a cluster's metadata.
-type Cluster struct {
-	ID      string
-	Brokers map[int32]Broker
-	// Routing has the routing of each topic. A topic that is missing counts as RoutingUnselected.
-	Routing map[string]Routing
-	// DeniedConfigs lists the topics whose configuration the user is not authorized to read.
-	DeniedConfigs []string
-	// Offline lists the brokers that have replicas but are not in Brokers.
-	Offline []int32
-	// Assumptions are set by the caller.
-	Assumptions Assumptions
-}
-
-// Assumptions describe what the admin protocol does not expose. Zero values select the defaults.
-type Assumptions struct {
-	// BatchSize is the mean size of a record batch in bytes, and Fetchers is num.replica.fetchers.
-	BatchSize int `json:"batch_size"`
-	Fetchers  int `json:"replica_fetchers"`
-	// BurstFactor is the rate during short bursts, relative to the mean rate.
-	BurstFactor float64 `json:"burst_factor"`
-}
-
-// WithDefaults returns the assumptions without zero values.
-func (a Assumptions) WithDefaults() Assumptions {
-	return Assumptions{cmp.Or(a.BatchSize, inlinepolicy.DefaultBatchSize), cmp.Or(a.Fetchers, 1), cmp.Or(a.BurstFactor, 1)}
-}
-
-// unknownBrokers returns the IDs that are not in Brokers.
-func (c Cluster) unknownBrokers(ids []int32) []int32 {
-	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
-		_, ok := c.Brokers[id]
-		return ok
-	})
-}
 
 // sortedSet sorts s in place and removes duplicates.
 func sortedSet[T cmp.Ordered](s []T) []T {
 	slices.Sort(s)
 	return slices.Compact(s)
-}
-
-// Broker holds a broker's advertised host and its broker.rack, which may be empty.
-type Broker struct{ Host, Rack string }
-
-// Racks returns the distinct rack names in sorted order.
-func (c Cluster) Racks() (names []string) {
-	for _, b := range c.Brokers {
-		if b.Rack != "" {
-			names = append(names, b.Rack)
-		}
-	}
-	return sortedSet(names)
 }
 
 // Partition identifies a topic partition.
@@ -137,6 +88,19 @@ type Flow struct {
 	Number, Leader int32
 	Replicas       []int32
 	Bytes          float64
+}
+
+// partitions returns the flows as rates, ordered by topic and number.
+func (l Load) partitions() (all []model.Partition) {
+	for _, f := range l.Flows {
+		all = append(all, model.Partition{
+			Topic: f.Topic, Number: f.Number, Leader: f.Leader, Replicas: f.Replicas, Rate: f.Bytes / l.Duration.Seconds(),
+		})
+	}
+	slices.SortStableFunc(all, func(a, b model.Partition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Number, b.Number))
+	})
+	return all
 }
 
 // Load returns the totals so far. Records of unknown size count as their topic's average.

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 )
 
 // maxTextTopics limits the number of topics in text output.
@@ -36,6 +36,11 @@ func (r *Report) Text(w io.Writer) error {
 		return err
 	}
 	title := "Monthly cost"
+	if r.Baseline != nil {
+		if err := r.Baseline.Text(w); err != nil {
+			return err
+		}
+	}
 	if r.hasAgents() {
 		if err := r.Bill.Text(w); err != nil {
 			return err
@@ -44,7 +49,7 @@ func (r *Report) Text(w io.Writer) error {
 			fmt.Fprintf(w, "The relay saves nothing: %s.\n", r.Reason)
 			return r.printNotes(w, nil)
 		}
-		title = "The relay's options: monthly replication cost"
+		title = "The relay's options, without the other actions: monthly replication cost"
 	}
 	fmt.Fprintf(w, "%s in USD before discounts, extrapolated from %v:\n\n", title, r.duration())
 	optionRow := func(name, first, second string, cell func(Option) string) {
@@ -62,7 +67,7 @@ func (r *Report) Text(w io.Writer) error {
 		for _, dollars := range t.Walbridge {
 			cells = append(cells, number(dollars))
 		}
-		if t.Routing.isDirect() {
+		if t.Routing.IsDirect() {
 			t.Name += fmt.Sprintf(" (direct: %s)", t.Routing)
 		}
 		row(t.Name, cells...)
@@ -114,9 +119,9 @@ func (r *Report) printRecommendation(w io.Writer, p *message.Printer) {
 	best := r.Options[r.Best]
 	_, _ = p.Fprintf(w, "Walbridge saves $%.0f a month (%.0f %%).\n", best.Saved, 100*best.Saved/r.Total.Stock)
 	fmt.Fprintf(w, "Use %s, and set:\n  relay: {latency_target: %v}\n", best.Buckets, best.target())
-	fmt.Fprintf(w, "On the brokers, set %s=true.\n", bill.RelayKey)
+	fmt.Fprintf(w, "On the brokers, set %s=true.\n", model.RelayKey)
 	if len(r.TopicsToSelect) > 0 {
-		fmt.Fprintf(w, "Add these topics to %s: %s.\n", bill.TopicsKey, strings.Join(r.TopicsToSelect, ", "))
+		fmt.Fprintf(w, "Add these topics to %s: %s.\n", model.TopicsKey, strings.Join(r.TopicsToSelect, ", "))
 	}
 	fmt.Fprintf(w, "\n%s\n", latencyCaveat)
 }

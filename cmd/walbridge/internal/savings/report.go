@@ -11,6 +11,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
@@ -52,8 +53,12 @@ type Report struct {
 	Cluster string  `json:"cluster_id"`
 	Seconds float64 `json:"measured_seconds"`
 	Coverage
-	// Bill covers all three directions, if the brokers run the agent. The fields below cover only replication.
-	Bill *bill.Bill `json:"bill,omitempty"`
+	// Bill covers all three directions, if the brokers run the agent. Baseline compares it with an earlier report.
+	Bill     *bill.Bill       `json:"bill,omitempty"`
+	Baseline *bill.Comparison `json:"baseline,omitempty"`
+
+	// The remaining fields cover only replication at the measured load, without the bill's other actions.
+
 	// Recommended reports whether any option saves money. If none does, Reason explains why.
 	Recommended bool   `json:"recommended"`
 	Reason      string `json:"reason,omitempty"`
@@ -64,19 +69,23 @@ type Report struct {
 	Topics []Topic  `json:"topics"`
 	Total  Topic    `json:"total"`
 	// Options are ordered by latency target. Best is the index of the first that achieves 75% of the largest saving.
-	Options     []Option    `json:"options"`
-	Best        int         `json:"best"`
-	Cloud       string      `json:"cloud"`
-	Assumptions Assumptions `json:"assumptions,omitzero"`
+	Options     []Option          `json:"options"`
+	Best        int               `json:"best"`
+	Cloud       string            `json:"cloud"`
+	Assumptions model.Assumptions `json:"assumptions,omitzero"`
 	// Prices holds the prices of the storage classes in Options.
 	Prices map[cost.Class]cost.Prices `json:"prices,omitempty"`
+
+	cluster model.Cluster
+	// storages has the storage of each option.
+	storages []storage
 }
 
 // Topic is the replication cost of a topic.
 type Topic struct {
 	Name string `json:"topic"`
 	// Routing is empty for a sum of topics.
-	Routing Routing `json:"routing,omitempty"`
+	Routing model.Routing `json:"routing,omitempty"`
 	// CrossZone is the number of bytes replicated across AZs during the measurement.
 	CrossZone int64 `json:"cross_az_bytes"`
 	// MonthGB is the monthly cross-AZ traffic in billed GB (2^30 bytes). Stock is its cost in USD without Walbridge.
@@ -128,7 +137,7 @@ func (o Option) target() time.Duration { return time.Duration(o.TargetMS) * time
 // flow is the cross-AZ replication traffic of one partition.
 type flow struct {
 	topic   string
-	routing Routing
+	routing model.Routing
 	leader  int32
 	// rate is the produce rate in bytes per second. Each of the followers is in another AZ than the leader.
 	rate      float64
@@ -140,13 +149,13 @@ type flow struct {
 func (f flow) crossAZRate() float64 { return f.rate * float64(len(f.followers)) }
 
 // NoSavingsReason returns why the cluster cannot save money at any load, or "" if it might.
-func NoSavingsReason(c Cluster, known cost.List, prices cost.Prices) string {
+func NoSavingsReason(c model.Cluster, known cost.List, prices cost.Prices) string {
 	for _, b := range c.Brokers {
 		if s, ok := known.Managed(b.Host); ok {
 			return s.Name + " does not bill replication and does not support Java agents"
 		}
 	}
-	racks := c.Racks()
+	racks := c.Zones()
 	crossAZPrice, priced := prices[cost.CrossZone]
 	switch {
 	case len(racks) == 0:
@@ -161,14 +170,16 @@ func NoSavingsReason(c Cluster, known cost.List, prices cost.Prices) string {
 
 // New computes the report. It leaves out the storage classes with unknown prices; at least one must be complete.
 // measured, which may be nil, replaces the assumed latencies of its class.
-func New(c Cluster, l Load, cloud cost.Cloud, measured *Latencies) Report {
+func New(c model.Cluster, l Load, cloud cost.Cloud, measured *Latencies) Report {
+	c.Partitions = l.partitions()
 	r := Report{
+		cluster: c,
 		Cluster: c.ID, Seconds: l.Duration.Seconds(),
 		Cloud: cloud.Name, Prices: map[cost.Class]cost.Prices{}, Coverage: newCoverage(c, l),
 		Assumptions: c.Assumptions.WithDefaults(),
 	}
-	flows := crossAZFlows(c, l)
-	leaders := groupByLeader(c, flows, r.Assumptions)
+	flows := crossAZFlows(c)
+	leaders := groupByLeader(c, flows)
 	var estimates []estimate
 	for _, class := range classes {
 		prices := cloud.Prices[class.name]
@@ -180,10 +191,11 @@ func New(c Cluster, l Load, cloud cost.Cloud, measured *Latencies) Report {
 		r.Prices[class.name] = prices
 		for _, target := range class.targets {
 			policy := inlinepolicy.New(cost.Storage{Class: class.name, Prices: prices}, target, retention)
-			m := model{class: class, policy: policy, burstFactor: r.Assumptions.BurstFactor}
+			m := storage{class: class, policy: policy, burstFactor: r.Assumptions.BurstFactor}
 			if measured != nil && measured.Class == class.name {
 				m.measured = measured
 			}
+			r.storages = append(r.storages, m)
 			e := m.estimate(leaders)
 			estimates, r.Options = append(estimates, e), append(r.Options, e.Option)
 		}
@@ -195,19 +207,19 @@ func New(c Cluster, l Load, cloud cost.Cloud, measured *Latencies) Report {
 }
 
 // crossAZFlows returns the flows that have traffic and a follower in another AZ.
-func crossAZFlows(c Cluster, l Load) (flows []flow) {
-	for _, f := range l.Flows {
-		leaderRack := c.Brokers[f.Leader].Rack
+func crossAZFlows(c model.Cluster) (flows []flow) {
+	for _, f := range c.Partitions {
+		leaderRack := c.Brokers[f.Leader].Zone
 		var followers []int32
 		for _, id := range f.Replicas {
-			if rack := c.Brokers[id].Rack; leaderRack != "" && rack != "" && leaderRack != rack {
+			if rack := c.Brokers[id].Zone; leaderRack != "" && rack != "" && leaderRack != rack {
 				followers = append(followers, id)
 			}
 		}
-		if len(followers) > 0 && f.Bytes > 0 {
+		if len(followers) > 0 && f.Rate > 0 {
 			flows = append(flows, flow{
-				topic: f.Topic, routing: cmp.Or(c.Routing[f.Topic], RoutingUnselected), leader: f.Leader,
-				rate: f.Bytes / l.Duration.Seconds(), followers: followers,
+				topic: f.Topic, routing: cmp.Or(c.Routing[f.Topic], model.RoutingUnselected), leader: f.Leader,
+				rate: f.Rate, followers: followers,
 			})
 		}
 	}
@@ -220,7 +232,7 @@ func crossAZFlows(c Cluster, l Load) (flows []flow) {
 		rates[key{f.topic, f.leader}] += f.rate
 	}
 	for i, f := range flows {
-		flows[i].isEligible = f.routing.isSelected() || !f.routing.isDirect() && rates[key{f.topic, f.leader}] >= minTopicRate
+		flows[i].isEligible = f.routing.IsSelected() || !f.routing.IsDirect() && rates[key{f.topic, f.leader}] >= minTopicRate
 	}
 	return flows
 }
@@ -265,7 +277,7 @@ func (r *Report) recommend(leaders map[int32]leader, estimates []estimate) {
 	for _, e := range estimates {
 		maxSaved, minRate = max(maxSaved, e.Saved), min(minRate, e.policy.MinRate(busiest))
 	}
-	r.Best = slices.IndexFunc(r.Options, func(o Option) bool { return o.Saved >= goodEnough*maxSaved })
+	r.Best = bestOption(estimates)
 	switch {
 	case maxSaved > 0:
 		r.Recommended = true
@@ -285,14 +297,14 @@ func (r *Report) recommend(leaders map[int32]leader, estimates []estimate) {
 
 func (r *Report) topicsToSelect() (names []string) {
 	for _, t := range r.Topics {
-		if t.Walbridge[r.Best] < t.Stock && !t.Routing.isSelected() {
+		if t.Walbridge[r.Best] < t.Stock && !t.Routing.IsSelected() {
 			names = append(names, t.Name)
 		}
 	}
 	return names
 }
 
-func (r *Report) addNotes(c Cluster, l Load) {
+func (r *Report) addNotes(c model.Cluster, l Load) {
 	for _, o := range r.Options {
 		for _, warning := range o.Warnings {
 			r.Notes = append(r.Notes, fmt.Sprintf("with %s %v, %s", o.Class, o.target(), warning))
@@ -304,7 +316,7 @@ func (r *Report) addNotes(c Cluster, l Load) {
 	}
 	unknown := 0
 	for _, t := range r.Topics {
-		if t.Routing == RoutingUnknown {
+		if t.Routing == model.RoutingUnknown {
 			unknown++
 		}
 	}
@@ -314,7 +326,7 @@ func (r *Report) addNotes(c Cluster, l Load) {
 	}
 	var noRack []string
 	for _, id := range slices.Sorted(maps.Keys(c.Brokers)) {
-		if c.Brokers[id].Rack == "" {
+		if c.Brokers[id].Zone == "" {
 			noRack = append(noRack, fmt.Sprint(id))
 		}
 	}

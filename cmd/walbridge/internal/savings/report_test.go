@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
@@ -104,7 +105,7 @@ func TestRecommendedTopics(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c, l := example("us-east-1x", 3, map[string]float64{"on": 3 * tc.selected, "unset": 3 * tc.unselected})
-			c.Routing = map[string]savings.Routing{"on": savings.RoutingEnabled}
+			c.Routing = map[string]model.Routing{"on": model.RoutingEnabled}
 			r := savings.New(c, l, aws(t), nil)
 			var saving []string
 			for _, topic := range r.Topics {
@@ -141,7 +142,7 @@ func TestClassWithUnknownPricesIsLeftOut(t *testing.T) {
 
 // Replicas in the leader's AZ and brokers without a rack are excluded.
 func TestOnlyCrossAZReplicasCount(t *testing.T) {
-	c := savings.Cluster{Brokers: map[int32]savings.Broker{0: {Rack: "a"}, 1: {Rack: "a"}, 2: {Rack: "b"}, 3: {}}}
+	c := model.Cluster{Brokers: map[int32]model.Broker{0: {Zone: "a"}, 1: {Zone: "a"}, 2: {Zone: "b"}, 3: {}}}
 	l := savings.Load{Duration: time.Second, Flows: []savings.Flow{
 		{Topic: "t", Leader: 0, Replicas: []int32{0, 1, 2, 3}, Bytes: 1000},
 		{Topic: "t", Leader: 3, Replicas: []int32{3, 0}, Bytes: 1000},
@@ -159,8 +160,8 @@ func TestDirectTopicsSaveNothing(t *testing.T) {
 		c, l := example("us-east-1x", 3, map[string]float64{"bulk": rate})
 		want := savings.New(c, l, aws(t), nil)
 		c, l = example("us-east-1x", 3, map[string]float64{"bulk": rate, "orders": 50e6, "__consumer_offsets": 30e6})
-		c.Routing = map[string]savings.Routing{
-			"orders": savings.RoutingDisabled, "__consumer_offsets": savings.RoutingInternal,
+		c.Routing = map[string]model.Routing{
+			"orders": model.RoutingDisabled, "__consumer_offsets": model.RoutingInternal,
 		}
 		got := savings.New(c, l, aws(t), nil)
 		require.Equal(t, want.Recommended, got.Recommended, "%g B/s", rate)
@@ -173,8 +174,8 @@ func TestDirectTopicsSaveNothing(t *testing.T) {
 
 func TestTopicList(t *testing.T) {
 	c, l := example("us-east-1x", 3, map[string]float64{"logs": 30e6, "logs-off": 30e6, "orders": 30e6})
-	before := map[string]savings.Routing{
-		"logs": savings.RoutingUnselected, "logs-off": savings.RoutingDisabled, "orders": savings.RoutingUnselected,
+	before := map[string]model.Routing{
+		"logs": model.RoutingUnselected, "logs-off": model.RoutingDisabled, "orders": model.RoutingUnselected,
 	}
 	c.Routing = maps.Clone(before)
 	require.NoError(t, c.ApplyTopicList("", true))
@@ -183,26 +184,26 @@ func TestTopicList(t *testing.T) {
 	require.Equal(t, before, c.Routing)
 
 	require.NoError(t, c.ApplyTopicList("[logs.*,clicks]", true))
-	require.Equal(t, map[string]savings.Routing{
-		"logs": savings.RoutingListed, "logs-off": savings.RoutingDisabled, "orders": savings.RoutingUnselected,
+	require.Equal(t, map[string]model.Routing{
+		"logs": model.RoutingListed, "logs-off": model.RoutingDisabled, "orders": model.RoutingUnselected,
 	}, c.Routing)
 	require.Equal(t, []string{"orders"}, savings.New(c, l, aws(t), nil).TopicsToSelect)
 }
 
 func TestNoSavings(t *testing.T) {
 	known := cost.ListPrices()
-	zones := func(racks ...string) savings.Cluster {
-		c := savings.Cluster{Brokers: map[int32]savings.Broker{}}
+	zones := func(racks ...string) model.Cluster {
+		c := model.Cluster{Brokers: map[int32]model.Broker{}}
 		for id, rack := range racks {
-			c.Brokers[int32(id)] = savings.Broker{Host: "kafka.example.org", Rack: rack}
+			c.Brokers[int32(id)] = model.Broker{Host: "kafka.example.org", Zone: rack}
 		}
 		return c
 	}
 	msk := zones("use1-az1", "use1-az2")
-	msk.Brokers[0] = savings.Broker{Host: "b-1.x.y.c2.kafka.us-east-1.amazonaws.com", Rack: "use1-az1"}
+	msk.Brokers[0] = model.Broker{Host: "b-1.x.y.c2.kafka.us-east-1.amazonaws.com", Zone: "use1-az1"}
 	for _, tc := range []struct {
 		name    string
-		cluster savings.Cluster
+		cluster model.Cluster
 		want    string
 	}{
 		{"Azure", zones("eastus-1", "eastus-2"), "costs nothing"},
@@ -212,7 +213,7 @@ func TestNoSavings(t *testing.T) {
 		{"two AZs", zones("us-east-1a", "us-east-1b"), ""},
 		{"an unknown cloud", zones("here", "there"), ""},
 	} {
-		cloud, _ := known.Detect(tc.cluster.Racks())
+		cloud, _ := known.Detect(tc.cluster.Zones())
 		got := savings.NoSavingsReason(tc.cluster, known, cloud.Prices[cost.Zonal])
 		require.Contains(t, got, tc.want, tc.name)
 		require.Equal(t, tc.want == "", got == "", tc.name)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/integration/harness/scale"
 	"github.com/walbridge/walbridge/internal/sim"
@@ -38,6 +39,15 @@ func TestScale(t *testing.T) {
 		assert.LessOrEqual(t, p.DollarsPerGB(), 0.018)
 		assert.LessOrEqual(t, p.Reads/p.Seconds, 6000.0)
 	})
+	// With one fetcher, a follower's reads cannot overlap, and the delay grows with the rate.
+	for _, c := range []struct {
+		rate     float64
+		maxDelay time.Duration
+	}{{30e6, 24 * time.Millisecond}, {100e6, 30 * time.Millisecond}} {
+		run(t, scale.Workload{Brokers: 3, Rate: c.rate, Fetchers: 4}, func(t *testing.T, s *scale.Simulation, _ scale.Period) {
+			assert.LessOrEqual(t, s.Latency(time.Second, s.Duration, 0.5), c.maxDelay)
+		})
+	}
 	t.Run("pause", testPause)
 	t.Run("bucket_fails", testBucketFails)
 	t.Run("overload", testOverload)
@@ -212,21 +222,21 @@ func checkCost(t *testing.T, sc scale.Scenario, s *scale.Simulation) {
 // estimate returns the option of `walbridge savings` for the scenario's leader, and the monthly cost of stock Kafka.
 func estimate(t *testing.T, sc scale.Scenario) (savings.Option, float64) {
 	leader := scale.NewLeader(sc.Workload)
-	c := savings.Cluster{
-		Brokers: map[int32]savings.Broker{}, Routing: map[string]savings.Routing{},
-		Assumptions: savings.Assumptions{BatchSize: leader.BatchSize, Fetchers: leader.Fetchers},
+	c := model.Cluster{
+		Brokers: map[int32]model.Broker{}, Routing: map[string]model.Routing{},
+		Assumptions: model.Assumptions{BatchSize: leader.BatchSize, Fetchers: leader.Fetchers},
 	}
 	if sc.Shape == scale.Bursty {
 		c.Assumptions.BurstFactor = scale.BurstFactor
 	}
 	for i := range int32(sc.Brokers) {
-		c.Brokers[scale.LeaderID+i] = savings.Broker{Rack: scale.Rack(scale.LeaderID + i)}
+		c.Brokers[scale.LeaderID+i] = model.Broker{Zone: scale.Rack(scale.LeaderID + i)}
 	}
 	l := savings.Load{Duration: time.Second}
 	for p, f := range sc.Flows() {
 		_, topic := leader.Topic(p)
 		l.Flows = append(l.Flows, savings.Flow{Topic: topic, Leader: scale.LeaderID, Replicas: slices.Collect(maps.Keys(f.Followers)), Bytes: f.Rate})
-		c.Routing[topic] = savings.RoutingEnabled
+		c.Routing[topic] = model.RoutingEnabled
 	}
 	r := savings.New(c, l, aws(t), nil)
 	return r.Options[slices.IndexFunc(r.Options, func(o savings.Option) bool { return o.TargetMS == sc.Policy().Target.Milliseconds() })], r.Total.Stock

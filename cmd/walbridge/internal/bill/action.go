@@ -1,0 +1,115 @@
+package bill
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/ledger"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/library"
+)
+
+// Action is one way to reduce the bill.
+type Action struct {
+	// Kind is selector, compression, linger, rack_aware, leaders or relay.
+	Kind  string `json:"kind"`
+	Title string `json:"title"`
+	// Saved is the net saving in all three directions. It is positive.
+	Saved float64 `json:"month_usd_saved"`
+	// Caveat is what the action costs, or what its saving depends on.
+	Caveat string `json:"caveat"`
+	// Affected lists the applications that notice the action, among those that were active during the measurement.
+	Affected []Party `json:"affected"`
+	Steps    []Step  `json:"steps"`
+	Undo     []Step  `json:"undo"`
+}
+
+// Party is an application in one role.
+type Party struct {
+	// Role is producer or consumer.
+	Role string `json:"role"`
+	ledger.Application
+	Library library.Library `json:"library"`
+}
+
+func producerParty(c ledger.Client) Party { return Party{"producer", c.Application, c.Library} }
+func consumerParty(c ledger.Client) Party { return Party{"consumer", c.Application, c.Library} }
+
+// String returns the role, the application and its library.
+func (p Party) String() string { return fmt.Sprintf("%s %v (%v)", p.Role, p.Application, p.Library) }
+
+func parties(producers, consumers clientSet) (all []Party) {
+	for _, c := range producers.sorted() {
+		all = append(all, producerParty(c))
+	}
+	for _, c := range consumers.sorted() {
+		all = append(all, consumerParty(c))
+	}
+	return all
+}
+
+// Step is an instruction, a shell command, or a change of a client's configuration.
+type Step struct {
+	Text    string `json:"text,omitempty"`
+	Command string `json:"command,omitempty"`
+	// Client is the application to which Text or Settings apply. If Zone is set, they apply to its instances in that zone.
+	Client *Party `json:"client,omitempty"`
+	Zone   string `json:"zone,omitempty"`
+	// Settings are in the syntax of the client's library.
+	Settings []string `json:"settings,omitempty"`
+}
+
+// String returns the step in one line.
+func (s Step) String() string {
+	if s.Client == nil {
+		return cmp.Or(s.Command, s.Text)
+	}
+	who := s.Client.String()
+	if s.Zone != "" {
+		who += " in " + s.Zone
+	}
+	return who + ": " + cmp.Or(s.Text, strings.Join(s.Settings, " "))
+}
+
+// configure adds a step that changes a producer's settings, and the step that undoes it. The instruction replaces the
+// settings if those of the library are unknown.
+func (a *Action) configure(c ledger.Client, zone string, settings []string, instruction string) {
+	step := Step{Client: new(producerParty(c)), Zone: zone, Settings: settings}
+	undo := Step{Client: step.Client, Zone: zone, Text: "revert " + strings.Join(settings, " ")}
+	if settings == nil {
+		step.Text = instruction
+		undo.Text = "restore its previous settings"
+	}
+	a.Steps = append(a.Steps, step)
+	a.Undo = append(a.Undo, undo)
+}
+
+// ToolOptions are the values of --bootstrap-server and --command-config. Either may be empty.
+type ToolOptions struct{ Bootstrap, Properties string }
+
+// shellQuote returns s as one word of a shell command.
+func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+
+// command returns a call of one of Kafka's tools, given its flag for the properties.
+func (o ToolOptions) command(tool, propertiesFlag, args string) Step {
+	servers := `"$BOOTSTRAP_SERVER"`
+	if o.Bootstrap != "" {
+		servers = shellQuote(o.Bootstrap)
+	}
+	if o.Properties != "" {
+		args = propertiesFlag + " " + shellQuote(o.Properties) + " " + args
+	}
+	return Step{Command: tool + " --bootstrap-server " + servers + " " + args}
+}
+
+func (o ToolOptions) alterBrokers(change string) Step {
+	return o.command("kafka-configs.sh", "--command-config", "--alter --entity-type brokers --entity-default "+change)
+}
+
+// Set returns the command that sets a broker property for the whole cluster.
+func (o ToolOptions) Set(key, value string) Step {
+	return o.alterBrokers("--add-config " + shellQuote(key+"="+value))
+}
+
+// Unset returns the command that removes the cluster-wide value of a broker property.
+func (o ToolOptions) Unset(key string) Step { return o.alterBrokers("--delete-config " + key) }

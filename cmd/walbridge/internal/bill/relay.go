@@ -1,0 +1,215 @@
+package bill
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/ledger"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
+	"github.com/walbridge/walbridge/internal/topiclist"
+)
+
+// Relay estimates the relay on a cluster, with the daemon's own rules.
+type Relay interface {
+	// Running returns the estimate for the selected topics, or zero if the relay is disabled.
+	Running(model.Cluster) RelayEstimate
+	// Recommended returns the estimate for the topics that are selected or worth selecting.
+	Recommended(model.Cluster) RelayEstimate
+}
+
+// TopicLeader is the partitions of a topic that one broker leads.
+type TopicLeader struct {
+	Topic  string
+	Leader int32
+}
+
+// RelayEstimate is the effect of the relay with one kind of bucket.
+type RelayEstimate struct {
+	// SavedShare has the net saving as a fraction of the cost of direct replication. It has no entry for partitions whose
+	// records would be sent directly or inline.
+	SavedShare map[TopicLeader]float64
+	// Setup describes the buckets and the daemon's configuration, and Warnings the further changes that the load needs.
+	Setup        string
+	Warnings     []string
+	AddedLatency time.Duration
+}
+
+// relayUse is how a placement's cross-AZ replication uses the relay.
+type relayUse struct {
+	// storedShare is the fraction that goes through a bucket. costRatio is what that costs, relative to sending it.
+	storedShare, costRatio float64
+	// uptake is storedShare relative to its estimate: less than 1 for a relay that often fails, and 0 for a direct topic.
+	uptake float64
+}
+
+// estimated returns the use that an estimate predicts for a placement.
+func (s *state) estimated(p placement, e RelayEstimate) relayUse {
+	var stored, saved float64
+	for _, i := range p.partitions {
+		partition := s.cluster.Partitions[i]
+		if share := e.SavedShare[TopicLeader{partition.Topic, partition.Leader}]; share > 0 {
+			stored += partition.Rate
+			saved += partition.Rate * share
+		}
+	}
+	if stored == 0 {
+		return relayUse{costRatio: 1}
+	}
+	return relayUse{storedShare: stored / s.rate(p), costRatio: 1 - saved/stored, uptake: 1}
+}
+
+// measureRelay sets the use of each placement from the confirmed bytes. Bytes that are stored although the estimate sees
+// no saving are assumed to cost as much as direct replication.
+func (s *state) measureRelay() {
+	replicated := make([]ledger.Counters, len(s.placements))
+	for _, f := range s.flows {
+		if f.Direction == ledger.Replicate && f.IsCrossAZ() {
+			replicated[f.placement] = replicated[f.placement].Plus(f.rates)
+		}
+	}
+	estimate := s.in.Relay.Running(s.cluster)
+	for i, p := range s.placements {
+		expected := s.estimated(p, estimate)
+		use := relayUse{storedShare: replicated[i].Share(ledger.ConfirmedBytes, ledger.RecordBytes), costRatio: expected.costRatio}
+		if expected.storedShare > 0 {
+			use.uptake = use.storedShare / expected.storedShare
+		}
+		s.placements[i].relay = use
+	}
+}
+
+// priceRelay updates the relayed placements after a change of the load, which can take a leader below the minimum rate.
+func (s *state) priceRelay(e RelayEstimate) {
+	for i := range s.placements {
+		p := &s.placements[i]
+		if p.relay.uptake > 0 {
+			expected := s.estimated(*p, e)
+			p.relay.storedShare = min(1, p.relay.uptake*expected.storedShare)
+			p.relay.costRatio = expected.costRatio
+		}
+	}
+}
+
+// useRelay proposes to relay the topics that save money at the state's load, and that are not relayed already.
+func useRelay(s *state, _ float64) (Action, *state) {
+	estimate := s.in.Relay.Recommended(s.cluster)
+	topics := map[string]bool{}
+	for key := range estimate.SavedShare {
+		topics[key.Topic] = true
+	}
+	maps.DeleteFunc(topics, func(topic string, _ bool) bool {
+		return !slices.ContainsFunc(s.byTopic[topic], func(index int) bool {
+			return s.placements[index].relay.storedShare < most*s.estimated(s.placements[index], estimate).storedShare
+		})
+	})
+	if len(topics) == 0 {
+		return Action{}, s
+	}
+	next := s.clone()
+	for topic := range topics {
+		for _, index := range s.byTopic[topic] {
+			next.placements[index].relay.uptake = 1
+		}
+	}
+	next.priceRelay(estimate)
+
+	producers := s.producers()
+	maps.DeleteFunc(producers, func(key topicClient, c ledger.Counters) bool {
+		return !topics[key.topic] || c[ledger.AcksAllBytes]+c[ledger.TransactionalBytes] == 0
+	})
+	waiting := clientSet{}
+	transactional := map[string]bool{}
+	for key, c := range producers {
+		waiting[key.client] = true
+		if c[ledger.TransactionalBytes] > 0 {
+			transactional[key.topic] = true
+		}
+	}
+	a := Action{
+		Kind:  "relay",
+		Title: "Replicate " + listOf(topics) + " through the relay",
+		Caveat: fmt.Sprintf("It adds about %d ms for the consumers and acks=all producers of these topics. A thread that waits "+
+			"for each record before it sends the next is slowed accordingly.", estimate.AddedLatency.Milliseconds()),
+		Affected: parties(waiting, s.clientsOf(topics, ledger.Consume)),
+	}
+	if len(transactional) > 0 {
+		a.Caveat += fmt.Sprintf(" Transactions write to %s. Their commits would wait for the bucket, and so delay the commits "+
+			"of other applications, even on direct topics.", listOf(transactional))
+	}
+	a.Steps = s.tuneProducers(producers, estimate.AddedLatency)
+	s.addRelaySteps(&a, slices.Sorted(maps.Keys(topics)), estimate)
+	return a, next
+}
+
+// addRelaySteps adds the steps on the brokers, and their undo.
+func (s *state) addRelaySteps(a *Action, topics []string, estimate RelayEstimate) {
+	tools := s.in.Tools
+	unselected := slices.DeleteFunc(topics, func(topic string) bool { return s.cluster.Routing[topic].IsSelected() })
+	for _, warning := range estimate.Warnings {
+		a.Steps = append(a.Steps, Step{Text: "At this load, " + warning + "."})
+	}
+	if !s.in.Agents.IsEnabled(model.RelayKey) {
+		a.Steps = append(a.Steps, Step{Text: estimate.Setup}, tools.Set(model.RelayKey, "true"))
+		a.Undo = append(a.Undo, tools.Set(model.RelayKey, "false"))
+	} else if len(unselected) == 0 {
+		a.Steps = append(a.Steps, Step{Text: "The relay is enabled. Run walbridge status --cluster to see why these topics are direct, and the remedy."})
+		a.Undo = append(a.Undo, tools.Set(model.RelayKey, "false"))
+	}
+	if len(unselected) == 0 {
+		return
+	}
+
+	current, isUniform := s.in.Agents.Setting(model.TopicsKey)
+	list := topiclist.Append(current, unselected...)
+	switch {
+	case !isUniform || list == "": // No command can change such a list.
+		names := strings.Join(unselected, ", ")
+		a.Steps = append(a.Steps, Step{Text: fmt.Sprintf("Add these topics to %s on every broker: %s.", model.TopicsKey, names)})
+		a.Undo = append(a.Undo, Step{Text: fmt.Sprintf("Remove these topics from %s: %s.", model.TopicsKey, names)})
+	case current == "":
+		a.Steps = append(a.Steps, tools.Set(model.TopicsKey, list))
+		a.Undo = append(a.Undo, tools.Unset(model.TopicsKey))
+	default:
+		a.Steps = append(a.Steps, tools.Set(model.TopicsKey, list))
+		a.Undo = append(a.Undo, tools.Set(model.TopicsKey, topiclist.Append(current)))
+	}
+}
+
+// tuneProducers returns the requests that each acks=all producer must keep in flight, and the settings of those that would
+// otherwise lose throughput.
+func (s *state) tuneProducers(producers map[topicClient]ledger.Counters, latency time.Duration) (steps []Step) {
+	byName := func(a, b topicClient) int { return cmp.Or(a.client.Compare(b.client), cmp.Compare(a.topic, b.topic)) }
+	for _, key := range slices.SortedFunc(maps.Keys(producers), byName) {
+		c := producers[key]
+		party := new(producerParty(key.client))
+		// A request and its response are two writes. By Little's law, the requests in flight are their rate times the latency.
+		requests := c[ledger.Writes] / 2 * c.Share(ledger.AcksAllBytes, ledger.RecordBytes)
+		steps = append(steps, Step{Client: party, Text: fmt.Sprintf(
+			"for its %.0f requests per second to %s, it must keep %.0f more in flight, over all its instances and threads",
+			requests, key.topic, max(1, math.Ceil(requests*latency.Seconds())))})
+
+		instances := float64(s.in.Agents.Producers(key.client.Application))
+		observed := producer{
+			bytesPerSecond:    c[ledger.AcksAllBytes] / instances,
+			requestsPerSecond: requests / instances,
+			batchBytes:        ratio(c[ledger.RecordBytes], c[ledger.Batches]),
+			isTransactional:   c[ledger.TransactionalBytes] > 0,
+		}
+		for _, index := range s.byTopic[key.topic] {
+			observed.partitions += len(s.placements[index].partitions)
+		}
+		tuning := observed.tuning(latency.Seconds())
+		switch library := key.client.Library; {
+		case tuning != "" && library.IsJava():
+			steps = append(steps, Step{Client: party, Text: tuning})
+		case tuning != "" && library.RelaySettings() != nil:
+			steps = append(steps, Step{Client: party, Settings: library.RelaySettings()})
+		}
+	}
+	return steps
+}

@@ -1,0 +1,144 @@
+// Package library knows what Kafka's client libraries support, and what they call their settings.
+package library
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Library is the name and version that a client has sent (KIP-511), such as "apache-kafka-java 4.4.0". Old versions
+// and some libraries, such as KafkaJS and kafka-go, send none.
+type Library string
+
+// family groups the libraries that have the same settings.
+type family int
+
+const (
+	unknown family = iota
+	java
+	// librdkafka is the library itself, whose codecs are build options.
+	librdkafka
+	// confluent is one of Confluent's bindings, which bundle a librdkafka with all codecs.
+	confluent
+	franzGo
+	sarama
+	python
+)
+
+func (l Library) family() family {
+	name, _, _ := strings.Cut(string(l), " ")
+	switch {
+	case name == "apache-kafka-java":
+		return java
+	case name == "librdkafka":
+		return librdkafka
+	case strings.HasPrefix(name, "confluent-kafka-"):
+		return confluent
+	case name == "kgo":
+		return franzGo
+	case name == "sarama":
+		return sarama
+	case name == "kafka-python" || name == "aiokafka":
+		return python
+	}
+	return unknown
+}
+
+func (l Library) isAtLeast(major, minor int) bool {
+	_, text, _ := strings.Cut(string(l), " ")
+	version := make([]int, 2)
+	_, _ = fmt.Sscanf(strings.TrimPrefix(text, "v"), "%d.%d", &version[0], &version[1]) // Zeros mean an old version.
+	return slices.Compare(version, []int{major, minor}) >= 0
+}
+
+// String returns the name to show.
+func (l Library) String() string {
+	if l == "" || strings.HasPrefix(string(l), "unknown") { // Kafka substitutes that for a missing name.
+		return "unknown library"
+	}
+	return string(l)
+}
+
+// IsJava reports whether it is Apache Kafka's own client.
+func (l Library) IsJava() bool { return l.family() == java }
+
+// Codec is a compression codec.
+type Codec string
+
+const (
+	Zstd Codec = "zstd"
+	// Gzip needs no optional package in any of the common libraries.
+	Gzip Codec = "gzip"
+)
+
+// ZstdObstacle returns what must be done before a client can rely on zstd, or "" if every installation supports it.
+// Java and Sarama send their names only from protocol version 2.4, and zstd needs 2.1.
+func (l Library) ZstdObstacle() string {
+	switch l.family() {
+	case java, confluent, franzGo, sarama:
+		return ""
+	case librdkafka:
+		return "check that builtin.features lists zstd"
+	case python:
+		return "install its optional zstd package"
+	}
+	return "check that it supports zstd"
+}
+
+// CompressionSettings returns the producer settings for a codec, or nil if they are unknown.
+func (l Library) CompressionSettings(codec Codec) []string {
+	switch l.family() {
+	case java, librdkafka, confluent:
+		return []string{"compression.type=" + string(codec)}
+	case franzGo:
+		name := map[Codec]string{Zstd: "Zstd", Gzip: "Gzip"}[codec]
+		return []string{"kgo.ProducerBatchCompression(kgo." + name + "Compression())"}
+	case sarama:
+		return []string{"Producer.Compression=sarama.Compression" + strings.ToUpper(string(codec))}
+	case python:
+		return []string{fmt.Sprintf("compression_type=%q", codec)}
+	}
+	return nil
+}
+
+// LingerSettings returns the producer settings that keep a batch open for some milliseconds, or nil if they are unknown.
+func (l Library) LingerSettings(ms int) []string {
+	switch l.family() {
+	case java, librdkafka, confluent:
+		return []string{fmt.Sprintf("linger.ms=%d", ms)}
+	case franzGo:
+		return []string{fmt.Sprintf("kgo.ProducerLinger(%d*time.Millisecond)", ms)}
+	case sarama:
+		return []string{fmt.Sprintf("Producer.Flush.Frequency=%d*time.Millisecond", ms)}
+	case python:
+		return []string{fmt.Sprintf("linger_ms=%d", ms)}
+	}
+	return nil
+}
+
+// RackAwareSettings returns the producer settings of KIP-1123, or nil if the library lacks them.
+func (l Library) RackAwareSettings(zone string) []string {
+	switch {
+	case l.family() == java && l.isAtLeast(4, 4):
+		return []string{"partitioner.rack.aware=true", "client.rack=" + zone}
+	case l.family() == franzGo && l.isAtLeast(1, 22):
+		return []string{"kgo.RackAwarePartitioning()", fmt.Sprintf("kgo.Rack(%q)", zone)}
+	}
+	return nil
+}
+
+// HasRackAwarePartitioning reports whether the library implements KIP-1123.
+func (l Library) HasRackAwarePartitioning() bool { return l.RackAwareSettings("") != nil }
+
+// RelaySettings returns the settings of docs/guides/producers.md for a library other than Java. It returns nil if the
+// defaults suffice, or if the library is untested.
+func (l Library) RelaySettings() []string {
+	switch l.family() {
+	case librdkafka, confluent:
+		return []string{"enable.idempotence=true", "linger.ms=10"}
+	case sarama:
+		return []string{"Producer.Idempotent=true", "Net.MaxOpenRequests=1"}
+	}
+	return nil
+}
