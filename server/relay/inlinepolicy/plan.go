@@ -49,6 +49,8 @@ type Plan struct {
 	Fetches float64
 	// During bursts, each replica fetcher reads fetcherRate bytes per second, and a daemon writes and reads transferRate.
 	fetcherRate, transferRate float64
+	// fetchers is num.replica.fetchers, and partitions the number that have traffic.
+	fetchers, partitions float64
 }
 
 // Plan returns the plan for a load. The interval is the longest that meets the target, unless an object fills sooner. If
@@ -94,6 +96,7 @@ func (p Policy) plan(load Load, interval time.Duration, objectSize float64, perR
 	return Plan{
 		Interval: interval, ObjectSize: int(objectSize), PerReader: perReader,
 		Fetches: uploads * f.zones * f.readers, fetcherRate: load.Rate / min(f.fetchers, load.partitionCount()),
+		fetchers: load.fetchers, partitions: load.partitionCount(),
 		transferRate: load.Rate * (copies + load.Followers),
 		Second: Upload{
 			Bytes: load.Rate * copies, Fetched: load.Rate * load.Followers, Attempts: attempts,

@@ -123,6 +123,8 @@ func TestSizing(t *testing.T) {
 		want    string
 	}{
 		{express, 30e6, 30, ""},
+		{express, 20e6, 1, ""},
+		{express, 30e6, 1, "set num.replica.fetchers=4"},
 		{express, 30e6, 50, "while another bucket is down"},
 		{express, 200e6, 30, "times the bucket's default limit"},
 		{express, 300e6, 1, "multiply num.replica.fetchers by 2"},

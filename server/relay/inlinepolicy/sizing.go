@@ -26,6 +26,19 @@ func (p Plan) Cores() float64 {
 // DefaultBufferSize is the default of relay.buffer_size, in bytes.
 const DefaultBufferSize = 128 << 20
 
+const (
+	// overlapRate is the rate of a replica fetcher, in bytes per second, from which its reads of a zonal bucket queue
+	// behind each other. That is about 30 MB/s; the margin keeps the advice from flapping at that load.
+	overlapRate = 28e6
+	// overlapFetchers is the num.replica.fetchers that TestScale checks as the remedy.
+	overlapFetchers = 4
+)
+
+// needsOverlap reports whether more replica fetchers would lower the latency. Each needs a partition of its own.
+func (p Plan) needsOverlap() bool {
+	return p.fetcherRate >= overlapRate && p.fetchers < overlapFetchers && p.partitions > p.fetchers
+}
+
 // Sizing is what some leaders need from their bucket and their hosts.
 type Sizing struct {
 	// Writes and Reads are the requests per second that count against WriteLimit and ReadLimit.
@@ -44,6 +57,7 @@ type Sizing struct {
 // relay.buffer_size.
 func (p Policy) Sizing(zones [][]Plan, bufferSize int64) Sizing {
 	s := Sizing{FetcherFactor: 1, WriteLimit: p.class.writeLimit, ReadLimit: p.class.readLimit}
+	needsOverlap := false
 	for _, leaders := range zones {
 		var writes, reads float64
 		for _, plan := range leaders {
@@ -53,6 +67,7 @@ func (p Policy) Sizing(zones [][]Plan, bufferSize int64) Sizing {
 			writes, reads = writes+plan.Second.Writes, reads+plan.Second.Reads
 			s.Writes, s.Reads, s.Cores = max(s.Writes, writes), max(s.Reads, reads), max(s.Cores, plan.Cores())
 			s.FetcherFactor = max(s.FetcherFactor, int(math.Ceil(plan.fetcherRate/p.class.maxFetcherRate)))
+			needsOverlap = needsOverlap || p.class.isZonal && plan.needsOverlap()
 			s.BufferSize = max(s.BufferSize, int64(plan.transferRate*2*p.Target.Seconds()))
 		}
 	}
@@ -67,6 +82,10 @@ func (p Policy) Sizing(zones [][]Plan, bufferSize int64) Sizing {
 	if s.FetcherFactor > 1 {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("a replica fetcher cannot read more than about %.0f MB/s from the bucket; "+
 			"multiply num.replica.fetchers by %d, and have enough partitions for them", p.class.maxFetcherRate/1e6, s.FetcherFactor))
+	}
+	if needsOverlap && s.FetcherFactor == 1 {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("a follower's bucket reads wait for each other; set num.replica.fetchers=%d for a "+
+			"lower latency, at a slightly higher cost per GB", overlapFetchers))
 	}
 	if s.BufferSize > bufferSize {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("the daemon needs more memory; raise relay.buffer_size to %dMiB", s.BufferSize>>20+1))
