@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/exporter"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
 )
@@ -24,7 +25,7 @@ func TestReferences(t *testing.T) {
 	for name, want := range map[string]string{
 		"daemon-config.md": config.Reference(),
 		"cli.md":           "# Command line\n\n" + notice + commandReference(rootCommand()),
-		"metrics.md":       "# Daemon metrics\n\n" + notice + metricsReference(t),
+		"metrics.md":       "# Metrics\n\n" + notice + metricsReference(t),
 	} {
 		path := "../../docs/reference/" + name
 		if os.Getenv("WALBRIDGE_WRITE") != "" {
@@ -61,9 +62,14 @@ func metricsReference(t *testing.T) string {
 	t.Run("start and stop", func(t *testing.T) { // Some components register their metrics asynchronously.
 		startDaemon(t, c.Listen, func(ctx context.Context) error { return daemon.Main(ctx, c, env) })
 	})
-	return "\nThe daemon serves these metrics at `metrics_listen` and `admin_listen`, along with the standard\n" +
+	exporterRegistry := prometheus.NewRegistry()
+	exporterRegistry.MustRegister(exporter.New(exporter.Options{}))
+	const header = "| metric | labels | description |\n|---|---|---|\n"
+	return "\n## Exporter\n\n`walbridge exporter` serves these metrics for the whole cluster.\n\n" +
+		header + strings.Join(describe(t, exporterRegistry), "") +
+		"\n## Daemon\n\nThe daemon serves these metrics at `metrics_listen` and `admin_listen`, along with the standard\n" +
 		"`go_*` and `process_*` metrics. No metric has a topic or partition label.\n\n" +
-		"| metric | labels | description |\n|---|---|---|\n" + strings.Join(describe(t, env.Registry), "")
+		header + strings.Join(describe(t, env.Registry), "")
 }
 
 var description = regexp.MustCompile(`fqName: "([^"]*)", help: "([^"]*)", unit: "[^"]*", ` +

@@ -1,5 +1,5 @@
 # Alerts for Prometheus. Each has an entry in docs/runbook.md. All daemons are scraped with the job
-# name walbridge. Test a change with: promtool test rules walbridge.rules_test.yaml
+# name walbridge, and exporters with walbridge-exporter. Test a change with: promtool test rules walbridge.rules_test.yaml
 groups:
   - name: walbridge
     rules:
@@ -59,6 +59,21 @@ groups:
         for: 1h
         labels: {severity: info}
         annotations: {summary: "Object storage costs ${{ $value | humanize }} per hour more than it saves"}
+
+      # Compares whole days a week apart, so that daily and weekly cycles cancel out. It ignores a rise below $10 a day.
+      - alert: WalbridgeBillRising
+        expr: |
+          sum by (job) (increase(walbridge_traffic_dollars_total[1d]))
+            > 10 + 1.25 * sum by (job) (increase(walbridge_traffic_dollars_total[1d] offset 1w))
+        for: 1h
+        labels: {severity: info}
+        annotations: {summary: "Cross-AZ traffic cost ${{ $value | humanize }} in the last day, over 25 % more than a week ago"}
+
+      - alert: WalbridgeBillIncomplete
+        expr: up{job="walbridge-exporter"} == 0 or walbridge_exporter_brokers{state="missing"} > 0
+        for: 30m
+        labels: {severity: info}
+        annotations: {summary: "The exporter at {{ $labels.instance }} is down, or some brokers do not report to it"}
 
       - alert: WalbridgeUploadFailures
         expr: increase(walbridge_server_uploads_failed_total[5m]) > 0

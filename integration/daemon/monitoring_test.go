@@ -22,8 +22,10 @@ import (
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/chart"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/fakekafka"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
@@ -36,10 +38,11 @@ const alertRules = "deploy/prometheus/walbridge.rules.yaml"
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	fixture.RequireTools(t, "promtool")
-	fixture.Run(t, "promtool", "test", "rules", fixture.RepoPath(t, "deploy/prometheus/walbridge.rules_test.yaml"))
+	fixture.Run(t, "promtool", "test", "rules", fixture.RepoPath(t, "deploy/prometheus/walbridge.rules_test.yaml"),
+		fixture.RepoPath(t, "deploy/prometheus/exporter.rules_test.yaml"))
 }
 
-// Every dashboard query, and every daemon metric in an alert rule, returns data from real daemons.
+// Every dashboard query, and every metric in an alert rule, returns data from real daemons and a real exporter.
 // WALBRIDGE_WRITE=1 also regenerates docs/dashboard.svg.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
@@ -56,7 +59,7 @@ func TestDashboard(t *testing.T) {
 		}
 	}
 	buckets, addresses := startRelayTraffic(t)
-	server := startPrometheus(t, addresses)
+	server := startPrometheus(t, append(addresses, startExporter(t, startFakeAgents(t))))
 	// rate() misses whatever precedes the first scrape.
 	fixture.Eventually(t, "Prometheus has scraped relayed traffic", func(context.Context) error {
 		return server.checkData(t, `rate(walbridge_relay_record_bytes_total{path="store"}[5s]) > 0`)
@@ -83,6 +86,43 @@ func TestDashboard(t *testing.T) {
 	if redraw {
 		writeFile(t, fixture.RepoPath(t, "docs/dashboard.svg"), drawDashboard(t, server, panels))
 	}
+}
+
+// startFakeAgents returns the address of a fake cluster whose agents count one producer.
+func startFakeAgents(t *testing.T) string {
+	t.Helper()
+	kafka, err := fakekafka.Start(fakekafka.Config{
+		Racks: []string{"us-east-1a", "us-east-1b"},
+		Clients: []*walbridgev1.TrafficEntry{{
+			Direction: walbridgev1.Direction_DIRECTION_PRODUCE, Zone: "us-east-1a", Topic: "orders", ClientId: "checkout",
+			Counters: &walbridgev1.TrafficCounters{Bytes: 1e6},
+		}},
+	})
+	require.NoError(t, err)
+	t.Cleanup(kafka.Close)
+	return kafka.ListenAddrs()[0]
+}
+
+// startExporter returns the address of an exporter that polls every second.
+func startExporter(t *testing.T, bootstrap string, flags ...string) string {
+	t.Helper()
+	binary, err := artifact.Daemon()
+	require.NoError(t, err)
+	address := freeAddress(t)
+	spec := process.Spec{
+		Name: "exporter", Path: binary, Log: filepath.Join(t.TempDir(), "exporter.log"),
+		Args: append([]string{"exporter", "--bootstrap-server", bootstrap, "--listen", address, "--interval", "1s"}, flags...),
+	}
+	p, err := process.Serve(fixture.Deadline(t, 2*time.Minute), spec, "it listens", func(context.Context) error {
+		response, getErr := http.Get("http://" + address + "/livez")
+		if getErr != nil {
+			return getErr
+		}
+		return response.Body.Close()
+	})
+	require.NoError(t, err)
+	t.Cleanup(p.Kill)
+	return address
 }
 
 // startRelayTraffic relays 4 MB/s from a fake leader to two fake followers through three real daemons. Another

@@ -32,7 +32,7 @@ import (
 const examples = "../../deploy/kubernetes"
 
 func TestExamples(t *testing.T) {
-	for _, example := range []string{"example-statefulset", "example-strimzi"} {
+	for _, example := range []string{"example-statefulset", "example-strimzi", "exporter"} {
 		t.Run(example, func(t *testing.T) {
 			for _, resource := range build(t, filepath.Join(examples, example)).Resources() {
 				if resource.GetKind() == "ConfigMap" {

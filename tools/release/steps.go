@@ -84,6 +84,14 @@ var steps = []Step{
 	simulation("4.3.2", "301-350"),
 	simulation("4.4.0", "351-400"),
 	{
+		Name:     "exporter",
+		Summary:  "Prometheus scrapes the exporter through a rolling restart and client churn",
+		Minutes:  2,
+		Needs:    []string{"brokers", "need-prometheus"},
+		Packages: []string{"./integration/daemon"},
+		Tests:    []string{"TestExporter"},
+	},
+	{
 		Name:     "relay-hardened",
 		Summary:  "daemon and bucket faults, SASL_SSL, ACLs and share groups on the newest Kafka",
 		Minutes:  4,

@@ -1,0 +1,43 @@
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: walbridge-exporter
+spec:
+  # Every replica would count the whole cluster, so two must not overlap.
+  replicas: 1
+  strategy: {type: Recreate}
+  selector:
+    matchLabels: {app: walbridge-exporter}
+  template:
+    metadata:
+      labels: {app: walbridge-exporter}
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - name: exporter
+          image: walbridge
+          # For TLS or SASL, mount a Secret with client.properties, and add --command-config.
+          args: [exporter, --bootstrap-server, "kafka:9092", --listen, ":9478"]
+          ports:
+            - {name: metrics, containerPort: 9478}
+          readinessProbe:
+            httpGet: {path: /livez, port: metrics}
+          resources:
+            requests: {cpu: 100m, memory: 256Mi}
+            limits: {memory: 1Gi}
+          securityContext:
+            runAsNonRoot: true
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+            seccompProfile: {type: RuntimeDefault}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: walbridge-exporter
+  labels: {app: walbridge-exporter}
+spec:
+  selector: {app: walbridge-exporter}
+  ports:
+    - {name: metrics, port: 9478, targetPort: metrics}
