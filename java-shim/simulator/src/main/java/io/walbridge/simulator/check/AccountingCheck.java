@@ -5,6 +5,7 @@ import io.walbridge.agent.broker.TaggedField;
 import io.walbridge.proto.v1.AgentRequest;
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.Direction;
+import io.walbridge.proto.v1.TrafficAccount;
 import io.walbridge.proto.v1.TrafficCounters;
 import io.walbridge.proto.v1.TrafficEntry;
 import io.walbridge.simulator.cluster.Cluster;
@@ -14,6 +15,7 @@ import io.walbridge.simulator.cluster.Zone;
 import io.walbridge.simulator.observe.Invariant;
 import io.walbridge.simulator.observe.Violations;
 import io.walbridge.simulator.plan.Plan;
+import io.walbridge.simulator.runtime.VirtualTime;
 import io.walbridge.simulator.storage.StorageHost;
 import io.walbridge.simulator.wire.RawConnection;
 import io.walbridge.simulator.wire.Traffic;
@@ -22,6 +24,7 @@ import org.apache.kafka.common.message.DescribeClusterRequestData;
 import org.apache.kafka.common.message.DescribeClusterResponseData;
 
 import java.io.IOException;
+import java.time.Duration;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.Map;
@@ -31,6 +34,9 @@ import javax.management.JMException;
 /** Compares one broker's counters with what the network and the storage carried for its process, once all traffic has ended. */
 public final class AccountingCheck {
     private static final short DESCRIBE_CLUSTER_VERSION = 0;
+    /** The CLI repeats a pending query at this interval, for three seconds. */
+    private static final Duration QUERY_INTERVAL = Duration.ofMillis(50);
+    private static final int MAX_QUERIES = 60;
     /** A pointer covers a whole upload, of which Kafka may have read and charged only a part. */
     private static final double MIN_THROTTLED_SHARE = 0.9;
 
@@ -48,7 +54,7 @@ public final class AccountingCheck {
         carried = traffic.of(broker.process());
     }
 
-    public void check() throws IOException, JMException {
+    public void check() throws IOException, InterruptedException, JMException {
         Map<Traffic.Flow, TrafficCounters> counted = queryAccount();
         Set<Traffic.Flow> flows = new LinkedHashSet<>(carried.keySet());
         flows.addAll(counted.keySet());
@@ -63,21 +69,42 @@ public final class AccountingCheck {
     }
 
     /** Queries the agent as {@code walbridge savings} does. Internal topics are left out. */
-    private Map<Traffic.Flow, TrafficCounters> queryAccount() throws IOException {
-        DescribeClusterRequestData request = new DescribeClusterRequestData();
-        TaggedField.add(request, AgentRequest.newBuilder().setAccount(true).build());
-        DescribeClusterResponseData response;
-        try (RawConnection connection = new RawConnection(broker.address(), "savings")) {
-            response = new DescribeClusterResponseData(connection.call(request, DESCRIBE_CLUSTER_VERSION), DESCRIBE_CLUSTER_VERSION);
-        }
+    private Map<Traffic.Flow, TrafficCounters> queryAccount() throws IOException, InterruptedException {
         Map<Traffic.Flow, TrafficCounters> counted = new LinkedHashMap<>();
-        for (TrafficEntry entry : AgentResponse.parseFrom(TaggedField.get(response)).getAccount().getEntriesList()) {
+        for (TrafficEntry entry : awaitAccount().getEntriesList()) {
             if (!entry.getTopic().startsWith("__")) {
-                counted.put(new Traffic.Flow(entry.getDirection(), entry.getZone(), entry.getTopic(), entry.getClientId()),
-                        entry.getCounters());
+                counted.merge(new Traffic.Flow(entry.getDirection(), entry.getZone(), entry.getTopic(), entry.getClientId()),
+                        entry.getCounters(), AccountingCheck::sum);
             }
         }
         return counted;
+    }
+
+    private TrafficAccount awaitAccount() throws IOException, InterruptedException {
+        DescribeClusterRequestData request = new DescribeClusterRequestData();
+        TaggedField.add(request, AgentRequest.newBuilder().setAccount(true).build());
+        try (RawConnection connection = new RawConnection(broker.address(), "savings")) {
+            for (int query = 0; query < MAX_QUERIES; query++) {
+                var response = new DescribeClusterResponseData(connection.call(request, DESCRIBE_CLUSTER_VERSION), DESCRIBE_CLUSTER_VERSION);
+                AgentResponse answer = AgentResponse.parseFrom(TaggedField.get(response));
+                if (!answer.getPending()) {
+                    return answer.getAccount();
+                }
+                VirtualTime.sleep(QUERY_INTERVAL);
+            }
+        }
+        violations.add(Invariant.ACCOUNTING, "broker " + broker.id() + " did not build its account");
+        return TrafficAccount.getDefaultInstance();
+    }
+
+    /** A flow has an entry for each follower, path and reason, or for each library. */
+    private static TrafficCounters sum(TrafficCounters a, TrafficCounters b) {
+        return TrafficCounters.newBuilder()
+                .setBytes(a.getBytes() + b.getBytes())
+                .setAvoidedBytes(a.getAvoidedBytes() + b.getAvoidedBytes())
+                .setAcksAllBytes(a.getAcksAllBytes() + b.getAcksAllBytes())
+                .setTransactionalBytes(a.getTransactionalBytes() + b.getTransactionalBytes())
+                .build();
     }
 
     private void checkClient(Traffic.Flow flow, TrafficCounters counters) {
@@ -93,24 +120,14 @@ public final class AccountingCheck {
         }
     }
 
-    /** For up to a second after a follower has joined, the agent counts it under the unknown zone. */
     private void checkReplication(String topic, Map<Traffic.Flow, TrafficCounters> counted) {
-        TrafficCounters none = TrafficCounters.getDefaultInstance();
-        TrafficCounters unknown = counted.getOrDefault(new Traffic.Flow(Direction.DIRECTION_REPLICATE, "", topic, ""), none);
-        Traffic.Tally total = new Traffic.Tally();
-        long countedBytes = unknown.getBytes();
-        long countedAvoided = unknown.getAvoidedBytes();
         for (Zone zone : Zone.values()) {
             Traffic.Flow flow = new Traffic.Flow(Direction.DIRECTION_REPLICATE, zone.rack(), topic, "");
             Traffic.Tally tally = carried.getOrDefault(flow, new Traffic.Tally());
-            TrafficCounters counters = counted.getOrDefault(flow, none);
-            expect("bytes of " + flow, counters.getBytes(), tally.bytes() - unknown.getBytes(), tally.bytes());
-            total.add(tally);
-            countedBytes += counters.getBytes();
-            countedAvoided += counters.getAvoidedBytes();
+            TrafficCounters counters = counted.getOrDefault(flow, TrafficCounters.getDefaultInstance());
+            expect("bytes of " + flow, counters.getBytes(), tally.bytes());
+            expect("avoided bytes of " + flow, counters.getAvoidedBytes(), tally.avoidedBytes());
         }
-        expect("replicated bytes of " + topic, countedBytes, total.bytes());
-        expect("avoided replication bytes of " + topic, countedAvoided, total.avoidedBytes());
     }
 
     /** A read that the agent has abandoned can still complete, without being counted. */
