@@ -1537,8 +1537,10 @@ type AgentResponse struct {
 	Error  string       `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	Status *RelayStatus `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`
 	// Set with or without a status. It needs no daemon.
-	Clients       *ClientTraffic  `protobuf:"bytes,6,opt,name=clients,proto3" json:"clients,omitempty"`
-	Account       *TrafficAccount `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
+	Clients *ClientTraffic  `protobuf:"bytes,6,opt,name=clients,proto3" json:"clients,omitempty"`
+	Account *TrafficAccount `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
+	// Set with or without a status, unless the broker does not support the selector.
+	Selector      *SelectorStatus `protobuf:"bytes,12,opt,name=selector,proto3" json:"selector,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1622,6 +1624,13 @@ func (x *AgentResponse) GetAccount() *TrafficAccount {
 	return nil
 }
 
+func (x *AgentResponse) GetSelector() *SelectorStatus {
+	if x != nil {
+		return x.Selector
+	}
+	return nil
+}
+
 // RelayStatus describes replication through this daemon. Counters start at zero on startup.
 type RelayStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1646,7 +1655,9 @@ type RelayStatus struct {
 	// Unset unless this broker leads enough relayed traffic to store it.
 	Sizing *RelaySizing `protobuf:"bytes,12,opt,name=sizing,proto3" json:"sizing,omitempty"`
 	// From the agent's latest request, or the sum over all brokers with `status --cluster`.
-	Clients       *ClientTraffic `protobuf:"bytes,13,opt,name=clients,proto3" json:"clients,omitempty"`
+	Clients *ClientTraffic `protobuf:"bytes,13,opt,name=clients,proto3" json:"clients,omitempty"`
+	// By broker id. Set only with `status --cluster`.
+	Selectors     map[int32]*SelectorStatus `protobuf:"bytes,20,rep,name=selectors,proto3" json:"selectors,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1761,6 +1772,13 @@ func (x *RelayStatus) GetSizing() *RelaySizing {
 func (x *RelayStatus) GetClients() *ClientTraffic {
 	if x != nil {
 		return x.Clients
+	}
+	return nil
+}
+
+func (x *RelayStatus) GetSelectors() map[int32]*SelectorStatus {
+	if x != nil {
+		return x.Selectors
 	}
 	return nil
 }
@@ -2314,7 +2332,7 @@ var File_walbridge_v1_relay_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
-	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19walbridge/v1/health.proto\x1a\x1awalbridge/v1/traffic.proto\"\xce\x03\n" +
+	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19walbridge/v1/health.proto\x1a\x1bwalbridge/v1/selector.proto\x1a\x1awalbridge/v1/traffic.proto\"\xce\x03\n" +
 	"\x0eSessionRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -2433,7 +2451,7 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\ffetch_offset\x18\n" +
 	" \x01(\x03R\vfetchOffset\"(\n" +
 	"\fAgentRequest\x12\x18\n" +
-	"\aaccount\x18\x01 \x01(\bR\aaccount\"\x9c\x02\n" +
+	"\aaccount\x18\x01 \x01(\bR\aaccount\"\xd6\x02\n" +
 	"\rAgentResponse\x12\x16\n" +
 	"\x06denied\x18\x01 \x01(\bR\x06denied\x12\x18\n" +
 	"\apending\x18\x02 \x01(\bR\apending\x12!\n" +
@@ -2441,7 +2459,8 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x121\n" +
 	"\x06status\x18\x05 \x01(\v2\x19.walbridge.v1.RelayStatusR\x06status\x125\n" +
 	"\aclients\x18\x06 \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\x126\n" +
-	"\aaccount\x18\a \x01(\v2\x1c.walbridge.v1.TrafficAccountR\aaccount\"\xe3\x04\n" +
+	"\aaccount\x18\a \x01(\v2\x1c.walbridge.v1.TrafficAccountR\aaccount\x128\n" +
+	"\bselector\x18\f \x01(\v2\x1c.walbridge.v1.SelectorStatusR\bselector\"\x87\x06\n" +
 	"\vRelayStatus\x12-\n" +
 	"\x05peers\x18\x02 \x03(\v2\x17.walbridge.v1.RelayPeerR\x05peers\x12-\n" +
 	"\x05zones\x18\x03 \x03(\v2\x17.walbridge.v1.RelayZoneR\x05zones\x12'\n" +
@@ -2456,7 +2475,11 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
 	"mean_write\x18\v \x01(\v2\x19.google.protobuf.DurationR\tmeanWrite\x121\n" +
 	"\x06sizing\x18\f \x01(\v2\x19.walbridge.v1.RelaySizingR\x06sizing\x125\n" +
-	"\aclients\x18\r \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\"\xad\x01\n" +
+	"\aclients\x18\r \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\x12F\n" +
+	"\tselectors\x18\x14 \x03(\v2(.walbridge.v1.RelayStatus.SelectorsEntryR\tselectors\x1aZ\n" +
+	"\x0eSelectorsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x05R\x03key\x122\n" +
+	"\x05value\x18\x02 \x01(\v2\x1c.walbridge.v1.SelectorStatusR\x05value:\x028\x01\"\xad\x01\n" +
 	"\vRelaySizing\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x01R\x06writes\x12\x14\n" +
 	"\x05reads\x18\x02 \x01(\x01R\x05reads\x12\x1f\n" +
@@ -2537,7 +2560,7 @@ func file_walbridge_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_walbridge_v1_relay_proto_goTypes = []any{
 	(TopicRule)(0),                   // 0: walbridge.v1.TopicRule
 	(*SessionRequest)(nil),           // 1: walbridge.v1.SessionRequest
@@ -2570,19 +2593,21 @@ var file_walbridge_v1_relay_proto_goTypes = []any{
 	(*RelayZone)(nil),                // 28: walbridge.v1.RelayZone
 	nil,                              // 29: walbridge.v1.SessionRequest.RacksEntry
 	nil,                              // 30: walbridge.v1.ServedTopic.InlineBytesEntry
-	nil,                              // 31: walbridge.v1.RelayPeer.InlineBytesEntry
-	(*ClientTraffic)(nil),            // 32: walbridge.v1.ClientTraffic
-	(*TrafficAccount)(nil),           // 33: walbridge.v1.TrafficAccount
-	(*RelayHealth)(nil),              // 34: walbridge.v1.RelayHealth
-	(*durationpb.Duration)(nil),      // 35: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),    // 36: google.protobuf.Timestamp
+	nil,                              // 31: walbridge.v1.RelayStatus.SelectorsEntry
+	nil,                              // 32: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*ClientTraffic)(nil),            // 33: walbridge.v1.ClientTraffic
+	(*TrafficAccount)(nil),           // 34: walbridge.v1.TrafficAccount
+	(*SelectorStatus)(nil),           // 35: walbridge.v1.SelectorStatus
+	(*RelayHealth)(nil),              // 36: walbridge.v1.RelayHealth
+	(*durationpb.Duration)(nil),      // 37: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),    // 38: google.protobuf.Timestamp
 }
 var file_walbridge_v1_relay_proto_depIdxs = []int32{
 	29, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
 	5,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
 	4,  // 2: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
 	2,  // 3: walbridge.v1.SessionRequest.followers:type_name -> walbridge.v1.FollowerTraffic
-	32, // 4: walbridge.v1.SessionRequest.clients:type_name -> walbridge.v1.ClientTraffic
+	33, // 4: walbridge.v1.SessionRequest.clients:type_name -> walbridge.v1.ClientTraffic
 	16, // 5: walbridge.v1.FollowerTraffic.state:type_name -> walbridge.v1.FollowerState
 	3,  // 6: walbridge.v1.FollowerTraffic.topics:type_name -> walbridge.v1.ServedTopic
 	30, // 7: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
@@ -2596,31 +2621,34 @@ var file_walbridge_v1_relay_proto_depIdxs = []int32{
 	18, // 15: walbridge.v1.FetchResponseTag.combined_segments:type_name -> walbridge.v1.CombinedSegment
 	19, // 16: walbridge.v1.FetchResponseTag.pointers:type_name -> walbridge.v1.Pointer
 	22, // 17: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
-	32, // 18: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
-	33, // 19: walbridge.v1.AgentResponse.account:type_name -> walbridge.v1.TrafficAccount
-	27, // 20: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	28, // 21: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	25, // 22: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	26, // 23: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	24, // 24: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	4,  // 25: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	34, // 26: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
-	35, // 27: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
-	23, // 28: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
-	32, // 29: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
-	0,  // 30: walbridge.v1.TopicRoute.rule:type_name -> walbridge.v1.TopicRule
-	31, // 31: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	35, // 32: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	36, // 33: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	1,  // 34: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
-	11, // 35: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
-	8,  // 36: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
-	13, // 37: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
-	36, // [36:38] is the sub-list for method output_type
-	34, // [34:36] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	33, // 18: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
+	34, // 19: walbridge.v1.AgentResponse.account:type_name -> walbridge.v1.TrafficAccount
+	35, // 20: walbridge.v1.AgentResponse.selector:type_name -> walbridge.v1.SelectorStatus
+	27, // 21: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	28, // 22: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	25, // 23: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	26, // 24: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	24, // 25: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	4,  // 26: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	36, // 27: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
+	37, // 28: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
+	23, // 29: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
+	33, // 30: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
+	31, // 31: walbridge.v1.RelayStatus.selectors:type_name -> walbridge.v1.RelayStatus.SelectorsEntry
+	0,  // 32: walbridge.v1.TopicRoute.rule:type_name -> walbridge.v1.TopicRule
+	32, // 33: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	37, // 34: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	38, // 35: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	35, // 36: walbridge.v1.RelayStatus.SelectorsEntry.value:type_name -> walbridge.v1.SelectorStatus
+	1,  // 37: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
+	11, // 38: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
+	8,  // 39: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
+	13, // 40: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
+	39, // [39:41] is the sub-list for method output_type
+	37, // [37:39] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }
@@ -2629,6 +2657,7 @@ func file_walbridge_v1_relay_proto_init() {
 		return
 	}
 	file_walbridge_v1_health_proto_init()
+	file_walbridge_v1_selector_proto_init()
 	file_walbridge_v1_traffic_proto_init()
 	file_walbridge_v1_relay_proto_msgTypes[17].OneofWrappers = []any{}
 	file_walbridge_v1_relay_proto_msgTypes[24].OneofWrappers = []any{}
@@ -2638,7 +2667,7 @@ func file_walbridge_v1_relay_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_relay_proto_rawDesc), len(file_walbridge_v1_relay_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -5,6 +5,7 @@ import io.walbridge.agent.config.BrokerKeys;
 import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.relay.RelayConfig;
+import io.walbridge.agent.selector.SelectorConfig;
 import io.walbridge.agent.selector.Zones;
 import io.walbridge.agent.upload.BackupConfig;
 import io.walbridge.agent.upload.PoolConfig;
@@ -34,6 +35,7 @@ final class AgentKeys {
         keys.putAll(StorageConfig.DEFINITION.configKeys());
         keys.putAll(PoolConfig.DEFINITION.configKeys());
         keys.putAll(Zones.DEFINITION.configKeys());
+        keys.putAll(SelectorConfig.DEFINITION.configKeys());
         keys.putAll(RelayConfig.DEFINITION.configKeys());
         GrpcRemoteWalStorageManagerConfig.DEFINITION.configKeys().forEach((name, key) -> {
             if (key.hasDefault() && !key.internalConfig) { // The agent sets the others.

@@ -93,7 +93,7 @@ enum Feature {
         BrokerHooks broker = new BrokerHooks(loader);
         return switch (this) {
             case ACCOUNTING -> List.of(broker, new Requests(loader), new AccountingHooks(loader));
-            case SELECTOR -> List.of(broker, new SelectorHooks(loader));
+            case SELECTOR -> List.of(broker, new Requests(loader), new SelectorHooks(loader));
             case RELAY -> List.of(broker, new Requests(loader), new RelayHooks(loader));
             case PRODUCE_PIPELINING -> List.of(broker, new Requests(loader), new RelayHooks(loader), new PipelineHooks(loader));
             case BACKUP -> List.of(broker);

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertIterableEquals;
 import io.walbridge.agent.config.ConfigEvents;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.relay.RelayConfig;
+import io.walbridge.agent.selector.SelectorConfig;
 import io.walbridge.agent.selector.Zones;
 import io.walbridge.agent.upload.BackupConfig;
 import io.walbridge.agent.upload.PoolConfig;
@@ -37,8 +38,9 @@ class BrokerConfigReferenceTest {
 
             ## Zones and the replica selector
 
-            Both are dynamic.
+            All are dynamic.
 
+            %s
             %s
             ## Relay
 
@@ -89,7 +91,8 @@ class BrokerConfigReferenceTest {
     void referenceIsUpToDate() throws IOException {
         ConfigDef topic = new ConfigDef();
         ConfigEvents.topicConfigsDefined(topic);
-        String page = TEMPLATE.formatted(table("", Zones.DEFINITION), table("", RelayConfig.DEFINITION),
+        String page = TEMPLATE.formatted(table("", Zones.DEFINITION), table("", SelectorConfig.DEFINITION),
+                table("", RelayConfig.DEFINITION),
                 table("", BackupConfig.DEFINITION), table("", PoolConfig.DEFINITION), table("", StorageConfig.DEFINITION),
                 table("rwsm.config.", GrpcRemoteWalStorageManagerConfig.DEFINITION),
                 table("", DaemonProcess.DEFINITION), KafkaVersion.ALLOW_UNTESTED, table("", topic));

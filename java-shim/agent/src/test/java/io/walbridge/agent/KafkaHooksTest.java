@@ -78,7 +78,7 @@ class KafkaHooksTest {
     @CsvSource({
         "kafka.server.AbstractFetcherThread, partitionMapCond, RELAY PRODUCE_PIPELINING",
         "kafka.network.Processor, tryUnmuteChannel, PRODUCE_PIPELINING",
-        "kafka.server.ReplicaManager, replicaSelectorPlugin, SELECTOR",
+        "kafka.server.ReplicaManager, findPreferredReadReplica, SELECTOR",
         "com.github.luben.zstd.Zstd, compress, ACCOUNTING",
         "org.apache.kafka.server.BrokerLifecycleManager, setReadyToUnfence, DURABLE_ACKS",
     })
@@ -97,11 +97,11 @@ class KafkaHooksTest {
         return cached.stream().map(kafka -> DynamicTest.dynamicTest(kafka.version(), () -> {
             try (var loader = kafka.loader()) {
                 for (WovenMethod method : Stream.of(BrokerAdvice.MODULE, ConfigAdvice.MODULE, AccountingAdvice.MODULE,
-                        RelayAdvice.MODULE, PipelineAdvice.MODULE).flatMap(module -> module.methods().stream()).toList()) {
+                        SelectorAdvice.MODULE, RelayAdvice.MODULE, PipelineAdvice.MODULE)
+                        .flatMap(module -> module.methods().stream()).toList()) {
                     boolean exists = !isBackoff(method) || !kafka.version().matches("(3|4\\.0)\\..*");
                     assertEquals(exists, canBeWoven(loader, method), method.toString());
                 }
-                assertEquals(1, SelectorAdvice.MODULE.methods().stream().filter(method -> canBeWoven(loader, method)).count());
                 assertEquals(kafka.version().startsWith("3.") ? 11 : kafka.version().matches("4\\.[012]\\..*") ? 12 : 13,
                         AckAdvice.MODULE.methods().stream().filter(method -> canBeWoven(loader, method)).count(),
                         "all except those of moved classes and, before 4.3, KRaftMetadataCache");

@@ -54,6 +54,15 @@ public class HookResolver {
         }
     }
 
+    /** Finds a public constructor. */
+    protected final MethodHandle constructor(Class<?> owner, Class<?>... parameters) throws HookMismatchException {
+        try {
+            return erased(LOOKUP.unreflectConstructor(owner.getConstructor(parameters)));
+        } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
+            throw new HookMismatchException(owner.getName() + "(" + signature(parameters) + ")", e);
+        }
+    }
+
     /** Finds a record class. Kafka 4.3 moved them to an internal package. */
     protected final Class<?> recordType(String name) throws HookMismatchException {
         return type("org.apache.kafka.common.record.internal." + name, "org.apache.kafka.common.record." + name);

@@ -6,26 +6,107 @@ import io.walbridge.agent.hook.HookModule;
 import io.walbridge.agent.hook.WovenMethod;
 import net.bytebuddy.asm.Advice;
 import net.bytebuddy.implementation.bytecode.assign.Assigner;
+import org.apache.kafka.clients.ClientResponse;
+import org.apache.kafka.common.requests.FetchRequest;
 
 import java.util.List;
 
-/** The advice for the replica selector. Kafka itself can change its selector only with a restart. */
+/** The advice for the replica selector. Apply it before the relay's, so that it sees a response before the bucket read. */
 public final class SelectorAdvice {
-    /** The accessor's name from Kafka 4.1, and before. */
-    static final String PLUGIN = "replicaSelectorPlugin";
-    static final String OPTION = "replicaSelectorOpt";
-
-    public static final HookModule MODULE = new HookModule("the replica selector", "io.walbridge.agent.selector.SelectorEvents",
-            List.of(new WovenMethod(BrokerAdvice.REPLICA_MANAGER, PLUGIN, Accessed.class),
-                    new WovenMethod(BrokerAdvice.REPLICA_MANAGER, OPTION, Accessed.class)));
+    public static final HookModule MODULE = new HookModule("the replica selector", "io.walbridge.agent.selector.SelectorEvents", List.of(
+            // A broker reads the partitions of a fetch, chooses a replica for each or reads it, and responds.
+            new WovenMethod(BrokerAdvice.REPLICA_MANAGER, "readFromLog", Reading.class),
+            new WovenMethod(BrokerAdvice.REPLICA_MANAGER, "findPreferredReadReplica", Selecting.class),
+            new WovenMethod("kafka.cluster.Partition", "fetchRecords", PartitionRead.class),
+            new WovenMethod("kafka.network.RequestChannel", "sendResponse", Responding.class),
+            // A replica fetcher is between two fetches, builds a request, and receives the response.
+            new WovenMethod("kafka.server.ReplicaFetcherThread", "doWork", BetweenFetches.class),
+            new WovenMethod("org.apache.kafka.common.requests.FetchRequest$Builder", "build", FetchBuilt.class),
+            new WovenMethod("kafka.server.BrokerBlockingSender", "sendRequest", Received.class),
+            // A broker has completed its controlled shutdown, and is about to close its connections.
+            new WovenMethod("kafka.network.SocketServer", "stopProcessingRequests", Disconnecting.class)));
 
     private SelectorAdvice() {}
 
-    /** For the ReplicaManager's accessor of its selector. */
-    static final class Accessed {
+    /** For ReplicaManager.readFromLog. */
+    static final class Reading {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.Argument(3) boolean isFromPurgatory) throws Throwable {
+            SelectorEvents.readStarted(isFromPurgatory);
+        }
+
+        @Advice.OnMethodExit(onThrowable = Throwable.class, suppress = Throwable.class)
+        static void exit() {
+            SelectorEvents.readEnded();
+        }
+    }
+
+    /** For ReplicaManager.findPreferredReadReplica, which is skipped if the agent has decided. */
+    static final class Selecting {
+        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
+        static Object enter(@Advice.Argument(0) Object partition, @Advice.Argument(3) long offset) throws Throwable {
+            return SelectorEvents.selecting(partition, offset);
+        }
+
+        @Advice.OnMethodExit
+        static void exit(@Advice.Enter Object decision,
+                         @Advice.Return(readOnly = false, typing = Assigner.Typing.DYNAMIC) Object replica) {
+            if (decision != null) {
+                replica = decision;
+            }
+        }
+    }
+
+    /** For Partition.fetchRecords, if it succeeds. */
+    static final class PartitionRead {
         @Advice.OnMethodExit(suppress = Throwable.class)
-        static void exit(@Advice.Return(readOnly = false, typing = Assigner.Typing.DYNAMIC) Object option) {
-            option = SelectorEvents.selector(option);
+        static void exit(@Advice.This Object partition, @Advice.Argument(0) Object params,
+                         @Advice.Argument(1) FetchRequest.PartitionData data, @Advice.Argument(5) boolean isFirstRead,
+                         @Advice.Return(readOnly = false, typing = Assigner.Typing.DYNAMIC) Object info) throws Throwable {
+            if (isFirstRead) {
+                info = SelectorEvents.partitionRead(partition, params, data, info);
+            }
+        }
+    }
+
+    /** For RequestChannel.sendResponse. One of its overloads has the request and the response. */
+    static final class Responding {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.Argument(0) Object request,
+                          @Advice.Argument(value = 1, optional = true) Object response) throws Throwable {
+            SelectorEvents.responding(request, response);
+        }
+    }
+
+    /** For ReplicaFetcherThread.doWork. */
+    static final class BetweenFetches {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter() throws Throwable {
+            SelectorEvents.betweenFetches();
+        }
+    }
+
+    /** For FetchRequest.Builder.build. */
+    static final class FetchBuilt {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Return Object request) {
+            SelectorEvents.fetchBuilt(request);
+        }
+    }
+
+    /** For BrokerBlockingSender.sendRequest, on the fetcher's thread. */
+    static final class Received {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Return ClientResponse response) throws Throwable {
+            SelectorEvents.received(response);
+        }
+    }
+
+    /** For SocketServer.stopProcessingRequests. */
+    static final class Disconnecting {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter() {
+            SelectorEvents.disconnecting();
         }
     }
 }

@@ -1,28 +1,93 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.selector;
 
-import io.walbridge.agent.hook.HookMismatchException;
+import org.apache.kafka.clients.ClientResponse;
+import org.apache.kafka.common.requests.FetchRequest;
+import org.apache.kafka.common.requests.FetchResponse;
 
-/** The entry point for the selector's advice. Public because the advice is inlined into Kafka's classes. */
+/** Entry points for the selector's advice. Public because the advice is inlined into Kafka's classes. */
 public final class SelectorEvents {
-    private record Installed(Zones zones, Object selector) {}
-
-    private static volatile Installed installed;
+    /** Null while there is no selector. */
+    static volatile Selector selector;
 
     private SelectorEvents() {}
 
-    /** Returns the selector to use. While Walbridge's is disabled, that is Kafka's own, which is usually none. */
-    public static Object selector(Object kafkas) {
-        Installed current = installed;
-        return current != null && current.zones.isSelectorEnabled() ? current.selector : kafkas;
+    /** Returns null if no consumer can have been redirected, so that the hooks cost nothing. */
+    private static Selector active() {
+        Selector current = selector;
+        return current != null && current.isActive() ? current : null;
     }
 
-    public static void install(ClassLoader loader, Zones zones) throws HookMismatchException {
-        installed = new Installed(zones,
-                new SelectorHooks(loader).wrap(new ZoneReplicaSelector(zones, ZoneReplicaSelector::isRedirectSlice)));
+    /** This thread is about to read the partitions of a fetch. */
+    public static void readStarted(boolean isFromPurgatory) throws Throwable {
+        Selector current = active();
+        if (current != null) {
+            current.startRead(isFromPurgatory);
+        }
     }
 
-    public static void uninstall() {
-        installed = null;
+    public static void readEnded() {
+        Selector current = active();
+        if (current != null) {
+            current.endRead();
+        }
+    }
+
+    /** Returns a partition's preferred read replica as a scala.Option, or null to leave the choice to Kafka. */
+    public static Object selecting(Object partition, long offset) throws Throwable {
+        Selector current = active();
+        return current == null ? null : current.select(partition, offset);
+    }
+
+    /** A fetch has read a partition for the first time. Returns the LogReadInfo that Kafka continues with. */
+    public static Object partitionRead(Object partition, Object params, FetchRequest.PartitionData data, Object info)
+            throws Throwable {
+        Selector current = active();
+        return current == null ? info : current.afterRead(partition, params, data, info);
+    }
+
+    /** The broker is about to serialize a response, which may be null. */
+    public static void responding(Object request, Object response) throws Throwable {
+        Selector current = active();
+        if (current != null && response instanceof FetchResponse fetched) {
+            current.beforeResponse(request, fetched.data());
+        }
+    }
+
+    /** A replica fetcher has no request in flight and holds no lock. */
+    public static void betweenFetches() throws Throwable {
+        Selector current = active();
+        if (current != null) {
+            current.startFetcherMonitor().betweenFetches();
+        }
+    }
+
+    /** A Fetch request has been built, on any thread. */
+    public static void fetchBuilt(Object request) {
+        FetcherMonitor monitor = fetcherMonitor();
+        if (monitor != null) {
+            monitor.beforeFetch(((FetchRequest) request).data());
+        }
+    }
+
+    /** A replica fetcher has received a response. */
+    public static void received(ClientResponse response) throws Throwable {
+        FetcherMonitor monitor = fetcherMonitor();
+        if (monitor != null && response.responseBody() instanceof FetchResponse fetched) {
+            monitor.afterFetch(fetched.data());
+        }
+    }
+
+    private static FetcherMonitor fetcherMonitor() {
+        Selector current = active();
+        return current == null ? null : current.fetcherMonitor();
+    }
+
+    /** The broker is about to close its connections. */
+    public static void disconnecting() {
+        Selector current = active();
+        if (current != null) {
+            current.drain();
+        }
     }
 }

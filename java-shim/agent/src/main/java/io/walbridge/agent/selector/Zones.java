@@ -33,13 +33,15 @@ public final class Zones implements Reconfigurable {
                     "The zones of racks that are smaller than a zone: " + RACKS_FORM + ". It applies to `broker.rack` and "
                             + "`client.rack`. A rack that is not listed is a zone.")
             .define(SELECTOR, Type.BOOLEAN, false, Importance.HIGH,
-                    "Whether consumers are redirected to a replica in their own zone. It overrides `replica.selector.class`.");
+                    "Whether consumers are redirected to a replica in their own zone. For the selected topics and clients, it "
+                            + "overrides `replica.selector.class`.");
 
     private static final Logger LOG = LoggerFactory.getLogger(Zones.class);
 
     private volatile Subnets subnets = new Subnets(List.of());
     private volatile Map<String, String> rackZones = new HashMap<>();
     private volatile boolean isSelectorEnabled;
+    private volatile boolean wasSelectorEnabled;
     private boolean reconfigured;
 
     private static Subnets parse(Object list) {
@@ -91,6 +93,11 @@ public final class Zones implements Reconfigurable {
         return isSelectorEnabled;
     }
 
+    /** Whether the selector has been enabled at any time since the broker started. */
+    boolean wasSelectorEnabled() {
+        return wasSelectorEnabled;
+    }
+
     /** Applies the initial configuration, unless a dynamic update has already arrived. */
     public synchronized void configureInitial(Map<String, ?> properties) {
         if (!reconfigured) {
@@ -120,6 +127,9 @@ public final class Zones implements Reconfigurable {
         apply(properties, SUBNETS, value -> subnets = parse(value));
         apply(properties, RACKS, value -> rackZones = parseRacks(value));
         apply(properties, SELECTOR, value -> isSelectorEnabled = (Boolean) value);
+        if (isSelectorEnabled) {
+            wasSelectorEnabled = true;
+        }
     }
 
     private static void apply(Map<String, ?> properties, String key, Consumer<Object> change) {

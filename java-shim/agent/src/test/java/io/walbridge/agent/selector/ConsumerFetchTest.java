@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.selector;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.proto.v1.SelectorEvent;
+import io.walbridge.proto.v1.SelectorReason;
+import org.apache.kafka.common.message.FetchRequestData;
+import org.apache.kafka.common.network.ClientInformation;
+import org.apache.kafka.common.network.ListenerName;
+import org.apache.kafka.common.protocol.ApiKeys;
+import org.apache.kafka.common.requests.FetchRequest;
+import org.apache.kafka.common.requests.RequestContext;
+import org.apache.kafka.common.requests.RequestHeader;
+import org.apache.kafka.common.security.auth.KafkaPrincipal;
+import org.apache.kafka.common.security.auth.SecurityProtocol;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+
+import java.net.InetAddress;
+import java.util.List;
+import java.util.Map;
+
+class ConsumerFetchTest {
+    private static final ClientInformation JAVA = new ClientInformation("apache-kafka-java", "4.0.2");
+
+    private final Zones zones = new Zones();
+
+    @BeforeEach
+    void configure() {
+        zones.reconfigure(Map.of(Zones.SUBNETS, "127.0.0.0/8=b"));
+    }
+
+    @Test
+    void theRackOverridesTheSubnet() {
+        assertEquals("b", consumer("c", "", JAVA).zone());
+        assertEquals("a", consumer("c", "a", JAVA).zone());
+        zones.reconfigure(Map.of());
+        assertNull(consumer("c", "", JAVA).zone());
+    }
+
+    @Test
+    void aRackCanBeSmallerThanItsZone() {
+        zones.reconfigure(Map.of(Zones.RACKS, "a/1=a,a/2=a"));
+        assertEquals("a", consumer("c", "a/2", JAVA).zone());
+    }
+
+    @Test
+    void anAddressCanBeMarkedAsUnknown() {
+        zones.reconfigure(Map.of(Zones.SUBNETS, "127.0.0.0/8=b,127.0.0.1/32=unknown"));
+        assertNull(consumer("c", "", JAVA).zone());
+    }
+
+    @Test
+    void keepsTheSubnetsIfTheNewOnesAreInvalid() {
+        zones.reconfigure(Map.of(Zones.SUBNETS, "127.0.0.1/8=c", Zones.SELECTOR, "true"));
+        assertEquals("b", consumer("c", "", JAVA).zone());
+        assertTrue(zones.isSelectorEnabled());
+    }
+
+    @Test
+    void anOldUnknownLibraryNeedsARack() {
+        assertTrue(consumer("c", "", JAVA).isRedirectable());
+        assertFalse(consumer("c", "", ClientInformation.EMPTY).isRedirectable());
+        assertTrue(consumer("c", "b", ClientInformation.EMPTY).isRedirectable());
+        FetchRequest newer = new FetchRequest(new FetchRequestData(), (short) 12);
+        assertTrue(ConsumerFetch.of(context("c", ClientInformation.EMPTY), newer, zones).isRedirectable());
+    }
+
+    @Test
+    void ignoresReplicasAndOldConsumers() {
+        assertNull(ConsumerFetch.of(context("c", JAVA), new FetchRequest(new FetchRequestData().setReplicaId(2), (short) 12), zones));
+        assertNull(ConsumerFetch.of(context("c", JAVA), new FetchRequest(new FetchRequestData(), (short) 10), zones));
+    }
+
+    @Test
+    void theLogKeepsTheLatestClientsOfEachReason() {
+        ConsumerLog log = new ConsumerLog();
+        log.record(consumer("x".repeat(1_000), "", JAVA), "orders", SelectorReason.SELECTOR_REASON_BEHIND, 0);
+        for (int i = 0; i < 100; i++) {
+            log.record(consumer("c" + i, "", JAVA), "logs", SelectorReason.SELECTOR_REASON_DISABLED, 0);
+        }
+        List<SelectorEvent> events = log.recent(2_000_000_000L);
+        assertEquals(1 + ConsumerLog.MAX_PER_REASON, events.size());
+        assertEquals(SelectorEvent.newBuilder().setReason(SelectorReason.SELECTOR_REASON_BEHIND).setClientId("x".repeat(128))
+                .setSoftware("apache-kafka-java 4.0.2").setTopic("orders").setSecondsAgo(2).build(), events.get(0));
+        assertEquals("c99", events.get(ConsumerLog.MAX_PER_REASON).getClientId());
+        assertEquals(List.of(), log.recent(ConsumerLog.RETENTION.toNanos() + 1));
+    }
+
+    private ConsumerFetch consumer(String clientId, String rack, ClientInformation library) {
+        return ConsumerFetch.of(context(clientId, library), new FetchRequest(new FetchRequestData().setRackId(rack), (short) 11), zones);
+    }
+
+    private static RequestContext context(String clientId, ClientInformation library) {
+        return new RequestContext(new RequestHeader(ApiKeys.FETCH, (short) 11, clientId, 1), "connection", InetAddress.getLoopbackAddress(),
+                KafkaPrincipal.ANONYMOUS, new ListenerName("L"), SecurityProtocol.PLAINTEXT, library, false);
+    }
+}

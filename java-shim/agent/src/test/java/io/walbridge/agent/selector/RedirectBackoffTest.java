@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.selector;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import org.junit.jupiter.api.Test;
+
+import java.time.Duration;
+import java.util.List;
+
+class RedirectBackoffTest {
+    private static final long MS = 1_000_000;
+    private static final long SECOND = 1_000 * MS;
+    private static final Duration LONG_POLL = Duration.ofMillis(500);
+
+    @Test
+    void aConsumerWithoutARackIsServedBeforeItIsRedirected() {
+        RedirectBackoff backoff = new RedirectBackoff(false, 0);
+        assertFalse(backoff.onFetch(0, 999 * MS));
+        assertTrue(backoff.onFetch(5, SECOND));
+    }
+
+    @Test
+    void aConsumerThatIgnoresRedirectsGetsFewOfThem() {
+        RedirectBackoff backoff = new RedirectBackoff(false, 0);
+        int redirects = 0;
+        long offset = 0;
+        for (long now = 0; now < 3_600 * SECOND; now += 10 * MS) {
+            if (backoff.onFetch(offset, now)) {
+                backoff.onRedirect(offset, true, now);
+                redirects++;
+            } else {
+                offset++;
+            }
+        }
+        // There are nine while the hold doubles to five minutes, and then one in each five minutes.
+        assertEquals(19, redirects);
+        assertTrue(backoff.ignoresRedirects());
+    }
+
+    /** kafka-python 3 forgets its replica after each response. */
+    @Test
+    void aConsumerWithARackIsAlwaysRedirectedWhileItMakesProgress() {
+        RedirectBackoff backoff = new RedirectBackoff(true, 0);
+        for (int round = 0; round < 1_000; round++) {
+            assertTrue(backoff.onFetch(round / 2, round * 10 * MS));
+            backoff.onRedirect(round / 2, true, round * 10 * MS);
+        }
+        assertFalse(backoff.ignoresRedirects());
+    }
+
+    @Test
+    void aConsumerWithARackIsAlwaysRedirectedOnAnIdlePartition() {
+        RedirectBackoff backoff = new RedirectBackoff(true, 0);
+        for (long now = 0; now < 60 * SECOND; now += 500 * MS) {
+            assertTrue(backoff.onFetch(7, now));
+            backoff.onRedirect(7, false, now);
+        }
+    }
+
+    @Test
+    void aConsumerWithARackStarvesForAtMostASecond() {
+        RedirectBackoff backoff = new RedirectBackoff(true, 0);
+        for (long now = 0; now < SECOND; now += 10 * MS) {
+            assertTrue(backoff.onFetch(7, now));
+            backoff.onRedirect(7, true, now);
+        }
+        assertFalse(backoff.onFetch(7, SECOND));
+    }
+
+    @Test
+    void anUnreachableFollowerCostsATenthOfTheTime() {
+        RedirectBackoff backoff = new RedirectBackoff(false, 0);
+        backoff.onRedirect(7, true, 0);
+        assertFalse(backoff.onFetch(7, 10 * SECOND));
+        assertFalse(backoff.onFetch(8, 109 * SECOND));
+        assertTrue(backoff.onFetch(9, 110 * SECOND));
+    }
+
+    @Test
+    void anExpiredLeaseIsNotAFailure() {
+        RedirectBackoff backoff = new RedirectBackoff(false, 0);
+        for (int lease = 1; lease <= 5; lease++) {
+            long now = lease * 10 * SECOND;
+            backoff.onRedirect(lease, true, now);
+            assertFalse(backoff.onFetch(lease + 1, now + 5 * SECOND));
+            assertTrue(backoff.onFetch(lease + 1, now + 6 * SECOND));
+        }
+        assertFalse(backoff.ignoresRedirects());
+    }
+
+    @Test
+    void choosesTheMostAdvancedHealthyFollowerThatHasTheOffset() {
+        assertEquals(3, choose(50, follower(2, true, 0, 98), follower(3, true, 2_000, 99)));
+        assertEquals(2, choose(50, follower(2, true, 0, 98), follower(3, true, 2_001, 99)));
+        assertEquals(2, choose(50, follower(2, true, 0, 98), follower(3, false, 0, 99)));
+        assertEquals(2, choose(98, follower(2, true, 0, 98)));
+        assertEquals(Replicas.NONE, choose(99, follower(2, true, 0, 98)));
+        assertEquals(Replicas.NONE, choose(9, follower(2, true, 0, 98)));
+        assertEquals(Replicas.NONE, choose(50));
+    }
+
+    @Test
+    void aFollowerMustStayHealthyBeforeItsConsumersReturn() {
+        RedirectBackoff backoff = new RedirectBackoff(true, 0);
+        List<Follower> healthy = List.of(follower(2, true, 0, 98));
+        List<Follower> lagging = List.of(follower(2, true, 5_000, 98));
+        assertEquals(Replicas.NONE, Redirector.choose(lagging, 50, LONG_POLL, backoff, 0));
+        assertEquals(Replicas.NONE, Redirector.choose(healthy, 50, LONG_POLL, backoff, 8 * SECOND));
+        assertEquals(Replicas.NONE, Redirector.choose(lagging, 50, LONG_POLL, backoff, 9 * SECOND));
+        assertEquals(Replicas.NONE, Redirector.choose(healthy, 50, LONG_POLL, backoff, 18 * SECOND));
+        assertEquals(2, Redirector.choose(healthy, 50, LONG_POLL, backoff, 19 * SECOND));
+    }
+
+    private static int choose(long offset, Follower... local) {
+        return Redirector.choose(List.of(local), offset, LONG_POLL, new RedirectBackoff(true, 0), 0);
+    }
+
+    private static Follower follower(int id, boolean isInSync, long lagMs, long logEnd) {
+        return new Follower(id, isInSync, Duration.ofMillis(lagMs), 10, logEnd);
+    }
+}
