@@ -133,8 +133,8 @@ final class LocalFetchers implements ReplicaFetchers {
             return;
         }
         state.readFailed = true; // Until the records are in place.
-        if (!response.responses().isEmpty()) {
-            state.longPoll.recordActivity(state.fetcher.isRelayed(), System.nanoTime());
+        if (state.fetcher.isRelayed() && !response.responses().isEmpty()) {
+            state.longPoll.recordRelayedActivity(System.nanoTime());
         }
         int leader = state.fetcher.leader();
         try {

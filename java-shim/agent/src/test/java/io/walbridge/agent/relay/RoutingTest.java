@@ -132,12 +132,10 @@ class RoutingTest {
     @Test
     void theDirectLongPollIsShortOnlyWhileTheTwinIsBusy() {
         LongPoll poll = new LongPoll(0);
-        poll.recordActivity(false, 0);
         assertEquals(500, poll.maxWaitMs(500, 0));
-        poll.recordActivity(true, 0);
+        poll.recordRelayedActivity(0);
         assertEquals(5, poll.maxWaitMs(5, 0));
-        assertEquals(10, poll.maxWaitMs(500, 0));
-        assertEquals(20, poll.maxWaitMs(500, 20 * MS));
+        assertEquals(50, poll.maxWaitMs(500, 0));
         assertEquals(50, poll.maxWaitMs(500, 499 * MS));
         assertEquals(500, poll.maxWaitMs(500, 500 * MS));
     }
