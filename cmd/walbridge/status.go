@@ -123,6 +123,7 @@ func (o *statusOptions) queryCluster(ctx context.Context) (*walbridgev1.GetStatu
 		return nil, fmt.Errorf("cluster at %s: %w", o.kafka.bootstrap, err)
 	}
 	relay := &walbridgev1.RelayStatus{Health: health.Merge(reports), Clients: health.SumClients(reports)}
+	relay.Selectors = selectorStatuses(reports)
 	for _, r := range reports {
 		if r.Status == nil {
 			continue
@@ -223,6 +224,8 @@ func verdict(s *walbridgev1.GetStatusResponse) string {
 		return "DEGRADED: " + strings.Join(faults, "; ")
 	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED && len(h.GetMissing()) > 0:
 		return "UNKNOWN: no broker's agent has answered"
+	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED && s.GetRelay().GetClients().GetSelectorEnabled():
+		return "selector only: the replica selector is enabled, and the relay is not"
 	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED && !s.GetRelay().GetAgentConnected():
 		return "disabled: no broker runs the relay with a daemon"
 	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_IDLE && s.GetBrokerId() >= 0:
@@ -246,6 +249,7 @@ func (o *statusOptions) print(w io.Writer, s *walbridgev1.GetStatusResponse) err
 	v.addHealth(s.GetRelay(), o.cluster)
 	v.addActions(s.GetRelay().GetHealth(), o.kafka)
 	if o.cluster {
+		v.addSelectorEvents(s.GetRelay().GetSelectors())
 		return v.print(w)
 	}
 	v.addFields()

@@ -113,7 +113,7 @@ func TestStatusOmitsUnusedFeatures(t *testing.T) {
 	require.Contains(t, follower, "FAILED READS 2 20.0 MiB 5ms 0")
 	require.NotRegexp(t, "backup|upload|writers|pool|quorum|retention|selector|subnets|avoided|savings|0 bytes|tiny", follower)
 
-	require.Equal(t, "verdict disabled: no broker runs the relay with a daemon "+
+	require.Equal(t, "verdict selector only: the replica selector is enabled, and the relay is not "+
 		"selector avoids 100% of 2.00 MB/s of cross-AZ consumption", text(statusOptions{cluster: true},
 		`relay {health {verdict: RELAY_VERDICT_DISABLED} clients {selector_enabled: true per_second {consumed_avoided: 2e6}}}`))
 }

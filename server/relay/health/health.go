@@ -269,6 +269,8 @@ type Report struct {
 	NeedsDaemon bool
 	// Clients is set if the broker's agent responded, with or without a status.
 	Clients *walbridgev1.ClientTraffic
+	// Selector is set like Clients, unless the broker does not support the replica selector.
+	Selector *walbridgev1.SelectorStatus
 }
 
 // SumClients returns the client traffic of all brokers. The selector counts as enabled if any broker has it.

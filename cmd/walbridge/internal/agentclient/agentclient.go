@@ -42,6 +42,7 @@ func Reports(ctx context.Context, client *kgo.Client) (map[int32]health.Report, 
 		}
 		reports[id] = health.Report{
 			Status: r.GetStatus(), Failure: r.GetError(), NeedsDaemon: r.GetNeedsDaemon(), Clients: r.GetClients(),
+			Selector: r.GetSelector(),
 		}
 	}
 	return reports, nil

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
+)
+
+// selectorReasons describes why a consumer reads from a leader.
+var selectorReasons = map[walbridgev1.SelectorReason]string{
+	walbridgev1.SelectorReason_SELECTOR_REASON_BEHIND:              "sent back: the follower fell behind its leader",
+	walbridgev1.SelectorReason_SELECTOR_REASON_NOT_IN_ISR:          "sent back: the follower left the ISR",
+	walbridgev1.SelectorReason_SELECTOR_REASON_OFFSET_OUT_OF_RANGE: "sent back: the follower lacks the offset",
+	walbridgev1.SelectorReason_SELECTOR_REASON_REASSIGNED:          "sent back: the replica was reassigned",
+	walbridgev1.SelectorReason_SELECTOR_REASON_OTHER_ZONE:          "sent back: the follower is in another zone",
+	walbridgev1.SelectorReason_SELECTOR_REASON_EXCLUDED:            "sent back: the topic or client is not selected",
+	walbridgev1.SelectorReason_SELECTOR_REASON_DISABLED:            "sent back: the selector is disabled",
+	walbridgev1.SelectorReason_SELECTOR_REASON_IGNORES_REDIRECTS:   "ignores redirects, or cannot reach the follower",
+	walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY:     "not redirected: it sends no rack and no library name",
+}
+
+// selectorStatuses returns the status of each broker's replica selector, by broker id.
+func selectorStatuses(reports map[int32]health.Report) map[int32]*walbridgev1.SelectorStatus {
+	statuses := map[int32]*walbridgev1.SelectorStatus{}
+	for id, report := range reports {
+		if report.Selector != nil {
+			statuses[id] = report.Selector
+		}
+	}
+	return statuses
+}
+
+// addSelectorEvents adds the consumers that were recently sent back to a leader or stay there, the latest first.
+func (v *statusView) addSelectorEvents(statuses map[int32]*walbridgev1.SelectorStatus) {
+	type brokerEvent struct {
+		broker int32
+		*walbridgev1.SelectorEvent
+	}
+	var events []brokerEvent
+	for _, id := range slices.Sorted(maps.Keys(statuses)) {
+		for _, event := range statuses[id].GetEvents() {
+			events = append(events, brokerEvent{id, event})
+		}
+	}
+	slices.SortStableFunc(events, func(a, b brokerEvent) int { return cmp.Compare(a.GetSecondsAgo(), b.GetSecondsAgo()) })
+
+	t := v.addTable("CONSUMER\tLIBRARY\tTOPIC\tBROKER\tWHEN\tREASON", maxListed)
+	for _, event := range events {
+		library := event.GetSoftware()
+		if library == "unknown unknown" {
+			library = "unknown"
+		}
+		age := time.Duration(event.GetSecondsAgo()) * time.Second
+		reason := cmp.Or(selectorReasons[event.GetReason()], event.GetReason().String())
+		t.add(cmp.Or(event.GetClientId(), "-"), library, event.GetTopic(), event.broker, age.String()+" ago", reason)
+	}
+}

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/prototext"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+func TestStatusListsConsumersOnLeaders(t *testing.T) {
+	var status walbridgev1.GetStatusResponse
+	require.NoError(t, prototext.Unmarshal([]byte(`relay {
+		selectors {key: 1 value {events {reason: SELECTOR_REASON_UNKNOWN_LIBRARY client_id: "web\n" software: "unknown unknown"
+			topic: "clicks" seconds_ago: 75.5}}}
+		selectors {key: 2 value {events {reason: SELECTOR_REASON_BEHIND client_id: "billing" software: "sarama 1.62.0"
+			topic: "orders" seconds_ago: 3}}}}`), &status))
+	var out strings.Builder
+	options := statusOptions{cluster: true}
+	require.NoError(t, options.print(&out, &status))
+	require.Contains(t, strings.Join(strings.Fields(out.String()), " "), "CONSUMER LIBRARY TOPIC BROKER WHEN REASON "+
+		"billing sarama 1.62.0 orders 2 3s ago sent back: the follower fell behind its leader "+
+		"web unknown clicks 1 1m15s ago not redirected: it sends no rack and no library name")
+}
+
+func TestStatusDescribesEverySelectorReason(t *testing.T) {
+	for number, name := range walbridgev1.SelectorReason_name {
+		if number != 0 {
+			require.Contains(t, selectorReasons, walbridgev1.SelectorReason(number), name)
+		}
+	}
+}
