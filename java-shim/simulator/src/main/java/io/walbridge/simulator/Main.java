@@ -28,7 +28,7 @@ public final class Main implements Callable<Integer> {
     private Report.Format format;
 
     @Option(names = "--measure", split = ",", paramLabel = "TABLE",
-            description = "Print the documentation's tables instead: stalls, or loss for the acks=1 loss windows.")
+            description = "Print the documentation's tables instead: stalls, loss (the acks=1 loss windows) or selector.")
     private List<Measurements.Table> tables;
 
     @Option(names = "--stock", description = "Run without Walbridge, to find out whether a violation is Kafka's own.")

@@ -2,6 +2,7 @@
 package io.walbridge.simulator;
 
 import io.walbridge.simulator.check.Outcome;
+import io.walbridge.simulator.check.SelectorCost;
 import io.walbridge.simulator.cluster.Operator;
 import io.walbridge.simulator.cluster.Zone;
 import io.walbridge.simulator.fault.ConfigFaults;
@@ -12,6 +13,7 @@ import io.walbridge.simulator.fault.RelayFaults;
 import io.walbridge.simulator.observe.Interval;
 import io.walbridge.simulator.plan.Plan;
 import io.walbridge.simulator.plan.PlanBuilder;
+import io.walbridge.simulator.plan.SelectorScenarios;
 import io.walbridge.simulator.storage.StorageHost;
 import io.walbridge.simulator.storage.StorageKind;
 import io.walbridge.simulator.workload.ProducerSpec;
@@ -31,7 +33,7 @@ import java.util.stream.Stream;
 
 /** Measures the tables of the documentation in virtual time, and prints them as Markdown. */
 final class Measurements {
-    enum Table { STALLS, LOSS }
+    enum Table { STALLS, LOSS, SELECTOR }
 
     private static final String TOPIC = "relayed";
     private static final TopicPartition PARTITION = new TopicPartition(TOPIC, 0);
@@ -73,6 +75,7 @@ final class Measurements {
         switch (table) {
             case STALLS -> printStalls();
             case LOSS -> printLossWindows();
+            case SELECTOR -> printSelectorCosts();
         }
         System.out.println();
     }
@@ -151,6 +154,19 @@ final class Measurements {
             Interval period = new Interval(crash.interval().start().minus(LOSS_PAUSE), crash.interval().end());
             return outcome.lostRecords().stream().filter(record -> period.overlaps(Interval.instant(record.acknowledgedAt()))).count();
         }).summaryStatistics();
+    }
+
+    private void printSelectorCosts() throws IOException, InterruptedException {
+        System.out.printf("What the replica selector adds, simulated on Kafka %s.%n%n", kafka);
+        printRow("scenario", List.of("added p50", "added p99", "replica fetches"));
+        printRow("---", List.of("---", "---", "---"));
+        for (Plan plan : SelectorScenarios.costs()) {
+            SelectorCost cost = new SelectorCost(simulator.sampleSelector(plan), simulator.sampleSelector(plan.withoutSelector()));
+            double fetchRatio = (double) cost.enabled().replicaFetches() / cost.disabled().replicaFetches();
+            printRow(plan.name(), List.of(String.format(Locale.ROOT, "%.1f ms", cost.addedLatency(50).toNanos() / 1e6),
+                    String.format(Locale.ROOT, "%.1f ms", cost.addedLatency(99).toNanos() / 1e6),
+                    String.format(Locale.ROOT, "%.2f times", fetchRatio)));
+        }
     }
 
     private Outcome run(Plan plan, Setup setup) throws IOException, InterruptedException {

@@ -3,12 +3,15 @@ package io.walbridge.simulator;
 
 import io.walbridge.simulator.check.HarmCheck;
 import io.walbridge.simulator.check.Outcome;
+import io.walbridge.simulator.check.SelectorCost;
+import io.walbridge.simulator.observe.Violation;
 import io.walbridge.simulator.plan.Plan;
 
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Comparator;
+import java.util.List;
 import java.util.Optional;
 
 /** Runs and judges plans, one at a time. */
@@ -26,10 +29,28 @@ final class Simulator {
         return new Simulation(plan, hasAgent, Duration.ZERO, isVerbose).run(scratch);
     }
 
+    /** Runs a plan that has a MeasureCost step. */
+    SelectorCost.Sample sampleSelector(Plan plan) throws IOException, InterruptedException {
+        Simulation simulation = new Simulation(plan, true, Duration.ZERO, isVerbose);
+        Outcome outcome = simulation.run(scratch);
+        if (!outcome.violations().isEmpty()) {
+            throw new IllegalStateException("cannot measure " + plan.name() + ": " + outcome.violations());
+        }
+        return simulation.selectorSample().orElseThrow();
+    }
+
     /** Runs a plan with Walbridge, and again on stock Kafka if that is needed to judge the outcome. */
     Verdict judge(Plan plan) throws IOException, InterruptedException {
-        Outcome outcome = run(plan, true);
+        Simulation simulation = new Simulation(plan, true, Duration.ZERO, isVerbose);
+        Outcome outcome = simulation.run(scratch);
         HarmCheck harm = new HarmCheck(plan, outcome);
+        Optional<SelectorCost.Sample> sample = simulation.selectorSample();
+        if (outcome.violations().isEmpty() && sample.isPresent()) {
+            List<Violation> costs = new SelectorCost(sample.get(), sampleSelector(plan.withoutSelector())).violations();
+            if (!costs.isEmpty()) {
+                return new Verdict(plan, outcome, Optional.empty(), harm.descriptions(), costs);
+            }
+        }
         if (!outcome.violations().isEmpty() || harm.descriptions().isEmpty()) {
             return new Verdict(plan, outcome, Optional.empty(), harm.descriptions(), outcome.violations());
         }

@@ -3,6 +3,7 @@ package io.walbridge.simulator.check;
 
 import io.walbridge.simulator.cluster.ClusterSpec;
 import io.walbridge.simulator.cluster.Settings;
+import io.walbridge.simulator.cluster.TopicSpec;
 import io.walbridge.simulator.fault.Impact;
 import io.walbridge.simulator.fault.Timeline;
 import io.walbridge.simulator.observe.Interval;
@@ -46,6 +47,9 @@ public final class RelayCheck {
 
     /** Waits until each follower in another zone reads most bytes of each relayed topic from the storage. */
     public void awaitSaving() throws InterruptedException {
+        if (plan.cluster().topics().stream().noneMatch(TopicSpec::isRelayed)) {
+            return;
+        }
         long deadline = VirtualTime.after(RESUME_TIMEOUT);
         while (true) {
             int first = traffic.replications().size();

@@ -3,6 +3,7 @@ package io.walbridge.simulator.check;
 
 import io.walbridge.simulator.cluster.Cluster;
 import io.walbridge.simulator.cluster.Operator;
+import io.walbridge.simulator.fault.Timeline;
 import io.walbridge.simulator.observe.Invariant;
 import io.walbridge.simulator.observe.Violations;
 import io.walbridge.simulator.plan.Plan;
@@ -14,12 +15,15 @@ import org.apache.kafka.common.TopicPartition;
 
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.stream.Collectors;
 
 /** Compares the replicas with each other and with the clients' history, once the producers have stopped. */
 public final class SafetyCheck {
@@ -87,6 +91,34 @@ public final class SafetyCheck {
             }
         });
         return lost;
+    }
+
+    /**
+     * Checks the consumers of the topics that {@link #checkRecords} omits. A record that the final log lacks must have been
+     * received before an unclean election ended, and so cannot come from a replica that rejoined with a divergent log.
+     */
+    public void checkUncleanElections(List<Timeline.Entry> timeline) {
+        leaderLogs.forEach((partition, log) -> {
+            List<Timeline.Entry> elections = timeline.stream().filter(entry -> entry.fault().losesCommittedRecords(partition.topic())).toList();
+            if (!elections.isEmpty()) {
+                consumersOf(partition).forEach(consumer -> checkLostRecords(consumer, partition, log, elections));
+            }
+        });
+    }
+
+    private void checkLostRecords(ConsumerSpec consumer, TopicPartition partition, PartitionLog log, List<Timeline.Entry> elections) {
+        Set<Integer> storedIds = log.records(consumer.isReadCommitted()).stream().map(History.Received::id).collect(Collectors.toSet());
+        for (History.Received record : history.receivedBy(consumer, partition)) {
+            // A producer's retry can store a lost record again, at another offset.
+            if (storedIds.contains(record.id())) {
+                continue;
+            }
+            Duration receivedAt = history.receivedAt(consumer.name(), record.id()).orElseThrow();
+            if (elections.stream().noneMatch(election -> receivedAt.compareTo(election.interval().end()) < 0)) {
+                violations.add(Invariant.CONSUMER_VIEW, consumer.name() + " received " + history.sent().get(record.id())
+                        + " after the last unclean election, but the log lacks it");
+            }
+        }
     }
 
     private List<SentRecord> checkProducers(TopicPartition partition, PartitionLog log) {

@@ -31,6 +31,8 @@ final class StallBounds {
     private static final Duration HUNG_DAEMON = Duration.ofMillis(400);
     /** The default of replica.fetch.backoff.ms, and of the clients' longest backoffs. */
     private static final Duration BACKOFF = Duration.ofSeconds(1);
+    /** The default of fetch.max.wait.ms. */
+    private static final Duration CONSUMER_LONG_POLL = Duration.ofMillis(500);
     /** The longest that a broker throttles a client in one response, with the rates of the plans. */
     private static final Duration QUOTA_WINDOW = Duration.ofSeconds(11);
     /** A stall is attributed to a fault that ended up to this long before it began. */
@@ -112,9 +114,21 @@ final class StallBounds {
 
     private Duration clientAllowance(Stall stall) {
         Duration allowance = isTransactional(stall.topic()) ? TRANSACTION_RETRIES : Duration.ZERO;
+        if (plan.mayRedirect(stall.client())) {
+            allowance = allowance.plus(selectorAllowance(stall));
+        }
         // A consumer can pause once before it sends the fetch, and once before it takes the response.
         return allowance.plus(plan.workload().consumer(stall.client()).map(consumer -> consumer.pause().multipliedBy(2))
                 .orElse(Duration.ZERO));
+    }
+
+    /**
+     * A partition that moves between brokers waits for the consumer's pending fetch at each of them, and then for the high
+     * watermark. After an outage, {@link SelectorCheck} applies its own bound too.
+     */
+    private Duration selectorAllowance(Stall stall) {
+        boolean isDisrupted = causes(stall).stream().anyMatch(cause -> cause.fault().impact().affectsReplicas());
+        return isDisrupted ? SelectorCheck.MAX_ADDED_STALL : CONSUMER_LONG_POLL.multipliedBy(2).plus(longPoll);
     }
 
     private Duration relayFaultAllowance(Impact impact) {

@@ -4,8 +4,11 @@ package io.walbridge.simulator.cluster;
 import io.walbridge.simulator.storage.StorageKind;
 import org.apache.kafka.common.TopicPartition;
 
+import java.util.ArrayList;
 import java.util.List;
 import java.util.LongSummaryStatistics;
+import java.util.Map;
+import java.util.TreeMap;
 
 /**
  * The brokers, topics and storage of a simulation.
@@ -24,6 +27,17 @@ public record ClusterSpec(List<BrokerSpec> brokers, List<TopicSpec> topics, Stor
 
     public List<TopicPartition> partitions() {
         return topics.stream().flatMap(topic -> topic.partitions().stream()).toList();
+    }
+
+    /** Returns this cluster with a property set on all brokers. */
+    public ClusterSpec with(String key, String value) {
+        List<BrokerSpec> changed = new ArrayList<>();
+        for (BrokerSpec broker : brokers) {
+            Map<String, String> properties = new TreeMap<>(broker.properties());
+            properties.put(key, value);
+            changed.add(new BrokerSpec(broker.id(), broker.zone(), properties));
+        }
+        return new ClusterSpec(changed, topics, storage, copiesPerReader);
     }
 
     /** Returns the values of a numeric broker property on all brokers. */

@@ -10,6 +10,7 @@ public final class Settings {
     public static final String PIPELINING = "walbridge.relay.produce.pipelining.enable";
     public static final String TOPIC_RELAY_ENABLE = "remote.wal.storage.enable";
 
+    public static final String SELECTOR_ENABLE = "walbridge.selector.enable";
     public static final String FETCH_WAIT_MS = "replica.fetch.wait.max.ms";
     public static final String FETCH_MIN_BYTES = "replica.fetch.min.bytes";
     public static final String FETCH_RESPONSE_BYTES = "replica.fetch.response.max.bytes";

@@ -14,6 +14,8 @@ public enum Invariant {
     THROTTLING("replication quotas count relayed records at their real size"),
     SAVING("without a fault, the relay carries most bytes and followers do not fall back"),
     BOUNDED_STALLS("no client stalls for longer than its bound, unless it does on stock Kafka"),
+    LOCAL_READS("no consumer stalls for 5 s longer than one on the leader, unless its zone's broker is frozen or unreachable"),
+    SELECTOR_COST("without a fault, consumers read in their zone, at most 6 ms later, and replica fetches at most double"),
     FULL_ISR("only a broker's or the network's fault shrinks the ISR, unless it shrinks on stock Kafka"),
     BOUNDED_LOSS("a planned leader change loses no more acks=1 records than on stock Kafka"),
     RECOVERY("replicas and clients catch up after the faults, unless they do not on stock Kafka");

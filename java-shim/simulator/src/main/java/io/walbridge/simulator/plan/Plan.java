@@ -6,6 +6,7 @@ import io.walbridge.simulator.cluster.Settings;
 import io.walbridge.simulator.fault.ConfigFaults;
 import io.walbridge.simulator.fault.Fault;
 import io.walbridge.simulator.fault.FaultSequence;
+import io.walbridge.simulator.workload.ConsumerSpec;
 import io.walbridge.simulator.workload.WorkloadSpec;
 
 import java.util.List;
@@ -25,6 +26,16 @@ public record Plan(String name, String summary, long seed, ClusterSpec cluster, 
     /** Whether a fault makes Kafka lose committed records of the topic. */
     public boolean losesCommittedRecords(String topic) {
         return allFaults().stream().anyMatch(fault -> fault.losesCommittedRecords(topic));
+    }
+
+    /** Whether a client is a consumer that the replica selector may direct to a follower. */
+    public boolean mayRedirect(String client) {
+        boolean hasSelector = "true".equals(cluster.broker(1).properties().get(Settings.SELECTOR_ENABLE));
+        return hasSelector && !client.equals(ConsumerSpec.CONTROL) && workload.consumer(client).isPresent();
+    }
+
+    public Plan withoutSelector() {
+        return new Plan(name, summary, seed, cluster.with(Settings.SELECTOR_ENABLE, "false"), workload, faults);
     }
 
     /** Whether a broker has produce pipelining disabled at any time. */

@@ -42,8 +42,13 @@ public final class PlanBuilder {
     }
 
     public PlanBuilder topic(String topic, boolean isRelayed) {
-        Map<String, String> configs = Map.of("min.insync.replicas", "2", Settings.TOPIC_RELAY_ENABLE, Boolean.toString(isRelayed));
-        topics.add(new TopicSpec(topic, isRelayed, List.of(REPLICAS), configs));
+        return topic(topic, isRelayed, REPLICAS);
+    }
+
+    public PlanBuilder topic(String topic, boolean isRelayed, List<Integer> replicas) {
+        Map<String, String> configs = Map.of("min.insync.replicas", Integer.toString(replicas.size() - 1),
+                Settings.TOPIC_RELAY_ENABLE, Boolean.toString(isRelayed));
+        topics.add(new TopicSpec(topic, isRelayed, List.of(replicas), configs));
         return this;
     }
 
@@ -55,6 +60,11 @@ public final class PlanBuilder {
     /** Adds a read_committed consumer that polls without a pause. */
     public PlanBuilder consumer(String topic) {
         consumers.add(new ConsumerSpec(topic + "-consumer", Zone.B, "", List.of(topic), true, Duration.ZERO));
+        return this;
+    }
+
+    public PlanBuilder consumer(ConsumerSpec consumer) {
+        consumers.add(consumer);
         return this;
     }
 

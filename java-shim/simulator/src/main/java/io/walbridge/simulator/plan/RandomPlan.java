@@ -19,6 +19,7 @@ public final class RandomPlan {
         WorkloadSpec workload = new RandomWorkload(dice.split(), profile).draw();
         List<FaultSequence> faults = new RandomFaults(dice.split(), cluster, workload).draw(profile);
         String summary = (profile + " faults, " + cluster.storage()).toLowerCase(Locale.ROOT).replace('_', '-');
-        return new Plan(Long.toString(seed), summary, seed, cluster, workload, faults);
+        Plan plan = new Plan(Long.toString(seed), summary, seed, cluster, workload, faults);
+        return new RandomSelector(dice.split(), plan).draw();
     }
 }

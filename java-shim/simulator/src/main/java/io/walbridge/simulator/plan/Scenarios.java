@@ -9,6 +9,7 @@ import io.walbridge.simulator.storage.StorageKind;
 import io.walbridge.simulator.workload.ProducerSpec;
 
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 
 /** Reproductions of fixed faults. Unlike a seed, a scenario keeps its meaning when the random plans change. */
@@ -18,7 +19,9 @@ final class Scenarios {
     private Scenarios() {}
 
     static List<Plan> all() {
-        return List.of(segmentBytes(), blockedThread(), smallSegments());
+        List<Plan> plans = new ArrayList<>(List.of(segmentBytes(), blockedThread(), smallSegments()));
+        plans.addAll(SelectorScenarios.all());
+        return plans;
     }
 
     /**

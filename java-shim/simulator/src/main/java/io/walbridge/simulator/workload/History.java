@@ -11,18 +11,22 @@ import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 
 /** Everything that the clients have sent and received. */
 public final class History {
     private final List<SentRecord> sent = new ArrayList<>();
     private final Map<ClientPartition, List<Received>> received = new HashMap<>();
     private final Map<ClientPartition, Duration> lastProgress = new HashMap<>();
+    private final Map<Delivery, Duration> receivedAt = new HashMap<>();
     private final List<Stall> stalls = new ArrayList<>();
 
     /** A record in a log, or as a consumer received it. */
     public record Received(long offset, int id) {}
 
     private record ClientPartition(String client, TopicPartition partition) {}
+
+    private record Delivery(String client, int id) {}
 
     SentRecord send(ProducerSpec producer, TopicPartition partition) {
         SentRecord record = new SentRecord(sent.size(), producer, partition);
@@ -38,6 +42,7 @@ public final class History {
     void receive(ConsumerSpec consumer, TopicPartition partition, Received record) {
         ClientPartition key = new ClientPartition(consumer.name(), partition);
         received.computeIfAbsent(key, any -> new ArrayList<>()).add(record);
+        receivedAt.put(new Delivery(consumer.name(), record.id), VirtualTime.now());
         Duration readableSince = sent.get(record.id).readableSince(consumer.isReadCommitted());
         recordProgress(key, readableSince == null ? VirtualTime.now() : readableSince);
     }
@@ -62,6 +67,11 @@ public final class History {
 
     public List<Received> receivedBy(ConsumerSpec consumer, TopicPartition partition) {
         return received.getOrDefault(new ClientPartition(consumer.name(), partition), List.of());
+    }
+
+    /** Returns when a consumer last received a record, or empty if it has not. */
+    public Optional<Duration> receivedAt(String consumer, int id) {
+        return Optional.ofNullable(receivedAt.get(new Delivery(consumer, id)));
     }
 
     public List<Stall> stalls() {

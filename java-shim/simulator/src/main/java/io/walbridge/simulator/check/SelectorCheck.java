@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.check;
+
+import io.walbridge.simulator.fault.Outages;
+import io.walbridge.simulator.fault.SelectorFaults;
+import io.walbridge.simulator.fault.Timeline;
+import io.walbridge.simulator.observe.Interval;
+import io.walbridge.simulator.observe.Invariant;
+import io.walbridge.simulator.observe.Violations;
+import io.walbridge.simulator.plan.Plan;
+import io.walbridge.simulator.wire.Traffic;
+import io.walbridge.simulator.workload.ConsumerSpec;
+import io.walbridge.simulator.workload.History;
+import io.walbridge.simulator.workload.SentRecord;
+import io.walbridge.simulator.workload.Stall;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Optional;
+
+/** Compares the consumers that the selector may redirect with the control consumer, which reads from the leaders in the same run. */
+public final class SelectorCheck {
+    /** By how much a consumer's stall may exceed that of a consumer on the leader. */
+    static final Duration MAX_ADDED_STALL = Duration.ofSeconds(5);
+    /** The Java consumer's request.timeout.ms. */
+    private static final Duration REQUEST_TIMEOUT = Duration.ofSeconds(30);
+
+    private final Plan plan;
+    private final History history;
+    private final Traffic traffic;
+    private final List<Timeline.Entry> timeline;
+
+    public SelectorCheck(Plan plan, History history, Traffic traffic, List<Timeline.Entry> timeline) {
+        this.plan = plan;
+        this.history = history;
+        this.traffic = traffic;
+        this.timeline = timeline;
+    }
+
+    public void checkStalls(Violations violations) {
+        List<Stall> stalls = history.stalls();
+        for (Stall stall : stalls) {
+            if (stall.length().compareTo(MAX_ADDED_STALL) <= 0 || !plan.mayRedirect(stall.client())) {
+                continue;
+            }
+            Duration onLeader = stalls.stream()
+                    .filter(other -> other.client().equals(ConsumerSpec.CONTROL) && other.topic().equals(stall.topic()))
+                    .filter(other -> other.interval().overlaps(stall.interval()))
+                    .map(Stall::length).max(Comparator.naturalOrder()).orElse(Duration.ZERO);
+            Duration margin = isOwnBrokerUnreachable(stall) ? REQUEST_TIMEOUT : MAX_ADDED_STALL;
+            if (stall.length().compareTo(onLeader.plus(margin)) > 0) {
+                violations.add(Invariant.LOCAL_READS, stall + ", but a consumer on the leader only for " + onLeader.toMillis() + " ms");
+            }
+        }
+    }
+
+    private boolean isOwnBrokerUnreachable(Stall stall) {
+        ConsumerSpec consumer = plan.workload().consumer(stall.client()).orElseThrow();
+        for (Timeline.Entry entry : timeline) {
+            Optional<Integer> broker = Optional.empty();
+            if (entry.fault() instanceof Outages.Pause pause) {
+                broker = Optional.of(pause.broker());
+            } else if (entry.fault() instanceof Outages.Isolate isolate) {
+                broker = Optional.of(isolate.broker());
+            }
+            if (broker.isPresent() && plan.cluster().broker(broker.get()).zone() == consumer.zone()
+                    && entry.interval().overlaps(stall.interval())) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /** Returns what happened during the plan's {@link SelectorFaults.MeasureCost}, or empty if that step has not run. */
+    public Optional<SelectorCost.Sample> sample() {
+        return timeline.stream().filter(entry -> entry.fault() instanceof SelectorFaults.MeasureCost).findFirst()
+                .map(entry -> sample(entry.interval()));
+    }
+
+    private SelectorCost.Sample sample(Interval period) {
+        List<Traffic.Fetch> fetches = traffic.fetches().stream().filter(fetch -> period.overlaps(Interval.instant(fetch.time()))).toList();
+        long replicaFetches = fetches.stream().filter(Traffic.Fetch::isFromFollower).count();
+        long remoteFetches = fetches.stream().filter(fetch -> fetch.crossesZones() && plan.mayRedirect(fetch.clientId())).count();
+        return new SelectorCost.Sample(addedLatencies(period), replicaFetches, remoteFetches);
+    }
+
+    /** Returns, in ascending order, how much later than the control the other consumers received each record of a period. */
+    private List<Duration> addedLatencies(Interval period) {
+        List<Duration> added = new ArrayList<>();
+        for (SentRecord record : history.sent()) {
+            Optional<Duration> onLeader = history.receivedAt(ConsumerSpec.CONTROL, record.id());
+            if (onLeader.isEmpty() || !period.overlaps(Interval.instant(record.sentAt()))) {
+                continue;
+            }
+            for (ConsumerSpec consumer : plan.workload().consumers()) {
+                if (plan.mayRedirect(consumer.name())) {
+                    history.receivedAt(consumer.name(), record.id()).ifPresent(time -> added.add(time.minus(onLeader.get())));
+                }
+            }
+        }
+        added.sort(Comparator.naturalOrder());
+        return added;
+    }
+}
