@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -23,53 +23,67 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 const (
 	subnetsKey  = "walbridge.subnets"
 	selectorKey = "walbridge.selector.enable"
 
-	// selectorRate is the load of a selectorScenario, in records per second.
-	selectorRate = 100
+	selectorTopic = "events"
 )
 
 // testFetchFromFollower checks that the replica selector directs consumers without client.rack to the broker in their
-// own zone.
+// own zone, and that they leave it while it is stalled.
 func (c cluster) testFetchFromFollower(t *testing.T) {
-	s := startSelectorScenario(t, c)
-	require.Error(t, checkLocality(t, s.consumers, 2*selectorRate), "all fetches are local without the selector")
+	const partitions, rate = 6, 100
+	require.NoError(t, c.CreateTopic(t.Context(), selectorTopic, partitions, nil))
+	c.deleteOnCleanup(t, selectorTopic)
+	s := c.newSelectorScenario(t, partitions, rate)
+	s.redirected = []*consumer{
+		c.startProgram(t, "librdkafka", c.clientProgram(t, "librdkafka", "consume.py", selectorTopic)),
+		c.startProgram(t, "java", c.clientProgram(t, "java", "Consume.java", selectorTopic)),
+	}
+	for _, z := range c.Zones {
+		s.redirected = append(s.redirected, c.startFranzGo(t, z, selectorTopic))
+	}
+	s.awaitProgress(t)
+	require.Error(t, checkLocality(t, s.redirected, 2*rate), "all fetches are local without the selector")
 	s.enableSelector(t)
-	require.NoError(t, checkLocality(t, s.consumers, 10*selectorRate))
+	require.NoError(t, checkLocality(t, s.redirected, 5*rate))
 	s.checkStatus(t)
+	runStep(t, "stalled_follower", s.testStalledFollower)
 	s.verify(t)
 }
 
-// selectorScenario is a loaded topic with a franz-go consumer in every zone. The follower zone also has a Java and a
-// librdkafka consumer.
+// selectorScenario is a loaded topic with consumers.
 type selectorScenario struct {
 	cluster
-	producer  workload
-	consumers []*consumer
+	producer workload
+	// rate is the load in records per second.
+	rate int
+	// redirected are the consumers that the selector keeps in their zone, and remote are those that stay on the leaders.
+	redirected, remote []*consumer
 }
 
-// startSelectorScenario returns when all consumers receive records.
-func startSelectorScenario(t *testing.T, c cluster) *selectorScenario {
-	const topic, partitions = "events", 6
-	require.NoError(t, c.CreateTopic(t.Context(), topic, partitions, nil))
-	c.deleteOnCleanup(t, topic)
-	s := &selectorScenario{cluster: c}
-	s.producer = c.produce(t, load.SteadyConfig{
-		Topic: topic, Partitions: partitions, Producers: partitions, Rate: selectorRate, Bytes: 10_000,
+func (c cluster) newSelectorScenario(t *testing.T, partitions, rate int) *selectorScenario {
+	producer := c.produce(t, load.SteadyConfig{
+		Topic: selectorTopic, Partitions: partitions, Producers: partitions, Rate: float64(rate), Bytes: 10_000,
 	})
-	s.consumers = []*consumer{
-		c.startProgram(t, "librdkafka", "consume.py", c.Zones[followerZone], topic),
-		c.startProgram(t, "java", "Consume.java", c.Zones[followerZone], topic),
-	}
-	for _, z := range c.Zones {
-		s.consumers = append(s.consumers, c.startFranzGo(t, z, topic))
-	}
-	s.awaitConsumed(t, selectorRate)
-	return s
+	return &selectorScenario{cluster: c, producer: producer, rate: rate}
+}
+
+func (s *selectorScenario) consumers() []*consumer { return slices.Concat(s.redirected, s.remote) }
+
+// testStalledFollower cuts a follower off from one leader, but not from its consumers.
+func (s *selectorScenario) testStalledFollower(t *testing.T) {
+	repair := s.StallFollower(s.Zones[followerZone], s.Zones[leaderZone])
+	defer repair()
+	s.awaitProgress(t) // The producers resume when the ISR has shrunk.
+	require.NotEmpty(t, s.reportedClients(t, walbridgev1.SelectorReason_SELECTOR_REASON_BEHIND))
+	repair()
+	require.NoError(t, s.AwaitInSync(t.Context(), selectorTopic))
+	s.awaitLocal(t)
 }
 
 func (s *selectorScenario) enableSelector(t *testing.T) {
@@ -79,14 +93,31 @@ func (s *selectorScenario) enableSelector(t *testing.T) {
 
 func (s *selectorScenario) awaitLocal(t *testing.T) {
 	fixture.Eventually(t, "consumers fetch from their own zone", func(context.Context) error {
-		return checkLocality(t, s.consumers, selectorRate)
+		return checkLocality(t, s.redirected, int64(2*s.rate))
 	})
 }
 
-func (s *selectorScenario) awaitConsumed(t *testing.T, records int64) {
-	for _, co := range s.consumers {
-		co.awaitRecords(t, records)
-	}
+// awaitProgress waits for new records in every partition, and until every consumer has them. The timeout of that wait is
+// shorter than the five minutes or more for which the libraries keep a preferred read replica.
+func (s *selectorScenario) awaitProgress(t *testing.T) {
+	t.Helper()
+	before := s.producer.EndOffsets()
+	var ends map[int32]int64
+	fixture.Eventually(t, "every partition has new records", func(context.Context) error {
+		ends = s.producer.EndOffsets()
+		for partition, end := range ends {
+			if end < before[partition]+3 {
+				return fmt.Errorf("partition %d ends at offset %d", partition, end)
+			}
+		}
+		return fixture.ErrorUnless(len(ends) > 0, "no record has been acknowledged")
+	})
+	fixture.Eventually(t, "every consumer makes progress", func(context.Context) (err error) {
+		for _, co := range s.consumers() {
+			err = errors.Join(err, co.checkReached(ends))
+		}
+		return err
+	})
 }
 
 func (s *selectorScenario) checkStatus(t *testing.T) {
@@ -95,13 +126,29 @@ func (s *selectorScenario) checkStatus(t *testing.T) {
 	require.Positive(t, status.GetRelay().GetClients().GetPerSecond().GetConsumedAvoided(), "%v", status)
 }
 
-// verify stops producing, and checks that every consumer has received each record once.
+// reportedClients returns the ids of the clients that `status --cluster` lists with a reason.
+func (s *selectorScenario) reportedClients(t *testing.T, reason walbridgev1.SelectorReason) (ids []string) {
+	for _, selector := range s.clusterStatus(t).GetRelay().GetSelectors() {
+		for _, event := range selector.GetEvents() {
+			if event.GetReason() == reason {
+				ids = append(ids, event.GetClientId())
+			}
+		}
+	}
+	return ids
+}
+
+// verify stops producing, and checks that every consumer has received each record, and has skipped none.
 func (s *selectorScenario) verify(t *testing.T) {
 	s.producer.verify(t)
 	records := s.producer.awaitHighWatermark(t)
-	s.awaitConsumed(t, records)
-	for _, co := range s.consumers {
+	for _, co := range s.consumers() {
+		co.awaitRecords(t, records)
 		assert.Equal(t, records, co.records.Load(), "records consumed by %s", co.name)
+		assert.Zero(t, co.skipped.Load(), "records skipped by %s", co.name)
+		if !co.mayRepeat {
+			assert.Zero(t, co.repeated.Load(), "records repeated by %s", co.name)
+		}
 	}
 }
 
@@ -128,9 +175,47 @@ func checkLocality(t *testing.T, consumers []*consumer, records int64) (err erro
 
 // consumer reads a topic from the beginning, on its own host.
 type consumer struct {
-	name    string
-	host    *netns.Host
-	records atomic.Int64
+	name string
+	host *netns.Host
+	// mayRepeat is set for a group member, which resumes at its committed offset after it has rejoined.
+	mayRepeat bool
+	// records counts each offset once.
+	records, skipped, repeated atomic.Int64
+
+	mu   sync.Mutex
+	next map[topicPartition]int64
+	// partialLine is the end of a program's output that has no newline yet.
+	partialLine string
+}
+
+type topicPartition struct {
+	topic     string
+	partition int32
+}
+
+// receive counts a record. The topics have no transactions, so their offsets are consecutive.
+func (co *consumer) receive(from topicPartition, offset int64) {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	if offset < co.next[from] {
+		co.repeated.Add(1)
+		return
+	}
+	co.skipped.Add(offset - co.next[from])
+	co.next[from] = offset + 1
+	co.records.Add(1)
+}
+
+// checkReached returns an error unless the consumer has read selectorTopic up to the end offsets.
+func (co *consumer) checkReached(ends map[int32]int64) error {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	for partition, end := range ends {
+		if next := co.next[topicPartition{selectorTopic, partition}]; next < end {
+			return fmt.Errorf("%s is at offset %d of %d in partition %d", co.name, next, end, partition)
+		}
+	}
+	return nil
 }
 
 // consumerCounters holds what a consumer has received so far.
@@ -153,7 +238,7 @@ func (co *consumer) awaitRecords(t *testing.T, total int64) {
 func (c cluster) newConsumer(t *testing.T, library string, z *testbed.Zone) *consumer {
 	host, err := c.Host(z)
 	require.NoError(t, err)
-	return &consumer{name: library + "-" + z.Name, host: host}
+	return &consumer{name: library + "-" + z.Name, host: host, next: map[topicPartition]int64{}}
 }
 
 func (c cluster) startFranzGo(t *testing.T, z *testbed.Zone, topics ...string) *consumer {
@@ -163,7 +248,9 @@ func (c cluster) startFranzGo(t *testing.T, z *testbed.Zone, topics ...string) *
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	repeat(t, func(int) error {
-		co.records.Add(int64(client.PollFetches(t.Context()).NumRecords()))
+		client.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) {
+			co.receive(topicPartition{r.Topic, r.Partition}, r.Offset)
+		})
 		return nil
 	})
 	return co
@@ -187,9 +274,9 @@ func (c cluster) clientProgram(t *testing.T, name, file, topic string, settings 
 
 func (c cluster) bootstrapServers() string { return strings.Join(c.Testbed.Cluster.Addresses(), ",") }
 
-func (c cluster) startProgram(t *testing.T, library, file string, z *testbed.Zone, topic string) *consumer {
-	co := c.newConsumer(t, library, z)
-	spec := c.clientProgram(t, co.name, file, topic)
+// startProgram runs a consumer of selectorTopic in the follower zone.
+func (c cluster) startProgram(t *testing.T, library string, spec *process.Spec) *consumer {
+	co := c.newConsumer(t, library, c.Zones[followerZone])
 	spec.Stdout, spec.Enter = co, co.host.Enter
 	p, err := process.Start(*spec)
 	require.NoError(t, err)
@@ -200,14 +287,17 @@ func (c cluster) startProgram(t *testing.T, library, file string, z *testbed.Zon
 	return co
 }
 
-// Write parses the output of a consumer program: the running record count, one per line.
+// Write parses the output of a consumer program: a line with the partition and the offset of each record.
 func (co *consumer) Write(p []byte) (int, error) {
-	for line := range strings.FieldsSeq(string(p)) {
-		n, err := strconv.ParseInt(line, 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("output of %s: %w", co.name, err)
+	lines := strings.Split(co.partialLine+string(p), "\n")
+	co.partialLine = lines[len(lines)-1]
+	for _, line := range lines[:len(lines)-1] {
+		from := topicPartition{topic: selectorTopic}
+		var offset int64
+		if _, err := fmt.Sscan(line, &from.partition, &offset); err != nil {
+			return 0, fmt.Errorf("output %q of %s: %w", line, co.name, err)
 		}
-		co.records.Store(n)
+		co.receive(from, offset)
 	}
 	return len(p), nil
 }

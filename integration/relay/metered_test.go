@@ -66,9 +66,9 @@ func TestWholeBill(t *testing.T) {
 		c.configureBrokers(t, setting(relayKey, ""), setting(selectorKey, ""))
 		runStep(t, name, test)
 	}
-	step("fetch_from_follower", c.testFetchFromFollower)
 	step("small_batches", func(t *testing.T) { testSmallBatches(t, c, prices) })
 	step("report_and_actions", func(t *testing.T) { testReportAndActions(t, c, prices) })
+	step("fetch_from_follower", c.testFetchFromFollower)       // It shrinks an ISR, which the previous step rejects.
 	step("status_matches_traffic", c.testStatusMatchesTraffic) // It leaves broker 3 without a rack.
 }
 

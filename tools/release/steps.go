@@ -142,11 +142,19 @@ var steps = []Step{
 	},
 	{
 		Name:     "relay-clients",
-		Summary:  "the producer guide, Connect and Streams; consumers whose local broker is down",
+		Summary:  "the producer guide, Connect and Streams",
 		Minutes:  5,
 		Needs:    []string{"need-root", "brokers", "install-librdkafka", "install-frameworks"},
 		Packages: relay,
-		Tests:    []string{"TestProducers", "TestFrameworks", "TestSelectorFailover"},
+		Tests:    []string{"TestProducers", "TestFrameworks"},
+	},
+	{
+		Name:     "selector-clients",
+		Summary:  "nine client libraries during a stalled follower, a reassignment, a restart, a crash and disabling the selector",
+		Minutes:  5,
+		Needs:    []string{"need-root", "brokers", "install-librdkafka", "install-consumers"},
+		Packages: relay,
+		Tests:    []string{"TestSelectorClients"},
 	},
 	{
 		Name:     "relay-upgrade",

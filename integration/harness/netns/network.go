@@ -4,6 +4,7 @@
 package netns
 
 import (
+	"encoding/binary"
 	"errors"
 	"sync/atomic"
 	"time"
@@ -23,9 +24,16 @@ type Network struct {
 	delay   time.Duration
 	crossed atomic.Int64
 	hosts   [256]atomic.Pointer[Host] // by the last byte of their addresses
+	blocked atomic.Pointer[flow]
 	zones   []string
 	delayed chan packet
 	done    chan struct{}
+}
+
+// flow is the TCP traffic from a host to a port of another host.
+type flow struct {
+	from, to *Host
+	port     int
 }
 
 // packet is a cross-AZ packet in flight.
@@ -48,6 +56,22 @@ func New(delay time.Duration) *Network {
 // CrossAZBytes returns the total cross-AZ traffic, including IP headers.
 func (n *Network) CrossAZBytes() int64 { return n.crossed.Load() }
 
+// Block drops the packets from a host to a TCP port of another host, until [Network.Unblock] or the next Block.
+func (n *Network) Block(from, to *Host, port int) { n.blocked.Store(&flow{from, to, port}) }
+
+// Unblock ends a [Network.Block].
+func (n *Network) Unblock() { n.blocked.Store(nil) }
+
+func (n *Network) isBlocked(from, to *Host, ip []byte) bool {
+	blocked := n.blocked.Load()
+	if blocked == nil || blocked.from != from || blocked.to != to {
+		return false
+	}
+	const protocol, tcp = 9, 6
+	ports := ip[min(len(ip), int(ip[0]&0xf)*4):]
+	return ip[protocol] == tcp && len(ports) >= 4 && int(binary.BigEndian.Uint16(ports[2:])) == blocked.port
+}
+
 // Close disconnects all hosts. It does not stop their processes.
 func (n *Network) Close() {
 	for i := range n.hosts {
@@ -67,7 +91,7 @@ func (n *Network) route(from *Host, p []byte) {
 	}
 	to := n.hosts[ip[destination+3]].Load()
 	switch {
-	case to == nil:
+	case to == nil || n.isBlocked(from, to, ip):
 	case from.zone == "" || to.zone == "" || from.zone == to.zone:
 		to.local.Add(wireBytes(p))
 		to.deliver(p)

@@ -299,6 +299,13 @@ func (t *Testbed) Cut(from, to *Zone) { t.proxies.cut(link{byte(from.Broker.ID),
 // Heal reverts every Cut.
 func (t *Testbed) Heal() { t.proxies.heal() }
 
+// StallFollower drops the packets from one broker to another broker's listener, until the returned function is called.
+// Clients and controllers still reach both. It requires Namespaces.
+func (t *Testbed) StallFollower(follower, leader *Zone) (repair func()) {
+	t.network.Block(follower.host, leader.host, leader.Broker.InterBrokerPort())
+	return t.network.Unblock
+}
+
 // ExitErr returns an error if a broker or daemon has exited.
 func (t *Testbed) ExitErr() error {
 	var errs []error
