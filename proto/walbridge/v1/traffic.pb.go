@@ -144,7 +144,7 @@ type TrafficAccount struct {
 	// The largest contributors to the totals, at most 8,192.
 	Entries []*TrafficEntry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
 	// Those of these broker properties that are set: remote.log.wal.storage.system.enable, walbridge.relay.topics,
-	// walbridge.selector.enable, walbridge.subnets and num.replica.fetchers.
+	// walbridge.selector.enable, walbridge.selector.exclude.clients, walbridge.subnets and num.replica.fetchers.
 	Settings map[string]string `protobuf:"bytes,5,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The zone of each registered broker: its broker.rack, translated by walbridge.racks.
 	BrokerZones map[int32]string `protobuf:"bytes,6,rep,name=broker_zones,json=brokerZones,proto3" json:"broker_zones,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

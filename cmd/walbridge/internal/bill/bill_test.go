@@ -57,6 +57,7 @@ type example struct {
 	// These may change each entry.
 	produced, replicated, consumed change
 	settings                       map[string]string
+	quotas                         model.Quotas
 	// replicas is 3 by default.
 	replicas int
 }
@@ -69,7 +70,7 @@ func (e example) bill() *Bill {
 	if e.replicas == 0 {
 		e.replicas = 3
 	}
-	c := model.Cluster{Brokers: map[int32]model.Broker{}, Routing: map[string]model.Routing{}}
+	c := model.Cluster{Brokers: map[int32]model.Broker{}, Routing: map[string]model.Routing{}, Quotas: e.quotas}
 	if e.isSelected {
 		c.Routing["t"] = model.RoutingListed
 	}

@@ -56,8 +56,8 @@ func (b *Bill) notes(s *state) (notes []string) {
 		"high and the selector has no effect; name them like broker.rack in walbridge.subnets, or map the racks to them in "+
 		"walbridge.racks")
 	add(pinned, "%s a month is for consumers that the selector cannot redirect: %s. Their client.rack names no known zone, or they "+
-		"are share groups, or older than Kafka 2.3")
-	return notes
+		"are share groups, older than Kafka 2.3, or KafkaJS or aiokafka without a rack")
+	return append(notes, s.quotaNotes()...)
 }
 
 // unknownSubnets returns the entries of walbridge.subnets that mark the addresses as unknown.

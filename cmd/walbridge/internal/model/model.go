@@ -20,6 +20,7 @@ type Cluster struct {
 	DeniedConfigs []string
 	// Offline lists the brokers that have replicas but are not in Brokers.
 	Offline     []int32
+	Quotas      Quotas
 	Assumptions Assumptions
 }
 

@@ -39,6 +39,7 @@ func Describe(ctx context.Context, client *kgo.Client) (model.Cluster, error) {
 	})
 	c.Offline = sortedSet(c.Offline)
 	err = describeRouting(ctx, client, &c, m.Topics)
+	c.Quotas = describeQuotas(ctx, client)
 	return c, err
 }
 

@@ -12,6 +12,8 @@ import io.walbridge.agent.ledger.Counter;
 import io.walbridge.agent.ledger.Entry;
 import io.walbridge.agent.ledger.Key;
 import io.walbridge.agent.ledger.Ledger;
+import io.walbridge.agent.selector.Selector;
+import io.walbridge.agent.selector.SelectorConfig;
 import io.walbridge.agent.selector.Zones;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.Threads;
@@ -53,10 +55,8 @@ import java.util.function.Supplier;
  */
 public final class Accounting implements AutoCloseable {
     private static final long REFRESH_NANOS = TimeUnit.SECONDS.toNanos(1);
-    /** The first Fetch version with a preferred read replica. */
-    private static final short REDIRECTING_VERSION = 11;
     private static final List<String> SETTINGS = List.of("remote.log.wal.storage.system.enable", "num.replica.fetchers",
-            TopicRules.TOPICS, Zones.SELECTOR, Zones.SUBNETS);
+            TopicRules.TOPICS, Zones.SELECTOR, Zones.SUBNETS, SelectorConfig.EXCLUDED_CLIENTS);
 
     private final long instance = ThreadLocalRandom.current().nextLong();
     private final long startedAt = System.nanoTime();
@@ -229,7 +229,7 @@ public final class Accounting implements AutoCloseable {
         boolean hasRack = !namedZone.isEmpty() && (brokerZones.containsValue(namedZone) || zones.hasSubnet(namedZone));
         Entry.Source source = source(requests.context(request), hasRack);
         String zone = hasRack ? namedZone : source.addressZone();
-        boolean isRedirectable = fetch.version() >= REDIRECTING_VERSION && (hasRack || namedZone.isEmpty());
+        boolean isRedirectable = (hasRack || namedZone.isEmpty()) && Selector.isRedirectable(requests.context(request), fetch, zones);
         String localZone = zone.equals(zones.ofRack(rack)) ? zone : null;
         countConsumption(request, response, fetchedTopics(response.data(), localZone), new Consumer(zone, source, isRedirectable));
     }

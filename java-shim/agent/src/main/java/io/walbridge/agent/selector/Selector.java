@@ -9,6 +9,7 @@ import io.walbridge.proto.v1.SelectorReason;
 import io.walbridge.proto.v1.SelectorStatus;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.requests.FetchRequest;
+import org.apache.kafka.common.requests.RequestContext;
 
 import java.time.Duration;
 import java.util.concurrent.atomic.LongAdder;
@@ -80,6 +81,12 @@ public final class Selector implements AutoCloseable {
         freshWatermark = new FreshWatermark(hooks, replicas);
         noReplica = HookCallException.call(() -> (Object) hooks.optionOf.invokeExact((Object) null));
         SelectorEvents.selector = this;
+    }
+
+    /** Whether a consumer's Fetch version and library allow a redirect. */
+    public static boolean isRedirectable(RequestContext context, FetchRequest request, Zones zones) {
+        ConsumerFetch consumer = ConsumerFetch.of(context, request, zones);
+        return consumer != null && consumer.isRedirectable();
     }
 
     /** Whether consumers can have been redirected, by this selector or by Kafka's. Once true, it stays true. */

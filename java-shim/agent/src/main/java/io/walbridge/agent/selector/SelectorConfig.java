@@ -20,7 +20,7 @@ public final class SelectorConfig implements Reconfigurable {
     static final String TOPICS = "walbridge.selector.topics";
     static final String EXCLUDED_TOPICS = "walbridge.selector.exclude.topics";
     static final String CLIENTS = "walbridge.selector.clients";
-    static final String EXCLUDED_CLIENTS = "walbridge.selector.exclude.clients";
+    public static final String EXCLUDED_CLIENTS = "walbridge.selector.exclude.clients";
     static final String WATERMARK = "walbridge.selector.prompt.watermark.enable";
 
     public static final ConfigDef DEFINITION = new ConfigDef()

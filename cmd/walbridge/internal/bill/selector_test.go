@@ -1,0 +1,56 @@
+package bill
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+func TestSelectorLeavesOutConsumersWithQuotas(t *testing.T) {
+	billingInZoneA := func(e *walbridgev1.TrafficEntry) {
+		if e.GetZone() == "a" {
+			e.ClientId = "billing.eu-7"
+			e.Principal = "alice"
+		}
+	}
+	withQuota := func(entity model.QuotaEntity) *Bill {
+		return example{
+			consumed: billingInZoneA,
+			settings: map[string]string{model.ExcludedClientsKey: "old-.*"},
+			quotas:   model.Quotas{Consumers: []model.QuotaEntity{entity}},
+		}.bill()
+	}
+	selector := func(b *Bill) Action {
+		for _, action := range b.Actions {
+			if action.Kind == "selector" {
+				return action
+			}
+		}
+		return Action{}
+	}
+
+	for _, entity := range []model.QuotaEntity{{User: "alice"}, {ClientID: "billing.eu-7"}, {User: "alice", ClientID: "billing.eu-8"}} {
+		b := withQuota(entity)
+		action := selector(b)
+		require.InDelta(t, 360, action.Saved, 0.01, entity)
+		require.Len(t, action.Affected, 1)
+		require.Contains(t, action.Steps[0].Command, `'walbridge.selector.exclude.clients=[old-.*,billing\x{2e}eu.*]'`)
+		require.Contains(t, action.Steps[1].Command, "walbridge.selector.enable=true")
+		require.Contains(t, action.Undo[1].Command, "'walbridge.selector.exclude.clients=[old-.*]'")
+		require.Contains(t, strings.Join(b.Notes, "\n"), `consumer_byte_rate: "billing.eu" of "alice".`)
+	}
+
+	unrelated := selector(withQuota(model.QuotaEntity{User: "bob", ClientID: "billing.eu-7"}))
+	require.InDelta(t, 540, unrelated.Saved, 0.01)
+	require.Len(t, unrelated.Steps, 1)
+
+	byDefault := withQuota(model.QuotaEntity{})
+	require.Zero(t, selector(byDefault))
+	require.Contains(t, strings.Join(byDefault.Notes, "\n"), `"billing.eu" of "alice", "reader"`)
+
+	require.Contains(t, selector(example{quotas: model.Quotas{IsUnknown: true}}.bill()).Caveat, "could not be read")
+}
