@@ -43,6 +43,7 @@ validate = $(if $(filter-out $(2),$($(1)))$(word 2,$($(1))),$(error $(1)=$($(1))
 $(call validate,KAFKA,$(KAFKAS) mixed)
 $(call validate,SUITE,$(SUITES) smoke)
 $(call validate,ZONES,express s3 gcs)
+$(call validate,NIGHTLY,1)
 $(if $(shell grep -xE '([1-9][0-9]*)?' <<<'$(ROUNDS)' >/dev/null || echo invalid),$(error ROUNDS=$(ROUNDS): must be a positive integer))
 
 # $(call selected,SUITES) is non-empty if one of the suites will run.

@@ -33,7 +33,7 @@ func purgeCommand() *cobra.Command {
 Without --yes, purge only lists them.
 
 With --before, only older objects are deleted, and the broker may be running. Use this for objects
-that GC retains indefinitely because the upload was disabled or the broker lost its disks.
+that GC retains indefinitely because the backup was disabled or the broker lost its disks.
 
 WARNING: risk of data loss. Objects of RF=1 partitions may be the only copy of their records. After a
 restore, they remain the only backup until topic retention has deleted all restored records.`,

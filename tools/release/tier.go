@@ -60,6 +60,9 @@ func (t tier) reset() error {
 }
 
 func (t tier) waive(o options) error {
+	if o.step == "" {
+		return errors.New("a waiver needs a step")
+	}
 	step, err := findStep(releaseSteps(t.steps), o.step)
 	if err != nil {
 		return err
@@ -130,7 +133,7 @@ func (t tier) run(ctx context.Context, o options) error {
 		}
 		record[step.Name] = result
 		if result.Verdict == failed {
-			errs = append(errs, fmt.Errorf("step %s failed; see %s, and replay it with STEP=%[1]s SEED=%[3]s",
+			errs = append(errs, fmt.Errorf("step %s failed; see %s, and replay it by adding STEP=%[1]s SEED=%[3]s",
 				step.Name, logFile(step), result.formatSeed()))
 		}
 	}

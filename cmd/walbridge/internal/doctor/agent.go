@@ -30,6 +30,10 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 			ck.pass("broker", "disabled and not supported: %s: %s", f.GetName(), f.GetReason())
 		}
 	}
+	if s.GetBlocked() {
+		ck.fail("broker", "run `walbridge status`; if it lists no blocked partition, check that the broker is running, "+
+			"and search its log for \"backup\"", "partitions with durable acks reject records")
+	}
 	report := s.GetReport()
 	age := time.Since(s.GetTime().AsTime()).Round(time.Second)
 	if connected && (report == nil || age > maxReportAge) {

@@ -98,6 +98,8 @@ func TestAgentReport(t *testing.T) {
 	}
 	stale := report("1.2.0", logs)
 	stale.Time = timestamppb.New(time.Now().Add(-time.Hour))
+	blocked := report("1.2.0", logs)
+	blocked.Blocked = true
 	for _, tc := range []struct {
 		name   string
 		status *walbridgev1.AgentStatus
@@ -111,6 +113,7 @@ func TestAgentReport(t *testing.T) {
 		}}, "problem: not supported: relay: no hook"},
 		{"outdated agent", report("1.1.0", logs), "problem: running agent 1.1.0, but " + jar + " is 1.2.0"},
 		{"stale report", stale, "warning: the agent has not reported for 1h"},
+		{"blocked partitions", blocked, "problem: partitions with durable acks reject records"},
 		{"no log directory", report("1.2.0", logs, "/nonexistent"), "/nonexistent: no such file"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

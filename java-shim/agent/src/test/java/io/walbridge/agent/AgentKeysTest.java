@@ -13,7 +13,7 @@ class AgentKeysTest {
     @CsvSource(delimiter = '|', textBlock = """
             remote.log.wal.storage.system.enable  | off       | true or false
             remote.log.wal.storage.system.enabled | false     | remote.log.wal.storage.system.enable,
-            remote.wal.storage.enable             | false     | Unknown configuration
+            remote.wal.storage.enable             | false     | is a topic configuration
             walbridge.subnets                     | ::1/8=a   | has host bits set
             walbridge.racks                       | a/1       | is not RACK=ZONE
             walbridge.selector.enable             | on        | true or false

@@ -3,6 +3,7 @@ package io.walbridge.agent.broker;
 
 import org.apache.kafka.common.config.ConfigException;
 
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -22,7 +23,8 @@ public final class RemovedKeys {
     /** The former names of the property that selects the topics with durable acks. */
     public static final RemovedKeys DURABLE_ACKS = new RemovedKeys(Map.of(
             "remote.log.wal.topics", renamedTo("walbridge.backup.topics"),
-            "walbridge.upload.topics", renamedTo("walbridge.backup.topics") + ", and walbridge.backup.enable=true"));
+            "walbridge.upload.topics", renamedTo("walbridge.backup.topics") + ", set walbridge.backup.enable=true, "
+                    + "set remote.log.wal.storage.system.enable=false unless you want the relay"));
 
     public static final RemovedKeys BACKUP = new RemovedKeys(backupRemedies());
 
@@ -59,12 +61,19 @@ public final class RemovedKeys {
         return Set.copyOf(remedies.keySet());
     }
 
-    /** @throws ConfigException naming the replacement, if one of the given keys was removed */
-    public void check(Set<String> keys) {
+    /**
+     * @throws ConfigException if any of the properties were removed. It names each with its replacement and its value, because
+     *     Kafka's tools hide the values of keys that Kafka does not define.
+     */
+    public void check(Map<String, ?> properties) {
+        List<String> problems = new ArrayList<>();
         remedies.forEach((key, remedy) -> {
-            if (keys.contains(key)) {
-                throw new ConfigException(key + " was removed: " + remedy + ", and then delete " + key);
+            if (properties.containsKey(key)) {
+                problems.add(key + " was removed, and is set to \"" + properties.get(key) + "\": " + remedy + ", and then delete " + key);
             }
         });
+        if (!problems.isEmpty()) {
+            throw new ConfigException(String.join("; ", problems));
+        }
     }
 }

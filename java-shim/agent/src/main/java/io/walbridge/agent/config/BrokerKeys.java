@@ -9,6 +9,7 @@ import org.apache.kafka.common.config.ConfigDef.ConfigKey;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.common.errors.InvalidConfigurationException;
 
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -50,6 +51,9 @@ public final class BrokerKeys {
      */
     public void check(String name, String value) {
         try {
+            Map<String, String> property = Collections.singletonMap(name, value);
+            RemovedKeys.RELAY.check(property);
+            RemovedKeys.BACKUP.check(property);
             checkName(name);
             checkValue(name, value);
         } catch (ConfigException e) {
@@ -58,8 +62,9 @@ public final class BrokerKeys {
     }
 
     private void checkName(String name) {
-        RemovedKeys.RELAY.check(Set.of(name));
-        RemovedKeys.BACKUP.check(Set.of(name));
+        if (name.equals(TopicRules.TOPIC_KEY)) {
+            throw new ConfigException(name + " is a topic configuration; to select topics on a broker, set " + TopicRules.TOPICS);
+        }
         if (staticKeys.contains(name)) {
             throw new ConfigException(
                     "Cannot update " + name + " dynamically; set it in server.properties and restart the broker");

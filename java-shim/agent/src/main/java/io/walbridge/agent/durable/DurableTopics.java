@@ -33,7 +33,7 @@ final class DurableTopics {
         AbstractConfig config = metadata.config();
         if (config != parsed) {
             try {
-                RemovedKeys.DURABLE_ACKS.check(config.originals().keySet()); // Ignoring one would deselect its topics.
+                RemovedKeys.DURABLE_ACKS.check(config.originals()); // Ignoring one would deselect its topics.
                 patterns = TopicRules.patterns(config.originals(), AckEvents.TOPICS);
             } catch (ConfigException e) {
                 patterns = parsedAfterStart ? patterns : null;

@@ -22,7 +22,7 @@ final class TopicSelector {
                 RoutingConfig.newBuilder().setTopics(Objects.toString(properties.get(TopicRules.TOPICS), ""));
         TopicRules parsed = null;
         try {
-            RemovedKeys.RELAY.check(properties.keySet());
+            RemovedKeys.RELAY.check(properties);
             parsed = new TopicRules(properties);
         } catch (ConfigException e) {
             config.setError(e.getMessage());

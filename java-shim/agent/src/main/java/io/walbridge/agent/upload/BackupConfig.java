@@ -73,7 +73,7 @@ public final class BackupConfig extends AbstractConfig {
     /** @throws ConfigException if a value is invalid, or a key with one of the backup's prefixes is unknown or removed */
     BackupConfig(Map<String, ?> broker) {
         super(DEFINITION, broker, false);
-        RemovedKeys.BACKUP.check(broker.keySet());
+        RemovedKeys.BACKUP.check(broker);
         StorageConfig.checkKeys(broker, NAMESPACES, NAMES);
         storage = new StorageConfig(broker);
         pools = new PoolConfig(broker);
