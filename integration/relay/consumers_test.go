@@ -36,6 +36,18 @@ const (
 // testFetchFromFollower checks that the replica selector directs consumers without client.rack to the broker in their
 // own zone, and that they leave it while it is stalled.
 func (c cluster) testFetchFromFollower(t *testing.T) {
+	s := startSelectorScenario(t, c)
+	require.Error(t, checkLocality(t, s.redirected, int64(2*s.rate)), "all fetches are local without the selector")
+	s.enableSelector(t)
+	require.NoError(t, checkLocality(t, s.redirected, int64(5*s.rate)))
+	s.checkStatus(t)
+	runStep(t, "stalled_follower", s.testStalledFollower)
+	s.verify(t)
+}
+
+// startSelectorScenario starts a franz-go consumer in every zone, and a Java and a librdkafka consumer in the follower
+// zone. It returns when all of them receive records.
+func startSelectorScenario(t *testing.T, c cluster) *selectorScenario {
 	const partitions, rate = 6, 100
 	require.NoError(t, c.CreateTopic(t.Context(), selectorTopic, partitions, nil))
 	c.deleteOnCleanup(t, selectorTopic)
@@ -48,12 +60,7 @@ func (c cluster) testFetchFromFollower(t *testing.T) {
 		s.redirected = append(s.redirected, c.startFranzGo(t, z, selectorTopic))
 	}
 	s.awaitProgress(t)
-	require.Error(t, checkLocality(t, s.redirected, 2*rate), "all fetches are local without the selector")
-	s.enableSelector(t)
-	require.NoError(t, checkLocality(t, s.redirected, 5*rate))
-	s.checkStatus(t)
-	runStep(t, "stalled_follower", s.testStalledFollower)
-	s.verify(t)
+	return s
 }
 
 // selectorScenario is a loaded topic with consumers.

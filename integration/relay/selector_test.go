@@ -3,6 +3,7 @@
 package relay_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -47,13 +48,16 @@ func TestSelectorClients(t *testing.T) {
 
 	follower := c.Zones[followerZone]
 	kafkaJSWithRack := c.startScript(t, "kafkajs-rack", "consume_kafkajs.js", follower.Name)
+	kafkaPythonWithRack := c.startScript(t, "kafka-python-rack", "consume_kafka_python.py", follower.Name)
+	aiokafkaWithRack := c.startScript(t, "aiokafka-rack", "consume_aiokafka.py", follower.Name)
+	franzGo := c.startFranzGo(t, follower, selectorTopic)
 	s.redirected = []*consumer{
 		c.startProgram(t, "java", c.clientProgram(t, "java", "Consume.java", selectorTopic)),
 		c.startProgram(t, "librdkafka", c.clientProgram(t, "librdkafka", "consume.py", selectorTopic)),
-		c.startFranzGo(t, follower, selectorTopic),
+		franzGo,
 		c.startSarama(t),
-		c.startScript(t, "kafka-python-rack", "consume_kafka_python.py", follower.Name),
-		c.startScript(t, "aiokafka-rack", "consume_aiokafka.py", follower.Name),
+		kafkaPythonWithRack,
+		aiokafkaWithRack,
 		kafkaJSWithRack,
 	}
 	s.remote = []*consumer{
@@ -70,18 +74,6 @@ func TestSelectorClients(t *testing.T) {
 		s.checkStatus(t)
 	})
 	runStep(t, "stalled_follower", s.testStalledFollower)
-	runStep(t, "reassignment", func(t *testing.T) {
-		require.NoError(t, c.Reassign(t.Context(), selectorTopic, 1, 3))
-		s.awaitProgress(t)
-		require.NoError(t, c.Reassign(t.Context(), selectorTopic, 1, 2, 3))
-		s.awaitLocal(t)
-	})
-	runStep(t, "restart", func(t *testing.T) {
-		restart := c.inject(t, disruption.StopBroker, follower)
-		s.awaitProgress(t)
-		require.NoError(t, restart(t.Context()))
-		s.awaitLocal(t)
-	})
 	runStep(t, "disable", func(t *testing.T) {
 		s.configureBrokers(t, setting(selectorKey, "false"))
 		awaitRemote(t, s.consumers())
@@ -92,15 +84,49 @@ func TestSelectorClients(t *testing.T) {
 		assert.Subset(t, s.reportedClients(t, walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY), []string{"kafkajs", "aiokafka-0.15.0"})
 		s.awaitReported(t, walbridgev1.SelectorReason_SELECTOR_REASON_IGNORES_REDIRECTS, "platformatic", "kafka-python-3.0.13")
 	})
+	runStep(t, "reassignment", func(t *testing.T) {
+		require.NoError(t, c.Reassign(t.Context(), selectorTopic, 1, 3))
+		s.awaitProgress(t)
+		require.NoError(t, c.Reassign(t.Context(), selectorTopic, 1, 2, 3))
+		s.expectStaleMetadata(kafkaPythonWithRack)
+		s.awaitLocal(t)
+	})
+	runStep(t, "restart", func(t *testing.T) {
+		restart := c.inject(t, disruption.StopBroker, follower)
+		s.awaitProgress(t)
+		require.NoError(t, restart(t.Context()))
+		s.expectStaleMetadata(aiokafkaWithRack)
+		s.awaitLocal(t)
+	})
 	runStep(t, "crash", func(t *testing.T) {
 		restart := c.inject(t, disruption.KillBroker, follower)
-		// Only a response moves KafkaJS, which is why the selector redirects it only if it sends a rack.
+		// These two leave a replica only after a response, so they resume when its broker is back.
+		waiting := []*consumer{kafkaJSWithRack, franzGo}
 		others := *s
-		others.redirected = slices.DeleteFunc(slices.Clone(s.redirected), func(co *consumer) bool { return co == kafkaJSWithRack })
+		others.redirected = without(s.redirected, waiting...)
 		others.awaitProgress(t)
+		fixture.Eventually(t, "the broker is fenced", func(ctx context.Context) error {
+			brokers, err := c.Admin().ListBrokers(ctx)
+			return cmp.Or(err, fixture.ErrorUnless(len(brokers) < len(c.Zones), "all brokers are listed"))
+		})
+		s.producer.awaitAcks(t, 15*clientsRate)
+		for _, co := range waiting {
+			t.Logf("%s has %d of %d records while its broker is down", co.name, co.records.Load(), s.producer.Acked())
+		}
 		require.NoError(t, restart(t.Context()))
 	})
 	s.verify(t)
+}
+
+// expectStaleMetadata stops expecting a consumer in its zone. The Python libraries ignore a replica that their metadata
+// lacks, and refresh it only every five minutes.
+func (s *selectorScenario) expectStaleMetadata(co *consumer) {
+	s.redirected = without(s.redirected, co)
+	s.remote = append(s.remote, co)
+}
+
+func without(consumers []*consumer, omitted ...*consumer) []*consumer {
+	return slices.DeleteFunc(slices.Clone(consumers), func(co *consumer) bool { return slices.Contains(omitted, co) })
 }
 
 // awaitReported waits until `status --cluster` lists the clients with a reason.
