@@ -16,6 +16,8 @@ type Action struct {
 	Title string `json:"title"`
 	// Saved is the net saving in all three directions. It is positive.
 	Saved float64 `json:"month_usd_saved"`
+	// IsUpperBound is set if a step may be impossible for some producers, in which case the saving is smaller.
+	IsUpperBound bool `json:"is_upper_bound,omitempty"`
 	// Caveat is what the action costs, or what its saving depends on.
 	Caveat string `json:"caveat"`
 	// Affected lists the applications that notice the action, among those that were active during the measurement.

@@ -58,6 +58,7 @@ type example struct {
 	produced, replicated, consumed change
 	settings                       map[string]string
 	quotas                         model.Quotas
+	topic                          model.TopicConfig
 	// replicas is 3 by default.
 	replicas int
 }
@@ -71,6 +72,7 @@ func (e example) bill() *Bill {
 		e.replicas = 3
 	}
 	c := model.Cluster{Brokers: map[int32]model.Broker{}, Routing: map[string]model.Routing{}, Quotas: e.quotas}
+	c.Topics = map[string]model.TopicConfig{"t": e.topic}
 	if e.isSelected {
 		c.Routing["t"] = model.RoutingListed
 	}
@@ -247,17 +249,18 @@ func TestProducerTuning(t *testing.T) {
 	load := func(bytes, requests float64) ledger.Counters {
 		return ledger.Counters{ledger.RecordBytes: bytes, ledger.AcksAllBytes: bytes, ledger.Batches: requests, ledger.Writes: 2 * requests}
 	}
-	steps := s.tuneProducers(map[topicClient]ledger.Counters{
+	var a Action
+	s.tuneProducers(&a, map[topicClient]ledger.Counters{
 		client("fast", java): load(4e6, 250), client("native", "librdkafka 2.3.0"): load(4e6, 250), client("slow", java): load(1e5, 20),
 	}, 30*time.Millisecond)
 	var lines []string
-	for _, step := range steps {
+	for _, step := range a.Steps {
 		_, text, _ := strings.Cut(step.String(), ": ")
 		lines = append(lines, step.Client.Name+": "+text)
 	}
 	require.Equal(t, []string{
 		"fast: for its 250 requests per second to t, it must keep 8 more in flight, over all its instances and threads",
-		"fast: set at least batch.size=131072, with linger.ms=10",
+		"fast: set batch.size=131072 (at most 524288), with linger.ms=10",
 		"native: for its 250 requests per second to t, it must keep 8 more in flight, over all its instances and threads",
 		"native: enable.idempotence=true linger.ms=10",
 		"slow: for its 20 requests per second to t, it must keep 1 more in flight, over all its instances and threads",

@@ -141,7 +141,10 @@ func useRelay(s *state, _ float64) (Action, *state) {
 		a.Caveat += fmt.Sprintf(" Transactions write to %s. Their commits would wait for the bucket, and so delay the commits "+
 			"of other applications, even on direct topics.", listOf(transactional))
 	}
-	a.Steps = s.tuneProducers(producers, estimate.AddedLatency)
+	if len(producers) > 0 {
+		a.Caveat += " The producers' settings assume one instance per client id; instances that share an id need less."
+	}
+	s.tuneProducers(&a, producers, estimate.AddedLatency)
 	s.addRelaySteps(&a, slices.Sorted(maps.Keys(topics)), estimate)
 	return a, next
 }
@@ -180,16 +183,20 @@ func (s *state) addRelaySteps(a *Action, topics []string, estimate RelayEstimate
 	}
 }
 
-// tuneProducers returns the requests that each acks=all producer must keep in flight, and the settings of those that would
+// tuneProducers adds the requests that each acks=all producer must keep in flight, and the settings of those that would
 // otherwise lose throughput.
-func (s *state) tuneProducers(producers map[topicClient]ledger.Counters, latency time.Duration) (steps []Step) {
-	byName := func(a, b topicClient) int { return cmp.Or(a.client.Compare(b.client), cmp.Compare(a.topic, b.topic)) }
+func (s *state) tuneProducers(a *Action, producers map[topicClient]ledger.Counters, latency time.Duration) {
+	topicsOf := map[ledger.Client][]string{}
+	for key := range s.producers() {
+		topicsOf[key.client] = append(topicsOf[key.client], key.topic)
+	}
+	byName := func(x, y topicClient) int { return cmp.Or(x.client.Compare(y.client), cmp.Compare(x.topic, y.topic)) }
 	for _, key := range slices.SortedFunc(maps.Keys(producers), byName) {
 		c := producers[key]
 		party := new(producerParty(key.client))
 		// A request and its response are two writes. By Little's law, the requests in flight are their rate times the latency.
 		requests := c[ledger.Writes] / 2 * c.Share(ledger.AcksAllBytes, ledger.RecordBytes)
-		steps = append(steps, Step{Client: party, Text: fmt.Sprintf(
+		a.Steps = append(a.Steps, Step{Client: party, Text: fmt.Sprintf(
 			"for its %.0f requests per second to %s, it must keep %.0f more in flight, over all its instances and threads",
 			requests, key.topic, max(1, math.Ceil(requests*latency.Seconds())))})
 
@@ -198,18 +205,40 @@ func (s *state) tuneProducers(producers map[topicClient]ledger.Counters, latency
 			bytesPerSecond:    c[ledger.AcksAllBytes] / instances,
 			requestsPerSecond: requests / instances,
 			batchBytes:        ratio(c[ledger.RecordBytes], c[ledger.Batches]),
+			partitions:        s.partitionCount(key.topic),
 			isTransactional:   c[ledger.TransactionalBytes] > 0,
+			batchSizeLimit:    maxBatchSize,
 		}
-		for _, index := range s.byTopic[key.topic] {
-			observed.partitions += len(s.placements[index].partitions)
+		for _, topic := range topicsOf[key.client] {
+			observed.allPartitions += s.partitionCount(topic)
+			observed.batchSizeLimit = min(observed.batchSizeLimit, batchSizeLimit(s.cluster.Topics[topic].MaxMessageBytes))
 		}
-		tuning := observed.tuning(latency.Seconds())
-		switch library := key.client.Library; {
-		case tuning != "" && library.IsJava():
-			steps = append(steps, Step{Client: party, Text: tuning})
-		case tuning != "" && library.RelaySettings() != nil:
-			steps = append(steps, Step{Client: party, Settings: library.RelaySettings()})
-		}
+		a.tune(key, observed, latency.Seconds())
 	}
-	return steps
+}
+
+// tune adds the steps for a producer that would lose throughput with its library's defaults.
+func (a *Action) tune(key topicClient, p producer, latency float64) {
+	if p.batchSize(latency) == 0 {
+		return
+	}
+	needed := p.minPartitions(latency)
+	if needed > max(1, p.partitions) {
+		a.IsUpperBound = true
+		a.Steps = append(a.Steps, Step{Client: new(producerParty(key.client)), Text: fmt.Sprintf(
+			"no safe batch size keeps its rate; give %s at least %d partitions, or do not select that topic", key.topic, needed)})
+	}
+	switch library := key.client.Library; {
+	case library.IsJava():
+		a.Steps = append(a.Steps, Step{Client: new(producerParty(key.client)), Text: p.tuning(latency)})
+	case library.RelaySettings() != nil:
+		a.Steps = append(a.Steps, Step{Client: new(producerParty(key.client)), Settings: library.RelaySettings()})
+	}
+}
+
+func (s *state) partitionCount(topic string) (count int) {
+	for _, index := range s.byTopic[topic] {
+		count += len(s.placements[index].partitions)
+	}
+	return count
 }

@@ -25,6 +25,19 @@ func Dollars(amount float64) string {
 	return message.NewPrinter(language.English).Sprintf("$%.0f", amount)
 }
 
+// IsUpperBound reports whether the saving of any action is an upper bound.
+func (b *Bill) IsUpperBound() bool {
+	return slices.ContainsFunc(b.Actions, func(a Action) bool { return a.IsUpperBound })
+}
+
+// upTo returns the words that precede a saving.
+func upTo(isUpperBound bool) string {
+	if isUpperBound {
+		return "up to "
+	}
+	return ""
+}
+
 // row is a line of a table.
 type row struct {
 	Name string
@@ -64,8 +77,8 @@ func largest(rows []row) []row {
 
 // Text writes the tables and the actions, without the notes.
 func (b *Bill) Text(w io.Writer) error {
-	fmt.Fprintf(w, "Cross-AZ traffic costs %s a month. The actions below save %s (%.0f %%).\n",
-		Dollars(b.Total.Now), Dollars(b.Total.Saved()), b.Total.Percent())
+	fmt.Fprintf(w, "Cross-AZ traffic costs %s a month. The actions below save %s%s (%.0f %%).\n",
+		Dollars(b.Total.Now), upTo(b.IsUpperBound()), Dollars(b.Total.Saved()), b.Total.Percent())
 	if b.Doubtful.Now > 0 {
 		fmt.Fprintf(w, "Clients whose zone is doubtful likely cost another %s.\n", Dollars(b.Doubtful.Now))
 	}
@@ -99,7 +112,7 @@ func (b *Bill) Text(w io.Writer) error {
 		return err
 	}
 	for i, a := range b.Actions {
-		fmt.Fprintf(w, "\n%d. %s. Saves %s a month.\n   %s\n", i+1, a.Title, Dollars(a.Saved), a.Caveat)
+		fmt.Fprintf(w, "\n%d. %s. Saves %s%s a month.\n   %s\n", i+1, a.Title, upTo(a.IsUpperBound), Dollars(a.Saved), a.Caveat)
 		printList(w, "Affects", a.Affected)
 		printList(w, "Steps", a.Steps)
 		printList(w, "Undo", a.Undo)

@@ -16,6 +16,8 @@ type Cluster struct {
 	Partitions []Partition
 	// Routing has the routing of each topic. A topic that is missing counts as RoutingUnselected.
 	Routing map[string]Routing
+	// Topics has the configuration of each topic. A topic that is missing has the zero value.
+	Topics map[string]TopicConfig
 	// DeniedConfigs lists the topics whose configuration the user is not authorized to read.
 	DeniedConfigs []string
 	// Offline lists the brokers that have replicas but are not in Brokers.
@@ -27,6 +29,14 @@ type Cluster struct {
 // Broker holds a broker's advertised host and its zone. The zone is its broker.rack, unless walbridge.racks translates
 // that. It is empty if the broker has no rack.
 type Broker struct{ Host, Zone string }
+
+// TopicConfig is the part of a topic's configuration that limits the advice for its producers.
+type TopicConfig struct {
+	// MaxMessageBytes is max.message.bytes, or 0 if that is unknown.
+	MaxMessageBytes int
+	// IsRecompressed is set if compression.type is not "producer". The log's size is then independent of the producers' codec.
+	IsRecompressed bool
+}
 
 // Partition holds a partition's replicas, and the growth of its log in bytes per second.
 type Partition struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -14,13 +15,18 @@ import (
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 )
 
-// routingConfig is the topic configuration of KIP-1176.
-const routingConfig = "remote.wal.storage.enable"
+const (
+	// routingConfig is the topic configuration of KIP-1176.
+	routingConfig         = "remote.wal.storage.enable"
+	maxMessageBytesConfig = "max.message.bytes"
+	compressionConfig     = "compression.type"
+)
 
-// describeRouting sets Routing and DeniedConfigs. It does not use kadm, which discards the rest of a response after the
-// first authorization failure.
+// describeRouting sets Routing, Topics and DeniedConfigs. It does not use kadm, which discards the rest of a response after
+// the first authorization failure.
 func describeRouting(ctx context.Context, client *kgo.Client, c *model.Cluster, topics kadm.TopicDetails) error {
 	c.Routing = map[string]model.Routing{}
+	c.Topics = map[string]model.TopicConfig{}
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for name, t := range topics {
 		if t.IsInternal || strings.HasPrefix(name, "__") { // Kafka does not flag __remote_log_metadata as internal.
@@ -28,7 +34,8 @@ func describeRouting(ctx context.Context, client *kgo.Client, c *model.Cluster, 
 			continue
 		}
 		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{
-			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: []string{routingConfig},
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name,
+			ConfigNames: []string{routingConfig, maxMessageBytesConfig, compressionConfig},
 		})
 	}
 	if len(request.Resources) == 0 {
@@ -40,6 +47,7 @@ func describeRouting(ctx context.Context, client *kgo.Client, c *model.Cluster, 
 	}
 	for _, topic := range response.(*kmsg.DescribeConfigsResponse).Resources {
 		c.Routing[topic.ResourceName] = parseRouting(topic)
+		c.Topics[topic.ResourceName] = parseTopicConfig(topic)
 		if topic.ErrorCode == kerr.TopicAuthorizationFailed.Code {
 			c.DeniedConfigs = append(c.DeniedConfigs, topic.ResourceName)
 		}
@@ -67,4 +75,17 @@ func parseRouting(topic kmsg.DescribeConfigsResponseResource) model.Routing {
 		}
 	}
 	return model.RoutingUnselected
+}
+
+func parseTopicConfig(topic kmsg.DescribeConfigsResponseResource) (config model.TopicConfig) {
+	for _, c := range topic.Configs {
+		switch {
+		case c.Value == nil:
+		case c.Name == maxMessageBytesConfig:
+			config.MaxMessageBytes, _ = strconv.Atoi(*c.Value) // Zero means unknown.
+		case c.Name == compressionConfig:
+			config.IsRecompressed = *c.Value != "producer"
+		}
+	}
+	return config
 }

@@ -1,0 +1,49 @@
+package bill
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// action returns the action of a kind, or the zero value.
+func (b *Bill) action(kind string) Action {
+	for _, a := range b.Actions {
+		if a.Kind == kind {
+			return a
+		}
+	}
+	return Action{}
+}
+
+func textOf(t *testing.T, b *Bill) string {
+	var text strings.Builder
+	require.NoError(t, b.Text(&text))
+	return text.String()
+}
+
+// acksAll makes each of the example's three producers send about the given MB/s to each partition with acks=all.
+func acksAll(megabytes float64) change {
+	return func(e *walbridgev1.TrafficEntry) { e.Counters.AcksAllBytes = uint64(megabytes * 1e6 / unit * gigabyte) }
+}
+
+func TestBatchSizeIsBounded(t *testing.T) {
+	fits := textOf(t, example{produced: acksAll(30)}.bill())
+	require.Contains(t, fits, "batch.size=524288 ")
+	require.Contains(t, fits, "one instance per client id")
+	require.NotContains(t, fits, "up to $")
+	require.NotContains(t, fits, "buffer.memory")
+
+	limited := textOf(t, example{produced: acksAll(30), topic: model.TopicConfig{MaxMessageBytes: 200_000}}.bill())
+	require.Contains(t, limited, "batch.size=100000 ")
+	require.Contains(t, limited, "give t at least 11 partitions, or do not select that topic")
+	require.Contains(t, limited, "Saves up to $405")
+
+	wide := producer{bytesPerSecond: 60e6, partitions: 120, allPartitions: 120, isTransactional: true, batchSizeLimit: maxBatchSize}
+	require.Contains(t, wide.tuning(0.196), fmt.Sprint("buffer.memory=", 2*120*maxBatchSize))
+}
