@@ -47,3 +47,11 @@ func TestBatchSizeIsBounded(t *testing.T) {
 	wide := producer{bytesPerSecond: 60e6, partitions: 120, allPartitions: 120, isTransactional: true, batchSizeLimit: maxBatchSize}
 	require.Contains(t, wide.tuning(0.196), fmt.Sprint("buffer.memory=", 2*120*maxBatchSize))
 }
+
+func TestZstdRequirementsComeFirst(t *testing.T) {
+	steps := example{produced: both(compressible(50), software("sarama v1.62.0"))}.bill().action("compression").Steps
+	require.Len(t, steps, 3)
+	require.Regexp(t, "^producer .*V2_1_0_0.*gzip", steps[0].String())
+	require.Regexp(t, "^consumer .*java.io.tmpdir.*gzip", steps[1].String())
+	require.Equal(t, []string{"Producer.Compression=sarama.CompressionZSTD"}, steps[2].Settings)
+}

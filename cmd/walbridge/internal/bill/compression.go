@@ -52,6 +52,7 @@ func compress(s *state, minItem float64) (Action, *state) {
 			"consumers that did not run during the measurement: compressed batches stay in the log after an undo.",
 		Affected: parties(producers, consumers),
 	}
+	a.Steps = s.zstdChecks(producers, codecs)
 	usesGzip := false
 	for _, c := range producers.sorted() {
 		a.configure(c, "", c.Library.CompressionSettings(codecs[c]), "enable "+string(codecs[c])+" compression")
@@ -60,12 +61,35 @@ func compress(s *state, minItem float64) (Action, *state) {
 	if usesGzip {
 		a.Caveat += " Gzip is chosen where a client may lack zstd, which needs less CPU time."
 		for _, party := range a.Affected {
-			if obstacle := party.Library.ZstdObstacle(); obstacle != "" {
+			obstacle := party.Library.ZstdObstacle()
+			if requirement := party.Library.ZstdRequirement(); requirement != "" {
+				obstacle = "check that " + requirement
+			}
+			if obstacle != "" {
 				a.Steps = append(a.Steps, Step{Client: &party, Text: "only if you prefer zstd, first " + obstacle})
 			}
 		}
 	}
 	return a, next
+}
+
+// zstdChecks returns a step for each client that would write or read zstd, and that may fail to.
+func (s *state) zstdChecks(producers clientSet, codecs map[ledger.Client]library.Codec) (steps []Step) {
+	writers := clientSet{}
+	topics := map[string]bool{}
+	for key := range s.producers() {
+		if producers[key.client] && codecs[key.client] == library.Zstd {
+			writers[key.client] = true
+			topics[key.topic] = true
+		}
+	}
+	for _, party := range parties(writers, s.clientsOf(topics, ledger.Consume)) {
+		if requirement := party.Library.ZstdRequirement(); requirement != "" {
+			steps = append(steps, Step{Client: &party, Text: "first check that " + requirement +
+				", or it stops at the first zstd batch; otherwise use gzip instead of zstd below"})
+		}
+	}
+	return steps
 }
 
 // chooseCodecs returns zstd for a producer if it and all consumers of all its topics support zstd without an optional

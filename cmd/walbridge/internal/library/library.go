@@ -72,8 +72,18 @@ const (
 	Gzip Codec = "gzip"
 )
 
-// ZstdObstacle returns what must be done before a client can rely on zstd, or "" if every installation supports it.
-// Java and Sarama send their names only from protocol version 2.4, and zstd needs 2.1.
+// ZstdRequirement returns what a library that always includes zstd needs to use it, or "" if it needs nothing.
+func (l Library) ZstdRequirement() string {
+	if l.family() == java { // zstd-jni extracts its native library there.
+		return "java.io.tmpdir is writable and not mounted noexec"
+	}
+	if l.family() == sarama {
+		return "Config.Version is at least V2_1_0_0"
+	}
+	return ""
+}
+
+// ZstdObstacle returns what must be done before a client can rely on zstd, or "" if every installation includes it.
 func (l Library) ZstdObstacle() string {
 	switch l.family() {
 	case java, confluent, franzGo, sarama:
