@@ -59,6 +59,8 @@ type Step struct {
 	Zone   string `json:"zone,omitempty"`
 	// Settings are in the syntax of the client's library.
 	Settings []string `json:"settings,omitempty"`
+	// Condition must hold for the client. Otherwise the step must be skipped.
+	Condition string `json:"condition,omitempty"`
 }
 
 // String returns the step in one line.
@@ -70,17 +72,20 @@ func (s Step) String() string {
 	if s.Zone != "" {
 		who += " in " + s.Zone
 	}
+	if s.Condition != "" {
+		who += ", only if " + s.Condition
+	}
 	return who + ": " + cmp.Or(s.Text, strings.Join(s.Settings, " "))
 }
 
-// configure adds a step that changes a producer's settings, and the step that undoes it. The instruction replaces the
-// settings if those of the library are unknown.
-func (a *Action) configure(c ledger.Client, zone string, settings []string, instruction string) {
-	step := Step{Client: new(producerParty(c)), Zone: zone, Settings: settings}
-	undo := Step{Client: step.Client, Zone: zone, Text: "revert " + strings.Join(settings, " ")}
-	if settings == nil {
-		step.Text = instruction
-		undo.Text = "restore its previous settings"
+// configure adds a step that changes a producer's settings, and the step that undoes it. The step's text is used only if
+// it has no settings, as for an unknown library.
+func (a *Action) configure(c ledger.Client, step Step) {
+	step.Client = new(producerParty(c))
+	undo := Step{Client: step.Client, Zone: step.Zone, Text: "restore its previous settings"}
+	if step.Settings != nil {
+		step.Text = ""
+		undo.Text = "revert " + strings.Join(step.Settings, " ")
 	}
 	a.Steps = append(a.Steps, step)
 	a.Undo = append(a.Undo, undo)

@@ -55,3 +55,18 @@ func TestZstdRequirementsComeFirst(t *testing.T) {
 	require.Regexp(t, "^consumer .*java.io.tmpdir.*gzip", steps[1].String())
 	require.Equal(t, []string{"Producer.Compression=sarama.CompressionZSTD"}, steps[2].Settings)
 }
+
+func smallBatches(e *walbridgev1.TrafficEntry) {
+	e.Counters.Batches = e.Counters.Bytes / 200
+	e.Counters.MergeableBatches = e.Counters.Batches / 10 * 9
+}
+
+func TestLingerIsConditional(t *testing.T) {
+	b := example{produced: smallBatches}.bill()
+	require.True(t, b.action("linger").IsUpperBound)
+	require.Contains(t, textOf(t, b), "only if it does not wait for each record: linger.ms=100")
+	require.Contains(t, textOf(t, b), "The actions below save up to $")
+	var page strings.Builder
+	require.NoError(t, b.HTML(&page, Context{}))
+	require.Contains(t, page.String(), "Saving, at most")
+}

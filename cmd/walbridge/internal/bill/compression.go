@@ -55,7 +55,7 @@ func compress(s *state, minItem float64) (Action, *state) {
 	a.Steps = s.zstdChecks(producers, codecs)
 	usesGzip := false
 	for _, c := range producers.sorted() {
-		a.configure(c, "", c.Library.CompressionSettings(codecs[c]), "enable "+string(codecs[c])+" compression")
+		a.configure(c, Step{Settings: c.Library.CompressionSettings(codecs[c]), Text: "enable " + string(codecs[c]) + " compression"})
 		usesGzip = usesGzip || codecs[c] == library.Gzip
 	}
 	if usesGzip {

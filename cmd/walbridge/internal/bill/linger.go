@@ -45,12 +45,18 @@ func linger(s *state, minItem float64) (Action, *state) {
 		Kind:  "linger",
 		Title: "Send larger batches to " + listOf(topics),
 		Caveat: fmt.Sprintf("It delays records by up to %d ms. Do not apply it to a producer whose threads wait for each record: "+
-			"each would send at most %d records per second. Larger batches also compress better, which is not counted.",
+			"each would send at most %d records per second. The brokers cannot detect such producers, so the saving includes them. "+
+			"Larger batches also compress better, which is not counted.",
 			lingerMS, 1000/lingerMS),
-		Affected: parties(producers, s.clientsOf(topics, ledger.Consume)),
+		IsUpperBound: true,
+		Affected:     parties(producers, s.clientsOf(topics, ledger.Consume)),
 	}
 	for _, c := range producers.sorted() {
-		a.configure(c, "", c.Library.LingerSettings(lingerMS), fmt.Sprintf("collect records for %d ms before sending a batch", lingerMS))
+		a.configure(c, Step{
+			Condition: "it does not wait for each record",
+			Settings:  c.Library.LingerSettings(lingerMS),
+			Text:      fmt.Sprintf("collect records for %d ms before sending a batch", lingerMS),
+		})
 	}
 	return a, next
 }

@@ -49,7 +49,7 @@ func partitionByRack(s *state, minItem float64) (Action, *state) {
 	byName := func(x, y clientZone) int { return cmp.Or(x.client.Compare(y.client), cmp.Compare(x.zone, y.zone)) }
 	for _, each := range slices.SortedFunc(maps.Keys(changed), byName) {
 		producers[each.client] = true
-		a.configure(each.client, each.zone, each.client.Library.RackAwareSettings(each.zone), "")
+		a.configure(each.client, Step{Zone: each.zone, Settings: each.client.Library.RackAwareSettings(each.zone)})
 	}
 	a.Affected = parties(producers, nil)
 	return a, next
