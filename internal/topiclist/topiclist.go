@@ -26,11 +26,20 @@ func Compile(list string) (*regexp.Regexp, error) {
 // Append adds topics to a list, and returns it in the brackets that kafka-configs.sh needs. It returns "" if the list
 // has a character class, because that tool removes all brackets.
 func Append(list string, topics ...string) string {
+	var patterns []string
+	for _, topic := range topics {
+		patterns = append(patterns, regexp.QuoteMeta(topic))
+	}
+	return AppendPatterns(list, patterns...)
+}
+
+// AppendPatterns is like [Append] for regular expressions, which must contain neither commas nor brackets.
+func AppendPatterns(list string, patterns ...string) string {
 	if list = stripBrackets(list); strings.ContainsAny(list, "[]") {
 		return ""
 	}
-	for _, topic := range topics {
-		list += "," + regexp.QuoteMeta(topic)
+	for _, pattern := range patterns {
+		list += "," + pattern
 	}
 	return "[" + strings.TrimPrefix(list, ",") + "]"
 }

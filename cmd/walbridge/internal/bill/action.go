@@ -7,6 +7,7 @@ import (
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/ledger"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/library"
+	"github.com/walbridge/walbridge/internal/topiclist"
 )
 
 // Action is one way to reduce the bill.
@@ -89,6 +90,24 @@ func (a *Action) configure(c ledger.Client, step Step) {
 	}
 	a.Steps = append(a.Steps, step)
 	a.Undo = append(a.Undo, undo)
+}
+
+// extendList adds a step that appends regular expressions to a broker property, and the step that undoes it.
+func (a *Action) extendList(in *Input, key string, patterns []string) {
+	current, isUniform := in.Agents.Setting(key)
+	list := topiclist.AppendPatterns(current, patterns...)
+	switch {
+	case !isUniform || list == "": // No command can change such a list.
+		entries := strings.Join(patterns, ",")
+		a.Steps = append(a.Steps, Step{Text: fmt.Sprintf("Add these entries to %s on every broker: %s", key, entries)})
+		a.Undo = append(a.Undo, Step{Text: fmt.Sprintf("Remove these entries from %s: %s", key, entries)})
+	case current == "":
+		a.Steps = append(a.Steps, in.Tools.Set(key, list))
+		a.Undo = append(a.Undo, in.Tools.Unset(key))
+	default:
+		a.Steps = append(a.Steps, in.Tools.Set(key, list))
+		a.Undo = append(a.Undo, in.Tools.Set(key, topiclist.Append(current)))
+	}
 }
 
 // ToolOptions are the values of --bootstrap-server and --command-config. Either may be empty.

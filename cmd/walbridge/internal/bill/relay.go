@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/ledger"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
-	"github.com/walbridge/walbridge/internal/topiclist"
 )
 
 // Relay estimates the relay on a cluster, with the daemon's own rules.
@@ -167,20 +166,11 @@ func (s *state) addRelaySteps(a *Action, topics []string, estimate RelayEstimate
 		return
 	}
 
-	current, isUniform := s.in.Agents.Setting(model.TopicsKey)
-	list := topiclist.Append(current, unselected...)
-	switch {
-	case !isUniform || list == "": // No command can change such a list.
-		names := strings.Join(unselected, ", ")
-		a.Steps = append(a.Steps, Step{Text: fmt.Sprintf("Add these topics to %s on every broker: %s.", model.TopicsKey, names)})
-		a.Undo = append(a.Undo, Step{Text: fmt.Sprintf("Remove these topics from %s: %s.", model.TopicsKey, names)})
-	case current == "":
-		a.Steps = append(a.Steps, tools.Set(model.TopicsKey, list))
-		a.Undo = append(a.Undo, tools.Unset(model.TopicsKey))
-	default:
-		a.Steps = append(a.Steps, tools.Set(model.TopicsKey, list))
-		a.Undo = append(a.Undo, tools.Set(model.TopicsKey, topiclist.Append(current)))
+	var patterns []string
+	for _, topic := range unselected {
+		patterns = append(patterns, regexp.QuoteMeta(topic))
 	}
+	a.extendList(s.in, model.TopicsKey, patterns)
 }
 
 // tuneProducers adds the requests that each acks=all producer must keep in flight, and the settings of those that would

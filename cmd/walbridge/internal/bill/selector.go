@@ -16,13 +16,20 @@ func useSelector(s *state, _ float64) (Action, *state) {
 	if s.in.Agents.IsEnabled(model.SelectorKey) {
 		return Action{}, s
 	}
-	excluded := clientIDPrefixes(s.consumersWithQuota())
+	limited := s.consumersWithQuota()
+	excluded := clientSet{}
 	next := s.clone()
 	redirected := clientSet{}
 	for i := range next.flows {
 		f := &next.flows[i]
-		isExcluded := slices.ContainsFunc(excluded, func(prefix string) bool { return strings.HasPrefix(f.Client.Name, prefix) })
-		if !f.isRedirectable || f.IsUnknown() || isExcluded {
+		if !f.isRedirectable {
+			continue
+		}
+		if f.Topic != "" && isExcluded(f.Client, limited) {
+			excluded[f.Client] = true
+			continue
+		}
+		if f.IsUnknown() {
 			continue
 		}
 		f.usesFollowers = true
@@ -38,33 +45,52 @@ func useSelector(s *state, _ float64) (Action, *state) {
 		Title:    "Let consumers fetch from a replica in their own zone",
 		Caveat:   "Consumers see records a few milliseconds later, and followers send up to twice as many fetches.",
 		Affected: parties(nil, redirected),
-		Steps:    []Step{s.in.Tools.Set(model.SelectorKey, "true")},
 		Undo:     []Step{s.in.Tools.Set(model.SelectorKey, "false")},
 	}
 	if s.cluster.Quotas.IsUnknown {
 		action.Caveat += " The quotas could not be read; exclude the consumers that have a consumer_byte_rate, which applies per broker."
 	}
 	if len(excluded) > 0 {
-		action.excludeClients(s.in, excluded)
+		action.excludeClients(s.in, limited)
+		var names []string
+		for _, c := range excluded.sorted() {
+			names = append(names, c.Application.String())
+		}
+		action.Caveat += " Because of quotas, the steps exclude " + strings.Join(slices.Compact(names), ", ") +
+			", and any later client whose id matches the same patterns."
 	}
+	action.Steps = append(action.Steps, s.in.Tools.Set(model.SelectorKey, "true"))
 	return action, next
 }
 
-// excludeClients adds the steps that extend the brokers' list of excluded clients before the selector is enabled.
-func (a *Action) excludeClients(in *Input, prefixes []string) {
-	current, _ := in.Agents.Setting(model.ExcludedClientsKey)
+// isExcluded reports whether the steps that exclude the consumers with a quota also exclude a client.
+func isExcluded(c ledger.Client, limited []ledger.Client) bool {
+	return slices.ContainsFunc(limited, func(other ledger.Client) bool {
+		return c.Application == other.Application || other.Name != "" && strings.HasPrefix(c.Name, other.Name)
+	})
+}
+
+// excludeClients adds the steps that extend the brokers' list of excluded clients. A client id starts with the name of its
+// application. That name is empty for an id such as a UUID, and a pattern for it would exclude every client.
+func (a *Action) excludeClients(in *Input, clients []ledger.Client) {
 	var patterns []string
-	undo := in.Tools.Unset(model.ExcludedClientsKey)
-	if current != "" {
-		current = strings.TrimSuffix(strings.TrimPrefix(current, "["), "]")
-		patterns = []string{current}
-		undo = in.Tools.Set(model.ExcludedClientsKey, "["+current+"]")
+	hasUnnamed := false
+	for _, c := range clients {
+		if c.Name == "" {
+			hasUnnamed = true
+		} else {
+			patterns = append(patterns, prefixPattern(c.Name))
+		}
 	}
-	for _, prefix := range prefixes {
-		patterns = append(patterns, prefixPattern(prefix))
+	if len(patterns) > 0 {
+		slices.Sort(patterns)
+		a.extendList(in, model.ExcludedClientsKey, slices.Compact(patterns))
 	}
-	a.Steps = slices.Insert(a.Steps, 0, in.Tools.Set(model.ExcludedClientsKey, "["+strings.Join(patterns, ",")+"]"))
-	a.Undo = append(a.Undo, undo)
+	if hasUnnamed {
+		a.Steps = append(a.Steps, Step{Text: "Some consumers with a quota have a client id without a name, such as a UUID. Add " +
+			"their ids to " + model.ExcludedClientsKey + ", or raise their quota, before the next step."})
+		a.Undo = append(a.Undo, Step{Text: "Remove the client ids that you added to " + model.ExcludedClientsKey + "."})
+	}
 }
 
 // specialCharacter matches the characters that a regular expression, a list or kafka-configs.sh could misread.
@@ -76,15 +102,6 @@ func prefixPattern(prefix string) string {
 	return specialCharacter.ReplaceAllStringFunc(prefix, escape) + ".*"
 }
 
-// clientIDPrefixes returns the distinct names of the clients' applications, with which their client ids start.
-func clientIDPrefixes(clients []ledger.Client) (prefixes []string) {
-	for _, c := range clients {
-		prefixes = append(prefixes, c.Name)
-	}
-	slices.Sort(prefixes)
-	return slices.Compact(prefixes)
-}
-
 // consumersWithQuota returns the listed consumers that the selector could redirect, and that have a byte-rate quota.
 func (s *state) consumersWithQuota() []ledger.Client {
 	consumers := clientSet{}
@@ -93,15 +110,15 @@ func (s *state) consumersWithQuota() []ledger.Client {
 			consumers[f.Client] = true
 		}
 	}
-	var limited []model.QuotaEntity
+	// names has the application of each entity's client id.
+	names := map[string]string{}
 	for _, entity := range s.cluster.Quotas.Consumers {
-		entity.ClientID = ledger.NewApplication("", entity.ClientID).Name
-		limited = append(limited, entity)
+		names[entity.ClientID] = ledger.NewApplication("", entity.ClientID).Name
 	}
 	return slices.DeleteFunc(consumers.sorted(), func(c ledger.Client) bool {
-		return !slices.ContainsFunc(limited, func(entity model.QuotaEntity) bool {
+		return !slices.ContainsFunc(s.cluster.Quotas.Consumers, func(entity model.QuotaEntity) bool {
 			isUser := entity.User == "" || entity.User == cmp.Or(c.Principal, "ANONYMOUS")
-			return isUser && (entity.ClientID == "" || entity.ClientID == c.Name)
+			return isUser && (entity.ClientID == "" || names[entity.ClientID] == c.Name)
 		})
 	})
 }

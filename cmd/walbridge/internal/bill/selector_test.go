@@ -54,3 +54,31 @@ func TestSelectorLeavesOutConsumersWithQuotas(t *testing.T) {
 
 	require.Contains(t, selector(example{quotas: model.Quotas{IsUnknown: true}}.bill()).Caveat, "could not be read")
 }
+
+// selectorWithQuota returns the action for a consumer with a quota in zone a, and "consumer-search" in zone b.
+func selectorWithQuota(clientID, excluded string) Action {
+	return example{
+		consumed: func(e *walbridgev1.TrafficEntry) {
+			e.ClientId = map[string]string{"a": clientID, "b": "consumer-search-1", "c": "reader"}[e.GetZone()]
+		},
+		settings: map[string]string{model.ExcludedClientsKey: excluded},
+		quotas:   model.Quotas{Consumers: []model.QuotaEntity{{ClientID: clientID}}},
+	}.bill().action("selector")
+}
+
+func TestSelectorKeepsListWithBrackets(t *testing.T) {
+	action := selectorWithQuota("billing-1", "old-[0-9]")
+	require.Equal(t, Step{Text: "Add these entries to walbridge.selector.exclude.clients on every broker: billing.*"}, action.Steps[0])
+	require.Equal(t, Step{Text: "Remove these entries from walbridge.selector.exclude.clients: billing.*"}, action.Undo[1])
+}
+
+func TestSelectorNamesWhomItExcludes(t *testing.T) {
+	unnamed := selectorWithQuota("123e4567-e89b-12d3-a456-426614174000", "")
+	require.InDelta(t, 360, unnamed.Saved, 0.01)
+	require.Len(t, unnamed.Steps, 2)
+	require.Contains(t, unnamed.Steps[0].Text, "such as a UUID")
+
+	broad := selectorWithQuota("consumer-1", "")
+	require.InDelta(t, 180, broad.Saved, 0.01)
+	require.Contains(t, broad.Caveat, `exclude "consumer", "consumer-search",`)
+}
