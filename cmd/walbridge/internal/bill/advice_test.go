@@ -70,3 +70,25 @@ func TestLingerIsConditional(t *testing.T) {
 	require.NoError(t, b.HTML(&page, Context{}))
 	require.Contains(t, page.String(), "Saving, at most")
 }
+
+func TestRelayUndoesOnlyItsSteps(t *testing.T) {
+	enabled := map[string]string{model.RelayKey: "true"}
+	a := example{isSelected: true, settings: enabled, produced: acksAll(4)}.bill().action("relay")
+	require.NotContains(t, fmt.Sprint(a.Undo), model.RelayKey)
+	require.Len(t, a.Undo, 2)
+	require.Contains(t, a.Undo[1].String(), "restore its previous settings")
+}
+
+func TestIdempotenceHasConditions(t *testing.T) {
+	text := textOf(t, example{produced: both(acksAll(4), software("librdkafka 2.3.0"))}.bill())
+	require.Contains(t, text, "only if it sets neither max.in.flight above 5 nor retries=0: enable.idempotence=true linger.ms=10")
+}
+
+func TestPlanSetsLingerOnce(t *testing.T) {
+	for _, name := range []string{java, "librdkafka 2.3.0"} {
+		b := example{produced: both(both(smallBatches, acksAll(4)), software(name))}.bill()
+		require.Contains(t, fmt.Sprint(b.action("linger").Steps), "linger.ms=100")
+		require.Regexp(t, "batch.size|idempotence", fmt.Sprint(b.action("relay").Steps))
+		require.NotContains(t, fmt.Sprint(b.action("relay").Steps), "linger.ms")
+	}
+}

@@ -39,6 +39,7 @@ func linger(s *state, minItem float64) (Action, *state) {
 			next.flows[i] = f.merged()
 		}
 	}
+	next.lingering = producers
 	next.propagate(s)
 
 	a := Action{

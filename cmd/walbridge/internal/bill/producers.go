@@ -35,6 +35,8 @@ type producer struct {
 	batchBytes        float64
 	partitions        int
 	isTransactional   bool
+	// isLingering is set if an earlier action has raised linger.ms, which the tuning must not lower again.
+	isLingering bool
 	// batch.size applies to all topics of a client. These are their partitions, and the largest size that suits them all.
 	allPartitions  int
 	batchSizeLimit float64
@@ -89,6 +91,9 @@ func (p producer) tuning(latency float64) string {
 	instances := math.Ceil(p.bytesPerSecond * latency / (maxLoad * pipelineBytes))
 	if instances > 1 {
 		return fmt.Sprintf("%s, and use %.0f producer instances or compression", settings, instances)
+	}
+	if p.isLingering {
+		return settings
 	}
 	// Batches grow by themselves once the window is full. A longer linger.ms would keep requests from overlapping.
 	linger := defaultLingerMS * max(1, p.requestsPerSecond*latency/(targetLoad*pipelineRequests))

@@ -144,7 +144,11 @@ func useRelay(s *state, _ float64) (Action, *state) {
 		a.Caveat += " The producers' settings assume one instance per client id; instances that share an id need less."
 	}
 	s.tuneProducers(&a, producers, estimate.AddedLatency)
+	// The producers need their settings until the topics are direct again.
+	undoTuning := a.Undo
+	a.Undo = nil
 	s.addRelaySteps(&a, slices.Sorted(maps.Keys(topics)), estimate)
+	a.Undo = append(a.Undo, undoTuning...)
 	return a, next
 }
 
@@ -160,7 +164,7 @@ func (s *state) addRelaySteps(a *Action, topics []string, estimate RelayEstimate
 		a.Undo = append(a.Undo, tools.Set(model.RelayKey, "false"))
 	} else if len(unselected) == 0 {
 		a.Steps = append(a.Steps, Step{Text: "The relay is enabled. Run walbridge status --cluster to see why these topics are direct, and the remedy."})
-		a.Undo = append(a.Undo, tools.Set(model.RelayKey, "false"))
+		a.Undo = append(a.Undo, Step{Text: "Revert the remedy, if you applied one."})
 	}
 	if len(unselected) == 0 {
 		return
@@ -197,6 +201,7 @@ func (s *state) tuneProducers(a *Action, producers map[topicClient]ledger.Counte
 			batchBytes:        ratio(c[ledger.RecordBytes], c[ledger.Batches]),
 			partitions:        s.partitionCount(key.topic),
 			isTransactional:   c[ledger.TransactionalBytes] > 0,
+			isLingering:       s.lingering[key.client],
 			batchSizeLimit:    maxBatchSize,
 		}
 		for _, topic := range topicsOf[key.client] {
@@ -218,11 +223,14 @@ func (a *Action) tune(key topicClient, p producer, latency float64) {
 		a.Steps = append(a.Steps, Step{Client: new(producerParty(key.client)), Text: fmt.Sprintf(
 			"no safe batch size keeps its rate; give %s at least %d partitions, or do not select that topic", key.topic, needed)})
 	}
-	switch library := key.client.Library; {
-	case library.IsJava():
-		a.Steps = append(a.Steps, Step{Client: new(producerParty(key.client)), Text: p.tuning(latency)})
-	case library.RelaySettings() != nil:
-		a.Steps = append(a.Steps, Step{Client: new(producerParty(key.client)), Settings: library.RelaySettings()})
+	library := key.client.Library
+	if library.IsJava() {
+		a.configure(key.client, Step{Text: p.tuning(latency)})
+		return
+	}
+	settings, condition := library.RelaySettings(p.isLingering)
+	if settings != nil {
+		a.configure(key.client, Step{Settings: settings, Condition: condition})
 	}
 }
 

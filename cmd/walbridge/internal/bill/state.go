@@ -20,6 +20,8 @@ type state struct {
 	// byTopic has the indexes of each topic's placements. The empty topic has placements of all partitions.
 	byTopic map[string][]int
 	flows   []flow
+	// lingering has the producers whose linger.ms an action has raised.
+	lingering clientSet
 }
 
 // placement is the partitions of a topic whose leaders are in one zone, and whose followers are in the same zones.

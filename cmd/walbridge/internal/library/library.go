@@ -142,13 +142,18 @@ func (l Library) RackAwareSettings(zone string) []string {
 func (l Library) HasRackAwarePartitioning() bool { return l.RackAwareSettings("") != nil }
 
 // RelaySettings returns the settings of docs/guides/producers.md for a library other than Java. It returns nil if the
-// defaults suffice, or if the library is untested.
-func (l Library) RelaySettings() []string {
+// defaults suffice, or if the library is untested. The producer fails to start with them unless the condition holds.
+// keepLinger leaves out linger.ms.
+func (l Library) RelaySettings(keepLinger bool) (settings []string, condition string) {
 	switch l.family() {
 	case librdkafka, confluent:
-		return []string{"enable.idempotence=true", "linger.ms=10"}
+		settings = []string{"enable.idempotence=true"}
+		if !keepLinger {
+			settings = append(settings, "linger.ms=10")
+		}
+		return settings, "it sets neither max.in.flight above 5 nor retries=0"
 	case sarama:
-		return []string{"Producer.Idempotent=true", "Net.MaxOpenRequests=1"}
+		return []string{"Producer.Idempotent=true", "Net.MaxOpenRequests=1"}, "Producer.Retry.Max is at least 1"
 	}
-	return nil
+	return nil, ""
 }
