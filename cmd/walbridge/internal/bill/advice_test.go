@@ -92,3 +92,11 @@ func TestPlanSetsLingerOnce(t *testing.T) {
 		require.NotContains(t, fmt.Sprint(b.action("relay").Steps), "linger.ms")
 	}
 }
+
+func TestUnknownTrafficIsNoSaving(t *testing.T) {
+	known := example{}.bill()
+	unknown := example{producers: []string{""}}.bill()
+	require.Contains(t, Compare(known, unknown).Summary(), "has changed from $0 to $270 a month")
+	require.Contains(t, Compare(unknown, known).Summary(), "not comparable")
+	require.NotContains(t, Compare(unknown, unknown).Summary(), "not comparable")
+}

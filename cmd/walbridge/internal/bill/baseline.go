@@ -3,6 +3,7 @@ package bill
 import (
 	"fmt"
 	"io"
+	"math"
 	"text/tabwriter"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/ledger"
@@ -11,12 +12,17 @@ import (
 // slowedRatio is the fraction of its earlier rate below which an application counts as slowed.
 const slowedRatio = 0.9
 
+// materialShare is the fraction of the bill from which a change of the uncounted traffic distorts a comparison.
+const materialShare = 0.05
+
 // Comparison compares a bill with an earlier one, and with what the earlier one predicted for all of its actions. JSON
 // fields may be added, but not changed.
 type Comparison struct {
 	Total        Outcome                      `json:"total"`
 	Directions   map[ledger.Direction]Outcome `json:"directions"`
 	Applications []ApplicationOutcome         `json:"applications"`
+	// Uncounted is the traffic whose zone is unknown or doubtful, which is not part of the total.
+	Uncounted Outcome `json:"uncounted"`
 	// Slowed lists the applications whose rate has fallen. That also lowers the bill, but is not a saving.
 	Slowed []Slowdown `json:"slowed"`
 }
@@ -49,7 +55,9 @@ func (s Slowdown) String() string {
 
 // Compare returns the changes between two bills. The applications are in the order of the earlier bill, followed by new ones.
 func Compare(before, now *Bill) *Comparison {
+	uncounted := before.Unknown.Now + before.Doubtful.Now
 	c := &Comparison{
+		Uncounted:    Outcome{uncounted, uncounted, now.Unknown.Now + now.Doubtful.Now},
 		Total:        Outcome{before.Total.Now, before.Total.After, now.Total.Now},
 		Directions:   map[ledger.Direction]Outcome{},
 		Applications: []ApplicationOutcome{},
@@ -86,8 +94,13 @@ func (c *Comparison) Summary() string {
 	if c.Total.Realized > c.Total.Before {
 		change = "risen by " + Dollars(c.Total.Realized-c.Total.Before)
 	}
-	return fmt.Sprintf("Since the baseline, the bill has %s a month. All of its actions together were predicted to save %s",
+	summary := fmt.Sprintf("Since the baseline, the bill has %s a month. All of its actions together were predicted to save %s",
 		change, Dollars(c.Total.Before-c.Total.Predicted))
+	if math.Abs(c.Uncounted.Realized-c.Uncounted.Before) > max(materialShare*c.Total.Before, 0.005) {
+		summary += fmt.Sprintf(". WARNING: the totals are not comparable, because they leave out traffic whose zone is unknown or "+
+			"doubtful, and that has changed from %s to %s a month", Dollars(c.Uncounted.Before), Dollars(c.Uncounted.Realized))
+	}
+	return summary
 }
 
 // outcomeRow is a line of the comparison's table.
