@@ -10,6 +10,9 @@ tests:
       - {series: 'walbridge_exporter_brokers{instance="a", state="missing"}', values: '1x216'}
       - {series: 'walbridge_exporter_brokers{instance="b", state="missing"}', values: '0x216'}
     alert_rule_test:
+      - alertname: WalbridgeBillRising # The earlier day is incomplete.
+        eval_time: 7d3h
+        exp_alerts: []
       - alertname: WalbridgeBillRising
         eval_time: 9d
         exp_alerts:

@@ -61,10 +61,12 @@ groups:
         annotations: {summary: "Object storage costs ${{ $value | humanize }} per hour more than it saves"}
 
       # Compares whole days a week apart, so that daily and weekly cycles cancel out. It ignores a rise below $10 a day.
+      # The last line requires data for the whole earlier day.
       - alert: WalbridgeBillRising
         expr: |
           sum by (job) (increase(walbridge_traffic_dollars_total[1d]))
             > 10 + 1.25 * sum by (job) (increase(walbridge_traffic_dollars_total[1d] offset 1w))
+            and on (job) count by (job) (walbridge_traffic_dollars_total offset 8d)
         for: 1h
         labels: {severity: info}
         annotations: {summary: "Cross-AZ traffic cost ${{ $value | humanize }} in the last day, over 25 % more than a week ago"}
