@@ -59,6 +59,8 @@ type example struct {
 	settings                       map[string]string
 	quotas                         model.Quotas
 	topic                          model.TopicConfig
+	// rackSuffix follows the zone in each broker.rack.
+	rackSuffix string
 	// replicas is 3 by default.
 	replicas int
 }
@@ -80,7 +82,7 @@ func (e example) bill() *Bill {
 	second := map[int32]*walbridgev1.TrafficAccount{}
 	for id, zone := range zones {
 		leader := int32(id)
-		c.Brokers[leader] = model.Broker{Zone: zone}
+		c.Brokers[leader] = model.Broker{Zone: zone + e.rackSuffix}
 		replicas := []int32{leader, (leader + 1) % 3, (leader + 2) % 3}[:e.replicas]
 		c.Partitions = append(c.Partitions, model.Partition{Topic: "t", Number: leader, Leader: leader, Replicas: replicas, Rate: 90 * unit})
 		account := &walbridgev1.TrafficAccount{Seconds: cost.Month.Seconds(), Settings: e.settings, BrokerZones: map[int32]string{leader: zone}}
@@ -109,6 +111,7 @@ func (e example) bill() *Bill {
 	var agents ledger.Measurement
 	agents.Add(first)
 	agents.Add(second)
+	c.SetZones(agents.BrokerZones())
 	return New(Input{
 		Cluster: c, Agents: &agents, PerGB: 1, Tools: ToolOptions{"k:9092", "it's"},
 		Network: ledger.Network{MTU: 1e18}, // Without writes, there is then no overhead.
@@ -158,6 +161,7 @@ func TestActions(t *testing.T) {
 			},
 		},
 		"a client without KIP-1123": {example{produced: both(unkeyed, software("apache-kafka-java 3.9.2"))}, "selector $540 relay $405", nil},
+		"racks within zones":        {example{produced: unkeyed, rackSuffix: "/rack7"}, "selector $540 relay $405", nil},
 		"keyed records":             {example{}, "selector $540 relay $405", nil},
 		"one source": {
 			example{producers: []string{"b"}, produced: unkeyed}, "selector $540 leaders $180 relay $405",

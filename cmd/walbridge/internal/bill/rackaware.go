@@ -10,6 +10,11 @@ import (
 
 // partitionByRack proposes rack-aware partitioning (KIP-1123). The setting applies to all topics of a producer.
 func partitionByRack(s *state, minItem float64) (Action, *state) {
+	for _, broker := range s.cluster.Brokers {
+		if broker.IsRackTranslated { // Producers compare client.rack with broker.rack, so a zone would match no leader.
+			return Action{}, s
+		}
+	}
 	chosen := s.rackAwareCandidates(minItem)
 	type clientZone struct {
 		client ledger.Client

@@ -28,7 +28,11 @@ type Cluster struct {
 
 // Broker holds a broker's advertised host and its zone. The zone is its broker.rack, unless walbridge.racks translates
 // that. It is empty if the broker has no rack.
-type Broker struct{ Host, Zone string }
+type Broker struct {
+	Host, Zone string
+	// IsRackTranslated is set if the zone differs from broker.rack.
+	IsRackTranslated bool
+}
 
 // TopicConfig is the part of a topic's configuration that limits the advice for its producers.
 type TopicConfig struct {
@@ -60,8 +64,11 @@ func (c Cluster) Zones() (names []string) {
 // SetZones replaces the racks of the brokers with the zones that an agent has reported.
 func (c Cluster) SetZones(zones map[int32]string) {
 	for id, b := range c.Brokers {
-		b.Zone = cmp.Or(zones[id], b.Zone)
-		c.Brokers[id] = b
+		if zones[id] != "" && zones[id] != b.Zone {
+			b.Zone = zones[id]
+			b.IsRackTranslated = true
+			c.Brokers[id] = b
+		}
 	}
 }
 
