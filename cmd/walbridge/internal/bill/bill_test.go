@@ -180,6 +180,9 @@ func TestActions(t *testing.T) {
 			example{produced: compressible(70), replicated: stored, isSelected: true, settings: enabled}, "compression $477",
 			[]string{"costs $855 a month", "already avoids $540"},
 		},
+		"a topic with its own codec": {
+			example{produced: compressible(50), topic: model.TopicConfig{IsRecompressed: true}}, "selector $540 compression $90 relay $405", nil,
+		},
 		"1,500 pods": {
 			example{producers: strings.Split(strings.Repeat("abc", 500), ""), produced: compressible(70)}, "compression $882 selector $162", nil,
 		},

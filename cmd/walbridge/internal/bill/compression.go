@@ -31,6 +31,7 @@ func compress(s *state, minItem float64) (Action, *state) {
 	producers := clientSet{}
 	topics := map[string]bool{}
 	var before, after float64
+	var recompressed []*flow
 	for i := range next.flows {
 		f := &next.flows[i]
 		if !f.isListedProducer() || !chosen[f.Client.Application] || !isCompressible(f.Client) {
@@ -39,16 +40,24 @@ func compress(s *state, minItem float64) (Action, *state) {
 		producers[f.Client] = true
 		topics[f.Topic] = true
 		before += f.rates[ledger.RecordBytes]
-		f.shrink(removed(*f))
-		after += f.rates[ledger.RecordBytes]
+		after += f.rates[ledger.RecordBytes] - removed(*f)
+		if s.cluster.Topics[f.Topic].IsRecompressed {
+			recompressed = append(recompressed, f)
+		} else {
+			f.shrink(removed(*f))
+		}
 	}
 	next.propagate(s)
+	// The leader stores these records with the topic's codec, so their followers and consumers save nothing.
+	for _, f := range recompressed {
+		f.shrink(removed(*f))
+	}
 
 	consumers := s.clientsOf(topics, ledger.Consume)
 	a := Action{
 		Kind:  "compression",
 		Title: fmt.Sprintf("Compress %s; a sample shrank by %.1f:1", listOf(topics), ratio(before, after)),
-		Caveat: "It needs CPU time in the clients and the leaders, and the topics' compression.type=producer, the default. Check " +
+		Caveat: "It needs CPU time in the clients and the leaders. Check " +
 			"consumers that did not run during the measurement: compressed batches stay in the log after an undo.",
 		Affected: parties(producers, consumers),
 	}
