@@ -84,12 +84,31 @@ func (s Step) String() string {
 func (a *Action) configure(c ledger.Client, step Step) {
 	step.Client = new(producerParty(c))
 	undo := Step{Client: step.Client, Zone: step.Zone, Text: "restore its previous settings"}
+	prefix := connectPrefix(c, step.Zone)
+	if step.Settings == nil && prefix != "" {
+		step.Text += "; prefix each setting with " + prefix
+	}
 	if step.Settings != nil {
 		step.Text = ""
+		for i := range step.Settings {
+			step.Settings[i] = prefix + step.Settings[i]
+		}
 		undo.Text = "revert " + strings.Join(step.Settings, " ")
 	}
 	a.Steps = append(a.Steps, step)
 	a.Undo = append(a.Undo, undo)
+}
+
+// connectPrefix returns the prefix of a setting for the producer of a Kafka Connect task, or "" for other clients. A
+// setting for one zone belongs in the configuration of that zone's workers, and any other in that of the connector.
+func connectPrefix(c ledger.Client, zone string) string {
+	switch {
+	case !c.Library.IsJava() || !strings.HasPrefix(c.Name, "connector-producer-"):
+		return ""
+	case zone != "":
+		return "producer."
+	}
+	return "producer.override."
 }
 
 // extendList adds a step that appends regular expressions to a broker property, and the step that undoes it.

@@ -100,3 +100,11 @@ func TestUnknownTrafficIsNoSaving(t *testing.T) {
 	require.Contains(t, Compare(unknown, known).Summary(), "not comparable")
 	require.NotContains(t, Compare(unknown, unknown).Summary(), "not comparable")
 }
+
+func TestConnectSettingsHavePrefix(t *testing.T) {
+	connector := func(e *walbridgev1.TrafficEntry) { e.ClientId = "connector-producer-pg-0" }
+	text := textOf(t, example{produced: both(both(connector, acksAll(30)), both(unkeyed, compressible(30)))}.bill())
+	require.Contains(t, text, ": producer.override.compression.type=zstd")
+	require.Contains(t, text, " producer.client.rack=b")
+	require.Contains(t, text, "prefix each setting with producer.override.")
+}
