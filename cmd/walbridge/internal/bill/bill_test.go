@@ -201,6 +201,9 @@ func TestActions(t *testing.T) {
 			example{consumed: func(e *walbridgev1.TrafficEntry) { e.Counters.LeaderOnlyBytes = e.Counters.Bytes }}, "relay $405",
 			[]string{`cannot redirect: "reader"`},
 		},
+		"a library that ignores redirects": {
+			example{consumed: software("kafka-python 3.0.13")}, "relay $405", []string{`cannot redirect: "reader"`},
+		},
 		"already enabled": {
 			example{settings: map[string]string{model.SelectorKey: "true", model.RelayKey: "true", model.TopicsKey: "logs.*"}}, "relay $405",
 			[]string{"'walbridge.relay.topics=[logs.*,t]'", "'walbridge.relay.topics=[logs.*]'"},

@@ -36,7 +36,7 @@ func (b *Bill) notes(s *state) (notes []string) {
 			unknown[name] += s.in.price(s.in.Network.WireBytes(f.rates))
 		case !slices.Contains(brokerZones, f.PeerZone):
 			brokerless[f.PeerZone] += s.flowCost(f)
-		case f.Direction == ledger.Consume && !f.isRedirectable:
+		case f.Direction == ledger.Consume && (!f.isRedirectable || f.Client.Library.MayIgnoreRedirects()):
 			pinned[name] += s.flowCost(f)
 		}
 	}
@@ -56,7 +56,7 @@ func (b *Bill) notes(s *state) (notes []string) {
 		"high and the selector has no effect; name them like broker.rack in walbridge.subnets, or map the racks to them in "+
 		"walbridge.racks")
 	add(pinned, "%s a month is for consumers that the selector cannot redirect: %s. Their client.rack names no known zone, or they "+
-		"are share groups, older than Kafka 2.3, or KafkaJS or aiokafka without a rack")
+		"are share groups, older than Kafka 2.3, @platformatic/kafka, or KafkaJS, aiokafka or kafka-python 3 without a rack")
 	return append(notes, s.quotaNotes()...)
 }
 

@@ -63,6 +63,13 @@ func (l Library) String() string {
 // IsJava reports whether it is Apache Kafka's own client.
 func (l Library) IsJava() bool { return l.family() == java }
 
+// MayIgnoreRedirects reports whether a consumer keeps fetching from the leader, at least if it has no rack. The source is
+// docs/guides/fetch-from-follower.md.
+func (l Library) MayIgnoreRedirects() bool {
+	name, _, _ := strings.Cut(string(l), " ")
+	return name == "aiokafka" || name == "kafka-python" && l.isAtLeast(3, 0) || strings.Contains(name, "platformatic")
+}
+
 // Codec is a compression codec.
 type Codec string
 
