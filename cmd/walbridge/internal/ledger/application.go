@@ -31,14 +31,18 @@ var (
 	hostPart = regexp.MustCompile(`(?s)[-_.:@]ip(?:-\d{1,3}){4}.*$`)
 	// numberedPart matches trailing ordinals, addresses, versions, hexadecimal ids, and the suffixes of other pods.
 	numberedPart = regexp.MustCompile(`(?:[-_.:@#](?:\d+|[0-9a-f]{8,})|-` + podCharacter + `{5})+$`)
+	// wordPart matches the start of a numberedPart, up to a common word that only looks like the suffix of a pod.
+	wordPart = regexp.MustCompile(`^.*-(?:[a-z]{2}sql|https|smtps)`)
 )
 
 // NewApplication returns the application of a client.
 func NewApplication(principal, clientID string) Application {
 	name := clientID
-	for _, suffix := range []*regexp.Regexp{uniquePart, hostPart, numberedPart} {
+	for _, suffix := range []*regexp.Regexp{uniquePart, hostPart} {
 		name = suffix.ReplaceAllString(name, "")
 	}
+	numbered := numberedPart.FindString(name)
+	name = strings.TrimSuffix(name, numbered) + wordPart.FindString(numbered)
 	if principal == "ANONYMOUS" {
 		principal = ""
 	}
