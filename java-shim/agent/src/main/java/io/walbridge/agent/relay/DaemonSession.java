@@ -16,8 +16,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class DaemonSession implements Storage {
     /** An idle daemon sends a heartbeat every second. */
     private static final Duration IDLE_TIMEOUT = Duration.ofSeconds(3);
-    /** The daemon has its own, shorter timeout for a fetch, and heartbeats detect a hang. */
-    private static final Duration FETCH_TIMEOUT = Duration.ofSeconds(2);
+    /** The slowest transfer that the daemon allows for, as in Policy.Timeout of server/relay/inlinepolicy. */
+    private static final long MIN_BYTES_PER_MS = 33_000;
     private static final Duration REJECTION_BACKOFF = Duration.ofSeconds(10);
     private static final Duration STATUS_TIMEOUT = Duration.ofSeconds(2);
     private static final Duration STATUS_TTL = Duration.ofSeconds(1);
@@ -69,9 +69,10 @@ final class DaemonSession implements Storage {
         return failure == null ? pacing : UNAVAILABLE;
     }
 
+    /** The daemon has its own, shorter timeout, and heartbeats detect a hang. This one covers a stuck thread of the agent. */
     @Override
-    public Duration fetchTimeout() {
-        return FETCH_TIMEOUT;
+    public Duration fetchTimeout(long bytes) {
+        return HEARTBEAT_TIMEOUT.plusMillis(pacing.getWithholdMillis()).plusMillis(bytes / MIN_BYTES_PER_MS);
     }
 
     @Override

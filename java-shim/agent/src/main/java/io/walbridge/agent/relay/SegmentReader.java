@@ -42,19 +42,20 @@ final class SegmentReader implements AutoCloseable {
             Thread.currentThread().setContextClassLoader(current.getClass().getClassLoader());
             return current.fetchLogSegments(segments);
         });
+        long bytes = segments.stream().mapToLong(segment -> segment.endFilePosition() - segment.startFilePosition() + 1).sum();
         try {
-            return await(result);
+            return await(result, storage.fetchTimeout(bytes).toMillis());
         } finally {
             result.cancel(true);
         }
     }
 
     /** Counts polls instead of time, so that a pause of this JVM is not mistaken for one of the storage. */
-    private ByteBuffer await(Future<ByteBuffer> result)
+    private ByteBuffer await(Future<ByteBuffer> result, long timeoutMs)
             throws ExecutionException, InterruptedException, TimeoutException {
         long heartbeat = storage.lastHeartbeat();
         long silentMs = 0;
-        for (long waitedMs = 0; waitedMs < storage.fetchTimeout().toMillis(); waitedMs += POLL_MS) {
+        for (long waitedMs = 0; waitedMs < timeoutMs; waitedMs += POLL_MS) {
             try {
                 return result.get(POLL_MS, TimeUnit.MILLISECONDS);
             } catch (TimeoutException e) {
@@ -67,7 +68,7 @@ final class SegmentReader implements AutoCloseable {
                 }
             }
         }
-        throw new TimeoutException("the fetch took more than " + storage.fetchTimeout().toMillis() + " ms");
+        throw new TimeoutException("the fetch took more than " + timeoutMs + " ms");
     }
 
     @Override

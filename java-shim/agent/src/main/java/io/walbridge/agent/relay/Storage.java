@@ -21,8 +21,8 @@ interface Storage extends AutoCloseable {
     /** Returns the current sizes and intervals. */
     SessionResponse pacing();
 
-    /** The deadline of one fetch. */
-    Duration fetchTimeout();
+    /** The deadline of one fetch of this many bytes. */
+    Duration fetchTimeout(long bytes);
 
     /** Returns why it cannot serve fetches, or null if it can. */
     String failure();

@@ -22,7 +22,7 @@ final class ThirdPartyStorage implements Storage {
     }
 
     @Override
-    public Duration fetchTimeout() {
+    public Duration fetchTimeout(long bytes) {
         return TIMEOUT;
     }
 

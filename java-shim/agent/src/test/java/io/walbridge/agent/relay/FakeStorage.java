@@ -23,7 +23,7 @@ final class FakeStorage implements Storage {
     }
 
     @Override
-    public Duration fetchTimeout() {
+    public Duration fetchTimeout(long bytes) {
         return Duration.ofMillis(500);
     }
 

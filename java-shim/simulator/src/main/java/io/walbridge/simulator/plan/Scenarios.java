@@ -19,7 +19,7 @@ final class Scenarios {
     private Scenarios() {}
 
     static List<Plan> all() {
-        List<Plan> plans = new ArrayList<>(List.of(segmentBytes(), blockedThread(), smallSegments()));
+        List<Plan> plans = new ArrayList<>(List.of(segmentBytes(), blockedThread(), blockedReader(), smallSegments()));
         plans.addAll(SelectorScenarios.all());
         return plans;
     }
@@ -46,6 +46,15 @@ final class Scenarios {
                 .topic(TOPIC, true)
                 .producer(new ProducerSpec("producer", Zone.A, TOPIC, true, ProducerSpec.Style.SYNCHRONOUS, Duration.ofMillis(100), 1, 1000))
                 .fault(Duration.ZERO, new RelayFaults.SuspendAgentThread(1, "walbridge-relay-index", 0), Duration.ofSeconds(8))
+                .build();
+    }
+
+    /** A follower's thread blocks during a bucket read. Its fetcher waited for 2 s, whatever the latency target. */
+    private static Plan blockedReader() {
+        return new PlanBuilder("blocked-reader", StorageKind.EXPRESS)
+                .topic(TOPIC, true)
+                .producer(new ProducerSpec("producer", Zone.A, TOPIC, true, ProducerSpec.Style.SYNCHRONOUS, Duration.ofMillis(100), 1, 1000))
+                .fault(Duration.ZERO, new RelayFaults.SuspendAgentThread(2, "walbridge-relay-fetch", 0), Duration.ofSeconds(4))
                 .build();
     }
 
