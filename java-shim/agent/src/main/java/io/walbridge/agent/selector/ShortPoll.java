@@ -12,11 +12,12 @@ final class ShortPoll {
     /** A fetch costs both brokers CPU time for each partition of the fetcher, so large fetchers poll less often. */
     private static final int PARTITIONS_PER_MS = 10;
 
-    // A fetch is extra if it is shortened and returns no records. Every other fetch pays for one extra fetch, which is
-    // usually enough. Further extra fetches in a row cost more, so that their number stays below that of the others.
-    private static final int CREDIT = 2;
-    private static final int REPEATED_COST = 6;
-    private static final int MAX_BUDGET = CREDIT + 4 * REPEATED_COST;
+    // A fetch is extra if it is shortened and returns no records. Every other fetch earns a little less than one extra fetch
+    // costs, so that the fetches less than double. One is usually enough, and further ones in a row cost more.
+    private static final int CREDIT = 19;
+    private static final int COST = 20;
+    private static final int REPEATED_COST = 3 * COST;
+    private static final int MAX_BUDGET = COST + 4 * REPEATED_COST;
 
     private int budget = MAX_BUDGET;
     private boolean isShortened;
@@ -43,6 +44,6 @@ final class ShortPoll {
     }
 
     private int nextCost() {
-        return wasExtra ? REPEATED_COST : CREDIT;
+        return wasExtra ? REPEATED_COST : COST;
     }
 }

@@ -3,6 +3,7 @@ package io.walbridge.agent.selector;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import org.junit.jupiter.api.Test;
 
@@ -36,22 +37,27 @@ class ShortPollTest {
     }
 
     @Test
-    void oneExtraFetchForEachRecordIsSustainable() {
-        for (int record = 0; record < 1_000; record++) {
+    void nearlyEveryRecordGetsOneExtraFetch() {
+        int records = 10_000;
+        int extraFetches = 0;
+        for (int record = 0; record < records; record++) {
             poll.onResponse(true);
-            assertEquals(3, poll.maxWaitMs(500, 0, 1));
-            poll.onResponse(false);
+            if (poll.maxWaitMs(500, 0, 1) < 500) {
+                poll.onResponse(false);
+                extraFetches++;
+            }
         }
+        assertEquals(0.95 * records, extraFetches, 15, "95 % of the records, and the initial budget");
     }
 
     @Test
-    void fetchesAtMostDouble() {
+    void fetchesLessThanDouble() {
         int fetches = 10_000;
         int extraFetches = 0;
         for (int i = 0; i < fetches; i++) {
             poll.maxWaitMs(500, 0, 1);
             extraFetches += poll.onResponse(false) ? 1 : 0;
         }
-        assertEquals(fetches / 2, extraFetches, 10, "half of the fetches, and the initial budget");
+        assertTrue(extraFetches < fetches / 2, extraFetches + " extra fetches");
     }
 }
