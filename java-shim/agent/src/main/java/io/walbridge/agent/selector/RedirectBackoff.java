@@ -31,8 +31,7 @@ final class RedirectBackoff {
     /** The redirect whose outcome is not known yet, or null. */
     private Redirect pending;
 
-    /** @param hadRecords whether the leader could have returned records instead */
-    private record Redirect(long at, long offset, boolean hadRecords) {}
+    private record Redirect(long at, long offset) {}
 
     /** A consumer without a rack starts with a hold, so that it makes progress even if it reconnects for every fetch. */
     RedirectBackoff(boolean hasRack, long now) {
@@ -41,17 +40,21 @@ final class RedirectBackoff {
         recoveredAt = now;
     }
 
-    /** Records a fetch at the leader, and returns whether the leader should look for a follower now. */
-    synchronized boolean onFetch(long offset, long now) {
+    /**
+     * Records a fetch at the leader, and returns whether the leader should look for a follower now.
+     *
+     * @param hasRecords whether the leader can return records for this offset
+     */
+    synchronized boolean onFetch(long offset, boolean hasRecords, long now) {
         if (pending != null) {
-            evaluateReturn(offset, now);
+            evaluateReturn(offset, hasRecords, now);
         }
         return now - heldUntil >= 0;
     }
 
-    private void evaluateReturn(long offset, long now) {
+    private void evaluateReturn(long offset, boolean hasRecords, long now) {
         long awayNanos = now - pending.at;
-        boolean hasStarved = pending.hadRecords && offset == pending.offset && awayNanos < MAX_STARVATION.toNanos();
+        boolean hasStarved = hasRecords && offset == pending.offset && awayNanos < MAX_STARVATION.toNanos();
         if (hasRack && hasStarved && awayNanos < MIN_HOLD.toNanos()) {
             return; // The follower may not have known the high watermark yet.
         }
@@ -69,9 +72,9 @@ final class RedirectBackoff {
         heldUntil = hasFailed || !hasRack ? now + holdNanos : now;
     }
 
-    synchronized void onRedirect(long offset, boolean hasRecords, long now) {
+    synchronized void onRedirect(long offset, long now) {
         if (pending == null) {
-            pending = new Redirect(now, offset, hasRecords);
+            pending = new Redirect(now, offset);
         }
     }
 

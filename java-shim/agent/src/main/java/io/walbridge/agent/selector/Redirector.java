@@ -33,7 +33,8 @@ final class Redirector {
             // Without a history, only consumers with a rack are redirected, as by Kafka's own selector.
             backoff = new RedirectBackoff(consumer.hasRack(), now);
         }
-        if (!backoff.onFetch(offset, now)) {
+        boolean hasRecords = offset < replicas.readableEnd(partition, consumer.isReadCommitted());
+        if (!backoff.onFetch(offset, hasRecords, now)) {
             return Replicas.NONE;
         }
         List<Follower> local = replicas.followers(partition, consumer.zone(), consumer.listener());
@@ -50,7 +51,7 @@ final class Redirector {
         if (backoff.ignoresRedirects()) {
             log.record(consumer, assignment.partition().topic(), SelectorReason.SELECTOR_REASON_IGNORES_REDIRECTS, now);
         }
-        backoff.onRedirect(offset, offset < replicas.readableEnd(partition, consumer.isReadCommitted()), now);
+        backoff.onRedirect(offset, now);
         return follower;
     }
 

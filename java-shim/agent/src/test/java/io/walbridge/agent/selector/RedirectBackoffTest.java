@@ -18,8 +18,8 @@ class RedirectBackoffTest {
     @Test
     void aConsumerWithoutARackIsServedBeforeItIsRedirected() {
         RedirectBackoff backoff = new RedirectBackoff(false, 0);
-        assertFalse(backoff.onFetch(0, 999 * MS));
-        assertTrue(backoff.onFetch(5, SECOND));
+        assertFalse(backoff.onFetch(0, true, 999 * MS));
+        assertTrue(backoff.onFetch(5, true, SECOND));
     }
 
     @Test
@@ -28,8 +28,8 @@ class RedirectBackoffTest {
         int redirects = 0;
         long offset = 0;
         for (long now = 0; now < 3_600 * SECOND; now += 10 * MS) {
-            if (backoff.onFetch(offset, now)) {
-                backoff.onRedirect(offset, true, now);
+            if (backoff.onFetch(offset, true, now)) {
+                backoff.onRedirect(offset, now);
                 redirects++;
             } else {
                 offset++;
@@ -45,8 +45,8 @@ class RedirectBackoffTest {
     void aConsumerWithARackIsAlwaysRedirectedWhileItMakesProgress() {
         RedirectBackoff backoff = new RedirectBackoff(true, 0);
         for (int round = 0; round < 1_000; round++) {
-            assertTrue(backoff.onFetch(round / 2, round * 10 * MS));
-            backoff.onRedirect(round / 2, true, round * 10 * MS);
+            assertTrue(backoff.onFetch(round / 2, true, round * 10 * MS));
+            backoff.onRedirect(round / 2, round * 10 * MS);
         }
         assertFalse(backoff.ignoresRedirects());
     }
@@ -55,8 +55,8 @@ class RedirectBackoffTest {
     void aConsumerWithARackIsAlwaysRedirectedOnAnIdlePartition() {
         RedirectBackoff backoff = new RedirectBackoff(true, 0);
         for (long now = 0; now < 60 * SECOND; now += 500 * MS) {
-            assertTrue(backoff.onFetch(7, now));
-            backoff.onRedirect(7, false, now);
+            assertTrue(backoff.onFetch(7, false, now));
+            backoff.onRedirect(7, now);
         }
     }
 
@@ -64,19 +64,20 @@ class RedirectBackoffTest {
     void aConsumerWithARackStarvesForAtMostASecond() {
         RedirectBackoff backoff = new RedirectBackoff(true, 0);
         for (long now = 0; now < SECOND; now += 10 * MS) {
-            assertTrue(backoff.onFetch(7, now));
-            backoff.onRedirect(7, true, now);
+            assertTrue(backoff.onFetch(7, true, now));
+            backoff.onRedirect(7, now);
         }
-        assertFalse(backoff.onFetch(7, SECOND));
+        assertFalse(backoff.onFetch(7, true, SECOND));
     }
 
     @Test
     void anUnreachableFollowerCostsATenthOfTheTime() {
         RedirectBackoff backoff = new RedirectBackoff(false, 0);
-        backoff.onRedirect(7, true, 0);
-        assertFalse(backoff.onFetch(7, 10 * SECOND));
-        assertFalse(backoff.onFetch(8, 109 * SECOND));
-        assertTrue(backoff.onFetch(9, 110 * SECOND));
+        assertTrue(backoff.onFetch(7, false, SECOND)); // The consumer has caught up.
+        backoff.onRedirect(7, SECOND);
+        assertFalse(backoff.onFetch(7, true, 11 * SECOND));
+        assertFalse(backoff.onFetch(8, true, 110 * SECOND));
+        assertTrue(backoff.onFetch(9, true, 111 * SECOND));
     }
 
     @Test
@@ -84,9 +85,9 @@ class RedirectBackoffTest {
         RedirectBackoff backoff = new RedirectBackoff(false, 0);
         for (int lease = 1; lease <= 5; lease++) {
             long now = lease * 10 * SECOND;
-            backoff.onRedirect(lease, true, now);
-            assertFalse(backoff.onFetch(lease + 1, now + 5 * SECOND));
-            assertTrue(backoff.onFetch(lease + 1, now + 6 * SECOND));
+            backoff.onRedirect(lease, now);
+            assertFalse(backoff.onFetch(lease + 1, true, now + 5 * SECOND));
+            assertTrue(backoff.onFetch(lease + 1, true, now + 6 * SECOND));
         }
         assertFalse(backoff.ignoresRedirects());
     }
