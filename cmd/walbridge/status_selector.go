@@ -20,7 +20,7 @@ var selectorReasons = map[walbridgev1.SelectorReason]string{
 	walbridgev1.SelectorReason_SELECTOR_REASON_EXCLUDED:            "sent back: the topic or client is not selected",
 	walbridgev1.SelectorReason_SELECTOR_REASON_DISABLED:            "sent back: the selector is disabled",
 	walbridgev1.SelectorReason_SELECTOR_REASON_IGNORES_REDIRECTS:   "ignores redirects, or cannot reach the follower",
-	walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY:     "not redirected: it sends no rack and no library name",
+	walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY:     "not redirected: this library needs a rack",
 }
 
 // selectorStatuses returns the status of each broker's replica selector, by broker id.

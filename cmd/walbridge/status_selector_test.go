@@ -22,7 +22,7 @@ func TestStatusListsConsumersOnLeaders(t *testing.T) {
 	require.NoError(t, options.print(&out, &status))
 	require.Contains(t, strings.Join(strings.Fields(out.String()), " "), "CONSUMER LIBRARY TOPIC BROKER WHEN REASON "+
 		"billing sarama 1.62.0 orders 2 3s ago sent back: the follower fell behind its leader "+
-		"web unknown clicks 1 1m15s ago not redirected: it sends no rack and no library name")
+		"web unknown clicks 1 1m15s ago not redirected: this library needs a rack")
 }
 
 func TestStatusDescribesEverySelectorReason(t *testing.T) {

@@ -84,7 +84,8 @@ func (c *zonedClients) connect(zone int, crossAZ *atomic.Int64, opts ...kgo.Opt)
 
 func (c *zonedClients) startConsumers() error {
 	for zone, group := range []string{"analytics", "billing", "search"} {
-		client, err := c.connect(zone, &c.consumed, kgo.ClientID(group), kgo.ConsumerGroup(group), kgo.ConsumeTopics(bulkTopic))
+		client, err := c.connect(zone, &c.consumed, kgo.ClientID(group), kgo.ConsumerGroup(group), kgo.ConsumeTopics(bulkTopic),
+			kgo.Rack(zones[zone])) // The selector redirects franz-go only if it has a rack.
 		if err != nil {
 			return err
 		}

@@ -184,6 +184,8 @@ func checkLocality(t *testing.T, consumers []*consumer, records int64) (err erro
 type consumer struct {
 	name string
 	host *netns.Host
+	// stop ends a consumer that is a program. It is nil for the others.
+	stop func()
 	// mayRepeat is set for a group member, which resumes at its committed offset after it has rejoined.
 	mayRepeat bool
 	// records counts each offset once.
@@ -248,9 +250,14 @@ func (c cluster) newConsumer(t *testing.T, library string, z *testbed.Zone) *con
 	return &consumer{name: library + "-" + z.Name, host: host, next: map[topicPartition]int64{}}
 }
 
+// startFranzGo starts a consumer with a rack, without which the selector does not redirect this library.
 func (c cluster) startFranzGo(t *testing.T, z *testbed.Zone, topics ...string) *consumer {
+	return c.startFranzGoWithRack(t, z, z.Name, topics...)
+}
+
+func (c cluster) startFranzGoWithRack(t *testing.T, z *testbed.Zone, rack string, topics ...string) *consumer {
 	co := c.newConsumer(t, "franz-go", z)
-	client, err := kgo.NewClient(append(c.Client(), kgo.Dialer(co.host.Dial), kgo.ConsumeTopics(topics...),
+	client, err := kgo.NewClient(append(c.Client(), kgo.Dialer(co.host.Dial), kgo.Rack(rack), kgo.ConsumeTopics(topics...),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
@@ -287,10 +294,11 @@ func (c cluster) startProgram(t *testing.T, library string, spec *process.Spec) 
 	spec.Stdout, spec.Enter = co, co.host.Enter
 	p, err := process.Start(*spec)
 	require.NoError(t, err)
-	t.Cleanup(func() {
+	co.stop = sync.OnceFunc(func() {
 		assert.NoError(t, p.ExitErr())
 		p.Kill()
 	})
+	t.Cleanup(co.stop)
 	return co
 }
 

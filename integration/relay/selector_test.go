@@ -3,7 +3,6 @@
 package relay_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -50,22 +49,24 @@ func TestSelectorClients(t *testing.T) {
 	kafkaJSWithRack := c.startScript(t, "kafkajs-rack", "consume_kafkajs.js", follower.Name)
 	kafkaPythonWithRack := c.startScript(t, "kafka-python-rack", "consume_kafka_python.py", follower.Name)
 	aiokafkaWithRack := c.startScript(t, "aiokafka-rack", "consume_aiokafka.py", follower.Name)
-	franzGo := c.startFranzGo(t, follower, selectorTopic)
+	platformatic := c.startScript(t, "platformatic", "consume_platformatic.js")
+	franzGoWithRack := c.startFranzGo(t, follower, selectorTopic)
 	s.redirected = []*consumer{
 		c.startProgram(t, "java", c.clientProgram(t, "java", "Consume.java", selectorTopic)),
 		c.startProgram(t, "librdkafka", c.clientProgram(t, "librdkafka", "consume.py", selectorTopic)),
-		franzGo,
+		franzGoWithRack,
 		c.startSarama(t),
 		kafkaPythonWithRack,
 		aiokafkaWithRack,
 		kafkaJSWithRack,
 	}
 	s.remote = []*consumer{
+		c.startFranzGoWithRack(t, follower, "", selectorTopic),
 		c.startKafkaGo(t),
 		c.startScript(t, "kafka-python", "consume_kafka_python.py"),
 		c.startScript(t, "aiokafka", "consume_aiokafka.py"),
 		c.startScript(t, "kafkajs", "consume_kafkajs.js"),
-		c.startScript(t, "platformatic", "consume_platformatic.js"),
+		platformatic,
 	}
 	s.awaitProgress(t)
 
@@ -91,6 +92,7 @@ func TestSelectorClients(t *testing.T) {
 		s.expectStaleMetadata(kafkaPythonWithRack)
 		s.awaitLocal(t)
 	})
+	s.dismiss(t, kafkaJSWithRack) // It can miss a shutdown while it rejoins its group.
 	runStep(t, "restart", func(t *testing.T) {
 		restart := c.inject(t, disruption.StopBroker, follower)
 		s.awaitProgress(t)
@@ -98,24 +100,24 @@ func TestSelectorClients(t *testing.T) {
 		s.expectStaleMetadata(aiokafkaWithRack)
 		s.awaitLocal(t)
 	})
+	s.dismiss(t, franzGoWithRack) // It waits for a crashed follower.
+	s.dismiss(t, platformatic)    // It exits if its group coordinator crashes, although it reads from the leader.
 	runStep(t, "crash", func(t *testing.T) {
 		restart := c.inject(t, disruption.KillBroker, follower)
-		// These two leave a replica only after a response, so they resume when its broker is back.
-		waiting := []*consumer{kafkaJSWithRack, franzGo}
-		others := *s
-		others.redirected = without(s.redirected, waiting...)
-		others.awaitProgress(t)
-		fixture.Eventually(t, "the broker is fenced", func(ctx context.Context) error {
-			brokers, err := c.Admin().ListBrokers(ctx)
-			return cmp.Or(err, fixture.ErrorUnless(len(brokers) < len(c.Zones), "all brokers are listed"))
-		})
-		s.producer.awaitAcks(t, 15*clientsRate)
-		for _, co := range waiting {
-			t.Logf("%s has %d of %d records while its broker is down", co.name, co.records.Load(), s.producer.Acked())
-		}
+		s.awaitProgress(t)
 		require.NoError(t, restart(t.Context()))
 	})
 	s.verify(t)
+}
+
+// dismiss ends the checks of a consumer that does not survive the next step on stock Kafka either. The guide lists them.
+func (s *selectorScenario) dismiss(t *testing.T, co *consumer) {
+	assert.Zero(t, co.skipped.Load(), "records skipped by %s", co.name)
+	s.redirected = without(s.redirected, co)
+	s.remote = without(s.remote, co)
+	if co.stop != nil {
+		co.stop()
+	}
 }
 
 // expectStaleMetadata stops expecting a consumer in its zone. The Python libraries ignore a replica that their metadata

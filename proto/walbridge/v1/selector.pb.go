@@ -43,7 +43,7 @@ const (
 	SelectorReason_SELECTOR_REASON_DISABLED SelectorReason = 7
 	// The consumer came back to the leader after several consecutive redirects.
 	SelectorReason_SELECTOR_REASON_IGNORES_REDIRECTS SelectorReason = 8
-	// The leader did not redirect the consumer, because it sends neither a rack nor the name of its library.
+	// The leader did not redirect the consumer, because it sends no rack, and its library is unknown or can get stuck.
 	SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY SelectorReason = 9
 )
 

@@ -56,7 +56,8 @@ func (b *Bill) notes(s *state) (notes []string) {
 		"high and the selector has no effect; name them like broker.rack in walbridge.subnets, or map the racks to them in "+
 		"walbridge.racks")
 	add(pinned, "%s a month is for consumers that the selector cannot redirect: %s. Their client.rack names no known zone, or they "+
-		"are share groups, older than Kafka 2.3, @platformatic/kafka, or KafkaJS, aiokafka or kafka-python 3 without a rack")
+		"are share groups, older than Kafka 2.3 or @platformatic/kafka, or they need a rack: franz-go, KafkaJS, aiokafka, "+
+		"kafka-python 3, and librdkafka before 2.6.1")
 	return append(notes, s.quotaNotes()...)
 }
 

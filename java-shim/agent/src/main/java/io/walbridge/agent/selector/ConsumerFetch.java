@@ -11,9 +11,10 @@ import org.apache.kafka.common.requests.RequestContext;
  *
  * @param connection identifies the consumer, because many consumers can share a client id and an address
  * @param zone the zone of the consumer's rack or, if it sends none, of its subnet; null if it is unknown
+ * @param isRedirectable whether it may be given a preferred read replica. A consumer that sends a rack has opted in.
  */
-record ConsumerFetch(String connection, String clientId, ClientInformation library, short version, String listener,
-        String zone, boolean hasRack, boolean isReadCommitted, int maxWaitMs) {
+record ConsumerFetch(String connection, String clientId, ClientInformation library, String listener, String zone,
+        boolean hasRack, boolean isRedirectable, boolean isReadCommitted, int maxWaitMs) {
     private static final short MIN_VERSION = 11;
 
     /** Returns null for the request of a replica, or of an older consumer. */
@@ -23,16 +24,9 @@ record ConsumerFetch(String connection, String clientId, ClientInformation libra
         }
         boolean hasRack = request.rackId() != null && !request.rackId().isEmpty();
         String zone = hasRack ? zones.ofRack(request.rackId()) : zones.of(context.clientAddress);
-        return new ConsumerFetch(context.connectionId, context.clientId(), context.clientInformation, request.version(),
-                context.listenerName.value(), zone, hasRack, request.isolationLevel() == IsolationLevel.READ_COMMITTED, request.maxWait());
-    }
-
-    /**
-     * Whether the consumer may be given a preferred read replica. KafkaJS keeps its replica for five minutes even if that
-     * broker has crashed, and can be recognized only by its Fetch version and because it does not name its library
-     * (KIP-511). Newer libraries can omit the name on their fetch connections too. A consumer that sends a rack has opted in.
-     */
-    boolean isRedirectable() {
-        return hasRack || version > MIN_VERSION || !library.softwareName().equals(ClientInformation.UNKNOWN_NAME_OR_VERSION);
+        boolean isRedirectable = hasRack || ClientLibraries.canLeaveFollower(context.clientInformation);
+        boolean isReadCommitted = request.isolationLevel() == IsolationLevel.READ_COMMITTED;
+        return new ConsumerFetch(context.connectionId, context.clientId(), context.clientInformation, context.listenerName.value(),
+                zone, hasRack, isRedirectable, isReadCommitted, request.maxWait());
     }
 }

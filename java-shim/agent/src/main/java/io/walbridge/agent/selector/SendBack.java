@@ -7,6 +7,7 @@ import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.protocol.Errors;
 
 import java.time.Duration;
+import java.util.Map;
 
 /**
  * The follower's side of the selector: it sends consumers back by naming the leader as their preferred read replica.
@@ -15,6 +16,9 @@ import java.time.Duration;
 final class SendBack {
     private static final int MAX_ASSIGNMENTS = 100_000;
     private static final Duration RETENTION = SendBackBackoff.MAX_INTERVAL.multipliedBy(2);
+    private static final Map<Short, SelectorReason> REPLACED_ERRORS = Map.of(
+            Errors.NOT_LEADER_OR_FOLLOWER.code(), SelectorReason.SELECTOR_REASON_REASSIGNED,
+            Errors.OFFSET_OUT_OF_RANGE.code(), SelectorReason.SELECTOR_REASON_OFFSET_OUT_OF_RANGE);
 
     private final Replicas replicas;
     private final FollowedPartitions followed;
@@ -66,22 +70,27 @@ final class SendBack {
         return hasOffset ? null : SelectorReason.SELECTOR_REASON_OFFSET_OUT_OF_RANGE;
     }
 
-    /** Replaces the errors for replicas that a reassignment has removed, because not every library leaves after an error. */
+    /**
+     * Replaces the errors for replicas that a reassignment has removed, and for offsets that were deleted while the fetch waited.
+     * Not every library leaves after an error.
+     */
     void replaceErrors(ConsumerFetch consumer, FetchResponseData response) throws Throwable {
         for (var topic : response.responses()) {
             for (var data : topic.partitions()) {
-                if (data.errorCode() == Errors.NOT_LEADER_OR_FOLLOWER.code()) {
-                    replaceError(consumer, new TopicPartition(replicas.topicName(topic), data.partitionIndex()), data);
+                SelectorReason reason = REPLACED_ERRORS.get(data.errorCode());
+                if (reason != null) {
+                    replaceError(consumer, new TopicPartition(replicas.topicName(topic), data.partitionIndex()), data, reason);
                 }
             }
         }
     }
 
-    private void replaceError(ConsumerFetch consumer, TopicPartition name, FetchResponseData.PartitionData data) throws Throwable {
+    private void replaceError(ConsumerFetch consumer, TopicPartition name, FetchResponseData.PartitionData data, SelectorReason reason)
+            throws Throwable {
         if (followed.get(name) == null) {
             return;
         }
-        int leader = attempt(consumer, name, SelectorReason.SELECTOR_REASON_REASSIGNED, true, System.nanoTime());
+        int leader = attempt(consumer, name, reason, true, System.nanoTime());
         if (leader != Replicas.NONE) {
             data.setErrorCode(Errors.NONE.code());
             data.setCurrentLeader(new FetchResponseData.LeaderIdAndEpoch());

@@ -62,12 +62,10 @@ class ConsumerFetchTest {
     }
 
     @Test
-    void anOldUnknownLibraryNeedsARack() {
+    void anUnknownLibraryNeedsARack() {
         assertTrue(consumer("c", "", JAVA).isRedirectable());
         assertFalse(consumer("c", "", ClientInformation.EMPTY).isRedirectable());
         assertTrue(consumer("c", "b", ClientInformation.EMPTY).isRedirectable());
-        FetchRequest newer = new FetchRequest(new FetchRequestData(), (short) 12);
-        assertTrue(ConsumerFetch.of(context("c", ClientInformation.EMPTY), newer, zones).isRedirectable());
     }
 
     @Test
