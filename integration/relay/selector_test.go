@@ -82,8 +82,8 @@ func TestSelectorClients(t *testing.T) {
 		s.enableSelector(t)
 	})
 	t.Run("status", func(t *testing.T) {
-		assert.Subset(t, s.reportedClients(t, walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY), []string{"kafkajs", "aiokafka-0.15.0"})
-		s.awaitReported(t, walbridgev1.SelectorReason_SELECTOR_REASON_IGNORES_REDIRECTS, "platformatic", "kafka-python-3.0.13")
+		s.awaitReported(t, walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY, "kgo", "kafkajs", "aiokafka-0.15.0", "platformatic")
+		s.awaitReported(t, walbridgev1.SelectorReason_SELECTOR_REASON_IGNORES_REDIRECTS, "kafka-python-3.0.13")
 	})
 	runStep(t, "reassignment", func(t *testing.T) {
 		require.NoError(t, c.Reassign(t.Context(), selectorTopic, 1, 3))

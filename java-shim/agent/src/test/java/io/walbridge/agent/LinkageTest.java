@@ -42,7 +42,7 @@ class LinkageTest {
                 }
             }
         }
-        assertTrue(used.stream().anyMatch(member -> member.owner.endsWith(".ReplicaView")), used.toString());
+        assertTrue(used.stream().anyMatch(member -> member.owner.endsWith(".FetchRequest")), used.toString());
         for (StockKafka kafka : StockKafka.cached()) {
             try (var loader = kafka.loader()) {
                 TypePool pool = TypePool.Default.of(ClassFileLocator.ForClassLoader.of(loader));
