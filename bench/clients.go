@@ -46,6 +46,7 @@ type stepResult struct {
 // clientsGroup measures how relayed traffic affects clients with default settings on other topics.
 func clientsGroup(t *trial) []Row {
 	accounting := accountingCPU(t)
+	selector := selectorRows(t)
 	m := &machine{}
 	paced, saturating := planSteps()
 	start := func(c *cluster) clientCluster {
@@ -85,7 +86,7 @@ func clientsGroup(t *trial) []Row {
 	slowest := slices.MaxFunc(added, func(a, b Row) int { return cmp.Compare(a.Value-a.Baseline, b.Value-b.Baseline) })
 	slowest.Note = fmt.Sprintf("%s, stock p50 %.1f ms; %s", slowest.Name, slowest.Baseline, slowest.Note)
 	slowest.Name, slowest.Value, slowest.Baseline = "clients.direct_added_p50", slowest.Value-slowest.Baseline, 0
-	return []Row{lowest, slowest, accounting}
+	return append([]Row{lowest, slowest, accounting}, selector...)
 }
 
 // accountingCPU compares the CPU time per produced GB of brokers that only load the agent with that of stock brokers.
