@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.durable.AckEvents;
+import org.apache.kafka.common.utils.AppInfoParser;
 
 import java.io.File;
 import java.lang.module.ModuleDescriptor;
@@ -17,6 +18,7 @@ import java.nio.file.Path;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Locale;
+import java.util.function.Predicate;
 import java.util.stream.Stream;
 
 /** A Kafka distribution installed by integration/harness/kafka. */
@@ -42,6 +44,16 @@ public record StockKafka(String version, Path libs) {
     /** Returns an isolated loader that shares only the classes passed between the agent and the broker. */
     public URLClassLoader loader() {
         return new URLClassLoader(jars(), new Shared());
+    }
+
+    /**
+     * Returns a loader that shares all of kafka-clients with the test, so that the test can pass requests to the broker's classes.
+     * It loads the version of Kafka that the agent is compiled against.
+     */
+    public static URLClassLoader loaderForRequests() {
+        StockKafka kafka = cached().stream().filter(each -> each.version.equals(AppInfoParser.getVersion())).findAny().orElseThrow();
+        return new URLClassLoader(kafka.jars(),
+                new Shared(name -> name.startsWith("org.apache.kafka.common.") || name.startsWith("org.slf4j.")));
     }
 
     /** Like {@link #loader}, but one class lacks a member: its name is in upper case. */
@@ -73,13 +85,20 @@ public record StockKafka(String version, Path libs) {
                         "org.apache.kafka.common.metrics.Metrics",
                 AckEvents.class.getName());
 
+        private final Predicate<String> isShared;
+
         private Shared() {
+            this(NAMES::contains);
+        }
+
+        private Shared(Predicate<String> isShared) {
             super(ClassLoader.getPlatformClassLoader());
+            this.isShared = isShared;
         }
 
         @Override
         protected Class<?> findClass(String name) throws ClassNotFoundException {
-            if (NAMES.contains(name)) {
+            if (isShared.test(name)) {
                 return Class.forName(name, false, StockKafka.class.getClassLoader());
             }
             throw new ClassNotFoundException(name);

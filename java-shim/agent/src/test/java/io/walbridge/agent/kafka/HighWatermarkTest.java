@@ -18,6 +18,7 @@ import io.walbridge.agent.durable.DurableAcks;
 import io.walbridge.agent.durable.DurableMarker;
 import io.walbridge.agent.durable.ReplicaMetadata;
 import io.walbridge.agent.hook.StockKafka;
+import io.walbridge.agent.hook.Stubs;
 import net.bytebuddy.ByteBuddy;
 import net.bytebuddy.asm.Advice;
 import net.bytebuddy.dynamic.scaffold.subclass.ConstructorStrategy;
@@ -96,7 +97,7 @@ class HighWatermarkTest {
         String hook = "maybeIncrementHighWatermark";
         Class<?> advice = AckAdvice.MODULE.methods().stream().filter(method -> method.name().equals(hook))
                 .findAny().orElseThrow().advice();
-        log = allocate(new ByteBuddy().subclass(log.getClass(), ConstructorStrategy.Default.NO_CONSTRUCTORS)
+        log = Stubs.allocate(new ByteBuddy().subclass(log.getClass(), ConstructorStrategy.Default.NO_CONSTRUCTORS)
                 .method(ElementMatchers.named(hook))
                 .intercept(Advice.to(advice).wrap(InvocationHandlerAdapter.of((self, m, args) -> Optional.of(args[0]))))
                 .make().load(log.getClass().getClassLoader()).getLoaded());
@@ -384,19 +385,9 @@ class HighWatermarkTest {
 
     /** Returns an instance whose named methods return fixed results. No constructor runs. */
     private Object stub(String type, Map<String, Object> results) throws ReflectiveOperationException {
-        Class<?> subclass = new ByteBuddy().subclass(KAFKA.loadClass(type), ConstructorStrategy.Default.NO_CONSTRUCTORS)
-                .method(ElementMatchers.namedOneOf(results.keySet().toArray(String[]::new)))
-                .intercept(InvocationHandlerAdapter.of((self, method, arguments) -> {
-                    calls.add(method.getName());
-                    return results.get(method.getName());
-                })).make().load(KAFKA).getLoaded();
-        return allocate(subclass);
-    }
-
-    static Object allocate(Class<?> subclass) throws ReflectiveOperationException {
-        Class<?> unsafe = Class.forName("sun.misc.Unsafe");
-        Field instance = unsafe.getDeclaredField("theUnsafe");
-        instance.setAccessible(true);
-        return unsafe.getMethod("allocateInstance", Class.class).invoke(instance.get(null), subclass);
+        return Stubs.withMethods(KAFKA.loadClass(type), results.keySet(), method -> {
+            calls.add(method);
+            return results.get(method);
+        });
     }
 }

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.hook.StockKafka;
+import io.walbridge.agent.hook.Stubs;
 import org.junit.jupiter.api.Test;
 
 import java.util.List;
@@ -16,7 +17,7 @@ class KafkaLeaderPartitionTest {
     void aDeletedLogHasNoEpochHistory() throws Exception {
         List<StockKafka> cached = StockKafka.cached();
         try (var loader = cached.get(cached.size() - 1).loader()) {
-            Object log = HighWatermarkTest.allocate(loader.loadClass("kafka.log.UnifiedLog"));
+            Object log = Stubs.allocate(loader.loadClass("kafka.log.UnifiedLog"));
             log.getClass().getMethod("leaderEpochCache_$eq", loader.loadClass("scala.Option"))
                     .invoke(log, loader.loadClass("scala.None$").getField("MODULE$").get(null));
             var leader = new KafkaLeaderPartition(new BrokerHooks(loader), null, log, null, 1, null);

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.hook;
+
+import net.bytebuddy.ByteBuddy;
+import net.bytebuddy.dynamic.scaffold.subclass.ConstructorStrategy;
+import net.bytebuddy.implementation.InvocationHandlerAdapter;
+import net.bytebuddy.matcher.ElementMatchers;
+
+import java.lang.reflect.Field;
+import java.util.Map;
+import java.util.Set;
+import java.util.function.Function;
+
+/** Creates instances of Kafka's classes without running their constructors. */
+public final class Stubs {
+    private Stubs() {}
+
+    /** Returns an instance whose named methods return fixed results. */
+    public static Object withMethods(Class<?> type, Map<String, ?> results) throws ReflectiveOperationException {
+        return withMethods(type, results.keySet(), results::get);
+    }
+
+    /** @param answer returns the result of a call, given the method's name */
+    public static Object withMethods(Class<?> type, Set<String> names, Function<String, ?> answer) throws ReflectiveOperationException {
+        return allocate(new ByteBuddy().subclass(type, ConstructorStrategy.Default.NO_CONSTRUCTORS)
+                .method(ElementMatchers.namedOneOf(names.toArray(String[]::new)))
+                .intercept(InvocationHandlerAdapter.of((self, method, arguments) -> answer.apply(method.getName())))
+                .make().load(type.getClassLoader()).getLoaded());
+    }
+
+    /** Returns an instance in which only the named fields are set. The class may be final. */
+    public static Object withFields(Class<?> type, Map<String, ?> values) throws ReflectiveOperationException {
+        Object instance = allocate(type);
+        for (var value : values.entrySet()) {
+            Field field = type.getDeclaredField(value.getKey());
+            field.setAccessible(true);
+            field.set(instance, value.getValue());
+        }
+        return instance;
+    }
+
+    /** Returns an instance in which no field is set. */
+    public static Object allocate(Class<?> type) throws ReflectiveOperationException {
+        Class<?> unsafe = Class.forName("sun.misc.Unsafe");
+        Field instance = unsafe.getDeclaredField("theUnsafe");
+        instance.setAccessible(true);
+        return unsafe.getMethod("allocateInstance", Class.class).invoke(instance.get(null), type);
+    }
+}
