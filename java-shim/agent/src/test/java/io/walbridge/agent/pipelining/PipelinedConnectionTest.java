@@ -8,6 +8,8 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.pipelining.PipelinedConnection.Kind;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 import java.util.ArrayList;
 import java.util.List;
@@ -58,6 +60,20 @@ class PipelinedConnectionTest {
                 responses.add(request);
                 respond(connection.responseSent());
             });
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"1, 64", "1048576, 4", "5000000, 1"})
+    void theLimitsCountOnlyPendingRequests(int requestBytes, int depth) {
+        for (int round = 0; round < 100; round++) {
+            while (connection.mayRead() && connection.pendingRequests() <= depth) {
+                Object request = new Object();
+                connection.received(request, Kind.RELAYED_PRODUCE, requestBytes, 0);
+                connection.appended(request);
+            }
+            assertEquals(depth, connection.pendingRequests(), "round " + round);
+            connection.responseSent();
         }
     }
 
