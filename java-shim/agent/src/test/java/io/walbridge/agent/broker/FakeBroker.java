@@ -185,6 +185,8 @@ public final class FakeBroker implements Broker {
         public int appendFailures;
         /** Whether each batch is in its own log segment, at whose end a read stops. */
         public volatile boolean rollsAfterEachBatch;
+        /** Runs where Kafka would retry the partition's delayed requests. */
+        public volatile Runnable onCompleteDelayedRequests = () -> {};
         private Runnable onAppend;
 
         private FakePartition(TopicIdPartition id, Runnable leadershipChanged) {
@@ -492,7 +494,9 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public void completeDelayedRequests() {}
+        public void completeDelayedRequests() {
+            partition.onCompleteDelayedRequests.run();
+        }
 
         @Override
         public void onAppend(Runnable listener) {

@@ -43,6 +43,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Random;
 import java.util.Set;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /** A leader and one follower of one partition, in virtual time. The test stands in for Kafka and for the upload. */
 class FollowersTest {
@@ -173,6 +174,38 @@ class FollowersTest {
         assertEquals("stored", fetch());
         assertEquals("withheld", fetch());
         assertEquals(replica.size(), served().getStoredBytes());
+    }
+
+    /** Kafka retries a delayed fetch only after an append, or when the agent completes the partition's delayed requests. */
+    @ParameterizedTest
+    @ValueSource(strings = {"stored", "failed", "timed out", "declined", "direct"})
+    void completesADelayedFetchWhenItsRecordsAreReleased(String outcome) {
+        partition.append(random, 100);
+        sleep(1);
+        offer(1);
+        assertTrue(followers.mustWait(FETCHER, request));
+        AtomicBoolean isCompleted = new AtomicBoolean();
+        partition.onCompleteDelayedRequests = () -> isCompleted.compareAndSet(false, !followers.mustWait(FETCHER, request));
+
+        switch (outcome) {
+            case "stored" -> publish(copy(null));
+            case "failed" -> publish(copy("store_unavailable"));
+            case "timed out" -> sleep(200);
+            case "declined" -> storage.pacing.setInlineReason("below_min_size");
+            default -> index.end(partition.leader());
+        }
+        index.process();
+        assertTrue(isCompleted.get());
+    }
+
+    /** A relayed fetcher keeps a partition for a moment after it has become direct. */
+    @Test
+    void aFetchDoesNotWaitOnceAPartitionThatIsNotUploadedHasRecords() {
+        index.end(partition.leader());
+        assertNull(offer(1));
+        assertTrue(followers.mustWait(FETCHER, request));
+        partition.append(random, 100);
+        assertFalse(followers.mustWait(FETCHER, request));
     }
 
     @Test

@@ -155,6 +155,20 @@ class RelayUploadTest extends UploadTest {
         }
     }
 
+    /** Each additional upload would cost a bucket write. */
+    @Test
+    void markersThatAScanHasCoveredDoNotEndTheNextInterval() {
+        index.interval = Duration.ofMillis(50);
+        RelayPolicy policy = new RelayPolicy(broker, new DirtyPartitions(), index, null);
+        for (int marker = 0; marker < 3; marker++) {
+            policy.endInterval();
+        }
+        long start = System.nanoTime();
+        policy.refresh(start);
+        policy.linger(start);
+        assertTrue(System.nanoTime() - start >= index.interval.toNanos());
+    }
+
     @Test
     void followsLeadership() {
         partition.follow(2);
