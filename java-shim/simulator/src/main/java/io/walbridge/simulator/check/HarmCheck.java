@@ -123,12 +123,19 @@ public final class HarmCheck {
         }
     }
 
-    /** Returns the time between the first and the last acknowledgement of the records that were lost around a fault. */
-    private static Duration lossWindow(Outcome run, Timeline.Entry entry) {
+    /**
+     * Returns the time between the first and the last acknowledgement of the records that were lost around a fault. It is zero
+     * for less than replica.fetch.min.bytes, which Kafka itself holds back for up to a long poll.
+     */
+    private Duration lossWindow(Outcome run, Timeline.Entry entry) {
         Interval fault = entry.interval();
         Interval period = new Interval(fault.start().minusMillis(100), fault.end().plusMillis(100));
-        LongSummaryStatistics times = run.lostRecords().stream().map(SentRecord::acknowledgedAt)
-                .filter(time -> period.overlaps(Interval.instant(time))).mapToLong(Duration::toNanos).summaryStatistics();
-        return times.getCount() == 0 ? Duration.ZERO : Duration.ofNanos(times.getMax() - times.getMin());
+        List<SentRecord> lost = run.lostRecords().stream().filter(record -> period.overlaps(Interval.instant(record.acknowledgedAt()))).toList();
+        long lostBytes = lost.stream().mapToLong(SentRecord::valueBytes).sum();
+        if (lostBytes < plan.cluster().values(Settings.FETCH_MIN_BYTES, 1).getMax()) {
+            return Duration.ZERO;
+        }
+        LongSummaryStatistics times = lost.stream().mapToLong(record -> record.acknowledgedAt().toNanos()).summaryStatistics();
+        return Duration.ofNanos(times.getMax() - times.getMin());
     }
 }

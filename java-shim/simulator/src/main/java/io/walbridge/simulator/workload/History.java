@@ -28,8 +28,8 @@ public final class History {
 
     private record Delivery(String client, int id) {}
 
-    SentRecord send(ProducerSpec producer, TopicPartition partition) {
-        SentRecord record = new SentRecord(sent.size(), producer, partition);
+    SentRecord send(ProducerSpec producer, TopicPartition partition, int valueBytes) {
+        SentRecord record = new SentRecord(sent.size(), producer, partition, valueBytes);
         sent.add(record);
         return record;
     }

@@ -13,16 +13,18 @@ public final class SentRecord {
     private final int id;
     private final ProducerSpec producer;
     private final TopicPartition partition;
+    private final int valueBytes;
     private final Duration sentAt = VirtualTime.now();
     private TransactionState outcome;
     private Duration acknowledgedAt;
     private Duration committedAt;
     private long offset = -1;
 
-    SentRecord(int id, ProducerSpec producer, TopicPartition partition) {
+    SentRecord(int id, ProducerSpec producer, TopicPartition partition, int valueBytes) {
         this.id = id;
         this.producer = producer;
         this.partition = partition;
+        this.valueBytes = valueBytes;
         outcome = producer.style() == ProducerSpec.Style.TRANSACTIONAL ? TransactionState.OPEN : TransactionState.NO_TRANSACTION;
     }
 
@@ -52,6 +54,10 @@ public final class SentRecord {
 
     public TopicPartition partition() {
         return partition;
+    }
+
+    public int valueBytes() {
+        return valueBytes;
     }
 
     public Duration sentAt() {
