@@ -66,9 +66,12 @@ public final class AckAdvice {
         }
 
         @Advice.OnMethodExit(onThrowable = Throwable.class)
-        static void exit(@Advice.Enter RuntimeException error, @Advice.Thrown(readOnly = false) Throwable thrown) {
+        static void exit(@Advice.This Object partition, @Advice.Enter RuntimeException error,
+                         @Advice.Thrown(readOnly = false) Throwable thrown) {
             if (error != null) {
                 thrown = error;
+            } else if (thrown != null) {
+                thrown = AckEvents.appendFailure(partition, thrown);
             }
         }
     }

@@ -5,6 +5,7 @@ import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.hook.HookMismatchException;
 import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
+import org.apache.kafka.common.errors.OutOfOrderSequenceException;
 
 import java.io.File;
 import java.time.Duration;
@@ -44,7 +45,7 @@ public final class AckEvents {
     public static void metadataApplied() {
         DurableAcks current = acks;
         if (current != null) {
-            current.markLeaders();
+            current.onMetadataApplied();
         }
     }
 
@@ -56,6 +57,12 @@ public final class AckEvents {
     public static RuntimeException appendError(Object partition, Enum<?> origin, int requiredAcks) {
         DurableAcks current = acks;
         return current == null ? null : current.appendError(partition, origin.name().equals("CLIENT"), requiredAcks);
+    }
+
+    /** Returns the error to report for an append that Kafka has rejected. */
+    public static Throwable appendFailure(Object partition, Throwable thrown) {
+        DurableAcks current = acks;
+        return current != null && thrown instanceof OutOfOrderSequenceException error ? current.sequenceError(partition, error) : thrown;
     }
 
     /** Whether a Partition or UnifiedLog must not serve clients, because it may lack acknowledged records. */

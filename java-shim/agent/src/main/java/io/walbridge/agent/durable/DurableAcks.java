@@ -13,6 +13,7 @@ import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.TopicConfig;
 import org.apache.kafka.common.errors.NotEnoughReplicasException;
 import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
+import org.apache.kafka.common.errors.OutOfOrderSequenceException;
 import org.apache.kafka.common.protocol.Errors;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -55,6 +56,7 @@ public final class DurableAcks {
     private final Object notLeaderResult;
     /** By UnifiedLog. */
     private final Map<Object, LogState> states = Collections.synchronizedMap(new WeakHashMap<>());
+    private final MetadataFreshness freshness = new MetadataFreshness(System.nanoTime());
     private volatile boolean uploading;
     private volatile Backpressure backpressure = Backpressure.NONE;
     private final AtomicLong pauseEnd = new AtomicLong(System.nanoTime());
@@ -140,6 +142,37 @@ public final class DurableAcks {
         } catch (Throwable e) {
             // The advice would suppress the exception and append.
             return new NotEnoughReplicasException("Cannot determine whether durable acks apply", e);
+        }
+    }
+
+    /** Runs on the metadata thread after each update. */
+    void onMetadataApplied() {
+        freshness.onUpdate(System.nanoTime());
+        markLeaders();
+    }
+
+    /**
+     * Returns the sequence error of an append, or a retriable one if the log may be stale. A leader that has missed its
+     * replacement lacks the records that its successor stored. After a sequence error, an idempotent producer would bump its
+     * epoch and send those again.
+     */
+    RuntimeException sequenceError(Object partition, OutOfOrderSequenceException error) {
+        if (freshness.isCurrent(System.nanoTime()) || !isGuarded(partition)) {
+            return error;
+        }
+        LOG.info("Asking a producer to retry, because this broker's metadata may be stale: {}", error.getMessage());
+        return new NotLeaderOrFollowerException("This broker's metadata may be stale");
+    }
+
+    /** Whether a partition has durable acks, or that is unknown. */
+    private boolean isGuarded(Object partition) {
+        try {
+            Object log = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
+            return !(boolean) hooks.isDefined.invokeExact(log)
+                    || observe(partition, (Object) hooks.get.invokeExact(log)).phase() != Phase.UNGUARDED;
+        } catch (Throwable e) {
+            LOG.debug("Cannot determine whether durable acks apply", e);
+            return true;
         }
     }
 
