@@ -15,6 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/integration/harness/upload"
@@ -38,6 +39,7 @@ func TestSmoke(t *testing.T) {
 		loads[cfg.Topic] = bed.Produce(t, cfg)
 	}
 
+	require.NoError(t, kafka.ConfigureTopic(ctx, bed.Admin(), "bulk", kafka.Setting("remote.wal.storage.enable", "true")))
 	require.NoError(t, bed.SetRelay(ctx, true))
 	awaitBucketReads(t, bed, "with the relay enabled")
 
