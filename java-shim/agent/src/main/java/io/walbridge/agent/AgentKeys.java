@@ -6,10 +6,10 @@ import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.SelectorConfig;
-import io.walbridge.agent.selector.Zones;
 import io.walbridge.agent.upload.BackupConfig;
 import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.agent.upload.StorageConfig;
+import io.walbridge.agent.zones.Zones;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import org.apache.kafka.common.config.ConfigDef;
 

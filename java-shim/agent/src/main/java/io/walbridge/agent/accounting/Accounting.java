@@ -6,18 +6,15 @@ import io.walbridge.agent.broker.BrokerMetadata;
 import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.broker.TaggedField;
-import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.ledger.Counter;
 import io.walbridge.agent.ledger.Entry;
 import io.walbridge.agent.ledger.Key;
 import io.walbridge.agent.ledger.Ledger;
-import io.walbridge.agent.selector.Selector;
-import io.walbridge.agent.selector.SelectorConfig;
-import io.walbridge.agent.selector.Zones;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.Threads;
 import io.walbridge.agent.worker.WorkerLoop;
+import io.walbridge.agent.zones.Zones;
 import io.walbridge.proto.v1.AgentRequest;
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.ClientTraffic;
@@ -46,7 +43,6 @@ import java.util.Objects;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
-import java.util.function.Supplier;
 
 /**
  * Enters the broker's Produce and Fetch traffic in the {@link Ledger}, and answers the queries of {@code walbridge
@@ -55,8 +51,6 @@ import java.util.function.Supplier;
  */
 public final class Accounting implements AutoCloseable {
     private static final long REFRESH_NANOS = TimeUnit.SECONDS.toNanos(1);
-    private static final List<String> SETTINGS = List.of("remote.log.wal.storage.system.enable", "num.replica.fetchers",
-            TopicRules.TOPICS, Zones.SELECTOR, Zones.SUBNETS, SelectorConfig.EXCLUDED_CLIENTS);
 
     private final long instance = ThreadLocalRandom.current().nextLong();
     private final long startedAt = System.nanoTime();
@@ -71,7 +65,7 @@ public final class Accounting implements AutoCloseable {
     private final Requests requests;
     private final BrokerMetadata metadata;
     private final Zones zones;
-    private final Supplier<AgentResponse> relayStatus;
+    private final OtherFeatures features;
     private final BatchSampler sampler;
     private final WorkerLoop worker = new WorkerLoop(this::work, new LogThrottle(Duration.ofMinutes(10)));
 
@@ -88,17 +82,13 @@ public final class Accounting implements AutoCloseable {
         String topic;
     }
 
-    /**
-     * Starts counting.
-     *
-     * @param relayStatus must not block
-     */
+    /** Starts counting. */
     public Accounting(BrokerHooks broker, Object replicaManager, Ledger ledger, Zones zones,
-            Supplier<AgentResponse> relayStatus) throws HookMismatchException {
+            OtherFeatures features) throws HookMismatchException {
         this.broker = broker;
         this.ledger = ledger;
         this.zones = zones;
-        this.relayStatus = relayStatus;
+        this.features = features;
         hooks = new AccountingHooks(replicaManager.getClass().getClassLoader());
         requests = new Requests(replicaManager.getClass().getClassLoader());
         metadata = new BrokerMetadata(broker, replicaManager);
@@ -174,7 +164,7 @@ public final class Accounting implements AutoCloseable {
     }
 
     private Entry.Source source(RequestContext context, boolean hasRack) {
-        return new Entry.Source(context.clientAddress, Objects.requireNonNullElse(zones.of(context.clientAddress), ""), hasRack);
+        return new Entry.Source(context.clientAddress, Objects.requireNonNullElse(zones.ofAddress(context.clientAddress), ""), hasRack);
     }
 
     private static Key.Client clientKey(Direction direction, String zone, String topic, RequestContext context) {
@@ -229,7 +219,7 @@ public final class Accounting implements AutoCloseable {
         boolean hasRack = !namedZone.isEmpty() && (brokerZones.containsValue(namedZone) || zones.hasSubnet(namedZone));
         Entry.Source source = source(requests.context(request), hasRack);
         String zone = hasRack ? namedZone : source.addressZone();
-        boolean isRedirectable = (hasRack || namedZone.isEmpty()) && Selector.isRedirectable(requests.context(request), fetch, zones);
+        boolean isRedirectable = (hasRack || namedZone.isEmpty()) && features.isRedirectable(requests.context(request), fetch);
         String localZone = zone.equals(zones.ofRack(rack)) ? zone : null;
         countConsumption(request, response, fetchedTopics(response.data(), localZone), new Consumer(zone, source, isRedirectable));
     }
@@ -326,7 +316,7 @@ public final class Accounting implements AutoCloseable {
         }
         AgentRequest query = AgentRequest.parseFrom(tag);
         if (!query.getAccount()) {
-            TaggedField.add(cluster.data(), relayStatus.get().toBuilder().setClients(clients).build());
+            TaggedField.add(cluster.data(), features.status().toBuilder().setClients(clients).build());
             return;
         }
         sampler.activate();
@@ -339,7 +329,7 @@ public final class Accounting implements AutoCloseable {
                 .setSeconds((System.nanoTime() - startedAt) / 1e9).putAllBrokerZones(brokerZones)
                 .addAllEntries(ledger.entries(names())).addAllTotals(ledger.totals(names())).setEvictions(ledger.evictions());
         Map<String, Object> properties = metadata.config().originals();
-        SETTINGS.stream().filter(key -> properties.get(key) != null)
+        features.reportedSettings().stream().filter(key -> properties.get(key) != null)
                 .forEach(key -> account.putSettings(key, properties.get(key).toString()));
         return account.build();
     }

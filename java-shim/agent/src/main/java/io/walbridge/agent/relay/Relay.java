@@ -2,6 +2,7 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.DynamicSettings;
 import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.ledger.Ledger;
 import io.walbridge.agent.pipelining.ProducePipelining;
@@ -16,7 +17,6 @@ import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.SessionRequest;
-import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigException;
 import org.slf4j.Logger;
@@ -36,7 +36,7 @@ import java.util.function.UnaryOperator;
  * pointers. As a follower it moves relayed partitions to separate fetcher threads, and reads the pointers through the
  * storage manager. Its configuration is dynamic and independent of the backup.
  */
-public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
+public final class Relay extends DynamicSettings implements RelayMXBean, AutoCloseable {
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
     private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(2);
@@ -59,7 +59,6 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private final SegmentReader reader;
     private final LocalFetchers fetchers;
     private final Map<Thread, WorkerLoop> workers = new HashMap<>();
-    private boolean reconfigured;
 
     /**
      * Starts the relay's threads. All fetches are direct until it is configured.
@@ -71,6 +70,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
      */
     public Relay(Broker broker, ClusterView view, Map<String, ?> properties, Ledger ledger,
             Supplier<ClientTraffic> clients, UnaryOperator<Map<Integer, String>> zonesOfRacks) {
+        super(RelayConfig.NAMES);
         this.broker = broker;
         StorageConfig storageConfig = new StorageConfig(properties);
         storage = RelayUpload.newDaemonClient(broker, storageConfig)
@@ -125,32 +125,8 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         moverWakeup.release();
     }
 
-    /** Applies the initial configuration, unless a dynamic update has already arrived. */
-    public synchronized void configureInitial(Map<String, ?> properties) {
-        if (!reconfigured) {
-            apply(properties);
-        }
-    }
-
     @Override
-    public void configure(Map<String, ?> configs) {}
-
-    @Override
-    public Set<String> reconfigurableConfigs() {
-        return RelayConfig.NAMES;
-    }
-
-    /** Accepts everything, because a rejection would also discard Kafka's own changes in the same update (ADR 5). */
-    @Override
-    public void validateReconfiguration(Map<String, ?> configs) {}
-
-    @Override
-    public synchronized void reconfigure(Map<String, ?> configs) {
-        reconfigured = true;
-        apply(configs);
-    }
-
-    private void apply(Map<String, ?> properties) {
+    protected void apply(Map<String, ?> properties) {
         selectTopics(properties);
         applyIfValid(() -> upload.configurePools(properties));
         applyIfValid(() -> setEnabled(RelayConfig.isEnabled(properties)));

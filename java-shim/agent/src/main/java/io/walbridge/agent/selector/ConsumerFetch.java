@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.selector;
 
+import io.walbridge.agent.zones.Zones;
 import org.apache.kafka.common.IsolationLevel;
 import org.apache.kafka.common.network.ClientInformation;
 import org.apache.kafka.common.requests.FetchRequest;
@@ -23,7 +24,7 @@ record ConsumerFetch(String connection, String clientId, ClientInformation libra
             return null;
         }
         boolean hasRack = request.rackId() != null && !request.rackId().isEmpty();
-        String zone = hasRack ? zones.ofRack(request.rackId()) : zones.of(context.clientAddress);
+        String zone = hasRack ? zones.ofRack(request.rackId()) : zones.ofAddress(context.clientAddress);
         boolean isRedirectable = hasRack || ClientLibraries.canLeaveFollower(context.clientInformation);
         boolean isReadCommitted = request.isolationLevel() == IsolationLevel.READ_COMMITTED;
         return new ConsumerFetch(context.connectionId, context.clientId(), context.clientInformation, context.listenerName.value(),

@@ -3,6 +3,7 @@ package io.walbridge.agent.selector;
 
 import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.zones.Zones;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.message.FetchResponseData.FetchableTopicResponse;
 

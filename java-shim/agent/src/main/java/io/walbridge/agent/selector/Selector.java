@@ -5,6 +5,7 @@ import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.hook.HookCallException;
 import io.walbridge.agent.hook.HookMismatchException;
+import io.walbridge.agent.zones.Zones;
 import io.walbridge.proto.v1.SelectorReason;
 import io.walbridge.proto.v1.SelectorStatus;
 import org.apache.kafka.common.message.FetchResponseData;

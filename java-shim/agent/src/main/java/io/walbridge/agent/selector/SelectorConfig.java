@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.selector;
 
+import io.walbridge.agent.broker.DynamicSettings;
 import io.walbridge.agent.broker.TopicRules;
-import org.apache.kafka.common.Reconfigurable;
+import io.walbridge.agent.zones.Zones;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
 import org.apache.kafka.common.config.ConfigDef.Type;
@@ -13,10 +14,9 @@ import org.slf4j.LoggerFactory;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Set;
 
 /** The dynamic broker properties that tune the replica selector. {@link Zones} has the one that enables it. Thread-safe. */
-public final class SelectorConfig implements Reconfigurable {
+public final class SelectorConfig extends DynamicSettings {
     static final String TOPICS = "walbridge.selector.topics";
     static final String EXCLUDED_TOPICS = "walbridge.selector.exclude.topics";
     static final String CLIENTS = "walbridge.selector.clients";
@@ -40,9 +40,12 @@ public final class SelectorConfig implements Reconfigurable {
 
     /** No consumer is selected until there is a valid configuration. */
     private volatile Values values = new Values(NameFilter.NOTHING, NameFilter.NOTHING, false);
-    private boolean isReconfigured;
 
     private record Values(NameFilter topics, NameFilter clients, boolean isWatermarkEnabled) {}
+
+    public SelectorConfig() {
+        super(DEFINITION.names());
+    }
 
     private static void checkPatterns(String key, Object value) {
         TopicRules.patterns(Map.of(key, value), key);
@@ -60,32 +63,8 @@ public final class SelectorConfig implements Reconfigurable {
         return values.isWatermarkEnabled;
     }
 
-    /** Applies the initial configuration, unless a dynamic update has already arrived. */
-    public synchronized void configureInitial(Map<String, ?> properties) {
-        if (!isReconfigured) {
-            apply(properties);
-        }
-    }
-
     @Override
-    public void configure(Map<String, ?> configs) {}
-
-    @Override
-    public Set<String> reconfigurableConfigs() {
-        return DEFINITION.names();
-    }
-
-    /** Accepts everything, because a rejection would also discard Kafka's own changes in the same update. */
-    @Override
-    public void validateReconfiguration(Map<String, ?> configs) {}
-
-    @Override
-    public synchronized void reconfigure(Map<String, ?> configs) {
-        isReconfigured = true;
-        apply(configs);
-    }
-
-    private void apply(Map<String, ?> properties) {
+    protected void apply(Map<String, ?> properties) {
         Map<String, Object> present = new HashMap<>(properties);
         present.values().removeIf(Objects::isNull);
         try {

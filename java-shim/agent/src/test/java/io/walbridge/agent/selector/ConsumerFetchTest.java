@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.walbridge.agent.zones.Zones;
 import io.walbridge.proto.v1.SelectorEvent;
 import io.walbridge.proto.v1.SelectorReason;
 import org.apache.kafka.common.message.FetchRequestData;

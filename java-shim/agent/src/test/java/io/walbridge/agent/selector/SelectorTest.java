@@ -8,6 +8,7 @@ import io.walbridge.agent.broker.BrokerAdvice;
 import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.hook.StockKafka;
 import io.walbridge.agent.hook.Stubs;
+import io.walbridge.agent.zones.Zones;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.message.FetchRequestData;
 import org.apache.kafka.common.network.ClientInformation;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-package io.walbridge.agent.selector;
+package io.walbridge.agent.zones;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -22,14 +22,14 @@ class SubnetsTest {
         "11.0.0.0, none", "192.168.127.255, low", "192.168.128.0, none", "::ffff:10.1.2.3, all",
         "2001:db8::1, six", "2001:db8:0:8001::1, half", "2001:db9::1, none", "::1, none"})
     void theLongestPrefixWins(String address, String rack) throws Exception {
-        assertEquals(rack, SUBNETS.rack(InetAddress.getByName(address)));
+        assertEquals(rack, SUBNETS.zoneOf(InetAddress.getByName(address)));
     }
 
     @Test
     void zeroLengthPrefixMatchesItsAddressFamily() throws Exception {
         Subnets subnets = new Subnets(List.of("0.0.0.0/0=four", "::/0=six"));
-        assertEquals("four", subnets.rack(InetAddress.getByName("203.0.113.9")));
-        assertEquals("six", subnets.rack(InetAddress.getByName("2001:db8::9")));
+        assertEquals("four", subnets.zoneOf(InetAddress.getByName("203.0.113.9")));
+        assertEquals("six", subnets.zoneOf(InetAddress.getByName("2001:db8::9")));
     }
 
     @ParameterizedTest
