@@ -32,6 +32,8 @@ import (
 const (
 	clusterID = "bench"
 	brokerID  = 1
+	// shimChunkBytes is the size of the chunks in which the shim sends an upload.
+	shimChunkBytes = 256 << 10
 )
 
 // coreGroup measures the daemon's upload throughput with three buckets that discard the data. The baseline is a gRPC
@@ -60,7 +62,7 @@ func newUpload(partitions, sectionBytes int) harness.UploadRequest {
 	}
 	whole := harness.NewUpload(clusterID, brokerID, sections...).Restorable()
 	request := harness.UploadRequest{whole[0]}
-	for chunk := range slices.Chunk(slices.Concat(sections...), 256<<10) {
+	for chunk := range slices.Chunk(slices.Concat(sections...), shimChunkBytes) {
 		request = append(request, &walbridgev1.CopyLogSegmentDataRequest{
 			Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: chunk},
 		})

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/artifact"
@@ -98,7 +99,8 @@ type rig struct {
 	*scale.Leader
 	daemons []*daemon.Daemon
 	buckets []*s3test.Server
-	paths   []string // of each partition's segment
+	// batch is a record batch with one record. All batches of the run are copies of it with another offset.
+	batch []byte
 }
 
 // rigRun holds the totals of all daemons after the warm-up, and the highest peak RSS in bytes.
@@ -165,7 +167,7 @@ func (r *rig) counters(t *trial) rigCounters {
 
 func startRig(t *trial, leader *scale.Leader) *rig {
 	r, dir := &rig{Leader: leader}, t.tempDir(testbed.TmpfsDir())
-	r.writeLogs(t, filepath.Join(dir, "log"))
+	r.batch = segmenttest.BatchOf(make([]byte, r.BatchSize-segmenttest.Overhead), 0, 1, 0, 0)
 	certificate, bundle := testca.New(t).Issue(t, "buckets", "127.0.0.1"), filepath.Join(dir, "buckets.pem")
 	require.NoError(t, os.WriteFile(bundle, certificate.CertPEM, 0o644))
 	cfg := daemon.Config{ClusterID: scale.ClusterID, URLs: map[string]string{}, Env: []string{
@@ -201,20 +203,15 @@ func startRig(t *trial, leader *scale.Leader) *rig {
 	return r
 }
 
-// writeLogs writes all batches of the run in advance. Each has one record.
-func (r *rig) writeLogs(t *trial, dir string) {
-	require.NoError(t, segmenttest.LogDir(dir, scale.ClusterID, scale.LeaderID))
-	batch := segmenttest.BatchOf(make([]byte, r.BatchSize-segmenttest.Overhead), 0, 1, 0, 0)
-	for partition, count := range r.Batches() {
-		var content []byte
-		for offset := range uint64(count) {
-			content = append(binary.BigEndian.AppendUint64(content, offset), batch[8:]...)
-		}
-		_, topic := r.Topic(partition)
-		path, err := segmenttest.Segment(dir, topic, int32(partition), content)
-		require.NoError(t, err)
-		r.paths = append(r.paths, path)
+// records returns the record batches of a section.
+func (r *rig) records(s scale.Section) []byte {
+	const baseOffsetBytes = 8
+	records := make([]byte, 0, (s.To-s.From)*r.BatchSize)
+	for offset := s.From; offset < s.To; offset++ {
+		records = binary.BigEndian.AppendUint64(records, uint64(offset))
+		records = append(records, r.batch[baseOffsetBytes:]...)
 	}
+	return records
 }
 
 // startSession connects the leader to its daemon. A failure shows as inline records.
@@ -247,7 +244,6 @@ func (r *rig) Copy(ctx context.Context, sections []scale.Section) (pointers []po
 	for _, s := range sections {
 		id, topic := r.Topic(s.Partition)
 		header.Readers = append(header.Readers, &walbridgev1.Readers{Ids: s.Readers})
-		header.Sources = append(header.Sources, &walbridgev1.Source{Path: r.paths[s.Partition], Position: uint64(s.From * r.BatchSize)})
 		header.Entries = append(header.Entries, &framev1.Entry{
 			TopicId: id, Topic: topic, Partition: int32(s.Partition), SegmentId: anyID, LogDirId: anyID, Restorable: true,
 			Lineage: []*framev1.EpochStart{{}}, BaseOffset: int64(s.From), LastOffset: int64(s.To - 1),
@@ -260,7 +256,15 @@ func (r *rig) Copy(ctx context.Context, sections []scale.Section) (pointers []po
 	}
 	// The response has the errors of Send.
 	_ = stream.Send(&request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header}})
-	_ = stream.Send(&request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: &walbridgev1.CopyTrailer{}}})
+	trailer := &walbridgev1.CopyTrailer{}
+	for _, s := range sections {
+		records := r.records(s)
+		trailer.Crc32C = append(trailer.Crc32C, backends.Checksum(records))
+		for chunk := range slices.Chunk(records, shimChunkBytes) {
+			_ = stream.Send(&request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: chunk}})
+		}
+	}
+	_ = stream.Send(&request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: trailer}})
 	response, err := stream.CloseAndRecv()
 	if err != nil && ctx.Err() == nil {
 		logf("copy: %v", err)

@@ -11,7 +11,6 @@ import (
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/daemonclient"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // configFlags locate the configuration and the identity for commands that access the buckets without a daemon.
@@ -49,7 +48,7 @@ func (f *configFlags) apply(c *config.Config) error {
 	if f.metaProperties == "" {
 		return nil
 	}
-	cluster, broker, err := segment.ReadMetaProperties(f.metaProperties)
+	cluster, broker, err := readMetaProperties(f.metaProperties)
 	if err != nil {
 		return usageErrorf("--meta-properties: %v", err)
 	}

@@ -5,14 +5,12 @@ package daemon_test
 import (
 	"encoding/json"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends/file"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 func TestStatus(t *testing.T) {
@@ -67,18 +65,15 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	doctor := doctorCommand(d)
 	doctor.expect(t, 0, "no agent has reported")
 
-	logDir := t.TempDir()
-	missing := filepath.Join(logDir, "missing")
-	require.NoError(t, segmenttest.LogDir(logDir, clusterID, brokerID))
 	status, err := d.Client().GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
 	require.NoError(t, err)
 	report := &walbridgev1.ReportAgentRequest{
 		ClusterId: clusterID, BrokerId: brokerID,
-		Report: &walbridgev1.AgentReport{AgentVersion: status.GetVersion(), LogDirs: []string{logDir, missing}},
+		Report: &walbridgev1.AgentReport{AgentVersion: status.GetVersion()},
 	}
 	_, err = d.Client().ReportAgent(t.Context(), report)
 	require.NoError(t, err)
-	doctor.expect(t, 0, "broker: "+logDir+" is readable", "cannot read log segments", missing+": no such file")
+	doctor.expect(t, 0, "broker: agent connected; backup active")
 
 	report.BrokerId = 2
 	_, err = d.Client().ReportAgent(t.Context(), report)

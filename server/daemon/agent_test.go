@@ -23,7 +23,7 @@ func TestAgentReports(t *testing.T) {
 	var last *walbridgev1.AgentReport
 	for n := range uint64(2) {
 		last = &walbridgev1.AgentReport{
-			AgentVersion: "1.2", KafkaVersion: "4.0.2", LogDirs: []string{"/var/lib/kafka"},
+			AgentVersion: "1.2", KafkaVersion: "4.0.2",
 			Partitions: 12, LagRecords: n,
 			IneligiblePartitions: []*walbridgev1.IneligiblePartition{{Topic: "compacted", Reason: "is compacted"}},
 			Unrestorable:         []string{"orders-1"},

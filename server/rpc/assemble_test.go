@@ -8,15 +8,14 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-func emptySections(lengths ...uint32) []frame.Section {
-	var sections []frame.Section
+func entriesOf(lengths ...uint32) []*framev1.Entry {
+	var entries []*framev1.Entry
 	for _, n := range lengths {
-		sections = append(sections, frame.Section{Entry: &framev1.Entry{Topic: "t", Length: n}})
+		entries = append(entries, &framev1.Entry{Topic: "t", Length: n})
 	}
-	return sections
+	return entries
 }
 
 // Every section receives the correct bytes, regardless of how they are split into chunks.
@@ -31,7 +30,7 @@ func TestAssembleAnyChunks(t *testing.T) {
 	}
 	for seed := range uint64(500) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		a := newAssembler(emptySections(lengths...))
+		a := newAssembler(entriesOf(lengths...))
 		for rest := data; len(rest) > 0; {
 			n := 1 + r.IntN(len(rest))
 			if err := a.add(rest[:n]); err != nil {
@@ -72,7 +71,7 @@ func TestAssembleRejectsInvalidInput(t *testing.T) {
 		{"right", data, crcs, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			a := newAssembler(emptySections(2, 4))
+			a := newAssembler(entriesOf(2, 4))
 			err := a.add(tc.data)
 			if err == nil {
 				_, err = a.finish(tc.crcs)
@@ -81,41 +80,5 @@ func TestAssembleRejectsInvalidInput(t *testing.T) {
 				t.Errorf("got %v, want %v", err, tc.want)
 			}
 		})
-	}
-}
-
-// Sections that already have their bytes are skipped, wherever they are.
-func TestAssembleSkipsPreloadedSections(t *testing.T) {
-	for seed := range uint64(200) {
-		r := rand.New(rand.NewPCG(seed, 0))
-		var want, data [][]byte
-		var crcs []uint32
-		sections := make([]frame.Section, 1+r.IntN(6))
-		for i := range sections {
-			b := bytes.Repeat([]byte{byte(i)}, 1+r.IntN(9))
-			want = append(want, b)
-			sections[i].Entry = &framev1.Entry{Topic: "t", Length: uint32(len(b))}
-			if r.IntN(2) == 0 {
-				sections[i].Chunks = [][]byte{b}
-			} else {
-				data, crcs = append(data, b), append(crcs, backends.Checksum(b))
-			}
-		}
-		a := newAssembler(sections)
-		if err := a.add(bytes.Join(data, nil)); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
-		}
-		got, err := a.finish(crcs)
-		if err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
-		}
-		for i, s := range got {
-			if b := bytes.Join(s.Chunks, nil); !bytes.Equal(b, want[i]) {
-				t.Fatalf("seed %d: section %d: got %v, want %v", seed, i, b, want[i])
-			}
-		}
-		if a.add([]byte{1}) == nil {
-			t.Fatalf("seed %d: an extra byte was accepted", seed)
-		}
 	}
 }

@@ -1,15 +1,6 @@
 package rpc
 
-import (
-	"math"
-	"sync"
-
-	"github.com/walbridge/walbridge/server/relay/buffer"
-)
-
-// fileBuffers recycles the buffers into which sections are read from files. It needs no limit, because Service.inflight
-// bounds the uploads.
-var fileBuffers = buffer.NewBudget(math.MaxInt64)
+import "sync"
 
 // frameBytes is the maximum HTTP/2 frame that gRPC sends. Nearly all bytes of an upload arrive in frames of this size.
 const frameBytes = 16 << 10

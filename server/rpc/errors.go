@@ -14,7 +14,6 @@ import (
 	"github.com/walbridge/walbridge/server/wal"
 	"github.com/walbridge/walbridge/server/wal/catalog"
 	"github.com/walbridge/walbridge/server/write/combine"
-	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // Domain is the domain of the google.rpc.ErrorInfo in every error of the service.
@@ -39,7 +38,6 @@ var statusMappings = []struct {
 	{errInvalid, codes.InvalidArgument, "INVALID"},
 	{wal.ErrFenced, codes.FailedPrecondition, "FENCED"},
 	{wal.ErrStaleLeader, codes.Aborted, "STALE_LEADER"},
-	{segment.ErrSource, codes.FailedPrecondition, "SOURCE"},
 	{errIdentity, codes.FailedPrecondition, "IDENTITY"},
 	{errStopping, codes.Unavailable, "UNAVAILABLE"},
 	{errNotReady, codes.Unavailable, "UNAVAILABLE"},

@@ -16,7 +16,6 @@ import (
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/wal/catalog"
-	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // BrokerKey is the metadata key in which the agent sends a walbridge.v1.BrokerIdentity with every call.
@@ -98,7 +97,7 @@ func (s *Service) Identity() Identity { return *s.identity.current.Load() }
 func (s *Service) Bind(b Broker) {
 	id := s.Identity()
 	s.broker = b
-	s.logs, s.fetcher = segment.NewLogs(id.ClusterID, id.BrokerID), catalog.NewFetcher(id.ClusterID, b.Bucket)
+	s.fetcher = catalog.NewFetcher(id.ClusterID, b.Bucket)
 	close(s.identity.bound)
 }
 

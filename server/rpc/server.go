@@ -31,7 +31,6 @@ import (
 	"github.com/walbridge/walbridge/server/wal/catalog"
 	"github.com/walbridge/walbridge/server/wal/gc"
 	"github.com/walbridge/walbridge/server/write/combine"
-	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // Copier stores sections durably. It is implemented by *combine.Combiner.
@@ -98,12 +97,10 @@ type Service struct {
 
 	// These fields are set by Bind.
 	broker  Broker
-	logs    *segment.Logs
 	fetcher *catalog.Fetcher
 
 	inflight      *inflight
 	uploadsFailed atomic.Uint64
-	sourceBytes   prometheus.Counter
 	listSlots     chan struct{}
 	archiveSlots  chan struct{}
 	// stopping is canceled by Stop.
@@ -120,10 +117,7 @@ func New(opts Options) *Service {
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.SetWaitReason("a quorum of buckets")
-	s.sourceBytes = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "walbridge_server_source_bytes_total", Help: "Bytes uploaded directly from the broker's segment files.",
-	})
-	opts.Registerer.MustRegister(s.sourceBytes,
+	opts.Registerer.MustRegister(
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "walbridge_server_uploads_failed_total", Help: "Failed upload requests.",
 		}, func() float64 { return float64(s.uploadsFailed.Load()) }),

@@ -16,8 +16,6 @@ import (
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/relay/buffer"
-	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 type copyStream = grpc.ClientStreamingServer[walbridgev1.CopyLogSegmentDataRequest,
@@ -31,9 +29,7 @@ func (s *Service) CopyLogSegmentData(stream copyStream) error {
 	defer evict(nil)
 	response, err := s.handleUpload(ctx, stream, evict)
 	if err != nil {
-		if !errors.Is(err, segment.ErrSource) { // The client then sends the bytes, as it does whenever log.dirs is not shared.
-			s.uploadsFailed.Add(1)
-		}
+		s.uploadsFailed.Add(1)
 		return toStatus(err)
 	}
 	return stream.SendAndClose(response)
@@ -115,8 +111,7 @@ type upload struct {
 	readers    []*walbridgev1.Readers
 	sections   []frame.Section
 	waited     time.Duration   // time spent at the broker
-	chunks     mem.BufferSlice // buffers of the sections that were received
-	files      *buffer.Buffer  // buffer of the sections that were read from files
+	chunks     mem.BufferSlice // buffers of the sections
 	reserved   *reservation
 	err        error
 }
@@ -124,7 +119,6 @@ type upload struct {
 // free recycles the buffers of the sections.
 func (u upload) free() {
 	u.chunks.Free()
-	u.files.Free()
 }
 
 func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
@@ -158,15 +152,7 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
 	r.durability = header.GetDurability()
 	r.readers = header.GetReaders()
 	r.waited = time.Duration(header.GetWaitedMs()) * time.Millisecond
-	if r.files, r.err = fileBuffers.Get(fileBytes(header)); r.err != nil {
-		return r
-	}
-	sections, err := s.loadSections(stream.Context(), header, r.files.Bytes)
-	if err != nil {
-		r.err = err
-		return r
-	}
-	a := newAssembler(sections)
+	a := newAssembler(header.GetEntries())
 	for {
 		w, err := receiveNext(stream)
 		if err != nil {
@@ -194,41 +180,6 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
 		r.sections, r.err = a.finish(m.GetTrailer().GetCrc32C())
 		return r
 	}
-}
-
-// fileBytes returns the total length of the sections that are in the broker's files.
-func fileBytes(h *walbridgev1.CopyHeader) (n int) {
-	for i, from := range h.GetSources() {
-		if from.GetPath() != "" {
-			n += int(h.GetEntries()[i].GetLength())
-		}
-	}
-	return n
-}
-
-// loadSections returns the upload's sections. For those in the broker's files, it reads the bytes into buf.
-func (s *Service) loadSections(ctx context.Context, h *walbridgev1.CopyHeader, buf []byte) ([]frame.Section, error) {
-	sections := make([]frame.Section, len(h.GetEntries()))
-	for i, e := range h.GetEntries() {
-		sections[i].Entry = e
-	}
-	files := s.logs.Reader()
-	defer files.Close()
-	for i, from := range h.GetSources() {
-		if from.GetPath() == "" {
-			continue
-		}
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
-		bytes, err := files.Read(buf, from.GetPath(), from.GetPosition(), sections[i].Entry)
-		if err != nil {
-			return nil, err
-		}
-		s.sourceBytes.Add(float64(len(bytes)))
-		sections[i].Chunks, buf = [][]byte{bytes}, buf[len(bytes):]
-	}
-	return sections, nil
 }
 
 // receiveNext returns the next request.
@@ -259,8 +210,6 @@ func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error)
 		return 0, fmt.Errorf("%w: combined_segment_id has %d bytes, want 16", errInvalid, len(h.GetCombinedSegmentId()))
 	case len(h.GetEntries()) == 0:
 		return 0, fmt.Errorf("%w: an upload needs at least one entry", errInvalid)
-	case len(h.GetSources()) != 0 && len(h.GetSources()) != len(h.GetEntries()):
-		return 0, fmt.Errorf("%w: %d sources for %d entries", errInvalid, len(h.GetSources()), len(h.GetEntries()))
 	}
 	for i, e := range h.GetEntries() {
 		if err := frame.Validate(e); err != nil {

@@ -108,15 +108,6 @@ func NewLeader(w Workload) *Leader {
 	return l
 }
 
-// Batches returns how many batches each partition gets.
-func (l *Leader) Batches() []int {
-	counts := make([]int, l.Partitions)
-	for _, a := range l.arrivals {
-		counts[a.partition]++
-	}
-	return counts
-}
-
 // Topic returns the id and the name of a partition's topic.
 func (l *Leader) Topic(partition int) (id []byte, name string) {
 	topic := partition % topics

@@ -1,3 +1,4 @@
+// Package segment verifies that a section of a log segment is the record batches that its entry describes.
 package segment
 
 import (

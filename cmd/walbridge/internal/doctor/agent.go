@@ -10,7 +10,6 @@ import (
 	"time"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // maxReportAge is the age at which an agent's report is stale. Agents report every 10 seconds.
@@ -50,19 +49,12 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 	if age > maxReportAge {
 		ck.warn("broker", "check that the broker is running, and search its log for Walbridge",
 			"the agent has not reported for %v", age)
+	} else {
+		ck.pass("broker", "agent connected; backup active")
 	}
 	if v, err := jarVersion(ck.AgentJar); err == nil && v != report.GetAgentVersion() {
 		ck.fail("broker", "restart the broker", "running agent %s, but %s is %s",
 			report.GetAgentVersion(), ck.AgentJar, v)
-	}
-	logs := segment.NewLogs(ck.config.ClusterID, ck.config.BrokerID)
-	for _, dir := range report.GetLogDirs() {
-		if err := logs.Readable(dir); err != nil {
-			ck.warn("broker", "add the daemon's user to Kafka's group; the systemd unit hides /home, /root and /tmp",
-				"the daemon cannot read log segments, so the broker must stream them: %v", err)
-		} else {
-			ck.pass("broker", "%s is readable", dir)
-		}
 	}
 }
 

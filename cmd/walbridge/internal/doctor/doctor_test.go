@@ -19,7 +19,6 @@ import (
 	"github.com/walbridge/walbridge/backends/registry"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 // runWithZones runs all checks on file buckets named a, b, ..., and returns one line per finding.
@@ -89,32 +88,29 @@ func TestAgentReport(t *testing.T) {
 	require.NoError(t, err)
 	fmt.Fprint(manifest, "Manifest-Version: 1.0\r\nImplementation-Version: 1.2.0\r\n")
 	require.NoError(t, z.Close())
-	logs := t.TempDir()
-	require.NoError(t, segmenttest.LogDir(logs, "c", 1))
-	report := func(version string, logDirs ...string) *walbridgev1.AgentStatus {
+	report := func(version string) *walbridgev1.AgentStatus {
 		return &walbridgev1.AgentStatus{
-			Time: timestamppb.Now(), Report: &walbridgev1.AgentReport{AgentVersion: version, LogDirs: logDirs},
+			Time: timestamppb.Now(), Report: &walbridgev1.AgentReport{AgentVersion: version},
 		}
 	}
-	stale := report("1.2.0", logs)
+	stale := report("1.2.0")
 	stale.Time = timestamppb.New(time.Now().Add(-time.Hour))
-	blocked := report("1.2.0", logs)
+	blocked := report("1.2.0")
 	blocked.Blocked = true
 	for _, tc := range []struct {
 		name   string
 		status *walbridgev1.AgentStatus
 		want   string // the only warning or problem
 	}{
-		{"healthy", report("1.2.0", logs), ""},
+		{"healthy", report("1.2.0"), ""},
 		{"no agent", nil, "warning: no agent has reported"},
 		{"identity mismatch", &walbridgev1.AgentStatus{IdentityMismatch: "broker 2"}, "problem: broker 2"},
 		{"unsupported features", &walbridgev1.AgentStatus{UnsupportedFeatures: []*walbridgev1.UnsupportedFeature{
 			{Name: "relay", Reason: "no hook", Enabled: true}, {Name: "durable acks", Reason: "no hook"},
 		}}, "problem: not supported: relay: no hook"},
-		{"outdated agent", report("1.1.0", logs), "problem: running agent 1.1.0, but " + jar + " is 1.2.0"},
+		{"outdated agent", report("1.1.0"), "problem: running agent 1.1.0, but " + jar + " is 1.2.0"},
 		{"stale report", stale, "warning: the agent has not reported for 1h"},
 		{"blocked partitions", blocked, "problem: partitions with durable acks reject records"},
-		{"no log directory", report("1.2.0", logs, "/nonexistent"), "/nonexistent: no such file"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			ck := checker{Options: Options{AgentJar: jar}, config: &config.Config{ClusterID: "c", BrokerID: 1}}
