@@ -61,6 +61,10 @@ const ms = time.Millisecond
 var (
 	// Express is S3 Express One Zone.
 	Express = Profile{"express", Model{5 * ms, 15 * ms, 10 * ms}, Model{4 * ms, 12 * ms, 10 * ms}}
+	// Rapid is a GCS Rapid bucket. Its reads are slower than those of S3 Express: napkin-math measured a median of 12 to
+	// 13 ms, and https://github.com/GoogleCloudPlatform/gcsfuse/pull/4086 a mean of 15 ms to open a reader with a read
+	// handle. Its writes are assumed to be as fast as those of S3 Express.
+	Rapid = Profile{"rapid", Express.Put, Model{13 * ms, 27 * ms, 10 * ms}}
 	// Standard is S3 Standard, or a regional GCS bucket.
 	Standard = Profile{"standard", Model{30 * ms, 200 * ms, 10 * ms}, Model{26 * ms, 200 * ms, 10 * ms}}
 )

@@ -20,14 +20,14 @@ func TestLoadPrices(t *testing.T) {
 		wantErr               bool
 	}{
 		{"S3 Express in us-east-1", virginia + " s3://logs--use1-az6--x-s3", "", cost.Zonal, 0.02, 0.00113, false},
-		{"another region", oregon, "", cost.Zonal, 0.02, -1, false},
+		{"another region", oregon, "", cost.Zonal, 0.02, 0.00113, false},
 		{"two regions", virginia + " " + oregon, "", cost.Zonal, -1, -1, false},
 		{"S3 Standard", standard, "", cost.Regional, 0.02, 0.005, false},
-		{"S3 Standard in another region", "s3://logs?region=eu-west-3", "", cost.Regional, 0.02, -1, false},
+		{"S3 Standard in another region", "s3://logs?region=eu-west-3", "", cost.Regional, 0.02, 0.005, false},
 		{"S3 Standard without a region", "s3://logs", "", cost.Regional, -1, -1, false},
 		{"mixed classes", standard + " " + virginia, "", cost.Regional, 0.02, 0.005, false},
 		{"regional GCS", "gs://logs?mode=regional", "", cost.Regional, 0.01, 0.005, false},
-		{"GCS without a mode", "gs://logs", "", cost.Zonal, 0.01, -1, false},
+		{"GCS without a mode", "gs://logs", "", cost.Zonal, 0.01, 0.000643, false},
 		{"Azure", azure, "", cost.Regional, 0, -1, false},
 		{"directories", "file:///srv/a", "", cost.Zonal, -1, -1, false},
 		{"two clouds", virginia + " " + azure, "", cost.Regional, -1, -1, false},

@@ -168,7 +168,6 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if reason := savings.NoSavingsReason(cluster, known, cloud.Prices[cost.Zonal]); reason != "" {
 		return savings.NewUnmeasured(cluster, reason, cloud.Name), nil
 	}
-	var notes []string
 	if len(cloud.Prices[cost.Zonal].Unknown()) > 0 && len(cloud.Prices[cost.Regional].Unknown()) > 0 {
 		_, isPriced := cloud.Prices[cost.Zonal][cost.CrossZone]
 		if agents.IsEmpty() || !isPriced {
@@ -177,8 +176,8 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 		for class, prices := range cloud.Prices { // Most of the bill does not depend on them.
 			cloud.Prices[class] = cost.Storage{Class: class, Prices: prices}.AssumedPrices()
 		}
-		notes = []string{"the buckets' unknown prices are assumed to be those of AWS us-east-1; pass yours with --prices"}
 	}
+	var notes []string
 	cluster.Assumptions = o.assumed
 	load, err := o.measureLogs(ctx, kafka, terminal, pollAgents)
 	if load.Duration == 0 {

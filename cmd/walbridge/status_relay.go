@@ -152,6 +152,10 @@ func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.Relay
 		v.add("net savings", "%s per hour %s, over the last minute", dollars(h.GetDollarsPerHour()),
 			map[bool]string{true: "in the cluster", false: "on this broker"}[wholeCluster])
 	}
+	if len(s.GetAssumedPrices()) > 0 {
+		v.add("prices", "assumed to be those of AWS us-east-1; to use your region's, set relay.prices to a file with %s",
+			strings.Join(s.GetAssumedPrices(), ", "))
+	}
 }
 
 // addRelay adds this daemon's routes and its counters since startup.

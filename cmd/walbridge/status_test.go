@@ -83,6 +83,8 @@ func TestPrintStatus(t *testing.T) {
 		{"GC halted without uploads", `gc {halt_reason: "superseded"}`, []string{"gc halted: superseded"}},
 		{"unknown prices", `relay {agent_connected: true savings {unknown_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"set relay.prices to a file with write_1000, read_gb"}},
+		{"assumed prices", `relay {agent_connected: true savings {assumed_prices: ["write_1000", "read_gb"]}}`,
+			[]string{"prices assumed to be those of AWS us-east-1", "a file with write_1000, read_gb"}},
 		{"free cross-AZ traffic", `relay {agent_connected: true savings {cross_az_free: true}}`,
 			[]string{"savings none"}},
 	} {

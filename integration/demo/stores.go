@@ -77,10 +77,10 @@ func startS3(ctx context.Context, dir string) (*store, error) {
 
 // startGCS starts a fake Cloud Storage server with zonal buckets.
 func startGCS(context.Context, string) (*store, error) {
-	const open = 20 * time.Millisecond
-	rapid := latency.Model{Base: time.Millisecond, P99: 3 * time.Millisecond, PerMB: 10 * time.Millisecond}
+	// A read handle saves 7 ms in https://github.com/GoogleCloudPlatform/gcsfuse/pull/4086.
+	const open = 7 * time.Millisecond
 	server, err := gcstest.Start(gcstest.Options{Zonal: zones, Latency: gcstest.Latency{
-		Create: 40 * time.Millisecond, Close: 5 * time.Millisecond, Open: open, Append: rapid, Read: rapid,
+		Create: 40 * time.Millisecond, Close: 5 * time.Millisecond, Open: open, Append: latency.Rapid.Put, Read: latency.Rapid.Get,
 	}})
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func startGCS(context.Context, string) (*store, error) {
 	}
 	return &store{
 		name: "simulated GCS Rapid", urls: urls, env: []string{"STORAGE_EMULATOR_HOST_GRPC=" + server.Address()},
-		assumption: fmt.Sprintf("%s; opening an object takes %v", describeLatency(rapid, rapid), open),
+		assumption: fmt.Sprintf("%s; opening an object takes %v", describeLatency(latency.Rapid.Put, latency.Rapid.Get), open),
 		lose:       func(z *testbed.Zone) error { server.Lose(z.Name); return nil },
 		close:      server.Stop,
 		relay:      map[string]string{"latency_target": "100ms"}, // A read may have to open its object first.

@@ -46,7 +46,8 @@ func (r *Relay) registerMetrics() {
 	})
 	r.savings.dollars = auto.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "walbridge_relay_saved_dollars_per_hour",
-		Help: "Net savings rate over the last minute. Absent if a price is unknown; see relay.prices.",
+		Help: "Net savings rate over the last minute. In all AWS regions, it assumes the bucket prices of us-east-1. " +
+			"Absent if a price is unknown; see relay.prices.",
 	}, nil)
 }
 

@@ -98,6 +98,9 @@ func (r *Relay) savingsStatus() *walbridgev1.RelaySavings {
 	for _, item := range unknown {
 		s.UnknownPrices = append(s.UnknownPrices, item.String())
 	}
+	for _, item := range r.opts.Prices.Assumed() {
+		s.AssumedPrices = append(s.AssumedPrices, item.String())
+	}
 	if len(unknown) == 0 {
 		s.DollarsPerHour = proto.Float64(r.savings.perHour(r.opts.Prices, r.sampleUsage()))
 	}

@@ -31,6 +31,7 @@ import (
 type Scenario struct {
 	Workload
 	// Profile is the buckets' latency, by default that of S3 Express. With [latency.Standard], there is one regional bucket.
+	// With [latency.Rapid], the prices are those of Google Cloud.
 	Profile latency.Profile
 	// Target is relay.latency_target. Zero selects the default.
 	Target time.Duration
@@ -40,12 +41,23 @@ type Scenario struct {
 	Script func(second int, s *Simulation)
 }
 
+// Cloud returns the price list.
+func (s Scenario) Cloud() cost.Cloud {
+	name := "aws-us-east-1"
+	if s.Profile == latency.Rapid {
+		name = "gcp"
+	}
+	cloud, _ := cost.ListPrices().Cloud(name) // Both lists are built in.
+	return cloud
+}
+
 // Policy returns the daemon's policy.
 func (s Scenario) Policy() inlinepolicy.Policy {
 	storage := cost.Storage{Class: cost.Zonal}
 	if s.Profile == latency.Standard {
 		storage.Class = cost.Regional
 	}
+	storage.Prices = s.Cloud().Prices[storage.Class]
 	return inlinepolicy.New(storage, s.Target, 5*time.Minute)
 }
 

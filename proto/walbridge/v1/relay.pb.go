@@ -1977,7 +1977,9 @@ type RelaySavings struct {
 	DollarsPerHour *float64 `protobuf:"fixed64,3,opt,name=dollars_per_hour,json=dollarsPerHour,proto3,oneof" json:"dollars_per_hour,omitempty"`
 	UnknownPrices  []string `protobuf:"bytes,4,rep,name=unknown_prices,json=unknownPrices,proto3" json:"unknown_prices,omitempty"`
 	// Cross-AZ traffic is free, as on Azure, so the relay cannot save money.
-	CrossAzFree   bool `protobuf:"varint,5,opt,name=cross_az_free,json=crossAzFree,proto3" json:"cross_az_free,omitempty"`
+	CrossAzFree bool `protobuf:"varint,5,opt,name=cross_az_free,json=crossAzFree,proto3" json:"cross_az_free,omitempty"`
+	// The prices that dollars_per_hour takes from AWS us-east-1, because those of the buckets' region are unknown.
+	AssumedPrices []string `protobuf:"bytes,6,rep,name=assumed_prices,json=assumedPrices,proto3" json:"assumed_prices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2038,6 +2040,13 @@ func (x *RelaySavings) GetCrossAzFree() bool {
 		return x.CrossAzFree
 	}
 	return false
+}
+
+func (x *RelaySavings) GetAssumedPrices() []string {
+	if x != nil {
+		return x.AssumedPrices
+	}
+	return nil
 }
 
 // RelayTopic counts the record bytes that followers fetched from one topic on the relayed route.
@@ -2497,12 +2506,13 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x10bytes_per_second\x18\x04 \x01(\x01R\x0ebytesPerSecond\x12\x16\n" +
 	"\x06remedy\x18( \x01(\tR\x06remedy\x12+\n" +
 	"\x11direct_partitions\x18\x05 \x01(\rR\x10directPartitions\x12+\n" +
-	"\x04rule\x18\a \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\"\xd8\x01\n" +
+	"\x04rule\x18\a \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\"\xff\x01\n" +
 	"\fRelaySavings\x12#\n" +
 	"\ravoided_bytes\x18\x01 \x01(\x04R\favoidedBytes\x12-\n" +
 	"\x10dollars_per_hour\x18\x03 \x01(\x01H\x00R\x0edollarsPerHour\x88\x01\x01\x12%\n" +
 	"\x0eunknown_prices\x18\x04 \x03(\tR\runknownPrices\x12\"\n" +
-	"\rcross_az_free\x18\x05 \x01(\bR\vcrossAzFreeB\x13\n" +
+	"\rcross_az_free\x18\x05 \x01(\bR\vcrossAzFree\x12%\n" +
+	"\x0eassumed_prices\x18\x06 \x03(\tR\rassumedPricesB\x13\n" +
 	"\x11_dollars_per_hourJ\x04\b\x02\x10\x03R\x0ecross_az_bytes\"\x81\x01\n" +
 	"\n" +
 	"RelayTopic\x12\x19\n" +

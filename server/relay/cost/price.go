@@ -1,46 +1,57 @@
-// Package cost holds cloud list prices and computes the cost of traffic, requests and storage.
+// Package cost converts traffic, requests and storage into US dollars.
+//
+// An [Item] is something that a cloud charges for, such as write requests. A [Usage] holds a quantity of each item, and
+// [Prices] a price for each item. [Prices.Dollars] multiplies the two. The clouds' list prices are in the embedded file
+// prices.yaml, which [ListPrices] returns. Package inlinepolicy predicts the usage that the relay causes.
 package cost
 
 import (
-	"cmp"
-	_ "embed"
 	"fmt"
-	"maps"
 	"os"
-	"regexp"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/goccy/go-yaml"
 )
 
-// Item is a billable quantity.
+// Item is a quantity that a cloud charges for.
 type Item int
 
-// Writes and Reads are request counts; all other items are in bytes.
 const (
-	CrossZone       Item = iota // cross-AZ bytes between brokers
-	Writes                      // requests that write an object
-	Reads                       // requests that read from one
-	Written                     // bytes written to a bucket
-	Read                        // bytes read from a bucket
-	BucketCrossZone             // bytes read from a bucket in another zone
-	StoredMonth                 // bytes kept for a month
-	items
+	// CrossZone is the bytes that one host sends to a host in another AZ.
+	CrossZone Item = iota
+	// Writes is the number of requests that write to a bucket.
+	Writes
+	// Reads is the number of requests that read from a bucket.
+	Reads
+	// Written is the bytes that are written to a bucket.
+	Written
+	// Read is the bytes that are read from a bucket.
+	Read
+	// BucketCrossZone is the part of Read that comes from a bucket in another AZ.
+	BucketCrossZone
+	// StoredMonth is the stored bytes, multiplied by the number of months for which they are stored.
+	StoredMonth
+
+	itemCount
 )
 
-// Month is the billing month.
+// Month is the length of the clouds' billing month, which is a twelfth of 365 days.
 const Month = 730 * time.Hour
 
-const gigabyte = 1 << 30 // cloud providers bill in GiB
+// gigabyte is the number of bytes in what the clouds' price lists call a GB.
+const gigabyte = 1 << 30
 
-// units holds each item's key in prices.yaml, the quantity that its price applies to, and its description.
-var units = [items]struct {
-	name     string
+// billingUnit describes the amount of an item that a price applies to.
+type billingUnit struct {
+	// key is the item's name in prices.yaml and in a file of overrides.
+	key string
+	// quantity is the number of bytes or requests in one unit.
 	quantity float64
 	doc      string
-}{
+}
+
+var billingUnits = [itemCount]billingUnit{
 	CrossZone:       {"cross_az_gb", gigabyte, "1 GB of cross-AZ traffic, egress plus ingress"},
 	Writes:          {"write_1000", 1000, "1,000 write requests"},
 	Reads:           {"read_1000", 1000, "1,000 read requests"},
@@ -50,186 +61,117 @@ var units = [items]struct {
 	StoredMonth:     {"stored_gb_month", gigabyte, "1 GB stored for a month"},
 }
 
-// Doc describes the item's billing unit.
-func (i Item) Doc() string { return units[i].doc }
+// Doc describes the item's billing unit to a user, for example as "1,000 write requests".
+func (i Item) Doc() string { return billingUnits[i].doc }
 
 // String returns the item's key in prices.yaml.
-func (i Item) String() string { return units[i].name }
+func (i Item) String() string { return billingUnits[i].key }
 
 // MarshalText implements encoding.TextMarshaler.
 func (i Item) MarshalText() ([]byte, error) { return []byte(i.String()), nil }
 
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (i *Item) UnmarshalText(name []byte) error {
-	var names []string
-	for item := range items {
-		if item.String() == string(name) {
+// UnmarshalText implements encoding.TextUnmarshaler. Its error lists the valid keys.
+func (i *Item) UnmarshalText(key []byte) error {
+	var validKeys []string
+	for item := range itemCount {
+		if item.String() == string(key) {
 			*i = item
 			return nil
 		}
-		names = append(names, item.String())
+		validKeys = append(validKeys, item.String())
 	}
-	return fmt.Errorf("%q: must be one of %s", name, strings.Join(names, ", "))
+	return fmt.Errorf("%q: must be one of %s", key, strings.Join(validKeys, ", "))
 }
 
-// Usage holds the quantity of each Item.
-type Usage [items]float64
+// Usage holds the quantity of each Item, in bytes or requests. A literal names the items: Usage{Writes: 1, Reads: 2}.
+type Usage [itemCount]float64
 
-// Price is an item's price in US dollars per billing unit.
+// Price is the price of one billing unit of an item.
 type Price struct {
 	USD float64 `json:"usd"`
-	// Date is the day on which Source listed the price, as YYYY-MM-DD, or YYYY-MM if it gives only the month.
-	Date   string `json:"date,omitempty"`
+	// Date is the day on which Source listed the price, as YYYY-MM-DD, or as YYYY-MM if only the month is known.
+	Date string `json:"date,omitempty"`
+	// Source is the URL of a price list, or the path of the user's file of overrides.
 	Source string `json:"source"`
+	// IsAssumed reports that the real price is unknown, and that this is the price in AWS us-east-1. Output that shows
+	// dollars must tell the user so.
+	IsAssumed bool `json:"assumed,omitempty"`
 }
 
-// Prices holds one cloud's prices. Unknown prices are absent.
+// Prices holds the prices of one storage class in one cloud. It has no entry for an item whose price is unknown.
 type Prices map[Item]Price
 
-// Dollars returns the cost of u. Items with an unknown price count as free; see Unknown.
-func (p Prices) Dollars(u Usage) (sum float64) {
-	for i, n := range u {
-		sum += n / units[i].quantity * p[Item(i)].USD
+// Dollars returns the cost of a usage, which is the sum over all items of
+//
+//	quantity / quantity per billing unit × dollars per billing unit
+//
+// An item with an unknown price counts as free, so check [Prices.Unknown] first.
+func (p Prices) Dollars(usage Usage) float64 {
+	var dollars float64
+	for item := range itemCount {
+		units := usage[item] / billingUnits[item].quantity
+		dollars += units * p[item].USD
 	}
-	return sum
+	return dollars
 }
 
-// Unknown returns the items without a price.
-func (p Prices) Unknown() (unknown []Item) {
-	for i := range items {
-		if _, ok := p[i]; !ok {
-			unknown = append(unknown, i)
+// Unknown returns the items that have no price.
+func (p Prices) Unknown() []Item {
+	var unknown []Item
+	for item := range itemCount {
+		_, hasPrice := p[item]
+		if !hasPrice {
+			unknown = append(unknown, item)
 		}
 	}
 	return unknown
 }
 
-// Replace overrides prices from a YAML file with lines like "cross_az_gb: 0.015". On error, p may be partly updated.
-func (p Prices) Replace(file string) error {
-	b, err := os.ReadFile(file)
+// Assumed returns the items whose price is an assumption; see [Price.IsAssumed].
+func (p Prices) Assumed() []Item {
+	var assumed []Item
+	for item := range itemCount {
+		if p[item].IsAssumed {
+			assumed = append(assumed, item)
+		}
+	}
+	return assumed
+}
+
+// assumeMissing copies the prices that p lacks from a reference, and marks the copies as assumed.
+func (p Prices) assumeMissing(reference Prices) {
+	for _, item := range p.Unknown() {
+		price, hasPrice := reference[item]
+		if hasPrice {
+			price.IsAssumed = true
+			p[item] = price
+		}
+	}
+}
+
+// Replace overrides prices with those in a YAML file, which has lines such as "cross_az_gb: 0.015". Its errors include
+// the path. After an error, some of the prices may have been replaced.
+func (p Prices) Replace(path string) error {
+	content, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
+	// A key without a value decodes to nil, and must not be taken for a price of zero.
 	var overrides map[string]*float64
-	if err := yaml.Unmarshal(b, &overrides); err != nil {
-		return fmt.Errorf("%s: %w", file, err)
+	err = yaml.Unmarshal(content, &overrides)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
 	}
-	for name, usd := range overrides {
+	for key, usd := range overrides {
 		var item Item
-		if err := item.UnmarshalText([]byte(name)); err != nil {
-			return fmt.Errorf("%s: %w", file, err)
+		err = item.UnmarshalText([]byte(key))
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
 		}
 		if usd == nil || *usd < 0 {
-			return fmt.Errorf("%s: %s: must be a number of dollars, 0 or more", file, name)
+			return fmt.Errorf("%s: %s: must be a number of dollars, 0 or more", path, key)
 		}
-		p[item] = Price{USD: *usd, Source: file}
+		p[item] = Price{USD: *usd, Source: path}
 	}
 	return nil
-}
-
-// Class is a storage class.
-type Class string
-
-const (
-	// Zonal buckets are S3 Express One Zone and GCS Rapid.
-	Zonal Class = "zonal"
-	// Regional buckets are S3 Standard and regional GCS: slower, with more expensive requests and no per-GB charge.
-	Regional Class = "regional"
-)
-
-// Storage is the class and the prices of a daemon's buckets. The prices may be incomplete.
-type Storage struct {
-	Class  Class
-	Prices Prices
-}
-
-// AssumedPrices returns complete prices: an unknown one is that of the same class in AWS us-east-1.
-func (s Storage) AssumedPrices() Prices {
-	aws, _ := ListPrices().Cloud("aws-us-east-1")
-	prices := aws.Prices[cmp.Or(s.Class, Zonal)]
-	maps.Copy(prices, s.Prices)
-	return prices
-}
-
-// Cloud is a provider or region with the prices of each storage class.
-type Cloud struct {
-	Name   string
-	Prices map[Class]Prices
-	racks  *regexp.Regexp
-}
-
-// Service is a managed Kafka service, where the agent cannot be installed.
-type Service struct {
-	Name, Source string
-	hosts        *regexp.Regexp
-}
-
-//go:embed prices.yaml
-var pricesYAML []byte
-
-// List holds the known clouds and managed services.
-type List struct {
-	Clouds   []Cloud
-	Services []Service
-}
-
-// ListPrices returns a new copy of the built-in price list.
-func ListPrices() List {
-	var file struct {
-		Clouds []struct {
-			Name, Racks             string
-			Prices, Zonal, Regional Prices
-		}
-		Managed []struct{ Name, Hosts, Source string }
-	}
-	if err := yaml.UnmarshalWithOptions(pricesYAML, &file, yaml.Strict()); err != nil {
-		panic(err) // The file is embedded, so this is a bug.
-	}
-	var l List
-	anchored := func(expression string) *regexp.Regexp { return regexp.MustCompile("^(?:" + expression + ")$") }
-	for _, c := range file.Clouds {
-		cloud := Cloud{Name: c.Name, racks: anchored(c.Racks), Prices: map[Class]Prices{Zonal: {}, Regional: {}}}
-		for class, own := range map[Class]Prices{Zonal: c.Zonal, Regional: c.Regional} {
-			maps.Copy(cloud.Prices[class], c.Prices)
-			maps.Copy(cloud.Prices[class], own)
-		}
-		l.Clouds = append(l.Clouds, cloud)
-	}
-	for _, m := range file.Managed {
-		l.Services = append(l.Services, Service{Name: m.Name, Source: m.Source, hosts: anchored(m.Hosts)})
-	}
-	return l
-}
-
-// Cloud returns the named cloud, or an error that lists the valid names.
-func (l List) Cloud(name string) (Cloud, error) {
-	var names []string
-	for _, c := range l.Clouds {
-		if c.Name == name {
-			return c, nil
-		}
-		names = append(names, c.Name)
-	}
-	return Cloud{}, fmt.Errorf("%q: must be one of %s", name, strings.Join(names, ", "))
-}
-
-// Detect returns the first cloud whose AZ naming scheme matches all racks.
-func (l List) Detect(racks []string) (Cloud, bool) {
-	i := slices.IndexFunc(l.Clouds, func(c Cloud) bool {
-		return len(racks) > 0 && !slices.ContainsFunc(racks, func(r string) bool { return !c.racks.MatchString(r) })
-	})
-	if i < 0 {
-		return Cloud{}, false
-	}
-	return l.Clouds[i], true
-}
-
-// Managed returns the managed service, if any, that a broker's host name belongs to.
-func (l List) Managed(host string) (Service, bool) {
-	for _, s := range l.Services {
-		if s.hosts.MatchString(host) {
-			return s, true
-		}
-	}
-	return Service{}, false
 }

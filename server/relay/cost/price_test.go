@@ -49,6 +49,18 @@ func TestAssumedPrices(t *testing.T) {
 	require.Equal(t, 0.02, cost.Storage{}.AssumedPrices()[cost.CrossZone].USD)
 }
 
+// The daemon and the report show dollars only if no price is unknown.
+func TestCloudsThatChargeForCrossAZTrafficHaveAllPrices(t *testing.T) {
+	for _, cloud := range cost.ListPrices().Clouds {
+		for class, prices := range cloud.Prices {
+			if prices[cost.CrossZone].USD > 0 {
+				require.Empty(t, prices.Unknown(), "%s %s", cloud.Name, class)
+			}
+			require.Equal(t, cloud.Name == "aws", len(prices.Assumed()) > 0, "%s %s", cloud.Name, class)
+		}
+	}
+}
+
 func TestDetect(t *testing.T) {
 	known := cost.ListPrices()
 	for _, tc := range []struct{ racks, want string }{
@@ -95,10 +107,10 @@ func TestReplace(t *testing.T) {
 	} {
 		path := filepath.Join(t.TempDir(), "prices.yaml")
 		require.NoError(t, os.WriteFile(path, []byte(tc.file), 0o600))
-		gcp, err := cost.ListPrices().Cloud("gcp")
+		aws, err := cost.ListPrices().Cloud("aws")
 		require.NoError(t, err)
-		prices := gcp.Prices[cost.Zonal]
-		unknown := len(prices.Unknown())
+		prices := aws.Prices[cost.Zonal]
+		require.Contains(t, prices.Assumed(), cost.Writes)
 		err = prices.Replace(path)
 		if tc.want != "" {
 			require.ErrorContains(t, err, tc.want)
@@ -107,6 +119,6 @@ func TestReplace(t *testing.T) {
 		}
 		require.NoError(t, err)
 		require.Equal(t, 0.012, prices[cost.CrossZone].USD)
-		require.Len(t, prices.Unknown(), unknown-1)
+		require.NotContains(t, prices.Assumed(), cost.Writes)
 	}
 }

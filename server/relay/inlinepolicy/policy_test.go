@@ -111,7 +111,7 @@ func TestMinRate(t *testing.T) {
 	gcp, err := cost.ListPrices().Cloud("gcp")
 	require.NoError(t, err)
 	rapid := New(cost.Storage{Class: cost.Zonal, Prices: gcp.Prices[cost.Zonal]}, 0, 5*time.Minute)
-	assert.InDelta(t, 7.1e6, rapid.MinRate(loadOf(1, 2, 1)), 0.1e6)
+	assert.InDelta(t, 4.2e6, rapid.MinRate(loadOf(1, 2, 1)), 0.1e6)
 	assert.True(t, math.IsInf(azure.MinRate(loadOf(1, 2, 1)), 1))
 }
 

@@ -139,8 +139,11 @@ func (r *Report) printNotes(w io.Writer, classes []storageClass) error {
 		}
 		for _, item := range slices.Sorted(maps.Keys(prices)) {
 			price := prices[item]
-			fmt.Fprintf(t, "%v\t$%s\t%s\n", item, strconv.FormatFloat(price.USD, 'f', -1, 64),
-				strings.TrimSpace(price.Date+" "+price.Source))
+			source := strings.TrimSpace(price.Date + " " + price.Source)
+			if price.IsAssumed {
+				source = "assumed, as in us-east-1: " + source
+			}
+			fmt.Fprintf(t, "%v\t$%s\t%s\n", item, strconv.FormatFloat(price.USD, 'f', -1, 64), source)
 		}
 	}
 	return t.Flush()

@@ -189,6 +189,14 @@ func New(c model.Cluster, l Load, cloud cost.Cloud, measured *Latencies) Report 
 			continue
 		}
 		r.Prices[class.name] = prices
+		assumed := prices.Assumed()
+		if len(assumed) > 0 {
+			r.Notes = append(r.Notes, fmt.Sprintf("for %s buckets, the prices %v are assumed to be those of AWS us-east-1; "+
+				"pass your own with --prices and --prices-class %[1]s", class.name, assumed))
+		}
+		if cloud.Name == "gcp" && class.name == cost.Zonal {
+			class.latency = latency.Rapid
+		}
 		for _, target := range class.targets {
 			policy := inlinepolicy.New(cost.Storage{Class: class.name, Prices: prices}, target, retention)
 			m := storage{class: class, policy: policy, burstFactor: r.Assumptions.BurstFactor}

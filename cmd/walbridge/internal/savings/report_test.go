@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -133,11 +134,40 @@ func TestSizing(t *testing.T) {
 }
 
 func TestClassWithUnknownPricesIsLeftOut(t *testing.T) {
-	c, l := example("us-central1-x", 3, map[string]float64{"bulk": 90e6})
+	c, l := example("us-east-1x", 3, map[string]float64{"bulk": 90e6})
+	cloud := aws(t)
+	delete(cloud.Prices[cost.Zonal], cost.Writes)
+	r := savings.New(c, l, cloud, nil)
+	var report strings.Builder
+	require.NoError(t, r.Text(&report))
+	require.Contains(t, report.String(), "GCS with mode=regional), and set:\n  relay: {latency_target: 250ms}")
+	require.Contains(t, report.String(), "Note: zonal buckets are left out because the prices [write_1000] ")
+	require.NotContains(t, report.String(), "zonal 25ms")
+}
+
+func TestAssumedPricesAreLabeled(t *testing.T) {
+	rates := map[string]float64{"bulk": 90e6}
+	c, l := example("eu-west-1x", 3, rates)
 	report := text(t, c, l)
-	require.Contains(t, report, "GCS with mode=regional), and set:\n  relay: {latency_target: 250ms}")
-	require.Contains(t, report, "Note: zonal buckets are left out because the prices [write_1000 ")
-	require.NotContains(t, report, "zonal 25ms")
+	require.Contains(t, report, "Note: for zonal buckets, the prices [write_1000 read_1000 written_gb read_gb stored_gb_month] are assumed")
+	require.Regexp(t, `write_1000 +\$0.00113 +assumed, as in us-east-1`, report)
+
+	for _, zones := range []string{"us-east-1x", "us-central1-x"} {
+		c, l = example(zones, 3, rates)
+		report = text(t, c, l)
+		require.Contains(t, report, "zonal 25ms")
+		require.NotContains(t, report, "are assumed to be")
+	}
+}
+
+// At equal prices, only the slower reads distinguish Rapid from S3 Express.
+func TestRapidAddsMoreLatency(t *testing.T) {
+	c, l := example("us-east-1x", 3, map[string]float64{"bulk": 90e6})
+	cloud := aws(t)
+	express := savings.New(c, l, cloud, nil).Options[0]
+	cloud.Name = "gcp"
+	rapid := savings.New(c, l, cloud, nil).Options[0]
+	require.GreaterOrEqual(t, rapid.AddedMS, express.AddedMS+9)
 }
 
 // Replicas in the leader's AZ and brokers without a rack are excluded.

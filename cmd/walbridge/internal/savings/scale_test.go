@@ -198,12 +198,12 @@ func checkCost(t *testing.T, sc scale.Scenario, s *scale.Simulation) {
 	}
 	assert.Less(t, s.Latency(0, s.Duration, 1), maxLag)
 
-	option, stock := estimate(t, sc)
+	option, stock := estimate(sc)
 	if option.FetcherFactor > 1 || option.BufferSize > inlinepolicy.DefaultBufferSize {
 		t.Log(option.Warnings) // The estimate assumes their remedies.
 		sc.Fetchers, sc.BufferSize = s.Fetchers*option.FetcherFactor, max(option.BufferSize, inlinepolicy.DefaultBufferSize)
 		s = scale.Simulate(t, sc)
-		option, stock = estimate(t, sc)
+		option, stock = estimate(sc)
 	}
 	p := s.Between(1, end+2) // The estimate is for a lasting load. After an idle period, the first two uploads go inline.
 	if sc.Shape == scale.Falling {
@@ -220,7 +220,7 @@ func checkCost(t *testing.T, sc scale.Scenario, s *scale.Simulation) {
 }
 
 // estimate returns the option of `walbridge savings` for the scenario's leader, and the monthly cost of stock Kafka.
-func estimate(t *testing.T, sc scale.Scenario) (savings.Option, float64) {
+func estimate(sc scale.Scenario) (savings.Option, float64) {
 	leader := scale.NewLeader(sc.Workload)
 	c := model.Cluster{
 		Brokers: map[int32]model.Broker{}, Routing: map[string]model.Routing{},
@@ -238,6 +238,6 @@ func estimate(t *testing.T, sc scale.Scenario) (savings.Option, float64) {
 		l.Flows = append(l.Flows, savings.Flow{Topic: topic, Leader: scale.LeaderID, Replicas: slices.Collect(maps.Keys(f.Followers)), Bytes: f.Rate})
 		c.Routing[topic] = model.RoutingEnabled
 	}
-	r := savings.New(c, l, aws(t), nil)
+	r := savings.New(c, l, sc.Cloud(), nil)
 	return r.Options[slices.IndexFunc(r.Options, func(o savings.Option) bool { return o.TargetMS == sc.Policy().Target.Milliseconds() })], r.Total.Stock
 }

@@ -34,7 +34,7 @@ func simulateRow(t *testing.T, profile latency.Profile, w scale.Workload) sizing
 	sc := scale.Scenario{Workload: w, Profile: profile}
 	s := scale.Simulate(t, sc)
 	p := s.Between(1, int(w.Duration.Seconds()))
-	option, _ := estimate(t, sc)
+	option, _ := estimate(sc)
 	return sizingRow{
 		sc, p.DollarsPerGB(), sc.Policy().MinRate(inlinepolicy.NewLoad(w.Flows(), w.Fetchers)) / 1e6, p.Writes / p.Seconds,
 		p.Reads / p.Seconds, option.Cores, s.Latency(time.Second, w.Duration, 0.5),
@@ -63,6 +63,10 @@ func TestSizingGuide(t *testing.T) {
 			row := simulateRow(t, profile, scale.Workload{Brokers: brokers, Rate: 30e6})
 			curves[i], want = append(curves[i], row), want+row.format(bucketNames[i])
 		}
+	}
+	want += "\nOn Google Cloud, stock Kafka costs $0.02 per GB:\n\n| bucket | brokers " + sizingHead
+	for _, brokers := range []int{3, 12, 90} {
+		want += simulateRow(t, latency.Rapid, scale.Workload{Brokers: brokers, Rate: 30e6}).format("GCS Rapid")
 	}
 	want += "\nVariations, on S3 Express:\n\n| change | brokers " + sizingHead
 	for _, v := range []struct {
