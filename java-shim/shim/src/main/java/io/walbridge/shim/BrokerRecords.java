@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
-import io.walbridge.proto.v1.Source;
-
 import java.io.EOFException;
-import java.io.File;
 import java.io.IOException;
 import java.lang.invoke.MethodHandle;
 import java.lang.invoke.MethodHandles;
@@ -27,10 +24,6 @@ final class BrokerRecords {
     private static final MethodHandle FILE_READ_INTO =
             method(FILE, "readInto", MethodType.methodType(void.class, ByteBuffer.class, int.class));
 
-    private static final MethodHandle FILE_FILE = method(FILE, "file", MethodType.methodType(File.class));
-    /** The start position of a FileRecords slice. Null if this Kafka version lacks the field. */
-    private static final MethodHandle FILE_START = start();
-
     private BrokerRecords() {
     }
 
@@ -45,7 +38,7 @@ final class BrokerRecords {
                 return Section.of((ByteBuffer) MEMORY_BUFFER.invokeExact(records));
             }
             if (FILE.isInstance(records)) {
-                return new FileSection(records, (int) FILE_SIZE.invokeExact(records), source(records), reads);
+                return new FileSection(records, (int) FILE_SIZE.invokeExact(records), reads);
             }
         } catch (Throwable e) {
             throw unexpected(e);
@@ -54,18 +47,11 @@ final class BrokerRecords {
                 + (records == null ? "null" : records.getClass().getName()));
     }
 
-    private record FileSection(Object records, int sizeInBytes, Source source, FileReads reads) implements Section {
+    private record FileSection(Object records, int sizeInBytes, FileReads reads) implements Section {
         @Override
         public ByteBuffer read(int position, int length) throws IOException, InterruptedException {
             return reads.call(() -> readInto(records, position, length));
         }
-    }
-
-    private static Source source(Object fileRecords) throws Throwable {
-        return FILE_START == null ? Source.getDefaultInstance() : Source.newBuilder()
-                .setPath(((File) FILE_FILE.invokeExact(fileRecords)).getAbsolutePath())
-                .setPosition((int) FILE_START.invokeExact(fileRecords))
-                .build();
     }
 
     private static ByteBuffer readInto(Object fileRecords, int position, int length) throws IOException {
@@ -103,15 +89,6 @@ final class BrokerRecords {
                     .asType(signature.insertParameterTypes(0, Object.class));
         } catch (ReflectiveOperationException e) {
             throw new LinkageError("unsupported Kafka version: " + type.getName() + " differs from 3.9 to 4.4", e);
-        }
-    }
-
-    private static MethodHandle start() {
-        try {
-            return MethodHandles.privateLookupIn(FILE, MethodHandles.lookup()).findGetter(FILE, "start", int.class)
-                    .asType(MethodType.methodType(int.class, Object.class));
-        } catch (ReflectiveOperationException e) {
-            return null; // The field is private. Without it, records are sent over the socket.
         }
     }
 

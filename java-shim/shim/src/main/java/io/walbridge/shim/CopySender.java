@@ -15,7 +15,7 @@ import java.util.List;
 import java.util.zip.CRC32C;
 
 /**
- * Streams one upload request: the header, the bytes of sections without a file source, and the trailer. Each byte is
+ * Streams one upload request: the header, the bytes of the sections, and the trailer. Each byte is
  * read once, so checksums cover exactly the bytes sent. Small sections share chunks.
  */
 final class CopySender {
@@ -40,11 +40,7 @@ final class CopySender {
             return false;
         }
         CopyTrailer.Builder trailer = CopyTrailer.newBuilder();
-        for (int i = 0; i < sections.size(); i++) {
-            if (WalClient.hasSource(header, i)) {
-                continue;
-            }
-            Section section = sections.get(i);
+        for (Section section : sections) {
             CRC32C crc = new CRC32C();
             int size = section.sizeInBytes();
             for (int position = 0; position < size; ) {

@@ -12,7 +12,6 @@ import io.walbridge.proto.v1.ReadTailsRequest;
 import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.proto.v1.Readers;
 import io.walbridge.proto.v1.ReportAgentRequest;
-import io.walbridge.proto.v1.Source;
 import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
@@ -37,8 +36,7 @@ import java.util.function.Consumer;
  * readable. A copy for the relay is encrypted and kept for a few minutes instead; its custom metadata contains the key,
  * and it fails with {@link CopyDeclinedException} if it is not stored.
  *
- * <p>FileRecords with segment metadata are passed as file ranges that the daemon reads itself. If
- * that fails, a second call sends the bytes, as for MemoryRecords.
+ * <p>A copy accepts MemoryRecords and FileRecords, and sends their bytes to the daemon.
  */
 public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManager {
 
@@ -71,7 +69,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
             var id = combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId();
             entries.add(ProtoMapping.entry(id, sections.get(i).sizeInBytes()).build());
         }
-        return copy(combined, entries, sections, List.of());
+        return copy(combined, entries, sections);
     }
 
     @Override
@@ -92,7 +90,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
             }
             entries.add(ProtoMapping.entry(segments.get(i), sections.get(i).sizeInBytes(), combined.replicated()));
         }
-        return copy(combined, entries, sections, sources(sections));
+        return copy(combined, entries, sections);
     }
 
     @Override
@@ -166,15 +164,9 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         return sections;
     }
 
-    /** Returns the sections' file locations, or an empty list if all bytes must be sent. */
-    private List<Source> sources(List<Section> sections) {
-        List<Source> sources = sections.stream().map(Section::source).toList();
-        return sources.stream().allMatch(source -> source.getPath().isEmpty()) ? List.of() : sources;
-    }
-
     private RemoteWalCombinedLogSegmentMetadataUpdate copy(RemoteWalCombinedLogSegmentMetadata combined,
-                                                           List<Entry> entries, List<Section> sections,
-                                                           List<Source> sources) throws RemoteStorageException {
+                                                           List<Entry> entries, List<Section> sections)
+            throws RemoteStorageException {
         CopyHeader header = CopyHeader.newBuilder()
                 .setClusterId(config.clusterId())
                 .setBrokerId(config.brokerId())
@@ -182,7 +174,6 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 .setDurability(ProtoMapping.durability(combined))
                 .addAllEntries(entries)
                 .setWaitedMs(waitedMs(combined))
-                .addAllSources(sources)
                 .addAllReaders(combined.readers().stream().map(ids -> Readers.newBuilder().addAllIds(ids).build())
                         .toList())
                 .build();

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
-import io.walbridge.proto.v1.Source;
-
 import java.io.IOException;
 import java.nio.ByteBuffer;
 
@@ -11,11 +9,6 @@ public interface Section {
 
     /** The section's length in bytes. It is constant. */
     int sizeInBytes();
-
-    /** The section's location in a segment file, or the default instance if it is in memory. */
-    default Source source() {
-        return Source.getDefaultInstance();
-    }
 
     /**
      * Returns the {@code length} bytes from {@code position}. They must not change until the copy has returned.

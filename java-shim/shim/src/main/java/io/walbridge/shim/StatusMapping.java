@@ -16,17 +16,10 @@ import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
  */
 final class StatusMapping {
 
-    /** The daemon cannot read a section's file or found different content. Sending the bytes may succeed. */
-    private static final String SOURCE = "SOURCE";
-
     /** The broker was restored on another host. */
     private static final String FENCED = "FENCED";
 
     private StatusMapping() {
-    }
-
-    static boolean isSourceError(StatusException e) {
-        return reason(e).equals(SOURCE);
     }
 
     static RemoteStorageException exception(String operation, StatusException e) {
@@ -36,9 +29,6 @@ final class StatusMapping {
                 + description(status);
         if (reason.equals(FENCED)) {
             return new BrokerFencedException(message, e);
-        }
-        if (reason.equals(SOURCE)) {
-            return retriable(message, e);
         }
         return switch (status.getCode()) {
             case NOT_FOUND -> new RemoteResourceNotFoundException(message, e);

@@ -18,14 +18,11 @@ import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.WalServiceGrpc;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 import java.io.IOException;
 import java.io.InputStream;
 import java.time.Duration;
 import java.util.List;
-import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 
 /**
@@ -48,14 +45,9 @@ public final class WalClient implements AutoCloseable {
 
     private static final long SHORT_BYTES = 1 << 20;
 
-    private static final Duration SOURCE_LOG_PERIOD = Duration.ofMinutes(10);
-
-    private static final Logger LOG = LoggerFactory.getLogger(WalClient.class);
-
     private final String daemon;
     private final WalChannel channel;
     private final GrpcRemoteWalStorageManagerConfig config;
-    private final AtomicLong sourceErrorLoggedAt = new AtomicLong(System.nanoTime() - SOURCE_LOG_PERIOD.toNanos());
 
     /** Connects lazily. Every call identifies the broker in {@code config} to the daemon. */
     public WalClient(GrpcRemoteWalStorageManagerConfig config) {
@@ -74,8 +66,6 @@ public final class WalClient implements AutoCloseable {
      * unless the response has an inline reason. After an exception they must be treated as not stored.
      * A retry gets a new extent.
      *
-     * <p>The daemon reads sections that have a source in the header. If it cannot, all sections are sent as bytes.
-     *
      * @throws IllegalArgumentException if the header does not match the sections or exceeds max.message.bytes
      */
     public CopyLogSegmentDataResponse copy(CopyHeader header, List<? extends Section> sections)
@@ -83,15 +73,7 @@ public final class WalClient implements AutoCloseable {
         check(header, sections);
         Trace trace = Trace.begin(config.traceSample());
         try {
-            try {
-                return send(header, sections, trace);
-            } catch (StatusException e) {
-                if (header.getSourcesCount() == 0 || !StatusMapping.isSourceError(e)) {
-                    throw e;
-                }
-                logSourceError(e);
-                return send(header.toBuilder().clearSources().build(), sections, trace);
-            }
+            return send(header, sections, trace);
         } catch (StatusException e) {
             throw StatusMapping.exception(describeCopy(header, trace), e);
         } catch (InterruptedException e) {
@@ -105,8 +87,8 @@ public final class WalClient implements AutoCloseable {
     private CopyLogSegmentDataResponse send(CopyHeader header, List<? extends Section> sections, Trace trace)
             throws RemoteStorageException, StatusException, InterruptedException, IOException {
         long bytes = 0;
-        for (int i = 0; i < sections.size(); i++) {
-            bytes += hasSource(header, i) ? 0 : sections.get(i).sizeInBytes();
+        for (Section section : sections) {
+            bytes += section.sizeInBytes();
         }
         var method = bytes > SHORT_BYTES ? COPY : SHORT_COPY;
         try (var call = new BlockingCall<>(channel, method, config.copyTimeout(), trace)) {
@@ -121,20 +103,6 @@ public final class WalClient implements AutoCloseable {
             }
             return response;
         }
-    }
-
-    private void logSourceError(StatusException error) {
-        long now = System.nanoTime();
-        long last = sourceErrorLoggedAt.get();
-        if (now - last >= SOURCE_LOG_PERIOD.toNanos() && sourceErrorLoggedAt.compareAndSet(last, now)) {
-            LOG.warn("The {} cannot read a log segment of this broker; sending the records over the socket instead, "
-                    + "which uses more broker CPU: {}", daemon, error.getStatus().getDescription());
-        }
-    }
-
-    /** Whether the daemon reads the section with this index itself. */
-    static boolean hasSource(CopyHeader header, int index) {
-        return header.getSourcesCount() > 0 && !header.getSources(index).getPath().isEmpty();
     }
 
     private String describeCopy(CopyHeader header, Trace trace) {

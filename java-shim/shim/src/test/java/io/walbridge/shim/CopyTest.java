@@ -11,11 +11,9 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.google.protobuf.ByteString;
-import io.grpc.Status;
 import io.walbridge.proto.frame.v1.Entry;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.v1.CopyHeader;
-import io.walbridge.proto.v1.Source;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.junit.jupiter.api.Test;
@@ -126,44 +124,17 @@ class CopyTest extends DaemonTest {
     }
 
     @Test
-    void daemonReadsTheFilesOfSegments() throws Exception {
+    void copiesSlicesOfFileRecords() throws Exception {
         byte[] memory = Fixture.bytes(10_000);
         byte[] file = Fixture.bytes(20_000);
         Object slice = TestRecords.slice(inFile(file), 500, 7_000);
         var copied = copy(slice, inMemory(memory), slice);
 
-        var source = Source.newBuilder().setPath(log().toAbsolutePath().toString()).setPosition(500).build();
-        assertEquals(List.of(source, Source.getDefaultInstance(), source), daemon.lastHeader.getSourcesList());
-        assertEquals(memory.length, daemon.chunkBytes.get());
+        assertEquals(memory.length + 2 * 7_000, daemon.chunkBytes.get());
         byte[] part = Arrays.copyOfRange(file, 500, 7_500);
         assertArrayEquals(part, fetch(copied.get(0)));
         assertArrayEquals(memory, fetch(copied.get(1)));
         assertArrayEquals(part, fetch(copied.get(2)));
-    }
-
-    /** The fallback applies to one request only. */
-    @Test
-    void sendsBytesIfTheDaemonCannotReadTheFile() throws Exception {
-        byte[] file = Fixture.bytes(20_000);
-        Object records = inFile(file);
-        for (boolean unreadable : new boolean[] {true, false, true}) {
-            daemon.faults.noFiles = unreadable;
-            assertArrayEquals(file, fetch(copy(records).get(0)));
-            assertEquals(unreadable ? 0 : 1, daemon.lastHeader.getSourcesCount());
-        }
-    }
-
-    @Test
-    void otherErrorsDoNotFallBackToBytes() throws Exception {
-        Object records = inFile(Fixture.bytes(20_000));
-        daemon.faults.status = FakeDaemon.error(Status.Code.RESOURCE_EXHAUSTED, "FULL", "buffer full");
-        for (int i = 0; i < 3; i++) {
-            assertThrows(RemoteStorageException.class, () -> copy(records));
-        }
-        daemon.faults.status = null;
-        copy(records);
-        assertEquals(1, daemon.lastHeader.getSourcesCount());
-        assertEquals(0, daemon.chunkBytes.get());
     }
 
     @Test

@@ -42,11 +42,9 @@ import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.proto.v1.RelayServiceGrpc;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.ReportAgentResponse;
-import io.walbridge.proto.v1.Source;
 import io.walbridge.proto.v1.WalServiceGrpc;
 
 import java.io.IOException;
-import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -111,8 +109,6 @@ final class FakeDaemon implements AutoCloseable {
         volatile boolean wrongLocation;
         /** Changes the response to a successful upload. */
         volatile Consumer<CopyLogSegmentDataResponse.Builder> editCopyResponse = response -> {};
-        /** Rejects file sources. */
-        volatile boolean noFiles;
         /** How long ReadTails sends keepalives before its result. */
         volatile Duration scanTime = Duration.ZERO;
         volatile int chunkBytes = 10_000;
@@ -336,24 +332,16 @@ final class FakeDaemon implements AutoCloseable {
             int position = FIRST_POSITION;
             ByteString stored = ByteString.EMPTY;
             int at = 0;
-            int chunked = 0;
             for (int i = 0; i < header.getEntriesCount(); i++) {
                 Entry entry = header.getEntries(i);
-                if (WalClient.hasSource(header, i)) {
-                    if (faults.noFiles) {
-                        responses.onError(error(Status.Code.FAILED_PRECONDITION, "SOURCE", "section " + i));
-                        return;
-                    }
-                    stored = stored.concat(read(header.getSources(i), entry.getLength()));
-                } else if (!faults.discard) {
+                if (!faults.discard) {
                     ByteString section = sent.substring(at, at + entry.getLength());
-                    if (crc(section) != crcs.get(chunked)) {
+                    if (crc(section) != crcs.get(i)) {
                         responses.onError(error(Status.Code.DATA_LOSS, "CHECKSUM", "section " + i));
                         return;
                     }
                     stored = stored.concat(section);
                     at += entry.getLength();
-                    chunked++;
                 }
                 int length = entry.getLength() - (faults.wrongLocation ? 1 : 0);
                 response.addEntries(EntryLocation.newBuilder().setPosition(position).setLength(length));
@@ -363,15 +351,6 @@ final class FakeDaemon implements AutoCloseable {
             faults.editCopyResponse.accept(response);
             responses.onNext(response.build());
             responses.onCompleted();
-        }
-
-        private ByteString read(Source source, int length) {
-            try {
-                return ByteString.copyFrom(Files.readAllBytes(Path.of(source.getPath())), (int) source.getPosition(),
-                        length);
-            } catch (IOException e) {
-                throw new UncheckedIOException(e);
-            }
         }
     }
 

@@ -128,12 +128,8 @@ public final class BrokerHooks extends HookResolver {
     private final Class<?> memoryRecords = recordType("MemoryRecords");
     public final Class<?> fileRecords = recordType("FileRecords");
     public final MethodHandle logSegments = method(unifiedLog, "logSegments", Collection.class);
-    public final MethodHandle activeSegment = method(unifiedLog, "activeSegment", logSegment);
     public final MethodHandle baseOffset = method(logSegment, "baseOffset", long.class);
     public final MethodHandle segmentSize = method(logSegment, "size", int.class);
-    public final MethodHandle largestTimestamp = method(logSegment, "largestTimestamp", long.class);
-    public final MethodHandle segmentLog = method(logSegment, "log", fileRecords);
-    public final MethodHandle slice = method(fileRecords, "slice", fileRecords, int.class, int.class);
     public final MethodHandle sizeInBytes = method(fileRecords, "sizeInBytes", int.class);
     public final MethodHandle readInto = method(fileRecords, "readInto", void.class, ByteBuffer.class, int.class);
     public final MethodHandle recordsSize = method(memoryRecords, "sizeInBytes", int.class);

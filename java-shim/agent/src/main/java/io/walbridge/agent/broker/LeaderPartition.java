@@ -28,15 +28,6 @@ public interface LeaderPartition {
         RELEASE_IF_CLAIMED
     }
 
-    /**
-     * Complete record batches of the current leader epoch in the active segment.
-     *
-     * @param records Kafka's FileRecords
-     * @param end the offset after the last batch
-     * @param maxTimestamp an upper bound of the record timestamps
-     */
-    record FileRange(Object records, int sizeInBytes, long end, long maxTimestamp) {}
-
     TopicIdPartition id();
 
     int leaderEpoch();
@@ -74,12 +65,6 @@ public interface LeaderPartition {
      * @throws org.apache.kafka.common.errors.OffsetOutOfRangeException if offset is not in the log
      */
     ByteBuffer read(long offset, int maxBytes) throws IOException;
-
-    /**
-     * Locates the records from offset to the log end without reading them. Returns null if they exceed maxBytes, the
-     * segment has rolled, or the previous read or call did not reach the log end at offset.
-     */
-    FileRange appended(long offset, int maxBytes);
 
     /**
      * Caps the high watermark at offset, below which all records are durable, and completes delayed requests. Has no

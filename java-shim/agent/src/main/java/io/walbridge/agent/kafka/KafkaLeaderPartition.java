@@ -159,26 +159,6 @@ final class KafkaLeaderPartition implements LeaderPartition {
         }
     }
 
-    @Override
-    public FileRange appended(long offset, int maxBytes) {
-        try {
-            ReadEnd from = readEnd;
-            Object end = (Object) hooks.logEndOffsetMetadata.invokeExact(log);
-            int size = appendedBytes(from, end, offset, maxBytes);
-            Object segment = (Object) hooks.activeSegment.invokeExact(log);
-            if (size == 0 || (long) hooks.baseOffset.invokeExact(segment) != from.segment) {
-                return null;
-            }
-            Object records = (Object) hooks.segmentLog.invokeExact(segment);
-            Object slice = (Object) hooks.slice.invokeExact(records, from.position, size);
-            long maxTimestamp = (long) hooks.largestTimestamp.invokeExact(segment);
-            readEnd = from.movedTo(hooks, end);
-            return new FileRange(slice, size, readEnd.offset, maxTimestamp);
-        } catch (Throwable e) {
-            throw HookCallException.rethrow(e);
-        }
-    }
-
     /**
      * Continues the previous read, or returns null if that is not possible. This avoids Kafka's offset lookup, which
      * scans batch headers and costs more than the read itself.
@@ -200,8 +180,7 @@ final class KafkaLeaderPartition implements LeaderPartition {
 
     /** Bytes appended since the previous read, or 0 if that read did not end at offset or the segment has rolled. */
     private int appendedBytes(ReadEnd from, Object end, long offset, int maxBytes) throws Throwable {
-        if (from == null || offset != from.offset
-                || (long) hooks.segmentBaseOffset.invokeExact(end) != from.segment) {
+        if (offset != from.offset || (long) hooks.segmentBaseOffset.invokeExact(end) != from.segment) {
             return 0;
         }
         int size = (int) hooks.positionInSegment.invokeExact(end) - from.position;

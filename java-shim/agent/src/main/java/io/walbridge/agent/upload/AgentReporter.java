@@ -46,13 +46,12 @@ final class AgentReporter implements WorkerLoop.Step {
         this.broker = broker;
         this.manager = manager;
         this.metrics = metrics;
-        AgentReport.Builder constant = AgentReport.newBuilder()
+        agent = AgentReport.newBuilder()
                 .setAgentVersion(Objects.requireNonNullElse(
                         AgentReporter.class.getPackage().getImplementationVersion(), "unknown"))
-                .setKafkaVersion(KafkaVersion.get()).setDurableAcks(broker.hasDurableAcks());
-        broker.logDirectories().values()
-                .forEach(directory -> constant.addLogDirs(directory.toAbsolutePath().toString()));
-        agent = constant.build();
+                .setKafkaVersion(KafkaVersion.get())
+                .setDurableAcks(broker.hasDurableAcks())
+                .build();
     }
 
     @Override

@@ -46,7 +46,7 @@ public final class BackupConfig extends AbstractConfig {
                     "The maximum size of an upload request. A larger section is uploaded on its own.")
             .define(BUFFER_BYTES, Type.LONG, 64L * 1024 * 1024, Range.atLeast(4L * READ_BYTES),
                     Importance.MEDIUM, "The memory for records that were read from the logs but are not yet uploaded. "
-                            + "Reading pauses when it is full.")
+                            + "A quarter is reserved for partitions without a backlog. Reading pauses when it is full.")
             .define(MAX_BACKLOG_BYTES, Type.LONG, 1024L * 1024 * 1024, Range.atLeast(0), Importance.MEDIUM,
                     "The maximum upload backlog, applied separately to the total of all replicated partitions and to "
                             + "the total of those with durable acks. Above it, the replicated partitions with the "

@@ -13,13 +13,18 @@ import java.util.concurrent.Executor;
 /**
  * Schedules {@link RLMWalTask}s for dirty partitions, at most once per linger period. It sleeps until an append or a
  * leader change, so idle partitions use no CPU. Its thread accesses logs and must never be interrupted.
+ *
+ * <p>The scanner reads the partitions that are caught up on its own thread, because their new records are in the page
+ * cache. A backlog may be on disk, so the reader threads read it. The two kinds of reads have separate memory budgets.
+ * A backlog therefore cannot delay the reads of new records, for which followers or producers may be waiting.
  */
 final class PartitionScanner implements WorkerLoop.Step {
     private final UploadPolicy policy;
     private final UploadEngine.Limits limits;
     private final DirtyPartitions dirtyPartitions;
     private final SectionQueue queue;
-    private final MemoryBudget buffered;
+    private final MemoryBudget tailBudget;
+    private final MemoryBudget backlogBudget;
     private final Executor readers;
     private final UploadMetrics metrics;
     private final LogThrottle throttle;
@@ -27,12 +32,14 @@ final class PartitionScanner implements WorkerLoop.Step {
     private final Set<WalPartition> unread = new LinkedHashSet<>();
 
     PartitionScanner(UploadPolicy policy, UploadEngine.Limits limits, DirtyPartitions dirtyPartitions,
-            SectionQueue queue, MemoryBudget buffered, Executor readers, UploadMetrics metrics, LogThrottle throttle) {
+            SectionQueue queue, MemoryBudget tailBudget, MemoryBudget backlogBudget, Executor readers,
+            UploadMetrics metrics, LogThrottle throttle) {
         this.policy = policy;
         this.limits = limits;
         this.dirtyPartitions = dirtyPartitions;
         this.queue = queue;
-        this.buffered = buffered;
+        this.tailBudget = tailBudget;
+        this.backlogBudget = backlogBudget;
         this.readers = readers;
         this.metrics = metrics;
         this.throttle = throttle;
@@ -63,34 +70,43 @@ final class PartitionScanner implements WorkerLoop.Step {
         long since = dirtyPartitions.drainTo(unread);
         unread.removeIf(partition -> !partition.hasUnread());
         policy.limitBacklog(unread, now);
-        if (!queue.hasCapacity() || !buffered.hasCapacity(limits.readBytes())) {
+        if (!queue.hasCapacity()) {
             return;
         }
-        List<WalPartition> readable = new ArrayList<>();
+        List<WalPartition> caughtUp = new ArrayList<>();
+        List<WalPartition> behind = new ArrayList<>();
         for (WalPartition partition : unread) {
-            if (partition.isReadable(now)) {
-                readable.add(partition);
+            if (!partition.isReadable(now)) {
+                continue;
+            }
+            if (partition.isCaughtUp()) {
+                caughtUp.add(partition);
+            } else {
+                behind.add(partition);
             }
         }
-        policy.arrange(readable);
-        for (int from = 0; from < readable.size(); from += limits.taskPartitions()) {
-            List<WalPartition> group =
-                    readable.subList(from, Math.min(from + limits.taskPartitions(), readable.size()));
-            submit(group, since);
+        // A partition that finds no room in the tail budget is no longer caught up, and so moves to the readers.
+        read(caughtUp, since, tailBudget, Runnable::run);
+        if (backlogBudget.hasCapacity(limits.readBytes())) {
+            read(behind, since, backlogBudget, readers);
+        }
+    }
+
+    /** Divides the partitions among tasks, and moves them to the end of the waiting order. */
+    private void read(List<WalPartition> partitions, long since, MemoryBudget budget, Executor executor) {
+        policy.arrange(partitions);
+        for (int from = 0; from < partitions.size(); from += limits.taskPartitions()) {
+            int to = Math.min(from + limits.taskPartitions(), partitions.size());
+            List<WalPartition> group = partitions.subList(from, to);
+            submit(new RLMWalTask(group, since, limits.readBytes(), queue, budget, metrics, throttle), executor);
             group.forEach(unread::remove);
             unread.addAll(group);
         }
     }
 
-    private void submit(List<WalPartition> group, long since) {
-        RLMWalTask task = new RLMWalTask(group, since, limits.readBytes(), queue, buffered, metrics, throttle);
-        if (task.addFileRanges()) {
-            task.run();
-            return;
-        }
-        task.enqueue(); // The file ranges need not wait for a reader.
+    private static void submit(RLMWalTask task, Executor executor) {
         try {
-            readers.execute(task);
+            executor.execute(task);
         } catch (RuntimeException | Error e) {
             task.cancel(); // Thread creation failed; the next scan retries.
             throw e;

@@ -31,7 +31,6 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
 
     private final SectionQueue queue;
     private final SectionUploader uploader;
-    private final MemoryBudget buffered;
     private final DirtyPartitions dirtyPartitions;
     private final UploadMetrics metrics;
     private final UploadFailureLog log;
@@ -43,12 +42,11 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private int attempts;
     private int consecutiveFailures;
 
-    RLMWalCombinerTask(SectionQueue queue, SectionUploader uploader, MemoryBudget buffered,
+    RLMWalCombinerTask(SectionQueue queue, SectionUploader uploader,
             DirtyPartitions dirtyPartitions, UploadMetrics metrics, UploadFailureLog log, int maxBytes,
             UploadPolicy policy) {
         this.queue = queue;
         this.uploader = uploader;
-        this.buffered = buffered;
         this.dirtyPartitions = dirtyPartitions;
         this.metrics = metrics;
         this.log = log;
@@ -126,7 +124,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private void complete(List<WalSection> batch) {
         batches.poll();
         attempts = 0;
-        batch.forEach(section -> buffered.release(section.reserved()));
+        batch.forEach(WalSection::releaseMemory);
         if (queue.finished(batch.size())) {
             dirtyPartitions.onUploadsDrained();
         }

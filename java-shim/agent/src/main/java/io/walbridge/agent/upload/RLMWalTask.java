@@ -16,7 +16,7 @@ import java.util.Iterator;
 import java.util.List;
 
 /**
- * KIP-1176's RLMWalTask, for many partitions: locates or reads their new records and queues them for the combiners. Its
+ * KIP-1176's RLMWalTask, for many partitions: reads their new records and queues them for the combiners. Its
  * thread must never be interrupted, because that would close the broker's segment file channel.
  */
 final class RLMWalTask implements Runnable {
@@ -49,35 +49,7 @@ final class RLMWalTask implements Runnable {
         this.throttle = throttle;
     }
 
-    /**
-     * Adds the records that can be passed as file ranges, without reading them, and returns whether those are all. The
-     * caller must then run the task, or enqueue and cancel it.
-     */
-    boolean addFileRanges() {
-        partitions.removeIf(this::addFileRange);
-        return partitions.isEmpty();
-    }
-
-    private boolean addFileRange(WalPartition partition) {
-        try {
-            LeaderPartition leader = partition.leader();
-            followLogStart(partition);
-            LeaderPartition.FileRange inFile = leader.appended(partition.next(), readBytes);
-            if (inFile == null) {
-                return false;
-            }
-            if (leader.isStillLeader()) {
-                add(WalSection.of(partition, partition.next(), inFile, since));
-            }
-        } catch (RuntimeException | Error e) {
-            LOG.debug("Cannot locate the appended records of {}", partition, e); // The reader reports the error.
-            return false;
-        }
-        partition.readerReturned();
-        return true;
-    }
-
-    /** Leaves the partitions to another task. */
+    /** Leaves the partitions to another task. Has no effect after {@link #run}. */
     void cancel() {
         partitions.forEach(WalPartition::readerReturned);
         partitions.clear();
@@ -95,6 +67,7 @@ final class RLMWalTask implements Runnable {
             }
         } finally {
             left.forEachRemaining(WalPartition::readerReturned);
+            partitions.clear();
             enqueue();
         }
     }
@@ -127,10 +100,11 @@ final class RLMWalTask implements Runnable {
         while (remaining > 0) {
             int size = readSegment(partition, remaining);
             if (size == 0 || !canContinue(partition, logEnd)) {
-                return;
+                break;
             }
             remaining -= size;
         }
+        partition.readEnded(logEnd);
     }
 
     /** Whether the partition has more records below logEnd, and was neither rewound nor skipped during the last read. */
@@ -162,7 +136,7 @@ final class RLMWalTask implements Runnable {
             for (int i = 0; i < runs.size(); i++) {
                 RecordBatches.Run run = runs.get(i);
                 long share = i == runs.size() - 1 ? reserved : run.bytes().remaining();
-                WalSection section = new WalSection(partition, from, run, null, share, since);
+                WalSection section = new WalSection(partition, from, run, buffered, share, since);
                 add(section);
                 reserved -= share;
                 from = section.to();
@@ -192,12 +166,12 @@ final class RLMWalTask implements Runnable {
     }
 
     /** Queues the sections so far. Those that do not fit into the queue are re-read later. */
-    void enqueue() {
+    private void enqueue() {
         int queued = queue.offer(sections);
         for (WalSection section : sections.subList(queued, sections.size())) {
             section.partition().sectionTaken();
             section.partition().abandon(section, Duration.ZERO);
-            buffered.release(section.reserved());
+            section.releaseMemory();
         }
         sections.clear();
         bytes = 0;

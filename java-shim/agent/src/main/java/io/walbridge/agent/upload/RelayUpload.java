@@ -33,7 +33,9 @@ public final class RelayUpload implements AutoCloseable {
     private static final int TASK_PARTITIONS = 10_000;
     private static final int READ_BYTES = 8 << 20;
     private static final int REQUEST_BYTES = 16 << 20;
-    private static final int BUFFER_BYTES = 32 << 20;
+    /** Less the room for one read, this sustains about 560 MiB/s if a bucket write takes 100 ms. */
+    private static final int TAIL_BUFFER_BYTES = 64 << 20;
+    private static final int BACKLOG_BUFFER_BYTES = 32 << 20;
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
 
@@ -123,7 +125,7 @@ public final class RelayUpload implements AutoCloseable {
     private void start() {
         PoolConfig sizes = pools;
         var limits = new UploadEngine.Limits(sizes.readers(), sizes.combiners(DEFAULT_COMBINERS), TASK_PARTITIONS,
-                READ_BYTES, REQUEST_BYTES, sizes.queuedSections(), BUFFER_BYTES);
+                READ_BYTES, REQUEST_BYTES, sizes.queuedSections(), TAIL_BUFFER_BYTES, BACKLOG_BUFFER_BYTES);
         DirtyPartitions dirtyPartitions = new DirtyPartitions();
         RelayPolicy policy = new RelayPolicy(broker, dirtyPartitions, index, new UploadFailureLog(throttle));
         UploadEngine engine = new UploadEngine("walbridge-relay-", policy, limits, dirtyPartitions, broker, storage,

@@ -106,9 +106,11 @@ final class RemoteWalManager {
 
     private static UploadEngine.Limits limits(BackupConfig config) {
         PoolConfig pools = config.pools();
+        long bufferBytes = config.getLong(BackupConfig.BUFFER_BYTES);
+        long tailBufferBytes = bufferBytes / 4;
         return new UploadEngine.Limits(pools.readers(), pools.combiners(DEFAULT_COMBINERS), TASK_PARTITIONS,
                 BackupConfig.READ_BYTES, config.getInt(BackupConfig.COMBINER_MAX_BYTES), pools.queuedSections(),
-                config.getLong(BackupConfig.BUFFER_BYTES));
+                tailBufferBytes, bufferBytes - tailBufferBytes);
     }
 
     private void onRecovered() {

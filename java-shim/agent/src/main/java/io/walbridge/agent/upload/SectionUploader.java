@@ -91,9 +91,7 @@ final class SectionUploader {
                 since = section.partition().hasDurableAcks() ? 0 : Math.min(since, section.since());
                 segments.add(segment);
                 entries.add(new RemoteLogSegmentMetadataEntry(segment.remoteLogSegmentId(), -1, -1));
-                records.add(section.inFile() == null
-                        ? broker.records(section.batches().bytes())
-                        : section.inFile().records());
+                records.add(broker.records(section.batches().bytes()));
             }
         }
         if (included.isEmpty()) {

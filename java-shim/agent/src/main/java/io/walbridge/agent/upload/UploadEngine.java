@@ -14,7 +14,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.ThreadFactory;
 
 /**
- * Uploads leader partitions as they are appended: the scanner finds dirty partitions, RLMWalTasks locate or read their
+ * Uploads leader partitions as they are appended: the scanner finds dirty partitions, RLMWalTasks read their
  * new batches, and RLMWalCombinerTasks pass those to the storage manager. Any backlog stays in the logs.
  *
  * <p>The backup and the relay each have an engine, so that a stalled quorum cannot delay followers.
@@ -23,19 +23,21 @@ final class UploadEngine {
     /**
      * The sizes of an engine.
      *
-     * @param readers the threads that read logs
+     * @param readers the threads that read the logs of partitions with a backlog
      * @param combiners the threads that call the storage manager
      * @param taskPartitions the maximum partitions per task, whose sections share an upload request if they fit
      * @param readBytes the maximum bytes of one partition per task, and the approximate bytes that are queued together
      * @param requestBytes the maximum bytes of an upload request with several sections
      * @param queuedSections the capacity of the queue for the combiners
-     * @param bufferBytes the maximum bytes of records in memory
+     * @param tailBufferBytes the maximum bytes in memory of the partitions that are caught up
+     * @param backlogBufferBytes the maximum bytes in memory of the other partitions
      */
     record Limits(int readers, int combiners, int taskPartitions, int readBytes, int requestBytes, int queuedSections,
-            long bufferBytes) {}
+            long tailBufferBytes, long backlogBufferBytes) {}
 
     private final DirtyPartitions dirtyPartitions;
-    private final MemoryBudget memoryBudget;
+    private final MemoryBudget tailBudget;
+    private final MemoryBudget backlogBudget;
     private final ExecutorService readers;
     private final List<WorkerLoop> loops = new ArrayList<>();
     private final Thread scanner;
@@ -51,16 +53,18 @@ final class UploadEngine {
         this.dirtyPartitions = dirtyPartitions;
         ClassLoader loader = storage.getClass().getClassLoader();
         SectionQueue queue = new SectionQueue(limits.queuedSections());
-        memoryBudget = new MemoryBudget(limits.bufferBytes());
+        tailBudget = new MemoryBudget(limits.tailBufferBytes());
+        backlogBudget = new MemoryBudget(limits.backlogBufferBytes());
         readers = Executors.newFixedThreadPool(limits.readers(), Threads.factory(name + "wal-task-", loader));
         scanner = newThread(Threads.factory(name + "scanner-", loader),
-                new PartitionScanner(policy, limits, dirtyPartitions, queue, memoryBudget, readers, metrics, throttle),
+                new PartitionScanner(policy, limits, dirtyPartitions, queue, tailBudget, backlogBudget, readers,
+                        metrics, throttle),
                 throttle);
         SectionUploader uploader = new SectionUploader(broker, storage);
         UploadFailureLog log = new UploadFailureLog(throttle);
         ThreadFactory factory = Threads.factory(name + "combiner-", loader);
         for (int i = 0; i < limits.combiners(); i++) {
-            combiners.add(newThread(factory, new RLMWalCombinerTask(queue, uploader, memoryBudget, dirtyPartitions,
+            combiners.add(newThread(factory, new RLMWalCombinerTask(queue, uploader, dirtyPartitions,
                     metrics, log, limits.requestBytes(), policy), throttle));
         }
     }
@@ -96,6 +100,6 @@ final class UploadEngine {
 
     /** The bytes of records in memory. */
     long bufferedBytes() {
-        return memoryBudget.held();
+        return tailBudget.held() + backlogBudget.held();
     }
 }

@@ -34,6 +34,8 @@ final class WalPartition {
     private volatile long next;
     /** Earlier offsets are never re-read. */
     private long skippedTo = -1;
+    /** The offset at which the last read ended, if it reached the log end, or else -1. */
+    private volatile long caughtUpAt = -1;
     private volatile long backoffUntilNanos = System.nanoTime();
     private volatile boolean dirty;
     private volatile boolean stopped;
@@ -205,6 +207,17 @@ final class WalPartition {
     /** Whether the partition has no reader, no queued section and no active backoff. */
     boolean isReadable(long nowNanos) {
         return pending.get() == 0 && nowNanos - backoffUntilNanos >= 0;
+    }
+
+    /** Whether the last read reached the log end, so that only recent appends are unread. */
+    boolean isCaughtUp() {
+        return next == caughtUpAt;
+    }
+
+    /** @param logEnd the log end offset before the read began */
+    void readEnded(long logEnd) {
+        long readTo = next;
+        caughtUpAt = readTo >= logEnd ? readTo : -1;
     }
 
     void readerSubmitted() {

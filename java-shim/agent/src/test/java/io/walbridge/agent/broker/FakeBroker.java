@@ -158,9 +158,6 @@ public final class FakeBroker implements Broker {
         return batches;
     }
 
-    /** Stands in for FileRecords. */
-    public record InFile(ByteBuffer bytes) {}
-
     public record Batch(long baseOffset, long lastOffset, int leaderEpoch, byte[] bytes) {}
 
     public static final class FakePartition {
@@ -187,6 +184,8 @@ public final class FakeBroker implements Broker {
         public volatile boolean rollsAfterEachBatch;
         /** Runs where Kafka would retry the partition's delayed requests. */
         public volatile Runnable onCompleteDelayedRequests = () -> {};
+        /** Runs before each read of the log, without the partition's lock. */
+        public volatile Runnable beforeRead = () -> {};
         private Runnable onAppend;
 
         private FakePartition(TopicIdPartition id, Runnable leadershipChanged) {
@@ -356,25 +355,8 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public FileRange appended(long offset, int maxBytes) {
-            synchronized (partition) {
-                List<Batch> batches = partition.log.stream().filter(batch -> batch.baseOffset() >= offset).toList();
-                int size = batches.stream().mapToInt(batch -> batch.bytes().length).sum();
-                if (!isStillLeader() || batches.isEmpty() || size > maxBytes || partition.rollsAfterEachBatch
-                        || batches.get(0).baseOffset() != offset
-                        || batches.stream().anyMatch(batch -> batch.leaderEpoch() != leaderEpoch)) {
-                    return null;
-                }
-                ByteBuffer bytes = ByteBuffer.allocate(size);
-                batches.forEach(batch -> bytes.put(batch.bytes()));
-                bytes.flip();
-                long maxTimestamp = RecordBatches.split(bytes).get(0).maxTimestamp();
-                return new FileRange(new InFile(bytes), size, partition.end(), maxTimestamp);
-            }
-        }
-
-        @Override
         public ByteBuffer read(long offset, int maxBytes) {
+            partition.beforeRead.run();
             synchronized (partition) {
                 if (offset < partition.logStart || offset > partition.end()) {
                     throw new OffsetOutOfRangeException("offset " + offset);

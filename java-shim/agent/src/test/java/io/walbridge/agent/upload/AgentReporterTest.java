@@ -6,17 +6,14 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.proto.v1.AgentReport;
-import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 
 @Timeout(60)
 class AgentReporterTest extends UploadTest {
@@ -28,7 +25,6 @@ class AgentReporterTest extends UploadTest {
 
     @BeforeEach
     void begin() {
-        broker.logDirectories = Map.of(Uuid.randomUuid(), Path.of("logs"));
         partition = lead(1).get(0);
         FakePartition compacted = broker.create("t-compacted", 0);
         compacted.compact();
@@ -49,7 +45,6 @@ class AgentReporterTest extends UploadTest {
     void reportsTheUploadStatus() {
         reportIfDue(Duration.ZERO);
         AgentReport report = reports.get(0);
-        assertEquals(List.of(Path.of("logs").toAbsolutePath().toString()), report.getLogDirsList());
         assertEquals(1, report.getPartitions());
         assertEquals(partition.end(), report.getLagRecords());
         assertEquals("t-compacted", report.getIneligiblePartitions(0).getTopic());

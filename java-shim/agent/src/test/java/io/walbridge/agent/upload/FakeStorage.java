@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.broker.FakeBroker;
 import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
@@ -37,7 +36,6 @@ class FakeStorage implements RemoteWalStorageManager {
     volatile int failures;
     volatile int maxDelayMs;
     volatile boolean down;
-    final AtomicInteger fromFiles = new AtomicInteger();
     volatile Predicate<RemoteWalLogSegmentMetadata> rejected = segment -> false;
     /** If set, every upload throws this error. */
     volatile Supplier<Error> error;
@@ -76,11 +74,7 @@ class FakeStorage implements RemoteWalStorageManager {
         List<RemoteLogSegmentMetadataEntry> entries = new ArrayList<>();
         int position = 0;
         for (int i = 0; i < segments.size(); i++) {
-            boolean inFile = records.get(i) instanceof FakeBroker.InFile;
-            fromFiles.addAndGet(inFile ? 1 : 0);
-            ByteBuffer from = inFile
-                    ? ((FakeBroker.InFile) records.get(i)).bytes().duplicate()
-                    : ((ByteBuffer) records.get(i)).duplicate();
+            ByteBuffer from = ((ByteBuffer) records.get(i)).duplicate();
             byte[] bytes = new byte[from.remaining()];
             from.get(bytes);
             stored.add(new Stored(segments.get(i), bytes, combined.replicated()));

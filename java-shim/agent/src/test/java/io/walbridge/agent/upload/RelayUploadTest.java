@@ -118,7 +118,6 @@ class RelayUploadTest extends UploadTest {
         direct.replicate();
         assertUploadsNextBatch();
         assertUploadsNextBatch();
-        assertTrue(storage.fromFiles.get() > 0);
         assertFalse(direct.hasListener());
 
         route(List.of());

@@ -16,6 +16,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.Semaphore;
 import java.util.regex.Pattern;
 
 @Timeout(60)
@@ -69,22 +70,40 @@ class RemoteWalManagerTest extends UploadTest {
         assertTrue(storage.stored.stream().allMatch(section -> section.metadata().brokerEpoch() == 7));
     }
 
-    /** Sending bytes instead would add CPU load during an overload. */
     @Test
-    void keepsUsingFileRangesAfterFailures() {
-        FakePartition partition = lead(1).get(0);
-        start();
-        append(partition, random, 10);
-        awaitUploaded(partition);
+    void aSlowBacklogReadDoesNotDelayNewRecords() {
+        config.put("remote.wal.log.manager.thread.pool.size", "1");
+        FakePartition caughtUp = uploaded(10);
+        Semaphore disk = new Semaphore(0);
+        FakePartition behind = broker.create("t", 1);
+        behind.beforeRead = disk::acquireUninterruptibly;
+        behind.follow(1);
+        append(behind, random, 10);
+        behind.lead(2);
+        try {
+            await(disk::hasQueuedThreads);
+            append(caughtUp, random, 3);
+            awaitUploaded(caughtUp);
+        } finally {
+            disk.release(Integer.MAX_VALUE);
+        }
+        awaitUploaded(behind);
+    }
+
+    @Test
+    void aBacklogCannotTakeTheMemoryForNewRecords() {
+        config.put("walbridge.backup.buffer.bytes", String.valueOf(4 << 20));
+        FakePartition caughtUp = uploaded(10);
         storage.down = true;
-        append(partition, random, 1);
-        await(() -> metrics.failures() > 1);
-        storage.down = false;
-        awaitUploaded(partition);
-        int fromFiles = storage.fromFiles.get();
-        partition.append(random, 1000);
-        awaitUploaded(partition);
-        assertEquals(fromFiles + 1, storage.fromFiles.get());
+        FakePartition behind = broker.create("t", 1);
+        behind.follow(1);
+        append(behind, random, 60, 300_000);
+        behind.lead(2);
+        await(() -> status.bufferedBytes() > 2 << 20 && metrics.failures() > 10);
+        Semaphore reads = new Semaphore(0);
+        caughtUp.beforeRead = reads::release;
+        append(caughtUp, random, 1);
+        await(reads::tryAcquire);
     }
 
     @Test
@@ -108,7 +127,7 @@ class RemoteWalManagerTest extends UploadTest {
         storage.down = true;
         partitions.forEach(partition -> append(partition, random, 20, 300_000));
         start();
-        await(() -> status.bufferedBytes() > 3 << 20);
+        await(() -> status.bufferedBytes() > 2 << 20);
         await(() -> metrics.failures() > 10);
         assertTrue(status.bufferedBytes() <= 4 << 20, status.bufferedBytes() + " bytes");
         storage.down = false;
@@ -127,7 +146,7 @@ class RemoteWalManagerTest extends UploadTest {
         // The RF=1 partition fills the buffer, so the other partition's backlog stays in its log.
         append(unreplicated, random, 60, 300_000);
         start();
-        await(() -> status.bufferedBytes() > 3 << 20);
+        await(() -> status.bufferedBytes() > 2 << 20);
         FakePartition replicated = broker.create("t", 1);
         replicated.replicate();
         replicated.follow(1);

@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.broker.FakeBroker;
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.checkpoint.CheckpointVerifier;
 import io.walbridge.agent.checkpoint.Sections;
 import io.walbridge.agent.checkpoint.UploadPosition;
@@ -20,6 +21,7 @@ import io.walbridge.proto.v1.ReadTailsResponse;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
+import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.List;
@@ -167,12 +169,13 @@ class UploadRegistryTest {
     }
 
     @Test
-    void resumesAcksAfterThreadCreationFails() {
+    void resumesAcksAfterThreadCreationFails() throws IOException {
         runAcks();
         WalPartition upload = partitions.current().get(0);
         long from = partition.end();
         UploadTest.append(partition, random, 1);
-        WalSection section = WalSection.of(upload, from, upload.leader().appended(from, Integer.MAX_VALUE), 0);
+        RecordBatches.Run batches = RecordBatches.split(upload.leader().read(from, Integer.MAX_VALUE)).get(0);
+        WalSection section = new WalSection(upload, from, batches, null, 0, 0);
         noThreads = true;
         assertThrows(OutOfMemoryError.class, () -> upload.stored(section, null));
         noThreads = false;

@@ -28,18 +28,14 @@ public final class KafkaRecords {
         }
     }
 
-    /** Appends MemoryRecords or FileRecords to a buffer. */
+    /** Appends MemoryRecords to a buffer. */
     static void copy(Object records, ByteBuffer target) throws IOException {
         Class<?> type = records.getClass();
         int size = sizeOf(records);
         ByteBuffer section = target.slice(target.position(), size);
         target.position(target.position() + size);
         try {
-            if (type.getSimpleName().equals("MemoryRecords")) {
-                section.put((ByteBuffer) type.getMethod("buffer").invoke(records));
-            } else {
-                type.getMethod("readInto", ByteBuffer.class, int.class).invoke(records, section, 0);
-            }
+            section.put((ByteBuffer) type.getMethod("buffer").invoke(records));
         } catch (InvocationTargetException e) {
             throw new IOException(e.getCause());
         } catch (ReflectiveOperationException e) {
