@@ -2,7 +2,10 @@
 package io.walbridge.agent;
 
 import io.walbridge.agent.accounting.AccountingHooks;
+import io.walbridge.agent.broker.AuthorizedRequests;
 import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.LogHooks;
+import io.walbridge.agent.broker.PartitionHooks;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.durable.AckHooks;
 import io.walbridge.agent.hook.HookMismatchException;
@@ -90,14 +93,16 @@ enum Feature {
 
     /** Resolves the hooks of this feature and of those that it builds on. That loads, and so instruments, their classes. */
     private List<HookResolver> resolve(ClassLoader loader) throws HookMismatchException {
-        BrokerHooks broker = new BrokerHooks(loader);
         return switch (this) {
-            case ACCOUNTING -> List.of(broker, new Requests(loader), new AccountingHooks(loader));
-            case SELECTOR -> List.of(broker, new Requests(loader), new SelectorHooks(loader));
-            case RELAY -> List.of(broker, new Requests(loader), new RelayHooks(loader));
-            case PRODUCE_PIPELINING -> List.of(broker, new Requests(loader), new RelayHooks(loader), new PipelineHooks(loader));
-            case BACKUP -> List.of(broker);
-            case DURABLE_ACKS -> List.of(broker, new AckHooks(loader));
+            case ACCOUNTING -> List.of(new BrokerHooks(loader), new AuthorizedRequests(loader), new AccountingHooks(loader));
+            case SELECTOR -> List.of(new PartitionHooks(loader), new Requests(loader), new SelectorHooks(loader));
+            case RELAY -> List.of(new LogHooks(loader), new AuthorizedRequests(loader), new RelayHooks(loader));
+            case PRODUCE_PIPELINING -> {
+                RELAY.resolve(loader);
+                yield List.of(new Requests(loader), new PipelineHooks(loader));
+            }
+            case BACKUP -> List.of(new LogHooks(loader));
+            case DURABLE_ACKS -> List.of(new LogHooks(loader), new AckHooks(loader));
         };
     }
 

@@ -35,7 +35,7 @@ final class KafkaTransformer implements ClassFileTransformer {
     private final AgentLifecycle lifecycle;
 
     /** Later advice surrounds earlier advice. An append that durable acks reject therefore reaches no other feature. */
-    private final List<HookModule> modules = new ArrayList<>(List.of(BrokerAdvice.MODULE, ConfigAdvice.MODULE));
+    private final List<HookModule> modules = new ArrayList<>(List.of(BrokerAdvice.MODULE, BrokerAdvice.LEADER_MODULE, ConfigAdvice.MODULE));
 
     KafkaTransformer(AgentLifecycle lifecycle, Selection selection) {
         this.lifecycle = lifecycle;

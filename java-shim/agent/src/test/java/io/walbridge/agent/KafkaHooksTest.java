@@ -81,6 +81,12 @@ class KafkaHooksTest {
         "kafka.server.ReplicaManager, findPreferredReadReplica, SELECTOR",
         "com.github.luben.zstd.Zstd, compress, ACCOUNTING",
         "org.apache.kafka.server.BrokerLifecycleManager, setReadyToUnfence, DURABLE_ACKS",
+        "org.apache.kafka.image.ConfigurationsImage, configMapForResource, RELAY PRODUCE_PIPELINING",
+        "kafka.server.KafkaApis, authHelper, ACCOUNTING RELAY PRODUCE_PIPELINING",
+        "kafka.server.ReplicaManager, applyDelta, RELAY PRODUCE_PIPELINING BACKUP DURABLE_ACKS",
+        "org.apache.kafka.storage.internals.log.LogOffsetMetadata, segmentBaseOffset, RELAY PRODUCE_PIPELINING BACKUP DURABLE_ACKS",
+        "kafka.cluster.Partition, getLeaderEpoch, SELECTOR RELAY PRODUCE_PIPELINING BACKUP DURABLE_ACKS",
+        "org.apache.kafka.image.ClusterImage, brokers, ACCOUNTING SELECTOR RELAY PRODUCE_PIPELINING BACKUP DURABLE_ACKS",
     })
     void mismatchDisablesOnlyTheFeaturesThatNeedTheHook(String type, String member, String want) throws IOException {
         try (var loader = StockKafka.cached().get(0).loaderWithout(type, member)) {
@@ -96,7 +102,7 @@ class KafkaHooksTest {
         List<StockKafka> cached = StockKafka.cached();
         return cached.stream().map(kafka -> DynamicTest.dynamicTest(kafka.version(), () -> {
             try (var loader = kafka.loader()) {
-                for (WovenMethod method : Stream.of(BrokerAdvice.MODULE, ConfigAdvice.MODULE, AccountingAdvice.MODULE,
+                for (WovenMethod method : Stream.of(BrokerAdvice.MODULE, BrokerAdvice.LEADER_MODULE, ConfigAdvice.MODULE, AccountingAdvice.MODULE,
                         SelectorAdvice.MODULE, RelayAdvice.MODULE, PipelineAdvice.MODULE)
                         .flatMap(module -> module.methods().stream()).toList()) {
                     boolean exists = !isBackoff(method) || !kafka.version().matches("(3|4\\.0)\\..*");
@@ -142,17 +148,14 @@ class KafkaHooksTest {
 
     @Test
     void namesTheHookThatAVersionLacks() throws Exception {
-        List<StockKafka> cached = StockKafka.cached();
-        try (var loader = cached.get(0).loader()) {
+        try (var loader = StockKafka.cached().get(0).loader()) {
             DynamicType.Unloaded<?> other = new ByteBuddy().subclass(Object.class).name(BrokerAdvice.REPLICA_MANAGER)
-                    .defineMethod("config", AbstractConfig.class, Visibility.PUBLIC)
-                    .intercept(FixedValue.nullValue())
-                    .defineMethod("brokerEpochSupplier", long.class, Visibility.PUBLIC)
+                    .defineMethod("config", long.class, Visibility.PUBLIC)
                     .intercept(FixedValue.value(1L))
                     .make();
             other.load(loader, ClassLoadingStrategy.Default.INJECTION);
             HookMismatchException mismatch = assertThrows(HookMismatchException.class, () -> new BrokerHooks(loader));
-            assertEquals("kafka.server.ReplicaManager.brokerEpochSupplier(): scala.Function0", mismatch.getMessage());
+            assertEquals("kafka.server.ReplicaManager.config(): " + AbstractConfig.class.getName(), mismatch.getMessage());
             assertTrue(mismatch.getCause().getMessage().contains("returns long"), mismatch.getCause().getMessage());
         }
     }

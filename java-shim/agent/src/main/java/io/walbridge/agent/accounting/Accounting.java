@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.accounting;
 
+import io.walbridge.agent.broker.AuthorizedRequests;
 import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.BrokerMetadata;
 import io.walbridge.agent.broker.RecordBatches;
-import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.broker.TaggedField;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.ledger.Counter;
@@ -62,7 +62,7 @@ public final class Accounting implements AutoCloseable {
     private final Ledger ledger;
     private final BrokerHooks broker;
     private final AccountingHooks hooks;
-    private final Requests requests;
+    private final AuthorizedRequests requests;
     private final BrokerMetadata metadata;
     private final Zones zones;
     private final OtherFeatures features;
@@ -90,7 +90,7 @@ public final class Accounting implements AutoCloseable {
         this.zones = zones;
         this.features = features;
         hooks = new AccountingHooks(replicaManager.getClass().getClassLoader());
-        requests = new Requests(replicaManager.getClass().getClassLoader());
+        requests = new AuthorizedRequests(replicaManager.getClass().getClassLoader());
         metadata = new BrokerMetadata(broker, replicaManager);
         rack = Objects.toString(metadata.config().originals().get("broker.rack"), "").trim();
         sampler = new BatchSampler(broker, hooks, wakeup::release);

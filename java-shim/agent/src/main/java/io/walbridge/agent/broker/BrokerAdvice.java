@@ -7,21 +7,28 @@ import net.bytebuddy.asm.Advice;
 
 import java.util.List;
 
-/** The advice that all features need: the broker's lifecycle, leadership changes and appends. */
+/** The advice that several features share. It only observes the broker. */
 public final class BrokerAdvice {
     public static final String REPLICA_MANAGER = "kafka.server.ReplicaManager";
+    public static final String PARTITION = "kafka.cluster.Partition";
 
-    public static final HookModule MODULE = new HookModule("all features", "io.walbridge.agent.broker.BrokerEvents", List.of(
-            // The broker starts and shuts down.
+    private static final String EVENTS = "io.walbridge.agent.broker.BrokerEvents";
+
+    /** Starts and stops the agent with the broker. Every feature needs this module. */
+    public static final HookModule MODULE = new HookModule("all features", EVENTS, List.of(
             new WovenMethod(REPLICA_MANAGER, "<init>", Created.class),
-            new WovenMethod("kafka.server.BrokerServer", "shutdown", ShutdownRequested.class),
-            new WovenMethod(REPLICA_MANAGER, "shutdown", ShuttingDown.class),
+            new WovenMethod(REPLICA_MANAGER, "shutdown", ShuttingDown.class)));
+
+    /** Follows the partitions that this broker leads. The features that upload records need this module. */
+    public static final HookModule LEADER_MODULE = new HookModule("the relay and the backup", EVENTS, List.of(
             // Leadership may have changed.
             new WovenMethod(REPLICA_MANAGER, "applyDelta", DeltaApplied.class),
             // A leader has appended records.
-            new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Appended.class)));
+            new WovenMethod(PARTITION, "appendRecordsToLeader", Appended.class),
+            // The broker is about to give up its leaderships.
+            new WovenMethod("kafka.server.BrokerServer", "shutdown", ShutdownRequested.class)));
 
-    /** For the modules that use {@link Requests}. */
+    /** Belongs in the module of every feature that uses {@link AuthorizedRequests}. */
     public static final WovenMethod APIS_CREATED = new WovenMethod("kafka.server.KafkaApis", "<init>", ApisCreated.class);
 
     private BrokerAdvice() {}
@@ -30,7 +37,7 @@ public final class BrokerAdvice {
     static final class ApisCreated {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.This Object apis) {
-            Requests.apisCreated(apis);
+            AuthorizedRequests.apisCreated(apis);
         }
     }
 

@@ -5,114 +5,61 @@ import io.walbridge.agent.hook.HookCallException;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
 
-import java.util.ArrayList;
 import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 
-/** Reads the broker's metadata image and configuration. Thread-safe; takes none of Kafka's locks. */
+/**
+ * Reads the broker's configuration and its metadata image, which is its immutable snapshot of the cluster metadata. It is
+ * thread-safe, and takes none of Kafka's locks.
+ */
 public class BrokerMetadata {
+    /** The broker id that stands for "none" in Kafka's protocol. */
+    private static final int NO_BROKER = -1;
+
     private final BrokerHooks hooks;
     private final Object replicaManager;
-    private volatile boolean started;
-    private volatile int brokerId = -1;
+    /** Caches the result of {@link #brokerId}. */
+    private volatile int brokerId = NO_BROKER;
 
     public BrokerMetadata(BrokerHooks hooks, Object replicaManager) {
         this.hooks = hooks;
         this.replicaManager = replicaManager;
     }
 
-    /** The broker's configuration, including dynamic values. Kafka replaces the object on every change. */
+    /** Returns the broker's configuration, including dynamic values. Kafka replaces the object on every change. */
     public AbstractConfig config() {
-        return HookCallException.call(() -> (AbstractConfig) (Object) hooks.appliedConfig.invokeExact(
-                (Object) hooks.config.invokeExact(replicaManager)));
-    }
-
-    /** See {@link Broker#epoch}. */
-    public long epoch() {
         return HookCallException.call(() -> {
-            Object supplier = (Object) hooks.brokerEpochSupplier.invokeExact(replicaManager);
-            return (Long) (Object) hooks.apply.invokeExact(supplier);
+            Object staticConfig = (Object) hooks.config.invokeExact(replicaManager);
+            return (AbstractConfig) (Object) hooks.appliedConfig.invokeExact(staticConfig);
         });
     }
 
-    /** See {@link Broker#hasStarted}. */
-    public boolean hasStarted() {
-        return started || HookCallException.call(() -> {
-            Object registration = brokerRegistration(brokerId());
-            // Stale metadata has the unfenced registration of the previous process, with an older epoch.
-            if (registration == null || (boolean) hooks.isFenced.invokeExact(registration)
-                    || (long) hooks.registrationEpoch.invokeExact(registration) != epoch()) {
-                return false;
-            }
-            started = true;
-            return true;
-        });
-    }
-
-    /** The TopicsImage. Kafka replaces it only when a topic or partition changes. */
+    /** Returns Kafka's TopicsImage. Kafka replaces the object only when a topic or a partition changes. */
     public Object topics() {
         return HookCallException.call(() -> (Object) hooks.topics.invokeExact(image()));
     }
 
-    /** The Partitions that this broker leads. */
-    public List<Object> leaderPartitions() {
-        return HookCallException.call(() -> {
-            List<Object> leaders = new ArrayList<>();
-            Object partitions = (Object) hooks.leaderPartitionsIterator.invokeExact(replicaManager);
-            while ((boolean) hooks.hasNext.invokeExact(partitions)) {
-                leaders.add((Object) hooks.next.invokeExact(partitions));
-            }
-            return leaders;
-        });
-    }
-
-    /** See {@link Broker#topicIds}. */
-    @SuppressWarnings("unchecked")
-    public Set<Uuid> topicIds() {
-        return HookCallException.call(() -> ((Map<Uuid, ?>) (Object) hooks.topicsById.invokeExact(
-                (Object) hooks.topics.invokeExact(image()))).keySet());
-    }
-
-    /** See {@link Broker#liveBrokers}. */
-    public List<Integer> liveBrokers() {
-        return HookCallException.call(() -> {
-            List<Integer> live = new ArrayList<>();
-            Object cluster = (Object) hooks.cluster.invokeExact(image());
-            for (Map.Entry<?, ?> broker : ((Map<?, ?>) (Object) hooks.registrations.invokeExact(cluster)).entrySet()) {
-                if (!(boolean) hooks.isFenced.invokeExact((Object) broker.getValue())) {
-                    live.add((Integer) broker.getKey());
-                }
-            }
-            return live;
-        });
-    }
-
-    /** Whether a broker's registration lists the feature. */
-    public boolean supportsFeature(int broker, String feature) {
-        return HookCallException.call(() -> {
-            Object registration = brokerRegistration(broker);
-            return registration != null && ((Map<?, ?>) (Object) hooks.supportedFeatures.invokeExact(registration))
-                    .containsKey(feature);
-        });
-    }
-
-    /** Returns a topic's name, or its id if it has been deleted. */
+    /** Returns a topic's name, or its id if the topic has been deleted. */
     public String topicName(Uuid id) {
         return HookCallException.call(() -> {
-            Object topic = (Object) hooks.topicById.invokeExact((Object) hooks.topics.invokeExact(image()), (Object) id);
-            return topic == null ? id.toString() : (String) (Object) hooks.topicName.invokeExact(topic);
+            Object topics = (Object) hooks.topics.invokeExact(image());
+            Object topic = (Object) hooks.topicById.invokeExact(topics, (Object) id);
+            if (topic == null) {
+                return id.toString();
+            }
+            return (String) (Object) hooks.topicName.invokeExact(topic);
         });
     }
 
-    /** Returns the rack of each registered broker, or "" if it has none. The map is empty before the initial load. */
+    /**
+     * Returns the rack of each registered broker by its id, with "" for a broker without a rack. The map is empty until the
+     * broker has loaded the metadata.
+     */
     public Map<Integer, String> racks() {
         return HookCallException.call(() -> {
             Map<Integer, String> racks = new HashMap<>();
-            Object cluster = (Object) hooks.cluster.invokeExact(image());
-            for (var broker : ((Map<?, ?>) (Object) hooks.registrations.invokeExact(cluster)).entrySet()) {
+            for (Map.Entry<?, ?> broker : brokerRegistrations().entrySet()) {
                 Optional<?> rack = (Optional<?>) (Object) hooks.rack.invokeExact((Object) broker.getValue());
                 racks.put((Integer) broker.getKey(), rack.map(Object::toString).orElse(""));
             }
@@ -120,36 +67,48 @@ public class BrokerMetadata {
         });
     }
 
-    /** Returns the id of a partition's leader, or -1. */
+    /** Returns the id of a partition's leader, or -1 if the partition is unknown or has no leader. */
     public int leader(String topic, int partition) throws Throwable {
-        Object state = registration(topic, partition);
-        return state == null ? -1 : (int) hooks.assignedLeader.invokeExact(state);
+        Object registration = registration(topic, partition);
+        if (registration == null) {
+            return NO_BROKER;
+        }
+        return (int) hooks.assignedLeader.invokeExact(registration);
     }
 
-    /** Returns a PartitionRegistration, or null. */
+    /** Returns Kafka's PartitionRegistration, or null if the partition is unknown. */
     protected Object registration(String topic, int partition) throws Throwable {
-        Object found = (Object) hooks.topicByName.invokeExact((Object) hooks.topics.invokeExact(image()), (Object) topic);
-        return found == null ? null : ((Map<?, ?>) (Object) hooks.partitions.invokeExact(found)).get(partition);
+        Object topics = (Object) hooks.topics.invokeExact(image());
+        Object topicImage = (Object) hooks.topicByName.invokeExact(topics, (Object) topic);
+        if (topicImage == null) {
+            return null;
+        }
+        Map<?, ?> partitions = (Map<?, ?>) (Object) hooks.partitions.invokeExact(topicImage);
+        return partitions.get(partition);
     }
 
-    /** Returns a BrokerRegistration, or null. */
+    /** Returns Kafka's BrokerRegistration, or null if the broker is not registered. */
     protected Object brokerRegistration(int broker) throws Throwable {
-        return (Object) hooks.registration.invokeExact((Object) hooks.cluster.invokeExact(image()), broker);
+        return brokerRegistrations().get(broker);
     }
 
-    /** The ConfigurationsImage. Kafka replaces it only when a topic's or broker's configuration changes. */
-    public Object configs() {
-        return HookCallException.call(() -> (Object) hooks.configs.invokeExact(image()));
+    /** Returns Kafka's BrokerRegistration of each broker, by broker id. */
+    Map<?, ?> brokerRegistrations() throws Throwable {
+        Object cluster = (Object) hooks.cluster.invokeExact(image());
+        return (Map<?, ?>) (Object) hooks.registrations.invokeExact(cluster);
     }
 
+    /** Returns this broker's id. */
     protected int brokerId() {
-        if (brokerId < 0) {
+        if (brokerId == NO_BROKER) {
             brokerId = MetaProperties.brokerId(config().originals());
         }
         return brokerId;
     }
 
-    private Object image() throws Throwable {
-        return (Object) hooks.image.invokeExact((Object) hooks.metadataCache.invokeExact(replicaManager));
+    /** Returns Kafka's current MetadataImage. */
+    Object image() throws Throwable {
+        Object cache = (Object) hooks.metadataCache.invokeExact(replicaManager);
+        return (Object) hooks.image.invokeExact(cache);
     }
 }

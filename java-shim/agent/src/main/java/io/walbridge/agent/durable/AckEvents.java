@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.durable;
 
-import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.hook.HookMismatchException;
 import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
 import org.apache.kafka.common.errors.OutOfOrderSequenceException;
@@ -139,7 +139,7 @@ public final class AckEvents {
     /** Enables durable acks. Called when the ReplicaManager is created, before the broker leads any partition. */
     public static void enable(Object replicaManager) throws HookMismatchException {
         ClassLoader loader = replicaManager.getClass().getClassLoader();
-        BrokerHooks hooks = new BrokerHooks(loader);
+        LogHooks hooks = new LogHooks(loader);
         AckHooks ackHooks = new AckHooks(loader);
         acks = new DurableAcks(hooks, ackHooks, replicaManager, new ReplicaMetadata(hooks, ackHooks, replicaManager));
     }

@@ -12,7 +12,7 @@ import java.lang.invoke.MethodHandle;
 import java.util.Optional;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 
-/** The members of Kafka that durable acks use, besides the {@link BrokerHooks}. */
+/** The members of Kafka that durable acks use, besides the {@link LogHooks}. */
 public final class AckHooks extends HookResolver {
     public final Class<?> partition = type("kafka.cluster.Partition");
     private final Class<?> unifiedLog = type(

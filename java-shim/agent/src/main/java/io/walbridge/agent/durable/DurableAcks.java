@@ -3,9 +3,9 @@ package io.walbridge.agent.durable;
 
 import io.walbridge.agent.broker.Broker.Backpressure;
 import io.walbridge.agent.broker.BrokerEvents;
-import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.LeaderPartition.RecoveryGoal;
+import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.durable.AckState.Phase;
 import io.walbridge.agent.hook.HookCallException;
 import org.apache.kafka.common.TopicPartition;
@@ -46,7 +46,7 @@ public final class DurableAcks {
 
     private static final Logger LOG = LoggerFactory.getLogger(DurableAcks.class);
 
-    private final BrokerHooks hooks;
+    private final LogHooks hooks;
     private final AckHooks forAcks;
     private final Object replicaManager;
     private final ReplicaMetadata metadata;
@@ -84,7 +84,7 @@ public final class DurableAcks {
         }
     }
 
-    public DurableAcks(BrokerHooks hooks, AckHooks forAcks, Object replicaManager, ReplicaMetadata metadata) {
+    public DurableAcks(LogHooks hooks, AckHooks forAcks, Object replicaManager, ReplicaMetadata metadata) {
         this.hooks = hooks;
         this.replicaManager = replicaManager;
         this.metadata = metadata;

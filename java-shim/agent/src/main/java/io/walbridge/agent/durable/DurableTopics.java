@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.durable;
 
-import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.broker.BrokerState;
 import io.walbridge.agent.broker.RemovedKeys;
 import io.walbridge.agent.broker.TopicRules;
 import org.apache.kafka.common.config.AbstractConfig;
@@ -15,12 +15,12 @@ import java.util.regex.Pattern;
  * known even if the backup is disabled or another property is invalid. Thread-safe.
  */
 final class DurableTopics {
-    private final BrokerMetadata metadata;
+    private final BrokerState metadata;
     private AbstractConfig parsed;
     private boolean parsedAfterStart;
     private List<Pattern> patterns;
 
-    DurableTopics(BrokerMetadata metadata) {
+    DurableTopics(BrokerState metadata) {
         this.metadata = metadata;
     }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.durable;
 
-import io.walbridge.agent.broker.BrokerHooks;
-import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.broker.BrokerState;
+import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.hook.HookCallException;
 import org.apache.kafka.common.TopicPartition;
 
@@ -11,11 +11,11 @@ import java.util.List;
 import java.util.Map;
 
 /** Reads the partitions' replicas from the metadata image. Thread-safe; takes none of Kafka's locks. */
-public class ReplicaMetadata extends BrokerMetadata {
-    private final BrokerHooks hooks;
+public class ReplicaMetadata extends BrokerState {
+    private final LogHooks hooks;
     private final AckHooks acks;
 
-    public ReplicaMetadata(BrokerHooks hooks, AckHooks acks, Object replicaManager) {
+    public ReplicaMetadata(LogHooks hooks, AckHooks acks, Object replicaManager) {
         super(hooks, replicaManager);
         this.hooks = hooks;
         this.acks = acks;

@@ -68,6 +68,11 @@ public class HookResolver {
         return type("org.apache.kafka.common.record.internal." + name, "org.apache.kafka.common.record." + name);
     }
 
+    /** Finds the class of a partition's log. The order matters: Kafka 4.0 already has the new class, but with only static methods. */
+    protected final Class<?> unifiedLogType() throws HookMismatchException {
+        return type("kafka.log.UnifiedLog", "org.apache.kafka.storage.internals.log.UnifiedLog");
+    }
+
     /** Finds a class of the request channel. Kafka 4.4 moved them. */
     protected final Class<?> networkType(String name) throws HookMismatchException {
         return type("kafka.network.RequestChannel$" + name, "org.apache.kafka.network." + name);

@@ -3,19 +3,18 @@ package io.walbridge.agent.kafka;
 
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.BrokerEvents;
-import io.walbridge.agent.broker.BrokerHooks;
-import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.broker.BrokerState;
+import io.walbridge.agent.broker.DynamicConfig;
 import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.broker.MetaProperties;
 import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.agent.durable.DurableAcks;
 import io.walbridge.agent.hook.HookCallException;
 import io.walbridge.agent.hook.HookMismatchException;
-import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
-import org.apache.kafka.common.config.AbstractConfig;
 
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -28,7 +27,7 @@ import java.util.Set;
 
 /** Implements {@link Broker} on top of kafka.server.ReplicaManager. */
 public final class KafkaBroker implements Broker {
-    private final BrokerHooks hooks;
+    private final LogHooks hooks;
     private final Object replicaManager;
     private final String clusterId;
     private final int id;
@@ -36,15 +35,15 @@ public final class KafkaBroker implements Broker {
     private final Map<Uuid, Path> logDirectories;
     /** Null if durable acks are disabled. */
     private final DurableAcks acks = AckEvents.acks();
-    private final BrokerMetadata metadata;
+    private final BrokerState metadata;
     private Object seenDurableTopics;
     private Object seenConfigs;
     private long configChanges;
 
-    private KafkaBroker(BrokerHooks hooks, Object replicaManager) throws IOException {
+    private KafkaBroker(LogHooks hooks, Object replicaManager) throws IOException {
         this.hooks = hooks;
         this.replicaManager = replicaManager;
-        metadata = acks == null ? new BrokerMetadata(hooks, replicaManager) : acks.metadata();
+        metadata = acks == null ? new BrokerState(hooks, replicaManager) : acks.metadata();
         Map<String, Object> properties = config();
         clusterId = MetaProperties.clusterId(properties);
         id = MetaProperties.brokerId(properties);
@@ -57,33 +56,15 @@ public final class KafkaBroker implements Broker {
      * @throws IOException if the cluster's id cannot be read
      */
     public static KafkaBroker of(Object replicaManager) throws HookMismatchException, IOException {
-        return new KafkaBroker(new BrokerHooks(replicaManager.getClass().getClassLoader()), replicaManager);
+        return new KafkaBroker(new LogHooks(replicaManager.getClass().getClassLoader()), replicaManager);
     }
 
-    /**
-     * Returns the broker's properties, including dynamic ones. Waits for a reconfiguration in progress, so that a
-     * previously registered Reconfigurable misses no change.
-     */
-    public Map<String, Object> config() {
-        return HookCallException.call(() -> {
-            Object config = (Object) hooks.config.invokeExact(replicaManager);
-            Object dynamic = (Object) hooks.dynamicConfig.invokeExact(config);
-            return ((AbstractConfig) (Object) hooks.currentConfig.invokeExact(dynamic)).originals();
-        });
+    /** See {@link DynamicConfig#properties}. */
+    private Map<String, Object> config() {
+        return new DynamicConfig(hooks, replicaManager).properties();
     }
 
-    /** Registers for dynamic configuration changes. The callbacks must not block. */
-    public void addReconfigurable(Reconfigurable reconfigurable) {
-        HookCallException.call(() ->
-                hooks.addReconfigurable.invoke(hooks.config.invoke(replicaManager), reconfigurable));
-    }
-
-    public void removeReconfigurable(Reconfigurable reconfigurable) {
-        HookCallException.call(() ->
-                hooks.removeReconfigurable.invoke(hooks.config.invoke(replicaManager), reconfigurable));
-    }
-
-    public BrokerHooks hooks() {
+    public LogHooks hooks() {
         return hooks;
     }
 

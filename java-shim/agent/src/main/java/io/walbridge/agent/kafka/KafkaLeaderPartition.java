@@ -2,8 +2,8 @@
 package io.walbridge.agent.kafka;
 
 import io.walbridge.agent.broker.BrokerEvents;
-import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.agent.durable.DiscardedSegments;
 import io.walbridge.agent.durable.DurableAcks;
@@ -25,7 +25,7 @@ import java.util.TreeMap;
 
 /** Wraps a kafka.cluster.Partition and its UnifiedLog. */
 final class KafkaLeaderPartition implements LeaderPartition {
-    private final BrokerHooks hooks;
+    private final LogHooks hooks;
     private final Object partition;
     private final Object log;
     private final TopicIdPartition id;
@@ -34,7 +34,7 @@ final class KafkaLeaderPartition implements LeaderPartition {
     private final DurableAcks acks;
     private volatile ReadEnd readEnd;
 
-    KafkaLeaderPartition(BrokerHooks hooks, Object partition, Object log, TopicIdPartition id, int leaderEpoch,
+    KafkaLeaderPartition(LogHooks hooks, Object partition, Object log, TopicIdPartition id, int leaderEpoch,
                       DurableAcks acks) {
         this.hooks = hooks;
         this.partition = partition;
@@ -153,7 +153,7 @@ final class KafkaLeaderPartition implements LeaderPartition {
      * @param records the FileRecords slice that was read, which starts at file position {@code begin}
      */
     private record ReadEnd(Object records, int begin, long segment, int position, long offset) {
-        ReadEnd movedTo(BrokerHooks hooks, Object end) throws Throwable {
+        ReadEnd movedTo(LogHooks hooks, Object end) throws Throwable {
             return new ReadEnd(records, begin, segment, (int) hooks.positionInSegment.invokeExact(end),
                     (long) hooks.messageOffset.invokeExact(end));
         }

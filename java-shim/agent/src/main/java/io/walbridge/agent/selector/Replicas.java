@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.selector;
 
-import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.broker.PartitionHooks;
 import io.walbridge.agent.zones.Zones;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.message.FetchResponseData.FetchableTopicResponse;
@@ -24,7 +24,7 @@ final class Replicas extends BrokerMetadata {
     /** Whether replica.selector.class is set. */
     final boolean hasKafkaSelector;
 
-    private final BrokerHooks broker;
+    private final PartitionHooks broker;
     private final SelectorHooks hooks;
     private final Zones zones;
     /** This broker's rack, or "". */
@@ -35,7 +35,7 @@ final class Replicas extends BrokerMetadata {
         static final Offsets DELETED = new Offsets(-1, -1, -1);
     }
 
-    Replicas(BrokerHooks broker, SelectorHooks hooks, Object replicaManager, Zones zones) {
+    Replicas(PartitionHooks broker, SelectorHooks hooks, Object replicaManager, Zones zones) {
         super(broker, replicaManager);
         this.broker = broker;
         this.hooks = hooks;

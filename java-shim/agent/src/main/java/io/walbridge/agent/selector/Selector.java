@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.selector;
 
-import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.PartitionHooks;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.hook.HookCallException;
 import io.walbridge.agent.hook.HookMismatchException;
@@ -70,7 +70,7 @@ public final class Selector implements AutoCloseable {
     }
 
     /** Activates the hooks. */
-    public Selector(BrokerHooks broker, Object replicaManager, Zones zones, SelectorConfig config) throws HookMismatchException {
+    public Selector(PartitionHooks broker, Object replicaManager, Zones zones, SelectorConfig config) throws HookMismatchException {
         this.zones = zones;
         this.config = config;
         hooks = new SelectorHooks(replicaManager.getClass().getClassLoader());

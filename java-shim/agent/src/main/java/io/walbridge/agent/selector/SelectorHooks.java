@@ -10,7 +10,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.locks.ReentrantLock;
 
-/** The members of Kafka that the replica selector uses, besides the BrokerHooks. */
+/** The members of Kafka that the replica selector uses, besides the PartitionHooks. */
 public final class SelectorHooks extends HookResolver {
     // Scala's collections.
     private final Class<?> option = type("scala.Option");

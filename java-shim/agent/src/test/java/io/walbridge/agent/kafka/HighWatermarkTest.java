@@ -8,8 +8,8 @@ import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.broker.BrokerAdvice;
-import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.LeaderPartition.RecoveryGoal;
+import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.durable.AckAdvice;
 import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.agent.durable.AckHooks;
@@ -342,7 +342,7 @@ class HighWatermarkTest {
     /** Keeps only the state on disk. The upload is off afterwards. */
     private void restart() throws Exception {
         Object replicaManager = stub(BrokerAdvice.REPLICA_MANAGER, Map.of("onlinePartition", some(partition)));
-        acks = new DurableAcks(new BrokerHooks(KAFKA), new AckHooks(KAFKA), replicaManager, new ReplicaMetadata(null, null, null) {
+        acks = new DurableAcks(new LogHooks(KAFKA), new AckHooks(KAFKA), replicaManager, new ReplicaMetadata(null, null, null) {
             @Override
             public AbstractConfig config() {
                 return config;

@@ -3,7 +3,7 @@ package io.walbridge.agent.kafka;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.hook.StockKafka;
 import io.walbridge.agent.hook.Stubs;
 import org.junit.jupiter.api.Test;
@@ -20,7 +20,7 @@ class KafkaLeaderPartitionTest {
             Object log = Stubs.allocate(loader.loadClass("kafka.log.UnifiedLog"));
             log.getClass().getMethod("leaderEpochCache_$eq", loader.loadClass("scala.Option"))
                     .invoke(log, loader.loadClass("scala.None$").getField("MODULE$").get(null));
-            var leader = new KafkaLeaderPartition(new BrokerHooks(loader), null, log, null, 1, null);
+            var leader = new KafkaLeaderPartition(new LogHooks(loader), null, log, null, 1, null);
             assertEquals(Map.of(), leader.epochHistory());
         }
     }

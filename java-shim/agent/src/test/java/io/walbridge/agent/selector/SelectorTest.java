@@ -5,7 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 
 import io.walbridge.agent.broker.BrokerAdvice;
-import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.PartitionHooks;
 import io.walbridge.agent.hook.StockKafka;
 import io.walbridge.agent.hook.Stubs;
 import io.walbridge.agent.zones.Zones;
@@ -60,7 +60,7 @@ class SelectorTest {
                 "remoteReplicas", toScala(List.of(caughtUpReplica(2), caughtUpReplica(3)))));
         Object metadata = stub("kafka.server.metadata.KRaftMetadataCache", Map.of("getImage", metadataImage()));
         Object replicaManager = stub(BrokerAdvice.REPLICA_MANAGER, Map.of("config", brokerConfig(), "metadataCache", metadata));
-        selector = new Selector(new BrokerHooks(KAFKA), replicaManager, zones, config);
+        selector = new Selector(new PartitionHooks(KAFKA), replicaManager, zones, config);
         reconfigure(Map.of());
     }
 

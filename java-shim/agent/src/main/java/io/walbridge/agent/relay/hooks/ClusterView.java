@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay.hooks;
 
-import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.AuthorizedRequests;
 import io.walbridge.agent.broker.BrokerMetadata;
-import io.walbridge.agent.broker.Requests;
+import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.pipelining.ProducePipelining;
 import org.apache.kafka.common.TopicPartition;
@@ -13,18 +13,18 @@ import java.util.function.Consumer;
 
 /** The relay's view of the broker and of the cluster metadata. Thread-safe. */
 public final class ClusterView extends BrokerMetadata {
-    private final BrokerHooks hooks;
+    private final LogHooks hooks;
     private final RelayHooks relay;
-    private final Requests requests;
+    private final AuthorizedRequests requests;
     private final Object replicaManager;
 
     /** @throws HookMismatchException naming the first hook that is not as expected */
-    public ClusterView(BrokerHooks hooks, Object replicaManager) throws HookMismatchException {
+    public ClusterView(LogHooks hooks, Object replicaManager) throws HookMismatchException {
         super(hooks, replicaManager);
         this.hooks = hooks;
         this.replicaManager = replicaManager;
         relay = new RelayHooks(replicaManager.getClass().getClassLoader());
-        requests = new Requests(replicaManager.getClass().getClassLoader());
+        requests = new AuthorizedRequests(replicaManager.getClass().getClassLoader());
     }
 
     public FetcherPool newFetcherPool() {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay.hooks;
 
-import io.walbridge.agent.broker.BrokerHooks;
-import io.walbridge.agent.broker.Requests;
+import io.walbridge.agent.broker.AuthorizedRequests;
+import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.broker.TaggedField;
 import io.walbridge.agent.hook.HookCallException;
 import io.walbridge.agent.relay.hooks.FollowerFetches.FetcherId;
@@ -34,10 +34,10 @@ public final class FetchPath {
     /** The first Fetch version with topic ids. */
     public static final short MIN_VERSION = 13;
 
-    private final BrokerHooks hooks;
+    private final LogHooks hooks;
     private final RelayHooks relay;
     private final FollowerFetches fetches;
-    private final Requests requests;
+    private final AuthorizedRequests requests;
     /**
      * Passes a read to the next call of updateFollowerFetchState, which clears it. All other state is passed through
      * the advice, because fetchRecords is re-entrant: a follower's fetch completes those of consumers.
@@ -47,7 +47,7 @@ public final class FetchPath {
     /** One call of fetchRecords. */
     record Read(FetchPath path, Object partition, Offer offer) {}
 
-    FetchPath(BrokerHooks hooks, RelayHooks relay, Requests requests, FollowerFetches fetches) {
+    FetchPath(LogHooks hooks, RelayHooks relay, AuthorizedRequests requests, FollowerFetches fetches) {
         this.hooks = hooks;
         this.relay = relay;
         this.fetches = fetches;

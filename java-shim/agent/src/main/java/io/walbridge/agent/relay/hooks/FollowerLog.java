@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay.hooks;
 
-import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.broker.RecordBatches;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.TopicConfig;
@@ -20,12 +20,12 @@ import java.util.List;
 public final class FollowerLog {
     private static final Logger LOG = LoggerFactory.getLogger(FollowerLog.class);
 
-    private final BrokerHooks hooks;
+    private final LogHooks hooks;
     private final RelayHooks relay;
     private final int fetchMaxBytes;
 
     /** @param fetchMaxBytes replica.fetch.max.bytes */
-    FollowerLog(BrokerHooks hooks, RelayHooks relay, int fetchMaxBytes) {
+    FollowerLog(LogHooks hooks, RelayHooks relay, int fetchMaxBytes) {
         this.hooks = hooks;
         this.relay = relay;
         this.fetchMaxBytes = fetchMaxBytes;

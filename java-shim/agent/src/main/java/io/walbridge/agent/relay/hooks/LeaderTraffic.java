@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay.hooks;
 
-import io.walbridge.agent.broker.BrokerHooks;
+import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.hook.HookCallException;
 import io.walbridge.agent.relay.hooks.LeaderChangeForecast.Assignment;
@@ -24,7 +24,7 @@ import java.util.function.Consumer;
 
 /** Measures produce traffic and follower lag on the replicated partitions that this broker leads. */
 public final class LeaderTraffic {
-    private final BrokerHooks hooks;
+    private final LogHooks hooks;
     private final RelayHooks relay;
     private final Object replicaManager;
     private final Duration maxImbalance;
@@ -52,7 +52,7 @@ public final class LeaderTraffic {
      * @param maxImbalance how long a preferred election is expected once it is possible
      * @param onMarker see {@link ClusterView#newLeaderTraffic}
      */
-    LeaderTraffic(BrokerHooks hooks, RelayHooks relay, Object replicaManager, Duration maxImbalance,
+    LeaderTraffic(LogHooks hooks, RelayHooks relay, Object replicaManager, Duration maxImbalance,
             Consumer<TopicPartition> onMarker) {
         this.hooks = hooks;
         this.relay = relay;
@@ -125,7 +125,7 @@ public final class LeaderTraffic {
             return null;
         }
         Uuid id = (Uuid) (Object) relay.topicId.invokeExact(topic);
-        Map<?, ?> settings = (Map<?, ?>) (Object) hooks.resourceConfig.invokeExact(
+        Map<?, ?> settings = (Map<?, ?>) (Object) relay.resourceConfig.invokeExact(
                 (Object) hooks.configs.invokeExact(image), (Object) new ConfigResource(ConfigResource.Type.TOPIC, name));
         Map<?, ?> assignments = (Map<?, ?>) (Object) hooks.partitions.invokeExact(topic);
         TopicTraffic.Builder traffic = TopicTraffic.newBuilder().setName(name).setTopicId(ProtoMapping.bytes(id))

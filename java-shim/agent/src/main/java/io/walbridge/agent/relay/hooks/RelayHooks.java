@@ -15,7 +15,7 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 
-/** The members of Kafka that the relay uses, besides the {@link BrokerHooks}. */
+/** The members of Kafka that the relay uses, besides the {@link LogHooks}. */
 public final class RelayHooks extends HookResolver {
     // A fetch on the leader. The class of its parameters moved in 4.0.
     private final Class<?> params = type("org.apache.kafka.server.storage.log.FetchParams",
@@ -36,6 +36,8 @@ public final class RelayHooks extends HookResolver {
     final MethodHandle assignedReplicas = getter(assignment, "replicas", int[].class);
     final MethodHandle assignedIsr = getter(assignment, "isr", int[].class);
     final MethodHandle removingReplicas = getter(assignment, "removingReplicas", int[].class);
+    final MethodHandle resourceConfig = method(type("org.apache.kafka.image.ConfigurationsImage"), "configMapForResource",
+            Map.class, type("org.apache.kafka.common.config.ConfigResource"));
 
     // Scala's collections.
     private final Class<?> converters = type("scala.jdk.javaapi.CollectionConverters");

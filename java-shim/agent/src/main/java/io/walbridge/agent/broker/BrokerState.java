@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.broker;
+
+import io.walbridge.agent.hook.HookCallException;
+import org.apache.kafka.common.Uuid;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+
+/**
+ * Adds what an upload needs to know to the {@link BrokerMetadata}: the state of the brokers' registrations, and the
+ * partitions that this broker leads. It is thread-safe, and takes none of Kafka's locks.
+ */
+public class BrokerState extends BrokerMetadata {
+    private final LogHooks hooks;
+    private final Object replicaManager;
+    private volatile boolean hasStarted;
+
+    public BrokerState(LogHooks hooks, Object replicaManager) {
+        super(hooks, replicaManager);
+        this.hooks = hooks;
+        this.replicaManager = replicaManager;
+    }
+
+    /** See {@link Broker#epoch}. */
+    public long epoch() {
+        return HookCallException.call(() -> {
+            Object supplier = (Object) hooks.brokerEpochSupplier.invokeExact(replicaManager);
+            return (Long) (Object) hooks.apply.invokeExact(supplier);
+        });
+    }
+
+    /** See {@link Broker#hasStarted}. */
+    public boolean hasStarted() {
+        if (!hasStarted && HookCallException.call(this::isUnfenced)) {
+            hasStarted = true;
+        }
+        return hasStarted;
+    }
+
+    /** Whether the metadata shows this process as registered and unfenced. */
+    private boolean isUnfenced() throws Throwable {
+        Object registration = brokerRegistration(brokerId());
+        if (registration == null || (boolean) hooks.isFenced.invokeExact(registration)) {
+            return false;
+        }
+        // Stale metadata has the unfenced registration of the previous process, which has an older epoch.
+        return (long) hooks.registrationEpoch.invokeExact(registration) == epoch();
+    }
+
+    /** Returns the kafka.cluster.Partition of each partition that this broker leads. */
+    public List<Object> leaderPartitions() {
+        return HookCallException.call(() -> {
+            List<Object> leaders = new ArrayList<>();
+            Object partitions = (Object) hooks.leaderPartitionsIterator.invokeExact(replicaManager);
+            while ((boolean) hooks.hasNext.invokeExact(partitions)) {
+                leaders.add((Object) hooks.next.invokeExact(partitions));
+            }
+            return leaders;
+        });
+    }
+
+    /** Returns the ids of all topics in the cluster. */
+    @SuppressWarnings("unchecked")
+    public Set<Uuid> topicIds() {
+        return HookCallException.call(() -> {
+            Object topics = (Object) hooks.topics.invokeExact(image());
+            Map<Uuid, ?> topicsById = (Map<Uuid, ?>) (Object) hooks.topicsById.invokeExact(topics);
+            return topicsById.keySet();
+        });
+    }
+
+    /** Returns the ids of the brokers that are not fenced. */
+    public List<Integer> liveBrokers() {
+        return HookCallException.call(() -> {
+            List<Integer> live = new ArrayList<>();
+            for (Map.Entry<?, ?> broker : brokerRegistrations().entrySet()) {
+                boolean isFenced = (boolean) hooks.isFenced.invokeExact((Object) broker.getValue());
+                if (!isFenced) {
+                    live.add((Integer) broker.getKey());
+                }
+            }
+            return live;
+        });
+    }
+
+    /** Whether a broker's registration lists a feature in the sense of KIP-584. */
+    public boolean supportsFeature(int broker, String feature) {
+        return HookCallException.call(() -> {
+            Object registration = brokerRegistration(broker);
+            if (registration == null) {
+                return false;
+            }
+            Map<?, ?> features = (Map<?, ?>) (Object) hooks.supportedFeatures.invokeExact(registration);
+            return features.containsKey(feature);
+        });
+    }
+
+    /** Returns Kafka's ConfigurationsImage. Kafka replaces the object only when a topic's or a broker's configuration changes. */
+    public Object configs() {
+        return HookCallException.call(() -> (Object) hooks.configs.invokeExact(image()));
+    }
+}

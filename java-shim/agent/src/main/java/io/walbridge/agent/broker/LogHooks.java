@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.broker;
+
+import io.walbridge.agent.hook.HookMismatchException;
+import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.metrics.Metrics;
+
+import java.lang.invoke.MethodHandle;
+import java.lang.reflect.Method;
+import java.nio.ByteBuffer;
+import java.util.Collection;
+import java.util.Map;
+import java.util.NavigableMap;
+
+/**
+ * Adds the members of Kafka that find the partitions which this broker leads, and read their logs. The features that upload
+ * records use them: the relay, the backup and durable acks.
+ */
+public final class LogHooks extends PartitionHooks {
+    // Scala's Iterable and Function0.
+    private final Class<?> function = type("scala.Function0");
+    public final MethodHandle isEmpty = method(iterable, "isEmpty", boolean.class);
+    public final MethodHandle size = method(iterable, "size", int.class);
+    public final MethodHandle apply = method(function, "apply", Object.class);
+
+    // The registrations of this broker and of the others.
+    public final MethodHandle brokerEpochSupplier = method(replicaManager, "brokerEpochSupplier", function);
+    public final MethodHandle registrationEpoch = method(brokerRegistration, "epoch", long.class);
+    public final MethodHandle isFenced = method(brokerRegistration, "fenced", boolean.class);
+    public final MethodHandle supportedFeatures = method(brokerRegistration, "supportedFeatures", Map.class);
+
+    // The topics and their configurations.
+    private final Class<?> configsImage = type("org.apache.kafka.image.ConfigurationsImage");
+    public final MethodHandle topicsById = method(topicsImage, "topicsById", Map.class);
+    public final MethodHandle configs = method(metadataImage, "configs", configsImage);
+
+    // The partitions that this broker leads.
+    public final MethodHandle leaderPartitionsIterator = method(replicaManager, "leaderPartitionsIterator", iterator);
+    public final MethodHandle topicId = method(partition, "topicId", option);
+    public final MethodHandle leaderLogIfLocal = method(partition, "leaderLogIfLocal", option);
+    public final MethodHandle logDirectoryId = method(partition, "logDirectoryId", option);
+    public final MethodHandle inSyncReplicaIds = method(partition, "inSyncReplicaIds", iterable);
+
+    // A log's configuration, and the part of the log that is in tiered storage.
+    public final MethodHandle logConfig = method(unifiedLog, "config", AbstractConfig.class);
+    public final MethodHandle remoteLogEnabled = method(unifiedLog, "remoteLogEnabled", boolean.class);
+    public final MethodHandle localLogStartOffset = method(unifiedLog, "localLogStartOffset", long.class);
+    public final MethodHandle highestOffsetInRemoteStorage = method(unifiedLog, "highestOffsetInRemoteStorage", long.class);
+
+    // A log's leader epochs.
+    private final Class<?> epochCache = type("org.apache.kafka.storage.internals.epoch.LeaderEpochFileCache");
+    /** Whether {@link #leaderEpochCache} returns a scala.Option, as in Kafka 3.9. */
+    public final boolean isEpochCacheOptional = returnsOption(unifiedLog, "leaderEpochCache");
+    public final MethodHandle leaderEpochCache =
+            method(unifiedLog, "leaderEpochCache", isEpochCacheOptional ? option : epochCache);
+    public final MethodHandle epochWithOffsets = method(epochCache, "epochWithOffsets", NavigableMap.class);
+
+    // The file position of an offset.
+    private final Class<?> logOffset = type("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
+    public final MethodHandle logEndOffsetMetadata = method(unifiedLog, "logEndOffsetMetadata", logOffset);
+    public final MethodHandle offsetMetadata = method(unifiedLog, "maybeConvertToOffsetMetadata", logOffset, long.class);
+    public final MethodHandle messageOffset = getter(logOffset, "messageOffset", long.class);
+    public final MethodHandle segmentBaseOffset = getter(logOffset, "segmentBaseOffset", long.class);
+    public final MethodHandle positionInSegment = getter(logOffset, "relativePositionInSegment", int.class);
+
+    // Log segments and their records.
+    private final Class<?> logSegment = type("org.apache.kafka.storage.internals.log.LogSegment");
+    public final Class<?> fileRecords = recordType("FileRecords");
+    public final MethodHandle logSegments = method(unifiedLog, "logSegments", Collection.class);
+    public final MethodHandle baseOffset = method(logSegment, "baseOffset", long.class);
+    public final MethodHandle segmentSize = method(logSegment, "size", int.class);
+    public final MethodHandle sizeInBytes = method(fileRecords, "sizeInBytes", int.class);
+    public final MethodHandle readInto = method(fileRecords, "readInto", void.class, ByteBuffer.class, int.class);
+
+    // Reading the log as a fetch request does. FetchIsolation moved in Kafka 4.0.
+    private final Class<?> fetchDataInfo = type("org.apache.kafka.storage.internals.log.FetchDataInfo");
+    private final Class<?> fetchIsolation = type("org.apache.kafka.server.storage.log.FetchIsolation",
+            "org.apache.kafka.storage.internals.log.FetchIsolation");
+    public final MethodHandle read =
+            method(unifiedLog, "read", fetchDataInfo, long.class, int.class, fetchIsolation, boolean.class);
+    public final MethodHandle readToLogEnd = getter(fetchIsolation, "LOG_END", fetchIsolation);
+    public final MethodHandle fetchedFrom = getter(fetchDataInfo, "fetchOffsetMetadata", logOffset);
+    public final MethodHandle fetchedRecords = getter(fetchDataInfo, "records", recordType("Records"));
+
+    /** @throws HookMismatchException naming the first hook that is not as expected */
+    public LogHooks(ClassLoader loader) throws HookMismatchException {
+        super(loader);
+        woven(BrokerAdvice.LEADER_MODULE);
+        constructorTaking(replicaManager, Metrics.class);
+    }
+
+    private boolean returnsOption(Class<?> owner, String methodName) {
+        for (Method method : owner.getMethods()) {
+            if (method.getName().equals(methodName) && method.getReturnType() == option) {
+                return true;
+            }
+        }
+        return false;
+    }
+}
