@@ -46,7 +46,7 @@ func (b *Bucket) readAt(ctx context.Context, name string, p []byte, off int64) e
 		}
 		return err
 	}
-	handle, version := b.handles.get(name)
+	handle := b.handles.get(name)
 	if handle != nil {
 		_, err := readRange(ctx, object.ReadHandle(handle), p, off)
 		if err == nil || ctx.Err() != nil || status.Code(err) == codes.ResourceExhausted {
@@ -54,11 +54,11 @@ func (b *Bucket) readAt(ctx context.Context, name string, p []byte, off int64) e
 		}
 		// The error for a stale handle is undocumented, so only a read without one is conclusive.
 		b.handles.remove(name)
-		_, version = b.handles.get(name)
 	}
+	start := b.handles.startRead()
 	handle, err := readRange(ctx, object, p, off)
 	if err == nil {
-		b.handles.put(name, handle, version)
+		b.handles.put(name, handle, start)
 	}
 	return err
 }
