@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/pool"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
@@ -57,7 +55,7 @@ func newWriter(opts Options, clock incarnation.Clock, zones *quorum.Bucket, kind
 ) {
 	c := opts.Config
 	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: number}
-	registerer := prometheus.WrapRegistererWith(prometheus.Labels{"kind": kind.Label()}, opts.Registerer)
+	registerer := combine.WithLabels(opts.Registerer, kind, combine.AllZones)
 	opener := &combine.Opener{Bucket: zones, Identity: id, Clock: clock, Logger: opts.Logger}
 	objects := pool.New(pool.Options[combine.Object]{
 		MinDepth: c.Pool.MinDepth, MaxItemAge: time.Duration(c.Pool.MaxItemAge),

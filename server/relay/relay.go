@@ -100,7 +100,7 @@ func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
 	}
 	s, err := batchstore.New(batchstore.Options{
 		Identity: id, Objects: r.opts.Objects, Zones: r.opts.Zones, Policy: r.opts.Policy, Memory: r.memory,
-		Logger: r.opts.Logger,
+		Logger: r.opts.Logger, Registerer: r.opts.Registerer,
 	})
 	if err != nil {
 		return fmt.Errorf("relay: %w", err)

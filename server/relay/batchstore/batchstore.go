@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
@@ -40,6 +42,8 @@ type Options struct {
 	// Memory bounds the bytes that are being written.
 	Memory *buffer.Budget
 	Logger *slog.Logger
+	// Registerer registers the metrics of each zone's writer pool and combiner. Default: none.
+	Registerer prometheus.Registerer
 }
 
 // Store writes record batches. It is safe for concurrent use.

@@ -15,6 +15,7 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/breaker"
 	"github.com/walbridge/walbridge/server/write/combine"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // zone writes frames to one bucket.
@@ -41,23 +42,28 @@ type zone struct {
 // and count against a healthy bucket.
 const maxParallelWrites = 32
 
+// maxFramesPerObject applies to buckets that support appends. On GCS Rapid, a follower's first read of an object is slow,
+// because it has no read handle. For a follower that needs one frame in n, that is n/maxFramesPerObject of its reads.
+const maxFramesPerObject = 256
+
 func newZone(z backends.Zone, opts *Options) (*zone, error) {
 	out := &zone{
 		name: z.Name, bucket: z.Bucket, identity: opts.Identity, timeout: opts.Policy.Timeout(0),
 		logger: opts.Logger.With("zone", z.Name), probeNow: make(chan struct{}, 1),
 	}
 	opener := &combine.Opener{Bucket: z.Bucket, Identity: opts.Identity, Clock: opts.Objects.Clock, Logger: out.logger}
+	registerer := combine.WithLabels(opts.Registerer, incarnation.Relayed, z.Name)
 	out.objects = pool.New(pool.Options[combine.Object]{
-		Load: opener.Open, Discard: opener.Discard, MinDepth: 2, MaxItemAge: opts.Objects.MaxItemAge,
+		Load: opener.Open, Discard: opener.Discard, MinDepth: 2, MaxItemAge: opts.Objects.MaxItemAge, Registerer: registerer,
 	})
 	// Each caller enforces its own deadline. The combiner and the backend each give a first attempt half of their time,
 	// so these limits are multiples of the longest deadline. They only release the writer of a hung request.
 	longest := opts.Policy.Timeout(8 << 20)
 	var err error
 	out.combiner, err = combine.New(combine.Options{
-		Identity: opts.Identity, Objects: out.objects, Caps: z.Bucket.Caps(), Writers: maxParallelWrites,
+		Identity: opts.Identity, Objects: out.objects, Caps: z.Bucket.Caps(), Writers: maxParallelWrites, ShareObjects: true,
 		AttemptTimeout: 2 * longest, FrameTimeout: 4 * longest,
-		Rotation: combine.Rotation{Appends: 64, Age: opts.Objects.Age}, Logger: out.logger,
+		Rotation: combine.Rotation{Appends: maxFramesPerObject, Age: opts.Objects.Age}, Logger: out.logger, Registerer: registerer,
 	})
 	return out, err
 }

@@ -39,8 +39,9 @@ type Combiner struct {
 	queue      *queue
 	writers    []*writer
 	closing    chan struct{}
-	background sync.WaitGroup
-	metrics    *metrics
+	// unclosed counts the objects that writers have taken from the pool, until each is closed.
+	unclosed sync.WaitGroup
+	metrics  *metrics
 
 	// The counters of Stats.
 	frames, bytes, uploads, failedFrames, retries atomic.Uint64
@@ -78,8 +79,12 @@ func New(opts Options) (*Combiner, error) {
 		queue:      newQueue(opts.MaxFrameBytes-empty, opts.MaxQueued),
 		closing:    make(chan struct{}, maxClosing),
 	}
+	var idle *idleObjects
 	for range opts.Writers {
-		c.writers = append(c.writers, &writer{Combiner: c, since: time.Now()})
+		if idle == nil || !opts.ShareObjects {
+			idle = &idleObjects{closeObject: c.closeAsync}
+		}
+		c.writers = append(c.writers, &writer{Combiner: c, idle: idle, since: time.Now()})
 	}
 	c.metrics = newMetrics(opts.Registerer)
 	return c, nil
@@ -96,7 +101,7 @@ func (c *Combiner) Run(ctx context.Context) {
 	for _, r := range c.queue.drain() {
 		r.complete(Result{}, ErrClosed)
 	}
-	c.background.Wait()
+	c.unclosed.Wait()
 }
 
 // Copy stores sections in one frame, in order, and returns when the frame is durable. It fails at once if a section is
@@ -175,9 +180,10 @@ func (c *Combiner) check(sections []frame.Section) (size int64, err error) {
 }
 
 // closeAsync closes o in the background.
-func (c *Combiner) closeAsync(o Object) {
+func (c *Combiner) closeAsync(o *openObject) {
 	c.closing <- struct{}{}
-	c.background.Go(func() {
+	go func() {
+		defer c.unclosed.Done()
 		defer func() { <-c.closing }()
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
@@ -185,5 +191,5 @@ func (c *Combiner) closeAsync(o Object) {
 			// Harmless: the appended bytes are already durable.
 			c.opts.Logger.Debug("cannot close object", "op", "close", "object", o.ID.Name(c.opts.Identity.ClusterID), "err", err)
 		}
-	})
+	}()
 }

@@ -5,19 +5,32 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
+
+// AllZones is the zone label of a Combiner that writes to a quorum of buckets. Prometheus omits an empty label.
+const AllZones = ""
+
+// WithLabels returns the Registerer for one Combiner and for its pool of objects. A daemon has several of each, and the
+// labels kind and zone tell their metrics apart. If reg is nil, the result registers nothing.
+func WithLabels(reg prometheus.Registerer, kind incarnation.Kind, zone string) prometheus.Registerer {
+	return prometheus.WrapRegistererWith(prometheus.Labels{"kind": kind.Label(), "zone": zone}, reg)
+}
 
 type metrics struct{ appendSeconds *prometheus.HistogramVec }
 
 // newMetrics registers the package's metrics with reg, which may be nil.
 func newMetrics(reg prometheus.Registerer) *metrics {
-	return &metrics{promauto.With(reg).NewHistogramVec(prometheus.HistogramOpts{
-		Name: "walbridge_combine_append_seconds", Help: "Latency of one attempt to append a frame.",
+	appendSeconds := promauto.With(reg).NewHistogramVec(prometheus.HistogramOpts{
+		Name:    "walbridge_combine_append_seconds",
+		Help:    "Latency of one attempt to append a frame.",
 		Buckets: []float64{.0005, .001, .002, .004, .006, .008, .01, .015, .02, .03, .05, .1, .25, .5, 1, 2.5, 5},
-	}, []string{"result"})}
+	}, []string{"result"})
+	return &metrics{appendSeconds: appendSeconds}
 }
 
-func (m *metrics) append(took time.Duration, err error) {
+func (m *metrics) observeAppend(took time.Duration, err error) {
 	result := "ok"
 	if err != nil {
 		result = "error"

@@ -35,6 +35,13 @@ type Options struct {
 	MaxQueued int
 	// Rotation controls when a writer switches to a new object.
 	Rotation Rotation
+	// ShareObjects makes a writer append to the most recently used idle object, whichever writer opened it. Consecutive
+	// frames then go to one object, and more objects are open only while appends overlap. This suits readers, whose first
+	// read of an object can be slow.
+	//
+	// By default the writers take turns, each with its own object. This suits a quorum of buckets, because the slowest
+	// bucket has several frames' time to complete an append before the object is used again.
+	ShareObjects bool
 
 	// AttemptTimeout limits one append, so that there is time for another attempt. Default 3 seconds; less if the
 	// frame's uploads have less time.

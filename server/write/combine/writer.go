@@ -14,8 +14,8 @@ import (
 // writer writes one frame at a time.
 type writer struct {
 	*Combiner
-	// object is the object for the next frame, nil if that needs a new one. Only run uses it.
-	object *openObject
+	// idle holds the writer's open object between frames. With ShareObjects, all writers have the same stack.
+	idle *idleObjects
 
 	mu    sync.Mutex
 	state State
@@ -25,36 +25,22 @@ type writer struct {
 // openObject tracks an object's usage for rotation.
 type openObject struct {
 	Object
-	acquired time.Time
-	appends  int
-	length   int64
+	expiresAt time.Time
+	appends   int
+	length    int64
 }
 
 func (w *writer) run(ctx context.Context) {
-	defer w.closeObject()
+	defer w.idle.closeAll()
 	for {
 		w.setState(Idle)
-		batch, err := w.next(ctx)
+		batch, err := w.queue.next(ctx)
 		if err != nil {
 			return
 		}
 		w.setState(Encoding)
 		w.write(ctx, batch)
 	}
-}
-
-// next returns the uploads of the next frame. While it waits, it closes an object that becomes too old.
-func (w *writer) next(ctx context.Context) ([]*request, error) {
-	if w.object != nil {
-		ageCtx, cancel := context.WithDeadline(ctx, w.object.acquired.Add(w.opts.Rotation.Age))
-		batch, err := w.queue.next(ageCtx)
-		cancel()
-		if err == nil {
-			return batch, nil
-		}
-		w.closeObject()
-	}
-	return w.queue.next(ctx)
 }
 
 // encode returns the frame of a batch.
@@ -163,63 +149,65 @@ func (w *writer) store(ctx, callersCtx context.Context, f *frame.Frame, batch []
 	}
 }
 
-// attempt appends f to the current object or a new one. Callers cannot cancel an append in progress, because that would
+// attempt appends f to an idle object or a new one. Callers cannot cancel an append in progress, because that would
 // make the object unusable.
 func (w *writer) attempt(ctx, callersCtx context.Context, f *frame.Frame) (frame.Extent, error) {
-	if err := w.ensureObject(callersCtx); err != nil {
+	object, err := w.takeObject(callersCtx)
+	if err != nil {
 		return frame.Extent{}, err
 	}
 	w.setState(Appending)
-	now := time.Now()
-	deadline, _ := callersCtx.Deadline()
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout(deadline.Sub(now), w.opts.AttemptTimeout))
+	ctx, cancel := context.WithTimeout(ctx, w.attemptTimeout(callersCtx))
 	defer cancel()
-	o := w.object
-	err := o.Writer.Append(ctx, f.Bytes, f.CRC32C)
-	w.metrics.append(time.Since(now), err)
+	start := time.Now()
+	err = object.Writer.Append(ctx, f.Bytes, f.CRC32C)
+	w.metrics.observeAppend(time.Since(start), err)
 	if err != nil {
 		// The bytes may have been appended, so the position of the next frame would be unknown.
-		w.closeObject()
-		return frame.Extent{}, fmt.Errorf("append %d bytes to object %s: %w", f.Size(), o.ID.ULID, err)
+		w.closeAsync(object)
+		return frame.Extent{}, fmt.Errorf("append %d bytes to object %s: %w", f.Size(), object.ID.ULID, err)
 	}
-	extent := f.Extent(o.ID, o.length)
-	o.appends++
-	o.length += f.Size()
-	if w.opts.Rotation.isDue(o, time.Now()) {
-		w.closeObject()
+	extent := f.Extent(object.ID, object.length)
+	object.appends++
+	object.length += f.Size()
+	if w.opts.Rotation.isDue(object, time.Now()) {
+		w.closeAsync(object)
+	} else {
+		w.idle.push(object)
 	}
 	return extent, nil
 }
 
-func (w *writer) ensureObject(ctx context.Context) error {
-	if w.object != nil && w.opts.Rotation.isDue(w.object, time.Now()) {
-		w.closeObject()
-	}
-	if w.object != nil {
-		return nil
+// takeObject returns the most recently used idle object, or else a new one. The caller must close the object or push it
+// back.
+func (w *writer) takeObject(callersCtx context.Context) (*openObject, error) {
+	for idle := w.idle.pop(); idle != nil; idle = w.idle.pop() {
+		if !w.opts.Rotation.isDue(idle, time.Now()) {
+			return idle, nil
+		}
+		w.closeAsync(idle) // It has expired just now.
 	}
 	w.setState(Opening)
 	// Time out before the callers do, so that they receive the cause.
-	deadline, _ := ctx.Deadline()
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout(time.Until(deadline), w.opts.AttemptTimeout))
+	ctx, cancel := context.WithTimeout(callersCtx, w.attemptTimeout(callersCtx))
 	defer cancel()
-	o, err := w.opts.Objects.Get(ctx)
+	object, err := w.opts.Objects.Get(ctx)
 	if err != nil {
-		return fmt.Errorf("get an open object: %w", err)
+		return nil, fmt.Errorf("get an open object: %w", err)
 	}
-	w.object = &openObject{Object: o, acquired: time.Now()}
-	return nil
+	w.unclosed.Add(1)
+	return &openObject{Object: object, expiresAt: time.Now().Add(w.opts.Rotation.Age)}, nil
 }
 
-func (w *writer) closeObject() {
-	if w.object != nil {
-		w.closeAsync(w.object.Object)
-		w.object = nil
-	}
+// attemptTimeout returns the timeout of one request to the pool or the bucket.
+func (w *writer) attemptTimeout(callersCtx context.Context) time.Duration {
+	deadline, _ := callersCtx.Deadline()
+	return attemptTimeout(time.Until(deadline), w.opts.AttemptTimeout)
 }
 
-func (r Rotation) isDue(o *openObject, now time.Time) bool {
-	return o.appends >= r.Appends || o.length >= r.Bytes || now.Sub(o.acquired) >= r.Age
+// isDue reports whether the object must get no more frames.
+func (r Rotation) isDue(object *openObject, now time.Time) bool {
+	return object.appends >= r.Appends || object.length >= r.Bytes || !now.Before(object.expiresAt)
 }
 
 func (w *writer) setState(s State) {

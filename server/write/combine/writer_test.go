@@ -16,6 +16,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
@@ -159,16 +160,74 @@ func TestRotation(t *testing.T) {
 }
 
 func TestIdleWriterRotatesByAge(t *testing.T) {
-	opts := combine.Options{Writers: 3, Rotation: combine.Rotation{Appends: 100, Age: time.Second}}
+	for _, share := range []bool{false, true} {
+		opts := combine.Options{Writers: 3, ShareObjects: share, Rotation: combine.Rotation{Appends: 100, Age: time.Second}}
+		withCombiner(t, opts, func(t *testing.T, fx *fixture) {
+			fx.delayAppends(ms)
+			fx.startUploads(3)
+			fx.callers.Wait()
+			time.Sleep(998 * ms)
+			require.Zero(t, fx.plan.Count(faulty.CloseWriter), "ShareObjects=%t", share)
+			time.Sleep(5 * ms)
+			require.Equal(t, 3, fx.plan.Count(faulty.CloseWriter), "ShareObjects=%t", share)
+		})
+	}
+}
+
+// After a burst, a light load stays on one object. The other objects expire although that one is in use.
+func TestSharedObjectIsReused(t *testing.T) {
+	opts := combine.Options{Writers: 8, ShareObjects: true, Rotation: combine.Rotation{Appends: 1000, Age: time.Second}}
 	withCombiner(t, opts, func(t *testing.T, fx *fixture) {
 		fx.delayAppends(ms)
-		fx.startUploads(3)
+		fx.startUploads(8)
 		fx.callers.Wait()
-		time.Sleep(998 * ms)
-		require.Zero(t, fx.plan.Count(faulty.CloseWriter))
-		time.Sleep(5 * ms)
-		require.Equal(t, 3, fx.plan.Count(faulty.CloseWriter))
+		require.Len(t, fx.objects(), 8, "overlapping appends need an object each")
+
+		var used []string
+		for fx.elapsed() < 1500*ms {
+			used = append(used, name(fx.upload(section(0, 50))))
+			time.Sleep(10 * ms)
+		}
+		require.Len(t, slices.Compact(used), 2, "one object of the burst, and its successor")
+		require.Equal(t, 8, fx.plan.Count(faulty.CloseWriter))
+		fx.stop()
+		require.Equal(t, 9, fx.plan.Count(faulty.CloseWriter))
 	})
+}
+
+// The backup does not share objects, because its slowest bucket would then miss frames.
+func TestTakingTurnsKeepsASlowBucketInTheQuorum(t *testing.T) {
+	const frames = 100
+	framesInSlowBucket := func(share bool) (count int) {
+		synctest.Test(t, func(t *testing.T) {
+			var zones []backends.Zone
+			var plan *faulty.Plan
+			for i, took := range []time.Duration{2 * ms, 2 * ms, 30 * ms} {
+				plan = faulty.NewPlan(1)
+				plan.Set(faulty.Faults{Latency: faulty.Constant(took)}, faulty.Append)
+				zones = append(zones, backends.Zone{Name: fmt.Sprint(i), Bucket: faulty.Wrap(mem.New(mem.Options{}), plan)})
+			}
+			bucket, err := quorum.New(zones, quorum.Options{})
+			require.NoError(t, err)
+			defer bucket.Close()
+			c, err := combine.New(combine.Options{
+				Identity: identity, Caps: bucket.Caps(), ShareObjects: share, Rotation: combine.Rotation{Appends: 32},
+				Objects: source((&combine.Opener{Bucket: bucket, Identity: identity}).Open),
+			})
+			require.NoError(t, err)
+			defer run(t, c.Run)()
+			for range frames {
+				_, err = c.Copy(t.Context(), []frame.Section{section(0, 50)}, 0)
+				require.NoError(t, err)
+				time.Sleep(10 * ms)
+			}
+			count = plan.Count(faulty.Append)
+			t.Logf("ShareObjects=%t: the slow bucket has %d of %d frames", share, count, frames)
+		})
+		return count
+	}
+	require.Equal(t, frames, framesInSlowBucket(false))
+	require.Less(t, framesInSlowBucket(true), frames)
 }
 
 // Uploads do not wait for closes. A close that hangs costs no time until very many do.
