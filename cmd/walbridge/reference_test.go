@@ -69,6 +69,8 @@ func metricsReference(t *testing.T) string {
 		header + strings.Join(describe(t, exporterRegistry), "") +
 		"\n## Daemon\n\nThe daemon serves these metrics at `metrics_listen` and `admin_listen`, along with the standard\n" +
 		"`go_*` and `process_*` metrics. No metric has a topic or partition label.\n\n" +
+		"The `walbridge_pool_*` and `walbridge_combine_*` metrics describe the writers. With `kind=\"relayed\"`, they cover the relay,\n" +
+		"and `zone` is the bucket. The other kinds cover the backup, and have no `zone`, because the backup writes to all buckets.\n\n" +
 		header + strings.Join(describe(t, env.Registry), "")
 }
 

@@ -109,11 +109,11 @@ var steps = []Step{
 	},
 	{
 		Name:     "relay-storage",
-		Summary:  "a topic with both the relay and the backup, and a third-party storage manager",
-		Minutes:  2,
+		Summary:  "a topic with both the relay and the backup, a third-party storage manager, and GCS Rapid",
+		Minutes:  3,
 		Needs:    []string{"brokers"},
 		Packages: relay,
-		Tests:    []string{"TestRelayWithBackup", "TestThirdPartyRelay"},
+		Tests:    []string{"TestRelayWithBackup", "TestThirdPartyRelay", "TestRelayOnRapid"},
 	},
 	{
 		Name:     "relay-pipelining",

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/walbridge/walbridge/backends/latency"
 )
@@ -40,6 +41,9 @@ type Options struct {
 	ReadDeleted bool
 	// Discard keeps only the length of written data, for benchmarks: reads return zeros.
 	Discard bool
+	// InMemory connects clients without a socket, so that the Server and the SDK can run in a testing/synctest bubble.
+	// Clients must then use [Server.ClientOptions].
+	InMemory bool
 }
 
 // Latency is the simulated latency, in addition to the fake's real work.
@@ -51,11 +55,21 @@ type Latency struct {
 	Append, Read latency.Model
 }
 
+// Rapid is the assumed latency of a zonal bucket. Open is pessimistic: gcsfuse measured that a read handle saves 7 ms
+// (https://github.com/GoogleCloudPlatform/gcsfuse/pull/4086).
+var Rapid = Latency{
+	Create: 40 * time.Millisecond,
+	Close:  5 * time.Millisecond,
+	Open:   20 * time.Millisecond,
+	Append: latency.Model{Base: time.Millisecond, P99: 3 * time.Millisecond, PerMB: 10 * time.Millisecond},
+	Read:   latency.Model{Base: 13 * time.Millisecond, P99: 27 * time.Millisecond, PerMB: 10 * time.Millisecond},
+}
+
 // Server is the fake. All methods are safe for concurrent use.
 type Server struct {
-	opts    Options
-	grpc    *grpc.Server
-	address string
+	opts     Options
+	grpc     *grpc.Server
+	listener net.Listener
 
 	mu          sync.Mutex
 	buckets     map[string]*bucket
@@ -69,7 +83,7 @@ type Server struct {
 
 // Start returns a running Server on a free port.
 func Start(o Options) (*Server, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := listen(o)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +91,7 @@ func Start(o Options) (*Server, error) {
 	s := &Server{
 		opts:        o,
 		grpc:        grpc.NewServer(grpc.MaxConcurrentStreams(maxStreams)),
-		address:     l.Addr().String(),
+		listener:    l,
 		buckets:     map[string]*bucket{},
 		faults:      map[Op][]Fault{},
 		routes:      map[string]string{},
@@ -96,14 +110,29 @@ func Start(o Options) (*Server, error) {
 	return s, nil
 }
 
+func listen(o Options) (net.Listener, error) {
+	if o.InMemory {
+		const bufferBytes = 256 << 10
+		return bufconn.Listen(bufferBytes), nil
+	}
+	return net.Listen("tcp", "127.0.0.1:0")
+}
+
 // Stop closes all connections. The content is lost.
 func (s *Server) Stop() { s.grpc.Stop() }
 
 // Address returns the Server's host and port.
-func (s *Server) Address() string { return s.address }
+func (s *Server) Address() string { return s.listener.Addr().String() }
 
 // ClientOptions returns SDK options to connect to the Server.
-func (s *Server) ClientOptions() []option.ClientOption { return ClientOptions(s.address) }
+func (s *Server) ClientOptions() []option.ClientOption {
+	memory, isInMemory := s.listener.(*bufconn.Listener)
+	if !isInMemory {
+		return ClientOptions(s.Address())
+	}
+	dial := func(ctx context.Context, _ string) (net.Conn, error) { return memory.DialContext(ctx) }
+	return append(ClientOptions("passthrough:///memory"), option.WithGRPCDialOption(grpc.WithContextDialer(dial)))
+}
 
 // ClientOptions returns SDK options to connect to the Server at address.
 func ClientOptions(address string) []option.ClientOption {
