@@ -61,8 +61,8 @@ var Rapid = Latency{
 	Create: 40 * time.Millisecond,
 	Close:  5 * time.Millisecond,
 	Open:   20 * time.Millisecond,
-	Append: latency.Model{Base: time.Millisecond, P99: 3 * time.Millisecond, PerMB: 10 * time.Millisecond},
-	Read:   latency.Model{Base: 13 * time.Millisecond, P99: 27 * time.Millisecond, PerMB: 10 * time.Millisecond},
+	Append: latency.Rapid.Put,
+	Read:   latency.Rapid.Get,
 }
 
 // Server is the fake. All methods are safe for concurrent use.

@@ -57,8 +57,8 @@ clouds:
     zonal:
       # The prices dated 2026-12 were read in that month, from a copy of the page that has no date.
       #
-      # 1,000 writes to an open object cost $0.000625, and creating 1,000 objects costs $0.00113. The relay creates one
-      # object for 64 writes: 0.000625 + 0.00113 / 64 = 0.000643.
+      # 1,000 writes to an open object cost $0.000625, and creating 1,000 objects costs $0.00113. We assume one object
+      # for 64 writes, because some objects expire before they are full: 0.000625 + 0.00113 / 64 = 0.000643.
       write_1000: {usd: 0.000643, date: 2026-12, source: &gcs "https://cloud.google.com/storage/pricing"}
       # 1,000 reads from an open object cost $0.00002. Opening an object 1,000 times costs $0.0002, or nothing with a read
       # handle. We assume that one read in 16 has no handle: 0.00002 + 0.0002 / 16 = 0.0000325.
