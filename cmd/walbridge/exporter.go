@@ -200,7 +200,7 @@ func (p *agentPoller) listBrokers(ctx context.Context) error {
 
 func (p *agentPoller) poll(ctx context.Context) exporter.Poll {
 	ids := slices.Sorted(slices.Values(p.brokers))
-	accounts := agentclient.Accounts(ctx, p.kafka, ids)
+	accounts := agentclient.PollAccounts(ctx, p.kafka, ids).Accounts
 	interval := p.meter.Add(accounts)
 	missing := slices.DeleteFunc(ids, func(id int32) bool { return accounts[id] != nil })
 	switch {

@@ -155,8 +155,12 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if baseline != nil && baseline.Cluster != cluster.ID {
 		return nil, usageErrorf("--baseline: %s is a report of the cluster %s, but this is %s", o.baseline, baseline.Cluster, cluster.ID)
 	}
-	var agents ledger.Measurement
-	pollAgents := func() { agents.Add(agentclient.Accounts(ctx, kafka, slices.Collect(maps.Keys(cluster.Brokers)))) }
+	agents := ledger.Measurement{AccountingOff: map[int32]string{}}
+	pollAgents := func() {
+		poll := agentclient.PollAccounts(ctx, kafka, slices.Collect(maps.Keys(cluster.Brokers)))
+		agents.Add(poll.Accounts)
+		maps.Copy(agents.AccountingOff, poll.AccountingOff)
+	}
 	pollAgents()
 	cluster.SetZones(agents.BrokerZones())
 	if found, ok := known.Detect(cluster.Zones()); ok && o.cloud == "" {

@@ -1540,9 +1540,11 @@ type AgentResponse struct {
 	Clients *ClientTraffic  `protobuf:"bytes,6,opt,name=clients,proto3" json:"clients,omitempty"`
 	Account *TrafficAccount `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
 	// Set with or without a status, unless the broker does not support the selector.
-	Selector      *SelectorStatus `protobuf:"bytes,12,opt,name=selector,proto3" json:"selector,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Selector *SelectorStatus `protobuf:"bytes,12,opt,name=selector,proto3" json:"selector,omitempty"`
+	// Why the agent counts no traffic. It replaces the account.
+	AccountingOffReason string `protobuf:"bytes,13,opt,name=accounting_off_reason,json=accountingOffReason,proto3" json:"accounting_off_reason,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *AgentResponse) Reset() {
@@ -1629,6 +1631,13 @@ func (x *AgentResponse) GetSelector() *SelectorStatus {
 		return x.Selector
 	}
 	return nil
+}
+
+func (x *AgentResponse) GetAccountingOffReason() string {
+	if x != nil {
+		return x.AccountingOffReason
+	}
+	return ""
 }
 
 // RelayStatus describes replication through this daemon. Counters start at zero on startup.
@@ -2460,7 +2469,7 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\ffetch_offset\x18\n" +
 	" \x01(\x03R\vfetchOffset\"(\n" +
 	"\fAgentRequest\x12\x18\n" +
-	"\aaccount\x18\x01 \x01(\bR\aaccount\"\xd6\x02\n" +
+	"\aaccount\x18\x01 \x01(\bR\aaccount\"\x8a\x03\n" +
 	"\rAgentResponse\x12\x16\n" +
 	"\x06denied\x18\x01 \x01(\bR\x06denied\x12\x18\n" +
 	"\apending\x18\x02 \x01(\bR\apending\x12!\n" +
@@ -2469,7 +2478,8 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x06status\x18\x05 \x01(\v2\x19.walbridge.v1.RelayStatusR\x06status\x125\n" +
 	"\aclients\x18\x06 \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\x126\n" +
 	"\aaccount\x18\a \x01(\v2\x1c.walbridge.v1.TrafficAccountR\aaccount\x128\n" +
-	"\bselector\x18\f \x01(\v2\x1c.walbridge.v1.SelectorStatusR\bselector\"\x87\x06\n" +
+	"\bselector\x18\f \x01(\v2\x1c.walbridge.v1.SelectorStatusR\bselector\x122\n" +
+	"\x15accounting_off_reason\x18\r \x01(\tR\x13accountingOffReason\"\x87\x06\n" +
 	"\vRelayStatus\x12-\n" +
 	"\x05peers\x18\x02 \x03(\v2\x17.walbridge.v1.RelayPeerR\x05peers\x12-\n" +
 	"\x05zones\x18\x03 \x03(\v2\x17.walbridge.v1.RelayZoneR\x05zones\x12'\n" +

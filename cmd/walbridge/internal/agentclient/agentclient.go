@@ -48,15 +48,26 @@ func Reports(ctx context.Context, client *kgo.Client) (map[int32]health.Report, 
 	return reports, nil
 }
 
-// Accounts returns the traffic accounts of those brokers that return one, by id.
-func Accounts(ctx context.Context, client *kgo.Client, brokers []int32) map[int32]*walbridgev1.TrafficAccount {
-	accounts := map[int32]*walbridgev1.TrafficAccount{}
-	for id, r := range queryAll(ctx, client, brokers, &walbridgev1.AgentRequest{Account: true}) {
-		if r.GetAccount() != nil {
-			accounts[id] = r.GetAccount()
+// AccountPoll is the result of one query for the traffic accounts. A broker without an agent is in neither map.
+type AccountPoll struct {
+	// Accounts has the account of each broker that returned one, by id.
+	Accounts map[int32]*walbridgev1.TrafficAccount
+	// AccountingOff has the reason of each broker whose agent runs but cannot count traffic, by id.
+	AccountingOff map[int32]string
+}
+
+// PollAccounts queries the brokers for their traffic accounts.
+func PollAccounts(ctx context.Context, client *kgo.Client, brokers []int32) AccountPoll {
+	poll := AccountPoll{Accounts: map[int32]*walbridgev1.TrafficAccount{}, AccountingOff: map[int32]string{}}
+	for id, response := range queryAll(ctx, client, brokers, &walbridgev1.AgentRequest{Account: true}) {
+		if response.GetAccount() != nil {
+			poll.Accounts[id] = response.GetAccount()
+		}
+		if response.GetAccountingOffReason() != "" {
+			poll.AccountingOff[id] = response.GetAccountingOffReason()
 		}
 	}
-	return accounts
+	return poll
 }
 
 // queryAll queries the brokers concurrently. A failure becomes the error of a response.

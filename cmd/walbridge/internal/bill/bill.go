@@ -122,7 +122,7 @@ func New(in Input) *Bill {
 	b.Actions = p.actions
 	b.addCosts(now.sum(), p.result.sum(), recordRates(rates))
 	b.addUncounted(&in, rates)
-	b.Notes = append(b.notes(now), p.notes...)
+	b.Notes = slices.Concat(in.disabledFeatureNotes(), b.notes(now), p.notes)
 	return b
 }
 

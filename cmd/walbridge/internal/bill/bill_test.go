@@ -61,6 +61,8 @@ type example struct {
 	topic                          model.TopicConfig
 	// rackSuffix follows the zone in each broker.rack.
 	rackSuffix string
+	// disabled has the features that the agents cannot run, with the reasons.
+	disabled map[string]string
 	// replicas is 3 by default.
 	replicas int
 }
@@ -86,6 +88,7 @@ func (e example) bill() *Bill {
 		replicas := []int32{leader, (leader + 1) % 3, (leader + 2) % 3}[:e.replicas]
 		c.Partitions = append(c.Partitions, model.Partition{Topic: "t", Number: leader, Leader: leader, Replicas: replicas, Rate: 90 * unit})
 		account := &walbridgev1.TrafficAccount{Seconds: cost.Month.Seconds(), Settings: e.settings, BrokerZones: map[int32]string{leader: zone}}
+		account.DisabledFeatures = e.disabled
 		add := func(d walbridgev1.Direction, peer, client string, bytes int, apply change) {
 			entry := &walbridgev1.TrafficEntry{
 				Direction: d, Zone: peer, Topic: "t", ClientId: client, Software: java,

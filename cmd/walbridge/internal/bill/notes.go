@@ -13,9 +13,13 @@ import (
 
 // notes explains the traffic that is left out of the bill, may be misjudged, or that no action can reduce.
 func (b *Bill) notes(s *state) (notes []string) {
+	if b.Agents == 0 && len(s.in.Agents.AccountingOff) > 0 {
+		return nil // The agent is loaded, and [Input.disabledFeatureNotes] explains why it counts nothing.
+	}
 	if b.Agents == 0 {
 		return []string{"this is only replication, often less than half of the cross-AZ bill. Load the agent on the brokers to " +
-			"see producers and consumers; that needs no daemon and no bucket"}
+			"see producers and consumers; that needs no daemon and no bucket. If it is loaded, search a broker's log for " +
+			"\"is disabled\""}
 	}
 	brokerZones := s.cluster.Zones()
 	doubtful := map[string]float64{}

@@ -49,7 +49,7 @@ func newPlan(now *state) plan {
 			chosen := -1
 			for i, propose := range open {
 				action, next := try(propose, p.result)
-				if action.Saved > best.Saved {
+				if action.Saved > best.Saved && now.in.isPossible(action) {
 					best = action
 					bestResult = next
 					chosen = i
@@ -66,7 +66,10 @@ func newPlan(now *state) plan {
 	}
 	for _, propose := range rejected {
 		action, _ := try(propose, now)
-		if action.Saved > minSaved {
+		if action.Saved > minSaved && !now.in.isPossible(action) {
+			p.notes = append(p.notes, fmt.Sprintf("this action would save %s a month alone, if the agents could run it: %s",
+				Dollars(action.Saved), action.Title))
+		} else if action.Saved > minSaved {
 			p.notes = append(p.notes, fmt.Sprintf("this alternative would save %s a month alone, but little after the actions: %s",
 				Dollars(action.Saved), action.Title))
 		}

@@ -17,6 +17,9 @@ const (
 // Measurement sums the intervals of a [Meter]. The zero value is ready to use, but not concurrently.
 type Measurement struct {
 	Meter
+	// AccountingOff has the reason of each broker whose agent runs but cannot count traffic, by id. The caller sets it.
+	AccountingOff map[int32]string
+
 	sums              map[int32]Usage
 	doubtfulAddresses []string
 	producers         map[Application]int
