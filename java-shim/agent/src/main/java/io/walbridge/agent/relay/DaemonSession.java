@@ -5,6 +5,7 @@ import io.grpc.Status;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.proto.v1.AgentResponse;
+import io.walbridge.proto.v1.GetStatusResponse;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.RelayClient;
@@ -12,67 +13,100 @@ import io.walbridge.shim.RelayClient;
 import java.time.Duration;
 import java.util.concurrent.atomic.AtomicBoolean;
 
-/** The shim's {@link Storage}: maintains the Session stream to the local daemon. */
+/**
+ * The {@link Storage} of the shim. It keeps one Session stream to the local daemon open: each request reports the broker's state,
+ * and each response carries the pacing and is also a heartbeat.
+ *
+ * <p>The router's thread opens the stream and writes to it. Responses arrive on gRPC's event loop. Any thread may read the state.
+ */
 final class DaemonSession implements Storage {
-    /** An idle daemon sends a heartbeat every second. */
+    /** The daemon is unavailable after this long without a heartbeat. An idle daemon sends a heartbeat every second. */
     private static final Duration IDLE_TIMEOUT = Duration.ofSeconds(3);
     /** The slowest transfer that the daemon allows for, as in Policy.Timeout of server/relay/inlinepolicy. */
     private static final long MIN_BYTES_PER_MS = 33_000;
+    /** How long to wait before reconnecting to a daemon that has rejected the session, such as the daemon of another broker. */
     private static final Duration REJECTION_BACKOFF = Duration.ofSeconds(10);
     private static final Duration STATUS_TIMEOUT = Duration.ofSeconds(2);
+    /** How long the result of a status query is served before the daemon is queried again. */
     private static final Duration STATUS_TTL = Duration.ofSeconds(1);
-    private static final SessionResponse UNAVAILABLE = SessionResponse.newBuilder().setUploadIntervalMicros(25_000)
-            .setObjectBytes(1 << 20).setInlineReason(Reasons.STORE_UNAVAILABLE).build();
+    /** The pacing while the daemon is unavailable. Its inline reason stops the withholding of records. */
+    private static final SessionResponse UNAVAILABLE_PACING = SessionResponse.newBuilder()
+            .setUploadIntervalMicros(25_000)
+            .setObjectBytes(1 << 20)
+            .setInlineReason(Reasons.STORE_UNAVAILABLE)
+            .build();
 
     private final RelayClient daemon;
-    private final Runnable onChange;
-    private final AtomicBoolean isQuerying = new AtomicBoolean();
+    private final Runnable onAvailabilityChange;
+
+    /** Why the daemon is unavailable, or null while it is available. */
     private volatile String failure = "the daemon has not responded yet";
-    private volatile SessionResponse pacing = UNAVAILABLE;
+    /** The daemon's latest response. */
+    private volatile SessionResponse pacing = UNAVAILABLE_PACING;
     private volatile long lastHeartbeat = System.nanoTime();
+    /** The earliest time at which a closed stream is reopened. */
     private volatile long reconnectAt = lastHeartbeat;
-    private volatile boolean isOpen;
-    private volatile boolean isEnabled;
-    private volatile AgentResponse status;
-    private volatile long statusExpiresAt = lastHeartbeat;
+    private volatile boolean isStreamOpen;
+    /** Whether the broker had the relay enabled in its latest report. */
+    private volatile boolean isRelayEnabled;
+    /** The sending side of the stream. It belongs to the router's thread. */
     private ClientCallStreamObserver<SessionRequest> requests;
 
-    /** @param onChange called when the daemon has become available or unavailable; must not block */
-    DaemonSession(RelayClient daemon, Runnable onChange) {
+    /** Allows only one status query at a time. */
+    private final AtomicBoolean isQueryingStatus = new AtomicBoolean();
+    private volatile AgentResponse cachedStatus;
+    private volatile long statusExpiresAt = lastHeartbeat;
+
+    /** @param onAvailabilityChange called when the daemon has become available or unavailable; must not block */
+    DaemonSession(RelayClient daemon, Runnable onAvailabilityChange) {
         this.daemon = daemon;
-        this.onChange = onChange;
+        this.onAvailabilityChange = onAvailabilityChange;
     }
 
     @Override
     public void report(SessionRequest state) {
-        isEnabled = state.getEnabled();
+        isRelayEnabled = state.getEnabled();
         long now = System.nanoTime();
-        if (isOpen) {
-            if (now - lastHeartbeat > IDLE_TIMEOUT.toNanos()) {
-                markSilent();
-            }
-            if (requests.isReady()) { // gRPC would buffer messages for a frozen daemon without limit.
-                requests.onNext(state);
-            }
+        if (isStreamOpen) {
+            send(state, now);
         } else if (!daemon.socketExists()) {
-            setFailure(noSocket());
+            setFailure(describeMissingSocket());
         } else if (now - reconnectAt >= 0) {
-            lastHeartbeat = now;
-            isOpen = true;
-            requests = (ClientCallStreamObserver<SessionRequest>) daemon.session(new ResponseObserver());
+            openStream(state, now);
+        }
+    }
+
+    private void send(SessionRequest state, long now) {
+        if (now - lastHeartbeat > IDLE_TIMEOUT.toNanos()) {
+            markHeartbeatMissed();
+        }
+        // The report is dropped otherwise, because gRPC would buffer messages for a frozen daemon without limit.
+        if (requests.isReady()) {
             requests.onNext(state);
         }
     }
 
-    @Override
-    public SessionResponse pacing() {
-        return failure == null ? pacing : UNAVAILABLE;
+    private void openStream(SessionRequest firstState, long now) {
+        lastHeartbeat = now;
+        isStreamOpen = true;
+        requests = (ClientCallStreamObserver<SessionRequest>) daemon.session(new ResponseObserver());
+        requests.onNext(firstState);
     }
 
-    /** The daemon has its own, shorter timeout, and heartbeats detect a hang. This one covers a stuck thread of the agent. */
+    @Override
+    public SessionResponse pacing() {
+        return failure == null ? pacing : UNAVAILABLE_PACING;
+    }
+
+    /**
+     * This timeout is the last resort, for a stuck thread of the agent. The daemon has its own, shorter timeout, and missing
+     * heartbeats reveal a daemon that hangs.
+     */
     @Override
     public Duration fetchTimeout(long bytes) {
-        return HEARTBEAT_TIMEOUT.plusMillis(pacing.getWithholdMillis()).plusMillis(bytes / MIN_BYTES_PER_MS);
+        long latencyMs = pacing.getWithholdMillis();
+        long transferMs = bytes / MIN_BYTES_PER_MS;
+        return HEARTBEAT_TIMEOUT.plusMillis(latencyMs).plusMillis(transferMs);
     }
 
     @Override
@@ -86,64 +120,80 @@ final class DaemonSession implements Storage {
     }
 
     @Override
-    public void markSilent() {
-        if (isOpen) {
+    public void markHeartbeatMissed() {
+        if (isStreamOpen) {
             setFailure("the " + daemon + " missed its heartbeat");
         }
     }
 
-    private void setFailure(String next) {
-        String previous = failure;
-        failure = next;
-        if ((previous == null) != (next == null)) {
-            onChange.run();
+    /** @param newFailure null if the daemon is available */
+    private void setFailure(String newFailure) {
+        boolean wasAvailable = failure == null;
+        failure = newFailure;
+        boolean isAvailable = newFailure == null;
+        if (wasAvailable != isAvailable) {
+            onAvailabilityChange.run();
         }
     }
 
-    /** A request handler must not wait for the daemon, so the client repeats its request until there is a result. */
+    /**
+     * A request handler must not wait for the daemon. Without a recent result, this method therefore starts a query and returns
+     * {@code pending}, and the CLI repeats its request.
+     */
     @Override
     public AgentResponse status() {
-        if (!daemon.socketExists()) { // The first call loads gRPC, which takes seconds on a busy host.
-            return AgentResponse.newBuilder().setNeedsDaemon(isEnabled).setError(noSocket()).build();
+        // Check the socket first, because the first call to the daemon loads gRPC, which takes seconds on a busy host.
+        if (!daemon.socketExists()) {
+            return AgentResponse.newBuilder().setNeedsDaemon(isRelayEnabled).setError(describeMissingSocket()).build();
         }
         if (System.nanoTime() - statusExpiresAt < 0) {
-            return status;
+            return cachedStatus;
         }
-        if (isQuerying.compareAndSet(false, true)) {
-            daemon.status(STATUS_TIMEOUT).whenComplete((response, thrown) -> {
-                AgentResponse.Builder result = AgentResponse.newBuilder().setNeedsDaemon(isEnabled);
-                String known = failure;
-                status = (thrown == null ? result.setStatus(response.getRelay())
-                        : result.setError(known != null ? known : describe(thrown))).build();
-                statusExpiresAt = System.nanoTime() + STATUS_TTL.toNanos();
-                isQuerying.set(false);
-            });
+        if (isQueryingStatus.compareAndSet(false, true)) {
+            daemon.status(STATUS_TIMEOUT).whenComplete(this::cacheStatus);
         }
         return AgentResponse.newBuilder().setPending(true).build();
     }
 
-    private String noSocket() {
+    /** Ends a status query, which has either a response or an error. */
+    private void cacheStatus(GetStatusResponse response, Throwable error) {
+        AgentResponse.Builder status = AgentResponse.newBuilder().setNeedsDaemon(isRelayEnabled);
+        String sessionFailure = failure;
+        if (error == null) {
+            status.setStatus(response.getRelay());
+        } else if (sessionFailure != null) {
+            status.setError(sessionFailure);
+        } else {
+            status.setError(describeError(error));
+        }
+        cachedStatus = status.build();
+        statusExpiresAt = System.nanoTime() + STATUS_TTL.toNanos();
+        isQueryingStatus.set(false);
+    }
+
+    private String describeMissingSocket() {
         return "cannot find the Unix socket of the " + daemon;
     }
 
-    private String describe(Throwable thrown) {
-        Status error = Status.fromThrowable(thrown);
-        if (error.getCode() == Status.Code.DEADLINE_EXCEEDED) {
+    private String describeError(Throwable error) {
+        Status status = Status.fromThrowable(error);
+        if (status.getCode() == Status.Code.DEADLINE_EXCEEDED) {
             return "the " + daemon + " timed out";
         }
-        return daemon + ": " + (error.getCause() == null ? error.getDescription() : error.getCause().getMessage());
+        String detail = status.getCause() == null ? status.getDescription() : status.getCause().getMessage();
+        return daemon + ": " + detail;
     }
 
     /** Must not run concurrently with {@link #report}. */
     @Override
     public void close() {
-        if (isOpen) {
+        if (isStreamOpen) {
             requests.cancel("the broker is shutting down", null);
         }
         daemon.close();
     }
 
-    /** Runs on gRPC's event loop. */
+    /** The receiving side of the stream. It runs on gRPC's event loop. */
     private final class ResponseObserver implements StreamObserver<SessionResponse> {
         @Override
         public void onNext(SessionResponse response) {
@@ -153,10 +203,12 @@ final class DaemonSession implements Storage {
         }
 
         @Override
-        public void onError(Throwable thrown) {
-            boolean isRejected = Status.fromThrowable(thrown).getCode() != Status.Code.UNAVAILABLE;
-            onClosed(describe(thrown), isRejected ? REJECTION_BACKOFF : Duration.ZERO);
-            if (isRejected) {
+        public void onError(Throwable error) {
+            boolean isUnreachable = Status.fromThrowable(error).getCode() == Status.Code.UNAVAILABLE;
+            if (isUnreachable) {
+                onClosed(describeError(error), Duration.ZERO);
+            } else {
+                onClosed(describeError(error), REJECTION_BACKOFF);
                 daemon.disconnect();
             }
         }
@@ -166,10 +218,10 @@ final class DaemonSession implements Storage {
             onClosed("the " + daemon + " closed the session", Duration.ZERO);
         }
 
-        private void onClosed(String reason, Duration backoff) {
-            reconnectAt = System.nanoTime() + backoff.toNanos();
+        private void onClosed(String reason, Duration reconnectBackoff) {
+            reconnectAt = System.nanoTime() + reconnectBackoff.toNanos();
             setFailure(reason);
-            isOpen = false;
+            isStreamOpen = false;
         }
     }
 }

@@ -9,20 +9,27 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 
-/** The state of one follower of this broker, and the pointers that it is reading. Thread-safe. */
+/**
+ * What the leader knows about one follower: its latest state, and the pointers that it is still reading. A fetcher's next request
+ * shows whether it has read the pointers of the previous response. The time from that response to that request is a <em>round</em>.
+ * Thread-safe.
+ */
 final class FollowerSession {
-    private static final int MAX_ROUNDS = 32;
+    /** One report to the daemon has the durations of at most this many rounds. */
+    private static final int MAX_ROUND_SAMPLES = 32;
 
+    /** Collects the follower's state and the rounds for the next report. */
     private final FollowerTraffic.Builder report = FollowerTraffic.newBuilder();
-    /** The last response of each fetcher, if it had pointers. */
-    private final Map<Fetcher, Sent> unconfirmed = new HashMap<>();
-    private long seenAt;
+    /** The latest response to each fetcher, if it had pointers and the fetcher has not sent another request yet. */
+    private final Map<RemoteFetcher, SentPointers> unconfirmed = new HashMap<>();
+    private long fetchedAt;
 
-    private record Sent(Map<Uuid, Long> bytes, long at) {}
+    /** @param bytesByTopic the record bytes that the pointers replace */
+    private record SentPointers(Map<Uuid, Long> bytesByTopic, long sentAt) {}
 
-    /** @param state null if the follower has the relay disabled, or does not run the agent */
-    synchronized void seen(FollowerState state, long now) {
-        seenAt = now;
+    /** @param state from the request's tag; null if the follower has the relay disabled, or does not run the agent */
+    synchronized void recordFetch(FollowerState state, long now) {
+        fetchedAt = now;
         if (state == null) {
             report.clearState();
         } else {
@@ -30,36 +37,45 @@ final class FollowerSession {
         }
     }
 
-    synchronized boolean isSeenSince(long time) {
-        return seenAt - time > 0;
+    synchronized boolean hasFetchedSince(long time) {
+        return fetchedAt - time > 0;
     }
 
-    /** Whether the follower runs the agent with the relay enabled. */
-    synchronized boolean isEnabled() {
+    /** Whether the follower runs the agent with the relay enabled, according to its latest request. */
+    synchronized boolean hasRelayEnabled() {
         return report.hasState();
     }
 
-    /** @param stored the record bytes that the pointers replace, by topic id */
-    synchronized void sentPointers(Fetcher fetcher, Map<Uuid, Long> stored, long now) {
-        unconfirmed.put(fetcher, new Sent(stored, now));
+    /**
+     * Records that a response with pointers is being sent.
+     *
+     * @param bytesByTopic the record bytes that the pointers replace
+     */
+    synchronized void recordPointers(RemoteFetcher fetcher, Map<Uuid, Long> bytesByTopic, long now) {
+        unconfirmed.put(fetcher, new SentPointers(bytesByTopic, now));
     }
 
-    /** The fetcher has sent its next request. Returns the record bytes that it has read from a bucket, by topic id. */
-    synchronized Map<Uuid, Long> confirm(Fetcher fetcher, boolean wasRead, long now) {
-        Sent sent = unconfirmed.remove(fetcher);
-        if (sent == null || !wasRead) {
+    /** Ends a round in which the fetcher has read its pointers. Returns the record bytes that it has read, by topic id. */
+    synchronized Map<Uuid, Long> confirmPointers(RemoteFetcher fetcher, long now) {
+        SentPointers sent = unconfirmed.remove(fetcher);
+        if (sent == null) {
             return Map.of();
         }
-        if (report.getRoundMicrosCount() < MAX_ROUNDS) {
-            report.addRoundMicros((int) TimeUnit.NANOSECONDS.toMicros(now - sent.at));
+        if (report.getRoundMicrosCount() < MAX_ROUND_SAMPLES) {
+            report.addRoundMicros((int) TimeUnit.NANOSECONDS.toMicros(now - sent.sentAt));
         }
-        return sent.bytes;
+        return sent.bytesByTopic;
     }
 
-    /** Returns the state, and the round trips since the previous call. */
-    synchronized FollowerTraffic.Builder drain() {
-        FollowerTraffic.Builder result = report.build().toBuilder();
+    /** Ends a round in which the fetcher could not read its pointers. */
+    synchronized void discardPointers(RemoteFetcher fetcher) {
+        unconfirmed.remove(fetcher);
+    }
+
+    /** Returns a new report with the follower's state, and with the rounds since the previous call. */
+    synchronized FollowerTraffic.Builder drainReport() {
+        FollowerTraffic.Builder copy = report.build().toBuilder();
         report.clearRoundMicros();
-        return result;
+        return copy;
     }
 }

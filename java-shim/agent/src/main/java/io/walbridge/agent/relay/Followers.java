@@ -10,6 +10,7 @@ import io.walbridge.agent.relay.PartitionIndex.Run;
 import io.walbridge.agent.relay.hooks.FollowerFetches;
 import io.walbridge.proto.v1.FetchRequestTag;
 import io.walbridge.proto.v1.FetchResponseTag;
+import io.walbridge.proto.v1.FollowerState;
 import io.walbridge.proto.v1.FollowerTraffic;
 import io.walbridge.proto.v1.Routes;
 import org.apache.kafka.common.Uuid;
@@ -17,6 +18,7 @@ import org.apache.kafka.common.Uuid;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -26,14 +28,16 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 import java.util.function.LongSupplier;
-import java.util.stream.Collectors;
 
 /**
- * Serves the followers of this broker's partitions with routes and pointers. It enters the records of every response that
- * it tags in the ledger, with their path. The accounting enters those of all other responses.
+ * Serves the followers of the partitions that this broker leads. It decides how much a marked request reads, replaces stored records
+ * with pointers, and sends each follower its routes. Thread-safe, and no method blocks.
+ *
+ * <p>It also enters the records of every response that it tags in the ledger, because only this class knows whether they were sent
+ * as pointers, inline or directly. The accounting enters the records of all other responses (ADR 37).
  */
 final class Followers implements FollowerFetches {
-    /** How long a follower is reported after its last fetch. */
+    /** How long after its last fetch a follower still appears in the reports to the daemon. */
     private static final Duration REPORT_TTL = Duration.ofSeconds(5);
     private static final VersionedRoutes NO_ROUTES = new VersionedRoutes(Routes.getDefaultInstance(), 0);
 
@@ -42,16 +46,45 @@ final class Followers implements FollowerFetches {
     private final long readerTimeoutNanos;
     private final long maxLagNanos;
     private final LongSupplier nanoClock;
-    private final AtomicInteger fetcherIds = new AtomicInteger();
+    /** The last {@link RemoteFetcher#id} that was assigned. */
+    private final AtomicInteger lastFetcherId = new AtomicInteger();
+    /** The followers, by broker id. */
     private final Map<Integer, Follower> followers = new ConcurrentHashMap<>();
+    /** The routes of each follower that has a relayed topic, by broker id. */
     private volatile Map<Integer, VersionedRoutes> routes = Map.of();
 
-    private record VersionedRoutes(Routes routes, long version) {}
+    /** A follower's routes. Each request has the version that the follower knows, so the routes are sent only after a change. */
+    private record VersionedRoutes(Routes routes, long version) {
+        static VersionedRoutes withNewVersion(Routes routes) {
+            // Setting a bit avoids 0, which is the version of NO_ROUTES.
+            return new VersionedRoutes(routes, ThreadLocalRandom.current().nextLong() | 1);
+        }
+    }
 
-    /** @param fetchers by client id */
-    private record Follower(int id, FollowerSession session, Map<String, Fetcher> fetchers) {}
+    /**
+     * Another broker that fetches from this broker.
+     *
+     * @param fetchers its replica fetchers that have sent a marked request, by client id
+     */
+    private record Follower(int id, FollowerSession session, Map<String, RemoteFetcher> fetchers) {
+        Follower(int id) {
+            this(id, new FollowerSession(), new ConcurrentHashMap<>());
+        }
 
-    private record PlannedRead(Fetcher fetcher, Plan plan, long offset) implements Offer {
+        /** Counts the fetchers whose latest request was marked, and arrived after the given time. */
+        int countRelayedFetchers(long since) {
+            int count = 0;
+            for (RemoteFetcher fetcher : fetchers.values()) {
+                if (fetcher.acceptsPointers(since)) {
+                    count++;
+                }
+            }
+            return count;
+        }
+    }
+
+    /** Applies a plan to Kafka's read of one partition, and remembers the records that the read returns. */
+    private record PlannedRead(RemoteFetcher fetcher, Plan plan, long fetchOffset) implements Offer {
         @Override
         public int readBytes(int maxBytes) {
             return plan.readBytes(maxBytes);
@@ -63,171 +96,224 @@ final class Followers implements FollowerFetches {
         }
 
         @Override
-        public void read(Object records) {
-            fetcher.offer(records, new Fetcher.Read(plan, offset));
+        public void onRead(Object records) {
+            fetcher.rememberRead(records, new RemoteFetcher.Read(plan, fetchOffset));
         }
     }
 
     /**
-     * @param readerTimeout how long a fetcher counts as relayed after its last request
+     * @param readerTimeout how long after its last marked request a fetcher still counts as relayed
      * @param maxLag how long a follower may stay in the ISR without fetching; its topics stay relayed that long
      */
     Followers(UploadIndex index, Ledger ledger, Duration readerTimeout, Duration maxLag, LongSupplier nanoClock) {
-        maxLagNanos = maxLag.toNanos();
         this.index = index;
         this.ledger = ledger;
+        this.readerTimeoutNanos = readerTimeout.toNanos();
+        this.maxLagNanos = maxLag.toNanos();
         this.nanoClock = nanoClock;
-        readerTimeoutNanos = readerTimeout.toNanos();
     }
 
-    /** Sets the routes of each follower. The others have none. For one thread. */
+    /** Replaces all routes. A follower that is not in the map has none. Only the router's thread calls it. */
     void setRoutes(Map<Integer, Routes> byFollower) {
-        Map<Integer, VersionedRoutes> next = new HashMap<>();
-        byFollower.forEach((id, wanted) -> {
-            VersionedRoutes current = routes.getOrDefault(id, NO_ROUTES);
-            next.put(id, current.routes.equals(wanted) ? current
-                    : new VersionedRoutes(wanted, ThreadLocalRandom.current().nextLong() | 1));
+        Map<Integer, VersionedRoutes> updated = new HashMap<>();
+        byFollower.forEach((followerId, wanted) -> {
+            VersionedRoutes current = routes.getOrDefault(followerId, NO_ROUTES);
+            boolean isUnchanged = current.routes.equals(wanted);
+            updated.put(followerId, isUnchanged ? current : VersionedRoutes.withNewVersion(wanted));
         });
-        routes = next;
+        routes = updated;
     }
 
-    /** Returns the ids of the followers that have fetched recently, with the relay enabled. */
+    /** Returns the ids of the followers that have fetched recently, and that have the relay enabled. */
     Set<Integer> withRelayEnabled() {
-        return followers.entrySet().stream().filter(follower -> follower.getValue().session.isEnabled())
-                .map(Map.Entry::getKey).collect(Collectors.toSet());
+        Set<Integer> ids = new HashSet<>();
+        for (Follower follower : followers.values()) {
+            if (follower.session.hasRelayEnabled()) {
+                ids.add(follower.id);
+            }
+        }
+        return ids;
     }
 
-    /** Whether a replica fetcher accepts pointers. */
-    boolean anyRelayed() {
+    /** Whether any replica fetcher of any follower currently accepts pointers. */
+    boolean hasRelayedFetcher() {
         long since = nanoClock.getAsLong() - readerTimeoutNanos;
-        return followers.values().stream().flatMap(follower -> follower.fetchers.values().stream())
-                .anyMatch(fetcher -> fetcher.acceptsPointers(since));
+        return followers.values().stream().anyMatch(follower -> follower.countRelayedFetchers(since) > 0);
     }
 
-    /** Returns the traffic since the previous call, and forgets the followers that have stopped fetching. */
-    List<FollowerTraffic> drain(Function<Uuid, String> topicNames) {
+    /** Returns each follower's traffic since the previous call, and forgets the followers that have stopped fetching. */
+    List<FollowerTraffic> drainTraffic(Function<Uuid, String> topicNames) {
         long now = nanoClock.getAsLong();
         Map<Integer, ServedTraffic> served = ServedTraffic.byFollower(ledger.drainReplication());
-        List<FollowerTraffic> all = new ArrayList<>();
-        followers.forEach((id, follower) -> {
-            long fetchers = follower.fetchers.values().stream()
-                    .filter(fetcher -> fetcher.acceptsPointers(now - readerTimeoutNanos)).count();
-            if (follower.session.isSeenSince(now - REPORT_TTL.toNanos())) {
-                FollowerTraffic.Builder report = follower.session.drain().setBrokerId(id).setFetchers((int) fetchers);
-                served.getOrDefault(id, new ServedTraffic()).addTo(report, topicNames);
-                all.add(report.build());
-            } else if (fetchers == 0 && !follower.session.isSeenSince(now - maxLagNanos)) {
-                followers.remove(id);
+        List<FollowerTraffic> reports = new ArrayList<>();
+        for (Follower follower : followers.values()) {
+            int relayedFetchers = follower.countRelayedFetchers(now - readerTimeoutNanos);
+            if (follower.session.hasFetchedSince(now - REPORT_TTL.toNanos())) {
+                FollowerTraffic.Builder report = follower.session.drainReport()
+                        .setBrokerId(follower.id)
+                        .setFetchers(relayedFetchers);
+                served.getOrDefault(follower.id, new ServedTraffic()).addTo(report, topicNames);
+                reports.add(report.build());
+            } else if (relayedFetchers == 0 && !follower.session.hasFetchedSince(now - maxLagNanos)) {
+                followers.remove(follower.id);
             }
-        });
-        return all;
+        }
+        return reports;
     }
 
-    private Follower follower(FetcherId id) {
-        return followers.computeIfAbsent(id.follower(),
-                any -> new Follower(id.follower(), new FollowerSession(), new ConcurrentHashMap<>()));
+    private Follower followerOf(FetcherId fetcherId) {
+        return followers.computeIfAbsent(fetcherId.follower(), Follower::new);
     }
 
     @Override
-    public Offer offer(FetcherId id, Object request, boolean isFirstRead, int responseBytes, Position position,
+    public Offer offer(FetcherId fetcherId, Object request, boolean isFirstRead, int maxResponseBytes, Position position,
             BooleanSupplier isReadable) {
-        Follower follower = follower(id);
-        Fetcher fetcher =
-                follower.fetchers.computeIfAbsent(id.clientId(), any -> new Fetcher(fetcherIds.incrementAndGet()));
-        if (!fetcher.isServing(request)) {
+        Follower follower = followerOf(fetcherId);
+        RemoteFetcher fetcher = follower.fetchers.computeIfAbsent(fetcherId.clientId(),
+                clientId -> new RemoteFetcher(lastFetcherId.incrementAndGet()));
+        if (!fetcher.isCurrentRequest(request)) {
             if (!isFirstRead) {
-                return null; // The fetcher has abandoned this request.
+                return null; // The request comes from the purgatory, and the fetcher has sent a newer request meanwhile.
             }
             long now = nanoClock.getAsLong();
-            fetcher.begin(request, responseBytes, now);
-            confirm(follower, fetcher, true, now);
+            fetcher.beginMarkedRequest(request, maxResponseBytes, now);
+            confirmPointers(follower, fetcher, now); // After a failed read, the next request would not be marked.
         }
-        Plan plan = index.plan(id.follower(), fetcher, position, responseBytes);
+
+        Plan plan = index.plan(follower.id, fetcher, position, maxResponseBytes);
         if (plan == null) {
-            fetcher.watch(isReadable);
+            fetcher.watchUntrackedPartition(isReadable);
             return null;
         }
-        if (plan.inlineReason() != null || !plan.runs().isEmpty()) {
-            fetcher.wake(); // It may still wait, for replica.fetch.min.bytes or a throttle.
+        if (!plan.withholdsRecords()) {
+            // The request can still enter the purgatory, for replica.fetch.min.bytes or a throttle. Kafka decides when it leaves.
+            fetcher.markReleased();
         }
         return new PlannedRead(fetcher, plan, position.offset());
     }
 
     @Override
-    public boolean mustWait(FetcherId id, Object request) {
-        Fetcher fetcher = follower(id).fetchers.get(id.clientId());
-        return fetcher != null && fetcher.isServing(request) && !fetcher.isReady() && index.inlineReason() == null;
+    public boolean mustWait(FetcherId fetcherId, Object request) {
+        RemoteFetcher fetcher = followerOf(fetcherId).fetchers.get(fetcherId.clientId());
+        if (fetcher == null || !fetcher.isCurrentRequest(request)) {
+            return false;
+        }
+        return !fetcher.mayHaveRecords() && index.inlineReason() == null;
     }
 
     @Override
-    public FetchResponseTag respond(FetcherId id, FetchRequestTag tag, boolean isMarked, List<Served> partitions) {
+    public FetchResponseTag respond(FetcherId fetcherId, FetchRequestTag requestTag, boolean isMarked, List<Served> partitions) {
         long now = nanoClock.getAsLong();
-        Follower follower = follower(id);
-        follower.session.seen(tag == null ? null : tag.getState(), now);
-        Fetcher fetcher = follower.fetchers.get(id.clientId());
-        FetchResponseTag.Builder reply = FetchResponseTag.newBuilder();
-        if (fetcher != null && tag != null && isMarked) {
-            addPointers(reply, follower, fetcher, partitions, now);
+        Follower follower = followerOf(fetcherId);
+        boolean isTagged = requestTag != null;
+        FollowerState state = isTagged ? requestTag.getState() : null;
+        follower.session.recordFetch(state, now);
+
+        RemoteFetcher fetcher = follower.fetchers.get(fetcherId.clientId()); // Null if it has never sent a marked request.
+        FetchResponseTag.Builder responseTag = FetchResponseTag.newBuilder();
+        if (fetcher != null && isTagged && isMarked) {
+            addPointers(responseTag, follower, fetcher, partitions, now);
         } else {
-            boolean readFailed = tag != null && tag.getReadFailed();
-            if (fetcher != null) {
-                fetcher.begin(null, 0, now);
-                confirm(follower, fetcher, !readFailed, now);
-            }
-            if (tag != null) {
-                countUnmarked(follower, partitions, readFailed);
-            }
+            serveWithoutPointers(follower, fetcher, requestTag, partitions, now);
         }
         if (fetcher != null) {
-            fetcher.served(partitions.stream().mapToLong(Served::bytes).sum());
+            fetcher.recordResponse(totalBytes(partitions));
         }
-        if (tag == null) {
+        if (!isTagged) {
             return null;
         }
-        VersionedRoutes current = routes.getOrDefault(id.follower(), NO_ROUTES);
-        if (current.version != tag.getRoutesVersion()) {
-            reply.setRoutes(current.routes).setRoutesVersion(current.version);
+
+        VersionedRoutes current = routes.getOrDefault(follower.id, NO_ROUTES);
+        if (current.version != requestTag.getRoutesVersion()) {
+            responseTag.setRoutes(current.routes).setRoutesVersion(current.version);
         }
-        return reply.build();
+        return responseTag.build();
     }
 
-    private void countUnmarked(Follower follower, List<Served> partitions, boolean readFailed) {
+    private static long totalBytes(List<Served> partitions) {
+        long bytes = 0;
         for (Served partition : partitions) {
-            Key key = readFailed ? Key.Follower.inline(follower.id, partition.topicId(), Reasons.READ_FAILED)
+            bytes += partition.bytes();
+        }
+        return bytes;
+    }
+
+    /**
+     * Handles a request that does not accept pointers. A direct fetcher sends such requests, and so does a relayed fetcher after a
+     * failed read or during a fallback.
+     *
+     * @param fetcher null if it has never sent a marked request
+     * @param requestTag null if the request has no tag; the accounting then counts the records
+     */
+    private void serveWithoutPointers(Follower follower, RemoteFetcher fetcher, FetchRequestTag requestTag,
+            List<Served> partitions, long now) {
+        boolean hasReadFailed = requestTag != null && requestTag.getReadFailed();
+        if (fetcher != null) {
+            fetcher.beginUnmarkedRequest(now);
+            if (hasReadFailed) {
+                follower.session.discardPointers(fetcher);
+            } else {
+                confirmPointers(follower, fetcher, now);
+            }
+        }
+        if (requestTag == null) {
+            return;
+        }
+        for (Served partition : partitions) {
+            Key key = hasReadFailed
+                    ? Key.Follower.inline(follower.id, partition.topicId(), Reasons.READ_FAILED)
                     : Key.Follower.direct(follower.id, partition.topicId());
             ledger.entry(key).add(Counter.BYTES, partition.bytes());
         }
     }
 
-    private void confirm(Follower follower, Fetcher fetcher, boolean wasRead, long now) {
-        follower.session.confirm(fetcher, wasRead, now).forEach((topicId, bytes) ->
-                ledger.entry(Key.Follower.stored(follower.id, topicId)).add(Counter.CONFIRMED_BYTES, bytes));
+    /** Counts the pointers of the fetcher's previous response as read, because its next request reports no failure. */
+    private void confirmPointers(Follower follower, RemoteFetcher fetcher, long now) {
+        Map<Uuid, Long> readBytesByTopic = follower.session.confirmPointers(fetcher, now);
+        readBytesByTopic.forEach((topicId, bytes) -> {
+            Entry entry = ledger.entry(Key.Follower.stored(follower.id, topicId));
+            entry.add(Counter.CONFIRMED_BYTES, bytes);
+        });
     }
 
-    private void addPointers(FetchResponseTag.Builder reply, Follower follower, Fetcher fetcher,
+    /** Adds pointers for the partitions whose records are stored, and counts the records of the other partitions as inline. */
+    private void addPointers(FetchResponseTag.Builder responseTag, Follower follower, RemoteFetcher fetcher,
             List<Served> partitions, long now) {
-        Pointers pointers = new Pointers(reply);
-        Map<Uuid, Long> stored = new HashMap<>();
+        Pointers pointers = new Pointers(responseTag);
+        Map<Uuid, Long> storedBytesByTopic = new HashMap<>();
         for (Served partition : partitions) {
-            Fetcher.Read read = fetcher.take(partition.records());
-            List<Run> runs = read == null ? List.of() : read.plan().stored(partition.bytes());
-            if (runs.isEmpty()) {
-                String reason = read == null ? Reasons.POLICY : read.plan().inlineReason();
-                ledger.entry(Key.Follower.inline(follower.id, partition.topicId(), reason)).add(Counter.BYTES, partition.bytes());
+            RemoteFetcher.Read read = fetcher.takeRead(partition.records());
+            if (read == null) {
+                countInline(follower, partition, Reasons.POLICY);
+                continue;
             }
-            for (Run run : runs) {
-                pointers.add(partition.index(), run, fetcher.id, read.offset());
-                stored.merge(partition.topicId(), (long) run.size(), Long::sum);
+            List<Run> storedRuns = read.plan().storedRuns(partition.bytes());
+            if (storedRuns.isEmpty()) {
+                countInline(follower, partition, read.plan().inlineReason());
+            }
+            for (Run run : storedRuns) {
+                pointers.add(partition.index(), run, fetcher.id, read.fetchOffset());
+                storedBytesByTopic.merge(partition.topicId(), (long) run.size(), Long::sum);
             }
         }
-        if (!stored.isEmpty()) {
-            int pointerBytesPerTopic = reply.build().getSerializedSize() / stored.size();
-            stored.forEach((topicId, bytes) -> {
-                Entry entry = ledger.entry(Key.Follower.stored(follower.id, topicId));
-                entry.add(Counter.AVOIDED_BYTES, bytes);
-                entry.add(Counter.PROTOCOL_BYTES, pointerBytesPerTopic);
-            });
-            follower.session.sentPointers(fetcher, stored, now);
+        if (!storedBytesByTopic.isEmpty()) {
+            countStored(follower, storedBytesByTopic, responseTag.build().getSerializedSize());
+            follower.session.recordPointers(fetcher, storedBytesByTopic, now);
         }
+    }
+
+    private void countInline(Follower follower, Served partition, String reason) {
+        Entry entry = ledger.entry(Key.Follower.inline(follower.id, partition.topicId(), reason));
+        entry.add(Counter.BYTES, partition.bytes());
+    }
+
+    /** Counts the record bytes that pointers have replaced. The topics share the size of the pointers equally. */
+    private void countStored(Follower follower, Map<Uuid, Long> storedBytesByTopic, int pointerBytes) {
+        int pointerBytesPerTopic = pointerBytes / storedBytesByTopic.size();
+        storedBytesByTopic.forEach((topicId, bytes) -> {
+            Entry entry = ledger.entry(Key.Follower.stored(follower.id, topicId));
+            entry.add(Counter.AVOIDED_BYTES, bytes);
+            entry.add(Counter.PROTOCOL_BYTES, pointerBytesPerTopic);
+        });
     }
 }

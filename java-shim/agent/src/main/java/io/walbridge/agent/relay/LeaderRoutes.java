@@ -14,61 +14,73 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Function;
-import java.util.stream.Collectors;
 
 /**
- * The routes of the topics that this broker leads (ADR 20). A topic is relayed if the operator has selected it, and it
- * has a reader: a follower in another rack that has the relay enabled. Its traffic does not matter, and neither does
- * the kind of storage manager.
+ * The routes of the topics that this broker leads (ADR 20). A <em>reader</em> is a follower in another zone that has the relay
+ * enabled. A topic is relayed if the operator has selected it, and it has a reader. The topic's traffic does not matter, and neither
+ * does the kind of storage manager.
  *
  * @param topics the relayed topics, by id
  * @param byFollower the routes to send to each reader, by broker id
  */
 record LeaderRoutes(Map<Uuid, Topic> topics, Map<Integer, Routes> byFollower) {
+    /** All topics are direct. */
     static final LeaderRoutes NONE = new LeaderRoutes(Map.of(), Map.of());
 
-    /** @param directPartitions the partitions that stay direct, because their leader is about to change */
+    /**
+     * A relayed topic.
+     *
+     * @param directPartitions the partitions that stay direct, because their leader is about to change
+     */
     record Topic(String name, Set<Integer> directPartitions) {}
 
     /**
-     * Returns the followers that may receive pointers. A broker without a rack may be in any zone, so it neither sends
-     * nor receives them.
+     * Returns the broker ids of the readers. A broker without a rack may be in any zone, so it neither sends nor receives pointers.
      *
-     * @param enabled the followers that have the relay enabled
-     * @param racks the rack of each broker, or ""
+     * @param enabledFollowers the followers that have the relay enabled
+     * @param zones the zone of each broker, or "" if it has no rack
      */
-    static Set<Integer> readers(Set<Integer> enabled, Map<Integer, String> racks, int leader) {
-        String leaderRack = racks.getOrDefault(leader, "");
+    static Set<Integer> readers(Set<Integer> enabledFollowers, Map<Integer, String> zones, int leader) {
+        String leaderZone = zones.getOrDefault(leader, "");
         Set<Integer> readers = new HashSet<>();
-        for (int follower : enabled) {
-            String rack = racks.getOrDefault(follower, "");
-            if (!leaderRack.isEmpty() && !rack.isEmpty() && !rack.equals(leaderRack)) {
+        for (int follower : enabledFollowers) {
+            String followerZone = zones.getOrDefault(follower, "");
+            boolean areZonesKnown = !leaderZone.isEmpty() && !followerZone.isEmpty();
+            if (areZonesKnown && !followerZone.equals(leaderZone)) {
                 readers.add(follower);
             }
         }
         return readers;
     }
 
-    /** @param readers see {@link #readers} */
-    static LeaderRoutes decide(List<TopicTraffic> led, Set<Integer> readers) {
-        Map<Uuid, Topic> topics = new HashMap<>();
-        Map<Integer, Routes.Builder> routes = new HashMap<>();
-        for (TopicTraffic topic : led) {
-            List<TopicFollower> topicReaders =
-                    topic.getFollowersList().stream().filter(each -> readers.contains(each.getBrokerId())).toList();
+    /**
+     * Decides the routes. It is a pure function.
+     *
+     * @param ledTopics the replicated topics of which this broker leads a partition
+     * @param readers the result of {@link #readers}
+     */
+    static LeaderRoutes decide(List<TopicTraffic> ledTopics, Set<Integer> readers) {
+        Map<Uuid, Topic> relayedTopics = new HashMap<>();
+        Map<Integer, Routes.Builder> routesByReader = new HashMap<>();
+        for (TopicTraffic topic : ledTopics) {
+            List<TopicFollower> topicReaders = topic.getFollowersList().stream()
+                    .filter(follower -> readers.contains(follower.getBrokerId()))
+                    .toList();
             if (!isSelected(topic.getRule()) || topicReaders.isEmpty()) {
                 continue;
             }
-            List<Integer> direct = topic.getLeaderChangePartitionsList();
-            topics.put(ProtoMapping.uuid(topic.getTopicId()), new Topic(topic.getName(), Set.copyOf(direct)));
+            Uuid topicId = ProtoMapping.uuid(topic.getTopicId());
+            List<Integer> directPartitions = topic.getLeaderChangePartitionsList();
+            relayedTopics.put(topicId, new Topic(topic.getName(), Set.copyOf(directPartitions)));
             for (TopicFollower reader : topicReaders) {
-                routes.computeIfAbsent(reader.getBrokerId(), any -> Routes.newBuilder()).addTopicsBuilder()
+                Routes.Builder routes = routesByReader.computeIfAbsent(reader.getBrokerId(), id -> Routes.newBuilder());
+                routes.addTopicsBuilder()
                         .setName(topic.getName())
                         .addAllLaggingPartitions(reader.getLaggingPartitionsList())
-                        .addAllDirectPartitions(direct);
+                        .addAllDirectPartitions(directPartitions);
             }
         }
-        return new LeaderRoutes(topics, mapValues(routes, Routes.Builder::build));
+        return new LeaderRoutes(relayedTopics, mapValues(routesByReader, Routes.Builder::build));
     }
 
     private static boolean isSelected(TopicRule rule) {
@@ -86,6 +98,8 @@ record LeaderRoutes(Map<Uuid, Topic> topics, Map<Integer, Routes> byFollower) {
     }
 
     private static <K, V, R> Map<K, R> mapValues(Map<K, V> map, Function<V, R> convert) {
-        return map.entrySet().stream().collect(Collectors.toMap(Map.Entry::getKey, each -> convert.apply(each.getValue())));
+        Map<K, R> converted = new HashMap<>();
+        map.forEach((key, value) -> converted.put(key, convert.apply(value)));
+        return converted;
     }
 }

@@ -25,7 +25,6 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeoutException;
@@ -36,22 +35,22 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * Tags the requests of this broker's replica fetchers, and replaces the pointers in their responses with the records.
- * If that fails, Kafka gets no records and asks for the same offsets again, this time without accepting pointers.
+ * The follower's side of a relayed fetch. It tags the requests of this broker's replica fetchers, and replaces the pointers in their
+ * responses with the records. If it cannot read the records, Kafka gets a response without them, and requests the same offsets
+ * again. That request is not marked, so the leader sends the records inline.
+ *
+ * <p>Each method runs on the fetcher thread that it concerns.
  */
 final class LocalFetchers implements ReplicaFetchers {
-    private static final Pattern THREAD = Pattern.compile("ReplicaFetcherThread-(-?\\d+)-(\\d+)");
-    /** This many consecutive failed reads start a cooldown. */
-    private static final int MAX_FAILURES = 3;
-    /** Stands in for the missing tag if either broker has the relay disabled, or the leader does not run the agent. */
+    /** The name that Kafka gives to a replica fetcher thread. A relayed fetcher has a negative id. */
+    private static final Pattern THREAD_NAME = Pattern.compile("ReplicaFetcherThread-(?<fetcherId>-?\\d+)-(?<leader>\\d+)");
+    /** This many consecutive failed reads of one fetcher start a cooldown. */
+    private static final int FAILURES_BEFORE_COOLDOWN = 3;
+    /** Stands in for the missing tag if either broker has the relay disabled, or if the leader does not run the agent. */
     private static final FetchResponseTag NOTHING_RELAYED =
             FetchResponseTag.newBuilder().setRoutes(Routes.getDefaultInstance()).build();
 
     private static final Logger LOG = LoggerFactory.getLogger(LocalFetchers.class);
-
-    // The counters of RelayMXBean.
-    final LongAdder fetchedBytes = new LongAdder();
-    final LongAdder failedFetches = new LongAdder();
 
     private final RoutingTable routing;
     private final Storage storage;
@@ -59,51 +58,74 @@ final class LocalFetchers implements ReplicaFetchers {
     private final FollowerLog log;
     private final Function<Uuid, String> topicNames;
     private final BiConsumer<PartitionData, ByteBuffer> setRecords;
-    private final Runnable betweenFetches;
-    /** By leader and id of the direct fetcher. */
-    private final Map<List<Integer>, LongPoll> longPolls = new ConcurrentHashMap<>();
-    /** Null on other threads. */
-    private final ThreadLocal<State> states = ThreadLocal.withInitial(this::newState);
+    private final Runnable onBetweenFetches;
+    private final LongAdder fetchedBytes = new LongAdder();
+    private final LongAdder failedFetches = new LongAdder();
+    private final Map<FetcherPair, LongPoll> longPolls = new ConcurrentHashMap<>();
+    /** The state of the current thread, or null if it is not a replica fetcher. */
+    private final ThreadLocal<FetcherState> states = ThreadLocal.withInitial(this::newState);
 
-    private static final class State {
+    /** Identifies a direct fetcher together with its relayed twin. */
+    private record FetcherPair(int leader, int directFetcherId) {}
+
+    /** The state of one replica fetcher thread. Only that thread uses it. */
+    private static final class FetcherState {
         final FetcherThread fetcher;
-        /** Shared with the twin on the other route. */
+        /** Shared with the fetcher's twin on the other route. */
         final LongPoll longPoll;
-        boolean readFailed;
-        int failures;
+        /** Whether the pointers of the latest response could not be read. */
+        boolean hasReadFailed;
+        int consecutiveFailures;
 
-        State(FetcherThread fetcher, LongPoll longPoll) {
+        FetcherState(FetcherThread fetcher, LongPoll longPoll) {
             this.fetcher = fetcher;
             this.longPoll = longPoll;
         }
     }
 
-    /** @param betweenFetches called by each fetcher thread between two fetches */
+    /**
+     * @param setRecords replaces the records of one partition of a response
+     * @param onBetweenFetches called by each fetcher thread between two fetches
+     */
     LocalFetchers(RoutingTable routing, Storage storage, SegmentReader reader, FollowerLog log,
-            Function<Uuid, String> topicNames, BiConsumer<PartitionData, ByteBuffer> setRecords, Runnable betweenFetches) {
+            Function<Uuid, String> topicNames, BiConsumer<PartitionData, ByteBuffer> setRecords, Runnable onBetweenFetches) {
         this.routing = routing;
         this.storage = storage;
         this.reader = reader;
         this.log = log;
         this.topicNames = topicNames;
         this.setRecords = setRecords;
-        this.betweenFetches = betweenFetches;
+        this.onBetweenFetches = onBetweenFetches;
     }
 
-    private State newState() {
+    /** See {@link RelayMXBean#getFetchedBytes}. Any thread may call it. */
+    long fetchedBytes() {
+        return fetchedBytes.sum();
+    }
+
+    /** See {@link RelayMXBean#getFailedFetches}. Any thread may call it. */
+    long failedFetches() {
+        return failedFetches.sum();
+    }
+
+    private FetcherState newState() {
         Thread thread = Thread.currentThread();
-        Matcher name = THREAD.matcher(thread.getName());
+        Matcher name = THREAD_NAME.matcher(thread.getName());
         if (!name.matches()) {
             return null;
         }
-        var fetcher = new FetcherThread(thread, Integer.parseInt(name.group(2)), Integer.parseInt(name.group(1)));
-        List<Integer> pair = List.of(fetcher.leader(), fetcher.isRelayed() ? fetcher.twinId() : fetcher.id());
-        return new State(fetcher, longPolls.computeIfAbsent(pair, any -> new LongPoll(System.nanoTime())));
+        int leader = Integer.parseInt(name.group("leader"));
+        int fetcherId = Integer.parseInt(name.group("fetcherId"));
+        FetcherThread fetcher = new FetcherThread(thread, leader, fetcherId);
+        int directFetcherId = fetcher.isRelayed() ? fetcher.twinId() : fetcherId;
+        LongPoll longPoll = longPolls.computeIfAbsent(new FetcherPair(leader, directFetcherId),
+                pair -> new LongPoll(System.nanoTime()));
+        return new FetcherState(fetcher, longPoll);
     }
 
     @Override
     public void betweenFetches() {
-        betweenFetches.run();
+        onBetweenFetches.run();
     }
 
     @Override
@@ -111,82 +133,110 @@ final class LocalFetchers implements ReplicaFetchers {
         if (!routing.isEnabled()) {
             return;
         }
-        State state = states.get();
-        FetchRequestData data = request.data();
-        if (state == null || request.version() < FetchPath.MIN_VERSION || TaggedField.get(data) != null) {
+        FetcherState state = states.get();
+        if (state == null || request.version() < FetchPath.MIN_VERSION) {
             return;
         }
+        FetchRequestData data = request.data();
+        if (TaggedField.get(data) != null) {
+            return; // This is the second call for the same request.
+        }
+
         int leader = state.fetcher.leader();
-        TaggedField.add(data, FetchRequestTag.newBuilder().setState(routing.state(leader))
-                .setRoutesVersion(routing.version(leader)).setReadFailed(state.readFailed).build());
+        FetchRequestTag tag = FetchRequestTag.newBuilder()
+                .setState(routing.state(leader))
+                .setRoutesVersion(routing.routesVersion(leader))
+                .setReadFailed(state.hasReadFailed)
+                .build();
+        TaggedField.add(data, tag);
+
         if (!state.fetcher.isRelayed()) {
             data.setMaxWaitMs(state.longPoll.maxWaitMs(data.maxWaitMs(), System.nanoTime()));
-        } else if (!state.readFailed && !routing.relayedTopics(leader).isEmpty()) {
-            data.setRackId(FollowerFetches.MARK).setMaxBytes(Math.max(data.maxBytes(), storage.pacing().getFetchBytes()));
+        } else if (!state.hasReadFailed && !routing.relayedTopics(leader).isEmpty()) {
+            mark(data);
         }
+    }
+
+    /** Makes a request accept pointers, and raises its size limit to the minimum for relayed fetches. */
+    private void mark(FetchRequestData request) {
+        request.setRackId(FollowerFetches.MARK);
+        int minResponseLimit = storage.pacing().getFetchBytes();
+        request.setMaxBytes(Math.max(request.maxBytes(), minResponseLimit));
     }
 
     @Override
     public void afterFetch(FetchResponseData response) {
-        State state = states.get();
+        FetcherState state = states.get();
         if (state == null) {
             return;
         }
-        state.readFailed = true; // Until the records are in place.
+        state.hasReadFailed = true; // It stays set after any exception, and is cleared once the records are in place.
         if (state.fetcher.isRelayed() && !response.responses().isEmpty()) {
             state.longPoll.recordRelayedActivity(System.nanoTime());
         }
         int leader = state.fetcher.leader();
         try {
-            byte[] bytes = TaggedField.get(response);
-            FetchResponseTag tag = bytes == null ? NOTHING_RELAYED : FetchResponseTag.parseFrom(bytes);
+            byte[] encodedTag = TaggedField.get(response);
+            FetchResponseTag tag = encodedTag == null ? NOTHING_RELAYED : FetchResponseTag.parseFrom(encodedTag);
             if (tag.hasRoutes()) {
                 routing.update(leader, tag.getRoutes(), tag.getRoutesVersion());
             }
             if (tag.getPointersCount() > 0) {
-                resolve(tag, response, leader);
-                state.failures = 0;
+                resolvePointers(tag, response, leader);
+                state.consecutiveFailures = 0;
             }
-            state.readFailed = false;
+            state.hasReadFailed = false;
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         } catch (ExecutionException e) {
-            failed(state, e.getCause());
+            recordFailure(state, e.getCause());
         } catch (InvalidProtocolBufferException | TimeoutException | RuntimeException e) {
-            failed(state, e);
+            recordFailure(state, e);
         }
     }
 
     @Override
     public Object append(Object partition, Object records, int leaderEpoch) throws Throwable {
-        State state = states.get();
-        boolean isRelayed = state != null && state.fetcher.isRelayed();
-        return isRelayed ? log.appendInParts(partition, records, leaderEpoch) : null;
+        FetcherState state = states.get();
+        if (state == null || !state.fetcher.isRelayed()) {
+            return null;
+        }
+        return log.appendInParts(partition, records, leaderEpoch);
     }
 
-    private void resolve(FetchResponseTag tag, FetchResponseData response, int leader)
+    /** Reads the batches that the pointers refer to, and puts them into the response. It blocks during the read. */
+    private void resolvePointers(FetchResponseTag tag, FetchResponseData response, int leader)
             throws ExecutionException, InterruptedException, TimeoutException {
+        // A pointer identifies its partition by the position in these two lists.
         List<PartitionData> partitions = new ArrayList<>();
-        List<TopicIdPartition> ids = new ArrayList<>();
+        List<TopicIdPartition> partitionIds = new ArrayList<>();
         for (var topic : response.responses()) {
-            String name = topicNames.apply(topic.topicId());
+            String topicName = topicNames.apply(topic.topicId());
             for (PartitionData partition : topic.partitions()) {
                 partitions.add(partition);
-                ids.add(new TopicIdPartition(topic.topicId(), partition.partitionIndex(), name));
+                partitionIds.add(new TopicIdPartition(topic.topicId(), partition.partitionIndex(), topicName));
             }
         }
-        ByteBuffer batches = reader.read(Pointers.segments(tag, ids, leader));
-        Pointers.split(tag, batches).forEach((index, records) -> setRecords.accept(partitions.get(index), records));
+        ByteBuffer batches = reader.read(Pointers.toSegments(tag, partitionIds, leader));
+        Map<Integer, ByteBuffer> recordsByPosition = Pointers.splitByPartition(tag, batches);
+        recordsByPosition.forEach((position, records) -> setRecords.accept(partitions.get(position), records));
         fetchedBytes.add(batches.remaining());
     }
 
-    private void failed(State state, Throwable cause) {
+    /** Counts a failed read, and starts a cooldown after several in a row. */
+    private void recordFailure(FetcherState state, Throwable cause) {
+        int leader = state.fetcher.leader();
         failedFetches.increment();
-        LOG.debug("Cannot read the stored records of broker {}", state.fetcher.leader(), cause);
-        if (storage.failure() == null && ++state.failures >= MAX_FAILURES) {
-            state.failures = 0;
-            String message = Objects.toString(Status.fromThrowable(cause).getDescription(), cause.getMessage());
-            routing.fallBack(state.fetcher.leader(), Reasons.READ_FAILED, "cannot read the stored records: " + message);
+        LOG.debug("Cannot read the stored records of broker {}", leader, cause);
+        if (storage.failure() != null) {
+            return; // All fetches are direct anyway until the storage manager is available again.
+        }
+        state.consecutiveFailures++;
+        if (state.consecutiveFailures >= FAILURES_BEFORE_COOLDOWN) {
+            state.consecutiveFailures = 0;
+            String grpcDescription = Status.fromThrowable(cause).getDescription();
+            String message = grpcDescription != null ? grpcDescription : cause.getMessage();
+            routing.fallBack(leader, Reasons.READ_FAILED, "cannot read the stored records: " + message);
         }
     }
 }

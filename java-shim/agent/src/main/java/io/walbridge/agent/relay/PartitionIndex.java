@@ -13,151 +13,237 @@ import java.util.NavigableMap;
 import java.util.TreeMap;
 
 /**
- * The recent upload results of one partition in one leader epoch, during which each offset is written once. It has no
- * clock; times are those of System.nanoTime. Thread-safe, and its monitor is a leaf lock.
+ * The recent upload results of one partition in one leader epoch. Within an epoch each offset is written only once, so a result
+ * cannot refer to truncated records.
+ *
+ * <p>New records are <em>withheld</em> from the followers that accept pointers. They are <em>released</em> when their upload has a
+ * result, or when they have been withheld for too long.
+ *
+ * <p>The class has no clock; times are values of System.nanoTime. It is thread-safe, and takes no other lock while it holds its own.
  */
 final class PartitionIndex {
-    /** Older pointers are not served. The daemon keeps objects for minutes; see gc.RelayedRetention. */
-    static final Duration TTL = Duration.ofSeconds(10);
+    /** Older pointers are not served, so none refers to a deleted object. The daemon keeps objects for minutes (gc.RelayedRetention). */
+    static final Duration POINTER_TTL = Duration.ofSeconds(10);
 
     /**
-     * The record batches from one offset to another, exclusive.
+     * The upload result of consecutive record batches.
      *
-     * @param segments their stored copy, by fetcher id; other fetchers get them inline, for inlineReason
+     * @param from the first offset
+     * @param to the offset after the last record
+     * @param size the bytes of the batches
+     * @param segments the stored copy of the batches, by the id of each fetcher that gets a pointer
+     * @param inlineReason why all other fetchers get the batches inline
      */
     record Run(long from, long to, int size, Map<Integer, RemoteWalLogSegmentMetadata> segments, String inlineReason,
             long addedAt) {
-        boolean isStored(int fetcher) {
-            return segments.containsKey(fetcher);
+        boolean isStoredFor(int fetcherId) {
+            return segments.containsKey(fetcherId);
+        }
+
+        boolean isExpired(long now) {
+            return now - addedAt > POINTER_TTL.toNanos();
         }
     }
 
     /**
-     * What a follower receives from one offset.
+     * What a follower receives when it fetches from some offset. There are four cases:
+     * <ul>
+     *   <li>runs and no inline reason: it receives pointers to those runs;
+     *   <li>runs and an inline reason: it receives those runs inline;
+     *   <li>no runs and an inline reason: it receives whatever Kafka reads, inline;
+     *   <li>no runs and no inline reason: it receives nothing, because any records at the offset are withheld.
+     * </ul>
      *
-     * @param runs consecutive, and either all stored or all inline; if there are none, the records are withheld unless
-     *     inlineReason is set
-     * @param endOffset the follower is caught up once it has reached this offset, or the log end if that is lower
-     * @param inlineReason null unless the records are sent inline
+     * @param runs consecutive runs, of which the first contains the offset
+     * @param endOffset the follower is caught up once it has reached this offset, or the log end offset if that is lower
      */
     record Plan(List<Run> runs, long endOffset, String inlineReason) {
         static Plan inline(String reason) {
             return new Plan(List.of(), Long.MAX_VALUE, reason);
         }
 
-        /** Returns how many bytes to read. Whole runs may exceed a positive maxBytes. */
-        int readBytes(int maxBytes) {
-            if (maxBytes == 0 || runs.isEmpty()) {
-                return inlineReason == null ? 0 : maxBytes;
-            }
-            return runs.stream().mapToInt(Run::size).sum();
+        static Plan withheld(long fetchOffset) {
+            return new Plan(List.of(), fetchOffset, null);
         }
 
-        /** Returns the stored runs that replace this many bytes of records. A read ends at the end of a log segment. */
-        List<Run> stored(int bytes) {
+        boolean withholdsRecords() {
+            return runs.isEmpty() && inlineReason == null;
+        }
+
+        /**
+         * Returns how many bytes Kafka should read from its log. Runs are read whole, even if they exceed the limit.
+         *
+         * @param maxBytes Kafka's own limit for this read, which is 0 if the response is full
+         */
+        int readBytes(int maxBytes) {
+            if (maxBytes == 0 || withholdsRecords()) {
+                return 0;
+            }
+            if (runs.isEmpty()) {
+                return maxBytes;
+            }
+            int bytes = 0;
+            for (Run run : runs) {
+                bytes += run.size;
+            }
+            return bytes;
+        }
+
+        /**
+         * Returns the runs whose pointers replace the records that Kafka has read, or none if the records are sent inline. Kafka
+         * can have read less than was planned, because a read stops at the end of a log segment. The first run is always included.
+         */
+        List<Run> storedRuns(int readBytes) {
             if (inlineReason != null || runs.isEmpty()) {
                 return List.of();
             }
             int count = 1;
-            for (long sum = runs.get(0).size; count < runs.size() && (sum += runs.get(count).size) <= bytes; ) {
+            long bytes = runs.get(0).size;
+            while (count < runs.size()) {
+                bytes += runs.get(count).size;
+                if (bytes > readBytes) {
+                    break;
+                }
                 count++;
             }
             return runs.subList(0, count);
         }
     }
 
-    /** The log had reached an offset at some time. */
-    private record Appended(long end, long at) {}
+    /** A log end offset, and when it was first seen. The timeout of the records below it counts from that time. */
+    private record SeenLogEnd(long offset, long seenAt) {}
 
+    /** The runs, by their first offset. There can be gaps, because uploads finish in any order. */
     private final NavigableMap<Long, Run> runs = new TreeMap<>();
-    /** The appends beyond {@link #released}, oldest first. */
-    private final Deque<Appended> pending = new ArrayDeque<>();
-    /** Lower offsets precede the upload, or have been evicted. */
-    private long start;
-    /** Lower offsets are no longer withheld: each has a run, or has timed out. */
-    private long released;
+    /** The log end offsets beyond {@link #releasedOffset}, oldest first. */
+    private final Deque<SeenLogEnd> withheldLogEnds = new ArrayDeque<>();
+    /** Lower offsets precede the start of the upload, or their runs have been evicted. */
+    private long startOffset;
+    /** Lower offsets are released: each of them has a run, or has timed out. */
+    private long releasedOffset;
 
-    PartitionIndex(long start) {
-        this.start = start;
-        released = start;
+    /** @param startOffset where the upload of the partition starts */
+    PartitionIndex(long startOffset) {
+        this.startOffset = startOffset;
+        this.releasedOffset = startOffset;
     }
 
     /** Adds a run, and returns whether followers may still be waiting for it. */
     synchronized boolean add(Run run) {
         runs.put(run.from, run);
-        return isAwaited(run.to);
+        return withholdsBelow(run.to);
     }
 
-    /** Whether some offsets below this one are withheld until they are uploaded. */
-    synchronized boolean isAwaited(long to) {
-        return to > released;
+    /** Whether some offsets below the given offset have not been released yet. */
+    synchronized boolean withholdsBelow(long offset) {
+        return offset > releasedOffset;
     }
 
     /**
-     * Returns the plan for a fetch.
+     * Returns the plan for a fetch from an offset.
      *
-     * @param maxBytes limits the runs after the first
-     * @param inlineReason if not null, nothing is withheld, for this reason
+     * @param maxBytes limits the total size of the runs, except that the first run is always included
+     * @param inlineReason if not null, nothing is withheld: records that are not stored yet are sent inline, for this reason
      */
-    synchronized Plan plan(int fetcher, long offset, int maxBytes, String inlineReason, long now) {
-        Run first = find(offset);
-        if (first != null && now - first.addedAt > TTL.toNanos() || first == null && offset < start) {
+    synchronized Plan plan(int fetcherId, long offset, int maxBytes, String inlineReason, long now) {
+        Run first = findRun(offset);
+        boolean isTooOld = first == null ? offset < startOffset : first.isExpired(now);
+        if (isTooOld) {
             return Plan.inline(Reasons.CATCH_UP);
         }
-        if (inlineReason != null && (first == null || !first.isStored(fetcher))) {
+        boolean isStored = first != null && first.isStoredFor(fetcherId);
+        if (inlineReason != null && !isStored) {
             return Plan.inline(inlineReason);
         }
-        if (first == null) {
-            return offset < released ? Plan.inline(Reasons.UPLOAD_TIMEOUT) : new Plan(List.of(), offset, null);
+        if (first != null) {
+            return planRuns(first, fetcherId, maxBytes);
         }
-        List<Run> chain = new ArrayList<>(List.of(first));
-        long bytes = first.size;
-        long end = first.to;
-        for (Run run = runs.get(end); run != null; run = runs.get(end)) {
-            bytes += run.size;
-            if (chain.get(chain.size() - 1).to == end && run.isStored(fetcher) == first.isStored(fetcher)
-                    && bytes <= maxBytes) {
-                chain.add(run);
-            }
-            end = run.to;
+        if (offset < releasedOffset) {
+            return Plan.inline(Reasons.UPLOAD_TIMEOUT);
         }
-        return new Plan(chain, Math.max(end, released), first.isStored(fetcher) ? null : first.inlineReason);
+        return Plan.withheld(offset);
     }
 
     /**
-     * Releases the offsets that have been withheld for the timeout, and returns whether there were any. It
-     * also evicts the runs that no in-sync follower needs.
+     * Plans to send a run, and the adjacent runs that fit and take the same path: all as pointers, or all inline. The plan's end
+     * offset also covers the adjacent runs that are left out, because those runs are not withheld either.
      */
-    synchronized boolean expire(long logEndOffset, long highWatermark, long timeoutNanos, long now) {
-        if (logEndOffset > (pending.isEmpty() ? released : pending.getLast().end)) {
-            pending.add(new Appended(logEndOffset, now));
-        }
-        boolean timedOut = false;
-        while (!pending.isEmpty()) {
-            for (Run run = find(released); run != null; run = find(released)) {
-                released = run.to;
+    private Plan planRuns(Run first, int fetcherId, int maxBytes) {
+        boolean isStored = first.isStoredFor(fetcherId);
+        List<Run> planned = new ArrayList<>(List.of(first));
+        long plannedEnd = first.to;
+        long availableEnd = first.to;
+        long availableBytes = first.size;
+        for (Run run = runs.get(availableEnd); run != null; run = runs.get(availableEnd)) {
+            availableBytes += run.size;
+            boolean followsPlanned = plannedEnd == availableEnd;
+            boolean takesSamePath = run.isStoredFor(fetcherId) == isStored;
+            if (followsPlanned && takesSamePath && availableBytes <= maxBytes) {
+                planned.add(run);
+                plannedEnd = run.to;
             }
-            if (pending.peek().end > released) {
-                if (now - pending.peek().at < timeoutNanos) {
-                    break;
-                }
-                released = pending.peek().end;
-                timedOut = true;
-            }
-            pending.poll();
+            availableEnd = run.to;
         }
-        for (Map.Entry<Long, Run> oldest; (oldest = runs.firstEntry()) != null; runs.pollFirstEntry()) {
-            Run run = oldest.getValue();
-            if (run.to > released || run.to > highWatermark && now - run.addedAt <= TTL.toNanos()) {
-                break;
-            }
-            start = Math.max(start, run.to);
-        }
-        return timedOut;
+        long endOffset = Math.max(availableEnd, releasedOffset);
+        String inlineReason = isStored ? null : first.inlineReason;
+        return new Plan(planned, endOffset, inlineReason);
     }
 
-    private Run find(long offset) {
+    /**
+     * Releases the offsets that have a run or have been withheld for the timeout, and evicts the runs that no in-sync follower needs.
+     *
+     * @return whether some offsets have timed out
+     */
+    synchronized boolean releaseAndEvict(long logEndOffset, long highWatermark, long timeoutNanos, long now) {
+        long knownLogEnd = withheldLogEnds.isEmpty() ? releasedOffset : withheldLogEnds.getLast().offset;
+        if (logEndOffset > knownLogEnd) {
+            withheldLogEnds.add(new SeenLogEnd(logEndOffset, now));
+        }
+        boolean hasTimedOut = release(timeoutNanos, now);
+        evict(highWatermark, now);
+        return hasTimedOut;
+    }
+
+    /** Advances {@link #releasedOffset} as far as possible, and returns whether a timeout has contributed to that. */
+    private boolean release(long timeoutNanos, long now) {
+        boolean hasTimedOut = false;
+        while (!withheldLogEnds.isEmpty()) {
+            for (Run run = findRun(releasedOffset); run != null; run = findRun(releasedOffset)) {
+                releasedOffset = run.to;
+            }
+            SeenLogEnd oldest = withheldLogEnds.getFirst();
+            if (oldest.offset > releasedOffset) {
+                if (now - oldest.seenAt < timeoutNanos) {
+                    break;
+                }
+                releasedOffset = oldest.offset;
+                hasTimedOut = true;
+            }
+            withheldLogEnds.removeFirst();
+        }
+        return hasTimedOut;
+    }
+
+    /** Removes the leading runs that are released, and that all in-sync followers have or that have expired. */
+    private void evict(long highWatermark, long now) {
+        while (!runs.isEmpty()) {
+            Run oldest = runs.firstEntry().getValue();
+            boolean isReleased = oldest.to <= releasedOffset;
+            boolean isStillUseful = oldest.to > highWatermark && !oldest.isExpired(now);
+            if (!isReleased || isStillUseful) {
+                return;
+            }
+            startOffset = Math.max(startOffset, oldest.to);
+            runs.pollFirstEntry();
+        }
+    }
+
+    /** Returns the run that contains an offset, or null. */
+    private Run findRun(long offset) {
         Map.Entry<Long, Run> floor = runs.floorEntry(offset);
-        return floor != null && offset < floor.getValue().to ? floor.getValue() : null;
+        if (floor == null || offset >= floor.getValue().to) {
+            return null;
+        }
+        return floor.getValue();
     }
 }

@@ -17,6 +17,7 @@ import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.SessionRequest;
+import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigException;
 import org.slf4j.Logger;
@@ -25,6 +26,7 @@ import org.slf4j.LoggerFactory;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.Semaphore;
 import java.util.function.BooleanSupplier;
@@ -32,15 +34,20 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * The broker's side of the relay (ADR 11). As a leader it uploads the relayed topics, and answers their followers with
- * pointers. As a follower it moves relayed partitions to separate fetcher threads, and reads the pointers through the
- * storage manager. Its configuration is dynamic and independent of the backup.
+ * Creates, connects, configures and stops the parts of the relay (ADR 11); the package comment describes those parts. As a leader,
+ * the broker uploads the relayed topics, and answers their followers with pointers. As a follower, it moves relayed partitions to
+ * separate fetcher threads, and reads the pointers through the storage manager. The configuration is dynamic, and independent of the
+ * backup's.
  */
 public final class Relay extends DynamicSettings implements RelayMXBean, AutoCloseable {
+    /** Each thread logs an unexpected error at most once in this period. */
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
+    /** How long {@link #close} waits for each thread. */
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
     private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(2);
     private static final Duration DRAIN_POLL = Duration.ofMillis(10);
+    /** The most by which {@link #progressTimeout} exceeds a long poll. */
+    private static final long MAX_PROGRESS_ALLOWANCE_MS = 2000;
 
     private static final Logger LOG = LoggerFactory.getLogger(Relay.class);
 
@@ -48,23 +55,27 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
     private final Semaphore moverWakeup = new Semaphore(0);
     private final Broker broker;
     private final Storage storage;
+    private final Map<Thread, WorkerLoop> workers = new HashMap<>();
+
+    // The parts of the leader.
     private final UploadIndex index;
     private final RelayUpload upload;
     private final Followers followers;
     private final Router router;
-    private final FetchPath path;
+    private final FetchPath fetchPath;
     private final LeaderTraffic traffic;
     private final ProducePipelining pipelining;
+
+    // The parts of the follower.
     private final RoutingTable routing;
     private final SegmentReader reader;
     private final LocalFetchers fetchers;
-    private final Map<Thread, WorkerLoop> workers = new HashMap<>();
 
     /**
-     * Starts the relay's threads. All fetches are direct until it is configured.
+     * Starts the relay's threads. All fetches are direct until the relay is configured.
      *
      * @param properties the broker's configuration at startup
-     * @param clients is passed on to the daemon, for its status and metrics
+     * @param clients returns the traffic of producers and consumers, which the daemon shows in its status and metrics
      * @param zonesOfRacks translates the racks of brokers to their zones
      * @throws ConfigException if a property of the storage manager is invalid
      */
@@ -73,30 +84,33 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         super(RelayConfig.NAMES);
         this.broker = broker;
         StorageConfig storageConfig = new StorageConfig(properties);
-        storage = RelayUpload.newDaemonClient(broker, storageConfig)
-                .<Storage>map(daemon -> new DaemonSession(daemon, this::wake)).orElseGet(ThirdPartyStorage::new);
+        Optional<RelayClient> daemon = RelayUpload.newDaemonClient(broker, storageConfig);
+        storage = daemon.isPresent() ? new DaemonSession(daemon.get(), this::wakeRouterAndMover) : new ThirdPartyStorage();
         Duration maxLag = Duration.ofMillis(view.config().getLong("replica.lag.time.max.ms"));
-        Duration progressTimeout = progressTimeout(maxLag.toMillis(), view.config().getInt("replica.fetch.wait.max.ms"));
+        int fetchWaitMs = view.config().getInt("replica.fetch.wait.max.ms");
+        Duration progressTimeout = progressTimeout(maxLag.toMillis(), fetchWaitMs);
 
         index = new UploadIndex(storage, progressTimeout, System::nanoTime);
         upload = new RelayUpload(broker, storageConfig, index);
         followers = new Followers(index, ledger, progressTimeout, maxLag, System::nanoTime);
         pipelining = view.newProducePipelining();
         traffic = view.newLeaderTraffic(upload::endInterval);
-        SessionRequest self = SessionRequest.newBuilder().setClusterId(broker.clusterId()).setBrokerId(broker.id()).build();
-        router = new Router(() -> self.toBuilder().setClients(clients.get()), () -> zonesOfRacks.apply(view.racks()), view,
-                storage, upload, followers, traffic, pipelining, progressTimeout, routerWakeup);
-        path = view.newFetchPath(followers);
+        SessionRequest identity = SessionRequest.newBuilder().setClusterId(broker.clusterId()).setBrokerId(broker.id()).build();
+        Supplier<SessionRequest.Builder> newReport = () -> identity.toBuilder().setClients(clients.get());
+        Supplier<Map<Integer, String>> brokerZones = () -> zonesOfRacks.apply(view.racks());
+        router = new Router(newReport, brokerZones, view, storage, upload, followers, traffic, pipelining, progressTimeout,
+                routerWakeup);
+        fetchPath = view.newFetchPath(followers);
 
-        routing = new RoutingTable(router::failure, this::wake, System::nanoTime);
+        routing = new RoutingTable(router::failure, this::wakeRouterAndMover, System::nanoTime);
         PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);
         reader = new SegmentReader(upload::storage, storage);
-        fetchers = new LocalFetchers(routing, storage, reader, view.newFollowerLog(), view::topicName, path::setRecords,
+        fetchers = new LocalFetchers(routing, storage, reader, view.newFollowerLog(), view::topicName, fetchPath::setRecords,
                 mover::pauseForHandoff);
         FetcherEvents.setFollowerHooks(fetchers);
-        start("walbridge-relay", router);
-        start("walbridge-relay-index", index);
-        start("walbridge-relay-mover", mover);
+        startThread("walbridge-relay", router);
+        startThread("walbridge-relay-index", index);
+        startThread("walbridge-relay-mover", mover);
     }
 
     /** Returns the response to {@code walbridge status --cluster}. It does not block. */
@@ -105,14 +119,17 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
     }
 
     /**
-     * Returns how long a relayed partition may lag before the follower falls back: the long poll
-     * plus a fifth of the remaining ISR timeout, but at most 2 s more. It is 2.5 s with Kafka's defaults.
+     * Returns how long a relayed partition may lag before its follower falls back to direct fetches. The fallback must come well
+     * before Kafka would remove the follower from the ISR. The timeout is one long poll, plus a fifth of the time that is then left
+     * of replica.lag.time.max.ms, but at most 2 s. It is 2.5 s with Kafka's defaults.
      */
     static Duration progressTimeout(long maxLagMs, int fetchWaitMs) {
-        return Duration.ofMillis(fetchWaitMs + Math.min(2000, (maxLagMs - fetchWaitMs) / 5));
+        long remainingLagMs = maxLagMs - fetchWaitMs;
+        long allowanceMs = Math.min(remainingLagMs / 5, MAX_PROGRESS_ALLOWANCE_MS);
+        return Duration.ofMillis(fetchWaitMs + allowanceMs);
     }
 
-    private void start(String name, WorkerLoop.Step step) {
+    private void startThread(String name, WorkerLoop.Step step) {
         WorkerLoop loop = new WorkerLoop(step, new LogThrottle(LOG_PERIOD));
         Thread thread = new Thread(loop, name);
         thread.setDaemon(true);
@@ -120,11 +137,13 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         workers.put(thread, loop);
     }
 
-    private void wake() {
+    /** Makes both threads act on a change of the routes, or of the storage manager's availability, without delay. */
+    private void wakeRouterAndMover() {
         routerWakeup.release();
         moverWakeup.release();
     }
 
+    /** Applies each property separately, so that an invalid value cannot prevent disabling the relay. */
     @Override
     protected void apply(Map<String, ?> properties) {
         selectTopics(properties);
@@ -146,7 +165,7 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
 
     private void setEnabled(boolean enable) {
         if (enable) {
-            FetcherEvents.enableLeaderHooks(path, traffic);
+            FetcherEvents.enableLeaderHooks(fetchPath, traffic);
         } else {
             FetcherEvents.disableLeaderHooks();
         }
@@ -163,24 +182,40 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
     }
 
     /**
-     * Makes all leader partitions direct for good, and waits up to two seconds until their followers have caught up. The
+     * Makes all leader partitions direct until the broker restarts, and waits up to two seconds for their followers to catch up. The
      * leader changes of a controlled shutdown then lose no more acks=1 records than on stock Kafka.
      */
     public void drain() throws InterruptedException {
-        Set<Uuid> relayed = router.withdraw();
-        if (relayed.isEmpty()) {
+        Set<Uuid> relayedTopics = router.withdraw();
+        if (relayedTopics.isEmpty()) {
             return;
         }
         long deadline = System.nanoTime() + DRAIN_TIMEOUT.toNanos();
-        boolean isDrained = await(() -> !followers.anyRelayed(), deadline);
-        Map<LeaderPartition, Long> logEnds = new HashMap<>();
-        broker.leaderPartitions(relayed).forEach(leader -> logEnds.put(leader, leader.logEndOffset()));
-        isDrained &= await(() -> logEnds.entrySet().stream()
-                .allMatch(end -> end.getKey().highWatermark() >= end.getValue() || !end.getKey().isStillLeader()), deadline);
+        boolean areFetchesDirect = await(() -> !followers.hasRelayedFetcher(), deadline);
+
+        // Records that are appended from now on are not withheld, so it is enough to wait for the current log ends.
+        Map<LeaderPartition, Long> logEndOffsets = new HashMap<>();
+        for (LeaderPartition leader : broker.leaderPartitions(relayedTopics)) {
+            logEndOffsets.put(leader, leader.logEndOffset());
+        }
+        boolean haveCaughtUp = await(() -> areReplicated(logEndOffsets), deadline);
+
         LOG.info("The relayed topics are direct for the shutdown; their followers have {}",
-                isDrained ? "caught up" : "not caught up in time");
+                areFetchesDirect && haveCaughtUp ? "caught up" : "not caught up in time");
     }
 
+    /** Whether the high watermark has reached the given offset on each partition that this broker still leads. */
+    private static boolean areReplicated(Map<LeaderPartition, Long> offsets) {
+        for (Map.Entry<LeaderPartition, Long> entry : offsets.entrySet()) {
+            LeaderPartition leader = entry.getKey();
+            if (leader.highWatermark() < entry.getValue() && leader.isStillLeader()) {
+                return false;
+            }
+        }
+        return true;
+    }
+
+    /** Polls a condition until it holds or the deadline has passed, and returns whether it holds. */
     private static boolean await(BooleanSupplier condition, long deadline) throws InterruptedException {
         while (!condition.getAsBoolean()) {
             if (System.nanoTime() - deadline >= 0) {
@@ -198,7 +233,7 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         FetcherEvents.disableLeaderHooks();
         pipelining.setEnabled(false);
         workers.values().forEach(WorkerLoop::stop);
-        wake();
+        wakeRouterAndMover();
         index.wake();
         try {
             for (Thread thread : workers.keySet()) {
@@ -219,12 +254,12 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
 
     @Override
     public long getFetchedBytes() {
-        return fetchers.fetchedBytes.sum();
+        return fetchers.fetchedBytes();
     }
 
     @Override
     public long getFailedFetches() {
-        return fetchers.failedFetches.sum();
+        return fetchers.failedFetches();
     }
 
     @Override

@@ -47,11 +47,17 @@ public final class RelayConfig {
             .define(COOLDOWN_MAX_MS, Type.INT, 60_000, Range.atLeast(1), Importance.LOW,
                     "The maximum cooldown. It also caps `" + COOLDOWN_MS + "`.");
 
-    /** The relay's own properties, those that it shares with the backup, and those that were removed. */
-    static final Set<String> NAMES = Stream.of(DEFINITION.names(), StorageConfig.DEFINITION.names(),
-            PoolConfig.DEFINITION.names(), RemovedKeys.RELAY.names()).flatMap(Set::stream).collect(Collectors.toSet());
+    /**
+     * The properties whose changes reconfigure the relay: its own, those that it shares with the backup, and the removed ones. A
+     * removed property is included so that the relay notices when the operator deletes it.
+     */
+    static final Set<String> NAMES = Stream.of(
+                    DEFINITION.names(), StorageConfig.DEFINITION.names(), PoolConfig.DEFINITION.names(), RemovedKeys.RELAY.names())
+            .flatMap(Set::stream)
+            .collect(Collectors.toSet());
 
-    private static final List<String> NAMESPACES = List.of("remote.log.wal.", "remote.wal.", "walbridge.relay.");
+    /** A property with one of these prefixes is misspelled unless it is in {@link #NAMES}. */
+    private static final List<String> PREFIXES = List.of("remote.log.wal.", "remote.wal.", "walbridge.relay.");
 
     private RelayConfig() {}
 
@@ -64,17 +70,20 @@ public final class RelayConfig {
     }
 
     static Backoff cooldown(Map<String, ?> properties) {
-        return new Backoff(Duration.ofMillis((Integer) parse(properties, COOLDOWN_MS)),
-                Duration.ofMillis((Integer) parse(properties, COOLDOWN_MAX_MS)));
+        int initialMs = (Integer) parse(properties, COOLDOWN_MS);
+        int maxMs = (Integer) parse(properties, COOLDOWN_MAX_MS);
+        return new Backoff(Duration.ofMillis(initialMs), Duration.ofMillis(maxMs));
     }
 
     /** @throws ConfigException if a property with one of the relay's prefixes is misspelled */
     static void checkKeys(Map<String, ?> properties) {
-        StorageConfig.checkKeys(properties, NAMESPACES, NAMES);
+        StorageConfig.checkKeys(properties, PREFIXES, NAMES);
     }
 
+    /** Returns the value of one property, or its default, without validating the other properties. */
     private static Object parse(Map<String, ?> properties, String key) {
         Object value = properties.get(key);
-        return DEFINITION.parse(value == null ? Map.of() : Map.of(key, value)).get(key);
+        Map<String, Object> onlyThisKey = value == null ? Map.of() : Map.of(key, value);
+        return DEFINITION.parse(onlyThisKey).get(key);
     }
 }

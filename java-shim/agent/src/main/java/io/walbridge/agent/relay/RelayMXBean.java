@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-/** The relay's metrics, registered as {@code walbridge:type=Relay}. */
+/** The relay's metrics, registered as {@code walbridge:type=Relay}. The counters start at zero when the broker starts. */
 public interface RelayMXBean {
     /** The value of remote.log.wal.storage.system.enable. */
     boolean isEnabled();
 
-    /** Record bytes that the replica fetchers have read from the storage manager since the broker started. */
+    /** The record bytes that this broker's replica fetchers have read from the storage manager. */
     long getFetchedBytes();
 
-    /** Fetch responses whose pointers they could not read, so that the records were fetched again, inline. */
+    /** The Fetch responses whose pointers a replica fetcher could not read, so that it fetched the records again, inline. */
     long getFailedFetches();
 
-    /** Client requests that were read while an earlier request of their connection was pending. */
+    /** The client requests that were read while an earlier request of the same connection was pending. */
     long getPipelinedRequests();
 }

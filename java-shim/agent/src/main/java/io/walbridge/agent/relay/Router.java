@@ -19,25 +19,28 @@ import org.slf4j.LoggerFactory;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 
 /**
- * Decides the {@link LeaderRoutes} twice a second, applies them to the upload and the followers, and reports the
- * leader's traffic to the {@link Storage}.
+ * The leader's control loop. Twice a second it decides the {@link LeaderRoutes}, and reports the leader's traffic to the
+ * {@link Storage}. It applies the routes to the upload, to produce pipelining and to the followers. While the storage manager is
+ * unavailable, it applies no routes, so that all topics are direct.
+ *
+ * <p>It runs on the thread {@code walbridge-relay}. Other threads may call only the methods that are marked as thread-safe.
  */
 final class Router implements WorkerLoop.Step {
-    private static final Duration INTERVAL = Duration.ofMillis(500);
-    /** Applies while the relay is disabled. The reports then have only the clients' traffic. */
-    private static final Duration IDLE_INTERVAL = Duration.ofSeconds(1);
+    private static final Duration REPORT_INTERVAL = Duration.ofMillis(500);
+    /** The interval while the relay is disabled. The reports then have only the clients' traffic. */
+    private static final Duration DISABLED_REPORT_INTERVAL = Duration.ofSeconds(1);
+    /** The time between two attempts to create the storage manager. */
     private static final Duration OPEN_BACKOFF = Duration.ofSeconds(10);
 
     private static final Logger LOG = LoggerFactory.getLogger(Router.class);
 
-    private final Supplier<SessionRequest.Builder> newRequest;
+    private final Supplier<SessionRequest.Builder> newReport;
     private final Supplier<Map<Integer, String>> brokerZones;
     private final ClusterView view;
     private final Storage storage;
@@ -47,30 +50,36 @@ final class Router implements WorkerLoop.Step {
     private final ProducePipelining pipelining;
     private final Duration maxLag;
     private final Semaphore wakeup;
+
     private volatile boolean isEnabled;
     private volatile TopicSelector selector = new TopicSelector(Map.of());
+    /** Why the storage manager does not exist, or null once it has been created. */
     private volatile String openFailure = "the storage manager is not created yet";
+    /** Whether a controlled shutdown has made all topics direct. */
     private volatile boolean isWithdrawn;
+    /** The routes that are in effect: either {@link #decided}, or none. */
     private volatile LeaderRoutes applied = LeaderRoutes.NONE;
 
-    // The remaining fields belong to the thread.
+    // The remaining fields belong to the router's thread.
     private long sampledAt = System.nanoTime();
-    private long reportAt = sampledAt;
-    private long openAt = sampledAt;
+    private long nextReportAt = sampledAt;
+    private long nextOpenAt = sampledAt;
     /** The routes that apply while the storage manager is available. */
     private LeaderRoutes decided = LeaderRoutes.NONE;
+    /** The first report opens the session with the daemon, so a failure before that report is not worth a warning. */
     private boolean hasReported;
     private String loggedFailure;
 
     /**
-     * @param newRequest returns a request with the fields that do not concern the relay
+     * @param newReport returns a report in which the fields that do not concern the relay are set
+     * @param brokerZones returns the zone of each broker, by id
      * @param maxLag a follower that has not caught up with a partition for this long must fetch it directly
-     * @param wakeup a permit makes it apply the routes
+     * @param wakeup a permit makes the router apply the routes before the next report is due
      */
-    Router(Supplier<SessionRequest.Builder> newRequest, Supplier<Map<Integer, String>> brokerZones, ClusterView view,
+    Router(Supplier<SessionRequest.Builder> newReport, Supplier<Map<Integer, String>> brokerZones, ClusterView view,
             Storage storage, RelayUpload upload, Followers followers, LeaderTraffic traffic, ProducePipelining pipelining,
             Duration maxLag, Semaphore wakeup) {
-        this.newRequest = newRequest;
+        this.newReport = newReport;
         this.brokerZones = brokerZones;
         this.view = view;
         this.storage = storage;
@@ -88,9 +97,9 @@ final class Router implements WorkerLoop.Step {
         wakeup.release();
     }
 
-    /** Applies from the next decision. Thread-safe. */
-    void setSelector(TopicSelector next) {
-        selector = next;
+    /** Sets the topic selection for the next decision. Thread-safe. */
+    void setSelector(TopicSelector newSelector) {
+        selector = newSelector;
     }
 
     /** Returns why the storage manager cannot serve fetches, or null if it can. Thread-safe. */
@@ -102,31 +111,37 @@ final class Router implements WorkerLoop.Step {
     /** Returns the response to {@code walbridge status --cluster}. Thread-safe. */
     AgentResponse status() {
         String failure = openFailure;
-        return failure == null || !isEnabled ? storage.status()
-                : AgentResponse.newBuilder().setNeedsDaemon(true).setError(failure).build();
+        if (failure != null && isEnabled) {
+            return AgentResponse.newBuilder().setNeedsDaemon(true).setError(failure).build();
+        }
+        return storage.status();
     }
 
-    /** Makes all topics direct for good, and returns the ids of those that were relayed. Thread-safe. */
+    /** Makes all topics direct until the broker restarts, and returns the ids of the topics that were relayed. Thread-safe. */
     Set<Uuid> withdraw() {
-        Set<Uuid> relayed = applied.topics().keySet();
+        Set<Uuid> relayedTopics = applied.topics().keySet();
         isWithdrawn = true;
         wakeup.release();
-        return relayed;
+        return relayedTopics;
     }
 
     @Override
     public void runOnce() throws InterruptedException {
-        wakeup.tryAcquire(reportAt - System.nanoTime(), TimeUnit.NANOSECONDS);
+        wakeup.tryAcquire(nextReportAt - System.nanoTime(), TimeUnit.NANOSECONDS);
         wakeup.drainPermits();
-        boolean enabled = isEnabled;
+
+        boolean enabled = isEnabled; // The whole pass uses one value.
         if (enabled) {
-            open();
+            openStorageManager();
         }
-        if (System.nanoTime() - reportAt >= 0) {
-            reportAt = System.nanoTime() + (enabled ? INTERVAL : IDLE_INTERVAL).toNanos();
-            logFailure(enabled && hasReported ? failure() : null);
+        if (System.nanoTime() - nextReportAt >= 0) {
+            Duration interval = enabled ? REPORT_INTERVAL : DISABLED_REPORT_INTERVAL;
+            nextReportAt = System.nanoTime() + interval.toNanos();
+            String failureToLog = enabled && hasReported ? failure() : null;
+            logIfNew(failureToLog);
             decideAndReport(enabled);
         }
+
         boolean canRelay = enabled && !isWithdrawn && failure() == null;
         apply(canRelay ? decided : LeaderRoutes.NONE);
         if (!enabled) {
@@ -136,55 +151,63 @@ final class Router implements WorkerLoop.Step {
         }
     }
 
-    private void open() {
-        if (openFailure == null || System.nanoTime() - openAt < 0) {
+    /** Creates the storage manager, unless it exists or the previous attempt has just failed. */
+    private void openStorageManager() {
+        if (openFailure == null || System.nanoTime() - nextOpenAt < 0) {
             return;
         }
         try {
             upload.open();
             openFailure = null;
         } catch (RuntimeException | LinkageError e) {
-            openFailure = "cannot create the storage manager: " + (e instanceof ConfigException ? e.getMessage() : e);
-            openAt = System.nanoTime() + OPEN_BACKOFF.toNanos();
+            String detail = e instanceof ConfigException ? e.getMessage() : e.toString();
+            openFailure = "cannot create the storage manager: " + detail;
+            nextOpenAt = System.nanoTime() + OPEN_BACKOFF.toNanos();
         }
     }
 
-    /** Logs each new failure once. */
-    private void logFailure(String failure) {
-        if (failure != null && !Objects.equals(failure, loggedFailure)) {
+    /** Logs a failure unless the previous call has logged the same one. Null means that there is no failure. */
+    private void logIfNew(String failure) {
+        if (failure != null && !failure.equals(loggedFailure)) {
             LOG.warn("Fetches are direct although {} is true: {}", RelayConfig.ENABLE, failure);
         }
         loggedFailure = failure;
     }
 
     private void decideAndReport(boolean enabled) {
-        Map<Integer, String> racks = brokerZones.get();
-        if (racks.isEmpty()) {
+        Map<Integer, String> zones = brokerZones.get();
+        if (zones.isEmpty()) {
             return; // The metadata is not loaded yet.
         }
         long now = System.nanoTime();
-        Duration interval = Duration.ofNanos(now - sampledAt);
+        Duration sampleInterval = Duration.ofNanos(now - sampledAt);
         sampledAt = now;
-        TopicSelector current = selector;
-        SessionRequest.Builder request = newRequest.get().setEnabled(enabled).putAllRacks(racks)
-                .setRoutingConfig(current.description()).addAllFollowers(followers.drain(view::topicName));
+
+        TopicSelector currentSelector = selector;
+        SessionRequest.Builder report = newReport.get()
+                .setEnabled(enabled)
+                .putAllRacks(zones)
+                .setRoutingConfig(currentSelector.description())
+                .addAllFollowers(followers.drainTraffic(view::topicName));
         if (enabled) {
-            // After a withdrawal, the daemon must not report the direct fetches of selected topics as a fault.
-            List<TopicTraffic> topics = isWithdrawn ? List.of() : traffic.sample(current::resolve, maxLag);
-            Set<Integer> readers = LeaderRoutes.readers(followers.withRelayEnabled(), racks, request.getBrokerId());
+            // After a withdrawal no topics are reported, so that the daemon does not take their direct fetches for a fault.
+            List<TopicTraffic> topics = isWithdrawn ? List.of() : traffic.sample(currentSelector::resolve, maxLag);
+            Set<Integer> readers = LeaderRoutes.readers(followers.withRelayEnabled(), zones, report.getBrokerId());
             decided = LeaderRoutes.decide(topics, readers);
-            request.setTraffic(describe(topics, interval));
+            report.setTraffic(describeTraffic(topics, sampleInterval));
         }
-        storage.report(request.build());
+        storage.report(report.build());
         hasReported = true;
     }
 
-    private TrafficReport describe(List<TopicTraffic> topics, Duration interval) {
+    /** Returns the topics' traffic, together with the route that has been decided for each topic. */
+    private TrafficReport describeTraffic(List<TopicTraffic> topics, Duration sampleInterval) {
         TrafficReport.Builder report = TrafficReport.newBuilder()
-                .setIntervalMillis((int) interval.toMillis())
+                .setIntervalMillis((int) sampleInterval.toMillis())
                 .setReplicaFetchers(view.config().getInt("num.replica.fetchers"));
         for (TopicTraffic topic : topics) {
-            boolean isRelayed = decided.topics().containsKey(ProtoMapping.uuid(topic.getTopicId()));
+            Uuid topicId = ProtoMapping.uuid(topic.getTopicId());
+            boolean isRelayed = decided.topics().containsKey(topicId);
             report.addTopics(topic.toBuilder().setRelayed(isRelayed));
         }
         return report.build();

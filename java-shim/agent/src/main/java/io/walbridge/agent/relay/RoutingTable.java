@@ -15,30 +15,45 @@ import java.util.function.LongSupplier;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
-/** The follower's routing state: the relayed topics of each leader, and cooldowns. Thread-safe. */
+/**
+ * The follower's routing state. For each leader, it has the topics that the leader relays, and the latest {@link Cooldown}. A topic
+ * is fetched through the relay only while the relay is enabled, the storage manager is available, and no cooldown is active.
+ * Thread-safe.
+ */
 final class RoutingTable {
-    /** Limits the detail in a FollowerState, which is part of every request. */
-    private static final int MAX_DETAIL = 300;
-    private static final Leader UNKNOWN = new Leader(Map.of(), 0);
+    /** Limits the length of the detail in a FollowerState, which is part of every Fetch request. */
+    private static final int MAX_DETAIL_CHARS = 300;
+    private static final ReceivedRoutes NO_ROUTES = new ReceivedRoutes(Map.of(), 0);
 
     private static final Logger LOG = LoggerFactory.getLogger(RoutingTable.class);
 
-    private final LongSupplier nanoClock;
     private final Supplier<String> storageFailure;
     private final Runnable onChange;
-    private final Map<Integer, Leader> leaders = new ConcurrentHashMap<>();
-    private final Map<Integer, Cooldown> cooldowns = new ConcurrentHashMap<>();
-    private volatile Backoff backoff = RelayConfig.cooldown(Map.of());
-    private volatile boolean enabled;
+    private final LongSupplier nanoClock;
+    private final Map<Integer, ReceivedRoutes> routesByLeader = new ConcurrentHashMap<>();
+    /** The latest cooldown of each leader. It is kept after it has ended, because the next cooldown's length depends on it. */
+    private final Map<Integer, Cooldown> cooldownsByLeader = new ConcurrentHashMap<>();
+    private volatile Backoff cooldownBackoff = RelayConfig.cooldown(Map.of());
+    private volatile boolean isEnabled;
 
-    /** The partitions of a relayed topic that are fetched directly. See the fields of RelayedTopic. */
-    record Exceptions(Set<Integer> direct, Set<Integer> lagging) {
-        Exceptions(RelayedTopic topic) {
+    /**
+     * The partitions of a relayed topic that are fetched directly nevertheless.
+     *
+     * @param changingLeader the partitions that the leader expects to lose
+     * @param lagging the partitions on which this follower has not caught up
+     */
+    record DirectPartitions(Set<Integer> changingLeader, Set<Integer> lagging) {
+        DirectPartitions(RelayedTopic topic) {
             this(Set.copyOf(topic.getDirectPartitionsList()), Set.copyOf(topic.getLaggingPartitionsList()));
         }
     }
 
-    private record Leader(Map<String, Exceptions> topics, long version) {}
+    /**
+     * The routes that one leader has sent.
+     *
+     * @param topics the relayed topics, by name
+     */
+    private record ReceivedRoutes(Map<String, DirectPartitions> topics, long version) {}
 
     /**
      * @param storageFailure returns why the storage manager cannot serve fetches, or null
@@ -46,65 +61,81 @@ final class RoutingTable {
      */
     RoutingTable(Supplier<String> storageFailure, Runnable onChange, LongSupplier nanoClock) {
         this.storageFailure = storageFailure;
-        this.nanoClock = nanoClock;
         this.onChange = onChange;
+        this.nanoClock = nanoClock;
     }
 
     boolean isEnabled() {
-        return enabled;
+        return isEnabled;
     }
 
     void setEnabled(boolean enable) {
-        enabled = enable;
+        isEnabled = enable;
         onChange.run();
     }
 
-    /** Sets the length of future cooldowns. An active cooldown is not affected. */
-    void setCooldown(Backoff cooldown) {
-        backoff = cooldown;
+    /** Sets the lengths of future cooldowns. An active cooldown is not affected. */
+    void setCooldown(Backoff backoff) {
+        cooldownBackoff = backoff;
     }
 
-    /** Applies the routes in a leader's response. */
+    /** Applies the routes in a leader's response, unless their version is already known. */
     void update(int leader, Routes routes, long version) {
-        if (version != version(leader)) {
-            leaders.put(leader, new Leader(routes.getTopicsList().stream()
-                    .collect(Collectors.toMap(RelayedTopic::getName, Exceptions::new)), version));
-            onChange.run();
+        if (version == routesVersion(leader)) {
+            return;
         }
+        Map<String, DirectPartitions> topics = routes.getTopicsList().stream()
+                .collect(Collectors.toMap(RelayedTopic::getName, DirectPartitions::new));
+        routesByLeader.put(leader, new ReceivedRoutes(topics, version));
+        onChange.run();
     }
 
-    long version(int leader) {
-        return leaders.getOrDefault(leader, UNKNOWN).version;
+    /** Returns the version of the routes that the leader has last sent, or 0 if there are none. */
+    long routesVersion(int leader) {
+        return routesByLeader.getOrDefault(leader, NO_ROUTES).version;
     }
 
-    /** Starts a cooldown for the leader, unless one is active. */
+    /**
+     * Starts a cooldown for the leader, unless a cooldown is active.
+     *
+     * @param reason one of the {@link Reasons}
+     * @param cause describes the failure to the operator
+     */
     synchronized void fallBack(int leader, String reason, String cause) {
-        Cooldown next = Cooldown.after(cooldowns.get(leader), backoff, reason, cause, nanoClock.getAsLong());
-        if (cooldowns.put(leader, next) != next) {
-            LOG.warn("Falling back to direct fetches from broker {} for {} s: {}", leader, next.seconds(), cause);
-            onChange.run();
+        Cooldown previous = cooldownsByLeader.get(leader);
+        Cooldown cooldown = Cooldown.after(previous, cooldownBackoff, reason, cause, nanoClock.getAsLong());
+        if (cooldown == previous) {
+            return;
         }
+        cooldownsByLeader.put(leader, cooldown);
+        LOG.warn("Falling back to direct fetches from broker {} for {} s: {}", leader, cooldown.formatSeconds(), cause);
+        onChange.run();
     }
 
-    /** Returns why all fetches from the leader are direct although the relay is enabled, or the default instance. */
+    /** Returns why all fetches from the leader are direct although the relay is enabled. The state is empty if they are not. */
     FollowerState state(int leader) {
         String failure = storageFailure.get();
         if (failure != null) {
-            return state(Reasons.NO_DAEMON, failure);
+            return fallbackState(Reasons.NO_DAEMON, failure);
         }
-        Cooldown cooldown = cooldowns.get(leader);
-        return cooldown != null && cooldown.isActive(nanoClock.getAsLong())
-                ? state(cooldown.reason(), cooldown.describe()) : FollowerState.getDefaultInstance();
+        Cooldown cooldown = cooldownsByLeader.get(leader);
+        if (cooldown != null && cooldown.isActive(nanoClock.getAsLong())) {
+            return fallbackState(cooldown.reason(), cooldown.describe());
+        }
+        return FollowerState.getDefaultInstance();
     }
 
-    private static FollowerState state(String reason, String detail) {
-        return FollowerState.newBuilder().setReason(reason)
-                .setDetail(detail.substring(0, Math.min(detail.length(), MAX_DETAIL))).build();
+    private static FollowerState fallbackState(String reason, String detail) {
+        int detailChars = Math.min(detail.length(), MAX_DETAIL_CHARS);
+        return FollowerState.newBuilder().setReason(reason).setDetail(detail.substring(0, detailChars)).build();
     }
 
-    /** Returns the topics to fetch from the leader through the relay. */
-    Map<String, Exceptions> relayedTopics(int leader) {
-        boolean isAvailable = enabled && state(leader).getReason().isEmpty();
-        return isAvailable ? leaders.getOrDefault(leader, UNKNOWN).topics : Map.of();
+    /** Returns the topics to fetch from the leader through the relay, by name. There are none during a fallback. */
+    Map<String, DirectPartitions> relayedTopics(int leader) {
+        boolean canRelay = isEnabled && state(leader).getReason().isEmpty();
+        if (!canRelay) {
+            return Map.of();
+        }
+        return routesByLeader.getOrDefault(leader, NO_ROUTES).topics;
     }
 }

@@ -17,53 +17,64 @@ import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
 
 /**
- * Fetches segments from the storage manager, with a deadline. The call runs on another thread, which can be interrupted
- * or abandoned; interrupting a replica fetcher would close its log files. Thread-safe.
+ * Fetches segments from the storage manager, with a deadline. The call runs on a separate thread, which can be interrupted or
+ * abandoned. It cannot run on the replica fetcher, because interrupting that thread would close its log files. Thread-safe.
  */
 final class SegmentReader implements AutoCloseable {
+    /** Limits the concurrent calls, including abandoned calls that have not returned. A further read fails at once. */
     private static final int MAX_THREADS = 256;
+    /** How often a waiting fetcher checks the storage manager's heartbeat. */
     private static final long POLL_MS = 50;
 
-    private final Supplier<RemoteWalStorageManager> manager;
+    private final Supplier<RemoteWalStorageManager> storageManager;
     private final Storage storage;
     private final ExecutorService threads = new ThreadPoolExecutor(0, MAX_THREADS, 1, TimeUnit.MINUTES,
             new SynchronousQueue<>(), Threads.factory("walbridge-relay-fetch-", getClass().getClassLoader()));
 
-    SegmentReader(Supplier<RemoteWalStorageManager> manager, Storage storage) {
-        this.manager = manager;
+    SegmentReader(Supplier<RemoteWalStorageManager> storageManager, Storage storage) {
+        this.storageManager = storageManager;
         this.storage = storage;
     }
 
-    /** Returns the segments' record batches, concatenated. */
+    /**
+     * Returns the segments' record batches, concatenated.
+     *
+     * @throws ExecutionException if the storage manager has thrown an exception
+     * @throws TimeoutException if the fetch is overdue, or the storage manager has missed its heartbeat
+     */
     ByteBuffer read(List<RemoteWalLogSegmentMetadata> segments)
             throws ExecutionException, InterruptedException, TimeoutException {
-        RemoteWalStorageManager current = manager.get();
+        RemoteWalStorageManager manager = storageManager.get();
         Future<ByteBuffer> result = threads.submit(() -> {
-            Thread.currentThread().setContextClassLoader(current.getClass().getClassLoader());
-            return current.fetchLogSegments(segments);
+            Thread.currentThread().setContextClassLoader(manager.getClass().getClassLoader());
+            return manager.fetchLogSegments(segments);
         });
-        long bytes = segments.stream().mapToLong(segment -> segment.endFilePosition() - segment.startFilePosition() + 1).sum();
+        long storedBytes = segments.stream().mapToLong(Pointers::storedLength).sum();
         try {
-            return await(result, storage.fetchTimeout(bytes).toMillis());
+            return await(result, storage.fetchTimeout(storedBytes).toMillis());
         } finally {
-            result.cancel(true);
+            result.cancel(true); // Interrupts the call if it is still running.
         }
     }
 
-    /** Counts polls instead of time, so that a pause of this JVM is not mistaken for one of the storage. */
+    /** Counts polls instead of measuring time, so that a pause of this JVM is not mistaken for a pause of the storage manager. */
     private ByteBuffer await(Future<ByteBuffer> result, long timeoutMs)
             throws ExecutionException, InterruptedException, TimeoutException {
-        long heartbeat = storage.lastHeartbeat();
-        long silentMs = 0;
+        long seenHeartbeat = storage.lastHeartbeat();
+        long msWithoutHeartbeat = 0;
         for (long waitedMs = 0; waitedMs < timeoutMs; waitedMs += POLL_MS) {
             try {
                 return result.get(POLL_MS, TimeUnit.MILLISECONDS);
             } catch (TimeoutException e) {
-                long previous = heartbeat;
-                heartbeat = storage.lastHeartbeat();
-                silentMs = heartbeat == previous ? silentMs + POLL_MS : 0;
-                if (silentMs >= Storage.HEARTBEAT_TIMEOUT.toMillis()) {
-                    storage.markSilent();
+                long latestHeartbeat = storage.lastHeartbeat();
+                if (latestHeartbeat == seenHeartbeat) {
+                    msWithoutHeartbeat += POLL_MS;
+                } else {
+                    seenHeartbeat = latestHeartbeat;
+                    msWithoutHeartbeat = 0;
+                }
+                if (msWithoutHeartbeat >= Storage.HEARTBEAT_TIMEOUT.toMillis()) {
+                    storage.markHeartbeatMissed();
                     throw new TimeoutException("the daemon missed its heartbeat");
                 }
             }

@@ -13,15 +13,19 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.function.Function;
 
-/** The daemon's view of the ledger: what one follower has fetched since the previous report. */
+/** What one follower has fetched since the previous report to the daemon. It is built from the ledger's changes. Not thread-safe. */
 final class ServedTraffic {
     private final Map<Uuid, ServedTopic.Builder> topics = new HashMap<>();
+    /** The size of the pointers that were sent in place of records. */
     private long pointerBytes;
 
-    /** Groups the ledger's changes by follower id. */
+    /** Groups the ledger's changes by the follower's broker id. */
     static Map<Integer, ServedTraffic> byFollower(Map<Key.Follower, Replicated> changes) {
         Map<Integer, ServedTraffic> followers = new HashMap<>();
-        changes.forEach((key, change) -> followers.computeIfAbsent(key.id(), any -> new ServedTraffic()).add(key, change));
+        changes.forEach((key, change) -> {
+            ServedTraffic traffic = followers.computeIfAbsent(key.id(), id -> new ServedTraffic());
+            traffic.add(key, change);
+        });
         return followers;
     }
 
@@ -32,7 +36,7 @@ final class ServedTraffic {
         if (change.bytes() == 0 && change.confirmedBytes() == 0) {
             return;
         }
-        ServedTopic.Builder topic = topics.computeIfAbsent(key.topicId(), any -> ServedTopic.newBuilder());
+        ServedTopic.Builder topic = topics.computeIfAbsent(key.topicId(), id -> ServedTopic.newBuilder());
         switch (key.path()) {
             case REPLICATION_PATH_STORE -> topic.setStoredBytes(change.confirmedBytes());
             case REPLICATION_PATH_INLINE -> topic.putInlineBytes(key.reason(), change.bytes());
@@ -42,6 +46,10 @@ final class ServedTraffic {
 
     void addTo(FollowerTraffic.Builder report, Function<Uuid, String> topicNames) {
         report.setPointerBytes(pointerBytes);
-        topics.forEach((id, topic) -> report.addTopics(topic.setTopicId(ProtoMapping.bytes(id)).setName(topicNames.apply(id))));
+        topics.forEach((topicId, topic) -> {
+            topic.setTopicId(ProtoMapping.bytes(topicId));
+            topic.setName(topicNames.apply(topicId));
+            report.addTopics(topic);
+        });
     }
 }

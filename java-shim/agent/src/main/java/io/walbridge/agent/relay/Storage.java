@@ -8,30 +8,31 @@ import io.walbridge.proto.v1.SessionResponse;
 import java.time.Duration;
 
 /**
- * What the relay needs to know about the storage manager beyond the KIP's interface: at what pace to upload, and
- * whether it is alive. Thread-safe, and no method blocks.
+ * What the relay needs to know about the storage manager beyond the KIP's interface: at what pace to upload, and whether the
+ * storage manager is alive. {@link DaemonSession} gets both from the daemon, and {@link ThirdPartyStorage} has fixed values.
+ * Thread-safe, and no method blocks.
  */
 interface Storage extends AutoCloseable {
-    /** A copy or a fetch is abandoned once it has seen no heartbeat for this long. */
+    /** The relay stops waiting for an upload or a fetch once the storage manager has sent no heartbeat for this long. */
     Duration HEARTBEAT_TIMEOUT = Duration.ofMillis(300);
 
-    /** Reports the broker's state. One thread calls it, at least once a second. */
+    /** Reports the broker's state and traffic. Only the router's thread calls it, at least once a second. */
     void report(SessionRequest state);
 
-    /** Returns the current sizes and intervals. */
+    /** Returns the current sizes and intervals of uploads and fetches. */
     SessionResponse pacing();
 
-    /** The deadline of one fetch of this many bytes. */
+    /** Returns how long a follower waits for one fetch of this many bytes. */
     Duration fetchTimeout(long bytes);
 
-    /** Returns why it cannot serve fetches, or null if it can. */
+    /** Returns why the storage manager cannot serve fetches, or null if it can. */
     String failure();
 
-    /** When it was last known to be alive, in units of System.nanoTime. */
+    /** Returns when the storage manager was last known to be alive, as a value of System.nanoTime. */
     long lastHeartbeat();
 
-    /** Makes it unavailable until its next heartbeat. */
-    void markSilent();
+    /** Treats the storage manager as unavailable until its next heartbeat. */
+    void markHeartbeatMissed();
 
     /** Returns the response to {@code walbridge status --cluster}. */
     AgentResponse status();

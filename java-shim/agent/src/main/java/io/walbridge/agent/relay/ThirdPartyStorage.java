@@ -7,11 +7,18 @@ import io.walbridge.proto.v1.SessionResponse;
 
 import java.time.Duration;
 
-/** A storage manager other than the shim. Its prices and latencies are unknown, so the pace is fixed. */
+/**
+ * The {@link Storage} of a storage manager other than the shim. Its prices and latencies are unknown, so the pace is fixed. It has
+ * no heartbeats, so it always counts as alive, and only timeouts detect its failures.
+ */
 final class ThirdPartyStorage implements Storage {
+    /** Limits both how long a leader withholds records, and how long a follower waits for a fetch. */
     private static final Duration TIMEOUT = Duration.ofMillis(450);
-    private static final SessionResponse PACING = SessionResponse.newBuilder().setUploadIntervalMicros(10_000)
-            .setObjectBytes(1 << 20).setWithholdMillis((int) TIMEOUT.toMillis()).build();
+    private static final SessionResponse PACING = SessionResponse.newBuilder()
+            .setUploadIntervalMicros(10_000)
+            .setObjectBytes(1 << 20)
+            .setWithholdMillis((int) TIMEOUT.toMillis())
+            .build();
 
     @Override
     public void report(SessionRequest state) {}
@@ -37,7 +44,7 @@ final class ThirdPartyStorage implements Storage {
     }
 
     @Override
-    public void markSilent() {}
+    public void markHeartbeatMissed() {}
 
     @Override
     public AgentResponse status() {

@@ -10,7 +10,7 @@ import org.apache.kafka.common.config.ConfigException;
 import java.util.Map;
 import java.util.Objects;
 
-/** Finds the rule that applies to each topic, and describes the broker's properties for the status. Immutable. */
+/** Determines from the broker's properties and a topic's own setting whether the operator has selected the topic. Immutable. */
 final class TopicSelector {
     /** Null if the properties are invalid. */
     private final TopicRules rules;
@@ -18,8 +18,8 @@ final class TopicSelector {
 
     /** If a property is invalid or was removed, the operator's choice is unknown, and so no topic is selected. */
     TopicSelector(Map<String, ?> properties) {
-        RoutingConfig.Builder config =
-                RoutingConfig.newBuilder().setTopics(Objects.toString(properties.get(TopicRules.TOPICS), ""));
+        String topicList = Objects.toString(properties.get(TopicRules.TOPICS), "");
+        RoutingConfig.Builder config = RoutingConfig.newBuilder().setTopics(topicList);
         TopicRules parsed = null;
         try {
             RemovedKeys.RELAY.check(properties);
@@ -31,14 +31,20 @@ final class TopicSelector {
         description = config.build();
     }
 
-    /** @param setting the topic's value of {@link TopicRules#TOPIC_KEY}, or null */
+    /**
+     * Returns the rule that applies to a topic.
+     *
+     * @param setting the topic's value of {@link TopicRules#TOPIC_KEY}, or null
+     */
     TopicRule resolve(String topic, Object setting) {
         if (rules == null) {
             return TopicRule.TOPIC_RULE_UNSPECIFIED;
         }
+        // The constants of the protobuf enum are those of TopicRules, with a prefix.
         return TopicRule.valueOf("TOPIC_RULE_" + rules.resolve(topic, setting));
     }
 
+    /** Returns the broker's properties as the status shows them, with an error if they are invalid. */
     RoutingConfig description() {
         return description;
     }

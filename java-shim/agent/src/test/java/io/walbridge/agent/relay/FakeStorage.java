@@ -38,7 +38,7 @@ final class FakeStorage implements Storage {
     }
 
     @Override
-    public void markSilent() {
+    public void markHeartbeatMissed() {
         failure = "silent";
     }
 

@@ -133,9 +133,9 @@ class FollowersTest {
 
     private ByteBuffer resolve(FetchResponseTag tag) {
         ByteArrayOutputStream fetched = new ByteArrayOutputStream();
-        Pointers.segments(tag, List.of(partition.id()), 1)
+        Pointers.toSegments(tag, List.of(partition.id()), 1)
                 .forEach(segment -> fetched.writeBytes(objects.get(segment.remoteLogSegmentId())));
-        return Pointers.split(tag, ByteBuffer.wrap(fetched.toByteArray())).get(0);
+        return Pointers.splitByPartition(tag, ByteBuffer.wrap(fetched.toByteArray())).get(0);
     }
 
     /** Fetches once, and returns "withheld", "inline" or "stored". */
@@ -148,7 +148,7 @@ class FollowersTest {
                 read.add(batch);
             }
         }
-        offer.read(read);
+        offer.onRead(read);
         FetchResponseTag tag = respond(TAG, true, read, concat(read).length);
         if (tag.getPointersCount() == 0) {
             replica.writeBytes(concat(read));
@@ -160,7 +160,7 @@ class FollowersTest {
     }
 
     private ServedTopic served() {
-        return followers.drain(id -> "t").get(0).getTopics(0);
+        return followers.drainTraffic(id -> "t").get(0).getTopics(0);
     }
 
     @Test
@@ -293,7 +293,7 @@ class FollowersTest {
     void neverServesStalePointers() {
         appendAndStore();
         assertNull(offer(2), "another leader epoch");
-        now += PartitionIndex.TTL.toNanos() + 1;
+        now += PartitionIndex.POINTER_TTL.toNanos() + 1;
         assertEquals("inline", fetch());
         appendAndStore();
         index.end(partition.leader());
@@ -305,10 +305,10 @@ class FollowersTest {
         appendAndStore();
         int size = concat(missing()).length;
         Object records = new Object();
-        offer(1).read(records);
+        offer(1).onRead(records);
         assertEquals(0, respond(TAG, true, new Object(), size).getPointersCount());
         assertEquals(0, respond(TAG, false, records, size).getPointersCount());
-        offer(1).read(records);
+        offer(1).onRead(records);
         assertNull(respond(null, true, records, size));
         assertEquals(List.of(), index.readers(partition.leader(), Long.MAX_VALUE));
     }
@@ -317,7 +317,7 @@ class FollowersTest {
     void aFailedReadIsNotCountedAsStored() {
         appendAndStore();
         int size = concat(missing()).length;
-        offer(1).read(this);
+        offer(1).onRead(this);
         assertEquals(1, respond(TAG, true, this, size).getPointersCount());
         respond(TAG.toBuilder().setReadFailed(true).build(), false, this, size);
         ServedTopic served = served();
@@ -331,7 +331,7 @@ class FollowersTest {
         respond(enabled, false, null, 0);
         for (int seconds = 1; seconds < 40; seconds++) {
             now += 1_000_000_000;
-            assertEquals(seconds < 5 ? 1 : 0, followers.drain(id -> "t").size());
+            assertEquals(seconds < 5 ? 1 : 0, followers.drainTraffic(id -> "t").size());
             assertEquals(seconds < 30, followers.withRelayEnabled().contains(FETCHER.follower()));
         }
     }
@@ -339,7 +339,7 @@ class FollowersTest {
     @Test
     void theFollowerRejectsOtherBatches() {
         appendAndStore();
-        offer(1).read(this);
+        offer(1).onRead(this);
         FetchResponseTag tag = respond(TAG, true, this, concat(missing()).length);
         byte[] stored = objects.values().iterator().next();
         for (int position : new int[] {7, 11, 15, 26}) { // The base offset, length, leader epoch and last offset.

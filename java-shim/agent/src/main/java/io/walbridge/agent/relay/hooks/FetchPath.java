@@ -103,7 +103,7 @@ public final class FetchPath {
         if (info != null) {
             Object records = (Object) hooks.fetchedRecords.invokeExact((Object) relay.fetchedData.invokeExact(info));
             if (hooks.fileRecords.isInstance(records)) { // Otherwise it is the shared MemoryRecords.EMPTY.
-                read.offer.read(records);
+                read.offer.onRead(records);
             }
         }
     }

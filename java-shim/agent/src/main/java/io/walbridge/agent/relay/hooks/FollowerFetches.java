@@ -31,7 +31,7 @@ public interface FollowerFetches {
         long endOffset(long logEndOffset);
 
         /** Kafka has validated the position, and has read these records from its log. */
-        void read(Object records);
+        void onRead(Object records);
     }
 
     /**
