@@ -7,39 +7,60 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Stats is a snapshot of a queue, with counts since New.
+// Stats is a snapshot of a queue. Its counters start at New.
 type Stats struct {
-	// Depth counts ready items, Loading running loads, and Waiting blocked Gets. Target is the desired sum of Depth
-	// and Loading.
-	Depth, Target, Loading, Waiting int
-	// Loaded is the sum of Acquired, DiscardedExpired, DiscardedClosed and the items that are ready.
-	Loaded, Acquired, DiscardedExpired, DiscardedClosed uint64
-	// LoadErrors counts failed loads; LastError is the last error, nil if there was none.
+	// Depth is the number of items that are ready.
+	Depth int
+	// Loading is the number of loads in progress.
+	Loading int
+	// Target is the desired sum of Depth and Loading.
+	Target int
+	// Waiting is the number of blocked Gets.
+	Waiting int
+
+	// Loaded counts successful loads. It is the sum of Depth, Acquired, DiscardedExpired and DiscardedClosed.
+	Loaded uint64
+	// Acquired counts the items that Get has returned.
+	Acquired uint64
+	// DiscardedExpired counts the items that reached MaxItemAge.
+	DiscardedExpired uint64
+	// DiscardedClosed counts the items that were left over when Run ended.
+	DiscardedClosed uint64
+
+	// LoadErrors counts failed loads.
 	LoadErrors uint64
-	LastError  error
+	// LastError is the error of the last failed load, or nil if no load has failed.
+	LastError error
 }
 
+// Stats returns the current state and counters.
 func (q *LoadingQueue[T]) Stats() Stats {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	s := q.stats
-	s.Depth, s.Loading, s.Waiting = len(q.ready), len(q.loading), len(q.waiters)
-	if !q.closed {
-		s.Target = q.target(time.Now())
+	stats := q.stats
+	stats.Depth = len(q.ready)
+	stats.Loading = len(q.loading)
+	stats.Waiting = len(q.waiters)
+	if !q.isClosed {
+		stats.Target = q.targetDepth(time.Now())
 	}
-	return s
+	return stats
 }
 
-// registerMetrics returns the histogram of wait times. A nil Registerer registers nothing.
-func registerMetrics(reg prometheus.Registerer, stats func() Stats) prometheus.Histogram {
-	auto := promauto.With(reg)
-	auto.NewGaugeFunc(prometheus.GaugeOpts{Name: "walbridge_pool_depth", Help: "Idle object writers in the pool."},
-		func() float64 { return float64(stats().Depth) })
-	auto.NewCounterFunc(prometheus.CounterOpts{
-		Name: "walbridge_pool_load_errors_total", Help: "Failures to open an object writer.",
-	}, func() float64 { return float64(stats().LoadErrors) })
-	return auto.NewHistogram(prometheus.HistogramOpts{
-		Name: "walbridge_pool_wait_seconds", Help: "Time spent waiting for an object writer.",
+// registerMetrics creates the queue's metrics. A nil Registerer registers nothing.
+func (q *LoadingQueue[T]) registerMetrics() {
+	factory := promauto.With(q.opts.Registerer)
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "walbridge_pool_depth",
+		Help: "Idle object writers in the pool.",
+	}, func() float64 { return float64(q.Stats().Depth) })
+	factory.NewCounterFunc(prometheus.CounterOpts{
+		Name: "walbridge_pool_load_errors_total",
+		Help: "Failures to open an object writer.",
+	}, func() float64 { return float64(q.Stats().LoadErrors) })
+	q.waitSeconds = factory.NewHistogram(prometheus.HistogramOpts{
+		Name:    "walbridge_pool_wait_seconds",
+		Help:    "Time spent waiting for an object writer.",
 		Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5},
 	})
 }

@@ -9,21 +9,23 @@ import (
 
 // load is one call of Load.
 type load struct {
-	started time.Time
-	// failures is the queue's count when the load started, so that loads that fail together count once.
-	failures int
+	startedAt time.Time
+	// failuresAtStart is the queue's count of failures when the load started. With it, concurrent loads that all fail
+	// count as one round, and double the backoff only once.
+	failuresAtStart int
 }
 
-// Run keeps the queue filled until ctx is done. Then every Get fails with ErrClosed, and Run discards all items, including
+// Run keeps the queue filled until ctx is done. Then every Get fails with ErrClosed. Run discards all items, including
 // those that are still loading, and returns when its goroutines are done. Call it once.
 func (q *LoadingQueue[T]) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for ctx.Err() == nil {
-		timer.Reset(time.Until(q.step(ctx, time.Now())))
+		nextStep := q.step(ctx, time.Now())
+		timer.Reset(time.Until(nextStep))
 		select {
 		case <-ctx.Done():
-		case <-q.kick:
+		case <-q.changed:
 		case <-timer.C:
 		}
 	}
@@ -32,47 +34,58 @@ func (q *LoadingQueue[T]) Run(ctx context.Context) {
 }
 
 // step discards expired items, starts the necessary loads, and returns when the next step is due.
-func (q *LoadingQueue[T]) step(ctx context.Context, now time.Time) (next time.Time) {
+func (q *LoadingQueue[T]) step(ctx context.Context, now time.Time) (nextStep time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.discardExpired(now)
-	next = now.Add(q.opts.MaxItemAge)
-	expected := 0
-	// count counts an item as available for future Gets until end, and schedules the next step then.
-	count := func(end time.Time) {
-		if now.Before(end) {
-			expected++
-			next = earlier(next, end)
-		}
-	}
-	for _, i := range q.ready {
-		next = earlier(next, i.created.Add(q.opts.MaxItemAge))
-		// Replace an item before it expires. Otherwise items loaded together would expire together and empty the queue.
-		count(i.created.Add(q.opts.MaxItemAge - q.latency.ahead(q.opts.MaxItemAge)))
-	}
-	for l := range q.loading {
-		// A load that takes much longer than usual may hang, so start another one.
-		count(l.started.Add(q.latency.hungAfter()))
-	}
-	for want := q.target(now) + len(q.waiters); expected < want && len(q.loading) < q.opts.LoadConcurrency; expected++ {
+	supply, nextStep := q.supply(now)
+	missing := q.targetDepth(now) + len(q.waiters) - supply
+	freeSlots := q.opts.LoadConcurrency - len(q.loading)
+	for range min(missing, freeSlots) {
 		if now.Before(q.retryAt) {
-			return earlier(next, q.retryAt)
+			return earlier(nextStep, q.retryAt)
 		}
 		if q.failures > 0 {
-			q.retryAt = now.Add(backoff(q.failures, rand.Float64()))
+			// While loads fail, start only one load per backoff.
+			q.startBackoff(now)
 		}
-		l := &load{started: now, failures: q.failures}
+		l := &load{startedAt: now, failuresAtStart: q.failures}
 		q.loading[l] = struct{}{}
-		q.background.Go(func() { q.load(ctx, l) })
-		next = earlier(next, now.Add(q.latency.hungAfter()))
+		q.background.Go(func() { q.runLoad(ctx, l) })
+		nextStep = earlier(nextStep, now.Add(q.loadTime.hungAfter()))
 	}
-	return next
+	return nextStep
 }
 
-func (q *LoadingQueue[T]) load(ctx context.Context, l *load) {
+// supply counts the items and the loads on which future Gets can rely. changesAt is when the mere passing of time changes
+// that count, or expires an item. The caller holds mu.
+func (q *LoadingQueue[T]) supply(now time.Time) (count int, changesAt time.Time) {
+	changesAt = now.Add(q.opts.MaxItemAge)
+	countUntil := func(end time.Time) {
+		if now.Before(end) {
+			count++
+			changesAt = earlier(changesAt, end)
+		}
+	}
+	// An item is replaced before it expires. Otherwise items that were loaded together would expire together, and leave
+	// the queue empty.
+	lead := q.loadTime.replacementLead(q.opts.MaxItemAge)
+	for _, ready := range q.ready {
+		changesAt = earlier(changesAt, ready.expiresAt)
+		countUntil(ready.expiresAt.Add(-lead))
+	}
+	// A load that takes much longer than usual may hang, so another load replaces it.
+	for l := range q.loading {
+		countUntil(l.startedAt.Add(q.loadTime.hungAfter()))
+	}
+	return count, changesAt
+}
+
+// runLoad calls Load, and records the outcome.
+func (q *LoadingQueue[T]) runLoad(ctx context.Context, l *load) {
 	loadCtx, cancel := context.WithTimeout(ctx, min(callTimeout, q.opts.MaxItemAge))
 	defer cancel()
-	v, err := q.opts.Load(loadCtx)
+	value, err := q.opts.Load(loadCtx)
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -80,76 +93,89 @@ func (q *LoadingQueue[T]) load(ctx context.Context, l *load) {
 	delete(q.loading, l)
 	now := time.Now()
 	if err != nil {
-		if ctx.Err() == nil { // Otherwise it failed because the queue is closing.
-			q.failed(l, err, now)
+		if ctx.Err() == nil { // Otherwise the load failed because the queue is closing.
+			q.recordFailure(l, err, now)
 		}
 		return
 	}
 	q.stats.Loaded++
-	q.latency.add(now.Sub(l.started))
-	q.failures, q.retryAt = 0, time.Time{}
-	switch i := (item[T]{v, l.started}); {
-	case q.closed:
-		q.discard(v, &q.stats.DiscardedClosed)
-	case q.isExpired(i, now):
-		q.discard(v, &q.stats.DiscardedExpired)
+	q.loadTime.observe(now.Sub(l.startedAt))
+	q.failures = 0
+	q.retryAt = time.Time{}
+	q.deliver(item[T]{value: value, expiresAt: l.startedAt.Add(q.opts.MaxItemAge)}, now)
+}
+
+// deliver passes a loaded item to the first waiter, or keeps it for a future Get. The caller holds mu.
+func (q *LoadingQueue[T]) deliver(loaded item[T], now time.Time) {
+	switch {
+	case q.isClosed:
+		q.stats.DiscardedClosed++
+		q.discard(loaded)
+	case loaded.isExpired(now):
+		q.stats.DiscardedExpired++
+		q.discard(loaded)
 	case len(q.waiters) > 0:
-		q.waiters[0] <- v
+		q.waiters[0] <- loaded.value
 		q.waiters = q.waiters[1:]
 		q.stats.Acquired++
 	default:
-		q.ready = append(q.ready, i)
+		q.ready = append(q.ready, loaded)
 	}
 }
 
-func (q *LoadingQueue[T]) failed(l *load, err error, now time.Time) {
+// recordFailure counts a failed load, and extends the backoff. The caller holds mu.
+func (q *LoadingQueue[T]) recordFailure(l *load, err error, now time.Time) {
 	q.stats.LoadErrors++
 	q.stats.LastError = err
-	if l.failures < q.failures {
-		return
+	if l.failuresAtStart < q.failures {
+		return // A concurrent load has already extended the backoff.
 	}
 	q.failures++
+	q.startBackoff(now)
+}
+
+func (q *LoadingQueue[T]) startBackoff(now time.Time) {
 	q.retryAt = now.Add(backoff(q.failures, rand.Float64()))
 }
 
-func (q *LoadingQueue[T]) isExpired(i item[T], now time.Time) bool {
-	return now.Sub(i.created) >= q.opts.MaxItemAge
-}
-
-// discardExpired removes old items from ready. They can be anywhere in it, since loads end in any order.
+// discardExpired removes the expired items from ready. They can be anywhere in it, because loads end in any order. The
+// caller holds mu.
 func (q *LoadingQueue[T]) discardExpired(now time.Time) {
-	q.ready = slices.DeleteFunc(q.ready, func(i item[T]) bool {
-		expired := q.isExpired(i, now)
-		if expired {
-			q.discard(i.value, &q.stats.DiscardedExpired)
+	q.ready = slices.DeleteFunc(q.ready, func(ready item[T]) bool {
+		if !ready.isExpired(now) {
+			return false
 		}
-		return expired
+		q.stats.DiscardedExpired++
+		q.discard(ready)
+		return true
 	})
 }
 
-// discard disposes of v in the background, even while the queue is closing.
-func (q *LoadingQueue[T]) discard(v T, counter *uint64) {
-	*counter++
+// discard calls Discard in the background. The call has its own context, so it also works while the queue is closing.
+func (q *LoadingQueue[T]) discard(unused item[T]) {
 	q.background.Go(func() {
-		q.discarding <- struct{}{}
-		defer func() { <-q.discarding }()
+		q.discardSlots <- struct{}{}
+		defer func() { <-q.discardSlots }()
 		ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 		defer cancel()
-		q.opts.Discard(ctx, v)
+		q.opts.Discard(ctx, unused.value)
 	})
 }
 
+// close fails the waiting Gets, and discards the items that are ready.
 func (q *LoadingQueue[T]) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.closed = true
+	q.isClosed = true
 	for _, w := range q.waiters {
 		close(w)
 	}
-	for _, i := range q.ready {
-		q.discard(i.value, &q.stats.DiscardedClosed)
+	q.waiters = nil
+	for _, ready := range q.ready {
+		q.stats.DiscardedClosed++
+		q.discard(ready)
 	}
-	q.waiters, q.ready = nil, nil
+	q.ready = nil
 }
 
 func earlier(a, b time.Time) time.Time {

@@ -5,99 +5,130 @@ import (
 	"time"
 )
 
-// safetyFactor is the margin for slow loads and bursts of Gets.
 const (
+	// safetyFactor is the margin of the target depth for slow loads and for bursts of Gets.
 	safetyFactor = 2
-	// shortestWindow keeps a single Get from looking like thousands per second if a load takes microseconds.
-	shortestWindow = 10 * time.Millisecond
-	// peakWindow is the decay time of the peak rate, which keeps the queue ready for a repeated burst. That is cheap:
-	// unused items are replaced only once per MaxItemAge.
-	peakWindow = 20 * time.Second
-	// firstLatency is the assumed duration of a load before the first one.
-	firstLatency = 100 * time.Millisecond
+
+	// minDemandWindow keeps a single Get from looking like thousands per second if a load takes microseconds.
+	minDemandWindow = 10 * time.Millisecond
+	// peakDemandWindow is the time constant with which the peak rate of Gets decays. It keeps the queue ready for a
+	// repeated burst. The extra depth is cheap, because an unused item is replaced only once per MaxItemAge.
+	peakDemandWindow = 20 * time.Second
+	// minDemand is the rate, in Gets per second, below which the queue counts as idle. An exponential decay never
+	// reaches zero, so one old Get would otherwise keep an extra item in the queue forever.
+	minDemand = 0.01
+
+	// initialLoadTime is the assumed duration of a load, until a load has succeeded.
+	initialLoadTime = 100 * time.Millisecond
+	// loadTimeSamples is the approximate number of loads that the moving average of their duration covers.
+	loadTimeSamples = 8
+	// hungLoadFactor is the multiple of the mean duration after which a load counts as hung.
+	hungLoadFactor = 4
+	// minHungLoadTime keeps a scheduling delay from making a very fast load count as hung.
+	minHungLoadTime = 10 * time.Millisecond
+	// replacementLeadDivisor limits the early replacement of items to one extra load for this many loads.
+	replacementLeadDivisor = 64
+
+	// firstBackoff is the delay after one failed load. It doubles with each further failure.
+	firstBackoff = 20 * time.Millisecond
+	maxBackoff   = time.Second
 )
 
-// depth returns how many items should be ready or loading: minDepth, plus the Gets during one load (rate * latency)
-// times safetyFactor, at most maxDepth.
-func depth(rate float64, latency time.Duration, minDepth, maxDepth int) int {
-	during := safetyFactor * rate * latency.Seconds()
-	// Compare as floats: a large value does not fit an int.
-	if during >= float64(maxDepth-minDepth) {
+// depth returns how many items should be ready or loading. While one item loads, getsPerSecond × loadTime items are taken
+// (Little's law). The result is minDepth plus that number times safetyFactor, and at most maxDepth.
+func depth(getsPerSecond float64, loadTime time.Duration, minDepth, maxDepth int) int {
+	reserve := safetyFactor * getsPerSecond * loadTime.Seconds()
+	// Compare as floats, because a large value does not fit an int.
+	if reserve >= float64(maxDepth-minDepth) {
 		return maxDepth
 	}
-	return minDepth + int(math.Ceil(during))
+	return minDepth + int(math.Ceil(reserve))
 }
 
-func (q *LoadingQueue[T]) target(now time.Time) int {
-	if q.opts.OnDemand && q.drain.at.IsZero() {
+// targetDepth returns the depth for the current estimates. The caller holds mu.
+func (q *LoadingQueue[T]) targetDepth(now time.Time) int {
+	if q.opts.OnDemand && q.demand.lastGet.IsZero() {
 		return 0
 	}
-	return depth(q.drain.rate(now), q.latency.mean(), q.opts.MinDepth, q.opts.MaxDepth)
+	return depth(q.demand.rate(now), q.loadTime.mean(), q.opts.MinDepth, q.opts.MaxDepth)
 }
 
-// drain estimates the rate of Gets: the recent rate, or the decayed last peak if that is higher.
-type drain struct {
-	recent, peak float64
-	at           time.Time
-	// window is the period for the recent rate.
+// demand estimates the rate of Gets. It rises at once with a burst, and falls slowly. The zero value has seen no Get.
+type demand struct {
+	lastGet time.Time
+	// recent is an exponentially weighted rate in Gets per second, as of lastGet.
+	recent float64
+	// window is the time constant of recent.
 	window time.Duration
+	// peak is the highest value of recent, after its own decay, as of lastGet.
+	peak float64
 }
 
-// add counts a Get. The window is the duration of a load, which the ready items must cover.
-func (d *drain) add(now time.Time, window time.Duration) {
-	recent, peak := d.decayed(now)
-	window = max(window, shortestWindow)
-	recent += 1 / window.Seconds()
-	*d = drain{recent: recent, peak: max(recent, peak), at: now, window: window}
+// addGet counts a Get. It measures the rate over the duration of a load, because the ready items must last that long.
+func (d *demand) addGet(now time.Time, loadTime time.Duration) {
+	window := max(loadTime, minDemandWindow)
+	recent := d.decay(d.recent, d.window, now) + 1/window.Seconds()
+	peak := max(recent, d.decay(d.peak, peakDemandWindow, now))
+	*d = demand{lastGet: now, recent: recent, window: window, peak: peak}
 }
 
-func (d *drain) rate(now time.Time) float64 {
-	_, peak := d.decayed(now)
-	if peak < 0.01 {
-		return 0 // Otherwise one old Get would keep an extra item in an idle queue.
+// rate returns the Gets per second for which the queue should be ready.
+func (d *demand) rate(now time.Time) float64 {
+	peak := d.decay(d.peak, peakDemandWindow, now)
+	if peak < minDemand {
+		return 0
 	}
 	return peak
 }
 
-func (d *drain) decayed(now time.Time) (recent, peak float64) {
-	if d.window == 0 {
-		return 0, 0
+// decay returns the present value of a rate that was measured at lastGet.
+func (d *demand) decay(rate float64, timeConstant time.Duration, now time.Time) float64 {
+	if d.lastGet.IsZero() {
+		return 0
 	}
-	past := now.Sub(d.at).Seconds()
-	return d.recent * math.Exp(-past/d.window.Seconds()), d.peak * math.Exp(-past/peakWindow.Seconds())
+	elapsed := now.Sub(d.lastGet)
+	return rate * math.Exp(-elapsed.Seconds()/timeConstant.Seconds())
 }
 
-// latency estimates the duration of a load: a moving average of the last few. The zero value is firstLatency.
-type latency struct{ value time.Duration }
+// loadTime estimates the duration of a load with a moving average. The zero value assumes initialLoadTime.
+type loadTime struct {
+	// average is zero until the first sample, and positive afterwards.
+	average time.Duration
+}
 
-func (l *latency) add(took time.Duration) {
-	if l.value == 0 {
-		l.value = max(took, 1)
+func (l *loadTime) observe(took time.Duration) {
+	if l.average == 0 {
+		l.average = max(took, time.Nanosecond)
 		return
 	}
-	// One outlier must not inflate the queue; if the store has really become slow, a few loads are enough to show it.
-	l.value = max(l.value+(min(took, l.hungAfter())-l.value)/8, 1)
+	// One outlier must not inflate the queue. If the store has really become slow, a few loads raise the average anyway.
+	sample := min(took, l.hungAfter())
+	l.average += (sample - l.average) / loadTimeSamples
+	l.average = max(l.average, time.Nanosecond)
 }
 
-func (l *latency) mean() time.Duration {
-	if l.value == 0 {
-		return firstLatency
+func (l *loadTime) mean() time.Duration {
+	if l.average == 0 {
+		return initialLoadTime
 	}
-	return l.value
+	return l.average
 }
 
-// hungAfter is the time after which a load is considered hung.
-func (l *latency) hungAfter() time.Duration { return max(4*l.mean(), 10*time.Millisecond) }
+// hungAfter returns the duration after which a load counts as hung.
+func (l *loadTime) hungAfter() time.Duration { return max(hungLoadFactor*l.mean(), minHungLoadTime) }
 
-// ahead is how long before its expiry an item is replaced. The limit keeps the cost below 1 extra item in 64.
-func (l *latency) ahead(maxAge time.Duration) time.Duration { return min(l.hungAfter(), maxAge/64) }
+// replacementLead returns how long before an item's expiry the load of its replacement starts.
+func (l *loadTime) replacementLead(maxItemAge time.Duration) time.Duration {
+	return min(l.hungAfter(), maxItemAge/replacementLeadDivisor)
+}
 
-// backoff returns the delay for a number of consecutive failures; jitter is in [0, 1).
+// backoff returns the delay after a number of consecutive failures. jitter is in [0, 1), and selects between half of the
+// delay and all of it.
 func backoff(failures int, jitter float64) time.Duration {
-	const first, longest = 20 * time.Millisecond, time.Second
-	d := longest
-	if failures < 7 {
-		d = min(first<<(failures-1), longest)
+	delay := firstBackoff
+	for i := 1; i < failures && delay < maxBackoff; i++ {
+		delay *= 2
 	}
-	return d/2 + time.Duration(jitter*float64(d/2))
+	half := min(delay, maxBackoff) / 2
+	return half + time.Duration(jitter*float64(half))
 }

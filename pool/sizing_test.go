@@ -25,13 +25,13 @@ func TestDepth(t *testing.T) {
 	}
 }
 
-func TestDrainRate(t *testing.T) {
-	var d drain
+func TestDemandRate(t *testing.T) {
+	var d demand
 	now := time.Now()
 	require.Zero(t, d.rate(now), "before the first Get")
 	for range 1000 {
 		now = now.Add(10 * time.Millisecond)
-		d.add(now, 80*time.Millisecond)
+		d.addGet(now, 80*time.Millisecond)
 	}
 	require.GreaterOrEqual(t, d.rate(now), 95.0)
 	require.LessOrEqual(t, d.rate(now), 110.0)
@@ -40,14 +40,14 @@ func TestDrainRate(t *testing.T) {
 }
 
 func TestLatencyFollowsTheStoreAndIgnoresAnOutlier(t *testing.T) {
-	var l latency
+	var l loadTime
 	for range 10 {
-		l.add(80 * time.Millisecond)
+		l.observe(80 * time.Millisecond)
 	}
-	l.add(10 * time.Second)
+	l.observe(10 * time.Second)
 	require.LessOrEqual(t, l.mean(), 120*time.Millisecond)
 	for range 50 {
-		l.add(800 * time.Millisecond)
+		l.observe(800 * time.Millisecond)
 	}
 	require.GreaterOrEqual(t, l.mean(), 700*time.Millisecond)
 }
