@@ -1,9 +1,17 @@
-// Package combine is the write path. It batches concurrent uploads into one frame, stores the frame with one append,
-// and returns the location of each upload's sections.
+// Package combine is the write path of the backup and the relay. It combines concurrent uploads into one frame, stores the
+// frame with one append to an object, and returns the location of each upload's sections. Package frame defines frames
+// and sections.
 //
-// Uploads wait in one queue until the linger expires or a frame is full. A writer then encodes the frame, appends it to
-// an open object and completes the uploads. The queue is shared so that idle writers do not split a batch: every frame
-// costs one request per bucket.
+// An upload takes these steps:
+//
+//  1. It waits in a queue for other uploads, until its linger ends or the uploads fill a frame (queue.go). There is only
+//     one queue, so that idle writers do not split a batch: every frame costs one request per bucket.
+//  2. One of several writers encodes the batch as a frame (writer.go).
+//  3. The writer appends the frame to an open object. That is an idle object with room (idle.go), or a new one from a
+//     pool of pre-warmed objects (objects.go).
+//  4. If the append fails, the writer closes the object and retries with another object (retry.go).
+//
+// The relay encodes its own frames, so its uploads do not linger and are not combined.
 package combine
 
 import (
@@ -11,7 +19,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
@@ -26,7 +33,7 @@ var (
 )
 
 const (
-	// maxClosing is the maximum number of objects being closed. At the limit a writer waits, at most for closeTimeout.
+	// maxClosing is the maximum number of objects that are being closed. At the limit, a writer waits for a close to end.
 	maxClosing = 256
 	// closeTimeout limits the closing of an object, which happens in the background.
 	closeTimeout = 5 * time.Second
@@ -34,17 +41,17 @@ const (
 
 // Combiner packs uploads into frames and writes them. All methods are safe for concurrent use.
 type Combiner struct {
-	opts       Options
-	emptyFrame int64
-	queue      *queue
-	writers    []*writer
-	closing    chan struct{}
+	opts Options
+	// emptyFrameBytes is the size of a frame without sections.
+	emptyFrameBytes int64
+	queue           *queue
+	writers         []*writer
+	// closeSlots is a semaphore that limits the objects that are being closed.
+	closeSlots chan struct{}
 	// unclosed counts the objects that writers have taken from the pool, until each is closed.
 	unclosed sync.WaitGroup
 	metrics  *metrics
-
-	// The counters of Stats.
-	frames, bytes, uploads, failedFrames, retries atomic.Uint64
+	counters counters
 }
 
 // Location is the position of a section in its frame, in bytes.
@@ -69,15 +76,16 @@ func New(opts Options) (*Combiner, error) {
 	if err := opts.Identity.Validate(); err != nil {
 		return nil, fmt.Errorf("combine: %w", err)
 	}
-	empty, err := frame.Size(opts.Identity, nil)
+	emptyFrameBytes, err := frame.Size(opts.Identity, nil)
 	if err != nil {
 		return nil, fmt.Errorf("combine: %w", err)
 	}
 	c := &Combiner{
-		opts:       opts,
-		emptyFrame: empty,
-		queue:      newQueue(opts.MaxFrameBytes-empty, opts.MaxQueued),
-		closing:    make(chan struct{}, maxClosing),
+		opts:            opts,
+		emptyFrameBytes: emptyFrameBytes,
+		queue:           newQueue(opts.MaxFrameBytes-emptyFrameBytes, opts.MaxQueued),
+		closeSlots:      make(chan struct{}, maxClosing),
+		metrics:         newMetrics(opts.Registerer),
 	}
 	var idle *idleObjects
 	for range opts.Writers {
@@ -86,19 +94,18 @@ func New(opts Options) (*Combiner, error) {
 		}
 		c.writers = append(c.writers, &writer{Combiner: c, idle: idle, since: time.Now()})
 	}
-	c.metrics = newMetrics(opts.Registerer)
 	return c, nil
 }
 
-// Run writes uploads until ctx is done. Then it fails uploads that no writer has taken with ErrClosed, cancels the
-// others, and returns when its goroutines are done. Call it once.
+// Run writes uploads until ctx is done. Then it cancels the appends in progress, fails all remaining uploads with
+// ErrClosed, and returns when all objects are closed. Call it once.
 func (c *Combiner) Run(ctx context.Context) {
 	var writers sync.WaitGroup
 	for _, w := range c.writers {
 		writers.Go(func() { w.run(ctx) })
 	}
 	writers.Wait()
-	for _, r := range c.queue.drain() {
+	for _, r := range c.queue.close() {
 		r.complete(Result{}, ErrClosed)
 	}
 	c.unclosed.Wait()
@@ -113,12 +120,15 @@ func (c *Combiner) Run(ctx context.Context) {
 //
 // The sections' bytes must never change afterwards, not even after an error.
 func (c *Combiner) Copy(ctx context.Context, sections []frame.Section, waited time.Duration) (Result, error) {
-	size, err := c.check(sections)
+	size, err := c.checkSections(sections)
 	if err != nil {
 		return Result{}, fmt.Errorf("upload: %w", err)
 	}
 	return c.submit(ctx, &request{
-		sections: sections, entries: len(sections), size: size, due: time.Now().Add(c.opts.Linger - waited),
+		sections:     sections,
+		sectionCount: len(sections),
+		size:         size,
+		lingerEnd:    time.Now().Add(c.opts.Linger - waited),
 	})
 }
 
@@ -129,15 +139,19 @@ func (c *Combiner) Write(ctx context.Context, f *frame.Frame) (Result, error) {
 		return Result{}, fmt.Errorf("upload: frame of %d bytes, at most %d: %w",
 			f.Size(), c.opts.Caps.MaxAppend, backends.ErrTooLarge)
 	}
-	// The size exceeds that of a full frame's requests, so the queue yields the request alone.
 	return c.submit(ctx, &request{
-		encoded: f, entries: len(f.Index.Entries), size: c.opts.MaxFrameBytes, due: time.Now(),
+		encoded:      f,
+		sectionCount: len(f.Index.Entries),
+		// This size leaves no room for another request in the batch.
+		size:      c.opts.MaxFrameBytes,
+		lingerEnd: time.Now(),
 	})
 }
 
 // submit queues r and waits for its result.
 func (c *Combiner) submit(ctx context.Context, r *request) (Result, error) {
-	r.ctx, r.done = ctx, make(chan struct{})
+	r.ctx = ctx
+	r.done = make(chan struct{})
 	if err := c.queue.put(r); err != nil {
 		return Result{}, fmt.Errorf("upload: %w", err)
 	}
@@ -145,8 +159,9 @@ func (c *Combiner) submit(ctx context.Context, r *request) (Result, error) {
 	case <-r.done:
 	case <-ctx.Done():
 		c.queue.remove(r)
-		if err := r.lastErr.Load(); err != nil {
-			return Result{}, fmt.Errorf("upload: %w; last attempt: %w", ctx.Err(), *err)
+		attemptErr := r.lastAttemptErr.Load()
+		if attemptErr != nil {
+			return Result{}, fmt.Errorf("upload: %w; last attempt: %w", ctx.Err(), *attemptErr)
 		}
 		return Result{}, fmt.Errorf("upload: %w", ctx.Err())
 	}
@@ -156,9 +171,9 @@ func (c *Combiner) submit(ctx context.Context, r *request) (Result, error) {
 	return r.result, nil
 }
 
-// check returns how many bytes the sections add to a frame. Sections that pass can be encoded, so one upload cannot
-// make a shared frame fail.
-func (c *Combiner) check(sections []frame.Section) (size int64, err error) {
+// checkSections validates the sections, and returns how many bytes they add to a frame. Valid sections can be encoded, so
+// one upload cannot make a shared frame fail.
+func (c *Combiner) checkSections(sections []frame.Section) (size int64, err error) {
 	if err := frame.ValidateSections(sections); err != nil {
 		return 0, err
 	}
@@ -176,20 +191,21 @@ func (c *Combiner) check(sections []frame.Section) (size int64, err error) {
 	if size > c.opts.Caps.MaxAppend {
 		return 0, fmt.Errorf("frame of %d bytes, at most %d: %w", size, c.opts.Caps.MaxAppend, backends.ErrTooLarge)
 	}
-	return size - c.emptyFrame, nil
+	return size - c.emptyFrameBytes, nil
 }
 
-// closeAsync closes o in the background.
-func (c *Combiner) closeAsync(o *openObject) {
-	c.closing <- struct{}{}
+// closeAsync closes an object in the background. It blocks while maxClosing objects are being closed.
+func (c *Combiner) closeAsync(object *openObject) {
+	c.closeSlots <- struct{}{}
 	go func() {
 		defer c.unclosed.Done()
-		defer func() { <-c.closing }()
+		defer func() { <-c.closeSlots }()
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
-		if err := o.Writer.Close(ctx); err != nil {
-			// Harmless: the appended bytes are already durable.
-			c.opts.Logger.Debug("cannot close object", "op", "close", "object", o.ID.Name(c.opts.Identity.ClusterID), "err", err)
+		if err := object.Writer.Close(ctx); err != nil {
+			// The failure is harmless, because the appended bytes are already durable.
+			name := object.ID.Name(c.opts.Identity.ClusterID)
+			c.opts.Logger.Debug("cannot close object", "op", "close", "object", name, "err", err)
 		}
 	}()
 }

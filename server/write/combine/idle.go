@@ -9,6 +9,7 @@ import (
 // idleObjects is a stack of objects that have room for more frames, and that no writer is appending to. It closes an
 // object that expires while it is idle. It is safe for concurrent use.
 type idleObjects struct {
+	// closeObject is called without mu, because it can block.
 	closeObject func(*openObject)
 
 	mu    sync.Mutex

@@ -13,7 +13,7 @@ import (
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
-// Object is an open, empty object with a single writer.
+// Object is an open, empty object that only its owner appends to.
 type Object struct {
 	ID     frame.ObjectID
 	Writer backends.Writer
@@ -38,14 +38,14 @@ type Opener struct {
 // Open opens an object under a new name. It is the pool's Load callback.
 func (o *Opener) Open(ctx context.Context) (Object, error) {
 	// Avoid ulid.Make: its monotonic entropy is predictable and could collide between cloned daemons.
-	u, err := ulid.New(ulid.Timestamp(o.Clock.Now()), rand.Reader)
+	unique, err := ulid.New(ulid.Timestamp(o.Clock.Now()), rand.Reader)
 	if err != nil {
 		return Object{}, fmt.Errorf("generate object name: %w", err)
 	}
-	id := frame.ObjectID{Broker: o.Identity.BrokerID, Incarnation: o.Identity.Incarnation, ULID: u}
+	id := frame.ObjectID{Broker: o.Identity.BrokerID, Incarnation: o.Identity.Incarnation, ULID: unique}
 	w, err := o.Bucket.Create(ctx, id.Name(o.Identity.ClusterID))
 	if err != nil {
-		return Object{}, fmt.Errorf("open object %s: %w", u, err)
+		return Object{}, fmt.Errorf("open object %s: %w", unique, err)
 	}
 	return Object{ID: id, Writer: w}, nil
 }

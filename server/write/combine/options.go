@@ -17,7 +17,7 @@ type Options struct {
 	Identity frame.Identity
 	// Objects supplies the writers with open objects. Required.
 	Objects Source
-	// Caps are those of the objects' bucket. Required.
+	// Caps are the capabilities of the objects' bucket. Required.
 	Caps backends.Caps
 
 	// Writers is how many frames are written in parallel. Default 4.
@@ -26,12 +26,12 @@ type Options struct {
 	// written as soon as a writer is free.
 	Linger time.Duration
 	// MaxFrameBytes is the size at which a frame is written without waiting. Only a single larger upload exceeds it.
-	// Default 4 MiB; at most the maximum append.
+	// Default 4 MiB, and never more than the bucket accepts in one append.
 	MaxFrameBytes int64
 	// MaxCopyBytes is the maximum total size of an upload's sections. Default 64 MiB.
 	MaxCopyBytes int64
-	// MaxQueued is the maximum number of uploads waiting for a writer; others fail with ErrFull. The caller limits
-	// their bytes. Default 4096.
+	// MaxQueued is the maximum number of uploads that wait for a writer. Further uploads fail with ErrFull. The
+	// Combiner does not limit their total size, so the caller must. Default 4096.
 	MaxQueued int
 	// Rotation controls when a writer switches to a new object.
 	Rotation Rotation
@@ -61,20 +61,23 @@ type Rotation struct {
 	Appends int
 	// Bytes is the length at which an object gets no more frames. Default 64 MiB.
 	Bytes int64
-	// Age is how long a writer keeps an object, whether used or not. Default 1 minute.
+	// Age is how long an object stays open after a writer has taken it from the pool. Default 1 minute.
 	Age time.Duration
 }
 
 func (o Options) withDefaults() Options {
 	o.Writers = cmp.Or(o.Writers, 4)
-	o.MaxFrameBytes = min(cmp.Or(o.MaxFrameBytes, 4<<20), o.Caps.MaxAppend)
+	o.MaxFrameBytes = cmp.Or(o.MaxFrameBytes, 4<<20)
 	o.MaxCopyBytes = cmp.Or(o.MaxCopyBytes, 64<<20)
 	o.MaxQueued = cmp.Or(o.MaxQueued, 4096)
-	o.Rotation.Appends = min(cmp.Or(o.Rotation.Appends, 1), o.Caps.Appends)
+	o.Rotation.Appends = cmp.Or(o.Rotation.Appends, 1)
 	o.Rotation.Bytes = cmp.Or(o.Rotation.Bytes, 64<<20)
 	o.Rotation.Age = cmp.Or(o.Rotation.Age, time.Minute)
 	o.AttemptTimeout = cmp.Or(o.AttemptTimeout, 3*time.Second)
 	o.FrameTimeout = cmp.Or(o.FrameTimeout, 30*time.Second)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+
+	o.MaxFrameBytes = min(o.MaxFrameBytes, o.Caps.MaxAppend)
+	o.Rotation.Appends = min(o.Rotation.Appends, o.Caps.Appends)
 	return o
 }

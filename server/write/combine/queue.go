@@ -10,144 +10,166 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-// request is one upload in progress.
+// request is one upload in progress: a call of Copy or Write.
 type request struct {
+	// ctx is the caller's context.
 	ctx      context.Context
 	sections []frame.Section
-	// encoded, if set, replaces sections. It is not combined with other requests.
+	// encoded is the frame of a call of Write. Such a request has no sections, and is not combined with others.
 	encoded *frame.Frame
-	entries int // number of sections
+	// sectionCount is the number of the frame's index entries that belong to this request.
+	sectionCount int
 	// size is how many bytes the sections add to a frame, including their index entries.
 	size int64
-	due  time.Time // when its linger ends
+	// lingerEnd is when the request stops waiting for others to share its frame.
+	lingerEnd time.Time
+
 	// done is closed once result and err are set.
 	done   chan struct{}
 	result Result
 	err    error
-	// lastErr is the error of the last attempt, for callers that cancel before the next one.
-	lastErr atomic.Pointer[error]
+	// lastAttemptErr tells a caller that gives up between two attempts why the upload has taken so long.
+	lastAttemptErr atomic.Pointer[error]
 }
 
+// complete wakes the caller. It must be called at most once.
 func (r *request) complete(result Result, err error) {
-	r.result, r.err = result, err
+	r.result = result
+	r.err = err
 	close(r.done)
 }
 
-// queue has the uploads that no writer has taken yet, in FIFO order.
+// queue has the uploads that no writer has taken yet, in FIFO order. It divides them into batches, each of which becomes
+// one frame. It is safe for concurrent use.
 type queue struct {
-	frameBytes int64 // bytes of a full frame
-	max        int
-	// consumer is a lock held by the one writer that is waiting for uploads.
-	consumer chan struct{}
-	// changed wakes that writer when a new upload is due first, or when there are enough for a full frame.
+	// batchBytes is the total size of the requests that fill a frame.
+	batchBytes  int64
+	maxRequests int
+	// turn is a lock that can be awaited with a context. The writer that holds it collects the next batch, and the other
+	// idle writers wait in line.
+	turn chan struct{}
+	// changed wakes the writer that holds turn, if a batch may be ready sooner than that writer expects.
 	changed chan struct{}
 
-	mu      sync.Mutex
-	waiting []*request
-	bytes   int64 // total size of the waiting uploads
-	closed  bool
+	mu           sync.Mutex
+	waiting      []*request
+	waitingBytes int64
+	isClosed     bool
 }
 
-func newQueue(frameBytes int64, limit int) *queue {
-	return &queue{frameBytes: frameBytes, max: limit, consumer: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+func newQueue(batchBytes int64, maxRequests int) *queue {
+	return &queue{
+		batchBytes:  batchBytes,
+		maxRequests: maxRequests,
+		turn:        make(chan struct{}, 1),
+		changed:     make(chan struct{}, 1),
+	}
 }
 
+// put adds a request without blocking. It fails with ErrClosed or ErrFull.
 func (q *queue) put(r *request) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case q.closed:
+	case q.isClosed:
 		return ErrClosed
-	case len(q.waiting) >= q.max:
+	case len(q.waiting) >= q.maxRequests:
 		return ErrFull
 	}
-	first := len(q.waiting) == 0 || r.due.Before(q.due())
+	isDueFirst := len(q.waiting) == 0 || r.lingerEnd.Before(q.firstLingerEnd())
 	q.waiting = append(q.waiting, r)
-	q.bytes += r.size
-	if first || q.bytes >= q.frameBytes {
+	q.waitingBytes += r.size
+	if isDueFirst || q.waitingBytes >= q.batchBytes {
 		select {
 		case q.changed <- struct{}{}:
-		default:
+		default: // A wakeup is already pending.
 		}
 	}
 	return nil
 }
 
-// remove removes r, whose caller has canceled, unless a writer has taken it.
+// remove withdraws a request whose caller has canceled. It does nothing if a writer has taken the request.
 func (q *queue) remove(r *request) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if i := slices.Index(q.waiting, r); i >= 0 {
-		q.waiting = slices.Delete(q.waiting, i, i+1)
-		q.bytes -= r.size
+	i := slices.Index(q.waiting, r)
+	if i < 0 {
+		return
 	}
+	q.waiting = slices.Delete(q.waiting, i, i+1)
+	q.waitingBytes -= r.size
 }
 
-// due returns when the linger of the first upload ends. The queue must not be empty.
-func (q *queue) due() time.Time {
-	return slices.MinFunc(q.waiting, func(a, b *request) int { return a.due.Compare(b.due) }).due
+// firstLingerEnd returns the earliest end of a request's linger. The queue must not be empty. The caller holds mu.
+func (q *queue) firstLingerEnd() time.Time {
+	first := slices.MinFunc(q.waiting, func(a, b *request) int { return a.lingerEnd.Compare(b.lingerEnd) })
+	return first.lingerEnd
 }
 
-// next returns the uploads of the next frame, at least one. It waits for the first upload until ctx is done, then for
-// others until a linger ends or the frame is full.
-func (q *queue) next(ctx context.Context) ([]*request, error) {
+// nextBatch waits until a request's linger has ended or the requests fill a frame. It returns at least one request, or
+// the error of ctx.
+func (q *queue) nextBatch(ctx context.Context) ([]*request, error) {
 	select {
-	case q.consumer <- struct{}{}:
-		defer func() { <-q.consumer }()
+	case q.turn <- struct{}{}:
+		defer func() { <-q.turn }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	for {
-		batch, due := q.take(time.Now())
+		batch, readyAt := q.takeBatch(time.Now())
 		if batch != nil {
 			return batch, nil
 		}
-		var lingered <-chan time.Time
-		if !due.IsZero() {
-			lingered = time.After(time.Until(due))
+		var lingerEnded <-chan time.Time // It stays nil, and blocks forever, if the queue is empty.
+		if !readyAt.IsZero() {
+			lingerEnded = time.After(time.Until(readyAt))
 		}
 		select {
 		case <-q.changed:
-		case <-lingered:
+		case <-lingerEnded:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// take returns the uploads of the next frame, or when the next linger ends; the zero time if the queue is empty.
-func (q *queue) take(now time.Time) (batch []*request, due time.Time) {
+// takeBatch removes and returns the next batch if it is ready. Otherwise it returns when the batch will be ready, or the
+// zero time if the queue is empty.
+func (q *queue) takeBatch(now time.Time) (batch []*request, readyAt time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.waiting) == 0 {
 		return nil, time.Time{}
 	}
-	due = q.due()
-	if now.Before(due) && q.bytes < q.frameBytes {
-		return nil, due
+	readyAt = q.firstLingerEnd()
+	if now.Before(readyAt) && q.waitingBytes < q.batchBytes {
+		return nil, readyAt
 	}
-	n, bytes := 1, q.waiting[0].size
-	for n < len(q.waiting) && bytes+q.waiting[n].size <= q.frameBytes {
-		bytes += q.waiting[n].size
-		n++
+	// The first request is always taken, even if it is larger than a frame should be.
+	count := 1
+	bytes := q.waiting[0].size
+	for count < len(q.waiting) && bytes+q.waiting[count].size <= q.batchBytes {
+		bytes += q.waiting[count].size
+		count++
 	}
-	batch = slices.Clone(q.waiting[:n])
-	q.waiting = slices.Delete(q.waiting, 0, n)
-	q.bytes -= bytes
-	return batch, due
+	batch = slices.Clone(q.waiting[:count])
+	q.waiting = slices.Delete(q.waiting, 0, count)
+	q.waitingBytes -= bytes
+	return batch, readyAt
 }
 
-// drain empties and closes the queue.
-func (q *queue) drain() []*request {
+// close rejects further requests, and returns the requests that were waiting.
+func (q *queue) close() []*request {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.closed = true
-	left := q.waiting
-	q.waiting, q.bytes = nil, 0
-	return left
+	q.isClosed = true
+	abandoned := q.waiting
+	q.waiting = nil
+	q.waitingBytes = 0
+	return abandoned
 }
 
-func (q *queue) queued() int {
+func (q *queue) length() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting)

@@ -2,7 +2,6 @@ package combine
 
 import (
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
@@ -10,14 +9,23 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-// minAttemptTimeout is the minimum time for an append, if that much is left: an attempt that is too short to succeed is
-// worse than no retry.
-const minAttemptTimeout = 100 * time.Millisecond
+const (
+	// minAttemptTimeout is the time that an append gets in any case, if its callers have that much time left. An attempt
+	// that is too short to succeed is worse than no retry.
+	minAttemptTimeout = 100 * time.Millisecond
 
-// attemptTimeout returns the timeout of an append if the frame's callers have this much time left: half of it, so that
-// another attempt is possible, and at most limit.
+	// firstBackoff is the delay after one failed attempt. It doubles with each further attempt.
+	firstBackoff = 5 * time.Millisecond
+	// firstThrottledBackoff replaces firstBackoff if the bucket has throttled the attempt.
+	firstThrottledBackoff = 100 * time.Millisecond
+	maxBackoff            = 500 * time.Millisecond
+)
+
+// attemptTimeout returns the timeout of one attempt, given the time that the frame's callers have left. An attempt gets
+// half of that time, so that another attempt is possible, and at most limit.
 func attemptTimeout(left, limit time.Duration) time.Duration {
-	return min(limit, max(left/2, min(left, minAttemptTimeout)))
+	timeout := max(left/2, minAttemptTimeout)
+	return min(timeout, left, limit)
 }
 
 // permanentErrors are not retried. A quorum bucket returns them only if they prevent a quorum.
@@ -25,23 +33,29 @@ var permanentErrors = []error{
 	backends.ErrDenied, backends.ErrTooLarge, backends.ErrName, pool.ErrClosed,
 }
 
-// isRetryable reports whether to try again after err.
+// isRetryable reports whether another attempt to append the frame could succeed.
 func isRetryable(err error, f *frame.Frame) bool {
 	if errors.Is(err, backends.ErrChecksum) && backends.Checksum(f.Bytes) != f.CRC32C {
 		return false // The frame was corrupted in memory, not in transit.
 	}
-	return !slices.ContainsFunc(permanentErrors, func(is error) bool { return errors.Is(err, is) })
+	for _, permanent := range permanentErrors {
+		if errors.Is(err, permanent) {
+			return false
+		}
+	}
+	return true
 }
 
-// backoff returns the delay after the given number of failed attempts; jitter is in [0, 1). Throttling increases it.
+// backoff returns the delay after a number of failed attempts, the last of which failed with err. jitter is in [0, 1), and
+// selects between half of the delay and all of it.
 func backoff(attempts int, err error, jitter float64) time.Duration {
-	first, maxDelay := 5*time.Millisecond, 500*time.Millisecond
+	delay := firstBackoff
 	if errors.Is(err, backends.ErrThrottled) {
-		first = 100 * time.Millisecond
+		delay = firstThrottledBackoff
 	}
-	d := maxDelay
-	if attempts < 8 {
-		d = min(first<<(attempts-1), maxDelay)
+	for i := 1; i < attempts && delay < maxBackoff; i++ {
+		delay *= 2
 	}
-	return d/2 + time.Duration(jitter*float64(d/2))
+	half := min(delay, maxBackoff) / 2
+	return half + time.Duration(jitter*float64(half))
 }

@@ -1,15 +1,34 @@
 package combine
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+)
 
-// Stats is a snapshot of a Combiner, with counts since New.
+// Stats is a snapshot of a Combiner. Its counters start at New.
 type Stats struct {
-	// Busy counts the Writers that are writing a frame. Queued counts the uploads waiting for one.
-	Writers, Busy, Queued int
-	// Frames, Bytes and Uploads count durable writes. FailedFrames are not known to be durable.
-	Frames, Bytes, Uploads, FailedFrames uint64
-	// Retries counts attempts after the first.
+	// Writers is the value of [Options.Writers].
+	Writers int
+	// Busy is the number of writers that are writing a frame.
+	Busy int
+	// Queued is the number of uploads that no writer has taken yet.
+	Queued int
+
+	// Frames counts the durable frames.
+	Frames uint64
+	// Bytes is the total size of the durable frames.
+	Bytes uint64
+	// Uploads counts the uploads in the durable frames.
+	Uploads uint64
+	// FailedFrames counts the frames that were given up. Such a frame may still have been stored.
+	FailedFrames uint64
+	// Retries counts the attempts after a frame's first attempt.
 	Retries uint64
+}
+
+// counters holds the counters of Stats, which the writers update concurrently.
+type counters struct {
+	frames, bytes, uploads, failedFrames, retries atomic.Uint64
 }
 
 // State is a writer's current activity.
@@ -46,14 +65,19 @@ func (c *Combiner) Heartbeats() []Heartbeat {
 
 // Stats returns the current counters.
 func (c *Combiner) Stats() Stats {
-	s := Stats{
-		Writers: len(c.writers), Queued: c.queue.queued(), Frames: c.frames.Load(), Bytes: c.bytes.Load(),
-		Uploads: c.uploads.Load(), FailedFrames: c.failedFrames.Load(), Retries: c.retries.Load(),
+	stats := Stats{
+		Writers:      len(c.writers),
+		Queued:       c.queue.length(),
+		Frames:       c.counters.frames.Load(),
+		Bytes:        c.counters.bytes.Load(),
+		Uploads:      c.counters.uploads.Load(),
+		FailedFrames: c.counters.failedFrames.Load(),
+		Retries:      c.counters.retries.Load(),
 	}
-	for _, b := range c.Heartbeats() {
-		if b.State != Idle {
-			s.Busy++
+	for _, heartbeat := range c.Heartbeats() {
+		if heartbeat.State != Idle {
+			stats.Busy++
 		}
 	}
-	return s
+	return stats
 }

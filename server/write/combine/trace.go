@@ -19,8 +19,9 @@ type frameSpan struct{ trace.Span }
 func traceFrame(ctx context.Context, batch []*request) (context.Context, frameSpan) {
 	var uploads []trace.Span
 	for _, r := range batch {
-		if s := trace.SpanFromContext(r.ctx); s.IsRecording() {
-			uploads = append(uploads, s)
+		upload := trace.SpanFromContext(r.ctx)
+		if upload.IsRecording() {
+			uploads = append(uploads, upload)
 		}
 	}
 	if len(uploads) == 0 {
@@ -29,19 +30,23 @@ func traceFrame(ctx context.Context, batch []*request) (context.Context, frameSp
 	tracer := uploads[0].TracerProvider().Tracer("github.com/walbridge/walbridge/server/write/combine")
 	ctx, span := tracer.Start(trace.ContextWithSpan(ctx, uploads[0]), "combine.frame",
 		trace.WithAttributes(attribute.Int("walbridge.uploads", len(batch))))
-	for _, c := range uploads[1:] {
-		span.AddLink(trace.Link{SpanContext: c.SpanContext()})
-		c.AddLink(trace.Link{SpanContext: span.SpanContext()})
+	for _, upload := range uploads[1:] {
+		span.AddLink(trace.Link{SpanContext: upload.SpanContext()})
+		upload.AddLink(trace.Link{SpanContext: span.SpanContext()})
 	}
 	return ctx, frameSpan{span}
 }
 
-// stored adds the frame's object and position.
-func (s frameSpan) stored(cluster string, x frame.Extent) {
-	if s.IsRecording() {
-		s.SetAttributes(attribute.String("walbridge.object", x.Object.Name(cluster)),
-			attribute.Int64("walbridge.position", x.Position), attribute.Int64("walbridge.bytes", int64(x.Length)))
+// recordExtent adds the location of the stored frame.
+func (s frameSpan) recordExtent(cluster string, extent frame.Extent) {
+	if !s.IsRecording() {
+		return
 	}
+	s.SetAttributes(
+		attribute.String("walbridge.object", extent.Object.Name(cluster)),
+		attribute.Int64("walbridge.position", extent.Position),
+		attribute.Int64("walbridge.bytes", int64(extent.Length)),
+	)
 }
 
-func (s frameSpan) failed(err error) { s.SetStatus(codes.Error, err.Error()) }
+func (s frameSpan) recordFailure(err error) { s.SetStatus(codes.Error, err.Error()) }

@@ -8,21 +8,23 @@ import (
 	"sync/atomic"
 	"time"
 
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-// writer writes one frame at a time.
+// writer is a goroutine that takes batches from the queue, and writes one frame at a time.
 type writer struct {
 	*Combiner
 	// idle holds the writer's open object between frames. With ShareObjects, all writers have the same stack.
 	idle *idleObjects
 
+	// mu guards the heartbeat.
 	mu    sync.Mutex
 	state State
 	since time.Time
 }
 
-// openObject tracks an object's usage for rotation.
+// openObject is an object that a writer has taken from the pool, with the usage that decides on its rotation.
 type openObject struct {
 	Object
 	expiresAt time.Time
@@ -30,11 +32,12 @@ type openObject struct {
 	length    int64
 }
 
+// run writes frames until ctx is done.
 func (w *writer) run(ctx context.Context) {
 	defer w.idle.closeAll()
 	for {
 		w.setState(Idle)
-		batch, err := w.queue.next(ctx)
+		batch, err := w.queue.nextBatch(ctx)
 		if err != nil {
 			return
 		}
@@ -45,8 +48,8 @@ func (w *writer) run(ctx context.Context) {
 
 // encode returns the frame of a batch.
 func (w *writer) encode(batch []*request) (*frame.Frame, error) {
-	if f := batch[0].encoded; f != nil {
-		return f, nil
+	if batch[0].encoded != nil {
+		return batch[0].encoded, nil
 	}
 	var sections []frame.Section
 	for _, r := range batch {
@@ -72,45 +75,54 @@ func (w *writer) write(ctx context.Context, batch []*request) {
 		if ctx.Err() != nil {
 			err = fmt.Errorf("%w: %w", ErrClosed, err)
 		}
-		span.failed(err)
+		span.recordFailure(err)
 		w.fail(batch, err)
 		return
 	}
-	span.stored(w.opts.Identity.ClusterID, extent)
-	w.frames.Add(1)
-	w.bytes.Add(uint64(f.Size()))
-	w.uploads.Add(uint64(len(batch)))
-	entries := f.Index.Entries
+	span.recordExtent(w.opts.Identity.ClusterID, extent)
+	w.counters.frames.Add(1)
+	w.counters.bytes.Add(uint64(f.Size()))
+	w.counters.uploads.Add(uint64(len(batch)))
+	completeBatch(batch, extent, f.Index.Entries)
+}
+
+// completeBatch gives each request the locations of its sections. The frame's entries are in the order of the requests.
+func completeBatch(batch []*request, extent frame.Extent, entries []*framev1.Entry) {
 	for _, r := range batch {
-		locations := make([]Location, r.entries)
-		for i, e := range entries[:r.entries] {
-			locations[i] = Location{Position: e.Position, Length: e.Length}
+		locations := make([]Location, r.sectionCount)
+		for i, entry := range entries[:r.sectionCount] {
+			locations[i] = Location{Position: entry.Position, Length: entry.Length}
 		}
-		entries = entries[r.entries:]
+		entries = entries[r.sectionCount:]
 		r.complete(Result{Extent: extent, Entries: locations}, nil)
 	}
 }
 
 func (w *writer) fail(batch []*request, err error) {
-	w.failedFrames.Add(1)
+	w.counters.failedFrames.Add(1)
 	for _, r := range batch {
 		r.complete(Result{}, err)
 	}
 }
 
-// batchContext returns a context that is canceled when every caller of batch has canceled, or after limit.
-func batchContext(parent context.Context, batch []*request, limit time.Duration) (context.Context, context.CancelFunc) {
-	latest := time.Now().Add(limit)
-	var deadline time.Time
+// batchDeadline returns the latest deadline of the batch's callers, but at most limit.
+func batchDeadline(batch []*request, limit time.Time) time.Time {
+	var latest time.Time
 	for _, r := range batch {
-		d, ok := r.ctx.Deadline()
-		if !ok || d.After(latest) {
-			d = latest
+		deadline, hasDeadline := r.ctx.Deadline()
+		if !hasDeadline || deadline.After(limit) {
+			return limit
 		}
-		if d.After(deadline) {
-			deadline = d
+		if deadline.After(latest) {
+			latest = deadline
 		}
 	}
+	return latest
+}
+
+// batchContext returns a context that is done when every caller of the batch has given up, or after the timeout.
+func batchContext(parent context.Context, batch []*request, timeout time.Duration) (context.Context, context.CancelFunc) {
+	deadline := batchDeadline(batch, time.Now().Add(timeout))
 	ctx, cancel := context.WithDeadline(parent, deadline)
 	var canceled atomic.Int64
 	stops := make([]func() bool, len(batch))
@@ -129,7 +141,8 @@ func batchContext(parent context.Context, batch []*request, limit time.Duration)
 	}
 }
 
-// store appends f, retrying on a new object until it succeeds, all callers have canceled, or the error is permanent.
+// store appends f. It retries on another object until an append succeeds, the error is permanent, or callersCtx is done.
+// ctx is done only at shutdown, and callersCtx is from batchContext.
 func (w *writer) store(ctx, callersCtx context.Context, f *frame.Frame, batch []*request) (frame.Extent, error) {
 	for attempt := 1; ; attempt++ {
 		extent, err := w.attempt(ctx, callersCtx, f)
@@ -137,9 +150,9 @@ func (w *writer) store(ctx, callersCtx context.Context, f *frame.Frame, batch []
 			return extent, err
 		}
 		for _, r := range batch {
-			r.lastErr.Store(&err)
+			r.lastAttemptErr.Store(&err)
 		}
-		w.retries.Add(1)
+		w.counters.retries.Add(1)
 		w.setState(BackingOff)
 		select {
 		case <-time.After(backoff(attempt, err, rand.Float64())):
@@ -210,10 +223,11 @@ func (r Rotation) isDue(object *openObject, now time.Time) bool {
 	return object.appends >= r.Appends || object.length >= r.Bytes || !now.Before(object.expiresAt)
 }
 
-func (w *writer) setState(s State) {
+func (w *writer) setState(state State) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.state, w.since = s, time.Now()
+	w.state = state
+	w.since = time.Now()
 }
 
 func (w *writer) heartbeat() Heartbeat {

@@ -13,9 +13,12 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
+// numberDigits is the width of the number in a claim's name. It fits any uint32, so names sort like their numbers.
+const numberDigits = 10
+
 // ClaimName returns the name of the object that claims an incarnation number.
 func ClaimName(cluster string, broker int32, number uint32) string {
-	return path.Join(claimsDir(cluster, broker), fmt.Sprintf("%010d", number))
+	return path.Join(claimsDir(cluster, broker), fmt.Sprintf("%0*d", numberDigits, number))
 }
 
 func claimsDir(cluster string, broker int32) string {
@@ -25,14 +28,16 @@ func claimsDir(cluster string, broker int32) string {
 // Claims maps the broker's claimed numbers to the lengths of their claims. Length 0 indicates an interrupted write. The
 // result may be incomplete if b is a single bucket.
 func Claims(ctx context.Context, b backends.Bucket, cluster string, broker int32) (map[uint32]int64, error) {
-	claims, dir := map[uint32]int64{}, claimsDir(cluster, broker)
+	claims := map[uint32]int64{}
+	dir := claimsDir(cluster, broker)
 	for object, err := range b.List(ctx, dir) {
 		if err != nil {
 			return nil, fmt.Errorf("list incarnations of broker %d: %w", broker, err)
 		}
 		name := strings.TrimPrefix(object.Name, dir+"/")
-		if n, err := strconv.ParseUint(name, 10, 32); err == nil && len(name) == 10 {
-			claims[uint32(n)] = object.Size
+		number, parseErr := strconv.ParseUint(name, 10, 32)
+		if parseErr == nil && len(name) == numberDigits {
+			claims[uint32(number)] = object.Size
 		}
 	}
 	return claims, nil
@@ -42,28 +47,29 @@ func Claims(ctx context.Context, b backends.Bucket, cluster string, broker int32
 func Read(
 	ctx context.Context, b backends.Bucket, cluster string, broker int32, number uint32, length int64,
 ) (Owner, error) {
-	var owner Owner
-	name, body := ClaimName(cluster, broker, number), make([]byte, length)
+	name := ClaimName(cluster, broker, number)
+	body := make([]byte, length)
 	if err := b.ReadAt(ctx, name, body, 0); err != nil {
 		return Owner{}, fmt.Errorf("read %s: %w", name, err)
 	}
+	var owner Owner
 	if err := json.Unmarshal(body, &owner); err != nil {
 		return Owner{}, fmt.Errorf("%s: %w", name, err)
 	}
 	return owner, nil
 }
 
-// Last returns the highest complete claim in b and its owner, or 0 if there is none. A single bucket may miss the
-// latest.
+// Last returns the highest number in b that has a complete claim, and its owner. The number is 0 if there is no such claim.
+// If b is a single bucket, it may lack the latest claim.
 func Last(ctx context.Context, b backends.Bucket, cluster string, broker int32) (uint32, Owner, error) {
 	claims, err := Claims(ctx, b, cluster, broker)
 	if err != nil {
 		return 0, Owner{}, err
 	}
 	var last uint32
-	for n, length := range claims {
+	for number, length := range claims {
 		if length > 0 {
-			last = max(last, n)
+			last = max(last, number)
 		}
 	}
 	if last == 0 {

@@ -1,8 +1,9 @@
-// Package incarnation assigns increasing numbers to the successive daemon processes of a broker. The number is part of
-// every object name, so two daemons with the same broker ID never write the same object.
+// Package incarnation assigns increasing numbers, called incarnations, to the successive daemon processes of a broker. A
+// process has one incarnation for each [Kind] of data. The number is part of every object name, so two daemons with the
+// same broker ID never write the same object.
 //
-// A number is claimed in a quorum of buckets. It is derived from the clock, so numbers keep increasing even if the
-// buckets are emptied.
+// A daemon reserves a number by creating a small object, the claim, in a quorum of buckets. The number is derived from
+// the clock, so numbers keep increasing even if the buckets are emptied.
 package incarnation
 
 import (
@@ -20,10 +21,12 @@ import (
 // maxAttempts limits the numbers that Claim tries after collisions with concurrent or interrupted claims.
 const maxAttempts = 100
 
-// Incarnation numbers count the seconds since this epoch until the year 2153, and are a plain counter after that.
+// epoch is the time from which incarnation numbers count seconds.
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-const maxClock = math.MaxUint32 - 1<<28
+// maxClockNumber is the highest number that is derived from the clock, in the year 2153. The numbers above it are a plain
+// counter, so that a clock far in the future cannot use up all numbers.
+const maxClockNumber = math.MaxUint32 - 1<<28
 
 // Kind classifies an incarnation's data for GC. The values are part of the storage format.
 type Kind string
@@ -61,7 +64,8 @@ func Self(version string) Owner {
 	if err != nil {
 		host = "unknown"
 	}
-	return Owner{Host: host, PID: os.Getpid(), Version: version, Started: time.Now().UTC().Format(time.RFC3339)}
+	started := time.Now().UTC().Format(time.RFC3339)
+	return Owner{Host: host, PID: os.Getpid(), Version: version, Started: started}
 }
 
 // Claim durably claims the broker's next number with a create-if-absent write. A number whose write has an unknown
@@ -72,8 +76,8 @@ func Claim(ctx context.Context, b backends.Bucket, cluster string, broker int32,
 		return 0, err
 	}
 	var highest uint32
-	for n := range claims {
-		highest = max(highest, n)
+	for number := range claims {
+		highest = max(highest, number)
 	}
 	body, err := json.Marshal(owner)
 	if err != nil {
@@ -85,7 +89,7 @@ func Claim(ctx context.Context, b backends.Bucket, cluster string, broker int32,
 				broker, uint32(math.MaxUint32))
 		}
 		highest = nextNumber(highest, time.Now())
-		err = create(ctx, b, ClaimName(cluster, broker, highest), body)
+		err = writeClaim(ctx, b, ClaimName(cluster, broker, highest), body)
 		if err == nil {
 			return highest, nil
 		}
@@ -96,16 +100,18 @@ func Claim(ctx context.Context, b backends.Bucket, cluster string, broker int32,
 	return 0, fmt.Errorf("claim incarnation %d of broker %d: %w", highest, broker, err)
 }
 
-// nextNumber returns the number to claim, given the highest one taken. It is derived from the clock, or is highest+1 if
-// the clock is behind or out of range.
+// nextNumber returns the number to claim, given the highest number that is taken. The result is derived from the clock,
+// or is highest+1 if the clock is behind or out of range.
 func nextNumber(highest uint32, now time.Time) uint32 {
-	if seconds := now.Unix() - epoch.Unix(); seconds > int64(highest) && seconds <= maxClock {
+	seconds := now.Unix() - epoch.Unix()
+	if seconds > int64(highest) && seconds <= maxClockNumber {
 		return uint32(seconds)
 	}
 	return highest + 1
 }
 
-func create(ctx context.Context, b backends.Bucket, name string, body []byte) error {
+// writeClaim fails with [backends.ErrExists] if another process has claimed the number.
+func writeClaim(ctx context.Context, b backends.Bucket, name string, body []byte) error {
 	w, err := b.Create(ctx, name)
 	if err != nil {
 		return err
