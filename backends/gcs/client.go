@@ -12,38 +12,35 @@ import (
 )
 
 const (
-	// streamsPerConn is half of a connection's stream limit. Streams are assigned to the connections round-robin,
-	// regardless of their lifetime, so one connection could otherwise reach its limit while others are free.
-	streamsPerConn = 50
+	// streamsPerConnection is half of a connection's stream limit. The SDK assigns streams to connections round-robin,
+	// regardless of their lifetime. Without this margin, one connection could reach its limit while others are free.
+	streamsPerConnection = 50
 
-	// By default the SDK retries indefinitely, with exponential backoff from one second. If a few
-	// attempts within milliseconds fail, it is an outage, and callers should use another zone.
-	maxAttempts  = 4
+	// maxAttempts limits the SDK's retries, which are unlimited by default. If a few attempts within milliseconds fail,
+	// the zone has an outage, and the caller should use another zone.
+	maxAttempts = 4
+	// firstBackoff replaces the SDK's default of one second, which exceeds most of the callers' deadlines.
 	firstBackoff = 2 * time.Millisecond
 )
 
-// newClient returns a client with enough connections for the streams. Its own metrics, which go to Cloud Monitoring,
-// are off: the daemon has metrics for every zone.
-func newClient(
-	ctx context.Context, common []option.ClientOption, streams int, more ...option.ClientOption,
-) (*storage.Client, error) {
-	opts := append([]option.ClientOption{
-		option.WithGRPCConnectionPool((streams + streamsPerConn - 1) / streamsPerConn),
-		storage.WithDisabledClientMetrics(),
-	}, more...)
-	c, err := storage.NewGRPCClient(ctx, append(opts, common...)...)
+// newClient returns a client with enough connections for maxStreams concurrent streams. The SDK's own metrics, which go
+// to Cloud Monitoring, are disabled, because the daemon has metrics for every zone.
+func newClient(ctx context.Context, maxStreams int, options []option.ClientOption) (*storage.Client, error) {
+	connections := (maxStreams + streamsPerConnection - 1) / streamsPerConnection
+	defaults := []option.ClientOption{option.WithGRPCConnectionPool(connections), storage.WithDisabledClientMetrics()}
+	client, err := storage.NewGRPCClient(ctx, append(defaults, options...)...)
 	if err != nil {
 		return nil, err
 	}
-	c.SetRetry(
+	client.SetRetry(
 		storage.WithBackoff(gax.Backoff{Initial: firstBackoff, Multiplier: 2}),
 		storage.WithMaxAttempts(maxAttempts),
-		storage.WithErrorFunc(retryable),
+		storage.WithErrorFunc(isRetryable),
 	)
-	return c, nil
+	return client, nil
 }
 
-// retryable leaves throttling to the caller, which can slow down.
-func retryable(err error) bool {
+// isRetryable reports whether the SDK should retry after err. It leaves throttling to the caller, which can slow down.
+func isRetryable(err error) bool {
 	return storage.ShouldRetry(err) && status.Code(err) != codes.ResourceExhausted
 }

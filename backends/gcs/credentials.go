@@ -21,34 +21,35 @@ const emulatorVariable = "STORAGE_EMULATOR_HOST_GRPC"
 // credentialsFile returns the path where the SDK searches for Application Default Credentials.
 func credentialsFile() (path string, exists bool) {
 	home, _ := os.UserHomeDir()
-	path = cmp.Or(os.Getenv("GOOGLE_APPLICATION_CREDENTIALS"),
-		filepath.Join(home, ".config", "gcloud", "application_default_credentials.json"))
+	gcloudFile := filepath.Join(home, ".config", "gcloud", "application_default_credentials.json")
+	path = cmp.Or(os.Getenv("GOOGLE_APPLICATION_CREDENTIALS"), gcloudFile)
 	_, err := os.Stat(path)
 	return path, err == nil
 }
 
 // watchCredentials returns client options with credentials that are reloaded from their file until Close. Without a
-// file it returns none, and the SDK uses the metadata server or reports the error.
+// file it returns no options, and the SDK uses the metadata server or reports the error.
 func (b *Bucket) watchCredentials() ([]option.ClientOption, error) {
 	path, exists := credentialsFile()
 	if !exists || len(b.opts.ClientOptions) > 0 || os.Getenv(emulatorVariable) != "" {
 		return nil, nil
 	}
-	first, err := detectCredentials()
+	initial, err := detectCredentials()
 	if err != nil {
 		return nil, err
 	}
 	tokens := new(reloadableTokens)
-	tokens.current.Store(first)
+	tokens.current.Store(initial)
 	ctx, cancel := context.WithCancel(context.Background())
-	b.stop = cancel
-	b.background.Go(func() { credfile.Watch(ctx, path, first.JSON(), b.opts.Logger, tokens.reload) })
-	return []option.ClientOption{option.WithAuthCredentials(auth.NewCredentials(&auth.CredentialsOptions{
+	b.stopWatching = cancel
+	b.background.Go(func() { credfile.Watch(ctx, path, initial.JSON(), b.opts.Logger, tokens.reload) })
+	reloadable := auth.NewCredentials(&auth.CredentialsOptions{
 		TokenProvider:          tokens,
-		JSON:                   first.JSON(),
-		QuotaProjectIDProvider: auth.CredentialsPropertyFunc(first.QuotaProjectID),
-		UniverseDomainProvider: auth.CredentialsPropertyFunc(first.UniverseDomain),
-	}))}, nil
+		JSON:                   initial.JSON(),
+		QuotaProjectIDProvider: auth.CredentialsPropertyFunc(initial.QuotaProjectID),
+		UniverseDomainProvider: auth.CredentialsPropertyFunc(initial.UniverseDomain),
+	})
+	return []option.ClientOption{option.WithAuthCredentials(reloadable)}, nil
 }
 
 // detectCredentials loads the file as the storage SDK does: a service account signs its own tokens.
@@ -68,7 +69,8 @@ func (r *reloadableTokens) Token(ctx context.Context) (*auth.Token, error) {
 	return r.current.Load().Token(ctx)
 }
 
-// reload replaces the credentials once the new ones have a token, so that requests do not wait for it.
+// reload reads the file again. It switches to the new credentials only after they have a token, so that no request waits
+// for that token.
 func (r *reloadableTokens) reload(ctx context.Context) error {
 	next, err := detectCredentials()
 	if err != nil {

@@ -15,23 +15,27 @@ import (
 // Delete implements backends.Bucket. After the first failure it starts no more deletes.
 func (b *Bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	// Deduplicate the names: concurrent finalizations of one object fence each other.
-	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	names = slices.Sorted(slices.Values(names))
+	names = slices.Compact(names)
 	wrap := func(name string, err error) error { return b.wrapError(ctx, "delete", name, err) }
 	return objstore.DeleteEach(ctx, names, b.deleteOne, wrap)
 }
 
+// deleteOne deletes an object. It succeeds if the object does not exist.
 func (b *Bucket) deleteOne(ctx context.Context, name string) error {
-	if err := b.calls.Acquire(ctx, 1); err != nil {
+	if err := b.callSlots.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer b.calls.Release(1)
+	defer b.callSlots.Release(1)
 	defer b.handles.remove(name)
-	object := b.reads.Object(b.object(name))
+	object := b.reads.Object(b.fullName(name))
 	err := object.Delete(ctx)
-	if status.Code(err) == codes.FailedPrecondition && b.zonal && !b.opts.KeepUnfinalized {
-		// Delete again even if this fails: another client may have finalized or deleted the object.
+	if status.Code(err) == codes.FailedPrecondition && b.isZonal && !b.opts.KeepUnfinalized {
+		// The service may refuse to delete an object that is not finalized. Delete again even if finalizing fails, because
+		// another client may have finalized or deleted the object.
 		finalizeErr := b.finalize(ctx, object)
-		if err = object.Delete(ctx); status.Code(err) == codes.FailedPrecondition {
+		err = object.Delete(ctx)
+		if status.Code(err) == codes.FailedPrecondition {
 			err = errors.Join(err, finalizeErr)
 		}
 	}
@@ -49,9 +53,8 @@ func (b *Bucket) finalize(ctx context.Context, object *storage.ObjectHandle) err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w, _, err := object.Generation(attrs.Generation).NewWriterFromAppendableObject(ctx, &storage.AppendableWriterOpts{
-		FinalizeOnClose: true,
-	})
+	options := &storage.AppendableWriterOpts{FinalizeOnClose: true}
+	w, _, err := object.Generation(attrs.Generation).NewWriterFromAppendableObject(ctx, options)
 	if err != nil {
 		return err
 	}

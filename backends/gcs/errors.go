@@ -13,7 +13,7 @@ import (
 
 // wrapError adds the operation, the object and the sentinel to err.
 func (b *Bucket) wrapError(ctx context.Context, op, name string, err error) error {
-	return fmt.Errorf("gcs: %s gs://%s/%s: %w", op, b.opts.Bucket, b.object(name), classify(ctx, err))
+	return fmt.Errorf("gcs: %s gs://%s/%s: %w", op, b.opts.Bucket, b.fullName(name), classify(ctx, err))
 }
 
 // classify adds the sentinel of package backends to err, if there is one.
@@ -21,17 +21,19 @@ func (b *Bucket) wrapError(ctx context.Context, op, name string, err error) erro
 // A takeover by another writer has no sentinel: its error is undocumented, and ABORTED has many other causes. Callers
 // continue with a new object, which is always safe.
 func classify(ctx context.Context, err error) error {
-	if ctxErr := ctx.Err(); ctxErr != nil {
-		// The SDK's error is from its own context.
-		return fmt.Errorf("%w: %w", ctxErr, err)
+	if ctx.Err() != nil {
+		// The SDK often runs with another context, so its error does not tell a timeout from a cancellation.
+		return fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
-	if sentinel := sentinel(err); sentinel != nil {
+	sentinel := sentinelOf(err)
+	if sentinel != nil {
 		return fmt.Errorf("%w: %w", sentinel, err)
 	}
 	return err
 }
 
-func sentinel(err error) error {
+// sentinelOf returns the error of package backends that corresponds to an error of the SDK, or nil.
+func sentinelOf(err error) error {
 	switch status.Code(err) {
 	case codes.NotFound:
 		return backends.ErrNotFound

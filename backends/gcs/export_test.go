@@ -9,6 +9,8 @@ func OverJSON(client *storage.Client, o Options) (*Bucket, error) {
 		return nil, err
 	}
 	b := newBucket(o)
-	b.writeClient, b.writes, b.reads = client, client.Bucket(o.Bucket), client.Bucket(o.Bucket)
+	b.writeClient = client
+	b.writes = client.Bucket(o.Bucket)
+	b.reads = client.Bucket(o.Bucket)
 	return b, nil
 }

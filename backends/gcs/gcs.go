@@ -1,19 +1,30 @@
-// Package gcs stores objects in a Google Cloud Storage bucket: a zonal one (Rapid Storage), or an ordinary regional one.
+// Package gcs stores objects in a Google Cloud Storage bucket, through the official SDK's gRPC client. The bucket is
+// either zonal (Rapid Storage) or an ordinary regional bucket. Its objects are as durable as that zone or region.
 //
-// Objects in a zonal bucket support appends. Creating and finalizing an object is slow (40 ms each); flushing to an
-// open one is fast (1 ms). So Create creates the object and waits for it, which a pool of writers does ahead of time.
-// Append writes, flushes, and checks that the service has exactly the expected bytes. Objects are never finalized. An
-// object is readable as soon as Append returns; its size and checksum in listings may lag.
+// # Zonal buckets
 //
-// A regional bucket does not support appends. Create is a no-op, there are no empty objects, and the one Append writes
-// the object if its name is free. It takes as long as creating and finalizing.
+// Objects in a zonal bucket support appends. Creating an object and finalizing it, which makes it immutable, are slow
+// (40 ms each). Flushing bytes to an open object is fast (1 ms). So Create opens the object and waits for the service,
+// and a pool calls Create ahead of time. Append writes, flushes, and checks that the service has exactly the expected
+// number of bytes. Writers never finalize their objects. An object is readable as soon as Append returns, but its size
+// and checksum in listings may lag.
 //
-// Durability is that of the bucket: one zone, or a region.
+// The first read of an object is slower than later reads, which reuse its read handle (handles.go).
 //
-// Retries. If a stream breaks, the SDK reopens it and sends unconfirmed bytes again, a few times within milliseconds.
-// After any other error the Writer is unusable, and its caller uses another one. If the service does not respond, calls wait
-// until ctx is done, so every call needs a deadline. The SDK must not retry when throttled. It also must not repeat the
-// write of a whole object: it would find its own first attempt and report that the name is in use.
+// # Regional buckets
+//
+// A regional bucket does not support appends. Create sends no request, so there are no empty objects. The only Append
+// writes the whole object if its name is free, and takes as long as creating and finalizing a zonal object.
+//
+// # Retries
+//
+// If a stream breaks, the SDK reopens it and sends the unconfirmed bytes again, a few times within milliseconds. After
+// any other error, the Writer is unusable, and its caller continues with another object. If the service does not respond,
+// a call waits until its context is done, so every call needs a deadline.
+//
+// Two of the SDK's retries are disabled. It does not retry a throttled request, because the caller should slow down. It
+// does not repeat the write of a regional object, because it would find its own first attempt and report that the name is
+// in use.
 package gcs
 
 import (
@@ -35,7 +46,7 @@ import (
 	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
-// Mode is how objects are written.
+// Mode is the kind of a bucket, which determines how objects are written.
 type Mode string
 
 // The modes.
@@ -46,8 +57,12 @@ const (
 	Regional Mode = "regional"
 )
 
-// maxReads is the maximum number of concurrent calls other than those of Writers.
-const maxReads = 256
+const (
+	// maxCalls is the maximum number of concurrent reads, listings and deletes.
+	maxCalls = 256
+	// maxAppend is the size limit of one Append, in bytes. It keeps an Append within one deadline.
+	maxAppend = 1 << 30
+)
 
 // Options configure a Bucket. The zero value of a field is its default.
 type Options struct {
@@ -56,7 +71,7 @@ type Options struct {
 	// Prefix is the directory in the bucket for all objects. Default: the bucket itself. Nothing else is read, listed
 	// or deleted.
 	Prefix string
-	// Mode is the expected kind of the bucket; Open fails if it is another. Default: any.
+	// Mode is the expected kind of the bucket; Open fails if the bucket is of the other kind. Default: any.
 	Mode Mode
 	// KeepUnfinalized makes Delete fail if the service refuses to delete an object that is not finalized. By default
 	// Delete finalizes such an object first, which takes two more calls.
@@ -68,7 +83,7 @@ type Options struct {
 
 	// Logger logs the identity when the bucket is opened. Default: no log.
 	Logger *slog.Logger
-	// ClientOptions are added to the SDK's own. If there are any, the credentials file is not reloaded.
+	// ClientOptions are added to the SDK's own. If there are any options, the credentials file is not reloaded.
 	ClientOptions []option.ClientOption
 
 	// transport connects to a fake in tests, without replacing the credentials.
@@ -89,25 +104,35 @@ func (o Options) withDefaults() (Options, error) {
 	return o, backends.CheckDir(o.Prefix)
 }
 
-// Bucket is a bucket, or a directory in one, see Open.
+// Bucket is a bucket, or a directory in a bucket. Create it with [Open]. It is safe for concurrent use.
 type Bucket struct {
-	opts  Options
-	zonal bool
-	rules Rules
+	opts    Options
+	isZonal bool
+	rules   Rules
 
-	// Writers hold their streams for minutes, and a connection blocks when it has too many. So writers have their own
-	// connections.
-	writeClient, readClient *storage.Client
-	writes, reads           *storage.BucketHandle
-	writers, calls          *semaphore.Weighted
-	handles                 handleCache
+	// writeClient serves only the Writers. They hold their streams for minutes, and a connection with too many streams
+	// blocks further calls.
+	writeClient *storage.Client
+	// writes is the bucket as seen through writeClient.
+	writes *storage.BucketHandle
+	// writerSlots limits the open Writers.
+	writerSlots *semaphore.Weighted
 
-	stop       context.CancelFunc // nil without a credentials file
-	background sync.WaitGroup
+	// readClient serves reads, listings and deletes.
+	readClient *storage.Client
+	// reads is the bucket as seen through readClient.
+	reads *storage.BucketHandle
+	// callSlots limits the concurrent calls of readClient.
+	callSlots *semaphore.Weighted
+	handles   handleCache
+
+	// stopWatching ends the reloading of the credentials file. It is nil if there is no such file.
+	stopWatching context.CancelFunc
+	background   sync.WaitGroup
 }
 
-// Open detects the bucket's kind. It needs the permission storage.buckets.get, and create, get, list and delete on
-// objects. Until Close, it reloads the credentials file when it changes.
+// Open connects to the bucket and detects its kind. It needs the permission storage.buckets.get, and the permissions to
+// create, get, list and delete objects. Until Close, the Bucket reloads the credentials file whenever that file changes.
 func Open(ctx context.Context, o Options) (*Bucket, error) {
 	b, err := open(ctx, o)
 	if err != nil {
@@ -116,81 +141,97 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	return b, nil
 }
 
-func newBucket(o Options) *Bucket {
-	return &Bucket{opts: o, writers: semaphore.NewWeighted(int64(o.MaxWriters)), calls: semaphore.NewWeighted(maxReads)}
-}
-
-func open(ctx context.Context, o Options) (_ *Bucket, err error) {
-	o, err = o.withDefaults()
+func open(ctx context.Context, o Options) (*Bucket, error) {
+	o, err := o.withDefaults()
 	if err != nil {
 		return nil, err
 	}
 	b := newBucket(o)
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, b.Close())
-		}
-	}()
-	credentials, err := b.watchCredentials()
-	if err != nil {
-		return nil, err
+	if err := b.connect(ctx); err != nil {
+		return nil, errors.Join(err, b.Close())
 	}
-	common := slices.Concat(credentials, o.transport, o.ClientOptions)
-	if b.writeClient, err = newClient(ctx, common, o.MaxWriters, storage.WithAppendableUploads()); err != nil {
-		return nil, err
-	}
-	b.writes = b.writeClient.Bucket(o.Bucket)
-	attrs, err := b.writes.Attrs(ctx)
-	if err != nil {
-		return nil, classify(ctx, err)
-	}
-	if b.zonal, err = zonal(attrs, o.Mode); err != nil {
-		return nil, err
-	}
-	b.rules = rulesOf(attrs, o.Prefix)
-	readOptions := []option.ClientOption{option.WithGRPCDialOption(grpc.WithChainStreamInterceptor(interceptRead))}
-	if b.zonal {
-		readOptions = append(readOptions, storage.WithGRPCBidiReads())
-	}
-	if b.readClient, err = newClient(ctx, common, maxReads, readOptions...); err != nil {
-		return nil, err
-	}
-	b.reads = b.readClient.Bucket(o.Bucket)
-	who := identity{name: "the caller's", source: "client options"}
-	if len(o.ClientOptions) == 0 {
-		who = whoami(ctx)
-	}
-	o.Logger.Info("bucket opened", "bucket", o.Bucket, "zonal", b.zonal, "location", attrs.Location,
-		"class", attrs.StorageClass, "identity", who.name, "credentials", who.source)
 	return b, nil
 }
 
-// zonal reports whether the bucket is zonal, or returns an error if it is not of the wanted kind.
-func zonal(attrs *storage.BucketAttrs, want Mode) (bool, error) {
-	is := attrs.LocationType == "zone" || attrs.StorageClass == "RAPID"
-	if want == Zonal && !is || want == Regional && is {
-		return false, fmt.Errorf("mode=%s: the bucket is in %s (location type %s) and of class %s; "+
-			"use mode=zonal for zonal RAPID buckets and mode=regional for all others",
-			want, attrs.Location, attrs.LocationType, attrs.StorageClass)
+func newBucket(o Options) *Bucket {
+	return &Bucket{
+		opts:        o,
+		writerSlots: semaphore.NewWeighted(int64(o.MaxWriters)),
+		callSlots:   semaphore.NewWeighted(maxCalls),
 	}
-	return is, nil
+}
+
+// connect creates the two clients. The write client comes first, because the read client's options depend on the kind of
+// the bucket. After an error, the caller must close b.
+func (b *Bucket) connect(ctx context.Context) error {
+	credentials, err := b.watchCredentials()
+	if err != nil {
+		return err
+	}
+	common := slices.Concat(credentials, b.opts.transport, b.opts.ClientOptions)
+
+	writeOptions := []option.ClientOption{storage.WithAppendableUploads()}
+	b.writeClient, err = newClient(ctx, b.opts.MaxWriters, slices.Concat(writeOptions, common))
+	if err != nil {
+		return err
+	}
+	b.writes = b.writeClient.Bucket(b.opts.Bucket)
+
+	attrs, err := b.writes.Attrs(ctx)
+	if err != nil {
+		return classify(ctx, err)
+	}
+	mode := modeOf(attrs)
+	if b.opts.Mode != "" && b.opts.Mode != mode {
+		return fmt.Errorf("mode=%s: the bucket is in %s (location type %s) and of class %s; "+
+			"use mode=zonal for zonal RAPID buckets and mode=regional for all others",
+			b.opts.Mode, attrs.Location, attrs.LocationType, attrs.StorageClass)
+	}
+	b.isZonal = mode == Zonal
+	b.rules = rulesOf(attrs, b.opts.Prefix)
+
+	readOptions := []option.ClientOption{option.WithGRPCDialOption(grpc.WithChainStreamInterceptor(interceptRead))}
+	if b.isZonal {
+		readOptions = append(readOptions, storage.WithGRPCBidiReads())
+	}
+	b.readClient, err = newClient(ctx, maxCalls, slices.Concat(readOptions, common))
+	if err != nil {
+		return err
+	}
+	b.reads = b.readClient.Bucket(b.opts.Bucket)
+
+	b.logOpened(ctx, attrs)
+	return nil
+}
+
+func modeOf(attrs *storage.BucketAttrs) Mode {
+	if attrs.LocationType == "zone" || attrs.StorageClass == "RAPID" {
+		return Zonal
+	}
+	return Regional
+}
+
+func (b *Bucket) logOpened(ctx context.Context, attrs *storage.BucketAttrs) {
+	caller := identity{name: "the caller's", source: "client options"}
+	if len(b.opts.ClientOptions) == 0 {
+		caller = detectIdentity(ctx)
+	}
+	b.opts.Logger.Info("bucket opened", "bucket", b.opts.Bucket, "zonal", b.isZonal, "location", attrs.Location,
+		"class", attrs.StorageClass, "identity", caller.name, "credentials", caller.source)
 }
 
 // Caps implements backends.Bucket.
 func (b *Bucket) Caps() backends.Caps {
-	if b.zonal {
+	if b.isZonal {
 		return backends.Caps{Appends: math.MaxInt, MaxAppend: maxAppend}
 	}
 	return backends.Caps{Appends: 1, MaxAppend: maxAppend}
 }
 
-// maxAppend, in bytes, keeps an Append within one deadline.
-const maxAppend = 1 << 30
-
 // Close implements backends.Bucket.
 func (b *Bucket) Close() error {
-	if b.stop != nil {
-		b.stop()
+	if b.stopWatching != nil {
+		b.stopWatching()
 	}
 	b.background.Wait()
 	var errs []error
@@ -205,5 +246,5 @@ func (b *Bucket) Close() error {
 	return nil
 }
 
-// object returns the object's full name in the bucket.
-func (b *Bucket) object(name string) string { return objstore.DirPrefix(b.opts.Prefix, "") + name }
+// fullName returns the name of an object in the bucket, which includes the prefix.
+func (b *Bucket) fullName(name string) string { return objstore.DirPrefix(b.opts.Prefix, "") + name }

@@ -11,15 +11,20 @@ import (
 	"golang.org/x/oauth2/google"
 )
 
-// identity is the account that the SDK uses. It is only for the log, so that credentials from an unexpected place are
-// noticed at the start. It searches the same places as the SDK.
+// identityTimeout limits the requests to the metadata server, which must not delay the daemon's start.
+const identityTimeout = time.Second
+
+// identity is the account that the SDK uses, and the source of its credentials. It is only logged, so that an operator
+// notices credentials from an unexpected source.
 type identity struct{ name, source string }
 
-func whoami(ctx context.Context) identity {
-	if host := os.Getenv(emulatorVariable); host != "" {
-		return identity{name: "none", source: "emulator at " + host}
+// detectIdentity searches for credentials in the same places as the SDK.
+func detectIdentity(ctx context.Context) identity {
+	emulator := os.Getenv(emulatorVariable)
+	if emulator != "" {
+		return identity{name: "none", source: "emulator at " + emulator}
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
 	defer cancel()
 	creds, err := google.FindDefaultCredentials(ctx)
 	switch {
@@ -30,19 +35,19 @@ func whoami(ctx context.Context) identity {
 		return identity{name: cmp.Or(email, "unknown"), source: "metadata server"}
 	}
 	source := cmp.Or(os.Getenv("GOOGLE_APPLICATION_CREDENTIALS"), "gcloud's application default credentials")
-	return identity{name: account(creds.JSON), source: source}
+	return identity{name: accountName(creds.JSON), source: source}
 }
 
-// account returns the account of a credentials file, without any secret.
-func account(file []byte) string {
-	var f struct {
+// accountName returns the most specific name that a credentials file has for its account. It never returns a secret.
+func accountName(file []byte) string {
+	var fields struct {
 		Type          string `json:"type"`
 		ClientEmail   string `json:"client_email"`
 		Impersonation string `json:"service_account_impersonation_url"`
 		Audience      string `json:"audience"`
 	}
-	if err := json.Unmarshal(file, &f); err != nil {
+	if err := json.Unmarshal(file, &fields); err != nil {
 		return "unknown"
 	}
-	return cmp.Or(f.ClientEmail, f.Impersonation, f.Audience, f.Type)
+	return cmp.Or(fields.ClientEmail, fields.Impersonation, fields.Audience, fields.Type)
 }

@@ -24,7 +24,7 @@ func TestIdentity(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "credentials.json")
 			require.NoError(t, os.WriteFile(path, []byte(c.file), 0o600))
 			t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", path)
-			got := whoami(t.Context())
+			got := detectIdentity(t.Context())
 			require.Equal(t, c.want, got.name)
 			require.NotContains(t, got.source, "SECRET")
 			if c.want != "unknown" {

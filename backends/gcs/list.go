@@ -21,8 +21,11 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 		query := new(storage.Query)
 		_ = query.SetAttrSelection([]string{"Name", "Size"}) // It fails only for unknown attributes.
 		err := b.list(ctx, dir, query, func(o *storage.ObjectAttrs) bool {
-			name, ok := objstore.Name(b.opts.Prefix, o.Name)
-			return !ok || yield(backends.Object{Name: name, Size: o.Size}, nil)
+			name, isValid := objstore.Name(b.opts.Prefix, o.Name)
+			if !isValid {
+				return true
+			}
+			return yield(backends.Object{Name: name, Size: o.Size}, nil)
 		})
 		if err != nil {
 			yield(backends.Object{}, b.wrapError(ctx, "list", dir, err))
@@ -33,8 +36,9 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 // Dirs implements backends.Bucket.
 func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error) {
 	err = b.list(ctx, dir, &storage.Query{Delimiter: "/"}, func(o *storage.ObjectAttrs) bool {
-		// Objects have a name and directories a prefix.
-		if name, ok := objstore.Name(b.opts.Prefix, strings.TrimSuffix(o.Prefix, "/")); ok {
+		// Only the results for directories have a prefix. For an object, the name is empty and therefore invalid.
+		name, isValid := objstore.Name(b.opts.Prefix, strings.TrimSuffix(o.Prefix, "/"))
+		if isValid {
 			dirs = append(dirs, name)
 		}
 		return true
@@ -46,19 +50,20 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error
 	return dirs, nil
 }
 
-// list calls visit with the results of query below dir, until it returns false.
+// list calls visit with the results of query below dir, until visit returns false.
 func (b *Bucket) list(
 	ctx context.Context, dir string, query *storage.Query, visit func(*storage.ObjectAttrs) bool,
 ) error {
 	if err := backends.CheckDir(dir); err != nil {
 		return err
 	}
-	if err := b.calls.Acquire(ctx, 1); err != nil {
+	if err := b.callSlots.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer b.calls.Release(1)
+	defer b.callSlots.Release(1)
 	query.Prefix = objstore.DirPrefix(b.opts.Prefix, dir)
-	for objects := b.reads.Objects(ctx, query); ; {
+	objects := b.reads.Objects(ctx, query)
+	for {
 		o, err := objects.Next()
 		if errors.Is(err, iterator.Done) {
 			return nil

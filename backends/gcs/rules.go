@@ -13,31 +13,36 @@ import (
 type Rules struct {
 	// Expirations are the ages at which lifecycle rules delete objects under the prefix.
 	Expirations []time.Duration
-	// SoftDeleteRetention is how long deleted objects are retained and billed. With Versions, that is forever.
+	// SoftDeleteRetention is how long deleted objects are retained and billed.
 	SoftDeleteRetention time.Duration
-	Versions            bool
+	// Versions is set if object versioning is enabled. Deleted objects are then retained and billed indefinitely.
+	Versions bool
 }
 
 // Rules returns the rules at the time when the bucket was opened.
 func (b *Bucket) Rules() Rules { return b.rules }
 
 func rulesOf(attrs *storage.BucketAttrs, prefix string) Rules {
-	r := Rules{Versions: attrs.VersioningEnabled}
+	rules := Rules{Versions: attrs.VersioningEnabled}
 	if attrs.SoftDeletePolicy != nil {
-		r.SoftDeleteRetention = attrs.SoftDeletePolicy.RetentionDuration
+		rules.SoftDeleteRetention = attrs.SoftDeletePolicy.RetentionDuration
 	}
 	for _, rule := range attrs.Lifecycle.Rules {
-		if c := rule.Condition; rule.Action.Type == storage.DeleteAction && matchesLiveObjects(c) && matchesPrefix(c, prefix) {
-			r.Expirations = append(r.Expirations, time.Duration(c.AgeInDays)*24*time.Hour)
+		isDelete := rule.Action.Type == storage.DeleteAction
+		if isDelete && matchesLiveObjects(rule.Condition) && matchesPrefix(rule.Condition, prefix) {
+			age := time.Duration(rule.Condition.AgeInDays) * 24 * time.Hour
+			rules.Expirations = append(rules.Expirations, age)
 		}
 	}
-	return r
+	return rules
 }
 
 // matchesLiveObjects reports whether a rule can apply to objects that were neither deleted nor given a custom time.
 func matchesLiveObjects(c storage.LifecycleCondition) bool {
-	return c.Liveness != storage.Archived && c.NumNewerVersions == 0 && c.DaysSinceNoncurrentTime == 0 &&
-		c.NoncurrentTimeBefore.IsZero() && c.CustomTimeBefore.IsZero() && c.DaysSinceCustomTime == 0
+	needsOldVersion := c.Liveness == storage.Archived || c.NumNewerVersions != 0 ||
+		c.DaysSinceNoncurrentTime != 0 || !c.NoncurrentTimeBefore.IsZero()
+	needsCustomTime := !c.CustomTimeBefore.IsZero() || c.DaysSinceCustomTime != 0
+	return !needsOldVersion && !needsCustomTime
 }
 
 // matchesPrefix reports whether a rule can apply to objects in the directory dir.

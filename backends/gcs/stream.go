@@ -10,19 +10,20 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// errNoResponse wraps an error that makes the SDK retry.
+// errNoResponse replaces the clean end of a stream that has returned nothing. It wraps io.ErrUnexpectedEOF, so that the SDK
+// retries.
 var errNoResponse = fmt.Errorf("the service closed the stream without a response: %w", io.ErrUnexpectedEOF)
 
-// readStream returns the service's error of a failed read, so that the SDK can retry transient errors. If the service
-// closes a stream before the request is sent, gRPC fails SendMsg with a bare io.EOF and returns the reason only from
-// RecvMsg, which the SDK then does not call.
+// readStream is a gRPC stream that reports why the service has closed it, so that the SDK can retry transient errors. If
+// the service closes a plain stream before the request is sent, SendMsg fails with a bare io.EOF. Only RecvMsg would
+// return the reason, and the SDK does not call it then.
 type readStream struct {
 	grpc.ClientStream
-	responded bool
+	hasResponded bool
 }
 
-// interceptRead turns every stream of a client into a readStream. Do not use it for clients that write: they receive
-// while they send.
+// interceptRead turns every stream of a client into a readStream. Do not use it for a client that writes. Such a client
+// receives while it sends, and a stream does not allow concurrent calls of RecvMsg.
 func interceptRead(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
 	open grpc.Streamer, opts ...grpc.CallOption,
 ) (grpc.ClientStream, error) {
@@ -38,17 +39,21 @@ func (s *readStream) SendMsg(m any) error {
 	if !errors.Is(err, io.EOF) {
 		return err
 	}
-	for err = nil; err == nil; {
-		err = s.RecvMsg(new(emptypb.Empty))
+	// Skip any responses, up to the error that has ended the stream.
+	for {
+		if err := s.RecvMsg(new(emptypb.Empty)); err != nil {
+			return err
+		}
 	}
-	return err
 }
 
 func (s *readStream) RecvMsg(m any) error {
 	err := s.ClientStream.RecvMsg(m)
-	if errors.Is(err, io.EOF) && !s.responded {
+	if errors.Is(err, io.EOF) && !s.hasResponded {
 		return errNoResponse
 	}
-	s.responded = s.responded || err == nil
+	if err == nil {
+		s.hasResponded = true
+	}
 	return err
 }

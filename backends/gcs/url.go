@@ -13,7 +13,8 @@ import (
 //
 //	gs://bucket/prefix?mode=zonal&unfinalized=keep
 //
-// Prefix and parameters are optional. mode is an Options.Mode, unfinalized=keep is Options.KeepUnfinalized.
+// The prefix and the parameters are optional. mode sets [Options.Mode], and unfinalized=keep sets
+// [Options.KeepUnfinalized].
 func ParseURL(zoneURL string) (Options, error) {
 	o, err := parse(zoneURL)
 	if err != nil {
@@ -27,7 +28,8 @@ func parse(zoneURL string) (Options, error) {
 	if err != nil {
 		return Options{}, err
 	}
-	if u.Scheme != "gs" || u.Host == "" || u.User != nil || u.Fragment != "" || u.Port() != "" {
+	hasUnsupportedPart := u.User != nil || u.Fragment != "" || u.Port() != ""
+	if u.Scheme != "gs" || u.Host == "" || hasUnsupportedPart {
 		return Options{}, errors.New("a Cloud Storage zone is gs://bucket/prefix")
 	}
 	o := Options{Bucket: u.Host, Prefix: strings.Trim(u.Path, "/")}
@@ -36,7 +38,8 @@ func parse(zoneURL string) (Options, error) {
 		return Options{}, err
 	}
 	for key, values := range query {
-		switch value := values[len(values)-1]; {
+		value := values[len(values)-1]
+		switch {
 		case key == "mode":
 			o.Mode = Mode(value)
 		case key == "unfinalized" && value == "keep":
@@ -45,7 +48,7 @@ func parse(zoneURL string) (Options, error) {
 			return Options{}, fmt.Errorf("parameter %s=%s: must be mode=zonal, mode=regional or unfinalized=keep", key, value)
 		}
 	}
-	_, err = o.withDefaults()
+	_, err = o.withDefaults() // Only validate: the caller may still change the options.
 	return o, err
 }
 

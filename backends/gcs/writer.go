@@ -14,15 +14,15 @@ import (
 
 const contentType = "application/octet-stream"
 
-// writer appends to an object of a zonal bucket.
-type writer struct {
+// zonalWriter appends to an object of a zonal bucket.
+type zonalWriter struct {
 	bucket *Bucket
 	name   string
 	sdk    *storage.Writer
-	// cancel ends the stream. The SDK's calls take no context except for the Writer's lifetime.
+	// cancel ends the stream. It is the only way to interrupt the SDK's writer, whose methods take no context.
 	cancel context.CancelFunc
-	// durable is how many bytes the service has confirmed.
-	durable atomic.Int64
+	// durableBytes is how many bytes the service has confirmed.
+	durableBytes atomic.Int64
 }
 
 // Create implements backends.Bucket. In a zonal bucket the object exists when it returns. If the response of a Create
@@ -31,43 +31,48 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 	if err := backends.CheckName(name); err != nil {
 		return nil, b.wrapError(ctx, "create", name, err)
 	}
-	if err := b.writers.Acquire(ctx, 1); err != nil {
+	if err := b.writerSlots.Acquire(ctx, 1); err != nil {
 		return nil, b.wrapError(ctx, "create", name, fmt.Errorf("limit of %d writers: %w", b.opts.MaxWriters, err))
 	}
 	w := &objstore.Writer{
 		Caps:      b.Caps(),
 		WrapError: func(ctx context.Context, err error) error { return b.wrapError(ctx, "append", name, err) },
 	}
-	if !b.zonal {
+	if !b.isZonal {
 		w.Store = func(ctx context.Context, p []byte, crc uint32, _ int64) error { return b.put(ctx, name, p, crc) }
-		w.Release = func(context.Context, bool) error { b.writers.Release(1); return nil }
+		w.Release = func(context.Context, bool) error {
+			b.writerSlots.Release(1)
+			return nil
+		}
 		return w, nil
 	}
-	stream, err := b.create(ctx, name)
+	stream, err := b.openStream(ctx, name)
 	if err != nil {
-		b.writers.Release(1)
+		b.writerSlots.Release(1)
 		return nil, b.wrapError(ctx, "create", name, err)
 	}
-	w.Store, w.Release = stream.append, stream.close
+	w.Store = stream.append
+	w.Release = stream.close
 	return w, nil
 }
 
-func (b *Bucket) create(ctx context.Context, name string) (*writer, error) {
+// openStream creates an empty object in a zonal bucket, and waits until the service has confirmed it. The stream outlives
+// ctx.
+func (b *Bucket) openStream(ctx context.Context, name string) (*zonalWriter, error) {
 	streamCtx, cancel := context.WithCancel(context.Background())
-	w := &writer{bucket: b, name: name, cancel: cancel}
-	w.sdk = b.writes.Object(b.object(name)).If(storage.Conditions{DoesNotExist: true}).NewWriter(streamCtx)
+	w := &zonalWriter{bucket: b, name: name, cancel: cancel}
+	w.sdk = b.writes.Object(b.fullName(name)).If(storage.Conditions{DoesNotExist: true}).NewWriter(streamCtx)
 	w.sdk.Append = true
 	w.sdk.FinalizeOnClose = false
 	w.sdk.ContentType = contentType
-	// No buffer: the SDK sends the caller's bytes without a copy and flushes with the last message. Write returns when the
-	// service has them. If a stream breaks, the SDK sends the same bytes again, which is fine because they never
-	// change.
+	// Without chunks, the SDK sends the caller's bytes without a copy, and flushes with the last message. Write returns when
+	// the service has the bytes. If a stream breaks, the SDK sends them again, which is safe because they never change.
 	w.sdk.ChunkSize = 0
-	// The ctx of each call is its deadline. The SDK's own timeout would retry a slow create, which would then
+	// Each call has the deadline of its context instead. The SDK's own timeout would retry a slow create, which would then
 	// fail with ErrExists whenever the service is slow.
 	w.sdk.ChunkTransferTimeout = 0
-	w.sdk.ProgressFunc = w.durable.Store
-	err := w.call(ctx, func() error {
+	w.sdk.ProgressFunc = w.durableBytes.Store
+	err := w.runUntilDone(ctx, func() error {
 		_, err := w.sdk.Flush()
 		return err
 	})
@@ -81,56 +86,62 @@ func (b *Bucket) create(ctx context.Context, name string) (*writer, error) {
 	return nil, err
 }
 
-// call runs a function that takes no context, and cancels the stream when ctx is done.
-func (w *writer) call(ctx context.Context, call func() error) error {
+// runUntilDone runs a call of the SDK that takes no context. If ctx is done meanwhile, it cancels the stream, which makes
+// the writer unusable.
+func (w *zonalWriter) runUntilDone(ctx context.Context, call func() error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	stop := context.AfterFunc(ctx, w.cancel)
 	err := call()
-	if !stop() {
+	wasInterrupted := !stop()
+	if wasInterrupted {
 		return errors.Join(ctx.Err(), err)
 	}
 	return err
 }
 
-func (w *writer) append(ctx context.Context, p []byte, _ uint32, off int64) error {
+// append writes p at the offset off, which is the object's current length.
+func (w *zonalWriter) append(ctx context.Context, p []byte, _ uint32, off int64) error {
 	want := off + int64(len(p))
-	if err := w.call(ctx, func() error { return w.write(p, want) }); err != nil {
+	if err := w.runUntilDone(ctx, func() error { return w.write(p, want) }); err != nil {
 		return err
 	}
-	if got := w.durable.Load(); got != want {
+	got := w.durableBytes.Load()
+	if got != want {
 		return fmt.Errorf("the object has %d bytes, should have %d", got, want)
 	}
 	return nil
 }
 
-func (w *writer) write(p []byte, want int64) error {
+// write sends p, and flushes unless the service has already confirmed that the object has want bytes.
+func (w *zonalWriter) write(p []byte, want int64) error {
 	if _, err := w.sdk.Write(p); err != nil {
 		return err
 	}
-	if w.durable.Load() == want {
+	if w.durableBytes.Load() == want {
 		return nil
 	}
 	_, err := w.sdk.Flush()
 	return err
 }
 
-// close ends the stream. If it ends cleanly, the object's metadata is updated sooner; nothing depends on that.
-func (w *writer) close(ctx context.Context, failed bool) error {
-	defer w.bucket.writers.Release(1)
+// close ends the stream, cleanly unless an append has failed. After a clean end, the service updates the object's metadata
+// sooner, but nothing depends on that.
+func (w *zonalWriter) close(ctx context.Context, failed bool) error {
+	defer w.bucket.writerSlots.Release(1)
 	defer w.release()
 	if failed {
 		return nil
 	}
-	if err := w.call(ctx, w.sdk.Close); err != nil {
+	if err := w.runUntilDone(ctx, w.sdk.Close); err != nil {
 		return w.bucket.wrapError(ctx, "close", w.name, err)
 	}
 	return nil
 }
 
 // release ends the stream and waits for the SDK's goroutines, which end at once.
-func (w *writer) release() {
+func (w *zonalWriter) release() {
 	w.cancel()
 	_ = w.sdk.Close() // This fails because the stream's context is done.
 }
