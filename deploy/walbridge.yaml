@@ -53,6 +53,7 @@ zones:
 #   latency_target: 25ms         # added median latency; by default 25ms for zonal buckets, 250ms for regional ones
 #   buffer_size: 128MiB          # bucket writes and reads in progress
 #   prices: /etc/walbridge/prices.yaml  # price overrides; optional
+#   allow_nat_route: false       # on AWS, relay even through a NAT gateway, which costs more than it saves
 
 # timeouts:
 #   write: 2s                    # one create or append in one zone

@@ -47,6 +47,7 @@ func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 	if r.GetAgentConnected() && h.GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED {
 		v.addSavings(h, r.GetSavings(), wholeCluster)
 	}
+	v.addBucketRoutes(h, wholeCluster)
 	v.addSelector(r.GetClients(), h.GetCrossAzPrice())
 	for _, p := range h.GetProblems() {
 		v.add("problem", "%s", health.DescribeProblem(p))

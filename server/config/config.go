@@ -88,6 +88,7 @@ type Relay struct {
 	LatencyTarget Duration `yaml:"latency_target"`
 	BufferSize    Bytes    `yaml:"buffer_size"`
 	Prices        string   `yaml:"prices"`
+	AllowNATRoute bool     `yaml:"allow_nat_route"`
 }
 
 // Timeouts configures request and shutdown timeouts.

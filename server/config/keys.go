@@ -103,6 +103,9 @@ var Keys = []Key{
 	{Path: "relay.prices", Valid: "a YAML file as for `walbridge savings --prices`, or empty",
 		Doc: "Price overrides for the relay's decisions and the reported savings. The relay assumes that an unknown " +
 			"price is that of AWS us-east-1."},
+	{Path: "relay.allow_nat_route", Default: "false", Valid: "true or false",
+		Doc: "Whether the relay runs although this host reaches its AWS buckets through a NAT gateway or a transit " +
+			"gateway. At list prices, that costs more than the relay saves, and the reported savings omit the charge."},
 
 	{Path: "timeouts.write", Default: "2s", Valid: "1ms or more",
 		Doc: "The timeout for one create or append in one bucket."},

@@ -29,6 +29,9 @@ const (
 // Read returns the record batches of the pointers, concatenated. It returns within the policy's Timeout. It fails with
 // [buffer.ErrExhausted], [frame.ErrAuthentication] or a bucket's error. The caller must free the buffer.
 func (r *Relay) Read(ctx context.Context, pointers []pointer.Pointer) (*buffer.Buffer, error) {
+	if cause := r.suspension(); cause.Reason != "" {
+		return nil, fmt.Errorf("the relay is suspended: %s", cause.Detail)
+	}
 	start, leader := r.markActive(), pointers[0].Object.ID.Broker
 	reads := r.opts.Policy.Coalescing().Reads(pointers)
 	records, err := r.reader.fetch(ctx, pointers, reads)

@@ -39,8 +39,11 @@ type Options struct {
 	Prices cost.Prices
 	// BufferSize bounds the bytes of the writes and reads in progress. Records that do not fit are sent inline.
 	BufferSize int64
-	Logger     *slog.Logger
-	Registerer prometheus.Registerer
+	// BucketRoute returns the latest result of the route check, which can suspend the relay (ADR 38). It must not block.
+	// The function and its result may be nil, if the route is not checked.
+	BucketRoute func() *walbridgev1.BucketRoute
+	Logger      *slog.Logger
+	Registerer  prometheus.Registerer
 }
 
 // Relay serves one broker, as a leader and as a follower. It is safe for concurrent use.
@@ -114,6 +117,9 @@ func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
 
 // Write is [batchstore.Store.Write].
 func (r *Relay) Write(sections []batchstore.Section) ([]pointer.Pointer, health.Reason) {
+	if reason := r.suspension().Reason; reason != "" {
+		return nil, reason
+	}
 	start, s := r.markActive(), r.store.Load()
 	if s == nil {
 		return nil, health.StoreUnavailable

@@ -69,6 +69,9 @@ func (r *Relay) pacing() *walbridgev1.SessionResponse {
 	if s := r.store.Load(); s != nil {
 		reason = s.InlineReason()
 	}
+	if cause := r.suspension(); cause.Reason != "" {
+		reason = cause.Reason
+	}
 	plan := r.plan()
 	return &walbridgev1.SessionResponse{
 		UploadIntervalMicros: uint32(plan.Interval.Microseconds()),

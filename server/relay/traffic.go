@@ -118,7 +118,11 @@ func (r *Relay) recordServed(md *metadata, followers []*walbridgev1.FollowerTraf
 		if r.traffic.flows[id] == nil {
 			r.traffic.flows[id] = &flow{follower: id, bytes: counters{}}
 		}
-		r.traffic.flows[id].record(served, blockedCause(md, served), table)
+		blocked := r.suspension()
+		if blocked.Reason == "" {
+			blocked = blockedCause(md, served)
+		}
+		r.traffic.flows[id].record(served, blocked, table)
 	}
 }
 
@@ -270,7 +274,7 @@ func (t *traffic) describe(peer *walbridgev1.RelayPeer, isConnected bool) {
 
 // observe returns the input of the verdict.
 func (r *Relay) observe() health.Observation {
-	o := health.Observation{Broker: r.opts.BrokerID}
+	o := health.Observation{Broker: r.opts.BrokerID, BucketRoute: r.bucketRoute()}
 	if md := r.metadata.Load(); md != nil {
 		o.AgentConnected, o.Enabled, o.RoutingError = true, md.enabled, md.routingConfig.GetError()
 	}

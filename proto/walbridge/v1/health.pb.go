@@ -85,6 +85,70 @@ func (RelayVerdict) EnumDescriptor() ([]byte, []int) {
 	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{0}
 }
 
+type BucketRouteState int32
+
+const (
+	// The buckets are not in AWS, so the route is not checked.
+	BucketRouteState_BUCKET_ROUTE_STATE_UNSPECIFIED BucketRouteState = 0
+	// The first check has not finished. The relay is suspended.
+	BucketRouteState_BUCKET_ROUTE_STATE_CHECKING BucketRouteState = 1
+	// The route has no charge per GB.
+	BucketRouteState_BUCKET_ROUTE_STATE_FREE BucketRouteState = 2
+	// The route may have a charge per GB, which the reported savings omit. The relay runs.
+	BucketRouteState_BUCKET_ROUTE_STATE_UNVERIFIED BucketRouteState = 3
+	// The route leads through a NAT gateway or a transit gateway. The relay is suspended.
+	BucketRouteState_BUCKET_ROUTE_STATE_NAT BucketRouteState = 4
+	// The same, but the relay runs because relay.allow_nat_route is true.
+	BucketRouteState_BUCKET_ROUTE_STATE_NAT_ALLOWED BucketRouteState = 5
+)
+
+// Enum value maps for BucketRouteState.
+var (
+	BucketRouteState_name = map[int32]string{
+		0: "BUCKET_ROUTE_STATE_UNSPECIFIED",
+		1: "BUCKET_ROUTE_STATE_CHECKING",
+		2: "BUCKET_ROUTE_STATE_FREE",
+		3: "BUCKET_ROUTE_STATE_UNVERIFIED",
+		4: "BUCKET_ROUTE_STATE_NAT",
+		5: "BUCKET_ROUTE_STATE_NAT_ALLOWED",
+	}
+	BucketRouteState_value = map[string]int32{
+		"BUCKET_ROUTE_STATE_UNSPECIFIED": 0,
+		"BUCKET_ROUTE_STATE_CHECKING":    1,
+		"BUCKET_ROUTE_STATE_FREE":        2,
+		"BUCKET_ROUTE_STATE_UNVERIFIED":  3,
+		"BUCKET_ROUTE_STATE_NAT":         4,
+		"BUCKET_ROUTE_STATE_NAT_ALLOWED": 5,
+	}
+)
+
+func (x BucketRouteState) Enum() *BucketRouteState {
+	p := new(BucketRouteState)
+	*p = x
+	return p
+}
+
+func (x BucketRouteState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (BucketRouteState) Descriptor() protoreflect.EnumDescriptor {
+	return file_walbridge_v1_health_proto_enumTypes[1].Descriptor()
+}
+
+func (BucketRouteState) Type() protoreflect.EnumType {
+	return &file_walbridge_v1_health_proto_enumTypes[1]
+}
+
+func (x BucketRouteState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use BucketRouteState.Descriptor instead.
+func (BucketRouteState) EnumDescriptor() ([]byte, []int) {
+	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{1}
+}
+
 type RelayHealth struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Verdict  RelayVerdict           `protobuf:"varint,1,opt,name=verdict,proto3,enum=walbridge.v1.RelayVerdict" json:"verdict,omitempty"`
@@ -100,7 +164,9 @@ type RelayHealth struct {
 	// With `status --cluster`: the error of each broker that did not report. The partitions that it leads are omitted.
 	Missing map[int32]string `protobuf:"bytes,7,rep,name=missing,proto3" json:"missing,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The price of cross-AZ traffic, in dollars per GiB. Unset if no daemon knows it.
-	CrossAzPrice  *float64 `protobuf:"fixed64,9,opt,name=cross_az_price,json=crossAzPrice,proto3,oneof" json:"cross_az_price,omitempty"`
+	CrossAzPrice *float64 `protobuf:"fixed64,9,opt,name=cross_az_price,json=crossAzPrice,proto3,oneof" json:"cross_az_price,omitempty"`
+	// By broker id. A broker whose buckets are not in AWS is omitted.
+	BucketRoutes  map[int32]*BucketRoute `protobuf:"bytes,10,rep,name=bucket_routes,json=bucketRoutes,proto3" json:"bucket_routes,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -191,6 +257,75 @@ func (x *RelayHealth) GetCrossAzPrice() float64 {
 	return 0
 }
 
+func (x *RelayHealth) GetBucketRoutes() map[int32]*BucketRoute {
+	if x != nil {
+		return x.BucketRoutes
+	}
+	return nil
+}
+
+// BucketRoute is the network path from a daemon's host to its buckets (ADR 38).
+type BucketRoute struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	State  BucketRouteState       `protobuf:"varint,1,opt,name=state,proto3,enum=walbridge.v1.BucketRouteState" json:"state,omitempty"`
+	Detail string                 `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	// Empty if there is nothing to do.
+	Remedy        string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BucketRoute) Reset() {
+	*x = BucketRoute{}
+	mi := &file_walbridge_v1_health_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BucketRoute) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BucketRoute) ProtoMessage() {}
+
+func (x *BucketRoute) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_health_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BucketRoute.ProtoReflect.Descriptor instead.
+func (*BucketRoute) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *BucketRoute) GetState() BucketRouteState {
+	if x != nil {
+		return x.State
+	}
+	return BucketRouteState_BUCKET_ROUTE_STATE_UNSPECIFIED
+}
+
+func (x *BucketRoute) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *BucketRoute) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 // RelayTraffic is replication traffic between racks, as measured by the leader.
 type RelayTraffic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -209,7 +344,7 @@ type RelayTraffic struct {
 
 func (x *RelayTraffic) Reset() {
 	*x = RelayTraffic{}
-	mi := &file_walbridge_v1_health_proto_msgTypes[1]
+	mi := &file_walbridge_v1_health_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -221,7 +356,7 @@ func (x *RelayTraffic) String() string {
 func (*RelayTraffic) ProtoMessage() {}
 
 func (x *RelayTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_health_proto_msgTypes[1]
+	mi := &file_walbridge_v1_health_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -234,7 +369,7 @@ func (x *RelayTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayTraffic.ProtoReflect.Descriptor instead.
 func (*RelayTraffic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{1}
+	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *RelayTraffic) GetReplicatedBytes() uint64 {
@@ -287,7 +422,7 @@ type RelayFlow struct {
 
 func (x *RelayFlow) Reset() {
 	*x = RelayFlow{}
-	mi := &file_walbridge_v1_health_proto_msgTypes[2]
+	mi := &file_walbridge_v1_health_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -299,7 +434,7 @@ func (x *RelayFlow) String() string {
 func (*RelayFlow) ProtoMessage() {}
 
 func (x *RelayFlow) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_health_proto_msgTypes[2]
+	mi := &file_walbridge_v1_health_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -312,7 +447,7 @@ func (x *RelayFlow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayFlow.ProtoReflect.Descriptor instead.
 func (*RelayFlow) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{2}
+	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RelayFlow) GetLeader() int32 {
@@ -365,7 +500,7 @@ type RelayCause struct {
 
 func (x *RelayCause) Reset() {
 	*x = RelayCause{}
-	mi := &file_walbridge_v1_health_proto_msgTypes[3]
+	mi := &file_walbridge_v1_health_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -377,7 +512,7 @@ func (x *RelayCause) String() string {
 func (*RelayCause) ProtoMessage() {}
 
 func (x *RelayCause) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_health_proto_msgTypes[3]
+	mi := &file_walbridge_v1_health_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -390,7 +525,7 @@ func (x *RelayCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayCause.ProtoReflect.Descriptor instead.
 func (*RelayCause) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{3}
+	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RelayCause) GetReason() string {
@@ -433,7 +568,7 @@ type RelayProblem struct {
 
 func (x *RelayProblem) Reset() {
 	*x = RelayProblem{}
-	mi := &file_walbridge_v1_health_proto_msgTypes[4]
+	mi := &file_walbridge_v1_health_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -445,7 +580,7 @@ func (x *RelayProblem) String() string {
 func (*RelayProblem) ProtoMessage() {}
 
 func (x *RelayProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_health_proto_msgTypes[4]
+	mi := &file_walbridge_v1_health_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -458,7 +593,7 @@ func (x *RelayProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayProblem.ProtoReflect.Descriptor instead.
 func (*RelayProblem) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{4}
+	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RelayProblem) GetCause() *RelayCause {
@@ -501,7 +636,7 @@ type DirectTopic struct {
 
 func (x *DirectTopic) Reset() {
 	*x = DirectTopic{}
-	mi := &file_walbridge_v1_health_proto_msgTypes[5]
+	mi := &file_walbridge_v1_health_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -513,7 +648,7 @@ func (x *DirectTopic) String() string {
 func (*DirectTopic) ProtoMessage() {}
 
 func (x *DirectTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_health_proto_msgTypes[5]
+	mi := &file_walbridge_v1_health_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -526,7 +661,7 @@ func (x *DirectTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectTopic.ProtoReflect.Descriptor instead.
 func (*DirectTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{5}
+	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DirectTopic) GetTopic() string {
@@ -575,7 +710,7 @@ var File_walbridge_v1_health_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"\x19walbridge/v1/health.proto\x12\fwalbridge.v1\"\xa0\x04\n" +
+	"\x19walbridge/v1/health.proto\x12\fwalbridge.v1\"\xce\x05\n" +
 	"\vRelayHealth\x124\n" +
 	"\averdict\x18\x01 \x01(\x0e2\x1a.walbridge.v1.RelayVerdictR\averdict\x126\n" +
 	"\bproblems\x18\x02 \x03(\v2\x1a.walbridge.v1.RelayProblemR\bproblems\x124\n" +
@@ -584,12 +719,21 @@ const file_walbridge_v1_health_proto_rawDesc = "" +
 	"\x05flows\x18\x05 \x03(\v2\x17.walbridge.v1.RelayFlowR\x05flows\x12>\n" +
 	"\rdirect_topics\x18\x06 \x03(\v2\x19.walbridge.v1.DirectTopicR\fdirectTopics\x12@\n" +
 	"\amissing\x18\a \x03(\v2&.walbridge.v1.RelayHealth.MissingEntryR\amissing\x12)\n" +
-	"\x0ecross_az_price\x18\t \x01(\x01H\x01R\fcrossAzPrice\x88\x01\x01\x1a:\n" +
+	"\x0ecross_az_price\x18\t \x01(\x01H\x01R\fcrossAzPrice\x88\x01\x01\x12P\n" +
+	"\rbucket_routes\x18\n" +
+	" \x03(\v2+.walbridge.v1.RelayHealth.BucketRoutesEntryR\fbucketRoutes\x1a:\n" +
 	"\fMissingEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x13\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aZ\n" +
+	"\x11BucketRoutesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x05R\x03key\x12/\n" +
+	"\x05value\x18\x02 \x01(\v2\x19.walbridge.v1.BucketRouteR\x05value:\x028\x01B\x13\n" +
 	"\x11_dollars_per_hourB\x11\n" +
-	"\x0f_cross_az_price\"\xfd\x01\n" +
+	"\x0f_cross_az_price\"s\n" +
+	"\vBucketRoute\x124\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x1e.walbridge.v1.BucketRouteStateR\x05state\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\xfd\x01\n" +
 	"\fRelayTraffic\x12)\n" +
 	"\x10replicated_bytes\x18\x01 \x01(\x04R\x0freplicatedBytes\x12$\n" +
 	"\x0ecross_az_bytes\x18\x02 \x01(\x04R\fcrossAzBytes\x12=\n" +
@@ -626,7 +770,14 @@ const file_walbridge_v1_health_proto_rawDesc = "" +
 	"\x12RELAY_VERDICT_IDLE\x10\x02\x12\x18\n" +
 	"\x14RELAY_VERDICT_DIRECT\x10\x03\x12\x19\n" +
 	"\x15RELAY_VERDICT_WORKING\x10\x04\x12\x19\n" +
-	"\x15RELAY_VERDICT_FAILING\x10\x05BX\n" +
+	"\x15RELAY_VERDICT_FAILING\x10\x05*\xd7\x01\n" +
+	"\x10BucketRouteState\x12\"\n" +
+	"\x1eBUCKET_ROUTE_STATE_UNSPECIFIED\x10\x00\x12\x1f\n" +
+	"\x1bBUCKET_ROUTE_STATE_CHECKING\x10\x01\x12\x1b\n" +
+	"\x17BUCKET_ROUTE_STATE_FREE\x10\x02\x12!\n" +
+	"\x1dBUCKET_ROUTE_STATE_UNVERIFIED\x10\x03\x12\x1a\n" +
+	"\x16BUCKET_ROUTE_STATE_NAT\x10\x04\x12\"\n" +
+	"\x1eBUCKET_ROUTE_STATE_NAT_ALLOWED\x10\x05BX\n" +
 	"\x15io.walbridge.proto.v1P\x01Z=github.com/walbridge/walbridge/proto/walbridge/v1;walbridgev1b\x06proto3"
 
 var (
@@ -641,34 +792,40 @@ func file_walbridge_v1_health_proto_rawDescGZIP() []byte {
 	return file_walbridge_v1_health_proto_rawDescData
 }
 
-var file_walbridge_v1_health_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_walbridge_v1_health_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_walbridge_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_walbridge_v1_health_proto_goTypes = []any{
-	(RelayVerdict)(0),    // 0: walbridge.v1.RelayVerdict
-	(*RelayHealth)(nil),  // 1: walbridge.v1.RelayHealth
-	(*RelayTraffic)(nil), // 2: walbridge.v1.RelayTraffic
-	(*RelayFlow)(nil),    // 3: walbridge.v1.RelayFlow
-	(*RelayCause)(nil),   // 4: walbridge.v1.RelayCause
-	(*RelayProblem)(nil), // 5: walbridge.v1.RelayProblem
-	(*DirectTopic)(nil),  // 6: walbridge.v1.DirectTopic
-	nil,                  // 7: walbridge.v1.RelayHealth.MissingEntry
+	(RelayVerdict)(0),     // 0: walbridge.v1.RelayVerdict
+	(BucketRouteState)(0), // 1: walbridge.v1.BucketRouteState
+	(*RelayHealth)(nil),   // 2: walbridge.v1.RelayHealth
+	(*BucketRoute)(nil),   // 3: walbridge.v1.BucketRoute
+	(*RelayTraffic)(nil),  // 4: walbridge.v1.RelayTraffic
+	(*RelayFlow)(nil),     // 5: walbridge.v1.RelayFlow
+	(*RelayCause)(nil),    // 6: walbridge.v1.RelayCause
+	(*RelayProblem)(nil),  // 7: walbridge.v1.RelayProblem
+	(*DirectTopic)(nil),   // 8: walbridge.v1.DirectTopic
+	nil,                   // 9: walbridge.v1.RelayHealth.MissingEntry
+	nil,                   // 10: walbridge.v1.RelayHealth.BucketRoutesEntry
 }
 var file_walbridge_v1_health_proto_depIdxs = []int32{
 	0,  // 0: walbridge.v1.RelayHealth.verdict:type_name -> walbridge.v1.RelayVerdict
-	5,  // 1: walbridge.v1.RelayHealth.problems:type_name -> walbridge.v1.RelayProblem
-	2,  // 2: walbridge.v1.RelayHealth.traffic:type_name -> walbridge.v1.RelayTraffic
-	3,  // 3: walbridge.v1.RelayHealth.flows:type_name -> walbridge.v1.RelayFlow
-	6,  // 4: walbridge.v1.RelayHealth.direct_topics:type_name -> walbridge.v1.DirectTopic
-	7,  // 5: walbridge.v1.RelayHealth.missing:type_name -> walbridge.v1.RelayHealth.MissingEntry
-	2,  // 6: walbridge.v1.RelayFlow.traffic:type_name -> walbridge.v1.RelayTraffic
-	4,  // 7: walbridge.v1.RelayFlow.cause:type_name -> walbridge.v1.RelayCause
-	4,  // 8: walbridge.v1.RelayProblem.cause:type_name -> walbridge.v1.RelayCause
-	4,  // 9: walbridge.v1.DirectTopic.cause:type_name -> walbridge.v1.RelayCause
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	7,  // 1: walbridge.v1.RelayHealth.problems:type_name -> walbridge.v1.RelayProblem
+	4,  // 2: walbridge.v1.RelayHealth.traffic:type_name -> walbridge.v1.RelayTraffic
+	5,  // 3: walbridge.v1.RelayHealth.flows:type_name -> walbridge.v1.RelayFlow
+	8,  // 4: walbridge.v1.RelayHealth.direct_topics:type_name -> walbridge.v1.DirectTopic
+	9,  // 5: walbridge.v1.RelayHealth.missing:type_name -> walbridge.v1.RelayHealth.MissingEntry
+	10, // 6: walbridge.v1.RelayHealth.bucket_routes:type_name -> walbridge.v1.RelayHealth.BucketRoutesEntry
+	1,  // 7: walbridge.v1.BucketRoute.state:type_name -> walbridge.v1.BucketRouteState
+	4,  // 8: walbridge.v1.RelayFlow.traffic:type_name -> walbridge.v1.RelayTraffic
+	6,  // 9: walbridge.v1.RelayFlow.cause:type_name -> walbridge.v1.RelayCause
+	6,  // 10: walbridge.v1.RelayProblem.cause:type_name -> walbridge.v1.RelayCause
+	6,  // 11: walbridge.v1.DirectTopic.cause:type_name -> walbridge.v1.RelayCause
+	3,  // 12: walbridge.v1.RelayHealth.BucketRoutesEntry.value:type_name -> walbridge.v1.BucketRoute
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_health_proto_init() }
@@ -677,14 +834,14 @@ func file_walbridge_v1_health_proto_init() {
 		return
 	}
 	file_walbridge_v1_health_proto_msgTypes[0].OneofWrappers = []any{}
-	file_walbridge_v1_health_proto_msgTypes[5].OneofWrappers = []any{}
+	file_walbridge_v1_health_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_health_proto_rawDesc), len(file_walbridge_v1_health_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   7,
+			NumEnums:      2,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -674,7 +674,8 @@ type SessionResponse struct {
 	ObjectBytes          uint32 `protobuf:"varint,3,opt,name=object_bytes,json=objectBytes,proto3" json:"object_bytes,omitempty"`
 	// How long new batches may be withheld from followers while they are being stored.
 	WithholdMillis uint32 `protobuf:"varint,4,opt,name=withhold_millis,json=withholdMillis,proto3" json:"withhold_millis,omitempty"`
-	// If set, copies are currently declined for this RelayCause.reason, and nothing is withheld.
+	// If set, copies are currently declined for this RelayCause.reason, and nothing is withheld. With nat_route or
+	// route_check, the daemon does not read either, so the agent replicates directly as a leader and as a follower.
 	InlineReason string `protobuf:"bytes,5,opt,name=inline_reason,json=inlineReason,proto3" json:"inline_reason,omitempty"`
 	// The minimum size limit of this broker's relayed fetches.
 	FetchBytes uint32 `protobuf:"varint,6,opt,name=fetch_bytes,json=fetchBytes,proto3" json:"fetch_bytes,omitempty"`
@@ -1180,7 +1181,7 @@ func (x *FetchRequestTag) GetReadFailed() bool {
 // FollowerState explains why a follower fetches all topics from a leader directly. It is empty otherwise.
 type FollowerState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A RelayCause.reason: no_daemon, read_failed or slow.
+	// A RelayCause.reason: no_daemon, nat_route, read_failed or slow.
 	Reason        string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields

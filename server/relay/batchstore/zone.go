@@ -53,8 +53,13 @@ func newZone(z backends.Zone, opts *Options) (*zone, error) {
 	}
 	opener := &combine.Opener{Bucket: z.Bucket, Identity: opts.Identity, Clock: opts.Objects.Clock, Logger: out.logger}
 	registerer := combine.WithLabels(opts.Registerer, incarnation.Relayed, z.Name)
+	// An object's name has 80 random bits and is used once: a retry or a hedge takes another object from a pool.
+	// Followers authenticate what they read, so they would also detect an overwritten object.
+	openUnique := func(ctx context.Context) (combine.Object, error) {
+		return opener.Open(backends.WithUniqueName(ctx))
+	}
 	out.objects = pool.New(pool.Options[combine.Object]{
-		Load: opener.Open, Discard: opener.Discard, MinDepth: 2, MaxItemAge: opts.Objects.MaxItemAge, Registerer: registerer,
+		Load: openUnique, Discard: opener.Discard, MinDepth: 2, MaxItemAge: opts.Objects.MaxItemAge, Registerer: registerer,
 	})
 	// Each caller enforces its own deadline. The combiner and the backend each give a first attempt half of their time,
 	// so these limits are multiples of the longest deadline. They only release the writer of a hung request.

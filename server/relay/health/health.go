@@ -156,12 +156,15 @@ type Observation struct {
 	AgentConnected, Enabled bool
 	// RoutingError is set if a routing property is invalid.
 	RoutingError string
-	Flows        []Flow
+	// BucketRoute is nil if the route to the buckets is not checked.
+	BucketRoute *walbridgev1.BucketRoute
+	Flows       []Flow
 }
 
 // Assess returns the verdict, its problems and the flows. It omits the direct topics and the savings.
 func Assess(o Observation) *walbridgev1.RelayHealth {
 	h := &walbridgev1.RelayHealth{Traffic: &walbridgev1.RelayTraffic{}}
+	addBucketRoute(h, o.Broker, o.BucketRoute, o.Enabled)
 	if !o.AgentConnected {
 		return h
 	}
@@ -321,6 +324,7 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 		if own := s.GetHealth(); own != nil {
 			h.CrossAzPrice = cmp.Or(h.CrossAzPrice, own.CrossAzPrice)
 		}
+		addBucketRoute(h, id, s.GetHealth().GetBucketRoutes()[id], s.GetEnabled())
 		addRoutingError(h, id, s.GetRoutingConfig().GetError())
 		h.Flows = append(h.Flows, s.GetHealth().GetFlows()...)
 		for _, t := range s.GetHealth().GetDirectTopics() {

@@ -126,7 +126,7 @@ func TestReasons(t *testing.T) {
 		require.True(t, e.summary != "" && (e.remedy != "" || !e.isFault), "%s is not explained", reason)
 		require.NotContains(t, e.remedy, "doctor", "doctor prints the remedy")
 	}
-	require.Len(t, reasons, 11)
+	require.Len(t, reasons, 13)
 	require.Equal(t, Slow, Parse("from a future release", Slow))
 }
 

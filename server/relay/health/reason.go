@@ -18,6 +18,13 @@ const (
 	Slow          Reason = "slow"
 )
 
+// The reasons for which a daemon suspends the relay (ADR 38). Its broker then replicates directly, but sends records
+// inline until its followers have switched routes.
+const (
+	NATRoute   Reason = "nat_route"
+	RouteCheck Reason = "route_check"
+)
+
 // The reasons for sending records inline. CatchUp and ReadFailed also cause direct fetches, and Policy also applies
 // while a partition moves to the direct route.
 const (
@@ -31,7 +38,7 @@ const (
 
 // Inline lists the reasons for sending records inline.
 var Inline = []Reason{
-	BelowMinSize, StoreUnavailable, UploadTimeout, CatchUp, BufferFull, ReadFailed, Policy,
+	BelowMinSize, StoreUnavailable, UploadTimeout, CatchUp, BufferFull, ReadFailed, Policy, NATRoute, RouteCheck,
 }
 
 type explanation struct {
@@ -44,7 +51,8 @@ var reasons = map[Reason]explanation{
 	Policy: {false, "direct by the leader's policy", ""},
 	Disabled: {false, "the relay is disabled on the follower, or it does not run the agent",
 		"load the agent on the follower, and set remote.log.wal.storage.system.enable=true"},
-	CatchUp: {false, "the follower is catching up or switching routes", "none: the partitions are relayed afterwards"},
+	CatchUp:    {false, "the follower is catching up or switching routes", "none: the partitions are relayed afterwards"},
+	RouteCheck: {false, "the daemon is checking its route to the buckets", "none: the check takes a few seconds"},
 	BelowMinSize: {false, "sent inline: the uploads are too small to save money",
 		"raise relay.latency_target on the leader"},
 
@@ -52,6 +60,8 @@ var reasons = map[Reason]explanation{
 		"on that host, start or restart the daemon, or correct the broker property in the message"},
 	Misconfigured: {true, "a broker property is missing or invalid", "set or correct the broker property"},
 	Slow:          {true, "the relay is too slow", "check the CPU limits and the logs of both daemons, and the buckets' latency"},
+	NATRoute: {true, "the host reaches the buckets through a NAT gateway, which costs more than the relay saves",
+		"add a gateway endpoint to the route table of that host's subnet; see docs/guides/aws.md"},
 	StoreUnavailable: {true, "sent inline: bucket writes fail or time out",
 		"resolve the bucket errors on the leader's host; if the buckets are only slow, raise relay.latency_target"},
 	ReadFailed: {true, "sent inline: the follower cannot read or authenticate the stored records",

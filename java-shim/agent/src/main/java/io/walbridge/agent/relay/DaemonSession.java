@@ -20,6 +20,9 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * <p>The router's thread opens the stream and writes to it. Responses arrive on gRPC's event loop. Any thread may read the state.
  */
 final class DaemonSession implements Storage {
+    /** The {@link #failure} while the daemon reports a NAT route. Leaders receive this failure with a reason of its own. */
+    static final String NAT_ROUTE_FAILURE = "the host reaches the buckets through a NAT gateway";
+
     /** The daemon is unavailable after this long without a heartbeat. An idle daemon sends a heartbeat every second. */
     private static final Duration IDLE_TIMEOUT = Duration.ofSeconds(3);
     /** The slowest transfer that the daemon allows for, as in Policy.Timeout of server/relay/inlinepolicy. */
@@ -126,6 +129,15 @@ final class DaemonSession implements Storage {
         }
     }
 
+    /** Returns why the daemon has suspended the relay, or null if it has not. See ADR 38. */
+    private static String describeSuspension(SessionResponse response) {
+        return switch (response.getInlineReason()) {
+            case Reasons.NAT_ROUTE -> NAT_ROUTE_FAILURE;
+            case Reasons.ROUTE_CHECK -> "the daemon is checking its route to the buckets";
+            default -> null;
+        };
+    }
+
     /** @param newFailure null if the daemon is available */
     private void setFailure(String newFailure) {
         boolean wasAvailable = failure == null;
@@ -199,7 +211,7 @@ final class DaemonSession implements Storage {
         public void onNext(SessionResponse response) {
             lastHeartbeat = System.nanoTime();
             pacing = response;
-            setFailure(null);
+            setFailure(describeSuspension(response));
         }
 
         @Override

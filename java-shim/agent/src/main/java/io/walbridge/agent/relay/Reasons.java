@@ -8,6 +8,10 @@ package io.walbridge.agent.relay;
 final class Reasons {
     /** The follower's storage manager is unavailable. */
     static final String NO_DAEMON = "no_daemon";
+    /** The daemon has suspended the relay, because its host reaches the buckets through a NAT gateway. */
+    static final String NAT_ROUTE = "nat_route";
+    /** The daemon has suspended the relay until it has checked its route to the buckets. */
+    static final String ROUTE_CHECK = "route_check";
     /** The follower has fallen back to direct fetches, because a relayed partition was lagging. */
     static final String SLOW = "slow";
     /** The follower could not read the batches that pointers referred to. */

@@ -115,6 +115,9 @@ final class RoutingTable {
     /** Returns why all fetches from the leader are direct although the relay is enabled. The state is empty if they are not. */
     FollowerState state(int leader) {
         String failure = storageFailure.get();
+        if (DaemonSession.NAT_ROUTE_FAILURE.equals(failure)) {
+            return fallbackState(Reasons.NAT_ROUTE, failure);
+        }
         if (failure != null) {
             return fallbackState(Reasons.NO_DAEMON, failure);
         }

@@ -87,6 +87,13 @@ class RoutingTest {
         assertTrue(moves(RELAYED, "bulk", 0, true));
     }
 
+    @Test
+    void aFollowerBehindANatGatewayFetchesDirectlyAndReportsTheReason() {
+        storageFailure = DaemonSession.NAT_ROUTE_FAILURE;
+        assertTrue(moves(RELAYED, "bulk", 0, true));
+        assertEquals(Reasons.NAT_ROUTE, routing.state(1).getReason());
+    }
+
     /** The leader does not resend unchanged routes. */
     @Test
     void routesSurviveAMissedHeartbeat() {

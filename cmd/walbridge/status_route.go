@@ -1,0 +1,70 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// routeNotice is what status prints about a route to the buckets that costs money, or may do so.
+type routeNotice struct {
+	label, text, remedy string
+}
+
+// addBucketRoutes adds a notice for each route to the buckets that is not known to be free. Brokers with the same notice
+// share its lines.
+func (v *statusView) addBucketRoutes(h *walbridgev1.RelayHealth, wholeCluster bool) {
+	var notices []routeNotice
+	brokers := map[routeNotice][]int32{}
+	for _, broker := range slices.Sorted(maps.Keys(h.GetBucketRoutes())) {
+		route := h.GetBucketRoutes()[broker]
+		notice, hasNotice := describeBucketRoute(route)
+		if !hasNotice || isReportedAsProblem(h, route) {
+			continue
+		}
+		if brokers[notice] == nil {
+			notices = append(notices, notice)
+		}
+		brokers[notice] = append(brokers[notice], broker)
+	}
+
+	for _, notice := range notices {
+		text := notice.text
+		if wholeCluster {
+			text = fmt.Sprintf("brokers %v: %s", brokers[notice], text)
+		}
+		v.add(notice.label, "%s", text)
+		if notice.remedy != "" {
+			v.add("", "-> %s", notice.remedy)
+		}
+	}
+}
+
+// describeBucketRoute returns the notice for a route, and reports whether the route needs a notice.
+func describeBucketRoute(route *walbridgev1.BucketRoute) (routeNotice, bool) {
+	notice := routeNotice{label: "WARNING", remedy: route.GetRemedy()}
+	switch route.GetState() {
+	case walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_CHECKING:
+		notice.label = "route"
+		notice.text = route.GetDetail()
+	case walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_UNVERIFIED:
+		notice.label = "unverified"
+		notice.text = "the savings assume a free route to the buckets; " + route.GetDetail()
+	case walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_NAT:
+		notice.text = "the relay cannot run, and the backup pays the gateway's charge: " + route.GetDetail()
+	case walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_NAT_ALLOWED:
+		notice.text = "relay.allow_nat_route is true, and the savings omit the gateway's charge: " + route.GetDetail()
+	default:
+		return routeNotice{}, false
+	}
+	return notice, true
+}
+
+// isReportedAsProblem reports whether the relay's problems already describe the route.
+func isReportedAsProblem(h *walbridgev1.RelayHealth, route *walbridgev1.BucketRoute) bool {
+	return slices.ContainsFunc(h.GetProblems(), func(problem *walbridgev1.RelayProblem) bool {
+		return problem.GetCause().GetDetail() == route.GetDetail()
+	})
+}
