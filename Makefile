@@ -48,12 +48,12 @@ $(if $(shell grep -xE '([1-9][0-9]*)?' <<<'$(ROUNDS)' >/dev/null || echo invalid
 
 # $(call selected,SUITES) is non-empty if one of the suites will run.
 selected = $(filter $(1),$(or $(SUITE),$(SUITES)))
-packages-backends := ./backends/azure ./backends/s3
+packages-backends := ./backends/azure ./backends/s3 ./cmd/walbridge
 packages-relay    := ./$(HARNESS)/netns ./integration/relay
 # $(call packages,SUITES) lists the Go packages of the suites.
 packages = $(foreach suite,$(1),$(or $(packages-$(suite)),./integration/$(suite)))
-# The backends' packages also have unit tests, which `make test` runs. This pattern selects the tests that need a server.
-SERVER_TESTS = $(shell grep -rlx '//go:build integration' backends | xargs sed -n 's/^func \(Test.*\)(t \*testing.T).*/^\1$$/p' | paste -sd '|')
+# These packages also have unit tests, which `make test` runs. This pattern selects the tests that need a server.
+SERVER_TESTS = $(shell grep -rlx '//go:build integration' backends cmd | xargs sed -n 's/^func \(Test.*\)(t \*testing.T).*/^\1$$/p' | paste -sd '|')
 CLUSTER_SUITES = $(filter-out backends,$(or $(SUITE),$(SUITES)))
 
 help: ## list the targets
@@ -101,6 +101,12 @@ ifeq ($(WALBRIDGE_RUN),)
 else
 	@tools/stage integration tools/gotest integration $(INTEGRATION) $(call packages,$(or $(SUITE),$(SUITES)))
 endif
+
+.PHONY: test-bucket
+test-bucket: export WALBRIDGE_TEST_BUCKET := $(value BUCKET)
+test-bucket: ## run the backends' conformance suite on a real bucket, below a new prefix [BUCKET=s3://name?region=us-east-1]
+	@$(if $(value BUCKET),,$(error BUCKET is required: the URL of a bucket, as in the daemon's zones))
+	@go test -count=1 -timeout 30m -v -run '^TestBucketConformance$$' ./backends/registry
 
 # The scenarios and 40 seeds, divided between the newest and the oldest Kafka, which run in parallel. `make test` runs seeds
 # 1 to 3. The first command builds the simulator.

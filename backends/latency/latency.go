@@ -71,8 +71,7 @@ var (
 
 // Measurement holds the measured latencies of one bucket for one object size.
 type Measurement struct {
-	Zone  string `json:"zone"`
-	Bytes int    `json:"object_bytes"`
+	Bytes int `json:"object_bytes"`
 	// Objects is the number of samples.
 	Objects int         `json:"objects"`
 	Append  Percentiles `json:"append_ms"`

@@ -45,6 +45,15 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
+// cancelOnHangup returns a context that is canceled if the terminal disconnects. A command can then delete its test
+// objects, whereas SIGHUP would otherwise end the process at once. Under nohup, the signal stays ignored.
+func cancelOnHangup(ctx context.Context) (context.Context, context.CancelFunc) {
+	if signal.Ignored(syscall.SIGHUP) {
+		return context.WithCancel(ctx)
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
+}
+
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "walbridge",
@@ -64,7 +73,8 @@ Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 corrupt or
 	rejectUnknownSubcommands(root)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exitError{exitUsage, err} })
 	root.AddCommand(
-		serveCommand(), statusCommand(), doctorCommand(), configCommand(), savingsCommand(), exporterCommand(),
+		serveCommand(), statusCommand(), doctorCommand(), trialCommand(),
+		configCommand(), savingsCommand(), exporterCommand(),
 		inspectCommand(), verifyCommand(), exportCommand(), failoverCommand(), restoreCommand(), gcCommand(),
 		purgeCommand(), versionCommand(), copyAgentCommand(), manCommand(root),
 	)

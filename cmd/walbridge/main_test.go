@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,9 +19,6 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/backends/file/filetest"
-	"github.com/walbridge/walbridge/backends/latency"
-	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
@@ -81,10 +77,14 @@ func TestUsage(t *testing.T) {
 		{"serve --help", exitOK, `(default "` + defaultConfig},
 		{"serve --config /nonexistent.yaml", exitUsage, "/nonexistent.yaml"},
 		{"config reference --output json", exitOK, `"key":"relay.latency_target"`},
-		{"doctor --save x", exitUsage, "require --measure"},
-		{"doctor --measure --samples 0", exitUsage, "must be 1 to 1000"},
-		{"doctor --measure --save /nonexistent/x", exitUsage, "must be a writable file"},
-		{"doctor --measure --save .", exitUsage, "must be a writable file"},
+		{"doctor --measure", exitUsage, "unknown flag: --measure"},
+		{"trial --rate NaN", exitUsage, "must be 0.1 to 1000 MB/s"},
+		{"trial --for 0s", exitUsage, "must be 1s to 24h"},
+		{"trial --bucket ftp://x", exitUsage, "must be azblob, file"},
+		{"trial --bucket file:///x --config x", exitUsage, "either --bucket or --config"},
+		{"trial --bucket file:///x --zone b", exitUsage, `--zone "b": must be one of bucket-1`},
+		{"trial --bucket file:///x --rate 1000 --for 24h", exitUsage, "exceeds --max-cost"},
+		{"trial --bucket file:///x --delete cluster", exitUsage, "must be the directory of a trial"},
 		{"inspect", exitUsage, "accepts 1 arg"},
 		{"inspect zone-a", exitUsage, "file:///"},
 		{"inspect ftp://x/y", exitUsage, "must be azblob, file"},
@@ -145,35 +145,6 @@ func TestDoctorWithMissingBucket(t *testing.T) {
 	require.NotRegexp(t, `(?m)^(ok|skipped) `, text)
 	require.Regexp(t, `\nproblems: [1-9], warnings: \d, passed: [1-9], skipped: \d\n$`, text)
 	require.Empty(t, stderr)
-	stdout := expect(t, exitFailed, "404 objects", "doctor", "--measure", "--config", config, "--output", "json")
-	require.Contains(t, stdout, `"passed":false,"latencies":[],"findings":[{`)
-}
-
-func TestMeasureS3(t *testing.T) {
-	t.Setenv("AWS_ACCESS_KEY_ID", s3test.AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", s3test.SecretKey)
-	profile := latency.Profile{Put: latency.Model{Base: 20 * time.Millisecond}, Get: latency.Express.Get}
-	server, err := s3test.Start(s3test.Options{Profile: profile})
-	require.NoError(t, err)
-	defer server.Close()
-	config := writeFile(t, fmt.Sprintf(`zones: [{name: a, url: "s3://%s/wal?region=%s&endpoint=%s"}]`,
-		server.Bucket(), s3test.Region, server.URL()))
-	file := filepath.Join(t.TempDir(), "latencies.json")
-	args := []string{"doctor", "--measure", "--verbose", "--samples", "2", "--config", config, "--save", file}
-
-	server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: s3test.IgnoreChecks, Times: -1})
-	expect(t, exitFailed, "problem  zone a: checksums", args...)
-	require.NoFileExists(t, file)
-
-	server.Heal()
-	code, stdout, stderr := walbridge(t, args...)
-	require.Equal(t, exitOK, code, stdout)
-	require.Regexp(t, `(?s)ok +zone a: exclusive create.*\na +2 +4MiB`, stdout)
-	require.Regexp(t, "^Writing.*Approximate cost.*\n$", stderr, "a pipe gets no progress")
-	require.Empty(t, server.Keys())
-	var measured savings.Latencies
-	require.NoError(t, measured.Load(file))
-	require.GreaterOrEqual(t, measured.Measurements[0].Append.P50, 20.0)
 }
 
 // putObject writes a new object of broker 1 into the file zones, with one frame for each section.

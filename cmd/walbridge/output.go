@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync/atomic"
 	"text/tabwriter"
 	"time"
 	"unicode"
@@ -72,26 +73,36 @@ func size[N int64 | uint64](n N) string {
 	return fmt.Sprintf("%d bytes", n)
 }
 
+// eraseLine is the ANSI sequence that clears the terminal's current line and moves the cursor to its start.
 const eraseLine = "\r\x1b[2K"
 
-// showProgress redraws a status line until stop is called. It has no effect unless w is a terminal.
+// progressInterval is the time between two updates of a progress line.
+const progressInterval = 500 * time.Millisecond
+
+func isTerminal(w io.Writer) bool {
+	file, isFile := w.(*os.File)
+	return isFile && term.IsTerminal(int(file.Fd()))
+}
+
+// showProgress redraws a status line until stop is called, and then erases it. It calls line from another goroutine.
+// It has no effect unless w is a terminal.
 func showProgress(w io.Writer, line func() string) (stop func()) {
-	f, ok := w.(*os.File)
-	if !ok || !term.IsTerminal(int(f.Fd())) {
+	if !isTerminal(w) {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for tick := time.NewTicker(500 * time.Millisecond); ; {
+		ticker := time.NewTicker(progressInterval)
+		defer ticker.Stop()
+		for {
 			select {
 			case <-ctx.Done():
-				tick.Stop()
-				fmt.Fprint(f, eraseLine)
+				fmt.Fprint(w, eraseLine)
 				return
-			case <-tick.C:
-				fmt.Fprint(f, eraseLine+line())
+			case <-ticker.C:
+				fmt.Fprint(w, eraseLine+line())
 			}
 		}
 	}()
@@ -99,4 +110,13 @@ func showProgress(w io.Writer, line func() string) (stop func()) {
 		cancel()
 		<-done
 	}
+}
+
+// showStages is like showProgress, but shows the text that was last passed to setStage.
+func showStages(w io.Writer) (setStage func(string), stop func()) {
+	var stage atomic.Value
+	stage.Store("")
+	setStage = func(text string) { stage.Store(text) }
+	stop = showProgress(w, func() string { return stage.Load().(string) })
+	return setStage, stop
 }

@@ -63,7 +63,7 @@ early. The cloud is detected from broker.rack. To override its list prices, pass
 entries such as "cross_az_gb: 0.012"; the report lists all price names. cross_az_gb applies to both
 storage classes, and the other prices to --prices-class. A class with unknown prices is left out.
 
-Bucket latencies are assumed, unless --latencies names a file from walbridge doctor --measure --save.
+Bucket latencies are assumed, unless --latencies names a file from walbridge trial --output json.
 The number of requests also depends on --batch-size, --replica-fetchers and --burst-factor.`,
 		Example: `  walbridge savings --bootstrap-server broker-1:9092
   walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output html >bill.html

@@ -142,7 +142,7 @@ func TestSavingsUsage(t *testing.T) {
 
 func TestSavingsRejectsMalformedLatencies(t *testing.T) {
 	for _, tc := range []struct{ old, new, want string }{
-		{"]}", "", "unexpected end of JSON input; create the file with walbridge doctor"},
+		{"]}", "", "unexpected end of JSON input; create the file with walbridge trial"},
 		{"zonal", "cold", `storage_class "cold": must be zonal or regional`},
 		{"true", "false", "the measurement failed"},
 		{"6", "-6", "latencies[1]: "},

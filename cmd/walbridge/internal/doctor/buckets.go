@@ -175,8 +175,7 @@ func (p *probe) roundTrip(name string) []step {
 			return errors.Join(err, w.Close(ctx))
 		}},
 		{"read", func(ctx context.Context) error {
-			_, err := p.expectContent(ctx, name, content, 0)
-			return err
+			return p.expectContent(ctx, name, content, 0)
 		}},
 		{"list", func(ctx context.Context) error { return p.expectListed(ctx, name, true) }},
 		{"delete", p.deleteAll},

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/oklog/ulid/v2"
 
@@ -24,17 +23,17 @@ const checkAppends, checkBytes = 3, 16 << 10
 // probe accesses one bucket through two clients, like a leader and a follower, so that no client cache hides a fault.
 type probe struct {
 	writer, reader backends.Bucket
-	// dir is shared by all runs, because a hierarchical namespace retains empty directories.
+	// dir is the directory of the test objects.
 	dir     string
 	content []byte
 	// names are the objects that may exist.
 	names []string
 }
 
-func newProbe(writer, reader backends.Bucket, cluster string) *probe {
-	content := make([]byte, slices.Max(measuredSizes))
+func newProbe(writer, reader backends.Bucket, dir string) *probe {
+	content := make([]byte, checkAppends*checkBytes)
 	_, _ = rand.Read(content) // It never fails.
-	return &probe{writer: writer, reader: reader, dir: cluster + "/doctor/measure", content: content}
+	return &probe{writer: writer, reader: reader, dir: dir, content: content}
 }
 
 // semantics returns the checks for the parts of the [backends.Bucket] contract that depend on the store. They must run
@@ -44,7 +43,7 @@ func (p *probe) semantics() []step {
 	return []step{
 		{"read after write", func(ctx context.Context) error { return p.checkReadAfterWrite(ctx, name) }},
 		{"ranged reads", func(ctx context.Context) error {
-			_, err := p.expectContent(ctx, name, p.content[1000:2000], 1000)
+			err := p.expectContent(ctx, name, p.content[1000:2000], 1000)
 			return errors.Join(err, p.expectReadError(ctx, name, checkAppends*checkBytes+1, backends.ErrRange))
 		}},
 		{"exclusive create", p.checkExclusiveCreate},
@@ -74,19 +73,17 @@ func (p *probe) deleteAll(ctx context.Context) error {
 	return err
 }
 
-// expectContent reads and verifies an acknowledged range, and returns the latency of the read.
-func (p *probe) expectContent(ctx context.Context, name string, want []byte, off int) (time.Duration, error) {
+// expectContent reads and verifies an acknowledged range.
+func (p *probe) expectContent(ctx context.Context, name string, want []byte, off int) error {
 	got := make([]byte, len(want))
-	start := time.Now()
 	err := p.reader.ReadAt(ctx, name, got, int64(off))
-	elapsed := time.Since(start)
 	switch {
 	case errors.Is(err, backends.ErrNotFound), errors.Is(err, backends.ErrRange):
 		err = fmt.Errorf("%w: an acknowledged write is not visible: %w", errViolation, err)
 	case err == nil && !bytes.Equal(got, want):
 		err = fmt.Errorf("%w: %s has wrong bytes in the range %d+%d", errViolation, name, off, len(want))
 	}
-	return elapsed, err
+	return err
 }
 
 // expectReadError checks that a read of n bytes fails with want.
@@ -126,7 +123,7 @@ func (p *probe) checkReadAfterWrite(ctx context.Context, name string) error {
 	for i := 0; i < min(p.writer.Caps().Appends, checkAppends) && err == nil; i++ {
 		chunk := p.content[i*checkBytes:][:checkBytes]
 		if err = w.Append(ctx, chunk, backends.Checksum(chunk)); err == nil {
-			_, err = p.expectContent(ctx, name, chunk, i*checkBytes)
+			err = p.expectContent(ctx, name, chunk, i*checkBytes)
 		}
 	}
 	return errors.Join(err, w.Close(ctx))
@@ -148,27 +145,9 @@ func (p *probe) checkExclusiveCreate(ctx context.Context) error {
 		if slices.Contains(errs[winner+1:], nil) {
 			return fmt.Errorf("%w: several writers created %s", errViolation, name)
 		}
-		if _, err := p.expectContent(ctx, name, p.content[winner:][:checkBytes], 0); err != nil {
+		if err := p.expectContent(ctx, name, p.content[winner:][:checkBytes], 0); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// timeObject times an append and a read. Creation is excluded, because the daemon pre-warms its writers.
-func (p *probe) timeObject(ctx context.Context, size int) (appended, read time.Duration, err error) {
-	name, content := p.newName(), p.content[:size]
-	w, err := p.writer.Create(ctx, name)
-	if err != nil {
-		return 0, 0, err
-	}
-	crc := backends.Checksum(content)
-	start := time.Now()
-	err = w.Append(ctx, content, crc)
-	appended = time.Since(start)
-	if err = errors.Join(err, w.Close(ctx)); err != nil {
-		return 0, 0, err
-	}
-	read, err = p.expectContent(ctx, name, content, 0)
-	return appended, read, err
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// Latencies is the file that `walbridge doctor --measure` saves. JSON fields may be added, but not changed.
+// Latencies is the part of the JSON output of `walbridge trial` that savings reads.
+// JSON fields may be added, but not changed.
 type Latencies struct {
 	Class cost.Class `json:"storage_class"`
 	// Passed reports whether every bucket passed the checks and was measured.
@@ -30,7 +31,7 @@ func (l *Latencies) Load(path string) error {
 		err = l.validate()
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w; create the file with walbridge doctor --measure --save", path, err)
+		return fmt.Errorf("%s: %w; create the file with walbridge trial --output json", path, err)
 	}
 	return nil
 }

@@ -1,0 +1,235 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/registry"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/trial"
+	"github.com/walbridge/walbridge/server/config"
+)
+
+// The valid values of --rate, in MB/s, and of --for.
+const (
+	minTrialRate     = 0.1
+	maxTrialRate     = 1000
+	minTrialDuration = time.Second
+	maxTrialDuration = 24 * time.Hour
+)
+
+type trialOptions struct {
+	configPath string
+	bucketURLs []string
+	zone       string
+	// rate is in MB/s, and maxCost in US dollars.
+	rate        float64
+	maxCost     float64
+	duration    time.Duration
+	ignoreRoute bool
+	// deleteDir is the directory of an earlier trial. If it is set, no new trial runs.
+	deleteDir string
+	output    outputFormat
+}
+
+func trialCommand() *cobra.Command {
+	var o trialOptions
+	cmd := &cobra.Command{
+		Use:   "trial",
+		Short: "Measure the relay's latency and cost on real buckets, without Kafka",
+		Long: `Run the relay's write and read path against real buckets, as one leader with two followers. The trial
+needs no broker and no daemon. It prints its estimated cost, checks the network route and the buckets'
+storage semantics, and then generates load. It does not start if a check finds a problem, such as a
+route through a NAT gateway.
+
+The report has latency percentiles, errors, the share of records that would have crossed AZs, the
+cost per GB, and the lines to expect on the bill. The JSON output is the input of savings --latencies.
+It has no account, bucket, key, host or endpoint name, so it can be published. The messages on
+standard error do contain such names.
+
+The trial writes to a new directory in each bucket, which daemons ignore. It deletes its objects, also
+if it is interrupted. If the process is killed, --delete removes what remains.
+
+Exit codes: 0 the trial completed, 1 it failed, was interrupted or left objects, 2 invalid usage.`,
+		Example: `  walbridge trial --bucket 's3://walbridge--use1-az4--x-s3?region=us-east-1' --for 1m
+  runuser -u walbridge -- walbridge trial --rate 30 --output json >trial.json`,
+		Args: exactArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if len(o.bucketURLs) > 0 && cmd.Flags().Changed("config") {
+				return usageErrorf("use either --bucket or --config, not both")
+			}
+			if err := o.validate(); err != nil {
+				return err
+			}
+			// By default, a write to a closed pipe ends the process, which would leave the objects behind.
+			signal.Ignore(syscall.SIGPIPE)
+			ctx, stop := cancelOnHangup(cmd.Context())
+			defer stop()
+			return o.run(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr())
+		},
+	}
+	flags := cmd.Flags()
+	addConfigFlag(cmd, &o.configPath)
+	flags.StringArrayVar(&o.bucketURLs, "bucket", nil, "URL of a bucket, instead of --config; repeat it for further zones")
+	flags.StringVar(&o.zone, "zone", "", "the zone whose bucket receives the load (default: local_zone, or the first zone)")
+	flags.Float64Var(&o.rate, "rate", 30, "the leader's produce rate in MB/s")
+	flags.DurationVar(&o.duration, "for", 12*time.Minute, "how long to generate load")
+	flags.Float64Var(&o.maxCost, "max-cost", 1, "do not start if the estimated cost exceeds this many US dollars")
+	flags.BoolVar(&o.ignoreRoute, "ignore-route", false, "run even if the route has a problem, such as a NAT gateway")
+	flags.StringVar(&o.deleteDir, "delete", "", "delete the objects in this directory of an earlier trial, and exit")
+	o.output.addFlag(cmd)
+	return cmd
+}
+
+func (o *trialOptions) validate() error {
+	// These comparisons are also false for NaN.
+	isValidRate := o.rate >= minTrialRate && o.rate <= maxTrialRate
+	isValidCost := o.maxCost >= 0
+	switch {
+	case !isValidRate:
+		return usageErrorf("--rate %v: must be %v to %v MB/s", o.rate, minTrialRate, maxTrialRate)
+	case !isValidCost:
+		return usageErrorf("--max-cost %v: must be 0 or more dollars", o.maxCost)
+	case o.duration < minTrialDuration || o.duration > maxTrialDuration:
+		return usageErrorf("--for %v: must be 1s to 24h", o.duration)
+	case o.deleteDir != "" && !trial.IsTrialDir(o.deleteDir):
+		return usageErrorf("--delete %q: must be the directory of a trial, which is %s and 26 letters or digits",
+			o.deleteDir, trial.DirPrefix)
+	}
+	return nil
+}
+
+// loadConfig returns the daemon's configuration, or a default one with the buckets of --bucket.
+func (o *trialOptions) loadConfig() (*config.Config, error) {
+	if len(o.bucketURLs) == 0 {
+		c, err := loadConfig(o.configPath)
+		if err != nil {
+			return nil, fmt.Errorf("%w\nTo run a trial without a configuration file, use --bucket URL", err)
+		}
+		return c, nil
+	}
+	var zones []map[string]string
+	for i, url := range o.bucketURLs {
+		if err := registry.Validate(url); err != nil {
+			return nil, usageErrorf("--bucket: %w", backends.RedactError(err, url))
+		}
+		zones = append(zones, map[string]string{"name": fmt.Sprintf("bucket-%d", i+1), "url": url})
+	}
+	document, err := json.Marshal(map[string]any{"zones": zones}) // JSON is valid YAML.
+	if err != nil {
+		return nil, err
+	}
+	c, err := config.Parse("--bucket", document, nil, registry.Validate)
+	if err != nil {
+		return nil, exitError{exitUsage, err}
+	}
+	return c, nil
+}
+
+func (o *trialOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
+	c, err := o.loadConfig()
+	if err != nil {
+		return err
+	}
+	if o.deleteDir != "" {
+		return o.deleteObjects(ctx, c, stdout, stderr)
+	}
+	t, err := o.newTrial(c)
+	if err != nil {
+		return err
+	}
+	if t.EstimatedCost() > o.maxCost {
+		return usageErrorf("the estimated cost of $%.2f exceeds --max-cost %v; raise --max-cost, or lower --rate or --for",
+			t.EstimatedCost(), o.maxCost)
+	}
+	if _, err := fmt.Fprintf(stderr, "%sIf this process is killed, %s\n", t.Plan(), deleteRemedy(t.Dir())); err != nil {
+		return err
+	}
+
+	setStage, stopProgress := showStages(stderr)
+	report, runErr := t.Run(ctx, trial.Observer{
+		OnStage:   setStage,
+		OnFinding: func(f backends.Finding) { printTrialFinding(stderr, f) },
+	})
+	stopProgress()
+
+	if report.ObjectsRemain {
+		runErr = fmt.Errorf("%w\nThe objects are billed until you delete them: %s", runErr, deleteRemedy(t.Dir()))
+	}
+	return errors.Join(runErr, o.print(report, stdout, stderr))
+}
+
+func (o *trialOptions) newTrial(c *config.Config) (*trial.Trial, error) {
+	var names []string
+	for _, z := range c.Zones {
+		names = append(names, z.Name)
+	}
+	if o.zone != "" && !slices.Contains(names, o.zone) {
+		return nil, usageErrorf("--zone %q: must be one of %s", o.zone, strings.Join(names, ", "))
+	}
+	storage, err := loadPrices(c)
+	if err != nil {
+		return nil, err
+	}
+	return trial.New(trial.Options{
+		Config:      c,
+		Storage:     storage,
+		Zone:        o.zone,
+		Rate:        o.rate * 1e6,
+		Duration:    o.duration,
+		IgnoreRoute: o.ignoreRoute,
+		Version:     buildVersion(),
+	}), nil
+}
+
+func deleteRemedy(dir string) string {
+	return "repeat this command with --delete " + dir
+}
+
+// printTrialFinding prints a warning or a problem in place of the progress line.
+func printTrialFinding(stderr io.Writer, f backends.Finding) {
+	if f.Verdict < backends.Warning {
+		return
+	}
+	text := formatFinding(f)
+	if isTerminal(stderr) {
+		text = eraseLine + text
+	}
+	fmt.Fprint(stderr, text)
+}
+
+// print writes the report. With JSON output, a terminal also gets the text, because a trial takes too long to repeat.
+func (o *trialOptions) print(report *trial.Report, stdout, stderr io.Writer) error {
+	if o.output != "json" {
+		return report.WriteText(stdout)
+	}
+	if err := printJSON(stdout, report); err != nil {
+		return err
+	}
+	if isTerminal(stderr) && !isTerminal(stdout) {
+		return report.WriteText(stderr)
+	}
+	return nil
+}
+
+// deleteObjects implements --delete.
+func (o *trialOptions) deleteObjects(ctx context.Context, c *config.Config, stdout, stderr io.Writer) error {
+	stopProgress := showProgress(stderr, func() string { return "deleting the objects in " + o.deleteDir })
+	deleted, err := trial.Delete(ctx, c.Zones, o.deleteDir)
+	stopProgress()
+	if o.output == "json" {
+		return errors.Join(err, printJSON(stdout, map[string]any{"ok": err == nil, "deleted_objects": deleted}))
+	}
+	_, printErr := fmt.Fprintf(stdout, "Deleted %d objects in %s.\n", deleted, o.deleteDir)
+	return errors.Join(err, printErr)
+}
