@@ -304,16 +304,13 @@ type CopyHeader struct {
 	// The sections. Leave `position` and `crc32c` unset: the daemon assigns positions, and the trailer has the checksums.
 	//
 	// A restorable section must match its entry: complete v2 record batches with valid CRCs, ascending offsets from
-	// base_offset to last_offset, and leader epochs that agree with the lineage. Otherwise the call fails with INVALID,
-	// or with SOURCE if the section was read from a file. The daemon computes max_timestamp_ms from the batches.
+	// base_offset to last_offset, and leader epochs that agree with the lineage. Otherwise the call fails with INVALID.
+	// The daemon computes max_timestamp_ms from the batches.
 	//
 	// All entries must agree on `replicated`: replicated and RF=1 data expire differently and never share an object.
 	Entries []*v1.Entry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
 	// How long the oldest byte was queued in the broker. It counts towards the frame's linger time.
 	WaitedMs uint32 `protobuf:"varint,5,opt,name=waited_ms,json=waitedMs,proto3" json:"waited_ms,omitempty"`
-	// The sections' locations in the broker's files: one per entry, or none. The daemon reads a section that has a source
-	// itself, so the stream has neither chunks nor a checksum for it.
-	Sources []*Source `protobuf:"bytes,6,rep,name=sources,proto3" json:"sources,omitempty"`
 	// One list per entry with DURABILITY_RELAY, and none with DURABILITY_BACKUP.
 	Readers []*Readers `protobuf:"bytes,7,rep,name=readers,proto3" json:"readers,omitempty"`
 	// Required.
@@ -387,13 +384,6 @@ func (x *CopyHeader) GetWaitedMs() uint32 {
 	return 0
 }
 
-func (x *CopyHeader) GetSources() []*Source {
-	if x != nil {
-		return x.Sources
-	}
-	return nil
-}
-
 func (x *CopyHeader) GetReaders() []*Readers {
 	if x != nil {
 		return x.Readers
@@ -453,66 +443,10 @@ func (x *Readers) GetIds() []int32 {
 	return nil
 }
 
-// Source locates a section in a log segment file on the daemon's host. The call fails with SOURCE if the file is
-// unreadable or does not match the entry, or if the client is not on a Unix socket. The client can retry with chunks.
-type Source struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// An absolute path. Empty if the section is sent in chunks.
-	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	// The file position of the section's first byte.
-	Position      uint64 `protobuf:"varint,2,opt,name=position,proto3" json:"position,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Source) Reset() {
-	*x = Source{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Source) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Source) ProtoMessage() {}
-
-func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Source.ProtoReflect.Descriptor instead.
-func (*Source) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{4}
-}
-
-func (x *Source) GetPath() string {
-	if x != nil {
-		return x.Path
-	}
-	return ""
-}
-
-func (x *Source) GetPosition() uint64 {
-	if x != nil {
-		return x.Position
-	}
-	return 0
-}
-
 // CopyTrailer ends the stream. A stream without one is considered truncated and is not stored.
 type CopyTrailer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The CRC-32C of each section sent in chunks, in header order, computed as it was read from the log.
+	// The CRC-32C of each section, in header order, computed as it was read from the log.
 	Crc32C        []uint32 `protobuf:"fixed32,1,rep,packed,name=crc32c,proto3" json:"crc32c,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -520,7 +454,7 @@ type CopyTrailer struct {
 
 func (x *CopyTrailer) Reset() {
 	*x = CopyTrailer{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -532,7 +466,7 @@ func (x *CopyTrailer) String() string {
 func (*CopyTrailer) ProtoMessage() {}
 
 func (x *CopyTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -545,7 +479,7 @@ func (x *CopyTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyTrailer.ProtoReflect.Descriptor instead.
 func (*CopyTrailer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{5}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CopyTrailer) GetCrc32C() []uint32 {
@@ -571,7 +505,7 @@ type CopyLogSegmentDataResponse struct {
 
 func (x *CopyLogSegmentDataResponse) Reset() {
 	*x = CopyLogSegmentDataResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -583,7 +517,7 @@ func (x *CopyLogSegmentDataResponse) String() string {
 func (*CopyLogSegmentDataResponse) ProtoMessage() {}
 
 func (x *CopyLogSegmentDataResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -596,7 +530,7 @@ func (x *CopyLogSegmentDataResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyLogSegmentDataResponse.ProtoReflect.Descriptor instead.
 func (*CopyLogSegmentDataResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{6}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CopyLogSegmentDataResponse) GetCombinedSegmentId() []byte {
@@ -638,7 +572,7 @@ type EntryLocation struct {
 
 func (x *EntryLocation) Reset() {
 	*x = EntryLocation{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +584,7 @@ func (x *EntryLocation) String() string {
 func (*EntryLocation) ProtoMessage() {}
 
 func (x *EntryLocation) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +597,7 @@ func (x *EntryLocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryLocation.ProtoReflect.Descriptor instead.
 func (*EntryLocation) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{7}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *EntryLocation) GetPosition() uint32 {
@@ -701,7 +635,7 @@ type EntryRange struct {
 
 func (x *EntryRange) Reset() {
 	*x = EntryRange{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -713,7 +647,7 @@ func (x *EntryRange) String() string {
 func (*EntryRange) ProtoMessage() {}
 
 func (x *EntryRange) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -726,7 +660,7 @@ func (x *EntryRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryRange.ProtoReflect.Descriptor instead.
 func (*EntryRange) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EntryRange) GetEntry() *EntryLocation {
@@ -788,7 +722,7 @@ type FetchLogSegmentRequest struct {
 
 func (x *FetchLogSegmentRequest) Reset() {
 	*x = FetchLogSegmentRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -800,7 +734,7 @@ func (x *FetchLogSegmentRequest) String() string {
 func (*FetchLogSegmentRequest) ProtoMessage() {}
 
 func (x *FetchLogSegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -813,7 +747,7 @@ func (x *FetchLogSegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchLogSegmentRequest.ProtoReflect.Descriptor instead.
 func (*FetchLogSegmentRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FetchLogSegmentRequest) GetExtent() []byte {
@@ -841,7 +775,7 @@ type FetchLogSegmentResponse struct {
 
 func (x *FetchLogSegmentResponse) Reset() {
 	*x = FetchLogSegmentResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -853,7 +787,7 @@ func (x *FetchLogSegmentResponse) String() string {
 func (*FetchLogSegmentResponse) ProtoMessage() {}
 
 func (x *FetchLogSegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -866,7 +800,7 @@ func (x *FetchLogSegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchLogSegmentResponse.ProtoReflect.Descriptor instead.
 func (*FetchLogSegmentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FetchLogSegmentResponse) GetChunk() []byte {
@@ -898,7 +832,7 @@ type ListCombinedSegmentsRequest struct {
 
 func (x *ListCombinedSegmentsRequest) Reset() {
 	*x = ListCombinedSegmentsRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -910,7 +844,7 @@ func (x *ListCombinedSegmentsRequest) String() string {
 func (*ListCombinedSegmentsRequest) ProtoMessage() {}
 
 func (x *ListCombinedSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -923,7 +857,7 @@ func (x *ListCombinedSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCombinedSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListCombinedSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListCombinedSegmentsRequest) GetBrokerId() int32 {
@@ -963,7 +897,7 @@ type ListCombinedSegmentsResponse struct {
 
 func (x *ListCombinedSegmentsResponse) Reset() {
 	*x = ListCombinedSegmentsResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -975,7 +909,7 @@ func (x *ListCombinedSegmentsResponse) String() string {
 func (*ListCombinedSegmentsResponse) ProtoMessage() {}
 
 func (x *ListCombinedSegmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -988,7 +922,7 @@ func (x *ListCombinedSegmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCombinedSegmentsResponse.ProtoReflect.Descriptor instead.
 func (*ListCombinedSegmentsResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListCombinedSegmentsResponse) GetObject() string {
@@ -1033,7 +967,7 @@ type ReportAgentRequest struct {
 
 func (x *ReportAgentRequest) Reset() {
 	*x = ReportAgentRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1045,7 +979,7 @@ func (x *ReportAgentRequest) String() string {
 func (*ReportAgentRequest) ProtoMessage() {}
 
 func (x *ReportAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1058,7 +992,7 @@ func (x *ReportAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAgentRequest.ProtoReflect.Descriptor instead.
 func (*ReportAgentRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReportAgentRequest) GetClusterId() string {
@@ -1104,7 +1038,7 @@ type UnsupportedFeature struct {
 
 func (x *UnsupportedFeature) Reset() {
 	*x = UnsupportedFeature{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1116,7 +1050,7 @@ func (x *UnsupportedFeature) String() string {
 func (*UnsupportedFeature) ProtoMessage() {}
 
 func (x *UnsupportedFeature) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1129,7 +1063,7 @@ func (x *UnsupportedFeature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsupportedFeature.ProtoReflect.Descriptor instead.
 func (*UnsupportedFeature) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UnsupportedFeature) GetName() string {
@@ -1161,7 +1095,7 @@ type ReportAgentResponse struct {
 
 func (x *ReportAgentResponse) Reset() {
 	*x = ReportAgentResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1107,7 @@ func (x *ReportAgentResponse) String() string {
 func (*ReportAgentResponse) ProtoMessage() {}
 
 func (x *ReportAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1120,7 @@ func (x *ReportAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAgentResponse.ProtoReflect.Descriptor instead.
 func (*ReportAgentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{14}
 }
 
 // AgentReport is the state of an agent and its broker.
@@ -1194,8 +1128,6 @@ type AgentReport struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	AgentVersion string                 `protobuf:"bytes,1,opt,name=agent_version,json=agentVersion,proto3" json:"agent_version,omitempty"`
 	KafkaVersion string                 `protobuf:"bytes,2,opt,name=kafka_version,json=kafkaVersion,proto3" json:"kafka_version,omitempty"`
-	// The broker's log.dirs, as absolute paths. The daemon rejects sources outside them.
-	LogDirs []string `protobuf:"bytes,3,rep,name=log_dirs,json=logDirs,proto3" json:"log_dirs,omitempty"`
 	// The number of leader partitions selected for upload, and of their records that are not stored yet.
 	Partitions uint32 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	LagRecords uint64 `protobuf:"varint,5,opt,name=lag_records,json=lagRecords,proto3" json:"lag_records,omitempty"`
@@ -1218,7 +1150,7 @@ type AgentReport struct {
 
 func (x *AgentReport) Reset() {
 	*x = AgentReport{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1230,7 +1162,7 @@ func (x *AgentReport) String() string {
 func (*AgentReport) ProtoMessage() {}
 
 func (x *AgentReport) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1243,7 +1175,7 @@ func (x *AgentReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentReport.ProtoReflect.Descriptor instead.
 func (*AgentReport) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AgentReport) GetAgentVersion() string {
@@ -1258,13 +1190,6 @@ func (x *AgentReport) GetKafkaVersion() string {
 		return x.KafkaVersion
 	}
 	return ""
-}
-
-func (x *AgentReport) GetLogDirs() []string {
-	if x != nil {
-		return x.LogDirs
-	}
-	return nil
 }
 
 func (x *AgentReport) GetPartitions() uint32 {
@@ -1341,7 +1266,7 @@ type BlockedPartition struct {
 
 func (x *BlockedPartition) Reset() {
 	*x = BlockedPartition{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1353,7 +1278,7 @@ func (x *BlockedPartition) String() string {
 func (*BlockedPartition) ProtoMessage() {}
 
 func (x *BlockedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1366,7 +1291,7 @@ func (x *BlockedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedPartition.ProtoReflect.Descriptor instead.
 func (*BlockedPartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BlockedPartition) GetTopic() string {
@@ -1426,7 +1351,7 @@ type RetentionPins struct {
 
 func (x *RetentionPins) Reset() {
 	*x = RetentionPins{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1438,7 +1363,7 @@ func (x *RetentionPins) String() string {
 func (*RetentionPins) ProtoMessage() {}
 
 func (x *RetentionPins) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1451,7 +1376,7 @@ func (x *RetentionPins) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionPins.ProtoReflect.Descriptor instead.
 func (*RetentionPins) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RetentionPins) GetPartitions() []*v1.Pin {
@@ -1487,7 +1412,7 @@ type IneligiblePartition struct {
 
 func (x *IneligiblePartition) Reset() {
 	*x = IneligiblePartition{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1499,7 +1424,7 @@ func (x *IneligiblePartition) String() string {
 func (*IneligiblePartition) ProtoMessage() {}
 
 func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1512,7 +1437,7 @@ func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IneligiblePartition.ProtoReflect.Descriptor instead.
 func (*IneligiblePartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *IneligiblePartition) GetTopic() string {
@@ -1555,7 +1480,7 @@ type AgentStatus struct {
 
 func (x *AgentStatus) Reset() {
 	*x = AgentStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1567,7 +1492,7 @@ func (x *AgentStatus) String() string {
 func (*AgentStatus) ProtoMessage() {}
 
 func (x *AgentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1580,7 +1505,7 @@ func (x *AgentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentStatus.ProtoReflect.Descriptor instead.
 func (*AgentStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AgentStatus) GetReport() *AgentReport {
@@ -1628,7 +1553,7 @@ type RunGCRequest struct {
 
 func (x *RunGCRequest) Reset() {
 	*x = RunGCRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1640,7 +1565,7 @@ func (x *RunGCRequest) String() string {
 func (*RunGCRequest) ProtoMessage() {}
 
 func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1653,7 +1578,7 @@ func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCRequest.ProtoReflect.Descriptor instead.
 func (*RunGCRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RunGCRequest) GetDryRun() bool {
@@ -1681,7 +1606,7 @@ type RunGCResponse struct {
 
 func (x *RunGCResponse) Reset() {
 	*x = RunGCResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1693,7 +1618,7 @@ func (x *RunGCResponse) String() string {
 func (*RunGCResponse) ProtoMessage() {}
 
 func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1706,7 +1631,7 @@ func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCResponse.ProtoReflect.Descriptor instead.
 func (*RunGCResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RunGCResponse) GetIncarnation() uint32 {
@@ -1763,7 +1688,7 @@ type ReadTailsRequest struct {
 
 func (x *ReadTailsRequest) Reset() {
 	*x = ReadTailsRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1700,7 @@ func (x *ReadTailsRequest) String() string {
 func (*ReadTailsRequest) ProtoMessage() {}
 
 func (x *ReadTailsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1713,7 @@ func (x *ReadTailsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTailsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTailsRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadTailsRequest) GetClusterId() string {
@@ -1848,7 +1773,7 @@ type LocalLog struct {
 
 func (x *LocalLog) Reset() {
 	*x = LocalLog{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +1785,7 @@ func (x *LocalLog) String() string {
 func (*LocalLog) ProtoMessage() {}
 
 func (x *LocalLog) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +1798,7 @@ func (x *LocalLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalLog.ProtoReflect.Descriptor instead.
 func (*LocalLog) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LocalLog) GetTopicId() []byte {
@@ -1992,7 +1917,7 @@ type OffsetRange struct {
 
 func (x *OffsetRange) Reset() {
 	*x = OffsetRange{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2004,7 +1929,7 @@ func (x *OffsetRange) String() string {
 func (*OffsetRange) ProtoMessage() {}
 
 func (x *OffsetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2017,7 +1942,7 @@ func (x *OffsetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetRange.ProtoReflect.Descriptor instead.
 func (*OffsetRange) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *OffsetRange) GetFirst() int64 {
@@ -2052,7 +1977,7 @@ type UploadCheckpoint struct {
 
 func (x *UploadCheckpoint) Reset() {
 	*x = UploadCheckpoint{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2064,7 +1989,7 @@ func (x *UploadCheckpoint) String() string {
 func (*UploadCheckpoint) ProtoMessage() {}
 
 func (x *UploadCheckpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2077,7 +2002,7 @@ func (x *UploadCheckpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadCheckpoint.ProtoReflect.Descriptor instead.
 func (*UploadCheckpoint) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UploadCheckpoint) GetLeaderEpoch() int32 {
@@ -2143,7 +2068,7 @@ type ReadTailsResponse struct {
 
 func (x *ReadTailsResponse) Reset() {
 	*x = ReadTailsResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2155,7 +2080,7 @@ func (x *ReadTailsResponse) String() string {
 func (*ReadTailsResponse) ProtoMessage() {}
 
 func (x *ReadTailsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2168,7 +2093,7 @@ func (x *ReadTailsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTailsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTailsResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadTailsResponse) GetLog() uint32 {
@@ -2251,7 +2176,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2188,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2201,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetStatusRequest) GetTopics() bool {
@@ -2330,7 +2255,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2342,7 +2267,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2355,7 +2280,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetStatusResponse) GetVersion() string {
@@ -2534,7 +2459,7 @@ type GCStatus struct {
 
 func (x *GCStatus) Reset() {
 	*x = GCStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2546,7 +2471,7 @@ func (x *GCStatus) String() string {
 func (*GCStatus) ProtoMessage() {}
 
 func (x *GCStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2559,7 +2484,7 @@ func (x *GCStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCStatus.ProtoReflect.Descriptor instead.
 func (*GCStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{30}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GCStatus) GetRetention() *durationpb.Duration {
@@ -2603,7 +2528,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2615,7 +2540,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2628,7 +2553,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{31}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ArchiveStatus) GetPendingWindows() uint32 {
@@ -2660,7 +2585,7 @@ type GCZoneStatus struct {
 
 func (x *GCZoneStatus) Reset() {
 	*x = GCZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2672,7 +2597,7 @@ func (x *GCZoneStatus) String() string {
 func (*GCZoneStatus) ProtoMessage() {}
 
 func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2685,7 +2610,7 @@ func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCZoneStatus.ProtoReflect.Descriptor instead.
 func (*GCZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{32}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GCZoneStatus) GetName() string {
@@ -2735,7 +2660,7 @@ type PoolStatus struct {
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +2672,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +2685,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{33}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PoolStatus) GetReady() uint32 {
@@ -2825,7 +2750,7 @@ type WriterStatus struct {
 
 func (x *WriterStatus) Reset() {
 	*x = WriterStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +2762,7 @@ func (x *WriterStatus) String() string {
 func (*WriterStatus) ProtoMessage() {}
 
 func (x *WriterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +2775,7 @@ func (x *WriterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterStatus.ProtoReflect.Descriptor instead.
 func (*WriterStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{34}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WriterStatus) GetWriters() uint32 {
@@ -2895,7 +2820,7 @@ type ZoneStatus struct {
 
 func (x *ZoneStatus) Reset() {
 	*x = ZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[35]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +2832,7 @@ func (x *ZoneStatus) String() string {
 func (*ZoneStatus) ProtoMessage() {}
 
 func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[35]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +2845,7 @@ func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneStatus.ProtoReflect.Descriptor instead.
 func (*ZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{35}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ZoneStatus) GetName() string {
@@ -2993,7 +2918,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x18.walbridge.v1.CopyHeaderH\x00R\x06header\x12\x16\n" +
 	"\x05chunk\x18\x02 \x01(\fH\x00R\x05chunk\x125\n" +
 	"\atrailer\x18\x03 \x01(\v2\x19.walbridge.v1.CopyTrailerH\x00R\atrailerB\t\n" +
-	"\apayload\"\xe5\x02\n" +
+	"\apayload\"\xbb\x02\n" +
 	"\n" +
 	"CopyHeader\x12\x1d\n" +
 	"\n" +
@@ -3001,17 +2926,13 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12.\n" +
 	"\x13combined_segment_id\x18\x03 \x01(\fR\x11combinedSegmentId\x123\n" +
 	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\x12\x1b\n" +
-	"\twaited_ms\x18\x05 \x01(\rR\bwaitedMs\x12.\n" +
-	"\asources\x18\x06 \x03(\v2\x14.walbridge.v1.SourceR\asources\x12/\n" +
+	"\twaited_ms\x18\x05 \x01(\rR\bwaitedMs\x12/\n" +
 	"\areaders\x18\a \x03(\v2\x15.walbridge.v1.ReadersR\areaders\x128\n" +
 	"\n" +
 	"durability\x18\b \x01(\x0e2\x18.walbridge.v1.DurabilityR\n" +
-	"durability\"\x1b\n" +
+	"durabilityJ\x04\b\x06\x10\a\"\x1b\n" +
 	"\aReaders\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\x05R\x03ids\"8\n" +
-	"\x06Source\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1a\n" +
-	"\bposition\x18\x02 \x01(\x04R\bposition\"%\n" +
+	"\x03ids\x18\x01 \x03(\x05R\x03ids\"%\n" +
 	"\vCopyTrailer\x12\x16\n" +
 	"\x06crc32c\x18\x01 \x03(\aR\x06crc32c\"\xc5\x01\n" +
 	"\x1aCopyLogSegmentDataResponse\x12.\n" +
@@ -3060,11 +2981,10 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
 	"\aenabled\x18\x03 \x01(\bR\aenabled\"\x15\n" +
-	"\x13ReportAgentResponse\"\xa6\x04\n" +
+	"\x13ReportAgentResponse\"\x91\x04\n" +
 	"\vAgentReport\x12#\n" +
 	"\ragent_version\x18\x01 \x01(\tR\fagentVersion\x12#\n" +
-	"\rkafka_version\x18\x02 \x01(\tR\fkafkaVersion\x12\x19\n" +
-	"\blog_dirs\x18\x03 \x03(\tR\alogDirs\x12\x1e\n" +
+	"\rkafka_version\x18\x02 \x01(\tR\fkafkaVersion\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x04 \x01(\rR\n" +
 	"partitions\x12\x1f\n" +
@@ -3075,7 +2995,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\funrestorable\x18\b \x03(\tR\funrestorable\x12!\n" +
 	"\fdurable_acks\x182 \x01(\bR\vdurableAcks\x12M\n" +
 	"\x12blocked_partitions\x183 \x03(\v2\x1e.walbridge.v1.BlockedPartitionR\x11blockedPartitions\x12?\n" +
-	"\x1cbrokers_without_durable_acks\x18< \x03(\x05R\x19brokersWithoutDurableAcks\"\xc2\x01\n" +
+	"\x1cbrokers_without_durable_acks\x18< \x03(\x05R\x19brokersWithoutDurableAcksJ\x04\b\x03\x10\x04\"\xc2\x01\n" +
 	"\x10BlockedPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
@@ -3261,7 +3181,7 @@ func file_walbridge_v1_wal_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_wal_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_walbridge_v1_wal_proto_goTypes = []any{
 	(Durability)(0),                      // 0: walbridge.v1.Durability
 	(ZoneState)(0),                       // 1: walbridge.v1.ZoneState
@@ -3269,106 +3189,104 @@ var file_walbridge_v1_wal_proto_goTypes = []any{
 	(*CopyLogSegmentDataRequest)(nil),    // 3: walbridge.v1.CopyLogSegmentDataRequest
 	(*CopyHeader)(nil),                   // 4: walbridge.v1.CopyHeader
 	(*Readers)(nil),                      // 5: walbridge.v1.Readers
-	(*Source)(nil),                       // 6: walbridge.v1.Source
-	(*CopyTrailer)(nil),                  // 7: walbridge.v1.CopyTrailer
-	(*CopyLogSegmentDataResponse)(nil),   // 8: walbridge.v1.CopyLogSegmentDataResponse
-	(*EntryLocation)(nil),                // 9: walbridge.v1.EntryLocation
-	(*EntryRange)(nil),                   // 10: walbridge.v1.EntryRange
-	(*FetchLogSegmentRequest)(nil),       // 11: walbridge.v1.FetchLogSegmentRequest
-	(*FetchLogSegmentResponse)(nil),      // 12: walbridge.v1.FetchLogSegmentResponse
-	(*ListCombinedSegmentsRequest)(nil),  // 13: walbridge.v1.ListCombinedSegmentsRequest
-	(*ListCombinedSegmentsResponse)(nil), // 14: walbridge.v1.ListCombinedSegmentsResponse
-	(*ReportAgentRequest)(nil),           // 15: walbridge.v1.ReportAgentRequest
-	(*UnsupportedFeature)(nil),           // 16: walbridge.v1.UnsupportedFeature
-	(*ReportAgentResponse)(nil),          // 17: walbridge.v1.ReportAgentResponse
-	(*AgentReport)(nil),                  // 18: walbridge.v1.AgentReport
-	(*BlockedPartition)(nil),             // 19: walbridge.v1.BlockedPartition
-	(*RetentionPins)(nil),                // 20: walbridge.v1.RetentionPins
-	(*IneligiblePartition)(nil),          // 21: walbridge.v1.IneligiblePartition
-	(*AgentStatus)(nil),                  // 22: walbridge.v1.AgentStatus
-	(*RunGCRequest)(nil),                 // 23: walbridge.v1.RunGCRequest
-	(*RunGCResponse)(nil),                // 24: walbridge.v1.RunGCResponse
-	(*ReadTailsRequest)(nil),             // 25: walbridge.v1.ReadTailsRequest
-	(*LocalLog)(nil),                     // 26: walbridge.v1.LocalLog
-	(*OffsetRange)(nil),                  // 27: walbridge.v1.OffsetRange
-	(*UploadCheckpoint)(nil),             // 28: walbridge.v1.UploadCheckpoint
-	(*ReadTailsResponse)(nil),            // 29: walbridge.v1.ReadTailsResponse
-	(*GetStatusRequest)(nil),             // 30: walbridge.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),            // 31: walbridge.v1.GetStatusResponse
-	(*GCStatus)(nil),                     // 32: walbridge.v1.GCStatus
-	(*ArchiveStatus)(nil),                // 33: walbridge.v1.ArchiveStatus
-	(*GCZoneStatus)(nil),                 // 34: walbridge.v1.GCZoneStatus
-	(*PoolStatus)(nil),                   // 35: walbridge.v1.PoolStatus
-	(*WriterStatus)(nil),                 // 36: walbridge.v1.WriterStatus
-	(*ZoneStatus)(nil),                   // 37: walbridge.v1.ZoneStatus
-	(*v1.Entry)(nil),                     // 38: walbridge.frame.v1.Entry
-	(*v1.FrameIndex)(nil),                // 39: walbridge.frame.v1.FrameIndex
-	(*v1.Pin)(nil),                       // 40: walbridge.frame.v1.Pin
-	(*timestamppb.Timestamp)(nil),        // 41: google.protobuf.Timestamp
-	(*v1.EpochStart)(nil),                // 42: walbridge.frame.v1.EpochStart
-	(*durationpb.Duration)(nil),          // 43: google.protobuf.Duration
-	(*RelayStatus)(nil),                  // 44: walbridge.v1.RelayStatus
+	(*CopyTrailer)(nil),                  // 6: walbridge.v1.CopyTrailer
+	(*CopyLogSegmentDataResponse)(nil),   // 7: walbridge.v1.CopyLogSegmentDataResponse
+	(*EntryLocation)(nil),                // 8: walbridge.v1.EntryLocation
+	(*EntryRange)(nil),                   // 9: walbridge.v1.EntryRange
+	(*FetchLogSegmentRequest)(nil),       // 10: walbridge.v1.FetchLogSegmentRequest
+	(*FetchLogSegmentResponse)(nil),      // 11: walbridge.v1.FetchLogSegmentResponse
+	(*ListCombinedSegmentsRequest)(nil),  // 12: walbridge.v1.ListCombinedSegmentsRequest
+	(*ListCombinedSegmentsResponse)(nil), // 13: walbridge.v1.ListCombinedSegmentsResponse
+	(*ReportAgentRequest)(nil),           // 14: walbridge.v1.ReportAgentRequest
+	(*UnsupportedFeature)(nil),           // 15: walbridge.v1.UnsupportedFeature
+	(*ReportAgentResponse)(nil),          // 16: walbridge.v1.ReportAgentResponse
+	(*AgentReport)(nil),                  // 17: walbridge.v1.AgentReport
+	(*BlockedPartition)(nil),             // 18: walbridge.v1.BlockedPartition
+	(*RetentionPins)(nil),                // 19: walbridge.v1.RetentionPins
+	(*IneligiblePartition)(nil),          // 20: walbridge.v1.IneligiblePartition
+	(*AgentStatus)(nil),                  // 21: walbridge.v1.AgentStatus
+	(*RunGCRequest)(nil),                 // 22: walbridge.v1.RunGCRequest
+	(*RunGCResponse)(nil),                // 23: walbridge.v1.RunGCResponse
+	(*ReadTailsRequest)(nil),             // 24: walbridge.v1.ReadTailsRequest
+	(*LocalLog)(nil),                     // 25: walbridge.v1.LocalLog
+	(*OffsetRange)(nil),                  // 26: walbridge.v1.OffsetRange
+	(*UploadCheckpoint)(nil),             // 27: walbridge.v1.UploadCheckpoint
+	(*ReadTailsResponse)(nil),            // 28: walbridge.v1.ReadTailsResponse
+	(*GetStatusRequest)(nil),             // 29: walbridge.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),            // 30: walbridge.v1.GetStatusResponse
+	(*GCStatus)(nil),                     // 31: walbridge.v1.GCStatus
+	(*ArchiveStatus)(nil),                // 32: walbridge.v1.ArchiveStatus
+	(*GCZoneStatus)(nil),                 // 33: walbridge.v1.GCZoneStatus
+	(*PoolStatus)(nil),                   // 34: walbridge.v1.PoolStatus
+	(*WriterStatus)(nil),                 // 35: walbridge.v1.WriterStatus
+	(*ZoneStatus)(nil),                   // 36: walbridge.v1.ZoneStatus
+	(*v1.Entry)(nil),                     // 37: walbridge.frame.v1.Entry
+	(*v1.FrameIndex)(nil),                // 38: walbridge.frame.v1.FrameIndex
+	(*v1.Pin)(nil),                       // 39: walbridge.frame.v1.Pin
+	(*timestamppb.Timestamp)(nil),        // 40: google.protobuf.Timestamp
+	(*v1.EpochStart)(nil),                // 41: walbridge.frame.v1.EpochStart
+	(*durationpb.Duration)(nil),          // 42: google.protobuf.Duration
+	(*RelayStatus)(nil),                  // 43: walbridge.v1.RelayStatus
 }
 var file_walbridge_v1_wal_proto_depIdxs = []int32{
 	4,  // 0: walbridge.v1.CopyLogSegmentDataRequest.header:type_name -> walbridge.v1.CopyHeader
-	7,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
-	38, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
-	6,  // 3: walbridge.v1.CopyHeader.sources:type_name -> walbridge.v1.Source
-	5,  // 4: walbridge.v1.CopyHeader.readers:type_name -> walbridge.v1.Readers
-	0,  // 5: walbridge.v1.CopyHeader.durability:type_name -> walbridge.v1.Durability
-	9,  // 6: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
-	9,  // 7: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
-	10, // 8: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
-	39, // 9: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
-	18, // 10: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
-	16, // 11: walbridge.v1.ReportAgentRequest.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
-	21, // 12: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
-	20, // 13: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
-	19, // 14: walbridge.v1.AgentReport.blocked_partitions:type_name -> walbridge.v1.BlockedPartition
-	40, // 15: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
-	18, // 16: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
-	41, // 17: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
-	16, // 18: walbridge.v1.AgentStatus.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
-	41, // 19: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	26, // 20: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
-	42, // 21: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
-	27, // 22: walbridge.v1.LocalLog.gaps:type_name -> walbridge.v1.OffsetRange
-	28, // 23: walbridge.v1.LocalLog.checkpoint:type_name -> walbridge.v1.UploadCheckpoint
-	27, // 24: walbridge.v1.ReadTailsResponse.durable:type_name -> walbridge.v1.OffsetRange
-	41, // 25: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
-	43, // 26: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
-	37, // 27: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
-	35, // 28: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
-	36, // 29: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
-	22, // 30: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
-	44, // 31: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
-	32, // 32: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
-	43, // 33: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
-	34, // 34: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	33, // 35: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
-	41, // 36: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
-	1,  // 37: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	41, // 38: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	41, // 39: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
-	3,  // 40: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
-	11, // 41: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
-	13, // 42: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
-	30, // 43: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	15, // 44: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	25, // 45: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
-	23, // 46: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	8,  // 47: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
-	12, // 48: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
-	14, // 49: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
-	31, // 50: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	17, // 51: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	29, // 52: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
-	24, // 53: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	47, // [47:54] is the sub-list for method output_type
-	40, // [40:47] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	6,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
+	37, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
+	5,  // 3: walbridge.v1.CopyHeader.readers:type_name -> walbridge.v1.Readers
+	0,  // 4: walbridge.v1.CopyHeader.durability:type_name -> walbridge.v1.Durability
+	8,  // 5: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
+	8,  // 6: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
+	9,  // 7: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
+	38, // 8: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	17, // 9: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
+	15, // 10: walbridge.v1.ReportAgentRequest.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
+	20, // 11: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
+	19, // 12: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
+	18, // 13: walbridge.v1.AgentReport.blocked_partitions:type_name -> walbridge.v1.BlockedPartition
+	39, // 14: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
+	17, // 15: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
+	40, // 16: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
+	15, // 17: walbridge.v1.AgentStatus.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
+	40, // 18: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
+	25, // 19: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
+	41, // 20: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
+	26, // 21: walbridge.v1.LocalLog.gaps:type_name -> walbridge.v1.OffsetRange
+	27, // 22: walbridge.v1.LocalLog.checkpoint:type_name -> walbridge.v1.UploadCheckpoint
+	26, // 23: walbridge.v1.ReadTailsResponse.durable:type_name -> walbridge.v1.OffsetRange
+	40, // 24: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
+	42, // 25: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
+	36, // 26: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
+	34, // 27: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
+	35, // 28: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
+	21, // 29: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
+	43, // 30: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
+	31, // 31: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
+	42, // 32: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
+	33, // 33: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
+	32, // 34: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
+	40, // 35: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	1,  // 36: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
+	40, // 37: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	40, // 38: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	3,  // 39: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
+	10, // 40: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
+	12, // 41: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
+	29, // 42: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	14, // 43: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	24, // 44: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
+	22, // 45: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	7,  // 46: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
+	11, // 47: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
+	13, // 48: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
+	30, // 49: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	16, // 50: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	28, // 51: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
+	23, // 52: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	46, // [46:53] is the sub-list for method output_type
+	39, // [39:46] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_wal_proto_init() }
@@ -3382,16 +3300,16 @@ func file_walbridge_v1_wal_proto_init() {
 		(*CopyLogSegmentDataRequest_Chunk)(nil),
 		(*CopyLogSegmentDataRequest_Trailer)(nil),
 	}
-	file_walbridge_v1_wal_proto_msgTypes[11].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[19].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[27].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[10].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[18].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_wal_proto_rawDesc), len(file_walbridge_v1_wal_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   36,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

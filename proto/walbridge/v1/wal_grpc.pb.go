@@ -47,7 +47,6 @@ const (
 //	DENIED       PERMISSION_DENIED    a bucket rejected the daemon's credentials
 //	CHECKSUM     DATA_LOSS            no bucket has data that matches the checksum
 //	THROTTLED    RESOURCE_EXHAUSTED   a bucket is throttling requests
-//	SOURCE       FAILED_PRECONDITION  a source file is unreadable or does not match its entry
 //	FULL         RESOURCE_EXHAUSTED   the limit on in-flight bytes is reached; retry later
 //	UNAVAILABLE  UNAVAILABLE          there is no quorum, or the outcome is unknown
 type WalServiceClient interface {
@@ -207,7 +206,6 @@ type WalService_RunGCClient = grpc.ServerStreamingClient[RunGCResponse]
 //	DENIED       PERMISSION_DENIED    a bucket rejected the daemon's credentials
 //	CHECKSUM     DATA_LOSS            no bucket has data that matches the checksum
 //	THROTTLED    RESOURCE_EXHAUSTED   a bucket is throttling requests
-//	SOURCE       FAILED_PRECONDITION  a source file is unreadable or does not match its entry
 //	FULL         RESOURCE_EXHAUSTED   the limit on in-flight bytes is reached; retry later
 //	UNAVAILABLE  UNAVAILABLE          there is no quorum, or the outcome is unknown
 type WalServiceServer interface {
