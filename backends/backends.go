@@ -19,6 +19,8 @@ type Bucket interface {
 	// Create opens the object name for writing and fails with ErrExists if it exists. A store that creates the object
 	// with its first bytes may return ErrExists from the first Append instead. If the store supports empty objects, the
 	// object exists, durably and with length 0, when Create returns. ctx limits Create, not the Writer's lifetime.
+	//
+	// If ctx is derived from [WithUniqueName], the store may omit the check for an existing object.
 	Create(ctx context.Context, name string) (Writer, error)
 
 	// ReadAt fills p with the object's bytes from off, or fails: with ErrNotFound if the object does not exist, with

@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,29 +16,35 @@ import (
 )
 
 const (
-	// The connection limits allow for concurrent writes plus a burst of hedged reads. Go's default is two idle
-	// connections.
-	maxConnections  = 1024
+	// maxConnections allows for concurrent writes plus a burst of hedged reads.
+	maxConnections = 1024
+	// idleConnections is the number of connections that remain open after a burst. Go's default is two.
 	idleConnections = 256
-
-	// idleTimeout is shorter than the servers', so that a request does not use a connection that is being closed.
+	// idleTimeout is shorter than the servers' timeout, so that a request does not use a connection that is being closed.
 	idleTimeout = 15 * time.Second
 
-	// Normally the deadline of the attempt applies. These are for calls without one.
-	dialTimeout     = 2 * time.Second
+	// dialTimeout limits the TCP handshake, and separately the TLS handshake.
+	dialTimeout = 2 * time.Second
+	// responseTimeout limits the wait for a response's header. Normally the deadline of the attempt is earlier.
 	responseTimeout = 10 * time.Second
 
-	// anyRegion is for S3-compatible servers outside AWS, if no region is set.
+	// bufferSize is the size of a connection's buffers, in bytes. Go's default of 4 KiB needs more system calls per frame.
+	bufferSize = 64 << 10
+
+	// anyRegion is the region with which requests to an S3-compatible server are signed, if no region is set.
 	anyRegion = "us-east-1"
 
 	defaultWarmConnections = 4
 )
 
-// newBucket loads the configuration, which needs no network if the URL or the environment has everything, and starts
-// the background tasks.
+// newBucket loads the configuration and starts the background tasks. It does not wait for any request.
 func newBucket(ctx context.Context, o Options) (*Bucket, error) {
-	o.WarmConnections = cmp.Or(o.WarmConnections, defaultWarmConnections)
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if o.WarmConnections == 0 {
+		o.WarmConnections = defaultWarmConnections
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
@@ -47,15 +52,19 @@ func newBucket(ctx context.Context, o Options) (*Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	b := &Bucket{options: o, config: cfg, http: newHTTPClient(cfg), clock: newClock()}
 	if o.dial != nil {
 		b.http.Transport.(*http.Transport).DialContext = o.dial
 	}
-	b.express = o.ZoneID() != ""
-	b.base = newRefresher("credentials", (&chain{options: o, config: cfg}).fetch, o.Logger)
-	b.credentials = b.base
-	b.client = s3.NewFromConfig(cfg, b.clientOptions)
-	if b.express {
+	chain := &credentialChain{options: o, config: cfg}
+	b.identity = newRefresher("credentials", chain.fetch, o.Logger)
+	b.client = s3.NewFromConfig(cfg, b.configureClient)
+
+	areSessionsDisabled := aws.ToBool(b.client.Options().DisableS3ExpressSessionAuth)
+	b.usesSessions = o.isDirectoryBucket() && !areSessionsDisabled
+	b.credentials = b.identity
+	if b.usesSessions {
 		b.credentials = newRefresher("session of the directory bucket", b.createSession, o.Logger)
 	}
 	if err := b.resolveEndpoint(ctx); err != nil {
@@ -69,8 +78,8 @@ func newBucket(ctx context.Context, o Options) (*Bucket, error) {
 func (b *Bucket) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	b.stop = cancel
-	b.background.Go(func() { b.base.run(ctx) })
-	if b.express {
+	b.background.Go(func() { b.identity.run(ctx) })
+	if b.usesSessions {
 		b.background.Go(func() { b.credentials.run(ctx) })
 	}
 	if b.options.WarmConnections > 0 {
@@ -78,11 +87,11 @@ func (b *Bucket) start() {
 	}
 }
 
-// loadConfig returns the host's configuration. Its credentials do not assume o.RoleARN; see chain.
+// loadConfig returns the host's configuration. Its credentials do not assume o.RoleARN; see credentialChain.
 func loadConfig(ctx context.Context, o Options) (aws.Config, error) {
-	client := awshttp.NewBuildableClient().WithTransportOptions(tune).WithDialerOptions(func(d *net.Dialer) {
-		d.Timeout = dialTimeout
-	})
+	client := awshttp.NewBuildableClient().
+		WithTransportOptions(tuneTransport).
+		WithDialerOptions(func(d *net.Dialer) { d.Timeout = dialTimeout })
 	cfg, err := config.LoadDefaultConfig(ctx, config.WithRegion(o.Region), config.WithSharedConfigProfile(o.Profile),
 		config.WithHTTPClient(client))
 	if err != nil {
@@ -97,25 +106,34 @@ func loadConfig(ctx context.Context, o Options) (aws.Config, error) {
 	if cfg.Region == "" {
 		return aws.Config{}, errors.New("no region: add ?region=… to the zone's URL, or set AWS_REGION")
 	}
+	if dependsOnInstanceRole(cfg) {
+		cfg.Credentials = newInstanceRoleProvider(cfg)
+	}
 	return cfg, nil
 }
 
-func tune(t *http.Transport) {
+// tuneTransport configures the HTTP transport of all requests to S3, STS and EC2.
+func tuneTransport(t *http.Transport) {
+	// With HTTP/2, a lost packet would block all requests of a connection.
 	t.Protocols = new(http.Protocols)
-	t.Protocols.SetHTTP1(true) // with HTTP/2, a lost packet would block all requests of a connection
-	t.MaxIdleConns = 0
+	t.Protocols.SetHTTP1(true)
+	// The SDK has cloned the transport, which added h2 to the protocols that the TLS handshake offers. A server that
+	// selected h2 could not read our requests.
+	t.TLSClientConfig.NextProtos = []string{"http/1.1"}
+
+	t.MaxIdleConns = 0 // No limit, other than the limit per host.
 	t.MaxIdleConnsPerHost = idleConnections
 	t.MaxConnsPerHost = maxConnections
 	t.IdleConnTimeout = idleTimeout
 	t.TLSHandshakeTimeout = dialTimeout
 	t.ResponseHeaderTimeout = responseTimeout
 	t.DisableCompression = true
-	t.WriteBufferSize = 64 << 10 // fewer system calls per frame
-	t.ReadBufferSize = 64 << 10
+	t.WriteBufferSize = bufferSize
+	t.ReadBufferSize = bufferSize
 }
 
-// newHTTPClient takes the transport from the configuration, which may have added a CA bundle, so that Close can close
-// its connections. It does not follow redirects: they mean that the region is wrong.
+// newHTTPClient returns a client with a transport of its own, whose connections Close can close. The transport is a copy
+// of that in cfg, which may have a CA bundle. The client does not follow redirects: they mean that the region is wrong.
 func newHTTPClient(cfg aws.Config) *http.Client {
 	return &http.Client{
 		Transport:     cfg.HTTPClient.(*awshttp.BuildableClient).GetTransport(),
@@ -123,10 +141,11 @@ func newHTTPClient(cfg aws.Config) *http.Client {
 	}
 }
 
-func (b *Bucket) clientOptions(o *s3.Options) {
+// configureClient makes the SDK use the Bucket's connections, credentials and clock, and disables its retries.
+func (b *Bucket) configureClient(o *s3.Options) {
 	o.HTTPClient = b.http
-	o.Credentials = b.base
-	o.ExpressCredentials = (*sessionProvider)(b)
+	o.Credentials = b.identity
+	o.ExpressCredentials = sessionProvider{b}
 	o.HTTPSignerV4 = b.clock
 	o.DisableClockSkewCorrection = true // The clock type corrects the skew.
 	o.Retryer = aws.NopRetryer{}
@@ -137,6 +156,7 @@ func (b *Bucket) clientOptions(o *s3.Options) {
 	b.options.applyEndpoint(o)
 }
 
+// applyEndpoint directs the SDK to the S3-compatible server in o.Endpoint, if there is one.
 func (o Options) applyEndpoint(client *s3.Options) {
 	if o.Endpoint != "" {
 		client.BaseEndpoint = &o.Endpoint

@@ -20,34 +20,41 @@ const skewTolerance = 4 * time.Minute
 // but not for requests that are signed with a session.
 type clock struct {
 	signer *v4.Signer
-	ahead  atomic.Int64 // how far the store's clock is ahead, as a time.Duration
+	// ahead is the time.Duration by which the store's clock is ahead of this host's clock.
+	ahead atomic.Int64
 }
 
 func newClock() *clock {
-	return &clock{signer: v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true })}
+	// S3 is the only AWS service whose signature does not escape the path a second time.
+	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true })
+	return &clock{signer: signer}
 }
+
+// correction returns the duration that is added to this host's time in signatures.
+func (c *clock) correction() time.Duration { return time.Duration(c.ahead.Load()) }
 
 // SignHTTP implements the SDK's s3.HTTPSignerV4.
 func (c *clock) SignHTTP(
 	ctx context.Context, creds aws.Credentials, r *http.Request, payloadHash, service, region string, at time.Time,
 	options ...func(*v4.SignerOptions),
 ) error {
-	at = at.Add(time.Duration(c.ahead.Load()))
+	at = at.Add(c.correction())
 	return c.signer.SignHTTP(ctx, creds, r, payloadHash, service, region, at, options...)
 }
 
 // correctSkew takes the store's time from the response to a rejected request, and reports whether the clock was the cause.
 func (c *clock) correctSkew(err error) bool {
-	r, ok := errors.AsType[*awshttp.ResponseError](err)
-	if !ok || r.HTTPStatusCode() != http.StatusForbidden {
+	rejection, hasResponse := errors.AsType[*awshttp.ResponseError](err)
+	if !hasResponse || rejection.HTTPStatusCode() != http.StatusForbidden {
 		return false
 	}
-	at, err := http.ParseTime(r.Response.Header.Get("Date"))
+	storeTime, err := http.ParseTime(rejection.Response.Header.Get("Date"))
 	if err != nil {
 		return false
 	}
-	ahead := time.Until(at)
-	if (ahead - time.Duration(c.ahead.Load())).Abs() < skewTolerance {
+	ahead := time.Until(storeTime)
+	uncorrected := ahead - c.correction()
+	if uncorrected.Abs() < skewTolerance {
 		return false
 	}
 	c.ahead.Store(int64(ahead))

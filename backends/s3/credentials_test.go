@@ -48,16 +48,21 @@ func TestRotatedKeys(t *testing.T) {
 
 const role = "arn:aws:iam::111122223333:role/walbridge"
 
+// assumeRole responds like STS, with the fake bucket's credentials.
+func assumeRole(w http.ResponseWriter, _ *http.Request) {
+	fmt.Fprintf(w, `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>%s</AccessKeyId>
+		<SecretAccessKey>%s</SecretAccessKey><SessionToken>token</SessionToken>
+		<Expiration>2099-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleResult></AssumeRoleResponse>`,
+		s3test.AccessKey, s3test.SecretKey)
+}
+
 // startSTS makes the SDK use an STS whose roles have the fake bucket's credentials. It returns the last request.
 func startSTS(t *testing.T) *atomic.Pointer[http.Request] {
 	last := new(atomic.Pointer[http.Request])
 	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		assert.NoError(t, r.ParseForm())
 		last.Store(r)
-		fmt.Fprintf(w, `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>%s</AccessKeyId>
-			<SecretAccessKey>%s</SecretAccessKey><SessionToken>token</SessionToken>
-			<Expiration>2099-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleResult></AssumeRoleResponse>`,
-			s3test.AccessKey, s3test.SecretKey)
+		assumeRole(w, r)
 	}))
 	t.Cleanup(sts.Close)
 	t.Setenv("AWS_ENDPOINT_URL_STS", sts.URL)

@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
-// deleteBatch is the maximum number of keys per request.
+// deleteBatch is the maximum number of keys that S3 accepts in one DeleteObjects request.
 const deleteBatch = 1000
 
 // Delete implements backends.Bucket. Retries omit the keys that are already deleted.
@@ -25,8 +25,9 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 			return nil, b.wrapError("delete", name, err)
 		}
 	}
+	op := fmt.Sprintf("delete %d objects from", len(names))
 	if err := ctx.Err(); err != nil {
-		return nil, b.wrapError(fmt.Sprintf("delete %d objects from", len(names)), "", err)
+		return nil, b.wrapError(op, "", err)
 	}
 	var failed []error
 	for batch := range slices.Chunk(names, deleteBatch) {
@@ -34,26 +35,29 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 		for _, name := range batch {
 			d.pending[b.key(name)] = name
 		}
-		err := b.do(ctx, d.attempt)
+		batchErr := b.doWithRetries(ctx, d.attempt)
 		deleted = append(deleted, d.deleted...)
 		failed = append(failed, d.permanentErrs...)
-		if err != nil {
-			failed = append(failed, fmt.Errorf("%d objects were not deleted: %w", len(names)-len(deleted), err))
+		if batchErr != nil {
+			failed = append(failed, fmt.Errorf("%d objects were not deleted: %w", len(names)-len(deleted), batchErr))
 			break
 		}
 	}
 	if err := errors.Join(failed...); err != nil {
-		return deleted, b.wrapError(fmt.Sprintf("delete %d objects from", len(names)), "", err)
+		return deleted, b.wrapError(op, "", err)
 	}
 	return deleted, nil
 }
 
 // deletion tracks one batch of keys across retries.
 type deletion struct {
-	bucket        *Bucket
-	pending       map[string]string // key to name
-	deleted       []string
-	permanentErrs []error // non-retriable per-key errors
+	bucket *Bucket
+	// pending maps the keys that the next attempt must delete to their names.
+	pending map[string]string
+	// deleted holds the names whose deletion the store has confirmed.
+	deleted []string
+	// permanentErrs holds the errors of the keys that are not retried.
+	permanentErrs []error
 }
 
 // attempt requests the deletion of the remaining keys. It returns an error if any keys remain to be retried.
@@ -72,9 +76,14 @@ func (d *deletion) attempt(ctx context.Context) error {
 		d.confirm(aws.ToString(o.Key))
 	}
 	var retryErr error
-	for _, e := range out.Errors {
-		if err := d.recordKeyError(e); err != nil && (retryErr == nil || retryClass(err, d.bucket.express) == retry.Throttled) {
-			retryErr = err
+	for _, failure := range out.Errors {
+		keyErr := d.recordKeyError(failure)
+		if keyErr == nil {
+			continue
+		}
+		// Prefer a throttling error, because it causes a longer backoff.
+		if retryErr == nil || retryClass(keyErr) == retry.Throttled {
+			retryErr = keyErr
 		}
 	}
 	if retryErr == nil && len(d.pending) > 0 {
@@ -84,7 +93,7 @@ func (d *deletion) attempt(ctx context.Context) error {
 }
 
 // errUnconfirmed means that the response omits some of the requested keys.
-var errUnconfirmed = fmt.Errorf("the store confirmed only some of the objects: %w", errShort)
+var errUnconfirmed = fmt.Errorf("the store confirmed only some of the objects: %w", errTruncated)
 
 func (d *deletion) identifiers() []types.ObjectIdentifier {
 	ids := make([]types.ObjectIdentifier, 0, len(d.pending))
@@ -94,6 +103,7 @@ func (d *deletion) identifiers() []types.ObjectIdentifier {
 	return ids
 }
 
+// confirm records that a key no longer exists. It ignores a key that is not pending.
 func (d *deletion) confirm(key string) {
 	if name, ok := d.pending[key]; ok {
 		d.deleted = append(d.deleted, name)
@@ -111,11 +121,11 @@ func (d *deletion) recordKeyError(e types.Error) error {
 		return nil
 	}
 	err := &smithy.GenericAPIError{Code: *e.Code, Message: aws.ToString(e.Message)}
-	if retryClass(err, d.bucket.express) != retry.Permanent {
+	if retryClass(err) != retry.Permanent {
 		return err
 	}
 	if name, ok := d.pending[*e.Key]; ok {
-		d.permanentErrs = append(d.permanentErrs, fmt.Errorf("%s: %w", name, classify(err)))
+		d.permanentErrs = append(d.permanentErrs, fmt.Errorf("%s: %w", name, withSentinel(err)))
 		delete(d.pending, *e.Key)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,164 +15,176 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// clockWarning is the clock difference that is worth a warning; the store rejects requests above 15 minutes.
-const clockWarning = 30 * time.Second
+const (
+	// clockWarning is the clock difference that is worth a warning. The store rejects requests above 15 minutes.
+	clockWarning = 30 * time.Second
+	// stepTimeout ends the retries of a failing request. The longest step sends 20 requests.
+	stepTimeout = 10 * time.Second
+)
 
-// stepTimeout ends the retries of a failing request. The longest step sends 20 requests.
-const stepTimeout = 10 * time.Second
+// The IAM actions that findings name.
+const (
+	sessionAction    = "s3express:CreateSession"
+	putAction        = "s3:PutObject"
+	getAction        = "s3:GetObject"
+	listAction       = "s3:ListBucket"
+	deleteAction     = "s3:DeleteObject"
+	lifecycleAction  = "s3:GetLifecycleConfiguration"
+	versioningAction = "s3:GetBucketVersioning"
+	encryptionAction = "s3:GetEncryptionConfiguration"
+)
 
-// Diagnose checks a zone: identity, region, clocks, permissions, storage semantics, latencies, and
-// bucket rules that delete or keep the wrong objects. retention is how long objects must live; 0 means unknown. It
-// writes a few small objects below <prefix>/doctor and deletes them. If ctx is done, it returns early with its
-// findings so far.
+// Diagnose checks a bucket: the identity, region, clocks, permissions, storage semantics and latencies, and the settings
+// that lose objects or cost money. retention is how long objects must live; 0 means unknown.
+//
+// It writes a few small objects below <prefix>/doctor and deletes them. If ctx is done, it returns early with its findings
+// so far.
 func Diagnose(ctx context.Context, o Options, retention time.Duration) []backends.Finding {
-	d := &diagnosis{ctx: ctx, retention: retention}
+	d := &diagnosis{retention: retention}
 	b, err := newBucket(ctx, o)
 	if err != nil {
 		d.add(backends.Problem, "configuration", "%v", err)
 		return d.findings
 	}
 	defer b.Close()
-	d.b = b
-	for _, step := range []func() (more bool){d.identity, d.checkLocation, d.session, d.objects, d.rules} {
-		var cancel context.CancelFunc
-		d.ctx, cancel = context.WithTimeout(ctx, stepTimeout)
-		more := step()
-		if cancel(); !more {
+	d.bucket = b
+
+	steps := []func(context.Context) bool{d.checkIdentity, d.checkAccess, d.checkObjects, d.checkSettings}
+	for _, step := range steps {
+		stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
+		canContinue := step(stepCtx)
+		cancel()
+		if !canContinue {
 			break
 		}
 	}
 	return d.findings
 }
 
-// diagnosis collects findings. Each step reports whether to continue.
+// diagnosis collects the findings of Diagnose. A check that returns a bool reports whether later checks can run.
 type diagnosis struct {
-	ctx       context.Context
-	b         *Bucket
+	bucket    *Bucket
 	retention time.Duration
 	findings  []backends.Finding
 }
 
-func (d *diagnosis) add(s backends.Verdict, check, format string, args ...any) {
-	detail := fmt.Sprintf(format, args...)
-	d.findings = append(d.findings, backends.Finding{Verdict: s, Check: check, Detail: detail})
+func (d *diagnosis) add(verdict backends.Verdict, check, format string, args ...any) {
+	d.addWithRemedy(verdict, check, "", format, args...)
 }
 
-// identity reports the caller identity from STS, which needs no permission. S3-compatible servers lack the call.
-func (d *diagnosis) identity() bool {
-	c, err := d.b.base.Retrieve(d.ctx)
+func (d *diagnosis) addWithRemedy(verdict backends.Verdict, check, remedy, format string, args ...any) {
+	detail := fmt.Sprintf(format, args...)
+	d.findings = append(d.findings, backends.Finding{Verdict: verdict, Check: check, Detail: detail, Remedy: remedy})
+}
+
+// addDenied reports a missing permission. A directory bucket has one permission for all object requests.
+func (d *diagnosis) addDenied(purpose, action string, err error) {
+	if d.bucket.options.isDirectoryBucket() {
+		action = sessionAction + " in mode ReadWrite"
+	}
+	d.add(backends.Problem, "permission", "%s is missing, to %s: %v", action, purpose, err)
+}
+
+// checkIdentity reports the access key, and its owner according to STS. That call needs no permission, but S3-compatible
+// servers lack it.
+func (d *diagnosis) checkIdentity(ctx context.Context) bool {
+	credentials, err := d.bucket.identity.Retrieve(ctx)
 	if err != nil {
-		d.add(backends.Problem, "identity", "no credentials in the environment, the profile, or from the host: %v", err)
+		// Omit the refresher's prefix. If the chain has found no source, the cause also has the remedy.
+		cause := cmp.Or(errors.Unwrap(err), err)
+		d.add(backends.Problem, "identity", "cannot obtain credentials: %v", cause)
 		return false
 	}
-	who := fmt.Sprintf("access key %s from %s", c.AccessKeyID, c.Source)
-	if d.b.options.Endpoint == "" {
-		service := sts.NewFromConfig(d.b.config, func(o *sts.Options) { o.Credentials = d.b.base })
-		out, err := service.GetCallerIdentity(d.ctx, &sts.GetCallerIdentityInput{})
-		if err != nil {
-			who += fmt.Sprintf(" (GetCallerIdentity failed: %v)", err)
+	identity := fmt.Sprintf("access key %s from %s", credentials.AccessKeyID, credentials.Source)
+	if d.bucket.options.Endpoint == "" {
+		client := sts.NewFromConfig(d.bucket.config, func(o *sts.Options) { o.Credentials = d.bucket.identity })
+		caller, stsErr := client.GetCallerIdentity(ctx, &sts.GetCallerIdentityInput{})
+		if stsErr != nil {
+			identity += fmt.Sprintf(" (GetCallerIdentity failed: %v)", stsErr)
 		} else {
-			who += ", " + aws.ToString(out.Arn)
+			identity += ", " + aws.ToString(caller.Arn)
 		}
 	}
-	d.add(backends.OK, "identity", "%s", who)
+	d.add(backends.OK, "identity", "%s", identity)
 	return true
 }
 
-// checkLocation reports the bucket's kind and location, and compares the clocks.
-func (d *diagnosis) checkLocation() bool {
+// checkAccess reports the bucket's kind and location, and checks that the bucket responds.
+func (d *diagnosis) checkAccess(ctx context.Context) bool {
+	o := d.bucket.options
 	kind := "a regional general purpose bucket"
-	if id := d.b.options.ZoneID(); id != "" {
-		kind = "S3 Express One Zone in zone " + id
-	} else if d.b.options.Endpoint != "" {
-		kind = "an S3 server at " + d.b.options.Endpoint
+	if o.isDirectoryBucket() {
+		kind = "S3 Express One Zone in zone " + o.ZoneID()
+	} else if o.Endpoint != "" {
+		kind = "an S3 server at " + o.Endpoint
 	}
-	d.add(backends.OK, "bucket", "%s, %s, region %s", d.b.options.Bucket, kind, d.b.config.Region)
-	if d.b.express {
-		return true // the session step reports everything else
+	d.add(backends.OK, "bucket", "%s, %s, region %s", o.Bucket, kind, d.bucket.config.Region)
+
+	if d.bucket.usesSessions && !d.checkSession(ctx) {
+		return false
 	}
-	return d.head()
+	return d.checkHeadBucket(ctx)
 }
 
-// head sends a HeadBucket request.
-func (d *diagnosis) head() bool {
-	var out *s3.HeadBucketOutput
-	err := d.b.do(d.ctx, func(ctx context.Context) (err error) {
-		out, err = d.b.client.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: &d.b.options.Bucket})
+// checkSession waits for the session of a directory bucket, which all object requests need.
+func (d *diagnosis) checkSession(ctx context.Context) bool {
+	start := time.Now()
+	_, err := d.bucket.credentials.Retrieve(ctx)
+	switch {
+	case errors.Is(err, backends.ErrDenied):
+		d.addDenied("create a session", sessionAction, err)
+	case err != nil:
+		d.add(backends.Problem, "session", "%v", err)
+	default:
+		d.add(backends.OK, "session", "created in %v", time.Since(start).Round(time.Millisecond))
+	}
+	return err == nil
+}
+
+// checkHeadBucket checks that the bucket exists in the configured region, and compares the clocks.
+func (d *diagnosis) checkHeadBucket(ctx context.Context) bool {
+	b := d.bucket
+	var response *s3.HeadBucketOutput
+	err := b.doWithRetries(ctx, func(ctx context.Context) (err error) {
+		response, err = b.client.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: &b.options.Bucket})
 		return err
 	})
-	d.clocks(out)
-	switch region := redirectRegion(err); {
-	case region != "" && region != d.b.config.Region:
-		d.add(backends.Problem, "region", "the bucket is in %s, but the URL specifies %s", region, d.b.config.Region)
+	d.checkClock(response)
+
+	actualRegion := redirectRegion(err)
+	switch {
+	case actualRegion != "" && actualRegion != b.config.Region:
+		d.add(backends.Problem, "region", "the bucket is in %s, but the URL specifies %s", actualRegion, b.config.Region)
 	case errors.Is(err, backends.ErrNotFound):
-		d.add(backends.Problem, "bucket", "there is no bucket %s in region %s", d.b.options.Bucket, d.b.config.Region)
+		d.add(backends.Problem, "bucket", "there is no bucket %s in region %s", b.options.Bucket, b.config.Region)
 	case errors.Is(err, backends.ErrDenied):
-		d.denied("reach the bucket", listAction, err)
+		d.addDenied("reach the bucket", listAction, err)
 	case err != nil:
 		d.add(backends.Problem, "bucket", "not reachable: %v", err)
-	default:
-		return true
 	}
-	return false
+	return err == nil
 }
 
-// clocks compares the clocks, using the correction learned from a rejected request or the response's date.
-func (d *diagnosis) clocks(out *s3.HeadBucketOutput) {
-	ahead := time.Duration(d.b.clock.ahead.Load())
-	if out != nil {
-		theirs, ok := awsmiddleware.GetServerTime(out.ResultMetadata)
-		ours, ok2 := awsmiddleware.GetResponseAt(out.ResultMetadata)
-		if ok && ok2 {
-			ahead = theirs.Sub(ours)
+// checkClock compares this host's clock with the date of the response. If response is nil, it uses the correction that the
+// Bucket has learned from a rejected request.
+func (d *diagnosis) checkClock(response *s3.HeadBucketOutput) {
+	ahead := d.bucket.clock.correction()
+	if response != nil {
+		storeTime, hasStoreTime := awsmiddleware.GetServerTime(response.ResultMetadata)
+		hostTime, hasHostTime := awsmiddleware.GetResponseAt(response.ResultMetadata)
+		if hasStoreTime && hasHostTime {
+			ahead = storeTime.Sub(hostTime)
 		}
 	}
+	const skewed = "the store's clock is %v ahead of this host's: set up NTP"
 	switch {
 	case ahead.Abs() > skewTolerance:
-		d.add(backends.Problem, "clock", "the store's clock is %v ahead of this host's: set up NTP", ahead.Round(time.Second))
+		d.add(backends.Problem, "clock", skewed, ahead.Round(time.Second))
 	case ahead.Abs() > clockWarning:
-		d.add(backends.Warning, "clock", "the store's clock is %v ahead of this host's: set up NTP", ahead.Round(time.Second))
-	case out == nil && ahead == 0:
+		d.add(backends.Warning, "clock", skewed, ahead.Round(time.Second))
+	case response == nil && ahead == 0:
 		d.add(backends.Skipped, "clock", "not checked: no request to the store has succeeded")
 	default:
 		d.add(backends.OK, "clock", "within %v of the store's", clockWarning)
 	}
-}
-
-// session creates the session of a directory bucket, which all object requests need.
-func (d *diagnosis) session() bool {
-	if !d.b.express {
-		return true
-	}
-	start := time.Now()
-	_, err := d.b.credentials.Retrieve(d.ctx)
-	switch {
-	case errors.Is(err, backends.ErrDenied):
-		d.denied("create a session", sessionAction, err)
-		return false
-	case err != nil:
-		d.add(backends.Problem, "session", "%v", err)
-		return false
-	}
-	d.add(backends.OK, "session", "created in %v", time.Since(start).Round(time.Millisecond))
-	return d.head()
-}
-
-// IAM actions.
-const (
-	sessionAction   = "s3express:CreateSession"
-	putAction       = "s3:PutObject"
-	getAction       = "s3:GetObject"
-	listAction      = "s3:ListBucket"
-	deleteAction    = "s3:DeleteObject"
-	lifecycleAction = "s3:GetLifecycleConfiguration"
-	versionAction   = "s3:GetBucketVersioning"
-)
-
-// denied reports a missing permission. A directory bucket has one permission for all object requests.
-func (d *diagnosis) denied(to, action string, err error) {
-	if d.b.express {
-		action = sessionAction + " in mode ReadWrite"
-	}
-	d.add(backends.Problem, "permission", "%s is missing, to %s: %v", action, to, err)
 }

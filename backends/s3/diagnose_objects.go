@@ -15,108 +15,142 @@ import (
 )
 
 const (
-	// probes is how many objects of probeBytes each operation is measured with.
-	probes     = 5
+	// probeCount is the number of objects with which each operation is measured.
+	probeCount = 5
 	probeBytes = 256 << 10
+	// cleanupTimeout limits the deletion of the objects after a failure.
+	cleanupTimeout = 2 * time.Second
 )
 
-// objects writes, reads, lists and deletes a few objects, and checks the storage semantics that Walbridge relies on.
-func (d *diagnosis) objects() bool {
+// checkObjects writes, reads, lists and deletes a few objects, and checks the storage semantics that Walbridge relies on.
+func (d *diagnosis) checkObjects(ctx context.Context) bool {
 	dir := "doctor/" + ulid.MustNew(ulid.Now(), rand.Reader).String()
 	content := make([]byte, probeBytes)
-	_, _ = rand.Read(content) // it never fails
+	_, _ = rand.Read(content) // It never fails.
 	crc := backends.Checksum(content)
-	names := make([]string, probes)
+	names := make([]string, probeCount)
 	for i := range names {
 		names[i] = fmt.Sprintf("%s/%d", dir, i)
 	}
-	wrong := dir + "/wrong"
-	defer func() { // also if an earlier request failed or timed out
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(d.ctx), 2*time.Second)
-		defer cancel()
-		_, _ = d.b.Delete(ctx, append(names, wrong))
-	}()
+	corruptName := dir + "/wrong"
+	defer d.cleanUp(ctx, append(names, corruptName))
 
-	read := make([]byte, probeBytes)
-	return d.measure("write 256 KiB", putAction, names, func(name string) error {
-		return d.append(name, content, crc)
-	}) &&
-		d.checkSemantics(names[0], wrong, content, crc) &&
-		d.measure("read 256 KiB", getAction, names, func(name string) error {
-			return d.b.ReadAt(d.ctx, name, read, 0)
-		}) &&
-		d.measure("list", listAction, names[:1], func(string) error { return d.list(dir) }) &&
-		d.measure("delete", deleteAction, names, func(name string) error {
-			_, err := d.b.Delete(d.ctx, []string{name})
-			return err
-		})
+	write := func(name string) error { return d.writeObject(ctx, name, content, crc) }
+	if !d.measure("write 256 KiB", putAction, names, write) {
+		return false
+	}
+	d.expectRejection(conditionalWrites, write(names[0]))
+	d.expectRejection(checksums, d.writeObject(ctx, corruptName, content, crc^1))
+	if ctx.Err() != nil {
+		return false
+	}
+
+	buffer := make([]byte, probeBytes)
+	read := func(name string) error { return d.bucket.ReadAt(ctx, name, buffer, 0) }
+	list := func(dir string) error { return d.listObjects(ctx, dir) }
+	remove := func(name string) error {
+		_, err := d.bucket.Delete(ctx, []string{name})
+		return err
+	}
+	return d.measure("read 256 KiB", getAction, names, read) &&
+		d.measure("list", listAction, []string{dir}, list) &&
+		d.measure("delete", deleteAction, names, remove)
 }
 
-func (d *diagnosis) append(name string, p []byte, crc uint32) error {
-	w, err := d.b.Create(d.ctx, name)
+// cleanUp deletes the objects that may be left, even if ctx is done.
+func (d *diagnosis) cleanUp(ctx context.Context, names []string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	_, _ = d.bucket.Delete(ctx, names)
+}
+
+// writeObject is like backends.Write, but takes the checksum, which may be wrong on purpose.
+func (d *diagnosis) writeObject(ctx context.Context, name string, content []byte, crc uint32) error {
+	w, err := d.bucket.Create(ctx, name)
 	if err != nil {
 		return err
 	}
-	return errors.Join(w.Append(d.ctx, p, crc), w.Close(d.ctx))
+	appendErr := w.Append(ctx, content, crc)
+	return errors.Join(appendErr, w.Close(ctx))
 }
 
-func (d *diagnosis) list(dir string) error {
-	n := 0
-	for _, err := range d.b.List(d.ctx, dir) {
+// listObjects checks that a listing of dir has all the objects that were just written.
+func (d *diagnosis) listObjects(ctx context.Context, dir string) error {
+	listed := 0
+	for _, err := range d.bucket.List(ctx, dir) {
 		if err != nil {
 			return err
 		}
-		n++
+		listed++
 	}
-	if n < probes {
-		return fmt.Errorf("lists %d of %d objects that were just written", n, probes)
+	if listed < probeCount {
+		return fmt.Errorf("lists %d of %d objects that were just written", listed, probeCount)
 	}
 	return nil
 }
 
-// measure runs one operation for each name and reports its latency.
-func (d *diagnosis) measure(subject, action string, names []string, do func(name string) error) bool {
-	var times []time.Duration
+// measure runs an operation once for each name, and adds its latencies or its first error as a finding. action is the IAM
+// action that the operation needs. measure reports whether all calls succeeded.
+func (d *diagnosis) measure(check, action string, names []string, operation func(name string) error) bool {
+	var latencies []time.Duration
 	for _, name := range names {
 		start := time.Now()
-		err := do(name)
+		err := operation(name)
 		switch {
 		case errors.Is(err, backends.ErrDenied):
-			d.denied(subject, action, err)
+			d.addDenied(check, action, err)
 			return false
 		case err != nil:
-			d.add(backends.Problem, subject, "%v", err)
+			d.add(backends.Problem, check, "%v", err)
 			return false
 		}
-		times = append(times, time.Since(start))
+		latencies = append(latencies, time.Since(start))
 	}
-	slices.Sort(times)
-	text := make([]string, len(times))
-	for i, t := range times {
-		text[i] = fmt.Sprintf("%.1f", float64(t)/float64(time.Millisecond))
+	slices.Sort(latencies)
+	var millis []string
+	for _, latency := range latencies {
+		millis = append(millis, fmt.Sprintf("%.1f", float64(latency)/float64(time.Millisecond)))
 	}
-	d.add(backends.OK, subject, "took %s ms", strings.Join(text, ", "))
+	d.add(backends.OK, check, "took %s ms", strings.Join(millis, ", "))
 	return true
 }
 
-// checkSemantics checks that the server enforces If-None-Match and CRC-32C. Some S3-compatible servers ignore them.
-func (d *diagnosis) checkSemantics(taken, wrong string, content []byte, crc uint32) bool {
-	d.expectRejection(d.append(taken, content, crc), backends.ErrExists, "conditional writes", "If-None-Match",
-		"a second write of the same name", "two writers could overwrite each other's objects")
-	d.expectRejection(d.append(wrong, content, crc^1), backends.ErrChecksum, "checksums", "CRC-32C",
-		"a write with a wrong checksum", "the server would store corrupt or truncated uploads")
-	return context.Cause(d.ctx) == nil
+// safeguard is a feature of S3 that rejects an invalid write. Some S3-compatible servers ignore these features.
+type safeguard struct {
+	check, feature string
+	// invalidWrite describes the write that must fail with wantErr.
+	invalidWrite string
+	wantErr      error
+	// risk is the consequence if the server accepts the write.
+	risk string
 }
 
-// expectRejection reports whether an invalid write failed with the wanted error.
-func (d *diagnosis) expectRejection(err, want error, check, feature, write, risk string) {
+var (
+	conditionalWrites = safeguard{
+		check:        "conditional writes",
+		feature:      "If-None-Match",
+		invalidWrite: "a second write of the same name",
+		wantErr:      backends.ErrExists,
+		risk:         "two writers could overwrite each other's objects",
+	}
+	checksums = safeguard{
+		check:        "checksums",
+		feature:      "CRC-32C",
+		invalidWrite: "a write with a wrong checksum",
+		wantErr:      backends.ErrChecksum,
+		risk:         "the server would store corrupt or truncated uploads",
+	}
+)
+
+// expectRejection adds the finding for a safeguard, given the result of its invalid write.
+func (d *diagnosis) expectRejection(s safeguard, writeErr error) {
 	switch {
-	case errors.Is(err, want):
-		d.add(backends.OK, check, "%s is enforced", feature)
-	case err != nil:
-		d.add(backends.Problem, check, "%s failed for another reason: %v", write, err)
+	case errors.Is(writeErr, s.wantErr):
+		d.add(backends.OK, s.check, "%s is enforced", s.feature)
+	case writeErr != nil:
+		d.add(backends.Problem, s.check, "%s failed for another reason: %v", s.invalidWrite, writeErr)
 	default:
-		d.add(backends.Problem, check, "%s was accepted, so %s", write, risk)
-		d.findings[len(d.findings)-1].Remedy = "upgrade the server, or use one that enforces " + feature
+		remedy := "upgrade the server, or use one that enforces " + s.feature
+		d.addWithRemedy(backends.Problem, s.check, remedy, "%s was accepted, so %s", s.invalidWrite, s.risk)
 	}
 }

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -12,49 +13,45 @@ import (
 	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
-// rules checks bucket rules that delete or keep objects. This needs permissions that the daemon does not need, so
-// missing ones are not a problem.
-func (d *diagnosis) rules() bool {
-	d.lifecycle()
-	if !d.b.express { // a directory bucket has no versions
-		d.versioning()
+// checkSettings checks the bucket's settings that lose objects or cost money. These checks need permissions that the daemon
+// does not need, so a missing permission is not a problem.
+func (d *diagnosis) checkSettings(ctx context.Context) bool {
+	d.checkLifecycle(ctx)
+	// A directory bucket has no versions, and always uses a Bucket Key with SSE-KMS.
+	if !d.bucket.options.isDirectoryBucket() {
+		d.checkVersioning(ctx)
+		d.checkEncryption(ctx)
 	}
 	return true
 }
 
-func (d *diagnosis) lifecycle() {
-	out, err := d.b.client.GetBucketLifecycleConfiguration(d.ctx,
-		&s3.GetBucketLifecycleConfigurationInput{Bucket: &d.b.options.Bucket})
+func (d *diagnosis) checkLifecycle(ctx context.Context) {
+	input := &s3.GetBucketLifecycleConfigurationInput{Bucket: &d.bucket.options.Bucket}
+	output, err := d.bucket.client.GetBucketLifecycleConfiguration(ctx, input)
 	switch {
-	case code(err) == "NoSuchLifecycleConfiguration":
+	case errorCode(err) == "NoSuchLifecycleConfiguration":
 		d.add(backends.OK, "lifecycle", "the bucket has no rules")
 		return
 	case err != nil:
-		d.notChecked("lifecycle", lifecycleAction, err)
+		d.addSkipped("lifecycle", lifecycleAction, err)
 		return
 	}
-	before := len(d.findings)
-	for _, rule := range out.Rules {
-		if rule.Status == types.ExpirationStatusEnabled && objstore.Overlaps(d.b.options.Prefix, rulePrefix(rule)) {
-			d.rule(rule)
+	findingsBefore := len(d.findings)
+	for _, rule := range output.Rules {
+		if rule.Status == types.ExpirationStatusEnabled && objstore.Overlaps(d.bucket.options.Prefix, rulePrefix(rule)) {
+			d.checkLifecycleRule(rule)
 		}
 	}
-	if len(d.findings) == before {
+	if len(d.findings) == findingsBefore {
 		d.add(backends.OK, "lifecycle", "no rule touches objects")
 	}
 }
 
-func (d *diagnosis) rule(rule types.LifecycleRule) {
+// checkLifecycleRule adds a finding if a rule that applies to our objects deletes or moves them.
+func (d *diagnosis) checkLifecycleRule(rule types.LifecycleRule) {
 	id := aws.ToString(rule.ID)
-	if e := rule.Expiration; e != nil && e.Date != nil {
-		d.add(backends.Problem, "lifecycle", "rule %q deletes everything at %v: remove it", id, *e.Date)
-	} else if e != nil && e.Days != nil {
-		if age := time.Duration(*e.Days) * 24 * time.Hour; age < d.retention {
-			d.add(backends.Problem, "lifecycle", "rule %q deletes objects after %v, but retention is %v: remove it", id, age, d.retention)
-		} else {
-			d.add(backends.Warning, "lifecycle", "rule %q deletes objects after %v, including RF=1 data that may be the only copy: "+
-				"remove it to avoid data loss; the daemon's GC deletes expired objects", id, age)
-		}
+	if rule.Expiration != nil {
+		d.checkExpiration(id, rule.Expiration)
 	}
 	if len(rule.Transitions) > 0 {
 		d.add(backends.Problem, "lifecycle", "rule %q moves objects to another storage class, which has slow reads: "+
@@ -62,24 +59,43 @@ func (d *diagnosis) rule(rule types.LifecycleRule) {
 	}
 }
 
-// rulePrefix returns the prefix of a rule, which can be in three places.
+func (d *diagnosis) checkExpiration(ruleID string, expiration *types.LifecycleExpiration) {
+	if expiration.Date != nil {
+		d.add(backends.Problem, "lifecycle", "rule %q deletes everything at %v: remove it", ruleID, *expiration.Date)
+		return
+	}
+	if expiration.Days == nil {
+		return
+	}
+	age := time.Duration(*expiration.Days) * 24 * time.Hour
+	if age < d.retention {
+		d.add(backends.Problem, "lifecycle", "rule %q deletes objects after %v, but retention is %v: remove it",
+			ruleID, age, d.retention)
+		return
+	}
+	d.add(backends.Warning, "lifecycle", "rule %q deletes objects after %v, including RF=1 data that may be the only copy: "+
+		"remove it to avoid data loss; the daemon's GC deletes expired objects", ruleID, age)
+}
+
+// rulePrefix returns the prefix of the keys to which a rule applies. S3 has three fields for it.
 func rulePrefix(rule types.LifecycleRule) string {
-	switch f := rule.Filter; {
-	case f != nil && f.Prefix != nil:
-		return *f.Prefix
-	case f != nil && f.And != nil:
-		return aws.ToString(f.And.Prefix)
+	filter := rule.Filter
+	if filter != nil && filter.Prefix != nil {
+		return *filter.Prefix
+	}
+	if filter != nil && filter.And != nil {
+		return aws.ToString(filter.And.Prefix)
 	}
 	//lint:ignore SA1019 old rules still have it
 	return aws.ToString(rule.Prefix) //nolint:staticcheck // Existing rules still use the deprecated field.
 }
 
-func (d *diagnosis) versioning() {
-	out, err := d.b.client.GetBucketVersioning(d.ctx, &s3.GetBucketVersioningInput{Bucket: &d.b.options.Bucket})
+func (d *diagnosis) checkVersioning(ctx context.Context) {
+	output, err := d.bucket.client.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &d.bucket.options.Bucket})
 	switch {
 	case err != nil:
-		d.notChecked("versioning", versionAction, err)
-	case out.Status == types.BucketVersioningStatusEnabled:
+		d.addSkipped("versioning", versioningAction, err)
+	case output.Status == types.BucketVersioningStatusEnabled:
 		d.add(backends.Warning, "versioning", "enabled: deleted objects are retained and billed; "+
 			"suspend it, or expire noncurrent versions after a day")
 	default:
@@ -87,9 +103,54 @@ func (d *diagnosis) versioning() {
 	}
 }
 
-// notChecked reports a check that was not possible.
-func (d *diagnosis) notChecked(check, action string, err error) {
-	if errors.Is(classify(err), backends.ErrDenied) {
+// checkEncryption warns if every PUT and GET causes a billed request to KMS. An S3 Bucket Key avoids almost all of those
+// requests; see https://docs.aws.amazon.com/AmazonS3/latest/userguide/bucket-key.html.
+func (d *diagnosis) checkEncryption(ctx context.Context) {
+	const (
+		check       = "encryption"
+		consequence = "KMS bills every write and read, which can cost more than the relay saves"
+	)
+	if d.bucket.options.KMSKey != "" {
+		d.add(backends.OK, check, "SSE-KMS with kms_key; writes request a Bucket Key")
+		return
+	}
+	output, err := d.bucket.client.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &d.bucket.options.Bucket})
+	if err != nil && errorCode(err) != "ServerSideEncryptionConfigurationNotFoundError" {
+		d.addSkipped(check, encryptionAction, err)
+		return
+	}
+
+	algorithm, hasBucketKey := defaultEncryption(output)
+	switch {
+	case algorithm == types.ServerSideEncryptionAwsKmsDsse:
+		d.addWithRemedy(backends.Warning, check, "make SSE-S3, or SSE-KMS with a Bucket Key, the bucket's default encryption",
+			"the default is DSSE-KMS, which does not support a Bucket Key: %s", consequence)
+	case algorithm == types.ServerSideEncryptionAwsKms && !hasBucketKey:
+		d.addWithRemedy(backends.Warning, check, "enable the Bucket Key in the bucket's default encryption, or set kms_key",
+			"the default is SSE-KMS without a Bucket Key: %s", consequence)
+	case algorithm == types.ServerSideEncryptionAwsKms:
+		d.add(backends.OK, check, "SSE-KMS with a Bucket Key")
+	default:
+		d.add(backends.OK, check, "no KMS requests")
+	}
+}
+
+// defaultEncryption returns the algorithm that a bucket applies by default, or "" if there is none. output may be nil.
+func defaultEncryption(output *s3.GetBucketEncryptionOutput) (algorithm types.ServerSideEncryption, hasBucketKey bool) {
+	if output == nil || output.ServerSideEncryptionConfiguration == nil {
+		return "", false
+	}
+	for _, rule := range output.ServerSideEncryptionConfiguration.Rules {
+		if rule.ApplyServerSideEncryptionByDefault != nil {
+			return rule.ApplyServerSideEncryptionByDefault.SSEAlgorithm, aws.ToBool(rule.BucketKeyEnabled)
+		}
+	}
+	return "", false
+}
+
+// addSkipped reports a check whose request failed with err. action is the IAM action that the request needs.
+func (d *diagnosis) addSkipped(check, action string, err error) {
+	if errors.Is(sentinelFor(err), backends.ErrDenied) {
 		d.add(backends.Skipped, check, "not checked: requires %s", action)
 		return
 	}

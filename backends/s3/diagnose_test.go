@@ -103,10 +103,41 @@ func wantFinding(t *testing.T, findings []backends.Finding, severity backends.Ve
 	require.True(t, found, "no %v with %q among %v", severity, want, findings)
 }
 
+func TestDiagnoseEncryption(t *testing.T) {
+	rule := func(algorithm, bucketKey string) string {
+		return "<ApplyServerSideEncryptionByDefault><SSEAlgorithm>" + algorithm +
+			"</SSEAlgorithm></ApplyServerSideEncryptionByDefault><BucketKeyEnabled>" + bucketKey + "</BucketKeyEnabled>"
+	}
+	for name, tc := range map[string]struct {
+		rule, kmsKey string
+		isDenied     bool
+		verdict      backends.Verdict
+		want         string
+	}{
+		"SSE-S3":        {rule: rule("AES256", "false"), want: "encryption: no KMS requests"},
+		"Bucket Key":    {rule: rule("aws:kms", "true"), want: "encryption: SSE-KMS with a Bucket Key"},
+		"no Bucket Key": {rule: rule("aws:kms", "false"), verdict: backends.Warning, want: "SSE-KMS without a Bucket Key"},
+		"DSSE-KMS":      {rule: rule("aws:kms:dsse", "true"), verdict: backends.Warning, want: "DSSE-KMS"},
+		"kms_key":       {rule: rule("aws:kms", "false"), kmsKey: "alias/wal", want: "encryption: SSE-KMS with kms_key"},
+		"denied":        {isDenied: true, verdict: backends.Skipped, want: "requires s3:GetEncryptionConfiguration"},
+	} {
+		runVirtual(t, name, func(t *testing.T) {
+			server := startExpress(t, s3test.Options{Bucket: "walbridge", Encryption: tc.rule})
+			if tc.isDenied {
+				server.Inject(s3test.Fault{Op: s3test.GetEncryption, Kind: s3test.Denied, Times: -1})
+			}
+			o := options(server)
+			o.KMSKey = tc.kmsKey
+			wantFinding(t, s3.Diagnose(t.Context(), o, 0), tc.verdict, tc.want)
+		})
+	}
+}
+
 func TestDiagnoseWithoutCredentials(t *testing.T) {
 	server := startExpress(t, s3test.Options{})
 	environment(t, "", "")
-	wantFinding(t, s3.Diagnose(within(t, 10*time.Second), options(server), 0), backends.Problem, "identity: no credentials")
+	wantFinding(t, s3.Diagnose(within(t, 10*time.Second), options(server), 0), backends.Problem, "identity: cannot obtain credentials")
+	wantFinding(t, s3.Diagnose(within(t, 10*time.Second), options(server), 0), backends.Problem, "service account")
 }
 
 // For plain S3, the finding names the missing action.

@@ -5,7 +5,6 @@ package s3
 // API_DescribeManagedPrefixLists.html.
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/xml"
@@ -22,43 +21,55 @@ import (
 	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
 )
 
+// maxEC2ResponseBytes limits one page of a response from the EC2 API.
+const maxEC2ResponseBytes = 64 << 20
+
 // instance is the location of an EC2 instance's primary network interface.
 type instance struct{ region, zoneID, vpc, subnet string }
 
+// describeInstance reads this host's location from the instance metadata service, without retries.
 func describeInstance(ctx context.Context, cfg aws.Config, timeout time.Duration) (instance, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	client := imds.NewFromConfig(cfg, func(o *imds.Options) {
-		// An HTTP proxy would return the metadata of its own instance.
+		// This transport uses no HTTP proxy, which would return the metadata of its own instance.
 		o.HTTPClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-		o.Retryer, o.Logger = aws.NopRetryer{}, nil
+		o.Retryer = aws.NopRetryer{}
+		o.Logger = nil
 	})
+
+	// After the first error, get does nothing.
 	var err error
-	get := func(path string) string {
-		if err != nil {
-			return ""
+	get := func(path string) (value string) {
+		if err == nil {
+			value, err = readMetadata(ctx, client, path)
 		}
-		var out *imds.GetMetadataOutput
-		if out, err = client.GetMetadata(ctx, &imds.GetMetadataInput{Path: path}); err != nil {
-			return ""
-		}
-		defer out.Content.Close()
-		var value []byte
-		value, err = io.ReadAll(out.Content)
-		return string(value)
+		return value
 	}
-	nic := "network/interfaces/macs/" + get("mac")
-	i := instance{
-		region: get("placement/region"), zoneID: get("placement/availability-zone-id"),
-		vpc: get(nic + "/vpc-id"), subnet: get(nic + "/subnet-id"),
+	primaryInterface := "network/interfaces/macs/" + get("mac")
+	location := instance{
+		region: get("placement/region"),
+		zoneID: get("placement/availability-zone-id"),
+		vpc:    get(primaryInterface + "/vpc-id"),
+		subnet: get(primaryInterface + "/subnet-id"),
 	}
 	if err != nil {
 		return instance{}, fmt.Errorf("this is not an EC2 instance, or its metadata is inaccessible: %w", err)
 	}
-	return i, nil
+	return location, nil
 }
 
-// ec2Response has the fields that we use of all responses, including errors.
+func readMetadata(ctx context.Context, client *imds.Client, path string) (string, error) {
+	output, err := client.GetMetadata(ctx, &imds.GetMetadataInput{Path: path})
+	if err != nil {
+		return "", err
+	}
+	defer output.Content.Close()
+	value, err := io.ReadAll(output.Content)
+	return string(value), err
+}
+
+// ec2Response combines the relevant fields of all responses, including error responses.
 type ec2Response struct {
 	RouteTables   []routeTable `xml:"routeTableSet>item"`
 	PrefixListIDs []string     `xml:"prefixListSet>item>prefixListId"`
@@ -66,6 +77,7 @@ type ec2Response struct {
 	ErrorCode     string       `xml:"Errors>Error>Code"`
 }
 
+// routeTable is a VPC route table. It applies to the associated subnets or, if it is the main table, to all other subnets.
 type routeTable struct {
 	ID           string `xml:"routeTableId"`
 	Associations []struct {
@@ -75,6 +87,7 @@ type routeTable struct {
 	Routes []route `xml:"routeSet>item"`
 }
 
+// route is an entry of a routeTable. It has one destination, CIDR or PrefixList, and one target.
 type route struct {
 	CIDR       string `xml:"destinationCidrBlock"`
 	PrefixList string `xml:"destinationPrefixListId"`
@@ -86,8 +99,8 @@ type route struct {
 	NetworkInterface string `xml:"networkInterfaceId"`
 }
 
-// describe calls an EC2 action with one filter, and returns the items of all pages.
-func describe(ctx context.Context, cfg aws.Config, action, filter, value string) (ec2Response, error) {
+// describeAll calls an EC2 action with one filter, and returns the items of all pages.
+func describeAll(ctx context.Context, cfg aws.Config, action, filter, value string) (ec2Response, error) {
 	form := url.Values{
 		"Action": {action}, "Version": {"2016-11-15"}, "Filter.1.Name": {filter}, "Filter.1.Value.1": {value},
 	}
@@ -104,19 +117,25 @@ func describe(ctx context.Context, cfg aws.Config, action, filter, value string)
 	}
 }
 
+// ec2Endpoint returns the URL of a region's EC2 API. Like the SDK, it respects AWS_ENDPOINT_URL_EC2.
+func ec2Endpoint(region string) string {
+	if override := os.Getenv("AWS_ENDPOINT_URL_EC2"); override != "" {
+		return override
+	}
+	if strings.HasPrefix(region, "cn-") {
+		return "https://ec2." + region + ".amazonaws.com.cn"
+	}
+	return "https://ec2." + region + ".amazonaws.com"
+}
+
 // callEC2 sends one signed request, and appends the response's items to out.
 func callEC2(ctx context.Context, cfg aws.Config, form string, out *ec2Response) error {
-	endpoint := "https://ec2." + cfg.Region + ".amazonaws.com"
-	if strings.HasPrefix(cfg.Region, "cn-") {
-		endpoint += ".cn"
-	}
-	endpoint = cmp.Or(os.Getenv("AWS_ENDPOINT_URL_EC2"), endpoint)
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(form))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, ec2Endpoint(cfg.Region), strings.NewReader(form))
 	if err != nil {
 		return err
 	}
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	request.Close = true
+	request.Close = true // The next check is minutes away.
 	credentials, err := cfg.Credentials.Retrieve(ctx)
 	if err != nil {
 		return err
@@ -130,7 +149,7 @@ func callEC2(ctx context.Context, cfg aws.Config, form string, out *ec2Response)
 		return err
 	}
 	defer response.Body.Close()
-	err = xml.NewDecoder(io.LimitReader(response.Body, 64<<20)).Decode(out)
+	err = xml.NewDecoder(io.LimitReader(response.Body, maxEC2ResponseBytes)).Decode(out)
 	switch {
 	case out.ErrorCode == "UnauthorizedOperation":
 		return fmt.Errorf("%s: grant this action, as in deploy/aws/policy-doctor.json", out.ErrorCode)

@@ -7,8 +7,10 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 
+	awsretry "github.com/aws/aws-sdk-go-v2/aws/retry"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
@@ -17,28 +19,30 @@ import (
 	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
-// errShort is returned for a body that is shorter than its Content-Length.
-var errShort = errors.New("the response was truncated")
+// errTruncated is returned for a body that is shorter than its Content-Length.
+var errTruncated = errors.New("the response was truncated")
 
-// codes are the S3 error codes that are more specific than their status. HEAD responses have no body, so no code.
-var codes = map[string]retry.Class{
-	"RequestTimeout":        retry.Transient, // 400: the body arrived too slowly
-	"IncompleteBody":        retry.Transient, // 400
-	"InternalError":         retry.Transient,
-	"SlowDown":              retry.Throttled,
-	"ServiceUnavailable":    retry.Throttled,
-	"ThrottlingException":   retry.Throttled,
-	"RequestLimitExceeded":  retry.Throttled,
-	"ExpiredToken":          retry.StaleCredentials, // 400
-	"InvalidToken":          retry.StaleCredentials,
-	"TokenRefreshRequired":  retry.StaleCredentials,
-	"InvalidAccessKeyId":    retry.StaleCredentials, // 403: the keys were rotated
-	"SignatureDoesNotMatch": retry.StaleCredentials, // 403: S3-compatible servers can rotate only the secret
-	"RequestExpired":        retry.StaleCredentials,
-	"BadRequest":            retry.StaleCredentials, // 400 of a HEAD, also for an expired token
+// invalidCredentialCodes are the S3 error codes that declare a request's credentials invalid.
+var invalidCredentialCodes = []string{
+	"ExpiredToken",
+	"InvalidToken",
+	"TokenRefreshRequired",
+	"RequestExpired",
+	"InvalidAccessKeyId",    // The keys were rotated.
+	"SignatureDoesNotMatch", // An S3-compatible server can rotate only the secret.
 }
 
-var statuses = map[int]retry.Class{
+// classByCode classifies the S3 error codes that are more specific than their status, and that the SDK does not list.
+var classByCode = map[string]retry.Class{
+	"IncompleteBody":     retry.Transient,
+	"InternalError":      retry.Transient,
+	"ServiceUnavailable": retry.Throttled,
+	// This code stands for the status 400 without a body, which is also the response to a HEAD with an expired token.
+	"BadRequest": retry.StaleCredentials,
+}
+
+// classByStatus classifies the responses whose error code is not known. Other statuses are permanent failures.
+var classByStatus = map[int]retry.Class{
 	http.StatusRequestTimeout:      retry.Transient,
 	http.StatusConflict:            retry.Transient, // another conditional write of the key is in progress
 	http.StatusTooManyRequests:     retry.Throttled,
@@ -49,31 +53,50 @@ var statuses = map[int]retry.Class{
 	http.StatusUnauthorized:        retry.StaleCredentials,
 }
 
-// retryClass decides whether to try again. A directory bucket may reject a request because of its session, so it is worth
-// renewing. Elsewhere, a missing permission must not evict credentials that other requests use.
-func retryClass(err error, express bool) retry.Class {
-	if v, ok := codes[code(err)]; ok {
-		return v
-	}
-	s := status(err)
-	if express && s == http.StatusForbidden {
+func declaresInvalidCredentials(err error) bool {
+	return slices.Contains(invalidCredentialCodes, errorCode(err))
+}
+
+// retryClass decides whether and how to retry after err. It retries at least the errors that the SDK would retry.
+func retryClass(err error) retry.Class {
+	if declaresInvalidCredentials(err) {
 		return retry.StaleCredentials
 	}
-	if s >= http.StatusBadRequest {
-		return statuses[s] // retry.Permanent if the status is not in the map
+	code := errorCode(err)
+	if class, isKnown := classByCode[code]; isKnown {
+		return class
 	}
-	_, sending := errors.AsType[*smithyhttp.RequestSendError](err)
-	_, garbled := errors.AsType[*smithy.DeserializationError](err)
-	_, network := errors.AsType[net.Error](err)
-	lost := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errShort) || errors.Is(err, context.DeadlineExceeded)
-	if sending || garbled || network || lost {
+	if isThrottlingCode(code) {
+		return retry.Throttled
+	}
+	if _, isRetryable := awsretry.DefaultRetryableErrorCodes[code]; isRetryable {
+		return retry.Transient
+	}
+	if class, isKnown := classByStatus[httpStatus(err)]; isKnown {
+		return class
+	}
+	if httpStatus(err) < http.StatusBadRequest && isConnectionFailure(err) {
 		return retry.Transient
 	}
 	return retry.Permanent
 }
 
-// The sentinels of package backends for S3's errors, by code, otherwise by status.
-var sentinelCodes = map[string]error{
+func isThrottlingCode(code string) bool {
+	_, isListed := awsretry.DefaultThrottleErrorCodes[code]
+	return isListed
+}
+
+// isConnectionFailure reports whether err means that no complete response has arrived.
+func isConnectionFailure(err error) bool {
+	_, isSendError := errors.AsType[*smithyhttp.RequestSendError](err)
+	_, isGarbled := errors.AsType[*smithy.DeserializationError](err)
+	_, isNetworkError := errors.AsType[net.Error](err)
+	isTruncated := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errTruncated)
+	return isSendError || isGarbled || isNetworkError || isTruncated || errors.Is(err, context.DeadlineExceeded)
+}
+
+// sentinelByCode maps S3 error codes to the sentinels of package backends. It takes precedence over sentinelByStatus.
+var sentinelByCode = map[string]error{
 	"NoSuchBucket":                nil, // 404, but not a missing object
 	"BadDigest":                   backends.ErrChecksum,
 	"InvalidDigest":               backends.ErrChecksum,
@@ -82,10 +105,9 @@ var sentinelCodes = map[string]error{
 	"ExpiredToken":                backends.ErrDenied,
 	"InvalidToken":                backends.ErrDenied,
 	"TokenRefreshRequired":        backends.ErrDenied,
-	"SlowDown":                    backends.ErrThrottled,
 }
 
-var sentinelStatuses = map[int]error{
+var sentinelByStatus = map[int]error{
 	http.StatusUnauthorized:                 backends.ErrDenied,
 	http.StatusForbidden:                    backends.ErrDenied,
 	http.StatusNotFound:                     backends.ErrNotFound,
@@ -95,19 +117,10 @@ var sentinelStatuses = map[int]error{
 	http.StatusServiceUnavailable:           backends.ErrThrottled,
 }
 
-// classify adds the sentinel to an SDK error, and the bucket's region if we use the wrong one.
-func classify(err error) error {
-	if err == nil {
-		return nil
-	}
-	sentinel, ok := sentinelCodes[code(err)]
-	if !ok {
-		sentinel = sentinelStatuses[status(err)]
-	}
-	api, ok := errors.AsType[smithy.APIError](err)
-	if ok && strings.Contains(api.ErrorMessage(), "x-amz-checksum-") {
-		sentinel = backends.ErrChecksum // the checksum is well-formed, so it does not match
-	}
+// withSentinel wraps an SDK error with the matching sentinel of package backends, if there is one. If the request went to
+// the wrong region, the message also names the bucket's region.
+func withSentinel(err error) error {
+	sentinel := sentinelFor(err)
 	if region := redirectRegion(err); region != "" {
 		err = fmt.Errorf("the bucket is in region %s: %w", region, err)
 	}
@@ -117,40 +130,56 @@ func classify(err error) error {
 	return fmt.Errorf("%w: %w", sentinel, err)
 }
 
-// status returns the response's status, or 0 if there was no response.
-func status(err error) int {
-	if r, ok := errors.AsType[*awshttp.ResponseError](err); ok {
-		return r.HTTPStatusCode()
+func sentinelFor(err error) error {
+	apiErr, isAPIError := errors.AsType[smithy.APIError](err)
+	if isAPIError && strings.Contains(apiErr.ErrorMessage(), "x-amz-checksum-") {
+		// Our checksum header is always well-formed, so a complaint about it means that the checksum does not match.
+		return backends.ErrChecksum
+	}
+	code := errorCode(err)
+	if isThrottlingCode(code) {
+		return backends.ErrThrottled
+	}
+	if sentinel, isKnown := sentinelByCode[code]; isKnown {
+		return sentinel
+	}
+	return sentinelByStatus[httpStatus(err)]
+}
+
+// httpStatus returns the status of the response that caused err, or 0 if there was no response.
+func httpStatus(err error) int {
+	if response, ok := errors.AsType[*awshttp.ResponseError](err); ok {
+		return response.HTTPStatusCode()
 	}
 	return 0
 }
 
-// code returns the S3 error code of a response.
-func code(err error) string {
-	if api, ok := errors.AsType[smithy.APIError](err); ok {
-		return api.ErrorCode()
+// errorCode returns the S3 error code of the response that caused err, or "".
+func errorCode(err error) string {
+	if apiErr, ok := errors.AsType[smithy.APIError](err); ok {
+		return apiErr.ErrorCode()
 	}
 	return ""
 }
 
-// redirectRegion returns the bucket's region if the request went to another one.
+// redirectRegion returns the bucket's region if the request went to another region, or else "".
 func redirectRegion(err error) string {
-	r, ok := errors.AsType[*awshttp.ResponseError](err)
-	if !ok || r.Response == nil {
+	response, ok := errors.AsType[*awshttp.ResponseError](err)
+	if !ok || response.Response == nil {
 		return ""
 	}
-	switch r.HTTPStatusCode() {
+	switch response.HTTPStatusCode() {
 	case http.StatusMovedPermanently, http.StatusTemporaryRedirect, http.StatusBadRequest:
-		return r.Response.Header.Get("X-Amz-Bucket-Region")
+		return response.Response.Header.Get("X-Amz-Bucket-Region")
 	}
 	return ""
 }
 
-// wrapError adds the operation and the object to err; name is "" for the bucket itself.
+// wrapError adds the operation and the object to err. The name is "" for the bucket itself.
 func (b *Bucket) wrapError(op, name string, err error) error {
-	where := "s3://" + b.options.Bucket
+	location := "s3://" + b.options.Bucket
 	if key := b.key(name); key != "" {
-		where += "/" + key
+		location += "/" + key
 	}
-	return fmt.Errorf("s3: %s %s: %w", op, where, err)
+	return fmt.Errorf("s3: %s %s: %w", op, location, err)
 }

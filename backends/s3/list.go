@@ -13,14 +13,19 @@ import (
 	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
-// List implements backends.Bucket. It skips keys that are not valid names, such as directory markers. A directory
-// bucket lists without order and start key, and only whole directories, so other buckets are used the same way.
+// List implements backends.Bucket. It skips keys that are not valid names, such as directory markers.
+//
+// A directory bucket lists only whole directories, in no order, and does not support a start key. List uses general
+// purpose buckets in the same way.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
-		err := b.pages(ctx, dir, nil, func(page *s3.ListObjectsV2Output) bool {
-			for _, o := range page.Contents {
-				name, ok := objstore.Name(b.options.Prefix, aws.ToString(o.Key))
-				if ok && o.Size != nil && !yield(backends.Object{Name: name, Size: *o.Size}, nil) {
+		err := b.visitPages(ctx, dir, nil, func(page *s3.ListObjectsV2Output) bool {
+			for _, object := range page.Contents {
+				name, isValid := objstore.Name(b.options.Prefix, aws.ToString(object.Key))
+				if !isValid || object.Size == nil {
+					continue
+				}
+				if !yield(backends.Object{Name: name, Size: *object.Size}, nil) {
 					return false
 				}
 			}
@@ -33,10 +38,12 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 }
 
 // Dirs implements backends.Bucket.
-func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error) {
-	err = b.pages(ctx, dir, aws.String("/"), func(page *s3.ListObjectsV2Output) bool {
-		for _, p := range page.CommonPrefixes {
-			if name, ok := objstore.Name(b.options.Prefix, strings.TrimSuffix(aws.ToString(p.Prefix), "/")); ok {
+func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
+	var dirs []string
+	err := b.visitPages(ctx, dir, aws.String("/"), func(page *s3.ListObjectsV2Output) bool {
+		for _, prefix := range page.CommonPrefixes {
+			key := strings.TrimSuffix(aws.ToString(prefix.Prefix), "/")
+			if name, isValid := objstore.Name(b.options.Prefix, key); isValid {
 				dirs = append(dirs, name)
 			}
 		}
@@ -49,28 +56,32 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error
 	return dirs, nil
 }
 
-// pages calls visit, until it returns false, with each page of the objects below dir or, with a delimiter, of the
-// directories directly below it.
-func (b *Bucket) pages(
+// visitPages lists dir, and calls visit with each page until visit returns false. With a nil delimiter, the pages have all
+// objects below dir. With the delimiter "/", they have the directories directly below dir.
+func (b *Bucket) visitPages(
 	ctx context.Context, dir string, delimiter *string, visit func(*s3.ListObjectsV2Output) bool,
 ) error {
 	if err := backends.CheckDir(dir); err != nil {
 		return err
 	}
-	in := &s3.ListObjectsV2Input{Bucket: &b.options.Bucket, Delimiter: delimiter}
+	input := &s3.ListObjectsV2Input{Bucket: &b.options.Bucket, Delimiter: delimiter}
 	if prefix := objstore.DirPrefix(b.options.Prefix, dir); prefix != "" {
-		in.Prefix = &prefix
+		input.Prefix = &prefix
 	}
 	for ctx.Err() == nil {
 		var page *s3.ListObjectsV2Output
-		err := b.do(ctx, func(ctx context.Context) (err error) {
-			page, err = b.client.ListObjectsV2(ctx, in)
+		err := b.doWithRetries(ctx, func(ctx context.Context) (err error) {
+			page, err = b.client.ListObjectsV2(ctx, input)
 			return err
 		})
-		if err != nil || !visit(page) || page.NextContinuationToken == nil {
+		if err != nil {
 			return err
 		}
-		in.ContinuationToken = page.NextContinuationToken
+		wantsMore := visit(page)
+		if !wantsMore || page.NextContinuationToken == nil {
+			return nil
+		}
+		input.ContinuationToken = page.NextContinuationToken
 	}
 	return ctx.Err()
 }

@@ -22,7 +22,7 @@ func TestPolicies(t *testing.T) {
 		},
 		"policy-doctor.json": {
 			"ec2:DescribeManagedPrefixLists", "ec2:DescribeRouteTables",
-			"s3:GetBucketVersioning", "s3:GetLifecycleConfiguration", "s3express:GetLifecycleConfiguration",
+			"s3:GetBucketVersioning", "s3:GetEncryptionConfiguration", "s3:GetLifecycleConfiguration", "s3express:GetLifecycleConfiguration",
 		},
 	} {
 		text, err := os.ReadFile(filepath.Join("..", "..", "deploy", "aws", file))

@@ -16,28 +16,34 @@ import (
 
 // ReadAt implements backends.Bucket. If it reads a whole object, it verifies the object's CRC-32C.
 func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
-	err := backends.CheckName(name)
-	switch {
-	case err != nil:
-	case ctx.Err() != nil:
-		err = ctx.Err()
-	case off < 0 || off > math.MaxInt64-int64(len(p)):
-		err = backends.ErrRange
-	case len(p) == 0:
-		err = b.checkOffset(ctx, name, off)
-	default:
-		err = b.do(ctx, func(ctx context.Context) error { return b.get(ctx, name, p, off) })
-	}
-	if err != nil {
+	if err := b.readAt(ctx, name, p, off); err != nil {
 		return b.wrapError(fmt.Sprintf("read %d bytes at %d of", len(p), off), name, err)
 	}
 	return nil
 }
 
-// checkOffset checks that off is not beyond the object's end, for an empty range: HTTP cannot request one.
+func (b *Bucket) readAt(ctx context.Context, name string, p []byte, off int64) error {
+	if err := backends.CheckName(name); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	overflows := off > math.MaxInt64-int64(len(p))
+	if off < 0 || overflows {
+		return backends.ErrRange
+	}
+	if len(p) == 0 {
+		return b.checkOffset(ctx, name, off)
+	}
+	return b.doWithRetries(ctx, func(ctx context.Context) error { return b.get(ctx, name, p, off) })
+}
+
+// checkOffset checks that off is not beyond the object's end. It replaces the GET of an empty range, which HTTP cannot
+// express.
 func (b *Bucket) checkOffset(ctx context.Context, name string, off int64) error {
 	key := b.key(name)
-	return b.do(ctx, func(ctx context.Context) error {
+	return b.doWithRetries(ctx, func(ctx context.Context) error {
 		head, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b.options.Bucket, Key: &key})
 		if err != nil {
 			return err
@@ -49,49 +55,56 @@ func (b *Bucket) checkOffset(ctx context.Context, name string, off int64) error 
 	})
 }
 
+// get fills p with one ranged GET. p must not be empty.
 func (b *Bucket) get(ctx context.Context, name string, p []byte, off int64) error {
 	last := off + int64(len(p)) - 1
-	header := http.Header{"Range": {"bytes=" + strconv.FormatInt(off, 10) + "-" + strconv.FormatInt(last, 10)}}
+	byteRange := "bytes=" + strconv.FormatInt(off, 10) + "-" + strconv.FormatInt(last, 10)
+	header := http.Header{"Range": {byteRange}}
 	response, err := b.send(ctx, http.MethodGet, b.key(name), header, nil)
 	if err != nil {
 		return err
 	}
 	// If a server sends more than requested, closing early drops the connection.
 	defer response.Body.Close()
-	size, err := contentRange(response.Header.Get("Content-Range"), off, last)
+	objectSize, err := checkContentRange(response.Header.Get("Content-Range"), off, last)
 	if err != nil {
 		return err
 	}
 	if n, err := io.ReadFull(response.Body, p); err != nil {
-		return fmt.Errorf("%w, after %d of %d bytes: %w", errShort, n, len(p), err)
+		return fmt.Errorf("%w, after %d of %d bytes: %w", errTruncated, n, len(p), err)
 	}
-	if size == int64(len(p)) {
-		return check(response.Header.Get(metadataPrefix+stampKey), p)
+	if objectSize == int64(len(p)) {
+		return verifyChecksum(response.Header.Get(metadataPrefix+stampKey), p)
 	}
 	return nil
 }
 
-// contentRange checks that the response has the requested range, since a server may send another one or everything, and
-// returns the object's size.
-func contentRange(header string, off, last int64) (size int64, err error) {
+// checkContentRange checks that a Content-Range header covers the requested bytes from wantFirst to wantLast, inclusive.
+// A server may send another range, or the whole object. It returns the size of the object in bytes.
+func checkContentRange(header string, wantFirst, wantLast int64) (objectSize int64, err error) {
 	if header == "" {
 		return 0, errors.New("the store ignores ranges")
 	}
-	var first, end int64
-	if n, _ := fmt.Sscanf(header, "bytes %d-%d/%d", &first, &end, &size); n != 3 || first != off {
-		return 0, fmt.Errorf("the response has range %q, requested %d-%d", header, off, last)
+	var first, last int64
+	_, err = fmt.Sscanf(header, "bytes %d-%d/%d", &first, &last, &objectSize)
+	if err != nil || first != wantFirst {
+		return 0, fmt.Errorf("the response has range %q, requested %d-%d", header, wantFirst, wantLast)
 	}
-	if end < last {
-		return 0, fmt.Errorf("%w: the object has %d bytes", backends.ErrRange, size)
+	if last < wantLast {
+		return 0, fmt.Errorf("%w: the object has %d bytes", backends.ErrRange, objectSize)
 	}
-	return size, nil
+	return objectSize, nil
 }
 
-// check verifies a whole object, unless another program stored it.
-func check(stamp string, p []byte) error {
-	want, ok := stampedChecksum(stamp)
-	if got := backends.Checksum(p); ok && got != want {
-		return fmt.Errorf("%w: stored CRC-32C %08x, computed %08x", backends.ErrChecksum, want, got)
+// verifyChecksum compares a whole object with the checksum in its stamp. It accepts an object that has no stamp.
+func verifyChecksum(stamp string, content []byte) error {
+	stored, hasChecksum := stampedChecksum(stamp)
+	if !hasChecksum {
+		return nil
+	}
+	computed := backends.Checksum(content)
+	if computed != stored {
+		return fmt.Errorf("%w: stored CRC-32C %08x, computed %08x", backends.ErrChecksum, stored, computed)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -16,8 +15,8 @@ import (
 const (
 	// fetchTimeout limits one fetch: CreateSession, AssumeRole, or the metadata service.
 	fetchTimeout = 5 * time.Second
-	// fetchPause is the minimum time between two fetches, and the maximum between two failed ones. It limits the
-	// requests if every new set of credentials is rejected.
+	// fetchPause is the minimum time after a successful fetch until the next fetch, which limits the requests if every
+	// new set of credentials is rejected. It is also the maximum backoff after a failed fetch.
 	fetchPause = time.Second
 	// firstBackoff is the delay after the first failure.
 	firstBackoff = 50 * time.Millisecond
@@ -26,88 +25,125 @@ const (
 	reloadInterval = time.Minute
 )
 
-// grant is a set of credentials with its remaining lifetime; 0 means unlimited.
+// grant is the result of a successful fetch.
 type grant struct {
 	aws.Credentials
+	// lifetime is the time until the credentials expire, or 0 if they do not expire.
 	lifetime time.Duration
 }
 
-// refresher refreshes the default chain's credentials, or a directory bucket's session, in the background at half of their
-// lifetime. The SDK's cache instead refreshes just before expiry on one request's context, and fails all waiting
-// requests if that one is canceled.
+// refresher holds the credentials of the default chain, or a directory bucket's session, and renews them in the background
+// at half of their lifetime. The SDK's cache instead renews them just before their expiry with one request's context, and
+// fails all waiting requests if that request is canceled. A refresher is safe for concurrent use.
 type refresher struct {
+	// subject names the credentials in errors and logs.
 	subject string
 	fetch   func(context.Context) (grant, error)
 	log     *slog.Logger
 
-	wake    chan struct{} // wakes run after an eviction
-	stopped chan struct{} // closed when run has ended
+	// renewNow makes run fetch before the scheduled time.
+	renewNow chan struct{}
+	// stopped is closed when run has returned.
+	stopped chan struct{}
 
-	mu      sync.Mutex
-	current aws.Credentials
-	valid   bool
-	expires time.Time     // zero: never
-	err     error         // error of the last fetch
-	fetched chan struct{} // closed at the end of the next fetch
+	mu    sync.Mutex
+	state refreshState
+}
+
+// refreshState is the outcome of a refresher's fetches so far.
+type refreshState struct {
+	credentials aws.Credentials
+	// isAccepted is set by a successful fetch, and cleared by an eviction.
+	isAccepted bool
+	// expires is zero if the credentials do not expire.
+	expires time.Time
+	// err is the error of the last fetch. The credentials of an earlier fetch may still be usable.
+	err error
+	// fetched is closed at the end of the next fetch.
+	fetched chan struct{}
+}
+
+func (s refreshState) isUsable() bool {
+	hasExpired := !s.expires.IsZero() && !time.Now().Before(s.expires)
+	return s.isAccepted && !hasExpired
 }
 
 func newRefresher(subject string, fetch func(context.Context) (grant, error), log *slog.Logger) *refresher {
 	return &refresher{
-		subject: subject, fetch: fetch, log: log,
-		wake: make(chan struct{}, 1), stopped: make(chan struct{}), fetched: make(chan struct{}),
+		subject:  subject,
+		fetch:    fetch,
+		log:      log,
+		renewNow: make(chan struct{}, 1),
+		stopped:  make(chan struct{}),
+		state:    refreshState{fetched: make(chan struct{})},
 	}
 }
 
-// Retrieve implements aws.CredentialsProvider. It returns valid credentials at once, or waits for the next fetch.
+func (r *refresher) snapshot() refreshState {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state
+}
+
+// Retrieve implements aws.CredentialsProvider. It returns usable credentials at once. If there are none, it waits for the
+// next fetch, and returns the result of that fetch.
 func (r *refresher) Retrieve(ctx context.Context) (aws.Credentials, error) {
-	for {
-		c, ok, fetched := r.get()
-		if ok {
-			return c, nil
-		}
-		select {
-		case <-fetched:
-			if _, ok, _ := r.get(); !ok {
-				if err := r.lastError(); err != nil {
-					return aws.Credentials{}, err
-				}
-			}
-		case <-r.stopped:
-			return aws.Credentials{}, fmt.Errorf("%s: the bucket is closed", r.subject)
-		case <-ctx.Done():
-			err := fmt.Errorf("wait for %s: %w", r.subject, ctx.Err())
-			if last := r.lastError(); last != nil {
-				err = fmt.Errorf("%w; %w", err, last)
-			}
+	state := r.snapshot()
+	for !state.isUsable() {
+		if err := r.awaitFetch(ctx, state.fetched); err != nil {
 			return aws.Credentials{}, err
 		}
+		state = r.snapshot()
+		if !state.isUsable() && state.err != nil {
+			return aws.Credentials{}, state.err
+		}
 	}
+	return state.credentials, nil
 }
 
-func (r *refresher) get() (c aws.Credentials, ok bool, fetched <-chan struct{}) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	ok = r.valid && (r.expires.IsZero() || time.Now().Before(r.expires))
-	return r.current, ok, r.fetched
-}
-
-func (r *refresher) lastError() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.err
-}
-
-// evict drops c, which the store has rejected, unless it has been replaced already.
-func (r *refresher) evict(c aws.Credentials) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.valid || r.current != c {
-		return
-	}
-	r.valid = false
+// awaitFetch waits until the channel fetched, from a refreshState, is closed. It fails if ctx is done or run has returned.
+func (r *refresher) awaitFetch(ctx context.Context, fetched <-chan struct{}) error {
 	select {
-	case r.wake <- struct{}{}:
-	default:
+	case <-fetched:
+		return nil
+	case <-r.stopped:
+		return fmt.Errorf("%s: the bucket is closed", r.subject)
+	case <-ctx.Done():
+		err := fmt.Errorf("wait for %s: %w", r.subject, ctx.Err())
+		if fetchErr := r.snapshot().err; fetchErr != nil {
+			return fmt.Errorf("%w; %w", err, fetchErr)
+		}
+		return err
+	}
+}
+
+// evict drops credentials that the store has declared invalid, unless they have been replaced already. All callers of
+// Retrieve then wait for the next fetch.
+func (r *refresher) evict(invalid aws.Credentials) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.state.isAccepted && r.state.credentials == invalid {
+		r.state.isAccepted = false
+		r.triggerFetch()
+	}
+}
+
+// requestRenewal replaces credentials that may be invalid in the background. Retrieve keeps returning them meanwhile.
+// The result is a channel for awaitFetch, or nil if the credentials have been replaced already.
+func (r *refresher) requestRenewal(suspect aws.Credentials) (fetched <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.state.credentials != suspect {
+		return nil
+	}
+	r.triggerFetch()
+	return r.state.fetched
+}
+
+func (r *refresher) triggerFetch() {
+	select {
+	case r.renewNow <- struct{}{}:
+	default: // A fetch is already due.
 	}
 }
 
@@ -116,70 +152,82 @@ func (r *refresher) run(ctx context.Context) {
 	defer close(r.stopped)
 	backoff := firstBackoff
 	for ctx.Err() == nil {
-		started := time.Now()
-		g, err := r.try(ctx)
+		requested := time.Now()
+		granted, err := r.fetchWithTimeout(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if err == nil {
-			backoff = firstBackoff
-			r.store(g, started)
-			r.awaitRenewal(ctx, g.lifetime)
+		if err != nil {
+			r.recordFailure(err)
+			retry.Sleep(ctx, retry.Jitter(backoff))
+			backoff = min(2*backoff, fetchPause)
 			continue
 		}
-		r.failed(err)
-		retry.Sleep(ctx, retry.Jitter(backoff))
-		backoff = min(2*backoff, fetchPause)
+		backoff = firstBackoff
+		r.recordGrant(granted, requested)
+		r.sleepUntilRenewal(ctx, granted.lifetime)
 	}
 }
 
-func (r *refresher) try(ctx context.Context) (grant, error) {
+func (r *refresher) fetchWithTimeout(ctx context.Context) (grant, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	g, err := r.fetch(ctx)
+	granted, err := r.fetch(ctx)
 	if err != nil {
 		return grant{}, fmt.Errorf("%s: %w", r.subject, err)
 	}
-	return g, nil
+	return granted, nil
 }
 
-// store makes g the current credentials. Their lifetime starts when they were requested.
-func (r *refresher) store(g grant, requested time.Time) {
+// recordGrant replaces the credentials. Their lifetime starts at the time when they were requested.
+func (r *refresher) recordGrant(granted grant, requested time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.err != nil {
+	if r.state.err != nil {
 		r.log.Info("renewed", "kind", r.subject)
 	}
-	r.current, r.valid, r.err = g.Credentials, true, nil
-	r.expires = time.Time{}
-	if g.lifetime > 0 {
-		r.expires = requested.Add(g.lifetime)
+	r.state.credentials = granted.Credentials
+	r.state.isAccepted = true
+	r.state.err = nil
+	r.state.expires = time.Time{}
+	if granted.lifetime > 0 {
+		r.state.expires = requested.Add(granted.lifetime)
+	}
+	select {
+	case <-r.renewNow: // That trigger concerned the previous credentials.
+	default:
 	}
 	r.notifyWaiters()
 }
 
-func (r *refresher) failed(err error) {
+// recordFailure keeps the current credentials. It logs only the first of several failures in a row.
+func (r *refresher) recordFailure(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.err == nil {
+	if r.state.err == nil {
 		r.log.Warn("cannot refresh credentials; retrying", "kind", r.subject, "err", err)
 	}
-	r.err = err
+	r.state.err = err
 	r.notifyWaiters()
 }
 
 // notifyWaiters wakes the callers that wait for a fetch. The caller holds mu.
 func (r *refresher) notifyWaiters() {
-	close(r.fetched)
-	r.fetched = make(chan struct{})
+	close(r.state.fetched)
+	r.state.fetched = make(chan struct{})
 }
 
-// awaitRenewal waits for half of the lifetime, or reloadInterval, or an eviction, but at least for fetchPause.
-func (r *refresher) awaitRenewal(ctx context.Context, lifetime time.Duration) {
+// sleepUntilRenewal returns when credentials with this lifetime are due for renewal, or earlier if a fetch is triggered.
+// Unless ctx is done, it always sleeps for fetchPause.
+func (r *refresher) sleepUntilRenewal(ctx context.Context, lifetime time.Duration) {
+	interval := lifetime / 2
+	if lifetime == 0 {
+		interval = reloadInterval
+	}
 	retry.Sleep(ctx, fetchPause)
 	select {
-	case <-time.After(cmp.Or(lifetime/2, reloadInterval) - fetchPause):
-	case <-r.wake:
+	case <-time.After(interval - fetchPause):
+	case <-r.renewNow:
 	case <-ctx.Done():
 	}
 }

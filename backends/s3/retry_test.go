@@ -69,11 +69,11 @@ func TestErrorClassification(t *testing.T) {
 		{"a mistake of ours", errors.New("bad parameter"), retry.Permanent, retry.Permanent, nil},
 		{"out of range", backends.ErrRange, retry.Permanent, retry.Permanent, backends.ErrRange},
 	} {
-		require.Equal(t, tc.plain, retryClass(tc.err, false), tc.name)
-		require.Equal(t, tc.express, retryClass(tc.err, true), "%s, with a directory bucket", tc.name)
-		err := classify(tc.err)
+		require.Equal(t, tc.plain, retryClass(tc.err), tc.name)
+		require.Equal(t, tc.express, (&Bucket{usesSessions: true}).retryClass(tc.err), "%s, with a directory bucket", tc.name)
+		err := withSentinel(tc.err)
 		require.ErrorIs(t, err, tc.err, tc.name)
-		require.ErrorIs(t, classify(err), tc.err, tc.name)
+		require.ErrorIs(t, withSentinel(err), tc.err, tc.name)
 		for _, sentinel := range []error{
 			backends.ErrExists, backends.ErrNotFound, backends.ErrRange, backends.ErrChecksum, backends.ErrThrottled,
 			backends.ErrDenied, backends.ErrName,
@@ -112,7 +112,7 @@ func TestDoUntilTheDeadline(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withBucket(t, func(t *testing.T, b *Bucket) {
 				ctx, start, n := backendtest.Within(t, 2*time.Second), time.Now(), 0
-				require.Error(t, b.do(ctx, func(ctx context.Context) error { n++; return tc.op(ctx) }))
+				require.Error(t, b.doWithRetries(ctx, func(ctx context.Context) error { n++; return tc.op(ctx) }))
 				require.LessOrEqual(t, time.Since(start), 2*time.Second)
 				require.GreaterOrEqual(t, n, tc.atLeast)
 				require.LessOrEqual(t, n, tc.atMost)
@@ -124,7 +124,7 @@ func TestDoUntilTheDeadline(t *testing.T) {
 func TestDoWithoutDeadline(t *testing.T) {
 	withBucket(t, func(t *testing.T, b *Bucket) {
 		start := time.Now()
-		require.Error(t, b.do(t.Context(), func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }))
+		require.Error(t, b.doWithRetries(t.Context(), func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }))
 		require.LessOrEqual(t, time.Since(start), retry.MaxDuration)
 	})
 }
@@ -132,7 +132,7 @@ func TestDoWithoutDeadline(t *testing.T) {
 func TestDoFinal(t *testing.T) {
 	withBucket(t, func(t *testing.T, b *Bucket) {
 		n := 0
-		err := b.do(t.Context(), func(context.Context) error { n++; return responseError(403, "AccessDenied") })
+		err := b.doWithRetries(t.Context(), func(context.Context) error { n++; return responseError(403, "AccessDenied") })
 		require.ErrorIs(t, err, backends.ErrDenied)
 		require.Equal(t, 1, n)
 	})
@@ -142,7 +142,7 @@ func TestDoFinal(t *testing.T) {
 func TestDoRenews(t *testing.T) {
 	withBucket(t, func(t *testing.T, b *Bucket) {
 		n := 0
-		require.NoError(t, b.do(t.Context(), func(context.Context) error {
+		require.NoError(t, b.doWithRetries(t.Context(), func(context.Context) error {
 			if n++; mustRetrieve(t, b.credentials).AccessKeyID == "key1" {
 				return responseError(400, "ExpiredToken")
 			}
@@ -150,7 +150,7 @@ func TestDoRenews(t *testing.T) {
 		}))
 		require.Equal(t, 2, n)
 		n = 0
-		err := b.do(t.Context(), func(context.Context) error { n++; return responseError(400, "ExpiredToken") })
+		err := b.doWithRetries(t.Context(), func(context.Context) error { n++; return responseError(400, "ExpiredToken") })
 		require.ErrorIs(t, err, backends.ErrDenied)
 		require.Equal(t, 3, n)
 	})
@@ -160,8 +160,8 @@ func TestDoRenews(t *testing.T) {
 func TestDoCanceled(t *testing.T) {
 	withBucket(t, func(t *testing.T, b *Bucket) {
 		ctx, cancel := context.WithCancel(t.Context())
-		err := b.do(ctx, func(context.Context) error { cancel(); return responseError(500, "InternalError") })
+		err := b.doWithRetries(ctx, func(context.Context) error { cancel(); return responseError(500, "InternalError") })
 		require.ErrorIs(t, err, context.Canceled)
-		require.Equal(t, "InternalError", code(err))
+		require.Equal(t, "InternalError", errorCode(err))
 	})
 }

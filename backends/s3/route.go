@@ -18,10 +18,12 @@ import (
 )
 
 const (
-	// routeTimeout limits DiagnoseRoute. The EC2 API is unreachable from a subnet without internet access.
+	// routeTimeout limits the requests of CheckRoute. The EC2 API is unreachable from a subnet without internet access.
 	routeTimeout = 5 * time.Second
 	// metadataTimeout limits all requests to the instance metadata service, which does not respond outside EC2.
 	metadataTimeout = time.Second
+	// hintTimeout limits the DNS lookup and the hop probe that follow a failed check.
+	hintTimeout = time.Second
 )
 
 // ResolveEndpoint returns the URL that object requests are sent to. It makes no requests.
@@ -34,95 +36,151 @@ func ResolveEndpoint(ctx context.Context, o Options) (*url.URL, error) {
 }
 
 func resolveEndpoint(ctx context.Context, o Options, cfg aws.Config) (*url.URL, error) {
-	c := s3.NewFromConfig(cfg, o.applyEndpoint).Options()
-	endpoint, err := c.EndpointResolverV2.ResolveEndpoint(ctx, s3.EndpointParameters{
-		Bucket: &o.Bucket, Region: &c.Region, Endpoint: c.BaseEndpoint, ForcePathStyle: &c.UsePathStyle,
-		UseFIPS:      aws.Bool(c.EndpointOptions.UseFIPSEndpoint == aws.FIPSEndpointStateEnabled),
-		UseDualStack: aws.Bool(c.EndpointOptions.UseDualStackEndpoint == aws.DualStackEndpointStateEnabled),
+	client := s3.NewFromConfig(cfg, o.applyEndpoint).Options()
+	endpoint, err := client.EndpointResolverV2.ResolveEndpoint(ctx, s3.EndpointParameters{
+		Bucket:         &o.Bucket,
+		Region:         &client.Region,
+		Endpoint:       client.BaseEndpoint,
+		ForcePathStyle: &client.UsePathStyle,
+		UseFIPS:        aws.Bool(client.EndpointOptions.UseFIPSEndpoint == aws.FIPSEndpointStateEnabled),
+		UseDualStack:   aws.Bool(client.EndpointOptions.UseDualStackEndpoint == aws.DualStackEndpointStateEnabled),
 	})
 	return &endpoint.URI, err
 }
 
-// DiagnoseRoute checks that this EC2 instance reaches the bucket without a per-GB charge, normally through a gateway
-// VPC endpoint. It reads the route table of the primary network interface's subnet with the host's own credentials,
-// which need ec2:DescribeRouteTables and ec2:DescribeManagedPrefixLists. If that fails, the finding is a warning with
-// the cause. It takes at most 5 seconds, or 1 second outside EC2, and makes no requests for a server outside AWS.
+// CheckRoute checks that this EC2 instance reaches the bucket without a charge per GB, normally through a gateway VPC
+// endpoint. It reads the route table of the primary network interface's subnet with the host's own credentials, which need
+// ec2:DescribeRouteTables and ec2:DescribeManagedPrefixLists. If that fails, the route is unknown, and its finding is a
+// warning with the cause and with any hint from the hop probe.
 //
-// If isLocal is set, a directory bucket must also be in the instance's AZ.
-func DiagnoseRoute(ctx context.Context, o Options, isLocal bool) backends.Finding {
-	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
-	defer cancel()
-	return diagnoseRoute(ctx, o, isLocal, net.DefaultResolver.LookupNetIP, metadataTimeout)
+// It takes at most 6 seconds, or 2 seconds outside EC2. It makes no requests for a server outside AWS.
+func CheckRoute(ctx context.Context, o Options) backends.Route {
+	return routeChecker{metadataTimeout: metadataTimeout, probe: probeHop}.check(ctx, o)
 }
 
-type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
+// DiagnoseRoute returns the finding of [CheckRoute]. If isLocal is set and the route has no problem, it also warns if a
+// directory bucket is not in the instance's AZ.
+func DiagnoseRoute(ctx context.Context, o Options, isLocal bool) backends.Finding {
+	route := CheckRoute(ctx, o)
+	isInOtherZone := o.isDirectoryBucket() && route.HostZoneID != "" && route.HostZoneID != o.ZoneID()
+	if isLocal && isInOtherZone && route.Finding.Verdict == backends.OK {
+		return routeFinding(backends.Warning, "use a bucket in "+route.HostZoneID+", if that zone has S3 Express",
+			"the bucket is in %s, but this host is in %s", o.ZoneID(), route.HostZoneID)
+	}
+	return route.Finding
+}
 
-func diagnoseRoute(
-	ctx context.Context, o Options, isLocal bool, lookup lookupFunc, imdsTimeout time.Duration,
-) backends.Finding {
+// routeChecker holds the dependencies of CheckRoute that tests replace.
+type routeChecker struct {
+	metadataTimeout time.Duration
+	probe           hopProbe
+}
+
+func (c routeChecker) check(ctx context.Context, o Options) backends.Route {
 	cfg, err := loadConfig(ctx, o)
 	if err != nil {
-		return routeFinding(backends.Skipped, "", "not checked: %v", err)
+		return uncheckedRoute(o, err)
 	}
 	endpoint, err := resolveEndpoint(ctx, o, cfg)
 	if err != nil {
-		return routeFinding(backends.Skipped, "", "not checked: %v", err)
+		return uncheckedRoute(o, err)
 	}
-	host := endpoint.Hostname()
-	if !strings.HasSuffix(strings.TrimSuffix(host, ".cn"), ".amazonaws.com") {
-		return routeFinding(backends.Skipped, "", "not checked: %s is not an AWS endpoint", host)
+	if !isAWSHost(endpoint.Hostname()) {
+		finding := routeFinding(backends.Skipped, "", "not checked: %s is not an AWS endpoint", endpoint.Hostname())
+		return backends.Route{Kind: backends.RouteNotApplicable, Finding: finding}
 	}
-	p := networkPath{service: "com.amazonaws." + cfg.Region + ".s3"}
-	if o.ZoneID() != "" {
-		p.service += "express"
+
+	path := networkPath{host: endpoint.Hostname(), region: cfg.Region, service: "com.amazonaws." + cfg.Region + ".s3"}
+	if o.isDirectoryBucket() {
+		path.service += "express"
 	}
-	p.instance, err = describeInstance(ctx, cfg, imdsTimeout)
-	if err == nil && p.instance.region != cfg.Region {
-		return routeFinding(backends.Warning, "use a bucket in the host's region",
-			"the bucket is in %s and this host in %s: gateway endpoints do not cross regions, and every GB is charged",
-			cfg.Region, p.instance.region)
+	var route backends.Route
+	if err := path.discover(ctx, cfg, c.metadataTimeout); err != nil {
+		route = c.unknownRoute(ctx, &path, err)
+	} else {
+		route = path.evaluate()
 	}
-	if err == nil && isLocal && o.ZoneID() != "" && o.ZoneID() != p.instance.zoneID {
-		return routeFinding(backends.Problem, "give each zone the bucket with its AZ ID; AZ names differ between accounts",
-			"the local zone's bucket is in %s, but this host is in %s", o.ZoneID(), p.instance.zoneID)
+	route.HostZoneID = path.instance.zoneID
+	return route
+}
+
+func isAWSHost(host string) bool {
+	return strings.HasSuffix(host, ".amazonaws.com") || strings.HasSuffix(host, ".amazonaws.com.cn")
+}
+
+// uncheckedRoute describes a bucket whose configuration is invalid, which other checks report as a problem.
+func uncheckedRoute(o Options, err error) backends.Route {
+	route := backends.Route{Kind: backends.RouteUnknown, Finding: routeFinding(backends.Skipped, "", "not checked: %v", err)}
+	if o.HasCustomEndpoint() {
+		route.Kind = backends.RouteNotApplicable
 	}
-	if err == nil {
-		err = p.describe(ctx, cfg, host, lookup)
+	return route
+}
+
+// unknownRoute describes a check that failed with err. The finding is a warning, and not skipped, because the operator must
+// check the route instead.
+func (c routeChecker) unknownRoute(ctx context.Context, path *networkPath, err error) backends.Route {
+	remedy := "on AWS, confirm that this subnet has a route to a gateway endpoint for " + path.service +
+		"; a NAT gateway costs more than the relay saves. The check needs the instance metadata and policy-doctor.json"
+	finding := routeFinding(backends.Warning, remedy, "route not checked: %v", err)
+
+	ctx, cancel := context.WithTimeout(ctx, hintTimeout)
+	defer cancel()
+	if address, lookupErr := lookupIPv4(ctx, path.host); lookupErr == nil {
+		if hint := describePrivateHop(ctx, c.probe, address); hint != "" {
+			finding.Detail += "; " + hint
+		}
 	}
-	if err != nil { // This is a warning, not skipped, because the operator must check the route instead.
-		return routeFinding(backends.Warning, "on AWS, confirm that this subnet has a route to a gateway endpoint "+
-			"for "+p.service+"; a NAT gateway costs more than the relay saves", "not checked: %v", err)
+	return backends.Route{Kind: backends.RouteUnknown, Finding: finding}
+}
+
+func lookupIPv4(ctx context.Context, host string) (netip.Addr, error) {
+	addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", host)
+	if err != nil {
+		return netip.Addr{}, err
 	}
-	return p.evaluate()
+	return addresses[0].Unmap(), nil
 }
 
 // networkPath holds the facts that determine the route from an instance to a bucket.
 type networkPath struct {
-	instance instance
+	// host and region are those of the bucket.
+	host, region string
 	// service is the name of the gateway endpoint's service, and of its prefix list.
-	service      string
-	prefixListID string
+	service string
+
+	// discover sets the remaining fields.
+	instance instance
 	// address is one IPv4 address of the bucket.
 	address netip.Addr
-	table   routeTable
+	// table is the route table of the instance's subnet.
+	table routeTable
+	// prefixListID identifies the service's address ranges in a route.
+	prefixListID string
 }
 
-func (p *networkPath) describe(ctx context.Context, cfg aws.Config, host string, lookup lookupFunc) error {
-	addresses, err := lookup(ctx, "ip4", host)
+// discover collects facts from the instance metadata, DNS and the EC2 API, until they suffice for evaluate.
+func (p *networkPath) discover(ctx context.Context, cfg aws.Config, metadataTimeout time.Duration) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
+	defer cancel()
+	p.instance, err = describeInstance(ctx, cfg, metadataTimeout)
+	if err != nil || p.crossesRegions() {
+		return err
+	}
+	p.address, err = lookupIPv4(ctx, p.host)
+	if err != nil || p.usesInterfaceEndpoint() {
+		return err
+	}
+
+	tables, err := describeAll(ctx, cfg, "DescribeRouteTables", "vpc-id", p.instance.vpc)
 	if err != nil {
 		return err
 	}
-	if p.address = addresses[0].Unmap(); p.address.IsPrivate() {
-		return nil // an interface endpoint, regardless of the routes
-	}
-	tables, err := describe(ctx, cfg, "DescribeRouteTables", "vpc-id", p.instance.vpc)
+	p.table, err = subnetTable(tables.RouteTables, p.instance.subnet)
 	if err != nil {
 		return err
 	}
-	if p.table, err = subnetTable(tables.RouteTables, p.instance.subnet); err != nil {
-		return err
-	}
-	lists, err := describe(ctx, cfg, "DescribeManagedPrefixLists", "prefix-list-name", p.service)
+	lists, err := describeAll(ctx, cfg, "DescribeManagedPrefixLists", "prefix-list-name", p.service)
 	if err != nil {
 		return err
 	}
@@ -133,39 +191,46 @@ func (p *networkPath) describe(ctx context.Context, cfg aws.Config, host string,
 	return nil
 }
 
+func (p *networkPath) crossesRegions() bool { return p.instance.region != p.region }
+
+// usesInterfaceEndpoint reports whether the bucket has an address inside the VPC, so that the routes do not matter.
+func (p *networkPath) usesInterfaceEndpoint() bool { return p.address.IsPrivate() }
+
 // subnetTable returns the table that is associated with the subnet, or else the VPC's main table.
 func subnetTable(tables []routeTable, subnet string) (routeTable, error) {
 	var main routeTable
-	for _, t := range tables {
-		for _, a := range t.Associations {
-			if a.Subnet == subnet {
-				return t, nil
+	for _, table := range tables {
+		for _, association := range table.Associations {
+			if association.Subnet == subnet {
+				return table, nil
 			}
-			if a.Main {
-				main = t
+			if association.Main {
+				main = table
 			}
 		}
 	}
 	if main.ID == "" {
-		return main, errors.New("these credentials cannot see the route table of " + subnet)
+		return routeTable{}, errors.New("these credentials cannot see the route table of " + subnet)
 	}
 	return main, nil
 }
 
-// target returns the ID of the next hop to the bucket, or "" if there is no route. The route for the service's prefix
-// list takes precedence; otherwise the longest prefix matches.
-func (p *networkPath) target() (id string, isServiceRoute bool) {
-	longest := -1
+// nextHop returns the ID of the target to which the route table sends the bucket's traffic, or "" if there is no route. The
+// route for the service's prefix list takes precedence; otherwise the longest prefix matches.
+func (p *networkPath) nextHop() (id string, isServiceRoute bool) {
+	longestPrefix := -1
 	for _, r := range p.table.Routes {
 		if r.State != "active" {
 			continue
 		}
-		next := cmp.Or(r.NATGateway, r.TransitGateway, r.Gateway, r.NetworkInterface, "another target")
+		target := cmp.Or(r.NATGateway, r.TransitGateway, r.Gateway, r.NetworkInterface, "another target")
 		if r.PrefixList != "" && r.PrefixList == p.prefixListID {
-			return next, true
+			return target, true
 		}
-		if cidr, err := netip.ParsePrefix(r.CIDR); err == nil && cidr.Contains(p.address) && cidr.Bits() > longest {
-			id, longest = next, cidr.Bits()
+		destination, err := netip.ParsePrefix(r.CIDR)
+		if err == nil && destination.Contains(p.address) && destination.Bits() > longestPrefix {
+			id = target
+			longestPrefix = destination.Bits()
 		}
 	}
 	return id, false
@@ -173,28 +238,43 @@ func (p *networkPath) target() (id string, isServiceRoute bool) {
 
 // evaluate classifies the path. In us-east-1, a NAT gateway charges $0.045 per GB, a transit gateway $0.02 and an
 // interface endpoint $0.01. With RF=3 the relay transfers each GB three times, to save $0.04.
-func (p *networkPath) evaluate() backends.Finding {
-	if p.address.IsPrivate() {
-		return routeFinding(backends.Warning, "use a gateway endpoint for "+p.service,
+func (p *networkPath) evaluate() backends.Route {
+	if p.crossesRegions() {
+		return mayChargeRoute("use a bucket in the host's region",
+			"the bucket is in %s and this host in %s: gateway endpoints do not cross regions, and every GB is charged",
+			p.region, p.instance.region)
+	}
+	if p.usesInterfaceEndpoint() {
+		return mayChargeRoute("use a gateway endpoint for "+p.service,
 			"%s resolves to a private address, probably an interface endpoint, which charges per GB", p.service)
 	}
+
 	remedy := fmt.Sprintf("create a gateway endpoint for %s in %s, and associate it with %s",
 		p.service, p.instance.vpc, p.table.ID)
-	target, isServiceRoute := p.target()
+	target, isServiceRoute := p.nextHop()
+	targetType, _, _ := strings.Cut(target, "-") // An ID starts with its type, as in nat-0123.
 	via := fmt.Sprintf("%s (%s) reaches %s through %s", p.instance.subnet, p.table.ID, p.service, target)
-	switch kind, _, _ := strings.Cut(target, "-"); {
+	switch {
 	case target == "":
-		return routeFinding(backends.Warning, remedy, "found no route from %s (%s) to %s",
-			p.instance.subnet, p.table.ID, p.service)
-	case kind == "vpce" && isServiceRoute: // Other routes to a VPC endpoint lead to a firewall.
-		return routeFinding(backends.OK, "", "%s, a gateway endpoint", via)
-	case kind == "igw":
-		return routeFinding(backends.OK, "",
-			"%s, an internet gateway: free within a region, but denied by a policy that requires an endpoint", via)
-	case kind == "nat" || kind == "tgw":
-		return routeFinding(backends.Problem, remedy, "%s, which charges more per GB than the relay saves", via)
+		return mayChargeRoute(remedy, "found no route from %s (%s) to %s", p.instance.subnet, p.table.ID, p.service)
+	case targetType == "vpce" && isServiceRoute: // Other routes to a VPC endpoint lead to a firewall.
+		return freeRoute(via + ", a gateway endpoint")
+	case targetType == "igw":
+		return freeRoute(via + ", an internet gateway: free within a region, but denied by a policy that requires an endpoint")
+	case targetType == "nat" || targetType == "tgw":
+		finding := routeFinding(backends.Problem, remedy, "%s, which charges more per GB than the relay saves", via)
+		return backends.Route{Kind: backends.RouteNAT, Finding: finding}
+	default:
+		return mayChargeRoute(remedy, "%s, which is not a gateway endpoint and may charge per GB", via)
 	}
-	return routeFinding(backends.Warning, remedy, "%s, which is not a gateway endpoint and may charge per GB", via)
+}
+
+func freeRoute(detail string) backends.Route {
+	return backends.Route{Kind: backends.RouteFree, Finding: routeFinding(backends.OK, "", "%s", detail)}
+}
+
+func mayChargeRoute(remedy, format string, args ...any) backends.Route {
+	return backends.Route{Kind: backends.RouteMayCharge, Finding: routeFinding(backends.Warning, remedy, format, args...)}
 }
 
 func routeFinding(v backends.Verdict, remedy, format string, args ...any) backends.Finding {

@@ -3,23 +3,15 @@ package s3
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"net/netip"
-	"net/url"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/s3/ec2test"
 )
 
 var publicAddress = netip.MustParseAddr("198.51.100.7")
@@ -57,7 +49,8 @@ func TestEvaluatePath(t *testing.T) {
 				r.State = cmp.Or(r.State, "active")
 				p.table.Routes = append(p.table.Routes, r)
 			}
-			f := p.evaluate()
+			f := p.evaluate().Finding
+			require.Equal(t, c.verdict == backends.Problem, p.evaluate().Kind == backends.RouteNAT)
 			require.Equal(t, c.verdict, f.Verdict, f.Detail)
 			require.Contains(t, f.Detail, c.detail)
 			require.Equal(t, c.verdict == backends.OK, f.Remedy == "")
@@ -65,150 +58,104 @@ func TestEvaluatePath(t *testing.T) {
 	}
 }
 
-// routeTablePages are a VPC whose main table has no endpoint. The table of subnet-a has one only for S3 Express.
-var routeTablePages = map[string]string{
-	"": `<routeTableSet><item><routeTableId>rtb-main</routeTableId>
-		<routeSet><item><destinationCidrBlock>0.0.0.0/0</destinationCidrBlock><natGatewayId>nat-1</natGatewayId>
-			<state>active</state></item></routeSet>
-		<associationSet><item><routeTableId>rtb-main</routeTableId><main>true</main></item></associationSet>
-		</item></routeTableSet><nextToken>2</nextToken>`,
-	"2": `<routeTableSet><item><routeTableId>rtb-a</routeTableId><routeSet>
-		<item><destinationCidrBlock>0.0.0.0/0</destinationCidrBlock><natGatewayId>nat-2</natGatewayId>
-			<state>active</state></item>
-		<item><destinationPrefixListId>pl-s3express</destinationPrefixListId><gatewayId>vpce-1</gatewayId>
-			<state>active</state></item></routeSet>
-		<associationSet><item><subnetId>subnet-a</subnetId><main>false</main></item></associationSet>
-		</item></routeTableSet>`,
-}
-
-// fakeEC2 serves the instance metadata and the EC2 API.
-type fakeEC2 struct {
-	subnet, deniedAction string
-	hangs                bool
-	requests             atomic.Int64
-}
-
-func (f *fakeEC2) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	f.requests.Add(1)
-	const nic = "/latest/meta-data/network/interfaces/macs/0e:01"
-	value, isMetadata := map[string]string{
-		"/latest/api/token": "token", "/latest/meta-data/mac": "0e:01",
-		"/latest/meta-data/placement/region": "us-east-1", "/latest/meta-data/placement/availability-zone-id": "use1-az4",
-		nic + "/vpc-id": "vpc-1", nic + "/subnet-id": cmp.Or(f.subnet, "subnet-a"),
-	}[r.URL.Path]
-	body, _ := io.ReadAll(r.Body)
-	form, _ := url.ParseQuery(string(body))
-	action, filter := form.Get("Action"), form.Get("Filter.1.Name")+"="+form.Get("Filter.1.Value.1")
-	service, isPrefixList := strings.CutPrefix(filter, "prefix-list-name=com.amazonaws.us-east-1.")
-	respond := func(items string) {
-		fmt.Fprintf(w, `<%sResponse xmlns="http://ec2.amazonaws.com/doc/2016-11-15/">%s</%[1]sResponse>`, action, items)
-	}
-	switch {
-	case f.hangs:
-		<-r.Context().Done()
-	case isMetadata:
-		w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "60")
-		fmt.Fprint(w, value)
-	case !isSigned(r, body):
-		w.WriteHeader(http.StatusUnauthorized)
-	case action == f.deniedAction:
-		w.WriteHeader(http.StatusForbidden)
-		fmt.Fprint(w, `<Response><Errors><Error><Code>UnauthorizedOperation</Code></Error></Errors></Response>`)
-	case action == "DescribeRouteTables" && filter == "vpc-id=vpc-1":
-		respond(routeTablePages[form.Get("NextToken")])
-	case action == "DescribeManagedPrefixLists" && isPrefixList:
-		respond("<prefixListSet><item><prefixListId>pl-" + service + "</prefixListId></item></prefixListSet>")
-	default:
-		w.WriteHeader(http.StatusBadRequest)
-	}
-}
-
-func isSigned(r *http.Request, body []byte) bool {
-	at, _ := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date"))
-	again := r.Clone(r.Context())
-	again.Header = http.Header{"Content-Type": r.Header["Content-Type"]}
-	err := v4.NewSigner().SignHTTP(r.Context(), aws.Credentials{AccessKeyID: "HOST", SecretAccessKey: "secret"}, again,
-		fmt.Sprintf("%x", sha256.Sum256(body)), "ec2", "us-east-1", at)
-	return err == nil && again.Header.Get("Authorization") == r.Header.Get("Authorization")
-}
-
-func TestDiagnoseRoute(t *testing.T) {
+func TestCheckRoute(t *testing.T) {
 	const express = "s3://wal--use1-az4--x-s3"
+	verdicts := map[backends.RouteKind]backends.Verdict{
+		backends.RouteNotApplicable: backends.Skipped, backends.RouteFree: backends.OK, backends.RouteNAT: backends.Problem,
+		backends.RouteUnknown: backends.Warning, backends.RouteMayCharge: backends.Warning,
+	}
 	for name, c := range map[string]struct {
 		url, envEndpoint string
-		ec2              *fakeEC2
-		address          netip.Addr
-		verdict          backends.Verdict
+		ec2              ec2test.State
+		kind             backends.RouteKind
 		want             string // part of "detail; remedy"
 	}{
 		"S3 Express": {
-			url: express, want: "subnet-a (rtb-a) reaches com.amazonaws.us-east-1.s3express through vpce-1",
+			url: express, kind: backends.RouteFree,
+			want: "subnet-a (rtb-a) reaches com.amazonaws.us-east-1.s3express through vpce-1",
 		},
-		"uses the host's credentials": {url: express + "?role_arn=arn:aws:iam::1:role/r", want: "through vpce-1"},
+		"uses the host's credentials": {
+			url: express + "?role_arn=arn:aws:iam::1:role/r", kind: backends.RouteFree, want: "through vpce-1",
+		},
 		"S3 Standard needs its own endpoint": {
-			url: "s3://wal", verdict: backends.Problem,
+			url: "s3://wal", kind: backends.RouteNAT,
 			want: "create a gateway endpoint for com.amazonaws.us-east-1.s3 in vpc-1, and associate it with rtb-a",
 		},
 		"explicit AWS endpoint": {
-			url: "s3://wal?endpoint=https://s3.us-east-1.amazonaws.com", verdict: backends.Problem,
-			want: "through nat-2",
+			url: "s3://wal?endpoint=https://s3.us-east-1.amazonaws.com", kind: backends.RouteNAT, want: "through nat-2",
 		},
 		"main route table": {
-			url: express, ec2: &fakeEC2{subnet: "subnet-b"}, verdict: backends.Problem, want: "subnet-b (rtb-main)",
+			url: express, ec2: ec2test.State{Subnet: "subnet-b"}, kind: backends.RouteNAT, want: "subnet-b (rtb-main)",
 		},
 		"interface endpoint": {
-			url: "s3://wal", address: netip.MustParseAddr("10.0.0.5"), verdict: backends.Warning,
+			url: "s3://wal", ec2: ec2test.State{Address: netip.MustParseAddr("10.0.0.5")}, kind: backends.RouteMayCharge,
 			want: "interface endpoint",
 		},
-		"other AZ":     {url: "s3://wal--use1-az5--x-s3", verdict: backends.Problem, want: "this host is in use1-az4"},
-		"other region": {url: "s3://wal?region=eu-west-1", verdict: backends.Warning, want: "do not cross regions"},
+		"other AZ":     {url: "s3://wal--use1-az5--x-s3", kind: backends.RouteFree, want: "through vpce-1"},
+		"other region": {url: "s3://wal?region=eu-west-1", kind: backends.RouteMayCharge, want: "do not cross regions"},
 		"route tables denied": {
-			url: express, ec2: &fakeEC2{deniedAction: "DescribeRouteTables"}, verdict: backends.Warning,
+			url: express, ec2: ec2test.State{DeniedAction: "DescribeRouteTables"}, kind: backends.RouteUnknown,
 			want: "not checked: ec2:DescribeRouteTables: UnauthorizedOperation",
 		},
 		"prefix lists denied": {
-			url: express, ec2: &fakeEC2{deniedAction: "DescribeManagedPrefixLists"}, verdict: backends.Warning,
+			url: express, ec2: ec2test.State{DeniedAction: "DescribeManagedPrefixLists"}, kind: backends.RouteUnknown,
 			want: "not checked: ec2:DescribeManagedPrefixLists: UnauthorizedOperation",
 		},
 		"outside EC2": {
-			url: express, ec2: &fakeEC2{hangs: true}, verdict: backends.Warning,
+			url: express, ec2: ec2test.State{Hangs: true}, kind: backends.RouteUnknown,
 			want: "not checked: this is not an EC2 instance",
 		},
-		"custom endpoint": {
-			url:     "s3://wal?endpoint=http://store.example:9000",
-			verdict: backends.Skipped, want: "store.example is not an AWS endpoint",
-		},
-		"endpoint from the environment": {
-			url: "s3://wal", envEndpoint: "http://10.0.0.1",
-			verdict: backends.Skipped, want: "10.0.0.1 is not an AWS endpoint",
-		},
+		"custom endpoint":               {url: "s3://wal?endpoint=http://store.example:9000", want: "store.example is not an AWS endpoint"},
+		"endpoint from the environment": {url: "s3://wal", envEndpoint: "http://10.0.0.1", want: "10.0.0.1 is not an AWS endpoint"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ec2 := cmp.Or(c.ec2, new(fakeEC2))
-			server := httptest.NewServer(ec2)
-			defer server.Close()
-			for key, value := range map[string]string{
-				"AWS_ACCESS_KEY_ID": "HOST", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_SESSION_TOKEN": "",
-				"AWS_REGION": "us-east-1", "AWS_CONFIG_FILE": t.TempDir() + "/none", "AWS_ENDPOINT_URL": c.envEndpoint,
-				"AWS_EC2_METADATA_DISABLED": "", "AWS_EC2_METADATA_SERVICE_ENDPOINT": server.URL,
-				"AWS_ENDPOINT_URL_EC2": server.URL, "AWS_PROFILE": "",
-			} {
-				t.Setenv(key, value)
-			}
+			ec2 := ec2test.Start(t, "HOST", "secret", c.ec2)
+			t.Setenv("AWS_ENDPOINT_URL", c.envEndpoint)
 			o, err := ParseURL(c.url)
 			require.NoError(t, err)
-			imdsTimeout := time.Minute
-			if ec2.hangs {
-				imdsTimeout = time.Millisecond
+			// The probe always finds a private router, which must never change the kind of a route.
+			checker := routeChecker{metadataTimeout: time.Minute, probe: probeOf("10.0.0.1", "10.0.0.2")}
+			if c.ec2.Hangs {
+				checker.metadataTimeout = time.Millisecond
 			}
-			f := diagnoseRoute(t.Context(), o, true, func(context.Context, string, string) ([]netip.Addr, error) {
-				return []netip.Addr{cmp.Or(c.address, publicAddress)}, nil
-			}, imdsTimeout)
-			require.Equal(t, c.verdict, f.Verdict, f.Detail)
-			require.Contains(t, f.Detail+"; "+f.Remedy, c.want)
-			if strings.Contains(c.want, "not an AWS endpoint") {
-				require.Zero(t, ec2.requests.Load())
+			got := checker.check(t.Context(), o)
+			require.Equal(t, c.kind, got.Kind, got.Finding.Detail)
+			require.Equal(t, verdicts[c.kind], got.Finding.Verdict)
+			require.Contains(t, got.Finding.Detail+"; "+got.Finding.Remedy, c.want)
+			require.Equal(t, c.kind == backends.RouteUnknown, strings.Contains(got.Finding.Detail, "may be a NAT gateway"))
+			if c.kind == backends.RouteNotApplicable {
+				require.Zero(t, ec2.Requests())
 			}
 		})
+	}
+}
+
+// probeOf returns a probe that finds the given routers. An empty string is a router that does not respond.
+func probeOf(routers ...string) hopProbe {
+	return func(_ context.Context, _ netip.Addr, ttl int) netip.Addr {
+		if ttl > len(routers) {
+			return netip.Addr{}
+		}
+		router, _ := netip.ParseAddr(routers[ttl-1])
+		return router
+	}
+}
+
+func TestPrivateHop(t *testing.T) {
+	for name, c := range map[string]struct {
+		kubernetesHost string
+		routers        []string
+		want           string
+	}{
+		"host with an endpoint": {},
+		"host behind NAT":       {routers: []string{"10.0.0.9"}, want: "10.0.0.9"},
+		"public router":         {routers: []string{"", "198.51.100.1"}},
+		"pod with an endpoint":  {kubernetesHost: "172.20.0.1", routers: []string{"10.0.1.1"}},
+		"pod behind NAT":        {kubernetesHost: "172.20.0.1", routers: []string{"10.0.1.1", "10.0.0.9"}, want: "10.0.0.9"},
+	} {
+		t.Setenv("KUBERNETES_SERVICE_HOST", c.kubernetesHost)
+		hint := describePrivateHop(t.Context(), probeOf(c.routers...), publicAddress)
+		require.Contains(t, hint, c.want, name)
+		require.Equal(t, c.want == "", hint == "", name)
 	}
 }

@@ -1,23 +1,31 @@
-// Package s3 stores objects in Amazon S3: S3 Express One Zone (a directory bucket, whose name ends in --<zone
-// id>--x-s3), plain S3, or an S3-compatible server.
+// Package s3 stores objects in Amazon S3 or in an S3-compatible server. In Amazon S3, a bucket is either a general
+// purpose bucket, or a directory bucket of S3 Express One Zone, whose name ends in --<zone id>--x-s3. Requests to a
+// directory bucket are signed with a session: short-lived credentials that CreateSession returns.
 //
-// An object is written with a single PUT that has If-None-Match and the caller's CRC-32C, which the store verifies;
-// Create is a no-op. S3 Express supports appends, but an append takes as long as a PUT, and other servers ignore its
-// header and overwrite the object. So there is one Append per object.
+// # Writes
 //
-// Retries. An operation is retried with the same name and content until ctx is done; the SDK's own retries are
-// disabled. If the object already exists, a stamp in its metadata identifies an earlier attempt whose response was
-// lost.
+// An object is written with a single PUT, so there is one Append per object. S3 Express supports appends, but an append
+// takes as long as a PUT, and other servers ignore its header and overwrite the object. The PUT has the caller's CRC-32C,
+// which the store verifies. It also has If-None-Match, unless the caller used [backends.WithUniqueName]. Other servers
+// must enforce both headers, which [Diagnose] checks.
 //
-// Pre-warming. S3 has no writer to open in advance. Instead, background tasks keep credentials, the directory bucket's
-// session and connections ready. Create waits for the credentials, so the writer pool shows whether the bucket is
-// writable.
+// # Retries
 //
-// Other servers must support conditional writes and CRC-32C. Diagnose checks that.
+// An operation is retried with the same name and content until ctx is done. The SDK's own retries are disabled. Each
+// object has a stamp in its metadata, a token that is unique to its Append. If the object already exists, the stamp shows
+// whether an earlier attempt created it and only the response was lost.
+//
+// # Pre-warming
+//
+// S3 has no writer to open in advance. Instead, background tasks keep the credentials, the session and some connections
+// ready. Create sends no request, but waits for the credentials, so the writer pool shows whether the bucket is writable.
+//
+// # Diagnostics
+//
+// [Diagnose] checks a bucket, and [CheckRoute] checks the network path to it.
 package s3
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +46,7 @@ import (
 // maxAppend, in bytes, keeps an Append within one request and one deadline. S3 itself allows 5 GiB.
 const maxAppend = 1 << 30
 
+// openTimeout limits Open, including the wait for credentials.
 const openTimeout = 10 * time.Second
 
 // Options configure a Bucket. Only Bucket is required.
@@ -54,10 +63,12 @@ type Options struct {
 	Endpoint string
 	// Profile is the profile of the shared configuration files. Default: that of the environment.
 	Profile string
-	// RoleARN is a role to assume with these credentials, and ExternalID the id that its trust policy may require.
-	RoleARN, ExternalID string
+	// RoleARN is a role to assume with the host's credentials.
+	RoleARN string
+	// ExternalID is the ID that the role's trust policy may require.
+	ExternalID string
 
-	// KMSKey is the KMS key to encrypt objects with. Default: the bucket's setting.
+	// KMSKey is the KMS key to encrypt objects with, through an S3 Bucket Key. Default: the bucket's setting.
 	KMSKey string
 	// Metadata is stored with every object, such as the cluster and the broker that wrote it.
 	Metadata map[string]string
@@ -71,18 +82,25 @@ type Options struct {
 	dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Bucket is a bucket, or a directory in one, see Open.
+// Bucket implements backends.Bucket for an S3 bucket, or for a directory in an S3 bucket. See [Open].
 type Bucket struct {
-	options  Options
-	express  bool
+	options Options
+	config  aws.Config
+	// usesSessions is set for a directory bucket, unless AWS_S3_DISABLE_EXPRESS_SESSION_AUTH is true.
+	usesSessions bool
+
+	// client sends all requests except PutObject and GetObject, which send builds itself for endpoint.
 	client   *s3.Client
 	endpoint endpoint
 	http     *http.Client
 	clock    *clock
-	config   aws.Config
-	// credentials sign object requests. base creates sessions; it may be the same.
-	credentials, base *refresher
 
+	// identity holds the IAM credentials of the host, or of the assumed role.
+	identity *refresher
+	// credentials sign object requests. They are the session if usesSessions is set, and otherwise the identity.
+	credentials *refresher
+
+	// stop ends the tasks in background.
 	stop       context.CancelFunc
 	background sync.WaitGroup
 }
@@ -104,18 +122,20 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 
 // check waits for the credentials, logs the identity, and checks that the bucket exists.
 func (b *Bucket) check(ctx context.Context) error {
-	id, err := b.base.Retrieve(ctx)
+	identity, err := b.identity.Retrieve(ctx)
 	if err != nil {
 		return b.wrapError("find the credentials for", "", err)
 	}
-	b.options.Logger.Info("bucket credentials resolved", "bucket", b.options.Bucket, "access_key", id.AccessKeyID,
-		"account", id.AccountID, "source", id.Source, "role", b.options.RoleARN, "express", b.express)
-	err = b.do(ctx, func(ctx context.Context) (err error) {
-		_, err = b.client.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: &b.options.Bucket})
-		if status(err) == http.StatusNotFound {
-			return errNoBucket // not ErrNotFound, which is about objects
+	b.options.Logger.Info("bucket credentials resolved", "bucket", b.options.Bucket, "access_key", identity.AccessKeyID,
+		"account", identity.AccountID, "source", identity.Source, "role", b.options.RoleARN,
+		"express", b.options.isDirectoryBucket())
+
+	err = b.doWithRetries(ctx, func(ctx context.Context) error {
+		_, headErr := b.client.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: &b.options.Bucket})
+		if httpStatus(headErr) == http.StatusNotFound {
+			return errNoBucket
 		}
-		return err
+		return headErr
 	})
 	if err != nil {
 		return b.wrapError("reach", "", err)
@@ -123,24 +143,31 @@ func (b *Bucket) check(ctx context.Context) error {
 	return nil
 }
 
+// errNoBucket does not wrap backends.ErrNotFound, which means that an object is missing.
 var errNoBucket = errors.New("no such bucket in this region, or these credentials cannot see it")
 
-// Create implements backends.Bucket. Append creates the object and may return ErrExists.
+// Create implements backends.Bucket. It sends no request: Append creates the object, and may return ErrExists.
 func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, error) {
-	err := cmp.Or(backends.CheckName(name), ctx.Err())
-	if err == nil {
-		_, err = b.credentials.Retrieve(ctx)
-	}
-	if err != nil {
+	if err := backends.CheckName(name); err != nil {
 		return nil, b.wrapError("create", name, err)
 	}
+	if err := ctx.Err(); err != nil {
+		return nil, b.wrapError("create", name, err)
+	}
+	if _, err := b.credentials.Retrieve(ctx); err != nil {
+		return nil, b.wrapError("create", name, err)
+	}
+
+	isConditional := !backends.HasUniqueName(ctx)
 	return &objstore.Writer{
 		Caps:          b.Caps(),
 		StoreVerifies: true,
 		Store: func(ctx context.Context, p []byte, crc uint32, _ int64) error {
-			return b.put(ctx, b.key(name), p, crc)
+			return b.put(ctx, upload{key: b.key(name), content: p, crc: crc, stamp: newStamp(crc), isConditional: isConditional})
 		},
-		WrapError: func(_ context.Context, err error) error { return b.wrapError("append", name, err) },
+		WrapError: func(_ context.Context, err error) error {
+			return b.wrapError("append", name, err)
+		},
 	}, nil
 }
 
@@ -155,5 +182,5 @@ func (b *Bucket) Close() error {
 	return nil
 }
 
-// key returns the key for an object's name.
+// key returns an object's S3 key, which is its name below the configured prefix.
 func (b *Bucket) key(name string) string { return path.Join(b.options.Prefix, name) }

@@ -13,45 +13,57 @@ import (
 	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
-// createSession creates a session for the directory bucket; its credentials sign object requests.
+// createSession creates a session for the directory bucket. The session's credentials sign object requests.
 func (b *Bucket) createSession(ctx context.Context) (grant, error) {
-	base, err := b.base.Retrieve(ctx)
+	identity, err := b.identity.Retrieve(ctx)
 	if err != nil {
 		return grant{}, err
 	}
-	in := &s3.CreateSessionInput{Bucket: &b.options.Bucket}
-	out, err := b.client.CreateSession(ctx, in)
+	input := &s3.CreateSessionInput{Bucket: &b.options.Bucket}
+	output, err := b.client.CreateSession(ctx, input)
 	if b.clock.correctSkew(err) {
-		out, err = b.client.CreateSession(ctx, in)
-	}
-	if err != nil && retryClass(err, false) == retry.StaleCredentials {
-		b.base.evict(base) // they have been rotated
+		output, err = b.client.CreateSession(ctx, input)
 	}
 	if err != nil {
-		return grant{}, classify(err)
+		if retryClass(err) == retry.StaleCredentials {
+			b.identity.evict(identity) // The host's keys have been rotated.
+		}
+		return grant{}, withSentinel(err)
 	}
-	c := out.Credentials
-	if c == nil || c.AccessKeyId == nil || c.SecretAccessKey == nil || c.SessionToken == nil || c.Expiration == nil {
+	return parseSession(output)
+}
+
+func parseSession(output *s3.CreateSessionOutput) (grant, error) {
+	session := output.Credentials
+	isComplete := session != nil && session.AccessKeyId != nil && session.SecretAccessKey != nil &&
+		session.SessionToken != nil && session.Expiration != nil
+	if !isComplete {
 		return grant{}, errors.New("the response to CreateSession has no credentials")
 	}
 	// The expiry is in the store's time, so compare it with the response's date.
-	now, ok := awsmiddleware.GetServerTime(out.ResultMetadata)
-	if !ok {
-		now = time.Now()
+	created, hasDate := awsmiddleware.GetServerTime(output.ResultMetadata)
+	if !hasDate {
+		created = time.Now()
 	}
-	lifetime := c.Expiration.Sub(now)
+	lifetime := session.Expiration.Sub(created)
 	if lifetime <= 0 {
-		return grant{}, fmt.Errorf("the session expired at %v, before it was made at %v", *c.Expiration, now)
+		return grant{}, fmt.Errorf("the session expired at %v, before it was created at %v", *session.Expiration, created)
 	}
-	return grant{lifetime: lifetime, Credentials: aws.Credentials{
-		AccessKeyID: *c.AccessKeyId, SecretAccessKey: *c.SecretAccessKey, SessionToken: *c.SessionToken,
-		Source: "CreateSession",
-	}}, nil
+	credentials := aws.Credentials{
+		AccessKeyID:     *session.AccessKeyId,
+		SecretAccessKey: *session.SecretAccessKey,
+		SessionToken:    *session.SessionToken,
+		Source:          "CreateSession",
+	}
+	return grant{Credentials: credentials, lifetime: lifetime}, nil
 }
 
-// sessionProvider adapts a Bucket to the SDK's provider, which serves all buckets.
-type sessionProvider Bucket
+// sessionProvider gives the SDK the session of a Bucket, in place of the SDK's own cache of sessions.
+type sessionProvider struct {
+	bucket *Bucket
+}
 
-func (p *sessionProvider) Retrieve(ctx context.Context, _ string) (aws.Credentials, error) {
-	return p.credentials.Retrieve(ctx)
+// Retrieve implements the SDK's s3.ExpressCredentialsProvider.
+func (p sessionProvider) Retrieve(ctx context.Context, _ string) (aws.Credentials, error) {
+	return p.bucket.credentials.Retrieve(ctx)
 }

@@ -36,16 +36,17 @@ func ParseURL(zone string) (Options, error) {
 	if err != nil {
 		return Options{}, err
 	}
-	o := Options{Bucket: u.Host, Prefix: strings.Trim(u.Path, "/")}
 	query, err := url.ParseQuery(u.RawQuery)
-	switch {
-	case err != nil:
+	if err != nil {
 		return Options{}, fmt.Errorf("zone %q: %w", zone, err)
-	case u.Scheme != "s3" || u.Host == "" || u.User != nil || u.Port() != "":
+	}
+	if u.Scheme != "s3" || u.Host == "" || u.User != nil || u.Port() != "" {
 		return Options{}, fmt.Errorf("zone %q: must be s3://bucket/prefix?region=…", u.Redacted())
 	}
+
+	o := Options{Bucket: u.Host, Prefix: strings.Trim(u.Path, "/")}
 	for _, key := range slices.Sorted(maps.Keys(query)) {
-		if err := o.set(key, query[key]); err != nil {
+		if err := o.setParameter(key, query[key]); err != nil {
 			return Options{}, fmt.Errorf("zone %q: %w", zone, err)
 		}
 	}
@@ -55,11 +56,13 @@ func ParseURL(zone string) (Options, error) {
 	return o, nil
 }
 
-func (o *Options) set(key string, values []string) error {
+// setParameter applies one parameter of a zone's URL.
+func (o *Options) setParameter(key string, values []string) error {
 	if len(values) != 1 || values[0] == "" {
 		return fmt.Errorf("parameter %s: must be set once, with a value", key)
 	}
-	if name, ok := strings.CutPrefix(key, metadataParameter); ok && name != "" {
+	name, isMetadata := strings.CutPrefix(key, metadataParameter)
+	if isMetadata && name != "" {
 		if o.Metadata == nil {
 			o.Metadata = make(map[string]string)
 		}
@@ -68,19 +71,21 @@ func (o *Options) set(key string, values []string) error {
 	}
 	field, ok := parameters[key]
 	if !ok {
-		return fmt.Errorf("unknown parameter %s: must be one of %s, %s<key>", key,
-			strings.Join(slices.Sorted(maps.Keys(parameters)), ", "), metadataParameter)
+		known := strings.Join(slices.Sorted(maps.Keys(parameters)), ", ")
+		return fmt.Errorf("unknown parameter %s: must be one of %s, %s<key>", key, known, metadataParameter)
 	}
 	*field(o) = values[0]
 	return nil
 }
 
+// validate returns an error for options that are malformed or contradict each other. It makes no requests.
 func (o *Options) validate() error {
 	if o.Bucket == "" {
 		return errors.New("no bucket")
 	}
-	if m := awsZoneName.FindStringSubmatch(o.Region); m != nil && o.Endpoint == "" {
-		return fmt.Errorf("region %s is an Availability Zone: must be a region, such as %s", o.Region, m[1])
+	zoneMatch := awsZoneName.FindStringSubmatch(o.Region)
+	if zoneMatch != nil && o.Endpoint == "" {
+		return fmt.Errorf("region %s is an Availability Zone: must be a region, such as %s", o.Region, zoneMatch[1])
 	}
 	if err := o.checkName(o.Region); err != nil {
 		return err
@@ -91,14 +96,14 @@ func (o *Options) validate() error {
 	if len(o.Prefix) > maxPrefix {
 		return fmt.Errorf("prefix: %d bytes, at most %d", len(o.Prefix), maxPrefix)
 	}
-	if o.ZoneID() != "" && o.KMSKey != "" {
+	if o.isDirectoryBucket() && o.KMSKey != "" {
 		return errors.New("kms_key: not supported for a directory bucket; set the key when you create the bucket")
 	}
 	if o.ExternalID != "" && o.RoleARN == "" {
 		return errors.New("external_id without role_arn")
 	}
 	for key, value := range o.Metadata {
-		if !printable(key) || !printable(value) || strings.EqualFold(key, stampKey) {
+		if !isPrintable(key) || !isPrintable(value) || strings.EqualFold(key, stampKey) {
 			return fmt.Errorf("metadata %q: %q: must be printable ASCII, and the key must not be reserved",
 				key, value)
 		}
@@ -112,8 +117,8 @@ func (o *Options) validate() error {
 	return nil
 }
 
-// printable reports whether s can be the value of a header.
-func printable(s string) bool {
+// isPrintable reports whether s is a non-empty string of printable ASCII characters without spaces, which suits a header.
+func isPrintable(s string) bool {
 	return s != "" && !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
@@ -123,21 +128,30 @@ func (o Options) ZoneID() string {
 	return name.ZoneID
 }
 
+// HasCustomEndpoint reports whether Endpoint names a server outside AWS.
+func (o Options) HasCustomEndpoint() bool {
+	return o.Endpoint != "" && !strings.Contains(o.Endpoint, ".amazonaws.com")
+}
+
+func (o Options) isDirectoryBucket() bool { return o.ZoneID() != "" }
+
 // awsZoneName matches the name of an Availability Zone, and captures its region.
 var awsZoneName = regexp.MustCompile(`^([a-z-]+-\d+)[a-z]$`)
 
 // awsPlace matches a region or zone ID in an AWS host name or ARN.
 var awsPlace = regexp.MustCompile(`[a-z]{2}(-gov)?-[a-z]+-\d+|[a-z]+\d+-([a-z]+\d+-)?az\d+`)
 
-// checkName compares the facts in the bucket's name with the other options, and with a region from any source.
+// checkName returns an error if the bucket's name contains a zone or a region, and another setting names a different
+// place. The region is a parameter because it can also come from the environment.
 func (o Options) checkName(region string) error {
 	name, err := backends.ParseS3Name(o.Bucket)
 	if err != nil {
 		return err
 	}
+	// places maps each parameter to the regions and zones that it names.
 	places := map[string][]string{"region": {region}}
 	if strings.Contains(o.Endpoint, ".amazonaws.com") {
-		// The ID of a VPC endpoint precedes the service's name.
+		// Skip the text before the service's name, where the ID of a VPC endpoint could resemble a zone ID.
 		_, service, _ := strings.Cut(o.Endpoint, "s3")
 		places["endpoint"] = awsPlace.FindAllString(service, -1)
 	}
@@ -145,9 +159,11 @@ func (o Options) checkName(region string) error {
 		places["kms_key"] = awsPlace.FindAllString(o.KMSKey, 1)
 	}
 	for _, parameter := range slices.Sorted(maps.Keys(places)) {
-		if i := slices.IndexFunc(places[parameter], name.Contradicts); i >= 0 {
-			return fmt.Errorf("%s names %s, but the bucket's name says %s", parameter, places[parameter][i],
-				cmp.Or(name.ZoneID, name.RegionCode))
+		for _, place := range places[parameter] {
+			if name.Contradicts(place) {
+				bucketPlace := cmp.Or(name.ZoneID, name.RegionCode)
+				return fmt.Errorf("%s names %s, but the bucket's name says %s", parameter, place, bucketPlace)
+			}
 		}
 	}
 	return nil

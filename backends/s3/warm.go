@@ -12,8 +12,8 @@ import (
 // warmInterval is how often each kept connection is used, so that the servers do not close it as idle.
 const warmInterval = idleTimeout / 3
 
-// keepWarm keeps connections open until ctx is done. Concurrent requests use one connection each. It ignores errors: if a
-// zone fails, real requests report it.
+// keepWarm keeps connections open until ctx is done. It sends concurrent requests, because each of them then needs its
+// own connection. It ignores errors: if the bucket fails, the callers' requests report the failure.
 func (b *Bucket) keepWarm(ctx context.Context) {
 	for ctx.Err() == nil {
 		var group sync.WaitGroup

@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	// stampKey is the metadata key of an object's stamp, an idempotency token.
-	stampKey       = "walbridge"
+	// stampKey is the metadata key of an object's stamp; see newStamp.
+	stampKey = "walbridge"
+	// metadataPrefix turns a metadata key into the name of its header.
 	metadataPrefix = "X-Amz-Meta-"
 )
 
@@ -36,48 +37,68 @@ func stampedChecksum(stamp string) (crc uint32, ok bool) {
 	return uint32(n), err == nil
 }
 
-// put creates the object key. Attempts do not hash p: the store compares it with crc.
-func (b *Bucket) put(ctx context.Context, key string, p []byte, crc uint32) error {
-	stamp := newStamp(crc)
-	return b.do(ctx, func(ctx context.Context) error {
-		response, err := b.send(ctx, http.MethodPut, key, b.putHeader(crc, stamp), p)
-		if status(err) == http.StatusPreconditionFailed {
-			return b.checkOwnStamp(ctx, key, stamp, int64(len(p)), err)
+// upload is the input of put. It is the same for all attempts.
+type upload struct {
+	key     string
+	content []byte
+	// crc is the caller's CRC-32C of content. The store verifies it, so put does not hash the content again.
+	crc   uint32
+	stamp string
+	// isConditional makes the store reject the request if the key exists. Without the condition, a retry replaces the
+	// object of an earlier attempt with the same bytes.
+	isConditional bool
+}
+
+// put creates an object.
+func (b *Bucket) put(ctx context.Context, u upload) error {
+	return b.doWithRetries(ctx, func(ctx context.Context) error {
+		response, err := b.send(ctx, http.MethodPut, u.key, b.putHeader(u), u.content)
+		if httpStatus(err) == http.StatusPreconditionFailed {
+			return b.checkOwnStamp(ctx, u, err)
 		}
-		if err == nil {
-			_ = response.Body.Close()
+		if err != nil {
+			return err
 		}
-		return err
+		_ = response.Body.Close() // The object is stored.
+		return nil
 	})
 }
 
-func (b *Bucket) putHeader(crc uint32, stamp string) http.Header {
+func (b *Bucket) putHeader(u upload) http.Header {
+	checksum := base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, u.crc))
 	header := http.Header{
-		"If-None-Match": {"*"}, "Content-Type": {"application/octet-stream"},
-		"X-Amz-Checksum-Crc32c": {base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, crc))},
+		"Content-Type":          {"application/octet-stream"},
+		"X-Amz-Checksum-Crc32c": {checksum},
 	}
-	header.Set(metadataPrefix+stampKey, stamp)
+	if u.isConditional {
+		header.Set("If-None-Match", "*")
+	}
+	header.Set(metadataPrefix+stampKey, u.stamp)
 	for key, value := range b.options.Metadata {
 		header.Set(metadataPrefix+key, value)
 	}
 	if b.options.KMSKey != "" {
 		header.Set("X-Amz-Server-Side-Encryption", "aws:kms")
 		header.Set("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", b.options.KMSKey)
+		// Without a Bucket Key, every PUT and GET also makes a request to KMS, which is billed.
+		header.Set("X-Amz-Server-Side-Encryption-Bucket-Key-Enabled", "true")
 	}
 	return header
 }
 
-// checkOwnStamp returns nil if the object has the stamp: an earlier attempt of this put created it, or the request was
-// duplicated in transit. Otherwise another writer created it, and checkOwnStamp returns putErr.
-func (b *Bucket) checkOwnStamp(ctx context.Context, key, stamp string, size int64, putErr error) error {
-	head, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b.options.Bucket, Key: &key})
+// checkOwnStamp is called after a PUT has failed with existsErr because the key exists. It returns nil if the object has
+// the upload's stamp: an earlier attempt created the object, or the request was duplicated in transit. If another writer
+// created the object, checkOwnStamp returns existsErr.
+func (b *Bucket) checkOwnStamp(ctx context.Context, u upload, existsErr error) error {
+	head, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b.options.Bucket, Key: &u.key})
+	size := int64(len(u.content))
 	switch {
-	case status(err) == http.StatusNotFound:
+	case httpStatus(err) == http.StatusNotFound:
 		return errors.New("the object existed and has been deleted since")
 	case err != nil:
 		return err
-	case head.Metadata[stampKey] != stamp:
-		return putErr
+	case head.Metadata[stampKey] != u.stamp:
+		return existsErr
 	case head.ContentLength == nil || *head.ContentLength != size:
 		return fmt.Errorf("%w: the stored object's length is not %d", backends.ErrChecksum, size)
 	}

@@ -1,6 +1,7 @@
 package s3test
 
 import (
+	"encoding/xml"
 	"fmt"
 	"io"
 	"net"
@@ -38,7 +39,29 @@ const (
 	SomeThrottled // DeleteObjects: every other key fails with SlowDown
 	SomeDenied    // DeleteObjects: every other key fails with AccessDenied
 	SomeOmitted   // DeleteObjects: every other key is neither deleted nor mentioned
+
+	BareBadRequest  // 400 without a body
+	BareForbidden   // 403 without a body
+	TooManyRequests // 429 TooManyRequests
+	Throttling      // 400 Throttling, as from an S3-compatible server
+	NotImplemented  // 501 NotImplemented
+	Redirected      // 307 TemporaryRedirect
+	OKWithError     // 200, but the body is an InternalError
+	OKWithSlowDown  // 200, but the body is a SlowDown error after an XML declaration and white space
+	OKTruncated     // 200, but the connection is reset in the middle of an error body
+
+	// kindCount must remain the last constant.
+	kindCount
 )
+
+// Kinds returns every kind of failure, and None.
+func Kinds() []Kind {
+	var kinds []Kind
+	for kind := range kindCount {
+		kinds = append(kinds, kind)
+	}
+	return kinds
+}
 
 // Fault makes the next requests fail, of one operation or of all.
 type Fault struct {
@@ -74,6 +97,12 @@ var errorResponses = map[Kind]apiError{
 	SlowBody: {http.StatusBadRequest, "RequestTimeout", "Your socket connection was not read from."},
 	Denied:   {http.StatusForbidden, "AccessDenied", "Access Denied"},
 	Moved:    {http.StatusMovedPermanently, "PermanentRedirect", "The bucket is in another region."},
+
+	TooManyRequests: {http.StatusTooManyRequests, "TooManyRequests", "Please reduce your request rate."},
+	Throttling:      {http.StatusBadRequest, "Throttling", "Rate exceeded."},
+	NotImplemented:  {http.StatusNotImplemented, "NotImplemented", "A header implies an unsupported feature."},
+	Redirected:      {http.StatusTemporaryRedirect, "TemporaryRedirect", "Use the temporary endpoint."},
+	OKWithError:     {http.StatusOK, "InternalError", "We encountered an internal error."},
 }
 
 // pass handles faults that do not execute the request. It reports whether to execute it.
@@ -92,6 +121,21 @@ func (s *Server) pass(w http.ResponseWriter, r *http.Request, q request, fault K
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.WriteHeader(http.StatusBadGateway)
 		fmt.Fprint(w, "<html>no S3 here</html>")
+	case BareBadRequest:
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.WriteHeader(http.StatusBadRequest)
+	case BareForbidden:
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.WriteHeader(http.StatusForbidden)
+	case OKWithSlowDown:
+		_, _ = io.Copy(io.Discard, r.Body)
+		fmt.Fprint(w, xml.Header, "  \n<Error><Code>SlowDown</Code><Message>Please wait.</Message></Error>")
+	case OKTruncated:
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("Content-Length", "100")
+		fmt.Fprint(w, xml.Header, "<Err")
+		_ = http.NewResponseController(w).Flush()
+		panic(http.ErrAbortHandler)
 	case SessionEnds:
 		_, _ = io.Copy(io.Discard, r.Body)
 		s.RevokeSessions()

@@ -70,12 +70,13 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, q request, fault Ki
 
 // checkPut checks the headers of a PUT.
 func (s *Server) checkPut(r *http.Request, content []byte) *apiError {
-	for name, want := range map[string]string{
-		"If-None-Match": "*", "Content-Encoding": "", "Expect": "", "X-Amz-Write-Offset-Bytes": "",
-	} {
-		if got := r.Header.Get(name); got != want {
-			s.options.OnViolation("s3test: PutObject with %s %q, want %q", name, got, want)
+	for _, name := range []string{"Content-Encoding", "Expect", "X-Amz-Write-Offset-Bytes"} {
+		if got := r.Header.Get(name); got != "" {
+			s.options.OnViolation("s3test: PutObject with %s %q", name, got)
 		}
+	}
+	if got := r.Header.Get("If-None-Match"); got != "" && got != "*" {
+		s.options.OnViolation("s3test: PutObject with If-None-Match %q, want * or none", got)
 	}
 	sum := r.Header.Get("X-Amz-Checksum-Crc32c")
 	if sum == "" {
@@ -104,7 +105,7 @@ func (s *Server) create(r *http.Request, key string, content []byte) *apiError {
 	if s.intercept != nil {
 		content = s.intercept(content)
 	}
-	s.objects.put(key, object{content, metadata})
+	s.objects.put(key, object{content: content, metadata: metadata, putHeader: r.Header})
 	if s.options.Keep > 0 {
 		s.expire(key, len(content))
 	}

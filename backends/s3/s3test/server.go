@@ -3,7 +3,7 @@
 // bucket's name does not end in --x-s3, it is a general purpose bucket, which differs only in having no sessions.
 //
 // It verifies the signature of every request, that object requests are signed with a session and CreateSession without
-// one, and that a PUT has its checksum and condition. It reports violations to Options.OnViolation, so that the test fails
+// one, and that a PUT has its checksum. It reports violations to Options.OnViolation, so that the test fails
 // and not only the request.
 package s3test
 
@@ -50,6 +50,7 @@ const (
 	DeleteObjects = "DeleteObjects"
 	GetLifecycle  = "GetBucketLifecycleConfiguration"
 	GetVersioning = "GetBucketVersioning"
+	GetEncryption = "GetBucketEncryption"
 	otherRequest  = "other"
 )
 
@@ -69,6 +70,10 @@ type Options struct {
 	Keep int
 	// Lifecycle is the bucket's lifecycle configuration, as XML. Default: none.
 	Lifecycle string
+	// Encryption is the rule of a general purpose bucket's default encryption, as XML. Default: SSE-S3.
+	Encryption string
+	// WithoutSessions makes a directory bucket accept the long-term credentials for object requests.
+	WithoutSessions bool
 	// Skew is how far the server's clock is ahead.
 	Skew time.Duration
 	// Profile is the latency of PutObject by body size, and of GetObject and HeadObject by response size.
@@ -107,6 +112,8 @@ type Server struct {
 type object struct {
 	content  []byte
 	metadata http.Header
+	// putHeader is the header of the request that created the object.
+	putHeader http.Header
 }
 
 // tree holds the objects by directory and key, so that a listing does not scan the whole bucket.
@@ -140,6 +147,8 @@ func Start(o Options) (*Server, error) {
 	o.Bucket = cmp.Or(o.Bucket, "walbridge--use1-az4--x-s3")
 	o.SessionLife = cmp.Or(o.SessionLife, 5*time.Minute)
 	o.PageSize = cmp.Or(o.PageSize, 1000)
+	o.Encryption = cmp.Or(o.Encryption,
+		"<ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault>")
 	if o.OnViolation == nil {
 		o.OnViolation = func(string, ...any) {}
 	}
@@ -220,11 +229,18 @@ func (s *Server) Object(key string) (content []byte, metadata http.Header, ok bo
 	return slices.Clone(o.content), o.metadata, ok
 }
 
+// PutHeader returns the header of the PutObject request that created an object, or nil.
+func (s *Server) PutHeader(key string) http.Header {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.objects.dir(key)[key].putHeader
+}
+
 // Store stores an object without any checks.
 func (s *Server) Store(key string, content []byte, metadata http.Header) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.objects.put(key, object{content, metadata})
+	s.objects.put(key, object{content: content, metadata: metadata})
 }
 
 // Clear deletes all objects at once.
@@ -296,6 +312,8 @@ func (s *Server) parse(r *http.Request) request {
 		return request{op: GetLifecycle}
 	case key == "" && r.Method == http.MethodGet && query.Has("versioning") && !s.isDirectoryBucket():
 		return request{op: GetVersioning}
+	case key == "" && r.Method == http.MethodGet && query.Has("encryption") && !s.isDirectoryBucket():
+		return request{op: GetEncryption}
 	case key == "" && r.Method == http.MethodHead:
 		return request{op: HeadBucket}
 	case key == "" && r.Method == http.MethodGet && query.Get("list-type") == "2":
@@ -376,6 +394,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, q request, fault 
 		s.lifecycle(w, r)
 	case GetVersioning:
 		fmt.Fprint(w, "<VersioningConfiguration/>")
+	case GetEncryption:
+		fmt.Fprintf(w, "<ServerSideEncryptionConfiguration><Rule>%s</Rule></ServerSideEncryptionConfiguration>",
+			s.options.Encryption)
 	case PutObject:
 		s.put(w, r, q, fault)
 	case GetObject, HeadObject:

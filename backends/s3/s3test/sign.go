@@ -71,7 +71,7 @@ func (s *Server) secret(r *http.Request, q request, key string) (aws.Credentials
 	defer s.mu.Unlock()
 	token := r.Header.Get(sessionHeader)
 	if q.op == CreateSession || token == "" {
-		isAllowed := q.op == CreateSession || q.op == GetLifecycle || !s.isDirectoryBucket()
+		isAllowed := q.op == CreateSession || q.op == GetLifecycle || !s.isDirectoryBucket() || s.options.WithoutSessions
 		if !isAllowed {
 			s.options.OnViolation("s3test: %s without a session", q.op)
 		}
