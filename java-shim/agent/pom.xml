@@ -132,6 +132,7 @@
                 <transformer implementation="org.apache.maven.plugins.shade.resource.ManifestResourceTransformer">
                   <manifestEntries>
                     <Premain-Class>io.walbridge.agent.Agent</Premain-Class>
+                    <Main-Class>io.walbridge.agent.check.CheckCommand</Main-Class>
                     <Implementation-Title>walbridge-agent</Implementation-Title>
                     <Implementation-Version>${project.version}</Implementation-Version>
                   </manifestEntries>

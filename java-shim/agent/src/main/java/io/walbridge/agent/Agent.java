@@ -12,39 +12,53 @@ import java.util.concurrent.atomic.AtomicBoolean;
 /**
  * The entry point of {@code -javaagent:walbridge-agent.jar}. It is inactive outside brokers, because KAFKA_OPTS also
  * applies to Kafka's tools. It loads no Kafka class, so its order relative to other agents does not matter.
+ *
+ * <p>Once the jar has been overwritten in place, no further class can be loaded from it. The code that reports such a failure,
+ * and that reads the broker's configuration to decide whether to halt, must therefore all be in this class.
+ *
+ * <p>A "command" is the broker's command line: {@code kafka.Kafka server.properties [--override property=value]...}.
  */
 public final class Agent {
-    private static final String COMMAND = "sun.java.command";
-    private static final String DURABLE_ACKS = "walbridge.durable.acks.enable";
-    private static final AtomicBoolean INSTALLED = new AtomicBoolean();
+    /** The end of the property that enables durable acks. Any prefix counts, so that a wrong prefix fails closed. */
+    static final String DURABLE_ACKS_SUFFIX = "durable.acks.enable";
+
+    private static final String DURABLE_ACKS = "walbridge." + DURABLE_ACKS_SUFFIX;
+    /** The system property in which the JVM has the main class and its arguments. */
+    private static final String COMMAND_PROPERTY = "sun.java.command";
+    /** Guards against a -javaagent option that is given twice. */
+    private static final AtomicBoolean IS_INSTALLED = new AtomicBoolean();
 
     private Agent() {}
 
-    /** Called by the JVM, before the broker's main. */
+    /** Called by the JVM, before the broker's main method. */
     public static void premain(String arguments, Instrumentation jvm) {
-        if (isBroker(System.getProperty(COMMAND, "")) && INSTALLED.compareAndSet(false, true)) {
-            try {
-                AgentLifecycle.install(jvm, System.getProperty(COMMAND));
-            } catch (Throwable e) {
-                // An exception from premain would terminate the JVM.
-                reportDisabled(e);
-            }
+        String command = System.getProperty(COMMAND_PROPERTY, "");
+        if (!isBroker(command) || !IS_INSTALLED.compareAndSet(false, true)) {
+            return;
+        }
+        try {
+            AgentLifecycle.install(jvm, command);
+        } catch (Throwable e) {
+            // An exception from premain would terminate the JVM.
+            reportDisabled(e);
         }
     }
 
-    /**
-     * Reports a failure on stderr. It uses no logger and only classes that are already loaded, because class loading
-     * fails once the jar has been overwritten in place.
-     */
+    /** Whether the command starts a Kafka node, which may be a broker, a controller or both. */
+    static boolean isBroker(String command) {
+        return command.equals("kafka.Kafka") || command.startsWith("kafka.Kafka ");
+    }
+
+    /** Reports that the whole agent has failed. It writes to stderr, because loading the logger may fail too. */
     static void reportDisabled(Throwable reason) {
-        System.err.println("Walbridge is disabled: the agent failed with " + reason.getClass().getName()
-                + (reason instanceof LinkageError ? "; the jar may have been overwritten in place" : ""));
+        String hint = reason instanceof LinkageError ? "; the jar may have been overwritten in place" : "";
+        System.err.println("Walbridge is disabled: the agent failed with " + reason.getClass().getName() + hint);
         haltIfDurableAcks();
     }
 
     /** Halts a broker that might otherwise serve without the durable acks that its configuration enables. */
     static void haltIfDurableAcks() {
-        if (mayHaveDurableAcks(System.getProperty(COMMAND, ""))) {
+        if (mayHaveDurableAcks(System.getProperty(COMMAND_PROPERTY, ""))) {
             System.err.println("Durable acks are not supported; halting the broker. Fix the previous error. If the "
                     + "broker does not use durable acks, start it with --override " + DURABLE_ACKS + "=false. "
                     + "Cause: Walbridge is disabled, and cannot verify that durable acks are off");
@@ -52,45 +66,60 @@ public final class Agent {
         }
     }
 
-    /** Like Feature.hasDurableAcks, for when that hook does not run. */
+    /** Whether durable acks may be configured. It is for the time before Kafka has parsed its configuration. */
     static boolean mayHaveDurableAcks(String command) {
         // A controller that shares the brokers' configuration acknowledges no records.
-        return !isOnlyController(command) && mayBeEnabled(command, DURABLE_ACKS, "durable.acks.enable");
+        return !isOnlyController(command) && mayBeEnabled(command, DURABLE_ACKS, DURABLE_ACKS_SUFFIX);
     }
 
     /** Whether the node has no broker role. An unknown value counts as false. */
     static boolean isOnlyController(String command) {
-        return readProperties(command, new Properties()).getProperty("process.roles", "").trim().equals("controller");
+        Properties properties = readProperties(command, new Properties());
+        return properties.getProperty("process.roles", "").trim().equals("controller");
     }
 
     /**
-     * Whether a boolean property may be true, before Kafka has parsed its configuration. An unknown value counts as
-     * true: that of a config provider, or of a file that cannot be read again.
-     *
-     * @param command {@code kafka.Kafka server.properties [--override property=value]...}
-     * @param suffix the end of key; all properties with it count
+     * Whether a boolean property may be true, before Kafka has parsed its configuration. An unknown value counts as true. A
+     * value is unknown if it refers to a config provider, or if the properties file cannot be read.
      */
-    static boolean mayBeEnabled(String command, String key, String suffix) {
+    static boolean mayBeEnabled(String command, String key) {
+        return mayBeEnabled(command, key, key);
+    }
+
+    /** @param suffix the end of the key; every property that ends with it counts */
+    private static boolean mayBeEnabled(String command, String key, String suffix) {
         Properties ifUnreadable = new Properties();
         ifUnreadable.setProperty(key, "unknown");
         Properties properties = readProperties(command, ifUnreadable);
         for (String name : properties.stringPropertyNames()) {
-            if (name.endsWith(suffix) && !properties.getProperty(name).trim().equalsIgnoreCase("false")) {
+            if (name.endsWith(suffix) && !isFalse(properties.getProperty(name))) {
                 return true;
             }
         }
         return false;
     }
 
+    /** Whether Kafka would parse a value as false. */
+    static boolean isFalse(String value) {
+        return value.trim().equalsIgnoreCase("false");
+    }
+
+    /**
+     * Returns the properties of the command's file, with its overrides applied.
+     *
+     * @param ifUnreadable stands in for the file's content if the file cannot be read
+     */
     private static Properties readProperties(String command, Properties ifUnreadable) {
-        String[] parts = command.substring(command.indexOf(' ') + 1).split(" --override[ =]");
+        String arguments = command.substring(command.indexOf(' ') + 1);
+        String[] fileAndOverrides = arguments.split(" --override[ =]");
         Properties properties = new Properties();
-        if (!tryLoad(new File(parts[0]), properties)) {
+        if (!tryLoad(new File(fileAndOverrides[0]), properties)) {
             properties.putAll(ifUnreadable);
         }
-        for (int i = 1; i < parts.length; i++) {
-            String[] override = parts[i].split("=", 2);
-            properties.setProperty(override[0], override.length > 1 ? override[1] : "");
+        for (int i = 1; i < fileAndOverrides.length; i++) {
+            String[] keyAndValue = fileAndOverrides[i].split("=", 2);
+            String value = keyAndValue.length > 1 ? keyAndValue[1] : "";
+            properties.setProperty(keyAndValue[0], value);
         }
         return properties;
     }
@@ -106,10 +135,5 @@ public final class Agent {
         } catch (IOException | IllegalArgumentException e) {
             return false;
         }
-    }
-
-    /** @param command the main class and its arguments */
-    static boolean isBroker(String command) {
-        return command.equals("kafka.Kafka") || command.startsWith("kafka.Kafka ");
     }
 }

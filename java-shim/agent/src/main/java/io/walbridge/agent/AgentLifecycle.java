@@ -2,6 +2,7 @@
 package io.walbridge.agent;
 
 import io.walbridge.agent.broker.BrokerLifecycle;
+import io.walbridge.agent.check.Verdict;
 import io.walbridge.agent.config.ConfigAdvice;
 import io.walbridge.agent.durable.AckEvents;
 import io.walbridge.agent.hook.HookMismatchException;
@@ -12,8 +13,9 @@ import org.slf4j.LoggerFactory;
 
 import java.lang.instrument.Instrumentation;
 import java.time.Duration;
-import java.util.Arrays;
+import java.util.EnumSet;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
@@ -25,62 +27,83 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * classes or the logger before the broker starts.
  */
 final class AgentLifecycle implements BrokerLifecycle {
-    private static final Duration START_WAIT = Duration.ofSeconds(1);
+    /** How long the broker's shutdown waits for an agent that is still starting. */
+    private static final Duration START_TIMEOUT = Duration.ofSeconds(1);
 
-    private final KafkaTransformer.Selection woven;
+    private final Set<Feature> wovenFeatures;
     private final AtomicBoolean hasFailed = new AtomicBoolean();
-    private volatile CompletableFuture<Optional<AgentRuntime>> started;
+    /** Null before the broker has started and after it has shut down. Its result is empty if the agent failed to start. */
+    private volatile CompletableFuture<Optional<AgentRuntime>> runtime;
 
-    private AgentLifecycle(KafkaTransformer.Selection woven) {
-        this.woven = woven;
+    private AgentLifecycle(Set<Feature> wovenFeatures) {
+        this.wovenFeatures = wovenFeatures;
     }
 
-    /** @param command the broker's command line */
+    /**
+     * Makes the JVM instrument Kafka's classes. The simulator calls this method by its name.
+     *
+     * @param command the broker's command line
+     */
     static void install(Instrumentation jvm, String command) {
-        KafkaTransformer.Selection selection = selectHooks(command, KafkaVersion.get());
+        Set<Feature> features = selectFeatures(command, KafkaVersion.get());
         ConfigAdvice.setKeys(() -> AgentKeys.ALL);
-        jvm.addTransformer(new KafkaTransformer(new AgentLifecycle(selection), selection));
+        jvm.addTransformer(new KafkaTransformer(new AgentLifecycle(features), features));
     }
 
-    /** Returns the hooks of the features that this node can enable without a restart. */
-    static KafkaTransformer.Selection selectHooks(String command, String kafkaVersion) {
-        boolean isAllowed = KafkaVersion.isTested(kafkaVersion)
-                || Agent.mayBeEnabled(command, KafkaVersion.ALLOW_UNTESTED, KafkaVersion.ALLOW_UNTESTED);
-        return new KafkaTransformer.Selection(isAllowed && !Agent.isOnlyController(command),
-                isAllowed && Agent.mayHaveDurableAcks(command));
+    /**
+     * Returns the features whose advice to apply: those that this node can enable without a restart. Advice cannot be added
+     * later, and Kafka has not parsed its configuration yet, so a setting whose value is unknown counts as enabled.
+     */
+    static Set<Feature> selectFeatures(String command, String kafkaVersion) {
+        if (Agent.isOnlyController(command)) {
+            return EnumSet.noneOf(Feature.class);
+        }
+        boolean mayChangeBehaviour = KafkaVersion.isTested(kafkaVersion) || Agent.mayBeEnabled(command, KafkaVersion.ALLOW_UNTESTED);
+        Set<Feature> features = EnumSet.noneOf(Feature.class);
+        for (Feature feature : Feature.values()) {
+            if (feature.isReadOnly() || mayChangeBehaviour) {
+                features.add(feature);
+            }
+        }
+        if (!Agent.mayHaveDurableAcks(command)) {
+            features.remove(Feature.DURABLE_ACKS);
+        }
+        return features;
     }
 
-    /** Enables durable acks, if they are configured, and starts the other features asynchronously. */
+    /** Enables durable acks, if they are configured, and starts the other features on another thread. */
     @Override
     public void created(Object replicaManager, Object[] arguments) {
-        AbstractConfig config = find(arguments, AbstractConfig.class);
-        if (config != null && Feature.hasDurableAcks(config.originals())) {
+        AbstractConfig config = findArgument(arguments, AbstractConfig.class);
+        if (config != null && FeatureSupport.configuresDurableAcks(config.originals())) {
             enableDurableAcks(replicaManager, config);
         }
         if (hasFailed.get()) {
             return;
         }
         CompletableFuture<Optional<AgentRuntime>> starting = new CompletableFuture<>();
-        started = starting;
+        runtime = starting;
         Thread thread = new Thread(() -> starting.complete(start(replicaManager, arguments)), "walbridge-start");
         thread.setDaemon(true);
         thread.start();
     }
 
-    /** Enables durable acks or halts the broker. Kept outside {@link AckEvents}, which may fail to link. */
+    /** Enables durable acks, or halts the broker. This code is outside {@link AckEvents}, because that class may fail to link. */
     private void enableDurableAcks(Object replicaManager, AbstractConfig config) {
-        String reason;
         try {
-            reason = Feature.DURABLE_ACKS.unsupportedReason(replicaManager.getClass().getClassLoader(), woven, config)
-                    .orElse(null);
-            if (reason == null) {
+            Verdict verdict = FeatureSupport.ofBroker(replicaManager, config, wovenFeatures).check(Feature.DURABLE_ACKS);
+            if (verdict.isSupported()) {
                 AckEvents.enable(replicaManager);
-                return;
+            } else {
+                haltWithoutDurableAcks(verdict.reason());
             }
         } catch (HookMismatchException | RuntimeException | Error e) {
-            reason = "the agent failed with " + e;
+            haltWithoutDurableAcks("the agent failed with " + e);
         }
-        // Without the hooks appends cannot be rejected, and would reuse acknowledged offsets.
+    }
+
+    /** Without the hooks of durable acks, the broker could not reject appends, and would reuse acknowledged offsets. */
+    private static void haltWithoutDurableAcks(String reason) {
         try {
             LoggerFactory.getLogger(AgentLifecycle.class).error("Durable acks are not supported; halting the broker. Use "
                     + "a Kafka version that supports them, or set {}=false. Cause: {}", AckEvents.ENABLE, reason);
@@ -89,13 +112,21 @@ final class AgentLifecycle implements BrokerLifecycle {
         }
     }
 
-    private static <T> T find(Object[] arguments, Class<T> type) {
-        return Arrays.stream(arguments).filter(type::isInstance).map(type::cast).findFirst().orElse(null);
+    /** Returns the first argument of a type, or null. The parameters of ReplicaManager's constructor differ between versions. */
+    private static <T> T findArgument(Object[] arguments, Class<T> type) {
+        for (Object argument : arguments) {
+            if (type.isInstance(argument)) {
+                return type.cast(argument);
+            }
+        }
+        return null;
     }
 
     private Optional<AgentRuntime> start(Object replicaManager, Object[] arguments) {
         try {
-            return AgentRuntime.start(replicaManager, woven, find(arguments, AbstractConfig.class), find(arguments, Metrics.class));
+            AbstractConfig config = findArgument(arguments, AbstractConfig.class);
+            Metrics metrics = findArgument(arguments, Metrics.class);
+            return Optional.of(AgentRuntime.start(replicaManager, wovenFeatures, config, metrics));
         } catch (Throwable e) {
             LoggerFactory.getLogger(AgentLifecycle.class).error("Walbridge is disabled: the agent failed to start", e);
             return Optional.empty();
@@ -104,41 +135,40 @@ final class AgentLifecycle implements BrokerLifecycle {
 
     @Override
     public void shutdownRequested() {
-        if (started != null) {
-            started.getNow(Optional.empty()).ifPresent(AgentRuntime::flush);
+        if (runtime != null) {
+            runtime.getNow(Optional.empty()).ifPresent(AgentRuntime::flush);
         }
     }
 
-    /** Flushes the upload, within the time limit of {@link UploadController#close}. */
+    /** Flushes the backup within its shutdown timeout, and stops all features. */
     @Override
     public void shuttingDown() {
-        if (started == null) {
+        CompletableFuture<Optional<AgentRuntime>> starting = runtime;
+        if (starting == null) {
             return;
         }
-        CompletableFuture<Optional<AgentRuntime>> starting = started;
-        started = null;
+        runtime = null;
         try {
-            close(starting.get(START_WAIT.toMillis(), TimeUnit.MILLISECONDS));
+            close(starting.get(START_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS));
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         } catch (ExecutionException | TimeoutException e) {
-            LoggerFactory.getLogger(AgentLifecycle.class)
-                    .warn("Walbridge was still starting when the broker shut down", e);
+            LoggerFactory.getLogger(AgentLifecycle.class).warn("Walbridge was still starting when the broker shut down", e);
             starting.thenAccept(AgentLifecycle::close);
         }
     }
 
-    private static void close(Optional<AgentRuntime> runtime) {
+    private static void close(Optional<AgentRuntime> started) {
         try {
-            if (runtime.isPresent()) {
-                runtime.get().close();
+            if (started.isPresent()) {
+                started.get().close();
             }
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
     }
 
-    /** Called if a class that all features need cannot be instrumented. Loading further agent classes may fail too. */
+    /** Called if a class that all features need cannot be instrumented. Loading further classes of the agent may fail too. */
     void failed(Throwable reason) {
         if (hasFailed.compareAndSet(false, true)) {
             Agent.reportDisabled(reason);

@@ -9,6 +9,7 @@ import io.walbridge.agent.durable.AckAdvice;
 import io.walbridge.agent.hook.HookModule;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.pipelining.PipelineAdvice;
+import io.walbridge.agent.query.QueryAdvice;
 import io.walbridge.agent.relay.hooks.RelayAdvice;
 import io.walbridge.agent.selector.SelectorAdvice;
 import org.slf4j.LoggerFactory;
@@ -17,68 +18,96 @@ import java.lang.instrument.ClassFileTransformer;
 import java.security.ProtectionDomain;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Set;
 
 /**
- * Applies the features' advice. The JVM calls it for every class, including those that implement lambdas, so it must not
- * use lambdas until a class has matched.
+ * Applies the features' advice to Kafka's classes while the JVM loads them.
+ *
+ * <p>The JVM calls it for every class, including those that implement lambdas. A lambda here could therefore recurse, and none
+ * may be used until a class has matched. The logger is looked up only on a failure, because Kafka must configure logging first.
  */
 final class KafkaTransformer implements ClassFileTransformer {
-    private static final String MAIN = "kafka.Kafka";
-
-    /**
-     * The optional advice to apply. That of the backup and of the configuration is always applied.
-     *
-     * @param dynamic selects the features that can be enabled at run time, except the backup
-     */
-    record Selection(boolean dynamic, boolean durableAcks) {}
+    private static final String KAFKA_MAIN_CLASS = "kafka.Kafka";
 
     private final AgentLifecycle lifecycle;
+    private final List<HookModule> modules;
 
-    /** Later advice surrounds earlier advice. An append that durable acks reject therefore reaches no other feature. */
-    private final List<HookModule> modules = new ArrayList<>(List.of(BrokerAdvice.MODULE, BrokerAdvice.LEADER_MODULE, ConfigAdvice.MODULE));
-
-    KafkaTransformer(AgentLifecycle lifecycle, Selection selection) {
+    KafkaTransformer(AgentLifecycle lifecycle, Set<Feature> features) {
         this.lifecycle = lifecycle;
-        if (selection.dynamic) {
-            modules.addAll(List.of(AccountingAdvice.MODULE, SelectorAdvice.MODULE, RelayAdvice.MODULE, PipelineAdvice.MODULE));
-        }
-        if (selection.durableAcks) {
-            modules.add(AckAdvice.MODULE);
-        }
+        modules = modulesOf(features);
     }
 
+    /**
+     * Returns the advice for some features, in the order in which it must be applied. Later advice surrounds earlier advice.
+     * An append that durable acks reject therefore reaches no other feature.
+     */
+    static List<HookModule> modulesOf(Set<Feature> features) {
+        List<HookModule> modules = new ArrayList<>(List.of(BrokerAdvice.MODULE, ConfigAdvice.MODULE));
+        if (features.contains(Feature.BACKUP) || features.contains(Feature.RELAY)) {
+            modules.add(BrokerAdvice.LEADER_MODULE);
+        }
+        if (features.contains(Feature.ACCOUNTING)) {
+            modules.add(QueryAdvice.MODULE);
+            modules.add(AccountingAdvice.MODULE);
+        }
+        if (features.contains(Feature.SELECTOR)) {
+            modules.add(SelectorAdvice.MODULE);
+        }
+        if (features.contains(Feature.RELAY)) {
+            modules.add(RelayAdvice.MODULE);
+        }
+        if (features.contains(Feature.PRODUCE_PIPELINING)) {
+            modules.add(PipelineAdvice.MODULE);
+        }
+        if (features.contains(Feature.DURABLE_ACKS)) {
+            modules.add(AckAdvice.MODULE);
+        }
+        return modules;
+    }
+
+    /** Returns the instrumented class file, or null to leave the class unchanged. */
     @Override
-    public byte[] transform(ClassLoader loader, String className, Class<?> redefined, ProtectionDomain domain,
+    public byte[] transform(ClassLoader loader, String internalName, Class<?> redefined, ProtectionDomain domain,
                             byte[] classFile) {
-        if (className == null || !className.startsWith("kafka/") && !className.startsWith("org/apache/kafka/")) {
+        if (!isKafkaClass(internalName)) {
             return null;
         }
-        String name = className.replace('/', '.');
+        String className = internalName.replace('/', '.');
         byte[] woven = classFile;
         for (HookModule module : modules) {
+            boolean isLifecycleModule = module == BrokerAdvice.MODULE;
             try {
-                if (module == BrokerAdvice.MODULE) {
-                    prepare(loader, name);
+                if (isLifecycleModule) {
+                    prepareLifecycle(loader, className);
                 }
-                woven = module.weave(loader, name, woven);
+                woven = module.weave(loader, className, woven);
             } catch (RuntimeException | Error e) {
-                if (module == BrokerAdvice.MODULE) {
-                    lifecycle.failed(e); // First, because the JVM discards anything that the next line throws.
+                if (isLifecycleModule) {
+                    lifecycle.failed(e); // This comes first, because logging may throw, and the JVM would discard that exception.
                 }
-                LoggerFactory.getLogger(KafkaTransformer.class).error("Disabling {}: cannot instrument {}", module, name, e);
+                LoggerFactory.getLogger(KafkaTransformer.class).error("Disabling {}: cannot instrument {}", module, className, e);
             }
         }
         return woven == classFile ? null : woven;
     }
 
-    private void prepare(ClassLoader loader, String name) {
-        if (name.equals(BrokerAdvice.REPLICA_MANAGER)) {
+    private static boolean isKafkaClass(String internalName) {
+        return internalName != null && (internalName.startsWith("kafka/") || internalName.startsWith("org/apache/kafka/"));
+    }
+
+    /** Connects the lifecycle to the advice in ReplicaManager, or reports that Kafka has no such class. */
+    private void prepareLifecycle(ClassLoader loader, String className) {
+        if (className.equals(BrokerAdvice.REPLICA_MANAGER)) {
             BrokerEvents.setLifecycle(lifecycle);
-        } else if (name.equals(MAIN) && loader.getResource(BrokerAdvice.REPLICA_MANAGER.replace('.', '/') + ".class") == null) {
+        } else if (className.equals(KAFKA_MAIN_CLASS) && !hasReplicaManager(loader)) {
             // Without this class no advice would ever run, and the agent would be silently inactive.
             LoggerFactory.getLogger(KafkaTransformer.class).error("Walbridge is disabled: Kafka {} lacks the hook class {}",
                     KafkaVersion.get(), BrokerAdvice.REPLICA_MANAGER);
             Agent.haltIfDurableAcks();
         }
+    }
+
+    private static boolean hasReplicaManager(ClassLoader loader) {
+        return loader.getResource(BrokerAdvice.REPLICA_MANAGER.replace('.', '/') + ".class") != null;
     }
 }

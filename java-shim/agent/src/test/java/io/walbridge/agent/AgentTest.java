@@ -13,6 +13,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.Set;
 
 class AgentTest {
     @ParameterizedTest
@@ -48,8 +49,11 @@ class AgentTest {
     void weavesOnlyFeaturesThatCanBeEnabled(String version, String lines, boolean relay, boolean durableAcks,
             @TempDir Path dir) throws IOException {
         Path file = Files.writeString(dir.resolve("server.properties"), lines.replace(';', '\n'));
-        assertEquals(new KafkaTransformer.Selection(relay, durableAcks),
-                AgentLifecycle.selectHooks("kafka.Kafka " + file, version));
+        Set<Feature> features = AgentLifecycle.selectFeatures("kafka.Kafka " + file, version);
+        assertEquals(relay, features.contains(Feature.RELAY));
+        assertEquals(relay, features.contains(Feature.SELECTOR));
+        assertEquals(durableAcks, features.contains(Feature.DURABLE_ACKS));
+        assertEquals(!lines.contains("controller"), features.contains(Feature.ACCOUNTING));
     }
 
     /** Like a pipe that Kafka has read, /dev/null is empty and not a regular file. */

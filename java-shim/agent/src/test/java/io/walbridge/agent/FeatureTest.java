@@ -6,24 +6,37 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.KafkaTransformer.Selection;
+import io.walbridge.agent.accounting.AccountingAdvice;
+import io.walbridge.agent.config.ConfigAdvice;
 import io.walbridge.agent.durable.AckEvents;
+import io.walbridge.agent.hook.HookModule;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.hook.StockKafka;
+import io.walbridge.agent.query.QueryAdvice;
+import io.walbridge.agent.selector.SelectorAdvice;
+import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
+import java.lang.reflect.Method;
+import java.net.URLClassLoader;
+import java.util.Arrays;
+import java.util.EnumSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.stream.Collectors;
-import java.util.stream.Stream;
 
 class FeatureTest {
-    private static final String GUARDED = "ACCOUNTING SELECTOR RELAY PRODUCE_PIPELINING DURABLE_ACKS";
+    private static final String GUARDED = "SELECTOR RELAY PRODUCE_PIPELINING DURABLE_ACKS";
+    private static final Set<Feature> ALL = EnumSet.allOf(Feature.class);
+    @AutoClose
+    private static final URLClassLoader KAFKA = StockKafka.cached().get(0).loader();
 
-    private static String refused(String version, Selection woven, Map<String, ?> properties) {
-        return Stream.of(Feature.values()).filter(feature -> feature.refusal(version, woven, properties).isPresent())
+    /** Returns the features that must not run on a Kafka whose hooks all match. */
+    private static String refused(String version, Set<Feature> woven, Map<String, ?> properties) {
+        return new FeatureSupport(KAFKA, version, woven, properties).unsupportedFeatures().keySet().stream()
                 .map(Feature::name).collect(joining(" "));
     }
 
@@ -35,28 +48,64 @@ class FeatureTest {
 
     @ParameterizedTest
     @CsvSource({
-        "4.4.0, , ''", "4.4.7, , ''", "4.1.0.redhat-00003, , ''",
-        "4.5.0, , " + GUARDED, "4.40.0, , " + GUARDED, "3.8.1, , " + GUARDED, "8.1.0-ccs, , " + GUARDED,
-        "of unknown version, , " + GUARDED,
+        "4.4.0, true", "4.4.7, true", "4.1.0.redhat-00003, true",
+        "4.5.0, false", "4.5.0-SNAPSHOT, false", "4.40.0, false", "3.8.1, false", "of unknown version, false",
+        "7.9.2-ccs, true", "8.0.0-ccs, true", "8.1.0-ccs, true", "8.3.1-12-ccs, true",
+        "7.8.3-ccs, false", "8.5.0-ccs, false", "4.1.0-ccs, false", "8.1.0-ce, false", "8.1.0, false",
+    })
+    void mapsAVersionToItsApacheRelease(String version, boolean isTested) {
+        assertEquals(isTested, KafkaVersion.isTested(version));
+    }
+
+    @ParameterizedTest
+    @CsvSource({
+        "4.4.0, , ''", "4.5.0, , " + GUARDED,
         "4.5.0, ' True ', ''", "4.5.0, false, " + GUARDED, "4.5.0, yes, " + GUARDED,
     })
     void untestedVersionsNeedTheOverride(String version, String override, String want) {
         Map<String, ?> properties = override == null ? Map.of() : Map.of(KafkaVersion.ALLOW_UNTESTED, override);
-        assertEquals(want, refused(version, new Selection(true, true), properties));
+        assertEquals(want, refused(version, ALL, properties));
     }
 
     @Test
     void anInvalidValueDoesNotDisableDurableAcks() {
-        assertTrue(Feature.hasDurableAcks(Map.of(AckEvents.ENABLE, "yes")));
-        assertTrue(Feature.hasDurableAcks(Map.of("remote.log.wal.durable.acks.enable", "true")));
-        assertFalse(Feature.hasDurableAcks(Map.of(AckEvents.ENABLE, " False ")));
-        assertFalse(Feature.hasDurableAcks(Map.of(AckEvents.TOPICS, "t")));
+        assertTrue(FeatureSupport.configuresDurableAcks(Map.of(AckEvents.ENABLE, "yes")));
+        assertTrue(FeatureSupport.configuresDurableAcks(Map.of("remote.log.wal.durable.acks.enable", "true")));
+        assertFalse(FeatureSupport.configuresDurableAcks(Map.of(AckEvents.ENABLE, " False ")));
+        assertFalse(FeatureSupport.configuresDurableAcks(Map.of(AckEvents.TOPICS, "t")));
     }
 
     @Test
     void featuresNeverRunWithoutTheirHooks() {
-        assertEquals("", refused("4.4.0", new Selection(true, false), Map.of()));
-        assertEquals("DURABLE_ACKS", refused("4.4.0", new Selection(true, false), Map.of(AckEvents.ENABLE, "true")));
-        assertEquals("ACCOUNTING SELECTOR RELAY PRODUCE_PIPELINING", refused("4.4.0", new Selection(false, true), Map.of()));
+        Set<Feature> withoutAcks = EnumSet.complementOf(EnumSet.of(Feature.DURABLE_ACKS));
+        assertEquals("", refused("4.4.0", withoutAcks, Map.of()));
+        assertEquals("DURABLE_ACKS", refused("4.4.0", withoutAcks, Map.of(AckEvents.ENABLE, "true")));
+        assertEquals("SELECTOR RELAY PRODUCE_PIPELINING", refused("4.4.0", Set.of(Feature.ACCOUNTING, Feature.BACKUP), Map.of()));
+    }
+
+    /** Advice changes Kafka's behaviour by skipping or repeating a method, by writing a value, or by throwing. */
+    @Test
+    void theAdviceForAnUntestedVersionOnlyObserves() {
+        Set<Feature> features = AgentLifecycle.selectFeatures("kafka.Kafka /dev/null --override "
+                + KafkaVersion.ALLOW_UNTESTED + "=false", "9.9.0");
+        assertEquals(Set.of(Feature.ACCOUNTING, Feature.BACKUP), features);
+        List<HookModule> modules = KafkaTransformer.modulesOf(features);
+        assertTrue(modules.containsAll(List.of(AccountingAdvice.MODULE, QueryAdvice.MODULE)));
+        modules.remove(ConfigAdvice.MODULE); // It defines and validates Walbridge's own settings, on every version.
+        for (HookModule module : modules) {
+            module.methods().forEach(woven -> assertTrue(onlyObserves(woven.advice()), woven.toString()));
+        }
+        assertFalse(SelectorAdvice.MODULE.methods().stream().allMatch(woven -> onlyObserves(woven.advice())), "the control");
+    }
+
+    private static boolean onlyObserves(Class<?> advice) {
+        for (Method method : advice.getDeclaredMethods()) {
+            String declaration = Arrays.toString(method.getAnnotations()) + Arrays.deepToString(method.getParameterAnnotations());
+            boolean canSkip = method.getReturnType() != void.class;
+            if (canSkip || declaration.contains("readOnly=false") || !declaration.contains("suppress=java.lang.Throwable")) {
+                return false;
+            }
+        }
+        return true;
     }
 }

@@ -12,10 +12,12 @@ import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.config.ConfigAdvice;
 import io.walbridge.agent.durable.AckAdvice;
 import io.walbridge.agent.hook.HookMismatchException;
+import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.hook.StockKafka;
 import io.walbridge.agent.hook.Weaver;
 import io.walbridge.agent.hook.WovenMethod;
 import io.walbridge.agent.pipelining.PipelineAdvice;
+import io.walbridge.agent.query.QueryAdvice;
 import io.walbridge.agent.relay.hooks.RelayAdvice;
 import io.walbridge.agent.selector.SelectorAdvice;
 import net.bytebuddy.ByteBuddy;
@@ -25,7 +27,6 @@ import net.bytebuddy.dynamic.loading.ByteArrayClassLoader;
 import net.bytebuddy.dynamic.loading.ClassLoadingStrategy;
 import net.bytebuddy.implementation.FixedValue;
 import org.apache.kafka.common.config.AbstractConfig;
-import org.apache.kafka.common.config.ConfigDef;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
@@ -39,6 +40,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.EnumSet;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -49,8 +51,12 @@ class KafkaHooksTest {
     private static final Path PAGE = Path.of("../../docs/reference/kafka-versions.md");
 
     private static Map<Feature, String> unsupported(ClassLoader loader) {
-        return Feature.unsupported(loader, new KafkaTransformer.Selection(true, true),
-                new AbstractConfig(new ConfigDef(), Map.of(), false));
+        return unsupported(loader, "4.4.0");
+    }
+
+    private static Map<Feature, String> unsupported(ClassLoader loader, String version) {
+        return new FeatureSupport(loader, version, EnumSet.allOf(Feature.class), Map.of(KafkaVersion.ALLOW_UNTESTED, "true"))
+                .unsupportedFeatures();
     }
 
     /** The page's first table must be what the agent decides on each version's jars. */
@@ -62,7 +68,8 @@ class KafkaHooksTest {
         Map<String, Map<Feature, String>> reasons = new HashMap<>();
         for (StockKafka kafka : StockKafka.cached()) {
             try (var loader = kafka.loader()) {
-                Map<Feature, String> unsupported = unsupported(loader);
+                // As an untested version, so that the check of the directly used members runs too, and must find nothing.
+                Map<Feature, String> unsupported = unsupported(loader, "9.9.0");
                 reasons.put(kafka.version(), unsupported);
                 table.add("| " + kafka.version() + " | " + Stream.of(Feature.values())
                         .map(feature -> unsupported.containsKey(feature) ? "**no**" : "yes").collect(joining(" | "))
@@ -102,10 +109,11 @@ class KafkaHooksTest {
         List<StockKafka> cached = StockKafka.cached();
         return cached.stream().map(kafka -> DynamicTest.dynamicTest(kafka.version(), () -> {
             try (var loader = kafka.loader()) {
-                for (WovenMethod method : Stream.of(BrokerAdvice.MODULE, BrokerAdvice.LEADER_MODULE, ConfigAdvice.MODULE, AccountingAdvice.MODULE,
-                        SelectorAdvice.MODULE, RelayAdvice.MODULE, PipelineAdvice.MODULE)
+                for (WovenMethod method : Stream.of(BrokerAdvice.MODULE, BrokerAdvice.LEADER_MODULE, ConfigAdvice.MODULE, QueryAdvice.MODULE,
+                        AccountingAdvice.MODULE, SelectorAdvice.MODULE, RelayAdvice.MODULE, PipelineAdvice.MODULE)
                         .flatMap(module -> module.methods().stream()).toList()) {
-                    boolean exists = !isBackoff(method) || !kafka.version().matches("(3|4\\.0)\\..*");
+                    boolean isOnlyInTrunk = method.type().equals("org.apache.kafka.server.purgatory.DelayedFetch");
+                    boolean exists = !isOnlyInTrunk && (!isBackoff(method) || !kafka.version().matches("(3|4\\.0)\\..*"));
                     assertEquals(exists, canBeWoven(loader, method), method.toString());
                 }
                 assertEquals(kafka.version().startsWith("3.") ? 11 : kafka.version().matches("4\\.[012]\\..*") ? 12 : 13,

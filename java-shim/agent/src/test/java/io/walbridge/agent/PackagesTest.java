@@ -26,6 +26,8 @@ class PackagesTest {
             Map.entry("hook", Set.of()),
             Map.entry("worker", Set.of()),
             Map.entry("ledger", Set.of()),
+            Map.entry("check", Set.of()),
+            Map.entry("query", Set.of("hook", "broker")),
             Map.entry("broker", Set.of("hook")),
             Map.entry("zones", Set.of("broker")),
             Map.entry("selector", Set.of("hook", "broker", "zones")),

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.accounting;
 
-import io.walbridge.agent.broker.AuthorizedRequests;
 import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.BrokerMetadata;
 import io.walbridge.agent.broker.RecordBatches;
+import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.broker.TaggedField;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.ledger.Counter;
@@ -15,18 +15,15 @@ import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.Threads;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.agent.zones.Zones;
-import io.walbridge.proto.v1.AgentRequest;
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.Direction;
 import io.walbridge.proto.v1.TrafficAccount;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
-import org.apache.kafka.common.acl.AclOperation;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.ShareFetchResponseData;
 import org.apache.kafka.common.requests.AbstractResponse;
-import org.apache.kafka.common.requests.DescribeClusterResponse;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.apache.kafka.common.requests.FetchResponse;
 import org.apache.kafka.common.requests.ProduceRequest;
@@ -45,8 +42,8 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Enters the broker's Produce and Fetch traffic in the {@link Ledger}, and answers the queries of {@code walbridge
- * savings}, {@code exporter} and {@code status --cluster}. Only partitions that Kafka has served get an entry, so a client
+ * Enters the broker's Produce and Fetch traffic in the {@link Ledger}, and builds the account for {@code walbridge
+ * savings} and {@code exporter}. Only partitions that Kafka has served get an entry, so a client
  * without authorization can add nothing but the size of its Fetch requests to a total. Thread-safe.
  */
 public final class Accounting implements AutoCloseable {
@@ -62,7 +59,7 @@ public final class Accounting implements AutoCloseable {
     private final Ledger ledger;
     private final BrokerHooks broker;
     private final AccountingHooks hooks;
-    private final AuthorizedRequests requests;
+    private final Requests requests;
     private final BrokerMetadata metadata;
     private final Zones zones;
     private final OtherFeatures features;
@@ -90,7 +87,7 @@ public final class Accounting implements AutoCloseable {
         this.zones = zones;
         this.features = features;
         hooks = new AccountingHooks(replicaManager.getClass().getClassLoader());
-        requests = new AuthorizedRequests(replicaManager.getClass().getClassLoader());
+        requests = new Requests(replicaManager.getClass().getClassLoader());
         metadata = new BrokerMetadata(broker, replicaManager);
         rack = Objects.toString(metadata.config().originals().get("broker.rack"), "").trim();
         sampler = new BatchSampler(broker, hooks, wakeup::release);
@@ -301,26 +298,10 @@ public final class Accounting implements AutoCloseable {
         return bytes;
     }
 
-    /** Adds the agent's response to that of a DescribeCluster request with an {@link AgentRequest}. */
-    void answerQuery(Object request, Object response) throws Throwable {
-        if (!(response instanceof DescribeClusterResponse cluster)) {
-            return;
-        }
-        byte[] tag = TaggedField.get(requests.body(request).data());
-        if (tag == null) {
-            return;
-        }
-        if (!requests.isAuthorized(request, AclOperation.DESCRIBE, true)) {
-            TaggedField.add(cluster.data(), AgentResponse.newBuilder().setDenied(true).build());
-            return;
-        }
-        AgentRequest query = AgentRequest.parseFrom(tag);
-        if (!query.getAccount()) {
-            TaggedField.add(cluster.data(), features.status().toBuilder().setClients(clients).build());
-            return;
-        }
+    /** Returns a serialized AgentResponse, which is pending unless a recent account exists. It does not block. */
+    public byte[] serializedAccount() {
         sampler.activate();
-        TaggedField.add(cluster.data(), accounts.get());
+        return accounts.get();
     }
 
     /** The entries are read before the totals, so that they never exceed them. */
@@ -331,7 +312,7 @@ public final class Accounting implements AutoCloseable {
         Map<String, Object> properties = metadata.config().originals();
         features.reportedSettings().stream().filter(key -> properties.get(key) != null)
                 .forEach(key -> account.putSettings(key, properties.get(key).toString()));
-        return account.build();
+        return account.putAllDisabledFeatures(features.disabledFeatures()).build();
     }
 
     @Override

@@ -8,17 +8,16 @@ import net.bytebuddy.asm.Advice;
 
 import java.util.List;
 
-/** The advice for the traffic accounting. */
+/** The advice for the traffic accounting. It changes no argument and no result, so it is also applied to untested Kafka versions. */
 public final class AccountingAdvice {
     public static final HookModule MODULE = new HookModule("the traffic accounting",
             "io.walbridge.agent.accounting.AccountingEvents", List.of(
-                    new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Produced.class),
-                    new WovenMethod("kafka.network.RequestChannel", "sendResponse", Responding.class),
-                    BrokerAdvice.APIS_CREATED));
+                    new WovenMethod(BrokerAdvice.PARTITION, "appendRecordsToLeader", Produced.class),
+                    new WovenMethod("kafka.network.RequestChannel", "sendResponse", Responded.class)));
 
     private AccountingAdvice() {}
 
-    /** For Partition.appendRecordsToLeader, if it succeeds. */
+    /** Counts a producer's records after Partition.appendRecordsToLeader has succeeded. */
     static final class Produced {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.This Object partition, @Advice.Argument(0) Object records,
@@ -27,14 +26,8 @@ public final class AccountingAdvice {
         }
     }
 
-    /** For RequestChannel.sendResponse. One of its overloads has the request and the response. */
-    static final class Responding {
-        @Advice.OnMethodEnter(suppress = Throwable.class)
-        static void enter(@Advice.Argument(0) Object request,
-                          @Advice.Argument(value = 1, optional = true) Object response) throws Throwable {
-            AccountingEvents.responding(request, response);
-        }
-
+    /** Counts a fetch after RequestChannel.sendResponse. Only one of its overloads has a second argument, which is the response. */
+    static final class Responded {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Argument(0) Object request,
                          @Advice.Argument(value = 1, optional = true) Object response) throws Throwable {

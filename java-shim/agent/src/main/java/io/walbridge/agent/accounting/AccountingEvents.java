@@ -16,15 +16,7 @@ public final class AccountingEvents {
         }
     }
 
-    /** The broker is about to serialize a response, which may be null. */
-    public static void responding(Object request, Object response) throws Throwable {
-        Accounting current = accounting;
-        if (current != null) {
-            current.answerQuery(request, response);
-        }
-    }
-
-    /** It has serialized the response, in which the relay may have replaced records. */
+    /** The broker has serialized a response, which may be null, and in which the relay may have replaced records. */
     public static void responded(Object request, Object response) throws Throwable {
         Accounting current = accounting;
         if (current != null) {

@@ -98,15 +98,7 @@ public class HookResolver {
                 }
             }
         }
-        checkIntact(module);
-    }
-
-    /** Checks that the module's classes that are loaded have been instrumented. */
-    protected static void checkIntact(HookModule module) throws HookMismatchException {
-        if (module.isBroken()) {
-            throw new HookMismatchException("for " + module,
-                    new IllegalStateException("cannot instrument a class; the broker's log names it"));
-        }
+        module.checkIntact();
     }
 
     protected static boolean declares(Class<?> owner, String method) {

@@ -14,6 +14,11 @@ import java.util.Optional;
 
 /** The advice for the relay. */
 public final class RelayAdvice {
+    /** The class of a fetch request that waits for records, up to Kafka 4.4. */
+    static final String DELAYED_FETCH = "kafka.server.DelayedFetch";
+    /** The same class after Kafka 4.4 (KAFKA-19339). It keeps the method tryComplete and the field params. */
+    static final String MOVED_DELAYED_FETCH = "org.apache.kafka.server.purgatory.DelayedFetch";
+
     public static final HookModule MODULE = new HookModule("the relay", "io.walbridge.agent.relay.hooks.FetcherEvents", List.of(
             // A replica fetcher is between two fetches, builds a request, receives the response, and appends it.
             new WovenMethod("kafka.server.ReplicaFetcherThread", "doWork", BetweenFetches.class),
@@ -24,7 +29,8 @@ public final class RelayAdvice {
             // A leader reads for a fetch, tracks the follower, lets the fetch wait, and responds.
             new WovenMethod("kafka.cluster.Partition", "fetchRecords", ReadingForFetch.class),
             new WovenMethod("kafka.cluster.Partition", "updateFollowerFetchState", TrackingFollower.class),
-            new WovenMethod("kafka.server.DelayedFetch", "tryComplete", CompletingFetch.class),
+            new WovenMethod(DELAYED_FETCH, "tryComplete", CompletingFetch.class),
+            new WovenMethod(MOVED_DELAYED_FETCH, "tryComplete", CompletingFetch.class),
             new WovenMethod("kafka.network.RequestChannel", "sendResponse", Responding.class),
             BrokerAdvice.APIS_CREATED,
             // A leader has appended a produce request's records.

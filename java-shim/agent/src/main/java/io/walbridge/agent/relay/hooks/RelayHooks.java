@@ -108,6 +108,7 @@ public final class RelayHooks extends HookResolver {
                 long.class, long.class);
         woven(RelayAdvice.MODULE, partition, fetchState, type("kafka.server.ReplicaFetcherThread"),
                 type("org.apache.kafka.common.requests.FetchRequest$Builder"), type("kafka.server.BrokerBlockingSender"),
-                type("kafka.server.DelayedFetch"), type("kafka.network.RequestChannel"), type("kafka.server.KafkaApis"));
+                type(RelayAdvice.DELAYED_FETCH, RelayAdvice.MOVED_DELAYED_FETCH),
+                type("kafka.network.RequestChannel"), type("kafka.server.KafkaApis"));
     }
 }
