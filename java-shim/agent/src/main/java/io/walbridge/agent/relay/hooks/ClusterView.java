@@ -11,7 +11,7 @@ import org.apache.kafka.common.TopicPartition;
 import java.time.Duration;
 import java.util.function.Consumer;
 
-/** The relay's view of the broker and of the cluster metadata. Thread-safe. */
+/** Gives the relay the cluster metadata, and creates the objects through which the relay acts on Kafka. Thread-safe. */
 public final class ClusterView extends BrokerMetadata {
     private final LogHooks hooks;
     private final RelayHooks relay;
@@ -31,11 +31,12 @@ public final class ClusterView extends BrokerMetadata {
         return new FetcherPool(hooks, relay, replicaManager);
     }
 
-    /** @param onMarker called on the appending thread after a transaction marker; must not block */
-    public LeaderTraffic newLeaderTraffic(Consumer<TopicPartition> onMarker) {
-        // The controller elects preferred leaders at this interval.
+    /** @param onTransactionTransactionMarker called on the appending thread after it has appended a transaction marker; must not block */
+    public LeaderTraffic newLeaderTraffic(Consumer<TopicPartition> onTransactionMarker) {
+        // The controller elects preferred leaders at this interval. An election that is a minute overdue is no longer expected.
         Duration imbalanceCheck = Duration.ofSeconds(config().getLong("leader.imbalance.check.interval.seconds"));
-        return new LeaderTraffic(hooks, relay, replicaManager, imbalanceCheck.plusMinutes(1), onMarker);
+        Duration maxImbalance = imbalanceCheck.plusMinutes(1);
+        return new LeaderTraffic(hooks, relay, replicaManager, maxImbalance, onTransactionMarker);
     }
 
     public ProducePipelining newProducePipelining() {

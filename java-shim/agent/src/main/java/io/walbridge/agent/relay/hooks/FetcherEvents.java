@@ -5,12 +5,13 @@ import org.apache.kafka.clients.ClientResponse;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.apache.kafka.common.requests.FetchResponse;
 
-/** Entry points for the relay's advice. Public because the advice is inlined into Kafka's classes. */
+/** The entry points for {@link RelayAdvice}. They are public because the advice is inlined into Kafka's classes. */
 public final class FetcherEvents {
     /** Null while there is no relay. */
     private static volatile ReplicaFetchers fetchers;
-    // These two are null while the relay is disabled.
+    /** Null while the relay is disabled. */
     private static volatile LeaderTraffic traffic;
+    /** Null while the relay is disabled. */
     private static volatile FetchPath path;
 
     private FetcherEvents() {}
@@ -45,19 +46,26 @@ public final class FetcherEvents {
         }
     }
 
-    /** A fetch is about to read a partition. Returns the argument of the next two methods, or null to skip them. */
+    /**
+     * A fetch is about to read a partition.
+     *
+     * @return the first argument of {@link #readBytes} and {@link #read}, or null if the relay leaves this read to Kafka
+     */
     public static Object reading(Object partition, Object params, FetchRequest.PartitionData data, boolean isFirstRead)
             throws Throwable {
         FetchPath current = path;
         return current == null ? null : current.beforeRead(partition, params, data, isFirstRead);
     }
 
+    /** Returns how many bytes a read may return, in place of Kafka's limit. */
     public static int readBytes(Object read, int maxBytes) {
         return ((FetchPath.Read) read).offer().readBytes(maxBytes);
     }
 
-    public static void read(Object read, Object info) throws Throwable {
-        ((FetchPath.Read) read).path().afterRead((FetchPath.Read) read, info);
+    /** A read has ended with Kafka's LogReadInfo, which is null after an exception. */
+    public static void read(Object read, Object readInfo) throws Throwable {
+        FetchPath.Read finished = (FetchPath.Read) read;
+        finished.path().afterRead(finished, readInfo);
     }
 
     /** Returns the offset that the follower of the current read must reach to count as caught up. */
@@ -88,7 +96,8 @@ public final class FetcherEvents {
     public static void produced(Object partition, Object records, Enum<?> origin) throws Throwable {
         LeaderTraffic current = traffic;
         if (current != null) {
-            current.record(partition, records, origin.name().equals("COORDINATOR"));
+            boolean isFromCoordinator = origin.name().equals("COORDINATOR");
+            current.recordAppend(partition, records, isFromCoordinator);
         }
     }
 
@@ -105,7 +114,7 @@ public final class FetcherEvents {
         traffic = leaderTraffic;
     }
 
-    /** Kafka then serves all fetches by itself, including those that are waiting: their records are never replaced. */
+    /** Leaves all fetches to Kafka. The fetches that are already waiting receive their records too, and no pointers. */
     public static void disableLeaderHooks() {
         path = null;
         traffic = null;

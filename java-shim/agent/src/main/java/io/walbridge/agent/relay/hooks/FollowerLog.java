@@ -33,29 +33,40 @@ public final class FollowerLog {
 
     /**
      * Replaces Partition.appendRecordsToFollowerOrFutureReplica for records that need several parts. It calls that method
-     * for each part, and stops at the first one that Kafka does not append completely. The fetcher requests the rest again.
+     * for each part, and stops at the first part that Kafka does not append completely. The fetcher requests the rest again.
+     * Each of those calls passes through the advice and this method again, and is then left to Kafka, because it has only one part.
      *
      * @return Kafka's result for the last part that was appended, with the size of all parts. It is null if nothing was
-     *     appended, and Kafka must then process the records by itself. That is also the case after an exception.
+     *     appended, and Kafka must then process the records by itself. Kafka also does that if this method throws.
      */
     public Object appendInParts(Object partition, Object records, int leaderEpoch) throws Throwable {
         int maxBytes = Math.min(fetchMaxBytes, segmentBytes(partition));
-        if ((int) hooks.recordsSize.invokeExact(records) <= maxBytes) {
+        int recordBytes = (int) hooks.recordsSize.invokeExact(records);
+        if (recordBytes <= maxBytes) {
             return null;
         }
-        List<ByteBuffer> parts = RecordBatches.divide((ByteBuffer) (Object) relay.recordsBuffer.invokeExact(records), maxBytes);
+        ByteBuffer batches = (ByteBuffer) (Object) relay.recordsBuffer.invokeExact(records);
+        List<ByteBuffer> parts = RecordBatches.divide(batches, maxBytes);
         if (parts.size() < 2) {
-            return null;
+            return null; // A single batch cannot be divided.
         }
+        return appendParts(partition, parts, leaderEpoch);
+    }
+
+    private Object appendParts(Object partition, List<ByteBuffer> parts, int leaderEpoch) throws Throwable {
         Object lastResult = null;
         int totalBytes = 0;
         for (ByteBuffer part : parts) {
             int partBytes = part.remaining();
             Object result = tryAppend(partition, part, leaderEpoch);
-            int appendedBytes = result == null ? 0 : (int) relay.validBytes.invokeExact(appendInfo(result));
+            int appendedBytes = 0;
+            if (result != null) {
+                appendedBytes = (int) relay.validBytes.invokeExact(appendInfo(result));
+            }
             if (appendedBytes > 0) {
                 totalBytes += appendedBytes;
-                relay.setValidBytes.invokeExact(appendInfo(result), totalBytes); // The fetcher's byte rate counts it.
+                // The fetcher adds the size in the result to its byte rate, so the result must cover all parts.
+                relay.setValidBytes.invokeExact(appendInfo(result), totalBytes);
                 lastResult = result;
             }
             if (appendedBytes < partBytes) {
@@ -66,25 +77,29 @@ public final class FollowerLog {
     }
 
     /**
-     * Returns null if Kafka rejects the part. The exception must not reach the fetcher, whose fetch offset would then
-     * miss the earlier parts. Kafka throws it again when the part is the first of an append.
+     * Appends one part, and returns null if Kafka rejects it. Kafka's exception must not reach the fetcher, which would then keep its
+     * fetch offset although the earlier parts are in the log. The error is not lost: the next fetch begins with the rejected part, so
+     * nothing is appended here, and Kafka throws the exception again when it processes the records by itself.
      */
     private Object tryAppend(Object partition, ByteBuffer part, int leaderEpoch) throws Throwable {
         Object records = (Object) hooks.readableRecords.invokeExact((Object) part);
         try {
-            return (Object) relay.appendToFollower.invokeExact(partition, records, false, leaderEpoch);
+            boolean isFutureReplica = false;
+            return (Object) relay.appendToFollower.invokeExact(partition, records, isFutureReplica, leaderEpoch);
         } catch (RuntimeException e) {
             LOG.debug("Cannot append a part of the relayed records", e);
             return null;
         }
     }
 
+    /** Returns the LogAppendInfo in the scala.Option that an append returns. */
     private Object appendInfo(Object result) throws Throwable {
         return (Object) hooks.get.invokeExact(result);
     }
 
     private int segmentBytes(Object partition) throws Throwable {
         Object log = (Object) relay.localLog.invokeExact(partition);
-        return ((AbstractConfig) (Object) hooks.logConfig.invokeExact(log)).getInt(TopicConfig.SEGMENT_BYTES_CONFIG);
+        AbstractConfig topicConfig = (AbstractConfig) (Object) hooks.logConfig.invokeExact(log);
+        return topicConfig.getInt(TopicConfig.SEGMENT_BYTES_CONFIG);
     }
 }

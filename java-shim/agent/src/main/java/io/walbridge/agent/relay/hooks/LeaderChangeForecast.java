@@ -5,14 +5,21 @@ import java.time.Duration;
 import java.util.Arrays;
 
 /**
- * Predicts the planned leader changes of one partition, before which it is direct although its topic is relayed
- * (ADR 20). It has no clock; times are those of System.nanoTime. Not thread-safe.
+ * Predicts the planned leader changes of one partition. Before such a change the partition is direct although its topic is relayed
+ * (ADR 20), because a new leader would lack the records that were being withheld from it.
+ *
+ * <p>The class has no clock; times are values of System.nanoTime. Not thread-safe.
  */
 final class LeaderChangeForecast {
-    /** When a preferred election was last impossible. */
+    /** The last time at which no preferred leader election was possible. */
     private long balancedAt;
 
-    /** A partition's assignment in the metadata. The first replica is the preferred leader. */
+    /**
+     * A partition's assignment in the cluster metadata. All values are broker ids.
+     *
+     * @param replicas the first replica is the preferred leader
+     * @param removing the replicas that a running reassignment will remove
+     */
     record Assignment(int leader, int[] replicas, int[] isr, int[] removing) {}
 
     LeaderChangeForecast(long now) {
@@ -20,17 +27,19 @@ final class LeaderChangeForecast {
     }
 
     /**
-     * Returns whether a reassignment removes the leader, or a preferred election is possible.
+     * Returns whether a reassignment is removing the leader, or the controller is expected to elect the preferred leader.
      *
-     * @param maxImbalance an election that has been possible for longer is no longer expected
+     * @param maxImbalance an election that has been possible for longer than this is no longer expected
      */
     boolean expectsLeaderChange(Assignment assignment, Duration maxImbalance, long now) {
-        int preferred = assignment.replicas[0];
-        boolean isImbalanced = preferred != assignment.leader && contains(assignment.isr, preferred);
-        if (!isImbalanced) {
+        int preferredLeader = assignment.replicas[0];
+        boolean isElectionPossible = preferredLeader != assignment.leader && contains(assignment.isr, preferredLeader);
+        if (!isElectionPossible) {
             balancedAt = now;
         }
-        return isImbalanced && now - balancedAt < maxImbalance.toNanos() || contains(assignment.removing, assignment.leader);
+        boolean isElectionExpected = isElectionPossible && now - balancedAt < maxImbalance.toNanos();
+        boolean isLeaderBeingRemoved = contains(assignment.removing, assignment.leader);
+        return isElectionExpected || isLeaderBeingRemoved;
     }
 
     private static boolean contains(int[] brokers, int broker) {

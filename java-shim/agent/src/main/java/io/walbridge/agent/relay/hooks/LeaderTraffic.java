@@ -22,26 +22,38 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BiFunction;
 import java.util.function.Consumer;
 
-/** Measures produce traffic and follower lag on the replicated partitions that this broker leads. */
+/**
+ * Describes the replicated partitions that this broker leads, as the input of the routing decision: each topic's rule and produce
+ * traffic, its followers and their lag, and the expected leader changes.
+ *
+ * <p>Appending threads call {@link #recordAppend}. Only the router's thread calls the other methods.
+ */
 public final class LeaderTraffic {
     private final LogHooks hooks;
     private final RelayHooks relay;
     private final Object replicaManager;
     private final Duration maxImbalance;
-    private final Consumer<TopicPartition> onMarker;
-    /** Only {@link #sample} adds entries. */
-    private final Map<TopicPartition, Counter> counters = new ConcurrentHashMap<>();
+    private final Consumer<TopicPartition> onTransactionMarker;
+    /** The partitions that the latest sample has found. Only {@link #sample} adds entries. */
+    private final Map<TopicPartition, PartitionState> partitions = new ConcurrentHashMap<>();
 
-    private static final class Counter {
+    /** What is kept about one partition from one sample to the next. */
+    private static final class PartitionState {
+        /** The bytes that have been appended since the previous sample. */
         final AtomicLong bytes = new AtomicLong();
         final AtomicLong appends = new AtomicLong();
         final LeaderChangeForecast forecast = new LeaderChangeForecast(System.nanoTime());
-        boolean sampled;
+        /** Whether the running sample has found the partition. The sample removes the partitions that it has not found. */
+        boolean isInSample;
     }
 
-    /** @param assignments Kafka's PartitionRegistrations, by partition */
-    private record Topic(Map<?, ?> assignments, TopicTraffic.Builder traffic,
-            Map<Integer, TopicFollower.Builder> followers) {
+    /**
+     * Collects the partitions of one topic during one sample.
+     *
+     * @param registrations Kafka's PartitionRegistrations, by partition
+     * @param followers by broker id
+     */
+    private record TopicSample(Map<?, ?> registrations, TopicTraffic.Builder traffic, Map<Integer, TopicFollower.Builder> followers) {
         TopicTraffic build() {
             followers.values().forEach(traffic::addFollowers);
             return traffic.build();
@@ -49,102 +61,121 @@ public final class LeaderTraffic {
     }
 
     /**
-     * @param maxImbalance how long a preferred election is expected once it is possible
-     * @param onMarker see {@link ClusterView#newLeaderTraffic}
+     * @param maxImbalance for how long a preferred leader election is expected once it is possible
+     * @param onTransactionMarker see {@link ClusterView#newLeaderTraffic}
      */
     LeaderTraffic(LogHooks hooks, RelayHooks relay, Object replicaManager, Duration maxImbalance,
-            Consumer<TopicPartition> onMarker) {
+            Consumer<TopicPartition> onTransactionMarker) {
         this.hooks = hooks;
         this.relay = relay;
         this.replicaManager = replicaManager;
         this.maxImbalance = maxImbalance;
-        this.onMarker = onMarker;
+        this.onTransactionMarker = onTransactionMarker;
     }
 
     /**
-     * Counts a completed append. Called concurrently by request handler threads.
+     * Counts a completed append. Thread-safe.
      *
      * @param isFromCoordinator outside internal topics, a coordinator appends only the markers that end transactions
      */
-    void record(Object partition, Object records, boolean isFromCoordinator) throws Throwable {
+    void recordAppend(Object partition, Object records, boolean isFromCoordinator) throws Throwable {
         TopicPartition name = (TopicPartition) (Object) hooks.topicPartition.invokeExact(partition);
-        Counter counter = counters.get(name);
-        if (counter == null) {
+        PartitionState state = partitions.get(name);
+        if (state == null) {
             return;
         }
         int bytes = (int) hooks.recordsSize.invokeExact(records);
-        counter.bytes.addAndGet(bytes);
-        counter.appends.incrementAndGet();
+        state.bytes.addAndGet(bytes);
+        state.appends.incrementAndGet();
         if (isFromCoordinator) {
-            onMarker.accept(name);
+            onTransactionMarker.accept(name);
         }
     }
 
     /** Stops counting until the next {@link #sample}. */
     public void stop() {
-        counters.clear();
+        partitions.clear();
     }
 
     /**
-     * Returns the traffic since the previous call, ordered by topic name. For one thread.
+     * Returns the traffic since the previous call, ordered by topic name.
      *
      * @param rules returns the rule for a topic's name and its value of {@link TopicRules#TOPIC_KEY}, which may be null
-     * @param maxLag replaces replica.lag.time.max.ms in Kafka's ISR check
+     * @param maxLag a follower is lagging if it fails Kafka's ISR check with this value of replica.lag.time.max.ms
      */
     public List<TopicTraffic> sample(BiFunction<String, Object, TopicRule> rules, Duration maxLag) {
-        return HookCallException.call(() -> {
-            // A topic's id and setting come from one image, so a recreated topic cannot inherit its predecessor's rule.
-            Object image = (Object) hooks.image.invokeExact((Object) hooks.metadataCache.invokeExact(replicaManager));
-            Map<String, Topic> topics = new TreeMap<>();
-            counters.values().forEach(counter -> counter.sampled = false);
-            Object partitions = (Object) hooks.leaderPartitionsIterator.invokeExact(replicaManager);
-            while ((boolean) hooks.hasNext.invokeExact(partitions)) {
-                Object partition = (Object) hooks.next.invokeExact(partitions);
-                Object log = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
-                Object replicas = (Object) hooks.remoteReplicas.invokeExact(partition);
-                if (!(boolean) hooks.isDefined.invokeExact(log) || (boolean) hooks.isEmpty.invokeExact(replicas)) {
+        return HookCallException.call(() -> sampleTopics(rules, maxLag));
+    }
+
+    private List<TopicTraffic> sampleTopics(BiFunction<String, Object, TopicRule> rules, Duration maxLag) throws Throwable {
+        // A topic's id and setting come from one metadata image, so a recreated topic cannot inherit its predecessor's rule.
+        Object metadataCache = (Object) hooks.metadataCache.invokeExact(replicaManager);
+        Object image = (Object) hooks.image.invokeExact(metadataCache);
+        Map<String, TopicSample> topics = new TreeMap<>();
+        for (PartitionState state : partitions.values()) {
+            state.isInSample = false;
+        }
+
+        Object leaderPartitions = (Object) hooks.leaderPartitionsIterator.invokeExact(replicaManager);
+        while ((boolean) hooks.hasNext.invokeExact(leaderPartitions)) {
+            Object partition = (Object) hooks.next.invokeExact(leaderPartitions);
+            Object optionalLog = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
+            Object followers = (Object) hooks.remoteReplicas.invokeExact(partition);
+            boolean isLeader = (boolean) hooks.isDefined.invokeExact(optionalLog);
+            if (!isLeader || (boolean) hooks.isEmpty.invokeExact(followers)) {
+                continue;
+            }
+            TopicPartition name = (TopicPartition) (Object) hooks.topicPartition.invokeExact(partition);
+            TopicSample topic = topics.get(name.topic());
+            if (topic == null) {
+                topic = newTopicSample(image, name.topic(), rules);
+                if (topic == null) {
                     continue;
                 }
-                TopicPartition name = (TopicPartition) (Object) hooks.topicPartition.invokeExact(partition);
-                Topic topic = topics.computeIfAbsent(name.topic(),
-                        key -> HookCallException.call(() -> findTopic(image, key, rules)));
-                if (topic != null) {
-                    sampleAppends(topic, name);
-                    sampleLag(topic, name.partition(), (Object) hooks.get.invokeExact(log), replicas, maxLag);
-                }
+                topics.put(name.topic(), topic);
             }
-            counters.values().removeIf(counter -> !counter.sampled);
-            return topics.values().stream().map(Topic::build).toList();
-        });
+            sampleAppends(topic, name);
+            Object log = (Object) hooks.get.invokeExact(optionalLog);
+            sampleFollowers(topic, name.partition(), log, followers, maxLag);
+        }
+
+        partitions.values().removeIf(state -> !state.isInSample);
+        return topics.values().stream().map(TopicSample::build).toList();
     }
 
     /** Returns null if the topic has been deleted. */
-    private Topic findTopic(Object image, String name, BiFunction<String, Object, TopicRule> rules) throws Throwable {
-        Object topic = (Object) hooks.topicByName.invokeExact((Object) hooks.topics.invokeExact(image), (Object) name);
-        if (topic == null) {
+    private TopicSample newTopicSample(Object image, String name, BiFunction<String, Object, TopicRule> rules) throws Throwable {
+        Object topicsImage = (Object) hooks.topics.invokeExact(image);
+        Object topicImage = (Object) hooks.topicByName.invokeExact(topicsImage, (Object) name);
+        if (topicImage == null) {
             return null;
         }
-        Uuid id = (Uuid) (Object) relay.topicId.invokeExact(topic);
-        Map<?, ?> settings = (Map<?, ?>) (Object) relay.resourceConfig.invokeExact(
-                (Object) hooks.configs.invokeExact(image), (Object) new ConfigResource(ConfigResource.Type.TOPIC, name));
-        Map<?, ?> assignments = (Map<?, ?>) (Object) hooks.partitions.invokeExact(topic);
-        TopicTraffic.Builder traffic = TopicTraffic.newBuilder().setName(name).setTopicId(ProtoMapping.bytes(id))
+        Uuid topicId = (Uuid) (Object) relay.topicId.invokeExact(topicImage);
+        Object configsImage = (Object) hooks.configs.invokeExact(image);
+        Object resource = new ConfigResource(ConfigResource.Type.TOPIC, name);
+        Map<?, ?> settings = (Map<?, ?>) (Object) relay.resourceConfig.invokeExact(configsImage, resource);
+        Map<?, ?> registrations = (Map<?, ?>) (Object) hooks.partitions.invokeExact(topicImage);
+        TopicTraffic.Builder traffic = TopicTraffic.newBuilder()
+                .setName(name)
+                .setTopicId(ProtoMapping.bytes(topicId))
                 .setRule(rules.apply(name, settings.get(TopicRules.TOPIC_KEY)));
-        return new Topic(assignments, traffic, new TreeMap<>());
+        return new TopicSample(registrations, traffic, new TreeMap<>());
     }
 
-    private void sampleAppends(Topic topic, TopicPartition name) throws Throwable {
-        Counter counter = counters.computeIfAbsent(name, any -> new Counter());
-        counter.sampled = true;
-        long bytes = counter.bytes.getAndSet(0);
-        long appends = counter.appends.getAndSet(0);
+    /** Moves a partition's counts to its topic. They are eligible for the relay unless the partition's leader is about to change. */
+    private void sampleAppends(TopicSample topic, TopicPartition name) throws Throwable {
+        PartitionState state = partitions.computeIfAbsent(name, key -> new PartitionState());
+        state.isInSample = true;
+        long bytes = state.bytes.getAndSet(0);
+        long appends = state.appends.getAndSet(0);
         TopicTraffic.Builder traffic = topic.traffic;
         traffic.setPartitions(traffic.getPartitions() + 1);
         traffic.setBytes(traffic.getBytes() + bytes);
 
-        Object registration = topic.assignments.get(name.partition());
-        if (registration != null
-                && counter.forecast.expectsLeaderChange(assignment(registration), maxImbalance, System.nanoTime())) {
+        Object registration = topic.registrations.get(name.partition());
+        boolean expectsLeaderChange = registration != null
+                && state.forecast.expectsLeaderChange(assignmentOf(registration), maxImbalance, System.nanoTime());
+        if (expectsLeaderChange) {
             traffic.addLeaderChangePartitions(name.partition());
         } else {
             traffic.setEligibleBytes(traffic.getEligibleBytes() + bytes);
@@ -152,27 +183,42 @@ public final class LeaderTraffic {
         }
     }
 
-    private Assignment assignment(Object registration) throws Throwable {
-        return new Assignment((int) hooks.assignedLeader.invokeExact(registration),
-                (int[]) (Object) relay.assignedReplicas.invokeExact(registration),
-                (int[]) (Object) relay.assignedIsr.invokeExact(registration),
-                (int[]) (Object) relay.removingReplicas.invokeExact(registration));
+    private Assignment assignmentOf(Object registration) throws Throwable {
+        int leader = (int) hooks.assignedLeader.invokeExact(registration);
+        int[] replicas = (int[]) (Object) relay.assignedReplicas.invokeExact(registration);
+        int[] isr = (int[]) (Object) relay.assignedIsr.invokeExact(registration);
+        int[] removing = (int[]) (Object) relay.removingReplicas.invokeExact(registration);
+        return new Assignment(leader, replicas, isr, removing);
     }
 
-    private void sampleLag(Topic topic, int partition, Object log, Object replicas, Duration maxLag) throws Throwable {
-        long logEnd = (long) hooks.logEndOffset.invokeExact(log);
-        long now = System.currentTimeMillis();
-        for (Object each = (Object) relay.iterator.invokeExact(replicas); (boolean) hooks.hasNext.invokeExact(each); ) {
-            Object replica = (Object) hooks.next.invokeExact(each);
-            var follower = topic.followers.computeIfAbsent((int) relay.replicaId.invokeExact(replica),
-                    id -> TopicFollower.newBuilder().setBrokerId(id));
+    /**
+     * Adds the followers of one partition to its topic, and notes the followers that are lagging.
+     *
+     * @param replicas the Scala collection of the partition's remote replicas
+     */
+    private void sampleFollowers(TopicSample topic, int partition, Object log, Object replicas, Duration maxLag) throws Throwable {
+        long logEndOffset = (long) hooks.logEndOffset.invokeExact(log);
+        long nowMs = System.currentTimeMillis();
+        Object iterator = (Object) relay.iterator.invokeExact(replicas);
+        while ((boolean) hooks.hasNext.invokeExact(iterator)) {
+            Object replica = (Object) hooks.next.invokeExact(iterator);
+            int brokerId = (int) relay.replicaId.invokeExact(replica);
+            TopicFollower.Builder follower =
+                    topic.followers.computeIfAbsent(brokerId, id -> TopicFollower.newBuilder().setBrokerId(id));
             follower.setPartitions(follower.getPartitions() + 1);
-            Object state = (Object) relay.replicaState.invokeExact(replica);
-            long lagMs = (long) relay.replicaLogEnd.invokeExact(state) >= logEnd ? 0
-                    : now - (long) relay.lastCaughtUpMs.invokeExact(state);
-            if (lagMs > maxLag.toMillis()) {
+            if (lagMs(replica, logEndOffset, nowMs) > maxLag.toMillis()) {
                 follower.addLaggingPartitions(partition);
             }
         }
+    }
+
+    /** Returns the time since a follower was last caught up, as Kafka's ISR check computes it. */
+    private long lagMs(Object replica, long leaderLogEndOffset, long nowMs) throws Throwable {
+        Object state = (Object) relay.replicaState.invokeExact(replica);
+        long followerLogEndOffset = (long) relay.replicaLogEnd.invokeExact(state);
+        if (followerLogEndOffset >= leaderLogEndOffset) {
+            return 0;
+        }
+        return nowMs - (long) relay.lastCaughtUpMs.invokeExact(state);
     }
 }

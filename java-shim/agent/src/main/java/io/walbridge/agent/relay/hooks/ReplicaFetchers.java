@@ -4,17 +4,24 @@ package io.walbridge.agent.relay.hooks;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.requests.FetchRequest;
 
-/** The follower's side of the relay: intercepts the replica fetchers. Each method runs on the affected thread. */
+/** The follower's side of the relay, as Kafka's replica fetchers call it. Each method runs on the thread that it concerns. */
 public interface ReplicaFetchers {
-    /** This thread has no request in flight and holds no lock. The call may block briefly. */
+    /** Called while a fetcher has no request in flight and holds no lock. It may block briefly. */
     void betweenFetches();
 
-    /** This thread, which may not be a replica fetcher, is about to send the request. May be called twice. */
+    /**
+     * Called before a Fetch request is sent, and may modify it. It can be called twice for one request, and also on a thread that is
+     * not a replica fetcher.
+     */
     void beforeFetch(FetchRequest request);
 
-    /** This thread has received the response, and Kafka has not processed it yet. The call may block. */
+    /** Called with a response that Kafka has not processed yet, and may modify it. It may block. */
     void afterFetch(FetchResponseData response);
 
-    /** This thread is about to append fetched records. Returns null, or the result of {@link FollowerLog#appendInParts}. */
+    /**
+     * Called before fetched records are appended to a follower's log.
+     *
+     * @return the result of {@link FollowerLog#appendInParts}, or null to leave the append to Kafka
+     */
     Object append(Object partition, Object records, int leaderEpoch) throws Throwable;
 }
