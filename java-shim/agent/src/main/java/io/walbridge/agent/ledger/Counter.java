@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.ledger;
 
-/** The fields of TrafficCounters, in the order of their numbers. traffic.proto defines them. */
+/**
+ * The numbers that an {@link Entry} counts. They are the fields of TrafficCounters, and must stay in the order of those fields'
+ * numbers. The file traffic.proto explains each of them.
+ */
 public enum Counter {
     BYTES,
     AVOIDED_BYTES,

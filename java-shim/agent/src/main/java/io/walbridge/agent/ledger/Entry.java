@@ -9,25 +9,28 @@ import java.util.concurrent.atomic.AtomicLongArray;
 
 /** The counters of one {@link Key}. Its public methods are thread-safe and do not block. */
 public final class Entry {
+    /** The value of each {@link Counter}, by its ordinal. */
     private final AtomicLongArray counts = new AtomicLongArray(Counter.values().length);
+    /** Unique within a ledger, so that a reader can tell an entry from its successor after an eviction. */
     private final long id;
-    /** Null if this is a total. */
+    /** The total that includes this entry, or null if this entry is a total. */
     private final Entry total;
 
+    /** Where the client's latest request came from. Null for followers and totals. */
     private volatile Source source;
 
-    /** The bytes that no longer protect it from eviction. Guarded by the ledger's monitor. */
+    /** The counted bytes that no longer protect this entry from eviction. Guarded by the ledger's monitor. */
     long discount;
-    /** What {@link Ledger#drainReplication} has returned so far. Guarded by the ledger's monitor. */
+    /** The part of the counts that {@link Ledger#drainReplication} has already returned. Guarded by the ledger's monitor. */
     Replicated drained = Replicated.NONE;
 
-    /** When a batch was last sampled, in the time of System.nanoTime, or 0. */
+    /** When the accounting last sampled a batch of this entry, as a value of System.nanoTime, or 0 if it never has. */
     public volatile long sampledAt;
 
     /**
      * The evidence for a client's zone.
      *
-     * @param addressZone the zone of the address, or ""
+     * @param addressZone the zone of the address, or "" if it is unknown
      * @param hasRack whether the client named its zone in {@code client.rack}
      */
     public record Source(InetAddress address, String addressZone, boolean hasRack) {}
@@ -37,7 +40,7 @@ public final class Entry {
         this.total = total;
     }
 
-    /** Adds to this entry and to its total. */
+    /** Adds to this entry and to its total. The total comes first, so that the entries never exceed their total. */
     public void add(Counter counter, long amount) {
         if (amount == 0) {
             return;
@@ -49,7 +52,7 @@ public final class Entry {
     }
 
     public void setSource(Source latest) {
-        if (!latest.equals(source)) {
+        if (!latest.equals(source)) { // The source rarely changes, and reading a volatile field is cheaper than writing it.
             source = latest;
         }
     }
@@ -58,20 +61,25 @@ public final class Entry {
         return counts.get(counter.ordinal());
     }
 
+    /** Returns the bytes that protect this entry from eviction. Requires the ledger's monitor. */
     long weight() {
-        return get(Counter.BYTES) + get(Counter.AVOIDED_BYTES) + get(Counter.PROTOCOL_BYTES) - discount;
+        long countedBytes = get(Counter.BYTES) + get(Counter.AVOIDED_BYTES) + get(Counter.PROTOCOL_BYTES);
+        return countedBytes - discount;
     }
 
-    /** Returns the fields that are not part of the key. */
+    /** Returns a message with the fields that are not part of the key. */
     TrafficEntry.Builder describe() {
         TrafficCounters.Builder counters = TrafficCounters.newBuilder();
-        for (int i = 0; i < counts.length(); i++) {
-            counters.setField(TrafficCounters.getDescriptor().findFieldByNumber(i + 1), counts.get(i));
+        for (int ordinal = 0; ordinal < counts.length(); ordinal++) {
+            int fieldNumber = ordinal + 1;
+            counters.setField(TrafficCounters.getDescriptor().findFieldByNumber(fieldNumber), counts.get(ordinal));
         }
         TrafficEntry.Builder entry = TrafficEntry.newBuilder().setId(id).setCounters(counters);
         Source latest = source;
         if (latest != null) {
-            entry.setAddress(latest.address.getHostAddress()).setAddressZone(latest.addressZone).setHasRack(latest.hasRack);
+            entry.setAddress(latest.address.getHostAddress());
+            entry.setAddressZone(latest.addressZone);
+            entry.setHasRack(latest.hasRack);
         }
         return entry;
     }

@@ -14,12 +14,13 @@ import java.util.function.Function;
 import java.util.function.LongSupplier;
 
 /**
- * The broker's only table of traffic (ADR 37). The accounting and the relay write to it. The account for the CLI and the
- * reports to the daemon are views of it.
+ * The broker's only table of traffic (ADR 37). The accounting and the relay write to it. The account for the CLI and the reports to
+ * the daemon are views of it. Thread-safe; a lookup takes a lock only to create an entry.
  *
- * <p>Its memory is bounded. The totals are exact. Of the entries it keeps the largest, with the algorithm of Misra and
- * Gries: when the table is full, it evicts the smaller half and discounts the others by the median. An entry with more
- * than 1/4,096 of the recent bytes is therefore never evicted. Thread-safe; a lookup takes a lock only for a new entry.
+ * <p>The totals are exact. The number of entries is limited, because clients choose their own ids. The table keeps the largest
+ * entries, with the algorithm of Misra and Gries: when it is full, it subtracts the median weight from every entry, and evicts the
+ * entries that have no weight left. Each such round removes the median from at least half of the 8,192 entries, so all rounds
+ * together take at most 1/4,096 of the recent bytes from any one entry. A larger entry is therefore never evicted.
  */
 public final class Ledger {
     static final int MAX_ENTRIES = 8192;
@@ -32,14 +33,18 @@ public final class Ledger {
     private final LongSupplier nanoClock;
 
     // The remaining fields are guarded by the monitor.
-    /** The replication of evicted entries that has not been drained, by the keys of their totals. */
-    private final Map<Key.Follower, Replicated> evicted = new HashMap<>();
-
+    /** The replication that was counted in evicted entries and has not been drained yet, by the keys of their totals. */
+    private final Map<Key.Follower, Replicated> evictedReplication = new HashMap<>();
     private long lastId;
+    /** The time up to which {@link #HALF_LIFE} has been applied to the weights. */
     private long agedAt;
     private long evictions;
 
-    /** Translates the ids in the keys of followers. */
+    /**
+     * Translates the ids in the keys of followers to names.
+     *
+     * @param brokerZones the zone of each broker, by id
+     */
     public record Names(Map<Integer, String> brokerZones, Function<Uuid, String> topicName) {}
 
     public Ledger(LongSupplier nanoClock) {
@@ -47,28 +52,33 @@ public final class Ledger {
         agedAt = nanoClock.getAsLong();
     }
 
-    /** Returns an entry, to which the caller should add bytes at once. */
+    /** Returns the entry of a key, and creates it if necessary. Add bytes to it at once, because an empty entry is evicted first. */
     public Entry entry(Key key) {
         Entry entry = entries.get(key);
-        return entry != null ? entry : admit(key);
+        return entry != null ? entry : createEntry(key);
     }
 
-    /** Returns the total of a key, for traffic that belongs to no topic. */
+    /** Returns the total that includes a key. Traffic that belongs to no topic is added there. */
     public Entry total(Key key) {
         Entry total = totals.get(key.total());
-        return total != null ? total : admitTotal(key);
+        return total != null ? total : createTotal(key);
     }
 
-    private synchronized Entry admitTotal(Key key) {
-        return totals.computeIfAbsent(key.total(), any -> new Entry(++lastId, null));
+    private synchronized Entry createTotal(Key key) {
+        return totals.computeIfAbsent(key.total(), absent -> newEntry(/* total= */ null));
     }
 
-    private synchronized Entry admit(Key key) {
+    private synchronized Entry createEntry(Key key) {
         if (entries.size() >= MAX_ENTRIES) {
-            evict();
+            evictSmallerHalf();
         }
         Entry total = total(key);
-        return entries.computeIfAbsent(key, any -> new Entry(++lastId, total));
+        return entries.computeIfAbsent(key, absent -> newEntry(total));
+    }
+
+    private Entry newEntry(Entry total) {
+        lastId++;
+        return new Entry(lastId, total);
     }
 
     /** Returns how often the table has been full. */
@@ -76,36 +86,56 @@ public final class Ledger {
         return evictions;
     }
 
-    private void evict() {
+    private void evictSmallerHalf() {
         evictions++;
-        long halvings = (nanoClock.getAsLong() - agedAt) / HALF_LIFE.toNanos();
-        agedAt += halvings * HALF_LIFE.toNanos();
-        entries.values().forEach(entry -> entry.discount += entry.weight() - (entry.weight() >> Math.min(halvings, 63)));
-        long median = entries.values().stream().mapToLong(Entry::weight).sorted().toArray()[entries.size() / 2];
+        ageWeights();
+        long median = medianWeight();
         entries.forEach((key, entry) -> {
             entry.discount += median;
             if (entry.weight() <= 0) {
-                entries.remove(key);
-                if (key instanceof Key.Follower follower) {
-                    drain(entry, follower.total(), evicted);
-                }
+                evict(key, entry);
             }
         });
     }
 
-    /** Returns the replication since the previous call. That of evicted entries has no topic id. */
+    /** Halves each entry's weight once for each half-life that has passed since the weights were last aged. */
+    private void ageWeights() {
+        long halfLives = (nanoClock.getAsLong() - agedAt) / HALF_LIFE.toNanos();
+        agedAt += halfLives * HALF_LIFE.toNanos();
+        long shift = Math.min(halfLives, Long.SIZE - 1); // Java would take a larger shift modulo 64.
+        for (Entry entry : entries.values()) {
+            long weight = entry.weight();
+            long agedWeight = weight >> shift;
+            entry.discount += weight - agedWeight;
+        }
+    }
+
+    private long medianWeight() {
+        long[] weights = entries.values().stream().mapToLong(Entry::weight).sorted().toArray();
+        return weights[weights.length / 2];
+    }
+
+    private void evict(Key key, Entry entry) {
+        entries.remove(key);
+        if (key instanceof Key.Follower follower) {
+            drainInto(evictedReplication, follower.total(), entry); // The daemon must still receive these bytes.
+        }
+    }
+
+    /** Returns the replication since the previous call. The replication of evicted entries is listed without a topic id. */
     public synchronized Map<Key.Follower, Replicated> drainReplication() {
-        Map<Key.Follower, Replicated> changes = new HashMap<>(evicted);
-        evicted.clear();
+        Map<Key.Follower, Replicated> changes = new HashMap<>(evictedReplication);
+        evictedReplication.clear();
         entries.forEach((key, entry) -> {
             if (key instanceof Key.Follower follower) {
-                drain(entry, follower, changes);
+                drainInto(changes, follower, entry);
             }
         });
         return changes;
     }
 
-    private static void drain(Entry entry, Key.Follower key, Map<Key.Follower, Replicated> changes) {
+    /** Adds what an entry has counted since it was last drained to the changes of a key. */
+    private static void drainInto(Map<Key.Follower, Replicated> changes, Key.Follower key, Entry entry) {
         Replicated current = Replicated.of(entry);
         if (!current.equals(entry.drained)) {
             changes.merge(key, current.minus(entry.drained), Replicated::plus);
@@ -113,30 +143,43 @@ public final class Ledger {
         }
     }
 
+    /** Returns the current values of the totals. */
     public List<TrafficEntry> totals(Names names) {
-        return describe(totals, names);
+        return describeAll(totals, names);
     }
 
+    /** Returns the current values of the entries. */
     public List<TrafficEntry> entries(Names names) {
-        return describe(entries, names);
+        return describeAll(entries, names);
     }
 
-    private static List<TrafficEntry> describe(Map<Key, Entry> table, Names names) {
-        return table.entrySet().stream().limit(MAX_ENTRIES).map(each -> describe(each.getKey(), each.getValue(), names)).toList();
+    private static List<TrafficEntry> describeAll(Map<Key, Entry> table, Names names) {
+        return table.entrySet().stream()
+                .limit(MAX_ENTRIES) // The table is not locked, so new entries can appear during the iteration.
+                .map(row -> describe(row.getKey(), row.getValue(), names))
+                .toList();
     }
 
     private static TrafficEntry describe(Key key, Entry entry, Names names) {
-        TrafficEntry.Builder result = entry.describe();
+        TrafficEntry.Builder message = entry.describe();
         if (key instanceof Key.Client client) {
-            result.setDirection(client.direction()).setZone(client.zone()).setTopic(client.topic())
-                    .setPrincipal(client.principal()).setClientId(client.clientId())
-                    .setSoftware((client.softwareName() + " " + client.softwareVersion()).trim());
+            String software = (client.softwareName() + " " + client.softwareVersion()).trim();
+            message.setDirection(client.direction())
+                    .setZone(client.zone())
+                    .setTopic(client.topic())
+                    .setPrincipal(client.principal())
+                    .setClientId(client.clientId())
+                    .setSoftware(software);
         } else if (key instanceof Key.Follower follower) {
             boolean hasTopic = !follower.topicId().equals(Uuid.ZERO_UUID);
-            result.setDirection(Direction.DIRECTION_REPLICATE).setZone(names.brokerZones.getOrDefault(follower.id(), ""))
-                    .setTopic(hasTopic ? names.topicName.apply(follower.topicId()) : "")
-                    .setFollowerId(follower.id()).setPath(follower.path()).setReason(follower.reason());
+            String topic = hasTopic ? names.topicName.apply(follower.topicId()) : "";
+            message.setDirection(Direction.DIRECTION_REPLICATE)
+                    .setZone(names.brokerZones.getOrDefault(follower.id(), ""))
+                    .setTopic(topic)
+                    .setFollowerId(follower.id())
+                    .setPath(follower.path())
+                    .setReason(follower.reason());
         }
-        return result.build();
+        return message.build();
     }
 }
