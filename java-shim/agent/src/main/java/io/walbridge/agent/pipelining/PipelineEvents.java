@@ -8,24 +8,27 @@ import java.util.Deque;
 import java.util.List;
 
 /**
- * Entry points for the advice of {@link ProducePipelining}. Until they are activated, each one only reads a field.
- * Afterwards they stay active, because pending responses must still be ordered. Public because the advice is inlined
+ * The entry points for {@link PipelineAdvice}. Until they are activated, each of them only reads a field. Afterwards they stay active
+ * even if pipelining is disabled, because the pending responses must still be ordered. They are public because the advice is inlined
  * into Kafka's classes.
  */
 public final class PipelineEvents {
+    /** The pipeline of the current thread, if it is a network thread that has polled since the activation. */
     private static final ThreadLocal<ProcessorPipeline> PROCESSOR = new ThreadLocal<>();
+    /** Null until the activation. */
     private static volatile ProducePipelining pipelining;
 
     private PipelineEvents() {}
 
     /** A network thread starts an iteration of its loop. */
     public static void beforePoll(Selector selector, Deque<Object> responseQueue) {
-        if (pipelining != null) {
-            if (PROCESSOR.get() == null) {
-                PROCESSOR.set(new ProcessorPipeline(pipelining, selector, responseQueue));
-            }
-            PROCESSOR.get().resumeReads();
+        if (pipelining == null) {
+            return;
         }
+        if (PROCESSOR.get() == null) {
+            PROCESSOR.set(new ProcessorPipeline(pipelining, selector, responseQueue));
+        }
+        PROCESSOR.get().resumeReads();
     }
 
     /** See {@link ProcessorPipeline#filterReceives}. */
@@ -35,17 +38,17 @@ public final class PipelineEvents {
         }
     }
 
-    /** See {@link ProcessorPipeline#received}. */
+    /** See {@link ProcessorPipeline#onReceived}. */
     public static void received(Object request) throws Throwable {
         if (isActive()) {
-            PROCESSOR.get().received(request);
+            PROCESSOR.get().onReceived(request);
         }
     }
 
     /** A request handler thread has appended or rejected a produce request. */
     public static void appended(Object request) throws Throwable {
         if (pipelining != null) {
-            pipelining.appended(request);
+            pipelining.onAppended(request);
         }
     }
 
@@ -68,10 +71,12 @@ public final class PipelineEvents {
         return pipelining != null && PROCESSOR.get() != null;
     }
 
-    /** Prepares {@link #activate}. */
+    /**
+     * Loads the classes that the network threads need after {@link #activate}. If the agent's jar has been overwritten by then,
+     * loading them on a network thread would fail.
+     */
     @SuppressWarnings("ReturnValueIgnored")
     static void prepare() {
-        // Load these classes now. On a network thread, loading would fail if the jar has been overwritten by then.
         List.of(ProcessorPipeline.class, PipelinedConnection.class).forEach(Class::getNestMembers);
     }
 

@@ -8,86 +8,108 @@ import java.util.List;
 import java.util.Objects;
 
 /**
- * Decides when a client connection may be read, and orders its responses. It replaces KafkaChannel's mute state
- * machine, which allows one pending request. Requests and responses are opaque and compared by identity. Times are
- * values of System.nanoTime. Not thread-safe.
+ * Decides when a client connection may be read, and orders its responses. It replaces KafkaChannel's mute state machine, which
+ * allows only one pending request. A request is <em>pending</em> from when it is read until its response has been sent.
+ *
+ * <p>Requests and responses are opaque, and are compared by identity. Times are values of System.nanoTime. Not thread-safe.
  */
 final class PipelinedConnection {
-    /** Reading stops at either limit, so the last request may exceed the byte limit. */
+    /** Reading stops while this many requests are pending. */
     static final int MAX_REQUESTS = 64;
+    /** Reading stops while the pending requests have this many bytes. The last request can exceed the limit. */
     static final int MAX_BYTES = 4 << 20;
     /**
-     * How long a connection is not pipelined after a quota violation. Kafka charges a request when it responds, so a
-     * full pipeline would overshoot the quota each time, and multiply the throttle time.
+     * How long a connection is not pipelined after a quota violation. Kafka charges a request when it responds, so a full pipeline
+     * would overshoot the quota each time, and multiply the throttle time.
      */
     static final Duration THROTTLE_COOLDOWN = Duration.ofMinutes(1);
 
+    /** The kinds of requests, as far as pipelining is concerned. */
     enum Kind {
         /** A non-transactional acks=all produce request that includes a relayed topic. */
         RELAYED_PRODUCE,
-        /** The same with only direct topics. It is pipelined only behind a relayed one. */
+        /** A non-transactional acks=all produce request with only direct topics. It is pipelined only behind a relayed request. */
         DIRECT_PRODUCE,
-        /** Any other request. The next one is read after its response, as in stock Kafka. */
+        /** Any other request. The next request is read after this request's response, as in stock Kafka. */
         OTHER
     }
 
-    private static final class Pending {
-        Object request;
-        Kind kind;
-        int bytes;
-        boolean appended;
+    private static final class PendingRequest {
+        final Object request;
+        final Kind kind;
+        final int bytes;
+        /** Whether the next request may be read. It stays false for a request that is not pipelined. */
+        boolean isAppended;
+        /** The response, while it waits for the responses to earlier requests. */
         Object heldResponse;
+
+        PendingRequest(Object request, Kind kind, int bytes) {
+            this.request = request;
+            this.kind = kind;
+            this.bytes = bytes;
+        }
     }
 
-    private final Deque<Pending> pending = new ArrayDeque<>();
+    /** The pending requests, oldest first. */
+    private final Deque<PendingRequest> pending = new ArrayDeque<>();
     private long pendingBytes;
-    private int throttles;
+    /** The number of throttles that have started and not ended. Those of several pending requests can overlap. */
+    private int activeThrottles;
     private long cooldownEnd;
 
     PipelinedConnection(long now) {
         cooldownEnd = now;
     }
 
-    /** Adds a request. If this returns true, the caller reports its append with {@link #appended}. */
-    boolean received(Object request, Kind kind, int bytes, long now) {
-        Pending added = new Pending();
-        added.request = request;
-        added.kind = kind;
-        added.bytes = bytes;
-        pending.add(added);
+    /** Adds a request, and returns whether it is pipelined. If it is, the caller must report its append with {@link #onAppended}. */
+    boolean addRequest(Object request, Kind kind, int bytes, long now) {
+        pending.add(new PendingRequest(request, kind, bytes));
         pendingBytes += bytes;
-        return kind != Kind.OTHER && !isThrottled(now)
-                && pending.stream().anyMatch(p -> p.kind == Kind.RELAYED_PRODUCE);
+        return kind != Kind.OTHER && !isThrottledOrCoolingDown(now) && hasRelayedRequest();
     }
 
-    /** The request is in the leader's log, or has failed. Its response may already have been sent. */
-    void appended(Object request) {
-        Pending last = pending.peekLast();
-        if (last != null && last.request == request) {
-            last.appended = true;
+    private boolean hasRelayedRequest() {
+        return pending.stream().anyMatch(request -> request.kind == Kind.RELAYED_PRODUCE);
+    }
+
+    /** Records that a request is in the leader's log, or has failed. Its response may already have been sent. */
+    void onAppended(Object request) {
+        // Only the latest request can be waiting for its append, because no other request is read until then.
+        PendingRequest latest = pending.peekLast();
+        if (latest != null && latest.request == request) {
+            latest.isAppended = true;
         }
     }
 
+    /** Whether the connection's next request may be read. */
     boolean mayRead() {
-        return throttles == 0 && (pending.isEmpty()
-                || pending.getLast().appended && pending.size() < MAX_REQUESTS && pendingBytes < MAX_BYTES);
+        if (activeThrottles != 0) {
+            return false;
+        }
+        if (pending.isEmpty()) {
+            return true;
+        }
+        boolean hasRoom = pending.size() < MAX_REQUESTS && pendingBytes < MAX_BYTES;
+        return pending.getLast().isAppended && hasRoom;
     }
 
-    /** Holds the response and returns true if an earlier one has not been sent yet. */
+    /** Holds a response and returns true if the response to an earlier request has not been sent yet. */
     boolean hold(Object request, Object response) {
-        for (Pending p : pending) {
-            if (p.request == request) {
-                p.heldResponse = p == pending.getFirst() ? null : response;
-                return p.heldResponse != null;
+        for (PendingRequest candidate : pending) {
+            if (candidate.request == request) {
+                boolean mustWait = candidate != pending.getFirst();
+                candidate.heldResponse = mustWait ? response : null;
+                return mustWait;
             }
         }
         return false;
     }
 
-    /** Removes the oldest request. Returns the next response if it was held, or else null. */
-    Object responseSent() {
-        pendingBytes -= pending.remove().bytes;
-        Pending next = pending.peek();
+    /** Removes the oldest request, whose response has been sent. Returns the next response if it was held, and otherwise null. */
+    Object onResponseSent() {
+        PendingRequest completed = pending.remove();
+        pendingBytes -= completed.bytes;
+        PendingRequest next = pending.peek();
         if (next == null) {
             return null;
         }
@@ -96,17 +118,17 @@ final class PipelinedConnection {
         return response;
     }
 
-    void throttleStarted() {
-        throttles++;
+    void onThrottleStarted() {
+        activeThrottles++;
     }
 
-    void throttleEnded(long now) {
-        throttles--;
+    void onThrottleEnded(long now) {
+        activeThrottles--;
         cooldownEnd = now + THROTTLE_COOLDOWN.toNanos();
     }
 
-    private boolean isThrottled(long now) {
-        return throttles > 0 || now - cooldownEnd < 0;
+    private boolean isThrottledOrCoolingDown(long now) {
+        return activeThrottles > 0 || now - cooldownEnd < 0;
     }
 
     int pendingRequests() {
@@ -114,11 +136,17 @@ final class PipelinedConnection {
     }
 
     List<Object> heldResponses() {
-        return pending.stream().map(p -> p.heldResponse).filter(Objects::nonNull).toList();
+        return pending.stream().map(request -> request.heldResponse).filter(Objects::nonNull).toList();
     }
 
-    /** Whether Kafka's own state machine can take over. */
-    boolean isIdle(long now, boolean pipeliningEnabled) {
-        return pending.isEmpty() && (pipeliningEnabled ? !isThrottled(now) : throttles == 0);
+    /** Whether this object can be dropped, so that Kafka's own state machine takes over. */
+    boolean isIdle(long now, boolean isPipeliningEnabled) {
+        if (!pending.isEmpty()) {
+            return false;
+        }
+        if (isPipeliningEnabled) {
+            return !isThrottledOrCoolingDown(now); // Dropping the object would end its cooldown early.
+        }
+        return activeThrottles == 0;
     }
 }

@@ -11,11 +11,13 @@ import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.requests.RequestAndSize;
 import org.apache.kafka.common.requests.RequestContext;
 
+import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.Deque;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
@@ -23,24 +25,30 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentLinkedQueue;
 
 /**
- * Applies the decisions of {@link PipelinedConnection} to the connections of one network thread, which Kafka calls a
- * processor. A connection is tracked from a relayed produce request until it is idle. Only {@link #appended} may be
- * called from other threads.
+ * Applies the decisions of {@link PipelinedConnection} to the connections of one network thread, which Kafka calls a processor. A
+ * connection is <em>tracked</em> from its first relayed produce request until it is idle. Kafka handles all other connections alone.
+ *
+ * <p>Only {@link #onAppended} may be called from other threads.
  */
 final class ProcessorPipeline {
-    /** Above this number of incomplete requests, further ones are not pipelined. It bounds the produce purgatory. */
-    private static final int MAX_REQUESTS = 4096;
+    /** While this many requests are incomplete, further requests are not pipelined. It bounds the produce purgatory. */
+    private static final int MAX_INCOMPLETE_REQUESTS = 4096;
+    /** How often the idle and the closed connections stop being tracked. */
     private static final Duration SWEEP_INTERVAL = Duration.ofSeconds(1);
 
     private final ProducePipelining pipelining;
     private final PipelineHooks hooks;
     private final Selector selector;
+    /** The processor's queue of responses to send. */
     private final Deque<Object> responseQueue;
+    /** The tracked connections, by connection id. */
     private final Map<String, PipelinedConnection> connections = new HashMap<>();
-    private final Map<String, NetworkReceive> deferred = new HashMap<>();
-    private final Queue<RequestContext> appended = new ConcurrentLinkedQueue<>();
-    /** Tracked requests without a response, including those of closed connections. */
-    private final Set<RequestContext> incomplete = new HashSet<>();
+    /** The requests that {@link #filterReceives} keeps from Kafka for now, by connection id. */
+    private final Map<String, NetworkReceive> deferredReceives = new HashMap<>();
+    /** The requests whose append has been reported since the previous poll. */
+    private final Queue<RequestContext> appendedRequests = new ConcurrentLinkedQueue<>();
+    /** The requests of tracked connections that have no response yet, including the requests of closed connections. */
+    private final Set<RequestContext> incompleteRequests = new HashSet<>();
     private long sweptAt = System.nanoTime();
 
     ProcessorPipeline(ProducePipelining pipelining, Selector selector, Deque<Object> responseQueue) {
@@ -50,11 +58,13 @@ final class ProcessorPipeline {
         this.responseQueue = responseQueue;
     }
 
-    /** Kafka is about to queue the request for a handler, and then to mute its connection. */
-    void received(Object request) throws Throwable {
+    /** Called before Kafka queues a request for a handler, and then mutes its connection. */
+    void onReceived(Object request) throws Throwable {
         RequestContext context = pipelining.requests.context(request);
         RequestAndSize body = pipelining.requests.bodyAndSize(request);
-        Kind kind = incomplete.size() < MAX_REQUESTS ? pipelining.classify(body.request) : Kind.OTHER;
+        boolean hasRoom = incompleteRequests.size() < MAX_INCOMPLETE_REQUESTS;
+        Kind kind = hasRoom ? pipelining.classify(body.request) : Kind.OTHER;
+
         PipelinedConnection connection = connections.get(context.connectionId);
         if (connection == null) {
             if (kind != Kind.RELAYED_PRODUCE) {
@@ -66,143 +76,192 @@ final class ProcessorPipeline {
         if (connection.pendingRequests() > 0) {
             pipelining.pipelinedRequests.increment();
         }
-        incomplete.add(context);
-        if (connection.received(context, kind, body.size, System.nanoTime())) {
-            pipelining.appending.put(context, this);
+        incompleteRequests.add(context);
+        boolean isPipelined = connection.addRequest(context, kind, body.size, System.nanoTime());
+        if (isPipelined) {
+            pipelining.awaitingAppend.put(context, this);
         }
     }
 
-    void appended(RequestContext request) {
-        appended.add(request);
+    /** Reports that a pipelined request has been appended or rejected, and wakes the network thread. Thread-safe. */
+    void onAppended(RequestContext request) {
+        appendedRequests.add(request);
         selector.wakeup();
     }
 
-    /** Runs before each poll. */
+    /** Runs before each poll, and unmutes the connections whose latest request has been appended. */
     void resumeReads() {
-        for (RequestContext request; (request = appended.poll()) != null; ) {
-            String id = request.connectionId;
-            PipelinedConnection connection = connections.get(id);
-            if (connection != null) {
-                connection.appended(request);
-                if (!staysMuted(id) && selector.channel(id) != null) {
-                    selector.unmute(id);
-                }
-            }
+        for (RequestContext request = appendedRequests.poll(); request != null; request = appendedRequests.poll()) {
+            resumeAfter(request);
         }
         long now = System.nanoTime();
         if (now - sweptAt >= SWEEP_INTERVAL.toNanos()) {
             sweptAt = now;
-            connections.entrySet().removeIf(e -> e.getValue().isIdle(now, pipelining.isEnabled())
-                    || releaseIfClosed(e.getKey(), e.getValue()));
+            sweep(now);
         }
     }
 
-    private boolean releaseIfClosed(String id, PipelinedConnection connection) {
-        KafkaChannel closing = selector.closingChannel(id);
+    private void resumeAfter(RequestContext appendedRequest) {
+        String connectionId = appendedRequest.connectionId;
+        PipelinedConnection connection = connections.get(connectionId);
+        if (connection == null) {
+            return;
+        }
+        connection.onAppended(appendedRequest);
+        if (!staysMuted(connectionId) && selector.channel(connectionId) != null) {
+            selector.unmute(connectionId);
+        }
+    }
+
+    /** Stops tracking the connections that are idle or closed. */
+    private void sweep(long now) {
+        Iterator<Map.Entry<String, PipelinedConnection>> tracked = connections.entrySet().iterator();
+        while (tracked.hasNext()) {
+            Map.Entry<String, PipelinedConnection> entry = tracked.next();
+            String connectionId = entry.getKey();
+            PipelinedConnection connection = entry.getValue();
+            if (connection.isIdle(now, pipelining.isEnabled())) {
+                tracked.remove();
+                continue;
+            }
+            finishClosing(connectionId);
+            if (!hasChannel(connectionId)) {
+                responseQueue.addAll(connection.heldResponses()); // Kafka updates the request metrics, and discards them.
+                tracked.remove();
+            }
+        }
+    }
+
+    /**
+     * Makes the selector release a connection that was disconnected during a send. The selector keeps such a channel while it is
+     * muted, until a new send fails. No new send would come: the held responses wait for the current send, which cannot complete.
+     */
+    private void finishClosing(String connectionId) {
+        KafkaChannel closing = selector.closingChannel(connectionId);
         if (closing != null && closing.hasSend()) {
-            // The selector keeps a muted, disconnected channel until a new send fails, but all other responses wait
-            // for the current send, which cannot complete.
-            selector.send(new NetworkSend(id, null));
+            selector.send(new NetworkSend(connectionId, null));
         }
-        if (exists(id)) {
-            return false;
-        }
-        responseQueue.addAll(connection.heldResponses()); // Kafka updates the request metrics and discards them.
-        return true;
     }
 
-    private boolean exists(String id) {
-        return selector.channel(id) != null || selector.closingChannel(id) != null;
+    /** Whether the selector still has the connection, either open or closing. */
+    private boolean hasChannel(String connectionId) {
+        return selector.channel(connectionId) != null || selector.closingChannel(connectionId) != null;
     }
 
-    /** Returns true if the response must wait for an earlier one. It is then queued again later. */
+    /**
+     * Called for each response that Kafka takes from its queue. Returns true if the response must wait for an earlier response.
+     * {@link #handleMuteEvent} then queues it again when its turn has come.
+     */
     boolean hold(Object response) throws Throwable {
         if (hooks.startThrottling.isInstance(response) || hooks.endThrottling.isInstance(response)) {
-            return false;
+            return false; // These only notify the network thread, and send nothing to the client.
         }
-        RequestContext context = pipelining.requests.context((Object) hooks.requestOf.invokeExact(response));
-        incomplete.remove(context);
-        if (pipelining.appending.remove(context) != null) { // The handler responded before it returned, or never ran.
-            appended(context);
+        Object request = (Object) hooks.requestOf.invokeExact(response);
+        RequestContext context = pipelining.requests.context(request);
+        incompleteRequests.remove(context);
+        // The append is still unreported if the handler has responded before it returned, or has never run.
+        boolean wasAwaitingAppend = pipelining.awaitingAppend.remove(context) != null;
+        if (wasAwaitingAppend) {
+            onAppended(context);
         }
         PipelinedConnection connection = connections.get(context.connectionId);
         return connection != null && connection.hold(context, response);
     }
 
-    /** Returns false if the connection is not tracked, so that Kafka handles the event. */
-    boolean handleMuteEvent(String id, ChannelMuteEvent event) {
-        PipelinedConnection connection = connections.get(id);
+    /** Handles an event of Kafka's mute state machine. Returns false if the connection is not tracked, so that Kafka handles it. */
+    boolean handleMuteEvent(String connectionId, ChannelMuteEvent event) {
+        PipelinedConnection connection = connections.get(connectionId);
         if (connection == null) {
             return false;
         }
         if (event == ChannelMuteEvent.RESPONSE_SENT) {
-            Object next = connection.responseSent();
-            if (next != null) {
-                responseQueue.addFirst(next);
-            } else if (deferred.containsKey(id)) {
-                selector.wakeup();
+            Object nextResponse = connection.onResponseSent();
+            if (nextResponse != null) {
+                responseQueue.addFirst(nextResponse);
+            } else if (deferredReceives.containsKey(connectionId)) {
+                selector.wakeup(); // The deferred request is returned to Kafka after a poll, which must not block.
             }
         } else if (event == ChannelMuteEvent.THROTTLE_STARTED) {
-            // Muting takes effect after the next request. A partly read one would hold pooled memory while muted.
-            connection.throttleStarted();
+            // The connection is muted only after its next request. A partly read request would hold pooled memory while muted.
+            connection.onThrottleStarted();
         } else if (event == ChannelMuteEvent.THROTTLE_ENDED) {
-            connection.throttleEnded(System.nanoTime());
+            connection.onThrottleEnded(System.nanoTime());
         }
         return true;
     }
 
-    boolean staysMuted(String id) {
-        PipelinedConnection connection = connections.get(id);
-        return deferred.containsKey(id) || connection != null && !connection.mayRead();
+    /** Whether a connection must not be unmuted now. */
+    boolean staysMuted(String connectionId) {
+        if (deferredReceives.containsKey(connectionId)) {
+            return true;
+        }
+        PipelinedConnection connection = connections.get(connectionId);
+        return connection != null && !connection.mayRead();
     }
 
     /**
-     * Runs after each poll, and defers SASL re-authentication until the connection has no pending request. The
-     * authenticator writes directly to the socket, so its response would overtake or corrupt the others. A request
-     * on an expired session is deferred too, because it makes Kafka close the connection.
+     * Runs after each poll, and defers two kinds of requests until their connection has no pending request:
+     * <ul>
+     *   <li>A SASL re-authentication. The authenticator writes directly to the socket, so its response would overtake or corrupt the
+     *       pending responses.
+     *   <li>A request on an expired SASL session, because it makes Kafka close the connection.
+     * </ul>
      */
     void filterReceives() throws Throwable {
-        if (connections.isEmpty() && deferred.isEmpty()) {
+        if (connections.isEmpty() && deferredReceives.isEmpty()) {
             return;
         }
+        // The selector's own map of the requests that this poll has read, by connection id. Kafka processes them next.
         @SuppressWarnings("unchecked")
         var receives = (Map<String, NetworkReceive>) (Object) hooks.completedReceives.invokeExact((Object) selector);
-        for (var iterator = receives.values().iterator(); iterator.hasNext(); ) {
+        deferReceives(receives);
+        restoreReceives(receives);
+    }
+
+    private void deferReceives(Map<String, NetworkReceive> receives) throws IOException {
+        Iterator<NetworkReceive> iterator = receives.values().iterator();
+        while (iterator.hasNext()) {
             NetworkReceive receive = iterator.next();
-            String id = receive.source();
-            if (!hasPendingRequests(id)) {
+            String connectionId = receive.source();
+            if (!hasPendingRequests(connectionId)) {
                 continue;
             }
-            if (!exists(id)) { // A send failed in the same poll. Kafka does not expect that, and would leak the buffer.
+            if (!hasChannel(connectionId)) {
+                // A send has failed in the same poll. Kafka does not expect a request then, and would leak its buffer.
                 iterator.remove();
                 receive.close();
-            } else if (isHandshake(receive.payload()) || isSessionExpired(id)) {
+            } else if (isSaslHandshake(receive.payload()) || isSessionExpired(connectionId)) {
                 iterator.remove();
-                deferred.put(id, receive);
-                selector.mute(id);
-            }
-        }
-        for (String id : List.copyOf(deferred.keySet())) {
-            if (!exists(id)) {
-                deferred.remove(id).close();
-            } else if (!hasPendingRequests(id)) {
-                receives.put(id, deferred.remove(id));
-                selector.unmute(id);
+                deferredReceives.put(connectionId, receive);
+                selector.mute(connectionId);
             }
         }
     }
 
-    private boolean hasPendingRequests(String id) {
-        PipelinedConnection connection = connections.get(id);
+    /** Returns each deferred request to Kafka once its connection has no pending request, or drops it if the connection is closed. */
+    private void restoreReceives(Map<String, NetworkReceive> receives) throws IOException {
+        for (String connectionId : List.copyOf(deferredReceives.keySet())) {
+            if (!hasChannel(connectionId)) {
+                deferredReceives.remove(connectionId).close();
+            } else if (!hasPendingRequests(connectionId)) {
+                receives.put(connectionId, deferredReceives.remove(connectionId));
+                selector.unmute(connectionId);
+            }
+        }
+    }
+
+    private boolean hasPendingRequests(String connectionId) {
+        PipelinedConnection connection = connections.get(connectionId);
         return connection != null && connection.pendingRequests() > 0;
     }
 
-    private boolean isSessionExpired(String id) {
-        KafkaChannel channel = selector.channel(id);
+    private boolean isSessionExpired(String connectionId) {
+        KafkaChannel channel = selector.channel(connectionId);
         return channel != null && channel.serverAuthenticationSessionExpired(System.nanoTime());
     }
 
-    private static boolean isHandshake(ByteBuffer request) {
+    /** Every request begins with its API key. */
+    private static boolean isSaslHandshake(ByteBuffer request) {
         return request.remaining() >= Short.BYTES && request.getShort(request.position()) == ApiKeys.SASL_HANDSHAKE.id;
     }
 }

@@ -20,22 +20,25 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
- * Lets the broker read a connection's next request once the previous produce request is in the leader's log. Appends
- * and responses stay in order; only the waits for replication overlap (ADR 20). Thread-safe.
+ * Switches produce pipelining on and off, decides which requests qualify for it, and holds the state that all network threads share.
+ * The package comment explains pipelining. Thread-safe.
  */
 public final class ProducePipelining {
+    /** The value that stands for acks=all in a Produce request. */
+    private static final short ACKS_ALL = -1;
+
     private static final Logger LOG = LoggerFactory.getLogger(ProducePipelining.class);
 
-    /** The pipelined requests that a handler has yet to append. */
-    final Map<RequestContext, ProcessorPipeline> appending = new ConcurrentHashMap<>();
+    /** The pipelined requests that a handler has yet to append, each with the pipeline of its network thread. */
+    final Map<RequestContext, ProcessorPipeline> awaitingAppend = new ConcurrentHashMap<>();
     final LongAdder pipelinedRequests = new LongAdder();
     final Requests requests;
-    /** Resolved when pipelining is first enabled. */
+    /** Null until pipelining is first enabled. */
     volatile PipelineHooks hooks;
 
     private final ClassLoader loader;
-    private volatile boolean enabled;
-    /** Names and Uuids: Produce identifies topics by ID from version 13, in Kafka 4.1. */
+    private volatile boolean isEnabled;
+    /** Has both the name and the Uuid of each relayed topic, because Produce uses ids from version 13, in Kafka 4.1. */
     private volatile Set<Object> relayedTopics = Set.of();
 
     public ProducePipelining(ClassLoader loader, Requests requests) {
@@ -45,7 +48,7 @@ public final class ProducePipelining {
 
     /** Applies to subsequent requests. If a hook is missing, logs an error and stays disabled. */
     public synchronized void setEnabled(boolean enable) {
-        if (enable == enabled) {
+        if (enable == isEnabled) {
             return;
         }
         try {
@@ -53,16 +56,16 @@ public final class ProducePipelining {
                 hooks = new PipelineHooks(loader);
             }
             PipelineEvents.prepare();
-            enabled = enable;
+            isEnabled = enable;
             activateIfNeeded();
-            LOG.info("Produce pipelining is {}", enabled ? "enabled" : "disabled");
+            LOG.info("Produce pipelining is {}", isEnabled ? "enabled" : "disabled");
         } catch (HookMismatchException | LinkageError e) {
             LOG.error("Produce pipelining is not supported on Kafka {}", KafkaVersion.get(), e);
         }
     }
 
     /**
-     * Replaces the relayed topics that this broker leads. The hooks are inactive until there is one.
+     * Replaces the relayed topics that this broker leads. The hooks are inactive until there is such a topic.
      *
      * @param names the name of each topic, by id
      */
@@ -74,28 +77,32 @@ public final class ProducePipelining {
     }
 
     private void activateIfNeeded() {
-        if (enabled && !relayedTopics.isEmpty()) {
+        if (isEnabled && !relayedTopics.isEmpty()) {
             PipelineEvents.activate(this);
         }
     }
 
-    /** Returns how many requests were read while their connection had a pending one. */
+    /** Returns how many requests were read while their connection had a pending request. */
     public long pipelinedRequests() {
         return pipelinedRequests.sum();
     }
 
     boolean isEnabled() {
-        return enabled;
+        return isEnabled;
     }
 
+    /** Returns the kind of a request. Every request is of the kind OTHER while pipelining is disabled. */
     Kind classify(AbstractRequest request) throws Throwable {
-        // A transactional append may run after the handler has returned, once the coordinator has verified it.
-        if (!enabled || !(request instanceof ProduceRequest produce) || produce.acks() != -1
-                || produce.transactionalId() != null) {
+        if (!isEnabled || !(request instanceof ProduceRequest produce) || produce.acks() != ACKS_ALL) {
+            return Kind.OTHER;
+        }
+        // A transactional append can run after the handler has returned, once the coordinator has verified the transaction. The
+        // append of the next request could then overtake it.
+        if (produce.transactionalId() != null) {
             return Kind.OTHER;
         }
         for (TopicProduceData topic : produce.data().topicData()) {
-            if (relayedTopics.contains(key(topic))) {
+            if (relayedTopics.contains(nameOrId(topic))) {
                 return Kind.RELAYED_PRODUCE;
             }
         }
@@ -103,18 +110,19 @@ public final class ProducePipelining {
     }
 
     /** Returns the topic's name or Uuid, whichever the request has. */
-    private Object key(TopicProduceData topic) throws Throwable {
+    private Object nameOrId(TopicProduceData topic) throws Throwable {
         if (topic.name().isEmpty() && hooks.topicId != null) {
             return (Object) hooks.topicId.invokeExact((Object) topic);
         }
         return topic.name();
     }
 
-    void appended(Object request) throws Throwable {
+    /** Called on a request handler after it has appended or rejected any produce request. */
+    void onAppended(Object request) throws Throwable {
         RequestContext context = requests.context(request);
-        ProcessorPipeline processor = appending.remove(context);
+        ProcessorPipeline processor = awaitingAppend.remove(context);
         if (processor != null) {
-            processor.appended(context);
+            processor.onAppended(context);
         }
     }
 }

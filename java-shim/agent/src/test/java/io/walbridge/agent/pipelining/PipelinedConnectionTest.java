@@ -41,13 +41,13 @@ class PipelinedConnectionTest {
 
     private Object receive(Kind kind) {
         Object request = new Object();
-        boolean pipelined = connection.received(request, kind, 1 << 20, 0);
+        boolean pipelined = connection.addRequest(request, kind, 1 << 20, 0);
         handling = true;
         events.add(() -> {
             handling = false;
             events.add(() -> respond(request));
             if (pipelined) {
-                events.add(() -> connection.appended(request));
+                events.add(() -> connection.onAppended(request));
             }
         });
         return request;
@@ -58,7 +58,7 @@ class PipelinedConnectionTest {
         if (request != null && !connection.hold(request, request)) {
             events.add(() -> {
                 responses.add(request);
-                respond(connection.responseSent());
+                respond(connection.onResponseSent());
             });
         }
     }
@@ -69,28 +69,28 @@ class PipelinedConnectionTest {
         for (int round = 0; round < 100; round++) {
             while (connection.mayRead() && connection.pendingRequests() <= depth) {
                 Object request = new Object();
-                connection.received(request, Kind.RELAYED_PRODUCE, requestBytes, 0);
-                connection.appended(request);
+                connection.addRequest(request, Kind.RELAYED_PRODUCE, requestBytes, 0);
+                connection.onAppended(request);
             }
             assertEquals(depth, connection.pendingRequests(), "round " + round);
-            connection.responseSent();
+            connection.onResponseSent();
         }
     }
 
     @Test
     void overlappingThrottlesMuteTheConnectionAndThenSuspendPipeliningForOneMinute() {
-        connection.throttleStarted();
-        connection.throttleStarted();
-        connection.throttleEnded(0);
+        connection.onThrottleStarted();
+        connection.onThrottleStarted();
+        connection.onThrottleEnded(0);
         assertFalse(connection.mayRead());
-        connection.throttleEnded(1);
+        connection.onThrottleEnded(1);
         assertTrue(connection.mayRead());
 
         long minute = 60_000_000_000L;
         assertFalse(connection.isIdle(minute, true));
         assertTrue(connection.isIdle(minute, false));
-        assertFalse(connection.received("first", Kind.RELAYED_PRODUCE, 1, minute));
-        connection.responseSent();
-        assertTrue(connection.received("second", Kind.RELAYED_PRODUCE, 1, minute + 1));
+        assertFalse(connection.addRequest("first", Kind.RELAYED_PRODUCE, 1, minute));
+        connection.onResponseSent();
+        assertTrue(connection.addRequest("second", Kind.RELAYED_PRODUCE, 1, minute + 1));
     }
 }

@@ -74,9 +74,9 @@ class ProcessorPipelineTest {
     /** Reads and appends a request, and returns its future response. */
     private Object produce(String topic) throws Throwable {
         Object request = produceRequest(topic);
-        processor.received(request);
+        processor.onReceived(request);
         assertTrue(processor.staysMuted(CONNECTION), "the next append could overtake this one");
-        pipelining.appended(request);
+        pipelining.onAppended(request);
         processor.resumeReads();
         assertFalse(processor.staysMuted(CONNECTION));
         return KAFKA.loadClass("kafka.network.RequestChannel$NoOpResponse").getConstructor(request.getClass()).newInstance(request);
