@@ -1,16 +1,24 @@
-// Package batchstore writes the record batches of relayed partitions to object storage (ADR 24). Each batch is written
-// to a single bucket, because Kafka's replication provides the durability. Each frame is
-// encrypted with its own key, which exists only in the pointers (ADR 26).
+// Package batchstore writes the record batches of relayed partitions to object storage (ADR 24). An upload becomes one
+// frame in a single bucket, because Kafka's replication provides the durability. Each frame is encrypted with its own
+// key, which exists only in the pointers (ADR 26). Whenever an upload is not stored, the leader sends its records inline,
+// in its Fetch responses.
 //
-// A slow write is hedged in another bucket. If it still fails or times out, its batches are sent inline. Repeated
-// failures open a bucket's circuit breaker until a probe is written and read back in time.
+// upload.go decides whether an upload is worth storing, and writes it. A slow write is hedged: a second request writes the
+// same frame, if possible to another bucket, and the first success counts.
+//
+// zone.go writes to one bucket. Repeated failures open that bucket's circuit breaker, until a probe is written and read
+// back in time.
+//
+// Followers normally wait for an upload before they get its records. If no upload has been worth storing for a while, that
+// wait only adds latency. The Store then enters the bypass, in which the leader sends records inline at once. The uploads
+// continue, so that the first worthwhile upload can end the bypass.
 package batchstore
 
 import (
 	"context"
 	"fmt"
+	"iter"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,9 +35,12 @@ import (
 
 // Objects configures object naming and rotation. Zero values select the defaults of packages pool and combine.
 type Objects struct {
+	// Clock timestamps the objects' names.
 	Clock incarnation.Clock
-	// MaxItemAge bounds an object's idle time in the pool, and Age the time for which it is then appended to.
-	MaxItemAge, Age time.Duration
+	// MaxItemAge bounds the time that a pre-warmed object waits in the pool.
+	MaxItemAge time.Duration
+	// Age bounds the time for which an object gets frames, after it has left the pool.
+	Age time.Duration
 }
 
 // Options configures a Store. Fields without a default are required.
@@ -48,40 +59,54 @@ type Options struct {
 
 // Store writes record batches. It is safe for concurrent use.
 type Store struct {
-	opts   Options
-	zones  []*zone
-	writes sync.WaitGroup
-	turns  atomic.Uint64 // of the substitutes for the first zone
+	opts Options
+	// zones is in order of preference.
+	zones []*zone
+	// substituteTurn rotates the zones that replace the preferred zone.
+	substituteTurn atomic.Uint64
+	// writesDone lets Run wait for the writes in progress.
+	writesDone sync.WaitGroup
 
-	mu      sync.Mutex
-	stopped bool
-	// bypass is set while followers do not wait for uploads, because none has been worth storing since lastWorthwhile.
-	bypass         bool
+	mu               sync.Mutex
+	isStopped        bool
+	writesInProgress int
+	hedges           inlinepolicy.HedgeBudget
+	// lastWorthwhile is the time of the last upload that was worth storing.
 	lastWorthwhile time.Time
-	writing        int // writes in progress
-	hedges         inlinepolicy.HedgeBudget
+	// isBypassed is set during the bypass, which the package comment describes.
+	isBypassed bool
 
-	writeLatency, round inlinepolicy.Median
-	// uploaded counts the bytes to write, and demanded those that followers read.
-	uploaded, demanded inlinepolicy.Meter
-	// objects counts successful writes, attempts also failed and hedged ones, and reads the followers' requests.
-	objects, attempts, reads inlinepolicy.Meter
+	// writeLatency is the duration of a successful Write.
+	writeLatency inlinepolicy.Median
+	// roundLatency is the time from sending pointers to a follower until that follower's next fetch.
+	roundLatency inlinepolicy.Median
+
+	// uploadedBytes measures the record batches of all uploads, whether or not they are stored.
+	uploadedBytes inlinepolicy.Meter
+	// fetchedBytes measures the same batches once for each of their readers.
+	fetchedBytes inlinepolicy.Meter
+	// storedFrames measures the successful Writes.
+	storedFrames inlinepolicy.Meter
+	// writeRequests measures the requests of Writes, including failed and hedged requests.
+	writeRequests inlinepolicy.Meter
+	// readRequests measures the requests with which followers are expected to read the stored frames.
+	readRequests inlinepolicy.Meter
 }
 
 // New returns a Store. Writes succeed only while Run is running.
 func New(opts Options) (*Store, error) {
 	s := &Store{opts: opts}
-	for _, z := range opts.Zones {
-		zone, err := newZone(z, &s.opts)
+	for _, target := range opts.Zones {
+		z, err := newZone(target, &s.opts)
 		if err != nil {
-			return nil, fmt.Errorf("zone %s: %w", z.Name, err)
+			return nil, fmt.Errorf("zone %s: %w", target.Name, err)
 		}
-		s.zones = append(s.zones, zone)
+		s.zones = append(s.zones, z)
 	}
 	return s, nil
 }
 
-// Run writes frames and probes buckets until ctx is done.
+// Run writes frames and probes buckets until ctx is done. It returns when all writes have ended.
 func (s *Store) Run(ctx context.Context) {
 	var zones sync.WaitGroup
 	for _, z := range s.zones {
@@ -89,38 +114,28 @@ func (s *Store) Run(ctx context.Context) {
 	}
 	zones.Wait()
 	s.mu.Lock()
-	s.stopped = true
+	s.isStopped = true
 	s.mu.Unlock()
-	s.writes.Wait()
+	s.writesDone.Wait()
 }
 
-// Latency returns the measured latency, or zero after about 15 s without a write. Otherwise a slow period could keep
-// topics direct indefinitely, because direct topics provide no new samples.
+// Latency returns the measured latency, or zero after about 15 s without a write. An old measurement must expire, because
+// nothing replaces it while no records are stored.
 func (s *Store) Latency() inlinepolicy.Latency {
 	const minWritesPerSecond = 0.05
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.objects.Rate(time.Now()) < minWritesPerSecond {
+	if s.storedFrames.Rate(time.Now()) < minWritesPerSecond {
 		return inlinepolicy.Latency{}
 	}
-	return inlinepolicy.Latency{Write: time.Duration(s.writeLatency), Round: time.Duration(s.round)}
+	return inlinepolicy.Latency{Write: time.Duration(s.writeLatency), Round: time.Duration(s.roundLatency)}
 }
 
-// meanUpload returns the recent traffic of the longest upload interval, as one object. The caller holds mu.
-func (s *Store) meanUpload(now time.Time) inlinepolicy.Upload {
-	interval := s.opts.Policy.Target.Seconds()
-	return inlinepolicy.Upload{
-		Bytes: s.uploaded.Rate(now) * interval, Fetched: s.demanded.Rate(now) * interval, Writes: 1,
-		// The constant makes an old ratio decay, so that it cannot prevent writes indefinitely.
-		Reads: s.reads.Rate(now) / (s.objects.Rate(now) + 0.1),
-	}
-}
-
-// ObserveRound records the time from sending pointers to a follower until its next request.
-func (s *Store) ObserveRound(d time.Duration) {
+// ObserveRound records the time from sending pointers to a follower until that follower's next fetch.
+func (s *Store) ObserveRound(round time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.round = s.round.Observe(d)
+	s.roundLatency = s.roundLatency.Observe(round)
 }
 
 // InlineReason returns why followers should not wait for uploads, or "" if they should.
@@ -128,46 +143,71 @@ func (s *Store) InlineReason() health.Reason {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case !slices.ContainsFunc(s.zones, func(z *zone) bool { return !z.state().IsOpen() }):
+	case !s.hasUsableZone():
 		return health.StoreUnavailable
-	case s.bypass:
+	case s.isBypassed:
 		return health.BelowMinSize
 	}
 	return ""
 }
 
-// chooseZone returns a zone without recent failures, or else one with a closed circuit breaker, or nil. It returns avoid
-// only if there is no alternative. It prefers the first zone. The others take turns, so that they share the load of a
-// failed bucket.
-func (s *Store) chooseZone(now time.Time, avoid *zone) (best *zone) {
-	var turn int
-	for i, z := range s.zones {
-		if i == 1 {
-			turn = int(s.turns.Add(1) % uint64(len(s.zones)-1))
+// hasUsableZone reports whether any zone's circuit breaker is closed.
+func (s *Store) hasUsableZone() bool {
+	for _, z := range s.zones {
+		if !z.breakerState().IsOpen() {
+			return true
 		}
-		if i > 0 {
-			z = s.zones[1+(turn+i)%(len(s.zones)-1)]
+	}
+	return false
+}
+
+// chooseZone returns the zone for a write, or nil if all circuit breakers are open. It prefers a zone without recent
+// failures. It returns avoid, which may be nil, only if no other zone is usable.
+func (s *Store) chooseZone(now time.Time, avoid *zone) *zone {
+	var fallback *zone
+	for z := range s.candidateZones() {
+		state := z.breakerState()
+		if state.IsOpen() {
+			continue
 		}
-		state := z.state()
 		if z != avoid && !state.IsSuspect(now) {
 			return z
 		}
-		if (best == nil || best == avoid) && !state.IsOpen() {
-			best = z
+		if fallback == nil || fallback == avoid {
+			fallback = z
 		}
 	}
-	return best
+	return fallback
+}
+
+// candidateZones yields the preferred zone, and then its substitutes. The substitutes take turns at being first, so that
+// they share the load of a failed bucket.
+func (s *Store) candidateZones() iter.Seq[*zone] {
+	return func(yield func(*zone) bool) {
+		if len(s.zones) == 0 || !yield(s.zones[0]) {
+			return
+		}
+		substitutes := s.zones[1:]
+		count := uint64(len(substitutes))
+		turn := s.substituteTurn.Add(1)
+		for i := range count {
+			if !yield(substitutes[(turn+i+1)%count]) {
+				return
+			}
+		}
+	}
 }
 
 // ReportReadFailure reports that a follower could not read recent batches. The follower may be at fault, so this triggers
 // a probe of the buckets in use instead of counting as a failure.
 func (s *Store) ReportReadFailure() {
 	inUse := s.zones[1:]
-	if s.chooseZone(time.Now(), nil) == s.zones[0] {
+	isPreferredInUse := s.chooseZone(time.Now(), nil) == s.zones[0]
+	if isPreferredInUse {
 		inUse = s.zones[:1]
 	}
 	for _, z := range inUse {
-		if !z.state().IsOpen() {
+		if !z.breakerState().IsOpen() {
 			z.markSuspect()
 		}
 	}
@@ -176,19 +216,21 @@ func (s *Store) ReportReadFailure() {
 // ZoneStatus holds a bucket's health and write counters.
 type ZoneStatus struct {
 	Name string
-	// Err and Since are set while the circuit breaker is open.
-	Err   error
+	// Err is why the circuit breaker is open, or nil while it is closed.
+	Err error
+	// Since is when the circuit breaker opened, or zero while it is closed.
 	Since time.Time
-	// Frames and Bytes count writes, including hedged ones and probes. A failed write counts too, because it may be
-	// billed.
-	Frames, Bytes uint64
+	// Frames counts all writes, including hedges and probes. A failed write counts too, because it may be billed.
+	Frames uint64
+	// Bytes is the total size of those frames' data.
+	Bytes uint64
 }
 
 // Status returns the status of each bucket, in order of preference.
 func (s *Store) Status() []ZoneStatus {
-	var all []ZoneStatus
+	var statuses []ZoneStatus
 	for _, z := range s.zones {
-		all = append(all, z.status())
+		statuses = append(statuses, z.status())
 	}
-	return all
+	return statuses
 }

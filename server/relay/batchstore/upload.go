@@ -15,13 +15,19 @@ import (
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
-// bypassDelay is how long uploads may be too small before followers stop waiting for them.
-const bypassDelay = 2 * time.Second
+const (
+	// bypassDelay is how long all uploads may be too small to store before the bypass starts.
+	bypassDelay = 2 * time.Second
+	// maxAttempts is the number of requests for one frame: the first write, and a hedge.
+	maxAttempts = 2
+	// never is the hedge delay of a frame that is repeated only if its first write fails.
+	never = time.Duration(math.MaxInt64)
+)
 
 // Section is whole record batches of one partition.
 type Section struct {
 	frame.Section
-	// Readers identifies the replica fetchers in other racks that will read it.
+	// Readers identifies the replica fetchers in other racks that will read the section.
 	Readers []int32
 }
 
@@ -29,173 +35,258 @@ type Section struct {
 // for each section, or else the reason for sending them inline. It returns within the policy's Timeout, and the caller
 // may then reuse the sections' bytes.
 func (s *Store) Write(sections []Section) ([]pointer.Pointer, health.Reason) {
-	start, u := time.Now(), s.demand(sections)
-	size := int(u.Bytes)
-	first, hedgeDelay, reason := s.admit(start, u)
-	if reason != "" {
-		return nil, reason
+	start := time.Now()
+	upload := s.describeUpload(sections)
+	admitted, inlineReason := s.admit(start, upload)
+	if inlineReason != "" {
+		return nil, inlineReason
 	}
-	f, key, err := frame.EncodeEncrypted(s.opts.Identity, relayed(sections))
+	f, key, err := frame.EncodeEncrypted(s.opts.Identity, relayedSections(sections))
 	if err != nil {
-		s.release(size)
+		s.release(admitted)
 		s.opts.Logger.Warn("relay: cannot encode an upload; sending its records inline", "err", err)
 		return nil, health.StoreUnavailable
 	}
-	written := make(chan stored, 2)
+
+	// The requests can outlast this call, so the channel has room for all of their results.
+	successes := make(chan storedFrame, maxAttempts)
 	go func() {
-		defer s.release(size)
-		defer close(written)
-		s.writeHedged(first, f, size, hedgeDelay, written)
+		defer s.release(admitted)
+		defer close(successes)
+		s.writeHedged(admitted, f, successes)
 	}()
-	var w stored
 	select {
-	case w = <-written:
-	case <-time.After(s.opts.Policy.Timeout(size)):
-	}
-	if w.zone == nil {
+	case stored, isStored := <-successes:
+		if !isStored {
+			return nil, health.StoreUnavailable
+		}
+		s.recordStored(start, upload)
+		return stored.pointers(key), ""
+	case <-time.After(s.opts.Policy.Timeout(admitted.bytes)):
 		return nil, health.StoreUnavailable
 	}
-	s.mu.Lock()
-	now := time.Now()
-	s.writeLatency = s.writeLatency.Observe(now.Sub(start))
-	s.objects, s.reads = s.objects.Add(now, 1), s.reads.Add(now, u.Reads)
-	s.mu.Unlock()
-	data := w.Entries[0].Position
-	object := &pointer.Object{Zone: w.zone.name, ID: w.Extent.Object, DataPosition: w.Extent.Position + int64(data), Key: key}
-	pointers := make([]pointer.Pointer, len(w.Entries))
-	for i, e := range w.Entries {
-		pointers[i] = pointer.Pointer{Object: object, Position: int(e.Position - data), Length: int(e.Length)}
-	}
-	return pointers, ""
 }
 
-// demand returns the bytes of the sections, and the requests that writing and reading them takes.
-func (s *Store) demand(sections []Section) inlinepolicy.Upload {
-	u, byReader := inlinepolicy.Upload{Writes: 1, Sections: float64(len(sections))}, map[int32][]pointer.Pointer{}
+// describeUpload returns the input of the cost model: the bytes of the sections, and the requests that it takes to write
+// them and for the followers to read them.
+func (s *Store) describeUpload(sections []Section) inlinepolicy.Upload {
+	upload := inlinepolicy.Upload{Writes: 1, Sections: float64(len(sections))}
+	pointersByReader := map[int32][]pointer.Pointer{}
+	position := 0
 	for _, section := range sections {
-		p := pointer.Pointer{Position: int(u.Bytes), Length: int(section.Entry.GetLength())}
-		for _, id := range section.Readers {
-			byReader[id] = append(byReader[id], p)
+		length := int(section.Entry.GetLength())
+		for _, reader := range section.Readers {
+			pointersByReader[reader] = append(pointersByReader[reader], pointer.Pointer{Position: position, Length: length})
+			upload.Fetched += float64(length)
 		}
-		u.Bytes, u.Fetched = u.Bytes+float64(p.Length), u.Fetched+float64(p.Length*len(section.Readers))
+		position += length
 	}
+	upload.Bytes = float64(position)
+
 	coalescing := s.opts.Policy.Coalescing()
-	for _, pointers := range byReader {
-		u.Reads, u.Pointers = u.Reads+float64(len(coalescing.Reads(pointers))), u.Pointers+float64(len(pointers))
+	for _, pointers := range pointersByReader {
+		upload.Reads += float64(len(coalescing.Reads(pointers)))
+		upload.Pointers += float64(len(pointers))
 	}
-	return u
+	return upload
 }
 
-// admit applies the cost policy and the limits. Unless it returns a reason, the caller must call release.
-func (s *Store) admit(now time.Time, u inlinepolicy.Upload) (first *zone, hedgeDelay time.Duration, _ health.Reason) {
+// admission is the permission to write one frame. It holds memory and a write slot until it is released.
+type admission struct {
+	// zone gets the first request.
+	zone *zone
+	// bytes is the size of the frame's record batches.
+	bytes int
+	// hedgeDelay is how long the first request may take before a second request starts.
+	hedgeDelay time.Duration
+}
+
+// admit decides whether to store an upload. It returns either the reason for sending the upload inline, or an admission
+// that the caller must release.
+func (s *Store) admit(now time.Time, upload inlinepolicy.Upload) (admission, health.Reason) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.uploaded, s.demanded = s.uploaded.Add(now, u.Bytes), s.demanded.Add(now, u.Fetched)
-	expected := u // With the measured rate of failed and hedged writes.
-	expected.Attempts = (s.attempts.Rate(now) + 1) / (s.objects.Rate(now) + 1)
-	expected.Writes = max(expected.Attempts, 1)
-	// Near the break-even rate, only occasional uploads are stored, and one hedge can outweigh them all.
-	isWorthwhile := s.opts.Policy.IsWorthStoring(expected) &&
-		(s.opts.Policy.CanAffordHedge(expected) || s.opts.Policy.IsWorthStoring(s.meanUpload(now)))
+	s.uploadedBytes = s.uploadedBytes.Add(now, upload.Bytes)
+	s.fetchedBytes = s.fetchedBytes.Add(now, upload.Fetched)
+	isWorthwhile := s.isWorthwhile(now, upload)
 	if isWorthwhile {
 		s.lastWorthwhile = now
 	}
-	wasSent := s.bypass // The followers have not waited for this upload.
-	s.bypass = now.Sub(s.lastWorthwhile) > bypassDelay
-	switch first = s.chooseZone(now, nil); {
-	case first == nil || s.stopped:
-		return nil, 0, health.StoreUnavailable
-	case !isWorthwhile || wasSent:
-		return nil, 0, health.BelowMinSize
-	case s.writing >= maxParallelWrites || !s.opts.Memory.TryAcquire(int64(u.Bytes)):
-		return nil, 0, health.BufferFull
+	// During the bypass, the followers have already received these records inline.
+	wasBypassed := s.isBypassed
+	s.isBypassed = now.Sub(s.lastWorthwhile) > bypassDelay
+
+	admitted := admission{zone: s.chooseZone(now, nil), bytes: int(upload.Bytes), hedgeDelay: never}
+	switch {
+	case admitted.zone == nil || s.isStopped:
+		return admission{}, health.StoreUnavailable
+	case !isWorthwhile || wasBypassed:
+		return admission{}, health.BelowMinSize
+	case s.writesInProgress >= maxParallelWrites:
+		return admission{}, health.BufferFull
 	}
-	s.writing++
-	s.writes.Add(1)
+	if !s.opts.Memory.TryAcquire(int64(admitted.bytes)) {
+		return admission{}, health.BufferFull
+	}
+	s.writesInProgress++
+	s.writesDone.Add(1)
 	s.hedges = s.hedges.Earn()
-	if !s.opts.Policy.CanAffordHedge(u) {
-		return first, math.MaxInt64, "" // Only a failed write is repeated.
+	if s.opts.Policy.CanAffordHedge(upload) {
+		admitted.hedgeDelay = s.opts.Policy.HedgeDelay(time.Duration(s.writeLatency), admitted.bytes)
 	}
-	return first, s.opts.Policy.HedgeDelay(time.Duration(s.writeLatency), int(u.Bytes)), ""
+	return admitted, ""
 }
 
-func (s *Store) release(size int) {
-	s.opts.Memory.Release(int64(size))
+// isWorthwhile reports whether storing an upload is expected to save money. The caller holds mu.
+func (s *Store) isWorthwhile(now time.Time, upload inlinepolicy.Upload) bool {
+	// Failed and hedged writes are billed too, so price the upload with the measured requests per stored frame. The
+	// added request per second pulls that ratio towards 1 when there are few writes.
+	expected := upload
+	expected.Attempts = (s.writeRequests.Rate(now) + 1) / (s.storedFrames.Rate(now) + 1)
+	expected.Writes = max(expected.Attempts, 1)
+	if !s.opts.Policy.IsWorthStoring(expected) {
+		return false
+	}
+	// Near the break-even rate, only occasional uploads are large enough, and one hedge can cost more than they all save.
+	// So the upload must either pay for its own hedge, or be typical of the recent traffic.
+	return s.opts.Policy.CanAffordHedge(expected) || s.opts.Policy.IsWorthStoring(s.meanUpload(now))
+}
+
+// meanUpload returns the upload that the recent traffic would yield in the longest upload interval, which is the latency
+// target. The caller holds mu.
+func (s *Store) meanUpload(now time.Time) inlinepolicy.Upload {
+	// extraFramesPerSecond makes the measured reads per frame decay while nothing is stored. Otherwise an old, high ratio
+	// could prevent writes indefinitely.
+	const extraFramesPerSecond = 0.1
+	intervalSeconds := s.opts.Policy.Target.Seconds()
+	return inlinepolicy.Upload{
+		Bytes:   s.uploadedBytes.Rate(now) * intervalSeconds,
+		Fetched: s.fetchedBytes.Rate(now) * intervalSeconds,
+		Writes:  1,
+		Reads:   s.readRequests.Rate(now) / (s.storedFrames.Rate(now) + extraFramesPerSecond),
+	}
+}
+
+// release returns the memory and the write slot of an admission.
+func (s *Store) release(admitted admission) {
+	s.opts.Memory.Release(int64(admitted.bytes))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.writing--
-	s.writes.Done()
+	s.writesInProgress--
+	s.writesDone.Done()
 }
 
-// stored is the result of a successful write.
-type stored struct {
+// recordStored updates the measurements after a write that succeeded in time.
+func (s *Store) recordStored(start time.Time, upload inlinepolicy.Upload) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	s.writeLatency = s.writeLatency.Observe(now.Sub(start))
+	s.storedFrames = s.storedFrames.Add(now, 1)
+	s.readRequests = s.readRequests.Add(now, upload.Reads)
+}
+
+// storedFrame is the result of a successful write.
+type storedFrame struct {
 	combine.Result
-	zone *zone
+	zoneName string
 }
 
-// writeHedged writes the frame to the first zone, and to a second one if that is slow or fails. It sends each success to
-// written. The slower request is not canceled, because its outcome determines its bucket's health.
-func (s *Store) writeHedged(first *zone, f *frame.Frame, size int, hedgeDelay time.Duration, written chan<- stored) {
-	attempt := func(z *zone) error {
-		ctx, cancel := withHiddenTimeout(s.opts.Policy.Timeout(size))
+// pointers returns a pointer to each section of the frame.
+func (f storedFrame) pointers(key frame.Key) []pointer.Pointer {
+	// The frame's data starts with its first section, after the header and the index.
+	dataStart := f.Entries[0].Position
+	object := &pointer.Object{
+		Zone:         f.zoneName,
+		ID:           f.Extent.Object,
+		DataPosition: f.Extent.Position + int64(dataStart),
+		Key:          key,
+	}
+	pointers := make([]pointer.Pointer, len(f.Entries))
+	for i, section := range f.Entries {
+		pointers[i] = pointer.Pointer{Object: object, Position: int(section.Position - dataStart), Length: int(section.Length)}
+	}
+	return pointers
+}
+
+// writeHedged writes the frame to the admitted zone. If that request is slow or fails, it sends a second request, if
+// possible to another zone. It sends each success to successes, and returns when both requests have ended. The slower
+// request is not canceled, because its outcome determines its bucket's health.
+func (s *Store) writeHedged(admitted admission, f *frame.Frame, successes chan<- storedFrame) {
+	writeTo := func(z *zone) error {
+		ctx, cancel := withHiddenTimeout(s.opts.Policy.Timeout(admitted.bytes))
 		defer cancel()
 		result, err := z.write(ctx, f)
-		s.mu.Lock()
-		s.attempts = s.attempts.Add(time.Now(), 1)
-		s.mu.Unlock()
+		s.countWriteRequest()
 		if err == nil {
-			written <- stored{result, z}
+			successes <- storedFrame{Result: result, zoneName: z.name}
 		}
 		return err
 	}
-	var hedged sync.WaitGroup
-	hedged.Add(1)
-	hedge := time.AfterFunc(hedgeDelay, func() {
-		defer hedged.Done()
-		if z := s.chooseZone(time.Now(), first); z != nil && s.spendHedge() {
-			_ = attempt(z) // The zone records the error.
+	var hedgeDone sync.WaitGroup
+	hedgeDone.Add(1)
+	hedge := time.AfterFunc(admitted.hedgeDelay, func() {
+		defer hedgeDone.Done()
+		second := s.chooseZone(time.Now(), admitted.zone)
+		if second != nil && s.spendHedge() {
+			_ = writeTo(second) // The zone records the error.
 		}
 	})
-	err := attempt(first)
-	if hedge.Stop() {
+
+	err := writeTo(admitted.zone)
+	hasHedgeStarted := !hedge.Stop()
+	if !hasHedgeStarted {
 		if err == nil {
 			return
 		}
 		hedge.Reset(0)
 	}
-	hedged.Wait()
+	hedgeDone.Wait()
 }
 
-// withHiddenTimeout returns a context that is canceled after d, with the cause context.DeadlineExceeded, but has no
-// deadline. The combiner would abort an append after half of a deadline in order to retry.
-func withHiddenTimeout(d time.Duration) (context.Context, context.CancelFunc) {
+func (s *Store) countWriteRequest() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.writeRequests = s.writeRequests.Add(time.Now(), 1)
+}
+
+// spendHedge takes one request from the hedge budget. It reports false if the budget is used up.
+func (s *Store) spendHedge() (isAllowed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hedges, isAllowed = s.hedges.Spend()
+	return isAllowed
+}
+
+// withHiddenTimeout returns a context that is canceled after the timeout, with the cause context.DeadlineExceeded, but
+// that has no deadline. Given a deadline, the combiner would abort an append after half of the time in order to retry.
+func withHiddenTimeout(timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(context.Background())
-	timer := time.AfterFunc(d, func() { cancel(context.DeadlineExceeded) })
+	timer := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
 	return ctx, func() {
 		timer.Stop()
 		cancel(nil)
 	}
 }
 
-func (s *Store) spendHedge() (ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.hedges, ok = s.hedges.Spend()
-	return ok
-}
-
-// relayed returns the sections with only the metadata that the relay's frames have, and each in one chunk.
-func relayed(sections []Section) []frame.Section {
-	out := make([]frame.Section, len(sections))
-	for i, s := range sections {
-		e := s.Entry
-		out[i] = frame.Section{Chunks: s.Chunks, Entry: &framev1.Entry{
-			TopicId: e.GetTopicId(), Partition: e.GetPartition(), Relayed: true, LeaderEpoch: e.GetLeaderEpoch(),
-			BaseOffset: e.GetBaseOffset(), LastOffset: e.GetLastOffset(),
-		}}
-		if len(s.Chunks) > 1 {
-			out[i].Chunks = [][]byte{bytes.Join(s.Chunks, nil)}
+// relayedSections prepares the sections for encryption. It keeps only the metadata that the relay's frames have, and joins
+// each section's chunks.
+func relayedSections(sections []Section) []frame.Section {
+	prepared := make([]frame.Section, len(sections))
+	for i, section := range sections {
+		entry := &framev1.Entry{
+			Relayed:     true,
+			TopicId:     section.Entry.GetTopicId(),
+			Partition:   section.Entry.GetPartition(),
+			LeaderEpoch: section.Entry.GetLeaderEpoch(),
+			BaseOffset:  section.Entry.GetBaseOffset(),
+			LastOffset:  section.Entry.GetLastOffset(),
 		}
+		chunks := section.Chunks
+		if len(chunks) > 1 {
+			chunks = [][]byte{bytes.Join(chunks, nil)}
+		}
+		prepared[i] = frame.Section{Entry: entry, Chunks: chunks}
 	}
-	return out
+	return prepared
 }

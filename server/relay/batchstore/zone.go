@@ -18,84 +18,123 @@ import (
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
-// zone writes frames to one bucket.
+const (
+	// maxParallelWrites bounds the concurrent writes. Further uploads are sent inline, because a queued write would time
+	// out and count against a healthy bucket.
+	maxParallelWrites = 32
+	// maxFramesPerObject applies to buckets that support appends. On GCS Rapid, a follower's first read of an object is
+	// slow, because it has no read handle. For a follower that needs one frame in n, those first reads are a fraction
+	// n/maxFramesPerObject of its reads.
+	maxFramesPerObject = 256
+	// minPooledObjects is the number of pre-warmed objects that an idle zone keeps ready.
+	minPooledObjects = 2
+	// longestTimeoutBytes is the size of a write from which the policy's timeout no longer grows.
+	longestTimeoutBytes = 8 << 20
+	// errorMemory is how long a bucket's error remains the reported cause, if only timeouts follow it.
+	errorMemory = time.Minute
+)
+
+// zone writes frames to one bucket, and tracks that bucket's health. It is safe for concurrent use.
 type zone struct {
 	name     string
 	bucket   backends.Bucket
 	identity frame.Identity
-	timeout  time.Duration // of a small request
-	logger   *slog.Logger
-	objects  *pool.LoadingQueue[combine.Object]
-	combiner *combine.Combiner
-	probeNow chan struct{} // wakes run to probe the zone
+	// probeTimeout covers a small write and a small read.
+	probeTimeout time.Duration
+	logger       *slog.Logger
+	objects      *pool.LoadingQueue[combine.Object]
+	combiner     *combine.Combiner
+	// probeRequested wakes the goroutine that probes the bucket.
+	probeRequested chan struct{}
 
-	mu        sync.Mutex
-	breaker   breaker.State
+	mu      sync.Mutex
+	breaker breaker.State
+	// openedAt is when the circuit breaker last opened.
+	openedAt time.Time
+	// lastErr is the best explanation of the recent failures. It is nil after a successful probe.
 	lastErr   error
 	lastErrAt time.Time
-	openedAt  time.Time
-	// frames and bytes count all writes, whether or not they succeed.
-	frames, bytes uint64
+	// frames counts all writes, whether or not they succeed.
+	frames uint64
+	// bytes is the total size of those frames' data.
+	bytes uint64
 }
 
-// maxParallelWrites bounds the concurrent writes. Further uploads are sent inline, because a queued write would time out
-// and count against a healthy bucket.
-const maxParallelWrites = 32
-
-// maxFramesPerObject applies to buckets that support appends. On GCS Rapid, a follower's first read of an object is slow,
-// because it has no read handle. For a follower that needs one frame in n, that is n/maxFramesPerObject of its reads.
-const maxFramesPerObject = 256
-
-func newZone(z backends.Zone, opts *Options) (*zone, error) {
-	out := &zone{
-		name: z.Name, bucket: z.Bucket, identity: opts.Identity, timeout: opts.Policy.Timeout(0),
-		logger: opts.Logger.With("zone", z.Name), probeNow: make(chan struct{}, 1),
-	}
-	opener := &combine.Opener{Bucket: z.Bucket, Identity: opts.Identity, Clock: opts.Objects.Clock, Logger: out.logger}
-	registerer := combine.WithLabels(opts.Registerer, incarnation.Relayed, z.Name)
+func newZone(target backends.Zone, opts *Options) (*zone, error) {
+	logger := opts.Logger.With("zone", target.Name)
+	registerer := combine.WithLabels(opts.Registerer, incarnation.Relayed, target.Name)
+	opener := &combine.Opener{Bucket: target.Bucket, Identity: opts.Identity, Clock: opts.Objects.Clock, Logger: logger}
 	// An object's name has 80 random bits and is used once: a retry or a hedge takes another object from a pool.
 	// Followers authenticate what they read, so they would also detect an overwritten object.
 	openUnique := func(ctx context.Context) (combine.Object, error) {
 		return opener.Open(backends.WithUniqueName(ctx))
 	}
-	out.objects = pool.New(pool.Options[combine.Object]{
-		Load: openUnique, Discard: opener.Discard, MinDepth: 2, MaxItemAge: opts.Objects.MaxItemAge, Registerer: registerer,
+	objects := pool.New(pool.Options[combine.Object]{
+		Load:       openUnique,
+		Discard:    opener.Discard,
+		MinDepth:   minPooledObjects,
+		MaxItemAge: opts.Objects.MaxItemAge,
+		Registerer: registerer,
 	})
-	// Each caller enforces its own deadline. The combiner and the backend each give a first attempt half of their time,
-	// so these limits are multiples of the longest deadline. They only release the writer of a hung request.
-	longest := opts.Policy.Timeout(8 << 20)
-	var err error
-	out.combiner, err = combine.New(combine.Options{
-		Identity: opts.Identity, Objects: out.objects, Caps: z.Bucket.Caps(), Writers: maxParallelWrites, ShareObjects: true,
-		AttemptTimeout: 2 * longest, FrameTimeout: 4 * longest,
-		Rotation: combine.Rotation{Appends: maxFramesPerObject, Age: opts.Objects.Age}, Logger: out.logger, Registerer: registerer,
+	// Each caller enforces its own timeout, so the combiner's timeouts only free the writer of a hung request. They must
+	// not end a request that its caller still awaits. The combiner gives an attempt half of the frame's time, and the
+	// backend gives its first request half of the attempt's time.
+	longestTimeout := opts.Policy.Timeout(longestTimeoutBytes)
+	combiner, err := combine.New(combine.Options{
+		Identity:       opts.Identity,
+		Objects:        objects,
+		Caps:           target.Bucket.Caps(),
+		Writers:        maxParallelWrites,
+		ShareObjects:   true,
+		Rotation:       combine.Rotation{Appends: maxFramesPerObject, Age: opts.Objects.Age},
+		AttemptTimeout: 2 * longestTimeout,
+		FrameTimeout:   4 * longestTimeout,
+		Logger:         logger,
+		Registerer:     registerer,
 	})
-	return out, err
+	if err != nil {
+		return nil, err
+	}
+	return &zone{
+		name:           target.Name,
+		bucket:         target.Bucket,
+		identity:       opts.Identity,
+		probeTimeout:   2 * opts.Policy.Timeout(0),
+		logger:         logger,
+		objects:        objects,
+		combiner:       combiner,
+		probeRequested: make(chan struct{}, 1),
+	}, nil
 }
 
-// run writes frames and probes the bucket on request until ctx is done.
+// run writes frames and probes the bucket until ctx is done.
 func (z *zone) run(ctx context.Context) {
-	// The combiner must stop before the pool that it uses.
-	poolCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var poolDone sync.WaitGroup
-	poolDone.Go(func() { z.objects.Run(poolCtx) })
-	defer poolDone.Wait()
-	defer stop()
-	var combinerDone sync.WaitGroup
-	combinerDone.Go(func() { z.combiner.Run(ctx) })
-	defer combinerDone.Wait()
+	// The pool has its own context, because it must outlive the combiner that uses it.
+	poolCtx, stopPool := context.WithCancel(context.WithoutCancel(ctx))
+	var running sync.WaitGroup
+	running.Go(func() { z.objects.Run(poolCtx) })
+	running.Go(func() { z.runProbes(ctx) })
+	z.combiner.Run(ctx)
+	stopPool()
+	running.Wait()
+}
+
+// runProbes probes the bucket once on request, and repeatedly while its circuit breaker is open. It returns when ctx is
+// done.
+func (z *zone) runProbes(ctx context.Context) {
 	for {
 		select {
-		case <-z.probeNow:
+		case <-z.probeRequested:
 		case <-ctx.Done():
 			return
 		}
-		if !z.state().IsOpen() {
+		if !z.breakerState().IsOpen() {
 			z.recordProbe(ctx, z.probe(ctx))
 		}
-		for z.state().IsOpen() { // Always back off first: small probes may succeed while real frames time out.
+		for z.breakerState().IsOpen() {
+			// Back off even before the first probe, because small probes may succeed while real frames time out.
 			select {
-			case <-time.After(z.state().Backoff()):
+			case <-time.After(z.breakerState().Backoff()):
 			case <-ctx.Done():
 				return
 			}
@@ -104,43 +143,49 @@ func (z *zone) run(ctx context.Context) {
 	}
 }
 
-// write stores the frame, and records the outcome.
+// write stores the frame, and records the outcome in the circuit breaker.
 func (z *zone) write(ctx context.Context, f *frame.Frame) (combine.Result, error) {
 	result, err := z.store(ctx, f)
+	if errors.Is(err, combine.ErrClosed) {
+		return result, err // The daemon is shutting down, which is not the bucket's failure.
+	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	switch {
-	case err == nil:
+	if err == nil {
 		z.breaker = z.breaker.RecordSuccess()
-	case !errors.Is(err, combine.ErrClosed):
-		if ctx.Err() != nil {
-			err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		}
-		z.setBreaker(z.breaker.RecordFailure(time.Now()), err)
+		return result, nil
 	}
+	if ctx.Err() != nil {
+		// The combiner reports a hidden timeout as a cancellation.
+		err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
+	}
+	z.setBreaker(z.breaker.RecordFailure(time.Now()), err)
 	return result, err
 }
 
+// store counts a billable write, and performs it.
 func (z *zone) store(ctx context.Context, f *frame.Frame) (combine.Result, error) {
 	z.mu.Lock()
-	z.frames, z.bytes = z.frames+1, z.bytes+f.Header.DataLength
+	z.frames++
+	z.bytes += f.Header.DataLength
 	z.mu.Unlock()
 	return z.combiner.Write(ctx, f)
 }
 
-// probe writes a frame and reads it back, within twice the write timeout.
+// probe writes a small frame and reads it back. It fails unless both succeed within probeTimeout.
 func (z *zone) probe(ctx context.Context) error {
-	written := []byte("probe")
-	ctx, cancel := context.WithTimeout(ctx, 2*z.timeout)
+	ctx, cancel := context.WithTimeout(ctx, z.probeTimeout)
 	defer cancel()
 	start := time.Now()
-	f, err := frame.Encode(z.identity, []frame.Section{{
-		Entry: &framev1.Entry{
-			TopicId: bytes.Repeat([]byte{0xff}, 16), Relayed: true, Length: uint32(len(written)),
-			Crc32C: backends.Checksum(written),
-		},
-		Chunks: [][]byte{written},
-	}})
+
+	written := []byte("probe")
+	entry := &framev1.Entry{
+		Relayed: true,
+		TopicId: bytes.Repeat([]byte{0xff}, 16), // The probe belongs to no topic.
+		Length:  uint32(len(written)),
+		Crc32C:  backends.Checksum(written),
+	}
+	f, err := frame.Encode(z.identity, []frame.Section{{Entry: entry, Chunks: [][]byte{written}}})
 	if err != nil {
 		return fmt.Errorf("probe: %w", err)
 	}
@@ -148,27 +193,31 @@ func (z *zone) probe(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("probe: %w", err)
 	}
+
 	read := make([]byte, len(written))
-	at := result.Extent.Position + int64(result.Entries[0].Position)
-	if err := z.bucket.ReadAt(ctx, result.Extent.Object.Name(z.identity.ClusterID), read, at); err != nil {
+	name := result.Extent.Object.Name(z.identity.ClusterID)
+	position := result.Extent.Position + int64(result.Entries[0].Position)
+	if err := z.bucket.ReadAt(ctx, name, read, position); err != nil {
 		return fmt.Errorf("probe: read: %w", err)
 	}
 	if !bytes.Equal(read, written) {
 		return fmt.Errorf("probe: read: %w", backends.ErrChecksum)
 	}
-	if took := time.Since(start); took > 2*z.timeout {
+	// A backend may complete a request although its context is done.
+	took := time.Since(start)
+	if took > z.probeTimeout {
 		return fmt.Errorf("probe: took %v", took)
 	}
 	return nil
 }
 
-func (z *zone) state() breaker.State {
+func (z *zone) breakerState() breaker.State {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	return z.breaker
 }
 
-// markSuspect requests a probe and deprioritizes the zone meanwhile.
+// markSuspect requests a probe, and makes writes prefer other zones meanwhile.
 func (z *zone) markSuspect() {
 	z.mu.Lock()
 	z.breaker = z.breaker.MarkSuspect(time.Now())
@@ -178,14 +227,15 @@ func (z *zone) markSuspect() {
 
 func (z *zone) requestProbe() {
 	select {
-	case z.probeNow <- struct{}{}:
-	default: // Already requested.
+	case z.probeRequested <- struct{}{}:
+	default: // A probe is already requested.
 	}
 }
 
+// recordProbe closes the circuit breaker after a successful probe, and opens it after a failed probe.
 func (z *zone) recordProbe(ctx context.Context, err error) {
 	if ctx.Err() != nil {
-		return // Shutdown interrupted the probe.
+		return // The shutdown has interrupted the probe.
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -196,13 +246,12 @@ func (z *zone) recordProbe(ctx context.Context, err error) {
 	}
 }
 
-// setBreaker updates the breaker and logs transitions. The caller holds mu.
+// setBreaker updates the circuit breaker after a request that ended with err, and logs when the breaker opens or closes.
+// The caller holds mu.
 func (z *zone) setBreaker(state breaker.State, err error) {
 	wasOpen := z.breaker.IsOpen()
 	z.breaker = state
-	if !hidesCause(err, z.lastErr, time.Since(z.lastErrAt)) {
-		z.lastErr, z.lastErrAt = err, time.Now()
-	}
+	z.rememberError(err)
 	switch {
 	case !wasOpen && state.IsOpen():
 		z.openedAt = time.Now()
@@ -213,20 +262,29 @@ func (z *zone) setBreaker(state breaker.State, err error) {
 	}
 }
 
-// hidesCause reports whether err is only a timeout, and a recent error explains the failures better.
-func hidesCause(err, previous error, age time.Duration) bool {
-	isTimeout := func(err error) bool {
-		return errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, backends.ErrDenied)
+// rememberError replaces lastErr. A mere timeout does not replace a recent error that tells the operator more. The caller
+// holds mu.
+func (z *zone) rememberError(err error) {
+	hasBetterError := z.lastErr != nil && !isMereTimeout(z.lastErr) && time.Since(z.lastErrAt) < errorMemory
+	if isMereTimeout(err) && hasBetterError {
+		return
 	}
-	return isTimeout(err) && previous != nil && !isTimeout(previous) && age < time.Minute
+	z.lastErr = err
+	z.lastErrAt = time.Now()
+}
+
+// isMereTimeout reports whether err is a timeout that does not also name denied access as its cause.
+func isMereTimeout(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, backends.ErrDenied)
 }
 
 func (z *zone) status() ZoneStatus {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	s := ZoneStatus{Name: z.name, Frames: z.frames, Bytes: z.bytes}
+	status := ZoneStatus{Name: z.name, Frames: z.frames, Bytes: z.bytes}
 	if z.breaker.IsOpen() {
-		s.Err, s.Since = z.lastErr, z.openedAt
+		status.Err = z.lastErr
+		status.Since = z.openedAt
 	}
-	return s
+	return status
 }
