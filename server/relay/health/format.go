@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"slices"
+	"strconv"
 	"strings"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -19,7 +19,8 @@ func Describe(h *walbridgev1.RelayHealth) string {
 	case walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING:
 		return "FAILING: the relay does not avoid the cross-AZ traffic that it should"
 	case walbridgev1.RelayVerdict_RELAY_VERDICT_WORKING:
-		if ratio := h.GetTraffic().GetAvoidedRatio(); ratio < minWorkingRatio {
+		ratio := h.GetTraffic().GetAvoidedRatio()
+		if ratio < minWorkingRatio {
 			return fmt.Sprintf("partly working: %.0f%% avoided; main cause: %s", math.Floor(100*ratio), mainCause(h))
 		}
 		return "working: followers read records from the buckets"
@@ -36,34 +37,44 @@ func Describe(h *walbridgev1.RelayHealth) string {
 // mainCause describes the reason that explains the most cross-AZ bytes, and names the followers that it affects.
 func mainCause(h *walbridgev1.RelayHealth) string {
 	var top *walbridgev1.RelayCause
-	bytes, followers := map[string]float64{}, map[string][]int32{}
-	for _, f := range h.GetFlows() {
-		reason := f.GetCause().GetReason()
-		bytes[reason] += f.GetCause().GetBytesPerSecond()
-		followers[reason] = append(followers[reason], f.GetFollower())
-		if bytes[reason] > bytes[top.GetReason()] {
-			top = f.GetCause()
+	rateByReason := map[string]float64{}
+	followersByReason := map[string][]int32{}
+	for _, flow := range h.GetFlows() {
+		reason := flow.GetCause().GetReason()
+		rateByReason[reason] += flow.GetCause().GetBytesPerSecond()
+		followersByReason[reason] = append(followersByReason[reason], flow.GetFollower())
+		if rateByReason[reason] > rateByReason[top.GetReason()] {
+			top = flow.GetCause()
 		}
 	}
 	if top == nil || top.GetReason() == string(Policy) {
+		// The leader's policy applies to all followers alike.
 		return cmp.Or(top.GetDetail(), "unknown")
 	}
-	return top.GetDetail() + " (" + describeBrokers("follower", followers[top.GetReason()]) + ")"
+	followers := describeBrokers("follower", followersByReason[top.GetReason()])
+	return fmt.Sprintf("%s (%s)", top.GetDetail(), followers)
 }
 
 // DescribeProblem returns the affected brokers and the cause, such as "leader 1, followers 2, 3: …".
 func DescribeProblem(p *walbridgev1.RelayProblem) string {
-	roles := describeBrokers("leader", p.GetLeaders()) + ", " + describeBrokers("follower", p.GetFollowers())
-	return strings.Trim(roles, ", ") + ": " + p.GetCause().GetDetail()
+	var roles []string
+	if len(p.GetLeaders()) > 0 {
+		roles = append(roles, describeBrokers("leader", p.GetLeaders()))
+	}
+	if len(p.GetFollowers()) > 0 {
+		roles = append(roles, describeBrokers("follower", p.GetFollowers()))
+	}
+	return strings.Join(roles, ", ") + ": " + p.GetCause().GetDetail()
 }
 
-// describeBrokers returns a text such as "followers 2, 3", or "" if there are no ids.
+// describeBrokers returns a text such as "follower 2" or "followers 2, 3". There must be at least one id.
 func describeBrokers(role string, ids []int32) string {
-	switch ids = slices.Compact(slices.Sorted(slices.Values(ids))); len(ids) {
-	case 0:
-		return ""
-	case 1:
-		return fmt.Sprint(role, " ", ids[0])
+	var numbers []string
+	for _, id := range sortedSet(ids) {
+		numbers = append(numbers, strconv.Itoa(int(id)))
 	}
-	return role + "s " + strings.ReplaceAll(strings.Trim(fmt.Sprint(ids), "[]"), " ", ", ")
+	if len(numbers) > 1 {
+		role += "s"
+	}
+	return role + " " + strings.Join(numbers, ", ")
 }

@@ -9,7 +9,7 @@ import (
 // of the agents.
 type Reason string
 
-// The reasons for direct fetches.
+// The reasons for direct fetches. The table of explanations below describes each reason.
 const (
 	Policy        Reason = "policy"
 	Disabled      Reason = "disabled"
@@ -25,8 +25,7 @@ const (
 	RouteCheck Reason = "route_check"
 )
 
-// The reasons for sending records inline. CatchUp and ReadFailed also cause direct fetches, and Policy also applies
-// while a partition moves to the direct route.
+// The reasons for sending records inline. CatchUp and ReadFailed can also cause direct fetches.
 const (
 	BelowMinSize     Reason = "below_min_size"
 	StoreUnavailable Reason = "store_unavailable"
@@ -36,39 +35,81 @@ const (
 	ReadFailed       Reason = "read_failed"
 )
 
-// Inline lists the reasons for sending records inline.
+// Inline lists the reasons for sending records inline. Policy applies while a partition moves to the direct route.
 var Inline = []Reason{
 	BelowMinSize, StoreUnavailable, UploadTimeout, CatchUp, BufferFull, ReadFailed, Policy, NATRoute, RouteCheck,
 }
 
+// explanation describes a Reason to an operator.
 type explanation struct {
+	// isFault is set if the relay should have avoided the traffic.
 	isFault bool
-	// summary is shown if there is no error message. Both status and doctor print the remedy.
-	summary, remedy string
+	// summary is shown if a cause has no error message.
+	summary string
+	// remedy is the operator's next step. Both status and doctor print it.
+	remedy string
 }
 
 var reasons = map[Reason]explanation{
-	Policy: {false, "direct by the leader's policy", ""},
-	Disabled: {false, "the relay is disabled on the follower, or it does not run the agent",
-		"load the agent on the follower, and set remote.log.wal.storage.system.enable=true"},
-	CatchUp:    {false, "the follower is catching up or switching routes", "none: the partitions are relayed afterwards"},
-	RouteCheck: {false, "the daemon is checking its route to the buckets", "none: the check takes a few seconds"},
-	BelowMinSize: {false, "sent inline: the uploads are too small to save money",
-		"raise relay.latency_target on the leader"},
-
-	NoDaemon: {true, "the broker cannot reach its daemon, or cannot create its storage manager",
-		"on that host, start or restart the daemon, or correct the broker property in the message"},
-	Misconfigured: {true, "a broker property is missing or invalid", "set or correct the broker property"},
-	Slow:          {true, "the relay is too slow", "check the CPU limits and the logs of both daemons, and the buckets' latency"},
-	NATRoute: {true, "the host reaches the buckets through a NAT gateway, which costs more than the relay saves",
-		"add a gateway endpoint to the route table of that host's subnet; see docs/guides/aws.md"},
-	StoreUnavailable: {true, "sent inline: bucket writes fail or time out",
-		"resolve the bucket errors on the leader's host; if the buckets are only slow, raise relay.latency_target"},
-	ReadFailed: {true, "sent inline: the follower cannot read or authenticate the stored records",
-		"check the follower's access to the buckets; if its daemon logs failed authentication, audit the bucket's writers"},
-	UploadTimeout: {true, "sent inline: the leader's uploads do not complete in time",
-		"check the leader's log, CPU load and GC pauses, and its daemon's CPU limit"},
-	BufferFull: {true, "sent inline: the leader's daemon has reached its memory limit", "raise relay.buffer_size"},
+	Policy: {
+		summary: "direct by the leader's policy",
+	},
+	Disabled: {
+		summary: "the relay is disabled on the follower, or it does not run the agent",
+		remedy:  "load the agent on the follower, and set remote.log.wal.storage.system.enable=true",
+	},
+	CatchUp: {
+		summary: "the follower is catching up or switching routes",
+		remedy:  "none: the partitions are relayed afterwards",
+	},
+	RouteCheck: {
+		summary: "the daemon is checking its route to the buckets",
+		remedy:  "none: the check takes a few seconds",
+	},
+	BelowMinSize: {
+		summary: "sent inline: the uploads are too small to save money",
+		remedy:  "raise relay.latency_target on the leader",
+	},
+	NoDaemon: {
+		isFault: true,
+		summary: "the broker cannot reach its daemon, or cannot create its storage manager",
+		remedy:  "on that host, start or restart the daemon, or correct the broker property in the message",
+	},
+	Misconfigured: {
+		isFault: true,
+		summary: "a broker property is missing or invalid",
+		remedy:  "set or correct the broker property",
+	},
+	Slow: {
+		isFault: true,
+		summary: "the relay is too slow",
+		remedy:  "check the CPU limits and the logs of both daemons, and the buckets' latency",
+	},
+	NATRoute: {
+		isFault: true,
+		summary: "the host reaches the buckets through a NAT gateway, which costs more than the relay saves",
+		remedy:  "add a gateway endpoint to the route table of that host's subnet; see docs/guides/aws.md",
+	},
+	StoreUnavailable: {
+		isFault: true,
+		summary: "sent inline: bucket writes fail or time out",
+		remedy:  "resolve the bucket errors on the leader's host; if the buckets are only slow, raise relay.latency_target",
+	},
+	ReadFailed: {
+		isFault: true,
+		summary: "sent inline: the follower cannot read or authenticate the stored records",
+		remedy:  "check the follower's access to the buckets; if its daemon logs failed authentication, audit the bucket's writers",
+	},
+	UploadTimeout: {
+		isFault: true,
+		summary: "sent inline: the leader's uploads do not complete in time",
+		remedy:  "check the leader's log, CPU load and GC pauses, and its daemon's CPU limit",
+	},
+	BufferFull: {
+		isFault: true,
+		summary: "sent inline: the leader's daemon has reached its memory limit",
+		remedy:  "raise relay.buffer_size",
+	},
 }
 
 // Reasons returns all reasons, in no particular order.
@@ -77,7 +118,8 @@ func Reasons() iter.Seq[Reason] { return maps.Keys(reasons) }
 // IsFault reports whether the relay should have avoided the traffic.
 func (r Reason) IsFault() bool { return reasons[r].isFault }
 
-// IsCooldown reports whether a follower that gives this reason will try the relay again by itself.
+// IsCooldown reports whether a follower with this reason fetches directly only for a cooldown period, and then tries the
+// relay again.
 func (r Reason) IsCooldown() bool { return r == Slow || r == ReadFailed }
 
 // Summary describes the reason in a few words.
@@ -86,10 +128,12 @@ func (r Reason) Summary() string { return reasons[r].summary }
 // Remedy returns the operator's next step, or "" if there is none.
 func (r Reason) Remedy() string { return reasons[r].remedy }
 
-// Parse returns the named reason, or otherwise if this release does not know it.
-func Parse(name string, otherwise Reason) Reason {
-	if _, known := reasons[Reason(name)]; known {
+// Parse returns the reason with the given name. An agent of a later release may send an unknown name, for which Parse
+// returns fallback.
+func Parse(name string, fallback Reason) Reason {
+	_, isKnown := reasons[Reason(name)]
+	if isKnown {
 		return Reason(name)
 	}
-	return otherwise
+	return fallback
 }
