@@ -33,18 +33,20 @@ var (
 		[]string{"reason"}, nil)
 )
 
+// registerMetrics registers all metrics except those of the writers, which the store registers when it starts.
 func (r *Relay) registerMetrics() {
 	r.opts.Registerer.MustRegister(trafficCollector{r})
-	auto := promauto.With(r.opts.Registerer)
-	r.latency = auto.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "walbridge_relay_store_seconds", Help: "Latency of the relay's copies and fetches, by op: write or read.",
+	factory := promauto.With(r.opts.Registerer)
+	r.storeSeconds = factory.NewHistogramVec(prometheus.HistogramOpts{
+		Name:    "walbridge_relay_store_seconds",
+		Help:    "Latency of the relay's copies and fetches, by op: write or read.",
 		Buckets: prometheus.ExponentialBucketsRange(0.0005, 1, 20),
 	}, []string{"op"})
-	r.authFailures = auto.NewCounter(prometheus.CounterOpts{
+	r.authFailures = factory.NewCounter(prometheus.CounterOpts{
 		Name: "walbridge_relay_read_authentication_failures_total",
 		Help: "Fetches that failed because a bucket returned corrupt, modified or replaced records.",
 	})
-	r.savings.dollars = auto.NewGaugeVec(prometheus.GaugeOpts{
+	r.savings.dollars = factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "walbridge_relay_saved_dollars_per_hour",
 		Help: "Net savings rate over the last minute. In all AWS regions, it assumes the bucket prices of us-east-1. " +
 			"Absent if a price is unknown; see relay.prices.",
@@ -63,31 +65,46 @@ func (trafficCollector) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. Counters start at zero, because rate() ignores the first value of a series.
-// Counters with a reason label therefore have no follower label: followers are not known in advance.
+// Collect implements prometheus.Collector.
+//
+// Every reason's counter is exported from the start, with the value zero, because rate() ignores the first value of a
+// series. Those counters have no follower label, because the followers are not known at the start.
 func (c trafficCollector) Collect(ch chan<- prometheus.Metric) {
-	count := func(desc *prometheus.Desc, n float64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, n, labels...)
+	count := func(desc *prometheus.Desc, value float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, value, labels...)
 	}
-	o, value := c.observe(), map[bool]float64{true: 1}
-	ch <- prometheus.MustNewConstMetric(failingDesc, prometheus.GaugeValue, value[c.traffic.isFailing.Load()])
-	ch <- prometheus.MustNewConstMetric(agentDesc, prometheus.GaugeValue, value[o.AgentConnected])
-	ch <- prometheus.MustNewConstMetric(enabledDesc, prometheus.GaugeValue, value[o.Enabled])
-	for _, f := range o.Flows {
-		count(replicatedDesc, float64(f.Replicated), strconv.Itoa(int(f.Follower)))
-		count(crossAZDesc, float64(f.CrossAZ), strconv.Itoa(int(f.Follower)))
+	observation := c.observe()
+	ch <- booleanGauge(failingDesc, c.traffic.isFailing.Load())
+	ch <- booleanGauge(agentDesc, observation.AgentConnected)
+	ch <- booleanGauge(enabledDesc, observation.Enabled)
+	for _, f := range observation.Flows {
+		follower := strconv.Itoa(int(f.Follower))
+		count(replicatedDesc, float64(f.Replicated), follower)
+		count(crossAZDesc, float64(f.CrossAZ), follower)
 	}
+
 	total := c.traffic.total()
 	count(recordBytesDesc, float64(total.sum(pathStore)), string(pathStore), "")
 	for _, reason := range health.Inline {
-		count(recordBytesDesc, float64(total[counter{pathInline, reason}]), string(pathInline), string(reason))
+		bytes := total[counterKey{path: pathInline, reason: reason}]
+		count(recordBytesDesc, float64(bytes), string(pathInline), string(reason))
 	}
 	for reason := range health.Reasons() {
-		count(directDesc, float64(total[counter{pathDirect, reason}]), string(reason))
+		bytes := total[counterKey{path: pathDirect, reason: reason}]
+		count(directDesc, float64(bytes), string(reason))
 	}
+
 	clients := c.clients.Load().GetTotal()
 	count(clientDesc, clients.GetProducedCrossAz(), "produced_cross_az")
 	count(clientDesc, clients.GetConsumedCrossAz(), "consumed_cross_az")
 	count(clientDesc, clients.GetConsumedAvoided(), "consumed_avoided")
 	count(clientDesc, clients.GetUnknownZone(), "unknown_zone")
+}
+
+func booleanGauge(desc *prometheus.Desc, isSet bool) prometheus.Metric {
+	value := 0.0
+	if isSet {
+		value = 1
+	}
+	return prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value)
 }

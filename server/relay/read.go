@@ -1,11 +1,9 @@
 package relay
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -19,232 +17,330 @@ import (
 )
 
 const (
-	// maxParallelReads bounds the bucket reads of one fetch, excluding hedged ones.
+	// maxParallelReads bounds the bucket requests of one fetch, excluding hedged requests.
 	maxParallelReads = 32
-	// drainTimeouts is the lifetime of a request, in multiples of its timeout. A request that is no longer needed runs to
-	// its end, because canceling it closes its connection. On a busy host, the handshakes would cause more timeouts.
-	drainTimeouts = 5
+	// requestLifetimeFactor is the lifetime of a request, in multiples of its timeout. A request that is no longer needed
+	// runs to its end, because canceling it closes its connection. On a busy host, the handshakes of new connections would
+	// cause more timeouts.
+	requestLifetimeFactor = 5
+	// typicalFollowers is the number of cross-AZ followers with RF=3. A follower does not know the leader's actual number.
+	typicalFollowers = 2
 )
 
-// Read returns the record batches of the pointers, concatenated. It returns within the policy's Timeout. It fails with
-// [buffer.ErrExhausted], [frame.ErrAuthentication] or a bucket's error. The caller must free the buffer.
+// Read returns the record batches of the pointers, concatenated. There must be at least one pointer, and all must be from
+// one leader. Read returns within the policy's Timeout. It fails with [buffer.ErrExhausted], [frame.ErrAuthentication] or
+// a bucket's error. The caller must free the buffer.
 func (r *Relay) Read(ctx context.Context, pointers []pointer.Pointer) (*buffer.Buffer, error) {
-	if cause := r.suspension(); cause.Reason != "" {
-		return nil, fmt.Errorf("the relay is suspended: %s", cause.Detail)
+	suspension := r.suspension()
+	if suspension.Reason != "" {
+		return nil, fmt.Errorf("the relay is suspended: %s", suspension.Detail)
 	}
-	start, leader := r.markActive(), pointers[0].Object.ID.Broker
+	start := time.Now()
+	r.markActive(start)
+	leader := pointers[0].Object.ID.Broker
 	reads := r.opts.Policy.Coalescing().Reads(pointers)
 	records, err := r.reader.fetch(ctx, pointers, reads)
-	r.stats.addFetch(leader, reads, time.Since(start), err)
-	if err == nil {
-		r.latency.WithLabelValues("read").Observe(time.Since(start).Seconds())
-		return records, nil
+	if err != nil {
+		r.recordReadFailure(leader, err)
+		return nil, err
 	}
+	took := time.Since(start)
+	r.stats.addFetch(leader, reads, took)
+	r.storeSeconds.WithLabelValues("read").Observe(took.Seconds())
+	return records, nil
+}
+
+func (r *Relay) recordReadFailure(leader int32, err error) {
+	r.stats.addFailedFetch(leader)
 	if errors.Is(err, frame.ErrAuthentication) {
 		r.authFailures.Inc()
 		r.opts.Logger.Warn("relay: stored records failed authentication; requesting them inline", "leader", leader, "err", err)
 	} else {
 		r.opts.Logger.Warn("relay: bucket read failed; requesting the records inline", "leader", leader, "err", err)
 	}
-	return nil, err
 }
 
 // reader reads the batches of other leaders from the buckets. It is safe for concurrent use.
+//
+// The pointers of one fetch are grouped into ranged reads. A large ranged read is split into parts, which are read in
+// parallel. Each part takes one request, and a second, hedged request if the first is slow or fails.
 type reader struct {
-	cluster string
-	buckets map[string]backends.Bucket // by zone name
-	policy  inlinepolicy.Policy
-	stats   *stats
-	memory  *buffer.Budget
-	// partSize is the size of the requests into which a large read is split, in bytes.
+	cluster       string
+	bucketsByZone map[string]backends.Bucket
+	policy        inlinepolicy.Policy
+	stats         *stats
+	memory        *buffer.Budget
+	// partSize is the minimum size of a part of a ranged read that is split, in bytes.
 	partSize int
-	// running is canceled by stop, which ends all requests.
+	// running is the parent context of all requests, which outlive their fetches.
 	running context.Context
-	stop    context.CancelFunc
+	// stop cancels running.
+	stop context.CancelFunc
 
-	mu      sync.Mutex
+	mu sync.Mutex
+	// latency is the time to read one part.
 	latency inlinepolicy.Median
 	hedges  inlinepolicy.HedgeBudget
 }
 
 func newReader(opts Options, stats *stats, memory *buffer.Budget) *reader {
 	r := &reader{
-		cluster: opts.ClusterID, buckets: map[string]backends.Bucket{}, policy: opts.Policy,
-		stats: stats, memory: memory, partSize: opts.Policy.ObjectSize(2),
+		cluster:       opts.ClusterID,
+		bucketsByZone: map[string]backends.Bucket{},
+		policy:        opts.Policy,
+		stats:         stats,
+		memory:        memory,
+		partSize:      opts.Policy.ObjectSize(typicalFollowers),
 	}
+	// The hedged request replaces the backends' own retries.
 	r.running, r.stop = context.WithCancel(backends.WithoutRetries(context.Background()))
-	for _, z := range opts.Zones {
-		r.buckets[z.Name] = z.Bucket
+	for _, zone := range opts.Zones {
+		r.bucketsByZone[zone.Name] = zone.Bucket
 	}
 	return r
 }
 
-// fetch performs the reads, and decrypts their batches in the order of the pointers.
+// fetch performs the reads, which cover the pointers. It returns the decrypted batches in the order of the pointers.
 func (r *reader) fetch(ctx context.Context, pointers []pointer.Pointer, reads []pointer.RangedRead) (*buffer.Buffer, error) {
 	size := 0
 	for _, p := range pointers {
-		if r.buckets[p.Object.Zone] == nil {
+		if r.bucketsByZone[p.Object.Zone] == nil {
 			return nil, fmt.Errorf("zone %q is not configured on this daemon; configure the same zones on every daemon", p.Object.Zone)
 		}
 		size += p.Length
 	}
+	// One buffer first holds the encrypted batches. They are then decrypted in place, which makes them shorter.
 	records, err := r.memory.Get(size)
 	if err != nil {
 		return nil, err
 	}
-	stored, free := make([][]byte, len(pointers)), records.Bytes
-	for i, p := range pointers {
-		stored[i], free = free[:p.Length], free[p.Length:]
-	}
+	targets := divideBuffer(records.Bytes, pointers)
+
 	ctx, cancel := context.WithTimeout(ctx, r.policy.Timeout(size))
 	defer cancel()
-	if err = r.readAll(ctx, pointers, reads, stored); err == nil {
-		records.Bytes, err = r.decrypt(records.Bytes[:0], pointers, stored)
+	if err := r.readAll(ctx, reads, targets); err != nil {
+		records.Free()
+		return nil, err
 	}
+	plain, err := r.decrypt(records.Bytes[:0], targets)
 	if err != nil {
 		records.Free()
 		return nil, err
 	}
+	records.Bytes = plain
 	return records, nil
 }
 
-// readAll performs the reads in parallel, and copies the bytes of each pointer to its element of stored.
-func (r *reader) readAll(ctx context.Context, pointers []pointer.Pointer, reads []pointer.RangedRead, stored [][]byte) error {
+// target is a pointer, with the memory that receives its encrypted bytes.
+type target struct {
+	pointer.Pointer
+	encrypted []byte
+}
+
+// divideBuffer gives each pointer the next bytes of the memory.
+func divideBuffer(memory []byte, pointers []pointer.Pointer) []target {
+	targets := make([]target, len(pointers))
+	for i, p := range pointers {
+		targets[i] = target{Pointer: p, encrypted: memory[:p.Length]}
+		memory = memory[p.Length:]
+	}
+	return targets
+}
+
+// fill copies the bytes that the target has in common with a part of the same frame. content holds the part's bytes.
+func (t target) fill(part pointer.Pointer, content []byte) {
+	start := max(t.Position, part.Position)
+	end := min(t.End(), part.End())
+	if start < end {
+		copy(t.encrypted[start-t.Position:], content[start-part.Position:end-part.Position])
+	}
+}
+
+// readAll performs the reads in parallel, and fills the targets.
+func (r *reader) readAll(ctx context.Context, reads []pointer.RangedRead, targets []target) error {
+	var parts []pointer.RangedRead
+	for _, read := range reads {
+		parts = r.appendParts(parts, read)
+	}
+	if len(parts) == 1 {
+		return r.readPart(ctx, parts[0], targets) // The usual case needs no further goroutine.
+	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxParallelReads)
-	for _, read := range reads {
-		parts := max(1, read.Length/r.partSize)
-		for part := range parts {
-			from, to := read.Position+read.Length*part/parts, read.Position+read.Length*(part+1)/parts
-			request := func() error {
-				got, err := r.readHedged(ctx, pointer.Pointer{Object: read.Object, Position: from, Length: to - from})
-				if err != nil {
-					return fmt.Errorf("zone %s: %w", read.Object.Zone, err)
-				}
-				defer got.Free()
-				for _, i := range read.Covers {
-					if p := pointers[i]; p.Position < to && from < p.Position+p.Length {
-						copy(stored[i][max(from-p.Position, 0):], got.Bytes[max(p.Position-from, 0):])
-					}
-				}
-				return nil
-			}
-			if len(reads) == 1 && parts == 1 {
-				return request()
-			}
-			group.Go(request)
-		}
+	for _, part := range parts {
+		group.Go(func() error { return r.readPart(ctx, part, targets) })
 	}
 	return group.Wait()
 }
 
-// decrypt appends the batches to plain, which may start where the first of them is stored.
-func (r *reader) decrypt(plain []byte, pointers []pointer.Pointer, stored [][]byte) ([]byte, error) {
+// appendParts splits a read into parts of equal size. Each part keeps the Covers of the whole read.
+func (r *reader) appendParts(parts []pointer.RangedRead, read pointer.RangedRead) []pointer.RangedRead {
+	count := max(1, read.Length/r.partSize)
+	for i := range count {
+		start := read.Length * i / count
+		end := read.Length * (i + 1) / count
+		part := read
+		part.Position += start
+		part.Length = end - start
+		parts = append(parts, part)
+	}
+	return parts
+}
+
+// readPart reads one part, and copies its bytes to the targets that it overlaps.
+func (r *reader) readPart(ctx context.Context, part pointer.RangedRead, targets []target) error {
+	content, err := r.readHedged(ctx, part.Pointer)
+	if err != nil {
+		return fmt.Errorf("zone %s: %w", part.Object.Zone, err)
+	}
+	defer content.Free()
+	for _, i := range part.Covers {
+		targets[i].fill(part.Pointer, content.Bytes)
+	}
+	return nil
+}
+
+// decrypt authenticates the targets' batches, and appends them to plain. plain may start at the first target's memory.
+func (r *reader) decrypt(plain []byte, targets []target) ([]byte, error) {
 	decrypters := map[*pointer.Object]*frame.Decrypter{}
-	for i, p := range pointers {
-		if decrypters[p.Object] == nil {
-			decrypters[p.Object] = frame.NewDecrypter(&p.Object.Key)
+	for _, t := range targets {
+		if decrypters[t.Object] == nil {
+			decrypters[t.Object] = frame.NewDecrypter(&t.Object.Key)
 		}
-		next, err := decrypters[p.Object].Decrypt(plain, stored[i], int64(p.Position))
+		var err error
+		plain, err = decrypters[t.Object].Decrypt(plain, t.encrypted, int64(t.Position))
 		if err != nil {
-			return plain, fmt.Errorf("zone %s: object %s: %w", p.Object.Zone, p.Object.ID.Name(r.cluster), err)
+			return nil, fmt.Errorf("zone %s: object %s: %w", t.Object.Zone, t.Object.ID.Name(r.cluster), err)
 		}
-		plain = next
 	}
 	return plain, nil
 }
 
-// permanentErrors would recur in a second request.
-var permanentErrors = []error{buffer.ErrExhausted, backends.ErrNotFound, backends.ErrRange, backends.ErrDenied}
-
-// response is the outcome of one request.
+// response is the outcome of one request. It has either content or an error.
 type response struct {
-	bytes *buffer.Buffer
-	err   error
+	content *buffer.Buffer
+	err     error
 }
 
-// readHedged returns a range of an object. If the request is slow or fails, it sends a second one, within the hedge budget.
-// After a throttled request, the second one still waits for the hedge delay.
-func (r *reader) readHedged(ctx context.Context, p pointer.Pointer) (*buffer.Buffer, error) {
+// readHedged returns a range of a frame. If the request is slow or fails, it sends a second request, within the hedge
+// budget. If no request succeeds, it returns the first error.
+func (r *reader) readHedged(ctx context.Context, part pointer.Pointer) (*buffer.Buffer, error) {
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
 	ctx, abandon := context.WithCancel(ctx)
 	defer abandon()
-	start, responses := time.Now(), make(chan response)
+	start := time.Now()
+	responses := make(chan response)
 	send := func() {
-		bytes, err := r.read(p)
+		content, err := r.request(part)
 		select {
-		case responses <- response{bytes, err}:
+		case responses <- response{content: content, err: err}:
 		case <-ctx.Done():
-			bytes.Free()
+			content.Free()
 		}
 	}
-	r.mu.Lock()
-	r.hedges = r.hedges.Earn()
-	hedge := time.NewTimer(r.policy.HedgeDelay(time.Duration(r.latency), p.Length))
-	r.mu.Unlock()
+	r.earnHedge()
+	hedge := time.NewTimer(r.hedgeDelay(part.Length))
 	defer hedge.Stop()
+
 	go send()
-	var err error
-	for pending, isHedged := 1, false; pending > 0 || !isHedged; {
+	pending := 1
+	canHedge := true
+	var firstErr error
+	for pending > 0 || canHedge {
 		select {
 		case got := <-responses:
-			switch pending, err = pending-1, cmp.Or(err, got.err); {
-			case got.err == nil:
-				r.observe(time.Since(start))
-				return got.bytes, nil
-			case isHedged || errors.Is(err, backends.ErrThrottled):
-			case slices.ContainsFunc(permanentErrors, func(permanent error) bool { return errors.Is(err, permanent) }):
-				return nil, err
-			default:
+			pending--
+			if got.err == nil {
+				r.observeLatency(time.Since(start))
+				return got.content, nil
+			}
+			if firstErr == nil {
+				firstErr = got.err
+			}
+			// A throttled request must not be repeated at once, so its hedge keeps the normal delay.
+			if canHedge && !errors.Is(got.err, backends.ErrThrottled) {
+				if isPermanent(got.err) {
+					return nil, got.err
+				}
 				hedge.Reset(0)
 			}
 		case <-hedge.C:
-			if isHedged = true; r.spendHedge() {
+			canHedge = false
+			if r.spendHedge() {
 				pending++
 				go send()
 			}
 		case <-ctx.Done():
-			return nil, cmp.Or(err, ctx.Err())
+			if firstErr != nil {
+				return nil, firstErr
+			}
+			return nil, ctx.Err()
 		}
 	}
-	return nil, err
+	return nil, firstErr
 }
 
-func (r *reader) observe(latency time.Duration) {
+// isPermanent reports whether a second request would fail in the same way.
+func isPermanent(err error) bool {
+	return errors.Is(err, buffer.ErrExhausted) ||
+		errors.Is(err, backends.ErrNotFound) ||
+		errors.Is(err, backends.ErrRange) ||
+		errors.Is(err, backends.ErrDenied)
+}
+
+// hedgeDelay returns how long a request for this many bytes may take before a second request starts.
+func (r *reader) hedgeDelay(bytes int) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.policy.HedgeDelay(time.Duration(r.latency), bytes)
+}
+
+func (r *reader) observeLatency(latency time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.latency = r.latency.Observe(latency)
 }
 
-func (r *reader) spendHedge() (ok bool) {
+// earnHedge credits the hedge budget for one regular request.
+func (r *reader) earnHedge() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.hedges, ok = r.hedges.Spend()
-	return ok
+	r.hedges = r.hedges.Earn()
 }
 
-// read sends one request.
-func (r *reader) read(p pointer.Pointer) (_ *buffer.Buffer, err error) {
-	bytes, err := r.memory.Get(p.Length)
+// spendHedge takes one request from the hedge budget. It reports false if the budget is used up.
+func (r *reader) spendHedge() (isAllowed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.hedges, isAllowed = r.hedges.Spend()
+	return isAllowed
+}
+
+// request sends one request to the bucket. The response gets its own buffer, because the request can outlive its fetch.
+func (r *reader) request(part pointer.Pointer) (_ *buffer.Buffer, err error) {
+	content, err := r.memory.Get(part.Length)
 	if err != nil {
 		return nil, err
 	}
 	defer func() {
-		if cause := recover(); cause != nil { // The gRPC server's recovery does not cover this goroutine.
+		cause := recover() // The gRPC server's recovery does not cover this goroutine.
+		if cause != nil {
 			err = fmt.Errorf("panic: %v", cause)
 		}
 		if err != nil {
-			bytes.Detach() // It is not recycled, because a failed request may still write to it.
+			content.Detach() // The buffer is not recycled, because a failed request may still write to it.
 		}
 	}()
-	ctx, cancel := context.WithTimeout(r.running, drainTimeouts*r.policy.Timeout(p.Length))
+	ctx, cancel := context.WithTimeout(r.running, requestLifetimeFactor*r.policy.Timeout(part.Length))
 	defer cancel()
-	r.stats.addRequest(p.Object.Zone, p.Length)
-	name := p.Object.ID.Name(r.cluster)
-	if err = r.buckets[p.Object.Zone].ReadAt(ctx, name, bytes.Bytes, p.Object.DataPosition+int64(p.Position)); err != nil {
+	r.stats.addRequest(part.Object.Zone, part.Length)
+	bucket := r.bucketsByZone[part.Object.Zone]
+	name := part.Object.ID.Name(r.cluster)
+	offset := part.Object.DataPosition + int64(part.Position)
+	if err := bucket.ReadAt(ctx, name, content.Bytes, offset); err != nil {
 		return nil, err
 	}
-	return bytes, nil
+	return content, nil
 }

@@ -1,9 +1,17 @@
 // Package relay is the daemon's part of replication through object storage (ADR 11).
 //
-// As a leader, the broker's agent copies new record batches to the daemon, which writes them to a bucket if that saves
-// money. The agent puts pointers to them into its Fetch responses. As a follower, it has the daemon read the batches of
-// such pointers. The agent decides which topics are relayed. From its traffic reports, the daemon derives the pace of
-// the uploads and the relay's health. Daemons never connect to each other.
+// When the broker is a leader, its agent uploads new record batches to the daemon. [Relay.Write] stores them in a bucket if
+// that saves money, and returns pointers, which the agent puts into its Fetch responses in place of the batches. Batches
+// that are not stored are sent inline, in the response itself. When the broker is a follower, its agent passes such
+// pointers to [Relay.Read], which returns the batches. Daemons never connect to each other.
+//
+// The agent decides which topics are relayed, and which stay direct, as in stock Kafka. It keeps one stream open to the
+// daemon, the session (session.go), on which it sends two kinds of traffic:
+//
+//   - What producers have appended to each topic (topics.go). From that, the daemon derives the interval and the size of
+//     the uploads, and returns them on the same stream.
+//   - What each follower has fetched (traffic.go and flow.go). From that, the daemon derives the relay's health, its
+//     savings and its metrics.
 package relay
 
 import (
@@ -27,11 +35,11 @@ import (
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
-// Options configures a Relay. All fields are required.
+// Options configures a Relay. All fields are required, except BucketRoute.
 type Options struct {
 	ClusterID string
 	BrokerID  int32
-	// Zones lists the buckets in order of preference, the local one first.
+	// Zones lists the buckets in order of preference, starting with the bucket in the broker's own AZ.
 	Zones   []backends.Zone
 	Objects batchstore.Objects
 	Policy  inlinepolicy.Policy
@@ -48,34 +56,41 @@ type Options struct {
 
 // Relay serves one broker, as a leader and as a follower. It is safe for concurrent use.
 type Relay struct {
-	opts    Options
-	memory  *buffer.Budget
-	topics  topicTracker
+	opts Options
+	// memory is the budget that writes and reads share.
+	memory *buffer.Budget
+	// store is nil unless RunStore is writing.
+	store   atomic.Pointer[batchstore.Store]
 	reader  *reader
+	topics  topicTracker
+	traffic traffic
 	stats   stats
 	savings savings
-	traffic traffic
 
-	latency      *prometheus.HistogramVec
+	storeSeconds *prometheus.HistogramVec
 	authFailures prometheus.Counter
 
+	// metadata is nil while no agent is connected.
 	metadata atomic.Pointer[metadata]
-	// clients is from the agent's latest request. It outlasts the session, because it has counters.
+	// clients is from the agent's latest request. It outlasts the session, because its counters must not fall to zero.
 	clients atomic.Pointer[walbridgev1.ClientTraffic]
-	store   atomic.Pointer[batchstore.Store]
-	// activeAt is when the last write or read began, in Unix nanoseconds.
-	activeAt atomic.Int64
-	// changed makes the session send a response.
-	changed chan struct{}
-	// needed is closed by the first traffic report.
-	needed     chan struct{}
+	// lastActiveNanos is the Unix time at which the last write or read began.
+	lastActiveNanos atomic.Int64
+	// responseDue makes the session send a response before the next heartbeat.
+	responseDue chan struct{}
+	// needed is closed by the first traffic report, which shows that the broker has the relay enabled.
+	needed chan struct{}
+	// markNeeded closes needed. It may be called repeatedly.
 	markNeeded func()
 }
 
 // New returns a Relay and registers its metrics.
 func New(opts Options) *Relay {
 	r := &Relay{
-		opts: opts, memory: buffer.NewBudget(opts.BufferSize), changed: make(chan struct{}, 1), needed: make(chan struct{}),
+		opts:        opts,
+		memory:      buffer.NewBudget(opts.BufferSize),
+		responseDue: make(chan struct{}, 1),
+		needed:      make(chan struct{}),
 	}
 	r.markNeeded = sync.OnceFunc(func() { close(r.needed) })
 	r.topics.logger = opts.Logger
@@ -87,60 +102,74 @@ func New(opts Options) *Relay {
 // Run updates the health and the savings until ctx is done. Reads fail afterwards.
 func (r *Relay) Run(ctx context.Context) {
 	defer r.reader.stop()
-	var wg sync.WaitGroup
-	wg.Go(func() { r.measureSavings(ctx) })
-	r.monitorHealth(ctx)
-	wg.Wait()
+	var running sync.WaitGroup
+	running.Go(func() { r.measureSavings(ctx) })
+	running.Go(func() { r.monitorHealth(ctx) })
+	running.Wait()
 }
 
-// RunStore writes batches to objects owned by id until ctx is done. While it is not running, records are sent inline.
-// It opens no writer before the broker has the relay enabled.
+// RunStore writes batches to objects owned by id until ctx is done. While it is not running, records are sent inline. It
+// is separate from Run, because a daemon can read before it has claimed an incarnation. It creates no object before the
+// broker has the relay enabled. Call it once.
 func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
 	select {
 	case <-r.needed:
 	case <-ctx.Done():
 		return nil
 	}
-	s, err := batchstore.New(batchstore.Options{
-		Identity: id, Objects: r.opts.Objects, Zones: r.opts.Zones, Policy: r.opts.Policy, Memory: r.memory,
-		Logger: r.opts.Logger, Registerer: r.opts.Registerer,
+	store, err := batchstore.New(batchstore.Options{
+		Identity:   id,
+		Objects:    r.opts.Objects,
+		Zones:      r.opts.Zones,
+		Policy:     r.opts.Policy,
+		Memory:     r.memory,
+		Logger:     r.opts.Logger,
+		Registerer: r.opts.Registerer,
 	})
 	if err != nil {
 		return fmt.Errorf("relay: %w", err)
 	}
-	r.store.Store(s)
+	r.store.Store(store)
 	defer r.store.Store(nil)
-	r.notify()
-	s.Run(ctx)
+	r.notifyAgent()
+	store.Run(ctx)
 	return nil
 }
 
-// Write is [batchstore.Store.Write].
+// Write stores the sections of one upload. It returns a pointer for each section, or else the reason for sending the
+// sections inline. See [batchstore.Store.Write].
 func (r *Relay) Write(sections []batchstore.Section) ([]pointer.Pointer, health.Reason) {
-	if reason := r.suspension().Reason; reason != "" {
-		return nil, reason
+	suspension := r.suspension()
+	if suspension.Reason != "" {
+		return nil, suspension.Reason
 	}
-	start, s := r.markActive(), r.store.Load()
-	if s == nil {
+	start := time.Now()
+	r.markActive(start)
+	store := r.store.Load()
+	if store == nil {
 		return nil, health.StoreUnavailable
 	}
-	before := s.InlineReason() // A write can start or end the bypass, or open the last circuit breaker.
-	pointers, reason := s.Write(sections)
-	if reason == "" {
-		r.stats.addWrite(time.Since(start))
-		r.latency.WithLabelValues("write").Observe(time.Since(start).Seconds())
+	stateBefore := store.InlineReason()
+	pointers, inlineReason := store.Write(sections)
+	if inlineReason == "" {
+		took := time.Since(start)
+		r.stats.addWrite(took)
+		r.storeSeconds.WithLabelValues("write").Observe(took.Seconds())
 	}
-	if s.InlineReason() != before {
-		r.notify()
+	// A write can change whether followers should wait for uploads, for example by opening the last circuit breaker.
+	if store.InlineReason() != stateBefore {
+		r.notifyAgent()
 	}
-	return pointers, reason
+	return pointers, inlineReason
 }
 
-// plan returns the plan for the topics that are relayed now, at the measured latency.
+// plan returns how to upload the topics that are relayed now, at the measured latency.
 func (r *Relay) plan() inlinepolicy.Plan {
 	var latency inlinepolicy.Latency
-	if s := r.store.Load(); s != nil {
-		latency = s.Latency()
+	store := r.store.Load()
+	if store != nil {
+		latency = store.Latency()
 	}
-	return r.opts.Policy.Plan(latency, r.topics.current(time.Now()).load)
+	load := r.topics.current(time.Now()).load
+	return r.opts.Policy.Plan(latency, load)
 }

@@ -13,20 +13,25 @@ import (
 )
 
 const (
-	month = cost.Month
-	// The savings rate is measured over a sliding window of one minute.
-	savingsStep, savingsSteps = 10 * time.Second, 6
+	// savingsStep is the interval between two samples of the usage.
+	savingsStep = 10 * time.Second
+	// savingsSteps is the number of samples that are kept. They form a sliding window of one minute.
+	savingsSteps = 6
 )
 
-// savings holds the usage samples of the last minute.
+// savings measures the rate at which the relay saves money. The zero value is ready for perHour and record, which are safe
+// for concurrent use.
 type savings struct {
-	dollars *prometheus.GaugeVec // has no value if a price is unknown
+	// dollars is a vector without labels, so that it can have no value while a price is unknown.
+	dollars *prometheus.GaugeVec
 
-	mu      sync.Mutex
+	mu sync.Mutex
+	// samples is in order of time.
 	samples []usageSample
 }
 
-// usageSample is the cumulative billable usage since startup. Avoided cross-AZ bytes count as negative usage.
+// usageSample is the cumulative billable usage since startup. Avoided cross-AZ bytes count as negative usage, so the
+// price of the usage falls while the relay saves money.
 type usageSample struct {
 	at    time.Time
 	usage cost.Usage
@@ -40,20 +45,25 @@ func (s *savings) perHour(prices cost.Prices, now usageSample) float64 {
 		return 0
 	}
 	oldest := s.samples[0]
-	hours := max(now.at.Sub(oldest.at), time.Second).Hours()
-	return (prices.Dollars(oldest.usage) - prices.Dollars(now.usage)) / hours
+	savedDollars := prices.Dollars(oldest.usage) - prices.Dollars(now.usage)
+	elapsed := max(now.at.Sub(oldest.at), time.Second) // The minimum avoids a division by zero.
+	return savedDollars / elapsed.Hours()
 }
 
+// record adds a sample, and drops the sample that leaves the window.
 func (s *savings) record(now usageSample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.samples = append(s.samples, now)
-	s.samples = s.samples[max(0, len(s.samples)-savingsSteps):]
+	if len(s.samples) > savingsSteps {
+		s.samples = s.samples[1:]
+	}
 }
 
 // measureSavings samples the usage and updates the savings metric until ctx is done.
 func (r *Relay) measureSavings(ctx context.Context) {
-	for tick := time.Tick(savingsStep); ; {
+	tick := time.Tick(savingsStep)
+	for {
 		now := r.sampleUsage()
 		if len(r.opts.Prices.Unknown()) == 0 {
 			r.savings.dollars.WithLabelValues().Set(r.savings.perHour(r.opts.Prices, now))
@@ -67,30 +77,36 @@ func (r *Relay) measureSavings(ctx context.Context) {
 	}
 }
 
+// sampleUsage returns this daemon's usage: the bytes that it has avoided and written as a leader, and its reads as a
+// follower.
 func (r *Relay) sampleUsage() usageSample {
-	u := usageSample{at: time.Now()}
-	u.usage[cost.CrossZone] = -float64(r.traffic.total().avoided())
-	for zone := range r.reader.buckets {
-		reads := r.stats.readsFrom(zone)
-		u.usage[cost.Reads] += float64(reads.requests)
-		u.usage[cost.Read] += float64(reads.bytes)
-		if zone != r.opts.Zones[0].Name { // Only the first bucket is in this AZ.
-			u.usage[cost.BucketCrossZone] += float64(reads.bytes)
+	var usage cost.Usage
+	usage[cost.CrossZone] = -float64(r.traffic.total().avoided())
+	for i, zone := range r.opts.Zones {
+		reads := r.stats.readsFrom(zone.Name)
+		usage[cost.Reads] += float64(reads.requests)
+		usage[cost.Read] += float64(reads.bytes)
+		if i > 0 { // Only the first bucket is in this AZ.
+			usage[cost.BucketCrossZone] += float64(reads.bytes)
 		}
 	}
-	if store := r.store.Load(); store != nil {
-		for _, z := range store.Status() {
-			u.usage[cost.Writes] += float64(z.Frames)
-			u.usage[cost.Written] += float64(z.Bytes)
-			u.usage[cost.StoredMonth] += float64(z.Bytes) * r.opts.Policy.Retention.Hours() / month.Hours()
+	store := r.store.Load()
+	if store != nil {
+		monthsStored := r.opts.Policy.Retention.Hours() / cost.Month.Hours()
+		for _, zone := range store.Status() {
+			usage[cost.Writes] += float64(zone.Frames)
+			usage[cost.Written] += float64(zone.Bytes)
+			usage[cost.StoredMonth] += float64(zone.Bytes) * monthsStored
 		}
 	}
-	return u
+	return usageSample{at: time.Now(), usage: usage}
 }
 
+// savingsStatus returns the avoided bytes, and their net value if all prices are known.
 func (r *Relay) savingsStatus() *walbridgev1.RelaySavings {
 	s := &walbridgev1.RelaySavings{AvoidedBytes: r.traffic.total().avoided()}
-	if crossAZ, ok := r.opts.Prices[cost.CrossZone]; ok && crossAZ.USD == 0 {
+	crossAZ, isKnown := r.opts.Prices[cost.CrossZone]
+	if isKnown && crossAZ.USD == 0 {
 		s.CrossAzFree = true
 		return s
 	}

@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
@@ -15,30 +14,41 @@ import (
 )
 
 const (
-	// Heartbeats are frequent for activePeriod after a write or read has begun, which exceeds its timeout. The agent can
-	// then tell a hung daemon from a slow bucket. Otherwise they are rare, because wakeups dominate an idle daemon's CPU.
-	activeHeartbeat, idleHeartbeat = 100 * time.Millisecond, time.Second
-	activePeriod                   = 3 * time.Second
-	// maxFetchBytes bounds a relayed fetch. A fetcher has one in flight, and at 200 MB/s it has about 10 MB.
+	// activeHeartbeat is the interval of the responses while writes or reads may be in progress. It lets the agent tell a
+	// hung daemon from a slow bucket.
+	activeHeartbeat = 100 * time.Millisecond
+	// idleHeartbeat is the interval at other times. It is long, because wakeups dominate an idle daemon's CPU time.
+	idleHeartbeat = time.Second
+	// activePeriod is how long activeHeartbeat applies after a write or read has begun. It exceeds their timeouts.
+	activePeriod = 3 * time.Second
+
+	// maxFetchBytes bounds a relayed fetch. A fetcher has one fetch in flight, which has about 10 MB at 200 MB/s.
 	maxFetchBytes = 32 << 20
+	// minFetchesPerBuffer bounds a relayed fetch to a fraction of relay.buffer_size.
+	minFetchesPerBuffer = 4
 )
 
-// metadata is an immutable snapshot of the agent's state. It is nil while no agent is connected.
+// metadata is an immutable snapshot of the agent's view of its broker and the cluster.
 type metadata struct {
-	enabled       bool
-	rack          string
+	// isEnabled is set if the broker has the relay enabled.
+	isEnabled bool
+	// rack is this broker's broker.rack, or empty if that is not set.
+	rack string
+	// racks has the racks of all known brokers, by broker id.
 	racks         map[int32]string
 	routingConfig *walbridgev1.RoutingConfig
 }
 
-// isCrossAZ reports whether the other broker is known to be in another rack, and isSameRack the opposite.
+// isCrossAZ reports whether the other broker is known to be in another rack.
 func (md *metadata) isCrossAZ(other int32) bool {
 	return md.rack != "" && md.racks[other] != "" && md.racks[other] != md.rack
 }
 
+// isSameRack reports whether the other broker is known to be in this broker's rack.
 func (md *metadata) isSameRack(other int32) bool { return md.rack != "" && md.racks[other] == md.rack }
 
-// Session serves the stream of walbridge.v1.RelayService until it ends or ctx is done.
+// Session serves the stream of walbridge.v1.RelayService until it ends or ctx is done. It sends a response whenever the
+// pacing may have changed, and otherwise as a heartbeat.
 func (r *Relay) Session(ctx context.Context, stream walbridgev1.RelayService_SessionServer) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -47,82 +57,102 @@ func (r *Relay) Session(ctx context.Context, stream walbridgev1.RelayService_Ses
 		if err := stream.Send(r.pacing()); err != nil {
 			return err
 		}
-		next := idleHeartbeat
-		if time.Since(time.Unix(0, r.activeAt.Load())) < activePeriod {
-			next = activeHeartbeat
-		}
 		select {
-		case <-r.changed:
-		case <-time.After(next):
+		case <-r.responseDue:
+		case <-time.After(r.heartbeatInterval()):
 		case <-ctx.Done():
-			if err := context.Cause(ctx); !errors.Is(err, io.EOF) {
-				return err
+			cause := context.Cause(ctx)
+			if errors.Is(cause, io.EOF) {
+				return nil // The agent has closed the stream.
 			}
-			return nil
+			return cause
 		}
 	}
 }
 
-// pacing returns the policy's current sizes and intervals.
+func (r *Relay) heartbeatInterval() time.Duration {
+	lastActive := time.Unix(0, r.lastActiveNanos.Load())
+	if time.Since(lastActive) < activePeriod {
+		return activeHeartbeat
+	}
+	return idleHeartbeat
+}
+
+// pacing returns the sizes and the intervals with which the agent should currently upload and fetch.
 func (r *Relay) pacing() *walbridgev1.SessionResponse {
-	policy, reason := r.opts.Policy, health.StoreUnavailable
-	if s := r.store.Load(); s != nil {
-		reason = s.InlineReason()
-	}
-	if cause := r.suspension(); cause.Reason != "" {
-		reason = cause.Reason
-	}
 	plan := r.plan()
+	fetchBytes := min(r.opts.BufferSize/minFetchesPerBuffer, maxFetchBytes)
 	return &walbridgev1.SessionResponse{
 		UploadIntervalMicros: uint32(plan.Interval.Microseconds()),
 		ObjectBytes:          uint32(plan.ObjectSize),
 		CopyPerReader:        plan.PerReader,
-		WithholdMillis:       uint32(policy.Withhold().Milliseconds()),
-		InlineReason:         string(reason),
-		FetchBytes:           uint32(min(r.opts.BufferSize/4, maxFetchBytes)),
+		WithholdMillis:       uint32(r.opts.Policy.Withhold().Milliseconds()),
+		InlineReason:         string(r.inlineReason()),
+		FetchBytes:           uint32(fetchBytes),
 	}
 }
 
-func (r *Relay) notify() {
+// inlineReason returns why followers should not wait for uploads, or "" if they should.
+func (r *Relay) inlineReason() health.Reason {
+	suspension := r.suspension()
+	if suspension.Reason != "" {
+		return suspension.Reason
+	}
+	store := r.store.Load()
+	if store == nil {
+		return health.StoreUnavailable
+	}
+	return store.InlineReason()
+}
+
+// notifyAgent makes the session send a response now. It never blocks.
+func (r *Relay) notifyAgent() {
 	select {
-	case r.changed <- struct{}{}:
+	case r.responseDue <- struct{}{}:
 	default: // A response is already due.
 	}
 }
 
-// markActive selects the frequent heartbeats, and returns the current time.
-func (r *Relay) markActive() time.Time {
-	now := time.Now()
-	if now.Sub(time.Unix(0, r.activeAt.Swap(now.UnixNano()))) >= activePeriod {
-		r.notify()
+// markActive records the start of a write or a read. After an idle period, it starts the frequent heartbeats at once.
+func (r *Relay) markActive(now time.Time) {
+	previousNanos := r.lastActiveNanos.Swap(now.UnixNano())
+	idleTime := now.Sub(time.Unix(0, previousNanos))
+	if idleTime >= activePeriod {
+		r.notifyAgent()
 	}
-	return now
 }
 
-// receive applies the agent's requests until the stream ends, and then clears the metadata.
+// receive applies the agent's requests until the stream ends, and returns why it has ended.
 func (r *Relay) receive(stream walbridgev1.RelayService_SessionServer) error {
 	var md *metadata
+	// Clear the metadata at the end, unless a newer session has replaced it.
 	defer func() { r.metadata.CompareAndSwap(md, nil) }()
 	for {
-		m, err := stream.Recv()
+		request, err := stream.Recv()
 		if err != nil {
 			return err
 		}
-		if m.GetClusterId() != r.opts.ClusterID || m.GetBrokerId() != r.opts.BrokerID {
+		if request.GetClusterId() != r.opts.ClusterID || request.GetBrokerId() != r.opts.BrokerID {
 			return status.Errorf(codes.FailedPrecondition,
 				"identity mismatch: agent is broker %d of cluster %q, but this daemon serves broker %d of cluster %q",
-				m.GetBrokerId(), m.GetClusterId(), r.opts.BrokerID, r.opts.ClusterID)
+				request.GetBrokerId(), request.GetClusterId(), r.opts.BrokerID, r.opts.ClusterID)
 		}
-		md = &metadata{m.GetEnabled(), m.GetRacks()[r.opts.BrokerID], m.GetRacks(), m.GetRoutingConfig()}
+		md = &metadata{
+			isEnabled:     request.GetEnabled(),
+			rack:          request.GetRacks()[r.opts.BrokerID],
+			racks:         request.GetRacks(),
+			routingConfig: request.GetRoutingConfig(),
+		}
 		r.metadata.Store(md)
-		r.clients.Store(m.GetClients())
-		r.recordServed(md, m.GetFollowers())
-		if report := m.GetTraffic(); report != nil {
+		r.clients.Store(request.GetClients())
+		r.recordServed(md, request.GetFollowers())
+		report := request.GetTraffic()
+		if report != nil {
 			r.markNeeded()
 			if err := r.topics.update(time.Now(), md, report); err != nil {
-				return status.Error(codes.InvalidArgument, fmt.Sprint("traffic: ", err))
+				return status.Errorf(codes.InvalidArgument, "traffic: %v", err)
 			}
 		}
-		r.notify()
+		r.notifyAgent()
 	}
 }

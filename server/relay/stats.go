@@ -11,38 +11,55 @@ import (
 // readStats counts bucket reads.
 type readStats struct{ requests, bytes uint64 }
 
-func (r readStats) plus(bytes int) readStats {
-	return readStats{r.requests + 1, r.bytes + uint64(bytes)}
+// add counts one read of the given size.
+func (r *readStats) add(bytes int) {
+	r.requests++
+	r.bytes += uint64(bytes)
 }
 
-// leaderStats counts the fetches of one leader's batches.
-type leaderStats struct {
-	reads    readStats
-	failures uint64
-	latency  meanLatency
-}
-
-type meanLatency struct {
+// latencyStats accumulates durations for their mean.
+type latencyStats struct {
 	sum   time.Duration
 	count int64
 }
 
-func (m meanLatency) plus(d time.Duration) meanLatency { return meanLatency{m.sum + d, m.count + 1} }
-
-func (m meanLatency) value() time.Duration { return m.sum / time.Duration(max(m.count, 1)) }
-
-// stats counts the daemon's bucket requests since startup. The zero value is ready for concurrent use.
-type stats struct {
-	mu      sync.Mutex
-	leaders map[int32]leaderStats
-	zones   map[string]readStats
-	writes  meanLatency
+func (l *latencyStats) add(took time.Duration) {
+	l.sum += took
+	l.count++
 }
 
-func (s *stats) addWrite(latency time.Duration) {
+// mean returns zero if there are no samples.
+func (l *latencyStats) mean() time.Duration {
+	if l.count == 0 {
+		return 0
+	}
+	return l.sum / time.Duration(l.count)
+}
+
+// leaderStats counts the fetches of one leader's batches.
+type leaderStats struct {
+	// reads counts the ranged reads of the successful fetches, before they are split or hedged.
+	reads readStats
+	// latency covers the successful fetches.
+	latency  latencyStats
+	failures uint64
+}
+
+// stats counts the daemon's use of the buckets since it started. The zero value is ready for concurrent use.
+type stats struct {
+	mu sync.Mutex
+	// leaders is keyed by broker id.
+	leaders map[int32]leaderStats
+	// zones counts all read requests, by the name of their bucket's zone.
+	zones map[string]readStats
+	// writes covers the successful writes.
+	writes latencyStats
+}
+
+func (s *stats) addWrite(took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.writes = s.writes.plus(latency)
+	s.writes.add(took)
 }
 
 // addRequest counts a billable read request, whether or not it succeeds.
@@ -52,26 +69,34 @@ func (s *stats) addRequest(zone string, bytes int) {
 	if s.zones == nil {
 		s.zones = map[string]readStats{}
 	}
-	s.zones[zone] = s.zones[zone].plus(bytes)
+	reads := s.zones[zone]
+	reads.add(bytes)
+	s.zones[zone] = reads
 }
 
-// addFetch counts one fetch and, unless it failed, its reads.
-func (s *stats) addFetch(leader int32, reads []pointer.RangedRead, latency time.Duration, err error) {
+// addFetch counts a successful fetch and its reads.
+func (s *stats) addFetch(leader int32, reads []pointer.RangedRead, took time.Duration) {
+	s.updateLeader(leader, func(fetched *leaderStats) {
+		fetched.latency.add(took)
+		for _, read := range reads {
+			fetched.reads.add(read.Length)
+		}
+	})
+}
+
+func (s *stats) addFailedFetch(leader int32) {
+	s.updateLeader(leader, func(fetched *leaderStats) { fetched.failures++ })
+}
+
+func (s *stats) updateLeader(leader int32, update func(*leaderStats)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.leaders == nil {
 		s.leaders = map[int32]leaderStats{}
 	}
-	l := s.leaders[leader]
-	if err != nil {
-		l.failures++
-	} else {
-		l.latency = l.latency.plus(latency)
-		for _, r := range reads {
-			l.reads = l.reads.plus(r.Length)
-		}
-	}
-	s.leaders[leader] = l
+	fetched := s.leaders[leader]
+	update(&fetched)
+	s.leaders[leader] = fetched
 }
 
 func (s *stats) readsFrom(zone string) readStats {
@@ -80,8 +105,15 @@ func (s *stats) readsFrom(zone string) readStats {
 	return s.zones[zone]
 }
 
-func (s *stats) snapshot() (leaders map[int32]leaderStats, meanWrite time.Duration) {
+// fetchesByLeader returns a copy of the leaders' counters.
+func (s *stats) fetchesByLeader() map[int32]leaderStats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return maps.Clone(s.leaders), s.writes.value()
+	return maps.Clone(s.leaders)
+}
+
+func (s *stats) meanWrite() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.writes.mean()
 }

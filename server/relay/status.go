@@ -16,77 +16,133 @@ import (
 
 // Status returns a snapshot of the relay's health, peers, buckets, routes and savings.
 func (r *Relay) Status() *walbridgev1.RelayStatus {
-	leaders, meanWrite := r.stats.snapshot()
-	s := &walbridgev1.RelayStatus{
-		Routes: r.topics.status(time.Now()), MeanWrite: durationpb.New(meanWrite), Savings: r.savingsStatus(),
-	}
-	o := r.observe()
-	s.AgentConnected, s.Enabled, s.Health = o.AgentConnected, o.Enabled, health.Assess(o)
-	s.Health.DollarsPerHour = s.Savings.DollarsPerHour
-	md, peers := r.metadata.Load(), slices.Collect(maps.Keys(leaders))
-	for _, f := range o.Flows {
-		peers = append(peers, f.Follower)
+	observation := r.observe()
+	md := r.metadata.Load()
+	status := &walbridgev1.RelayStatus{
+		AgentConnected: observation.AgentConnected,
+		Enabled:        observation.Enabled,
+		Health:         health.Assess(observation),
+		Routes:         r.topics.status(time.Now()),
+		Peers:          r.peerStatuses(md, observation.Flows),
+		Zones:          r.zoneStatuses(),
+		MeanWrite:      durationpb.New(r.stats.meanWrite()),
+		Savings:        r.savingsStatus(),
 	}
 	if md != nil {
-		s.RoutingConfig, s.Sizing, s.Clients = md.routingConfig, r.sizing(md), r.clients.Load()
-		for id := range md.racks {
-			if id != r.opts.BrokerID {
-				peers = append(peers, id)
-			}
-		}
+		status.RoutingConfig = md.routingConfig
+		status.Sizing = r.sizing(md)
+		status.Clients = r.clients.Load()
 	}
-	s.Health.DirectTopics = health.DirectTopics(o.Flows, s.Routes, s.RoutingConfig.GetTopics())
-	if _, isKnown := r.opts.Prices[cost.CrossZone]; isKnown {
-		s.Health.CrossAzPrice = new(r.opts.Prices.Dollars(cost.Usage{cost.CrossZone: 1 << 30}))
-		for _, t := range s.Health.DirectTopics {
-			t.DollarsPerMonth = new(r.opts.Prices.Dollars(cost.Usage{cost.CrossZone: t.BytesPerSecond * month.Seconds()}))
-		}
-	}
-	slices.Sort(peers)
-	for _, id := range slices.Compact(peers) {
-		l := leaders[id]
-		peer := &walbridgev1.RelayPeer{
-			BrokerId: id, Reads: l.reads.requests, ReadBytes: l.reads.bytes, ReadsFailed: l.failures,
-			MeanRead: durationpb.New(l.latency.value()),
-		}
-		r.traffic.describe(peer, md != nil)
-		if md != nil {
-			peer.Rack = md.racks[id]
-			if md.isSameRack(id) {
-				peer.FallbackReason = "both brokers are in the same rack"
-			}
-		}
-		s.Peers = append(s.Peers, peer)
-	}
-	if store := r.store.Load(); store != nil {
-		for _, z := range store.Status() {
-			reads := r.stats.readsFrom(z.Name)
-			zone := &walbridgev1.RelayZone{
-				Name: z.Name, Frames: z.Frames, Bytes: z.Bytes, Reads: reads.requests, ReadBytes: reads.bytes,
-			}
-			if z.Err != nil {
-				zone.Error, zone.Since = z.Err.Error(), timestamppb.New(z.Since)
-			}
-			s.Zones = append(s.Zones, zone)
-		}
-	}
-	return s
+	status.Health.DollarsPerHour = status.Savings.DollarsPerHour
+	status.Health.DirectTopics = health.DirectTopics(observation.Flows, status.Routes, status.RoutingConfig.GetTopics())
+	r.priceDirectTopics(status.Health)
+	return status
 }
 
-// sizing assumes that the other leaders in this zone are like this one. It returns nil without relayed traffic.
+// priceDirectTopics adds the price of a cross-AZ GB and the monthly cost of each direct topic, if that price is known.
+func (r *Relay) priceDirectTopics(h *walbridgev1.RelayHealth) {
+	const bytesPerGB = 1 << 30
+	_, isKnown := r.opts.Prices[cost.CrossZone]
+	if !isKnown {
+		return
+	}
+	h.CrossAzPrice = new(r.opts.Prices.Dollars(cost.Usage{cost.CrossZone: bytesPerGB}))
+	for _, topic := range h.DirectTopics {
+		bytesPerMonth := topic.BytesPerSecond * cost.Month.Seconds()
+		topic.DollarsPerMonth = new(r.opts.Prices.Dollars(cost.Usage{cost.CrossZone: bytesPerMonth}))
+	}
+}
+
+// peerStatuses describes the other brokers, in order of their ids. It includes former brokers that this broker has
+// replicated from or to. md is nil while no agent is connected.
+func (r *Relay) peerStatuses(md *metadata, flows []health.Flow) []*walbridgev1.RelayPeer {
+	leaders := r.stats.fetchesByLeader()
+	ids := slices.Collect(maps.Keys(leaders))
+	for _, f := range flows {
+		ids = append(ids, f.Follower)
+	}
+	if md != nil {
+		for id := range md.racks {
+			if id != r.opts.BrokerID {
+				ids = append(ids, id)
+			}
+		}
+	}
+	slices.Sort(ids)
+
+	var peers []*walbridgev1.RelayPeer
+	for _, id := range slices.Compact(ids) {
+		peers = append(peers, r.peerStatus(md, id, leaders[id]))
+	}
+	return peers
+}
+
+// peerStatus describes another broker in both of its roles: as a leader that this broker reads from, and as a follower.
+func (r *Relay) peerStatus(md *metadata, id int32, fetched leaderStats) *walbridgev1.RelayPeer {
+	peer := &walbridgev1.RelayPeer{
+		BrokerId:    id,
+		Reads:       fetched.reads.requests,
+		ReadBytes:   fetched.reads.bytes,
+		ReadsFailed: fetched.failures,
+		MeanRead:    durationpb.New(fetched.latency.mean()),
+	}
+	r.traffic.describeCounters(peer)
+	if md == nil {
+		return peer // Without an agent, the follower's current state is unknown.
+	}
+	r.traffic.describeFetchers(peer)
+	peer.Rack = md.racks[id]
+	if md.isSameRack(id) {
+		peer.FallbackReason = "both brokers are in the same rack"
+	}
+	return peer
+}
+
+// zoneStatuses describes the buckets in order of preference. It returns nil unless the store is running.
+func (r *Relay) zoneStatuses() []*walbridgev1.RelayZone {
+	store := r.store.Load()
+	if store == nil {
+		return nil
+	}
+	var zones []*walbridgev1.RelayZone
+	for _, writes := range store.Status() {
+		reads := r.stats.readsFrom(writes.Name)
+		zone := &walbridgev1.RelayZone{
+			Name:      writes.Name,
+			Frames:    writes.Frames,
+			Bytes:     writes.Bytes,
+			Reads:     reads.requests,
+			ReadBytes: reads.bytes,
+		}
+		if writes.Err != nil {
+			zone.Error = writes.Err.Error()
+			zone.Since = timestamppb.New(writes.Since)
+		}
+		zones = append(zones, zone)
+	}
+	return zones
+}
+
+// sizing estimates the load on this zone's bucket and on this daemon. It assumes that every broker in the zone leads as
+// much traffic as this broker. It returns nil if too little traffic is relayed to be stored.
 func (r *Relay) sizing(md *metadata) *walbridgev1.RelaySizing {
 	plan := r.plan()
 	if !r.opts.Policy.IsWorthStoring(plan.Second) {
 		return nil
 	}
-	var leaders []inlinepolicy.Plan
+	var leadersInZone []inlinepolicy.Plan
 	for id := range md.racks {
 		if md.isSameRack(id) {
-			leaders = append(leaders, plan)
+			leadersInZone = append(leadersInZone, plan)
 		}
 	}
-	s := r.opts.Policy.Sizing([][]inlinepolicy.Plan{leaders}, r.opts.BufferSize)
+	sizing := r.opts.Policy.Sizing([][]inlinepolicy.Plan{leadersInZone}, r.opts.BufferSize)
 	return &walbridgev1.RelaySizing{
-		Writes: s.Writes, Reads: s.Reads, WriteLimit: s.WriteLimit, ReadLimit: s.ReadLimit, Cores: s.Cores, Warnings: s.Warnings,
+		Writes:     sizing.Writes,
+		Reads:      sizing.Reads,
+		WriteLimit: sizing.WriteLimit,
+		ReadLimit:  sizing.ReadLimit,
+		Cores:      sizing.Cores,
+		Warnings:   sizing.Warnings,
 	}
 }

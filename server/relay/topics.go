@@ -32,7 +32,8 @@ type topicTracker struct {
 	table  atomic.Pointer[topicTable]
 }
 
-// topicTable is the result of one traffic report. It is immutable.
+// topicTable is the result of one traffic report, in which the agent lists what was produced to the topics that its broker
+// leads. It is immutable.
 type topicTable struct {
 	updated time.Time
 	topics  map[topicID]topic
@@ -40,13 +41,15 @@ type topicTable struct {
 	load inlinepolicy.Load
 }
 
-// topic is the agent's latest report of a topic, with the moving averages of its counts.
+// topic is the agent's latest report of a topic, with the moving averages of its counts. The zero value is a direct topic
+// without traffic.
 type topic struct {
 	*walbridgev1.TopicTraffic
 	// bytesPerSecond covers all partitions.
 	bytesPerSecond float64
-	// eligibleBytesPerSecond and eligibleBatchesPerSecond exclude the partitions that expect a leader change.
-	eligibleBytesPerSecond   float64
+	// eligibleBytesPerSecond excludes the partitions that stay direct because they expect a leader change.
+	eligibleBytesPerSecond float64
+	// eligibleBatchesPerSecond covers the same partitions as eligibleBytesPerSecond.
 	eligibleBatchesPerSecond float64
 }
 
@@ -62,7 +65,8 @@ func (t *topicTracker) current(now time.Time) *topicTable {
 // update replaces the table. It fails if the report is malformed.
 func (t *topicTracker) update(now time.Time, md *metadata, report *walbridgev1.TrafficReport) error {
 	previous := t.current(now)
-	interval := time.Duration(max(1, report.GetIntervalMillis())) * time.Millisecond
+	intervalMillis := max(1, report.GetIntervalMillis()) // The rates divide by it.
+	interval := time.Duration(intervalMillis) * time.Millisecond
 	topics := make(map[topicID]topic, len(report.GetTopics()))
 	var relayed []inlinepolicy.Flow
 	for _, traffic := range report.GetTopics() {
@@ -106,9 +110,11 @@ func (t *topicTracker) status(now time.Time) []*walbridgev1.TopicRoute {
 
 // add returns the topic after another report, which covers the given interval.
 func (t topic) add(traffic *walbridgev1.TopicTraffic, interval time.Duration) topic {
+	// An exponential moving average forgets this fraction of its value during the interval.
 	weight := 1 - math.Exp(-interval.Seconds()/rateWindow.Seconds())
 	average := func(previous float64, count uint64) float64 {
-		return previous + weight*(float64(count)/interval.Seconds()-previous)
+		rate := float64(count) / interval.Seconds()
+		return previous + weight*(rate-previous)
 	}
 	return topic{
 		TopicTraffic:             traffic,
@@ -120,20 +126,21 @@ func (t topic) add(traffic *walbridgev1.TopicTraffic, interval time.Duration) to
 
 // flow returns the traffic that the topic adds to the uploads if it is relayed.
 func (t topic) flow(md *metadata) inlinepolicy.Flow {
-	followers := map[int32]int{}
-	for _, f := range t.GetFollowers() {
-		if md.isCrossAZ(f.GetBrokerId()) {
-			followers[f.GetBrokerId()] = int(max(1, f.GetPartitions()))
+	partitionsByFollower := map[int32]int{}
+	for _, follower := range t.GetFollowers() {
+		if md.isCrossAZ(follower.GetBrokerId()) {
+			partitionsByFollower[follower.GetBrokerId()] = int(max(1, follower.GetPartitions()))
 		}
 	}
 	return inlinepolicy.Flow{
 		Rate:       t.eligibleBytesPerSecond,
 		Batches:    t.eligibleBatchesPerSecond,
 		Partitions: int(t.GetPartitions()),
-		Followers:  followers,
+		Followers:  partitionsByFollower,
 	}
 }
 
+// isWhollyRelayed reports whether the topic is relayed, and no partition stays direct for a leader change.
 func (t topic) isWhollyRelayed() bool {
 	return t.GetRelayed() && len(t.GetLeaderChangePartitions()) == 0
 }
@@ -173,6 +180,7 @@ var directRules = map[walbridgev1.TopicRule]explanation{
 	walbridgev1.TopicRule_TOPIC_RULE_NONE:           {"not selected", "if its clients tolerate the added latency, select the topic"},
 }
 
+// explain returns the reason for the topic's route.
 func (t topic) explain() explanation {
 	direct, isDirect := directRules[t.GetRule()]
 	switch {

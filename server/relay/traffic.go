@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,168 +15,125 @@ import (
 // maxTopics bounds the per-topic counters. Further topics are aggregated under an empty id.
 const maxTopics = 10_000
 
-// path is how bytes reach a follower. The values appear in metric labels.
-type path string
-
-const (
-	pathStore   path = "store"
-	pathPointer path = "pointer"
-	pathInline  path = "inline"
-	pathDirect  path = "direct"
-)
-
-// counter identifies a byte count. Only the inline and direct paths have a reason.
-type counter struct {
-	path   path
-	reason health.Reason
-}
-
-// counters holds bytes since startup. The status, the savings and the metrics are all derived from it.
-type counters map[counter]uint64
-
-func (c counters) sum(paths ...path) (bytes uint64) {
-	for key, n := range c {
-		if slices.Contains(paths, key.path) {
-			bytes += n
-		}
-	}
-	return bytes
-}
-
-func (c counters) replicated() uint64 { return c.sum(pathStore, pathInline, pathDirect) }
-func (c counters) crossAZ() uint64    { return c.sum(pathPointer, pathInline, pathDirect) }
-func (c counters) avoided() uint64    { return c.replicated() - min(c.crossAZ(), c.replicated()) }
-
-// traffic is the daemon's view of the agent's ledger: it sums the reported changes, and derives the reasons of direct
-// fetches. The zero value is ready for concurrent use.
+// traffic counts the replication from this broker to followers in other racks. The agent reports the changes of its own
+// ledger, and traffic sums them. The status, the savings and the metrics are all derived from these sums. The zero value
+// is ready for concurrent use.
 type traffic struct {
+	// isFailing is the result of the latest assessment.
 	isFailing atomic.Bool
 
-	mu     sync.Mutex
-	flows  map[int32]*flow       // by follower; those in the same rack are omitted
-	topics map[string]topicBytes // by id
+	mu sync.Mutex
+	// flows is keyed by the follower's broker id.
+	flows map[int32]*flow
+	// topics is keyed by the raw bytes of the topic id.
+	topics map[string]topicBytes
 }
 
+// topicBytes counts the records that followers have fetched from one topic on the relayed route.
 type topicBytes struct {
 	name           string
 	stored, inline uint64
 }
 
-// flow is the traffic to one follower.
-type flow struct {
-	follower int32
-	bytes    counters
-	// samples and current are the recent traffic, from which package health derives the verdict.
-	samples []health.Sample
-	current health.Sample
-	// fetchers and blocked are from the agent's latest request. blocked is set if all fetches are direct.
-	fetchers uint32
-	blocked  health.Cause
-	// isSwitching is set if the current sample has direct fetches that should be relayed, and switchingSamples counts
-	// such samples in a row. A route change causes a few.
-	isSwitching      bool
-	switchingSamples int
-}
-
-// add counts bytes in the totals and in the current sample. The topic is empty unless they were fetched directly.
-func (f *flow) add(p path, cause health.Cause, topic string, bytes uint64) {
-	f.bytes[counter{p, cause.Reason}] += bytes
-	if p != pathPointer {
-		f.current.Replicated += int64(bytes)
-	}
-	if p != pathStore {
-		f.current.CrossAZ += int64(bytes)
-	}
-	if p == pathStore || p == pathInline && !cause.Reason.IsFault() {
-		f.current.Relayed += int64(bytes)
-	}
-	if cause.Reason != "" {
-		f.current.Add(cause, topic, int64(bytes))
-	}
-}
-
-// recordServed attributes the bytes in a request from the agent to their causes.
+// recordServed counts what the leader has served to its followers since the agent's previous request.
 func (r *Relay) recordServed(md *metadata, followers []*walbridgev1.FollowerTraffic) {
 	table := r.topics.current(time.Now())
 	r.traffic.mu.Lock()
 	defer r.traffic.mu.Unlock()
-	if r.traffic.flows == nil {
-		r.traffic.flows = map[int32]*flow{}
-	}
+	// A follower that is missing from the request is no longer fetching.
 	for _, f := range r.traffic.flows {
-		f.fetchers, f.blocked = 0, health.Cause{}
+		f.fetchers = 0
+		f.blocked = health.Cause{}
 	}
 	for _, served := range followers {
-		id := served.GetBrokerId()
-		if md.isSameRack(id) {
+		if md.isSameRack(served.GetBrokerId()) {
 			continue
 		}
 		r.traffic.addTopics(served.GetTopics())
 		r.informStore(served)
-		if r.traffic.flows[id] == nil {
-			r.traffic.flows[id] = &flow{follower: id, bytes: counters{}}
-		}
 		blocked := r.suspension()
 		if blocked.Reason == "" {
 			blocked = blockedCause(md, served)
 		}
-		r.traffic.flows[id].record(served, blocked, table)
+		r.traffic.flowTo(served.GetBrokerId()).record(served, blocked, table)
 	}
 }
 
+// flowTo returns a follower's flow, which it creates if necessary. The caller holds mu.
+func (t *traffic) flowTo(follower int32) *flow {
+	if t.flows == nil {
+		t.flows = map[int32]*flow{}
+	}
+	if t.flows[follower] == nil {
+		t.flows[follower] = &flow{follower: follower, bytes: counters{}}
+	}
+	return t.flows[follower]
+}
+
 // addTopics counts the records that were fetched on the relayed route. The caller holds mu.
-func (t *traffic) addTopics(served []*walbridgev1.ServedTopic) {
+func (t *traffic) addTopics(topics []*walbridgev1.ServedTopic) {
 	if t.topics == nil {
 		t.topics = map[string]topicBytes{}
 	}
-	for _, s := range served {
-		if s.GetStoredBytes() == 0 && len(s.GetInlineBytes()) == 0 {
+	for _, served := range topics {
+		if served.GetStoredBytes() == 0 && len(served.GetInlineBytes()) == 0 {
 			continue
 		}
-		id, name := string(s.GetTopicId()), s.GetName()
-		if _, known := t.topics[id]; !known && len(t.topics) >= maxTopics {
-			id, name = "", ""
+		id := string(served.GetTopicId())
+		name := served.GetName()
+		_, isKnown := t.topics[id]
+		if !isKnown && len(t.topics) >= maxTopics {
+			id = ""
+			name = ""
 		}
-		topic := topicBytes{name, t.topics[id].stored + s.GetStoredBytes(), t.topics[id].inline}
-		for _, bytes := range s.GetInlineBytes() {
-			topic.inline += bytes
+		total := t.topics[id]
+		total.name = name
+		total.stored += served.GetStoredBytes()
+		for _, bytes := range served.GetInlineBytes() {
+			total.inline += bytes
 		}
-		t.topics[id] = topic
+		t.topics[id] = total
 	}
 }
 
 // Topics returns the bytes that followers fetched from each topic on the relayed route, in unspecified order.
-func (r *Relay) Topics() (all []*walbridgev1.RelayTopic) {
+func (r *Relay) Topics() []*walbridgev1.RelayTopic {
 	r.traffic.mu.Lock()
 	defer r.traffic.mu.Unlock()
-	for id, t := range r.traffic.topics {
-		all = append(all, &walbridgev1.RelayTopic{
-			TopicId: base64.RawURLEncoding.EncodeToString([]byte(id)), Name: t.name,
-			StoredBytes: t.stored, InlineBytes: t.inline,
+	var topics []*walbridgev1.RelayTopic
+	for id, total := range r.traffic.topics {
+		topics = append(topics, &walbridgev1.RelayTopic{
+			TopicId:     base64.RawURLEncoding.EncodeToString([]byte(id)), // Kafka prints topic ids in this form.
+			Name:        total.name,
+			StoredBytes: total.stored,
+			InlineBytes: total.inline,
 		})
 	}
-	return all
+	return topics
 }
 
 // informStore passes a follower's round trips and read failures to the store.
 func (r *Relay) informStore(served *walbridgev1.FollowerTraffic) {
-	s := r.store.Load()
-	if s == nil {
+	store := r.store.Load()
+	if store == nil {
 		return
 	}
 	for _, micros := range served.GetRoundMicros() {
-		s.ObserveRound(time.Duration(micros) * time.Microsecond)
+		store.ObserveRound(time.Duration(micros) * time.Microsecond)
 	}
-	if slices.ContainsFunc(served.GetTopics(), func(t *walbridgev1.ServedTopic) bool {
-		return t.GetInlineBytes()[string(health.ReadFailed)] > 0
-	}) {
-		s.ReportReadFailure()
+	for _, topic := range served.GetTopics() {
+		if topic.GetInlineBytes()[string(health.ReadFailed)] > 0 {
+			store.ReportReadFailure()
+			return
+		}
 	}
 }
 
-// blockedCause returns why a follower fetches all topics directly, or the zero value.
+// blockedCause returns why a follower cannot use the relay at all, or the zero value if it can.
 func blockedCause(md *metadata, served *walbridgev1.FollowerTraffic) health.Cause {
-	switch state := served.GetState(); {
+	// A follower that has the relay enabled sends its state with its fetches.
+	state := served.GetState()
+	switch {
 	case state == nil:
 		return health.Cause{Reason: health.Disabled}
 	case md.rack == "":
@@ -191,52 +146,12 @@ func blockedCause(md *metadata, served *walbridgev1.FollowerTraffic) health.Caus
 	return health.Cause{}
 }
 
-func (f *flow) record(served *walbridgev1.FollowerTraffic, blocked health.Cause, table *topicTable) {
-	f.fetchers, f.blocked = served.GetFetchers(), blocked
-	f.add(pathPointer, health.Cause{}, "", served.GetPointerBytes())
-	if blocked.Reason != "" && !blocked.Reason.IsCooldown() { // It is a fault even if no records are produced.
-		f.current.Add(blocked, "", 0)
-	}
-	for _, t := range served.GetTopics() {
-		f.add(pathStore, health.Cause{}, "", t.GetStoredBytes())
-		for name, bytes := range t.GetInlineBytes() {
-			f.add(pathInline, health.Cause{Reason: health.Parse(name, health.StoreUnavailable)}, "", bytes)
-		}
-		if bytes := t.GetDirectBytes(); bytes > 0 {
-			f.add(pathDirect, f.directCause(t, table), t.GetName(), bytes)
-		}
-	}
-}
-
-func (f *flow) directCause(t *walbridgev1.ServedTopic, table *topicTable) health.Cause {
-	var id topicID
-	copy(id[:], t.GetTopicId())
-	reported := table.topics[id]
-	switch {
-	// Internal topics are never relayed, and a cooldown affects only the topics that are.
-	case f.blocked.Reason != "" && !strings.HasPrefix(t.GetName(), "__") && (reported.GetRelayed() || !f.blocked.Reason.IsCooldown()):
-		return f.blocked
-	case reported.isCatchingUp(f.follower):
-		return health.Cause{Reason: health.CatchUp}
-	case !reported.isWhollyRelayed():
-		return health.Cause{Reason: health.Policy}
-	}
-	if f.isSwitching = true; f.switchingSamples >= health.Window {
-		return health.Cause{Reason: health.Slow, Detail: "partitions of relayed topics are still fetched directly"}
-	}
-	return health.Cause{Reason: health.CatchUp}
-}
-
-// endSample starts a new sample of every flow.
+// endSample ends the current sample of every flow.
 func (t *traffic) endSample() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, f := range t.flows { // It copies the samples, because assessments keep reading the old slice.
-		f.samples = append(slices.Clone(f.samples[max(0, len(f.samples)+1-health.Window):]), f.current)
-		if f.switchingSamples++; !f.isSwitching {
-			f.switchingSamples = 0
-		}
-		f.current, f.isSwitching = health.Sample{}, false
+	for _, f := range t.flows {
+		f.endSample()
 	}
 }
 
@@ -246,52 +161,70 @@ func (t *traffic) total() counters {
 	defer t.mu.Unlock()
 	total := counters{}
 	for _, f := range t.flows {
-		for key, n := range f.bytes {
-			total[key] += n
+		for key, bytes := range f.bytes {
+			total[key] += bytes
 		}
 	}
 	return total
 }
 
-// describe adds a follower's counters and current state to its status.
-func (t *traffic) describe(peer *walbridgev1.RelayPeer, isConnected bool) {
+// describeCounters adds the bytes that a follower has fetched on the relayed route to its status.
+func (t *traffic) describeCounters(peer *walbridgev1.RelayPeer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f := t.flows[peer.GetBrokerId()]
 	if f == nil {
 		return
 	}
-	peer.StoredBytes, peer.InlineBytes = f.bytes.sum(pathStore), map[string]uint64{}
-	for key, n := range f.bytes {
+	peer.StoredBytes = f.bytes.sum(pathStore)
+	peer.InlineBytes = map[string]uint64{}
+	for key, bytes := range f.bytes {
 		if key.path == pathInline {
-			peer.InlineBytes[string(key.reason)] = n
+			peer.InlineBytes[string(key.reason)] = bytes
 		}
 	}
-	if isConnected {
-		peer.Fetchers, peer.FallbackReason = f.fetchers, cmp.Or(f.blocked.Detail, f.blocked.Reason.Summary())
+}
+
+// describeFetchers adds a follower's state, as of the agent's latest request, to its status.
+func (t *traffic) describeFetchers(peer *walbridgev1.RelayPeer) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f := t.flows[peer.GetBrokerId()]
+	if f == nil {
+		return
 	}
+	peer.Fetchers = f.fetchers
+	peer.FallbackReason = cmp.Or(f.blocked.Detail, f.blocked.Reason.Summary())
 }
 
 // observe returns the input of the verdict.
 func (r *Relay) observe() health.Observation {
-	o := health.Observation{Broker: r.opts.BrokerID, BucketRoute: r.bucketRoute()}
-	if md := r.metadata.Load(); md != nil {
-		o.AgentConnected, o.Enabled, o.RoutingError = true, md.enabled, md.routingConfig.GetError()
+	observation := health.Observation{Broker: r.opts.BrokerID, BucketRoute: r.bucketRoute()}
+	md := r.metadata.Load()
+	if md != nil {
+		observation.AgentConnected = true
+		observation.Enabled = md.isEnabled
+		observation.RoutingError = md.routingConfig.GetError()
 	}
 	r.traffic.mu.Lock()
 	defer r.traffic.mu.Unlock()
-	for id, f := range r.traffic.flows {
-		o.Flows = append(o.Flows, health.Flow{
-			Leader: o.Broker, Follower: id, Replicated: f.bytes.replicated(), CrossAZ: f.bytes.crossAZ(), Samples: f.samples,
+	for follower, f := range r.traffic.flows {
+		observation.Flows = append(observation.Flows, health.Flow{
+			Leader:     r.opts.BrokerID,
+			Follower:   follower,
+			Replicated: f.bytes.replicated(),
+			CrossAZ:    f.bytes.crossAZ(),
+			Samples:    f.samples,
 		})
 	}
-	return o
+	return observation
 }
 
-// monitorHealth samples the traffic until ctx is done. It logs each reason once while the relay is failing.
+// monitorHealth samples the traffic until ctx is done. While the relay is failing, it logs each reason once.
 func (r *Relay) monitorHealth(ctx context.Context) {
-	logged := map[string]bool{}
-	for tick := time.Tick(health.Interval); ; {
+	loggedReasons := map[string]bool{}
+	tick := time.Tick(health.Interval)
+	for {
 		select {
 		case <-tick:
 		case <-ctx.Done():
@@ -299,15 +232,18 @@ func (r *Relay) monitorHealth(ctx context.Context) {
 		}
 		r.traffic.endSample()
 		problems := health.Assess(r.observe()).GetProblems()
-		for _, p := range problems {
-			if reason := p.GetCause().GetReason(); !logged[reason] {
-				logged[reason] = true
+		for _, problem := range problems {
+			reason := problem.GetCause().GetReason()
+			if !loggedReasons[reason] {
+				loggedReasons[reason] = true
 				r.opts.Logger.Warn("relay: failing; records cross AZs", "reason", reason,
-					"detail", health.DescribeProblem(p), "remedy", p.GetCause().GetRemedy())
+					"detail", health.DescribeProblem(problem), "remedy", problem.GetCause().GetRemedy())
 			}
 		}
-		if r.traffic.isFailing.Swap(len(problems) > 0) && len(problems) == 0 {
-			clear(logged)
+		isFailing := len(problems) > 0
+		wasFailing := r.traffic.isFailing.Swap(isFailing)
+		if wasFailing && !isFailing {
+			clear(loggedReasons)
 			r.opts.Logger.Info("relay: no longer failing")
 		}
 	}
