@@ -70,7 +70,7 @@ func (s *sampler) run(ctx context.Context, duration time.Duration) {
 func (s *sampler) sample(ctx context.Context, index int, name string) {
 	content := s.content[:sampledSizes[index]]
 	crc := backends.Checksum(content)
-	w, err := s.writer.Create(ctx, name)
+	w, err := s.writer.Create(backends.WithUniqueName(ctx), name) // The relay uses the same kind of write.
 	if err != nil {
 		return
 	}
