@@ -42,18 +42,28 @@ func (p partitionState) replicasWithout(excluded []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(excluded, id) })
 }
 
-// describeCluster returns the state of a cluster that has lost a broker. It fails with errBrokerAlive if it has not.
-func describeCluster(ctx context.Context, client *kgo.Client, lost int32) (*clusterState, error) {
-	admin := kadm.NewClient(client)
-	metadata, err := admin.Metadata(kadm.WithAuthorizedOps(ctx)) // This option bypasses the client's cache.
+// fetchMetadata returns the current metadata of a cluster that has lost a broker. It fails with errBrokerAlive if the
+// controller has not fenced that broker.
+func fetchMetadata(ctx context.Context, client *kgo.Client, lostBroker int32) (kadm.Metadata, error) {
+	metadata, err := kadm.NewClient(client).Metadata(kadm.WithAuthorizedOps(ctx)) // This option bypasses the client's cache.
 	if err != nil {
-		return nil, fmt.Errorf("fetch cluster metadata: %w", err)
+		return kadm.Metadata{}, fmt.Errorf("fetch cluster metadata: %w", err)
+	}
+	if slices.Contains(metadata.Brokers.NodeIDs(), lostBroker) {
+		return kadm.Metadata{}, fmt.Errorf("%w: if broker %d has failed, stop it, wait for its session to expire "+
+			"(broker.session.timeout.ms, 9 s by default), and retry", errBrokerAlive, lostBroker)
+	}
+	return metadata, nil
+}
+
+// describeCluster combines the result of fetchMetadata with the controller's ongoing reassignments.
+func describeCluster(ctx context.Context, client *kgo.Client, lostBroker int32) (*clusterState, error) {
+	metadata, err := fetchMetadata(ctx, client, lostBroker)
+	if err != nil {
+		return nil, err
 	}
 	c := &clusterState{id: metadata.Cluster, brokers: metadata.Brokers.NodeIDs()}
-	if slices.Contains(c.brokers, lost) {
-		return nil, fmt.Errorf("%w: if broker %d has failed, stop it, wait for its session to expire "+
-			"(broker.session.timeout.ms, 9 s by default), and retry", errBrokerAlive, lost)
-	}
+	admin := kadm.NewClient(client)
 	reassignments, err := admin.ListPartitionReassignments(ctx, metadata.Topics.TopicsSet())
 	if err != nil {
 		return nil, fmt.Errorf("list partition reassignments: %w", err)

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,8 +32,10 @@ const (
 	pollInterval = time.Second
 	// stepTimeout bounds the requests of one poll, so that a frozen target does not stall the others.
 	stepTimeout = 15 * time.Second
-	// describeAttempts outlasts a broker that forwards requests to a frozen controller, which takes up to a minute.
+	// describeAttempts limits the first requests, each of which may go to the frozen broker or to a busy one.
 	describeAttempts = 6
+	// controllerTimeout exceeds the 60 seconds for which a broker waits for the response of a frozen controller.
+	controllerTimeout = 75 * time.Second
 )
 
 // Failover moves the RF=1 partitions of a dead broker to live ones. It only reassigns partitions and elects leaders;
@@ -104,18 +107,55 @@ func (f *Failover) Run(ctx context.Context) (*FailoverReport, error) {
 	return report, err
 }
 
-// describe retries after a timeout. Each attempt reaches the controller through a random broker.
-func (f *Failover) describe(ctx context.Context) (cluster *clusterState, err error) {
-	for range describeAttempts {
-		attempt, cancel := context.WithTimeout(ctx, stepTimeout)
-		cluster, err = describeCluster(attempt, f.Kafka, f.BrokerID)
-		timedOut := attempt.Err() != nil
+// describe returns the state of the cluster once the live brokers can reach the active controller.
+func (f *Failover) describe(ctx context.Context) (*clusterState, error) {
+	metadata, err := retryAfterTimeout(ctx, func(ctx context.Context) (kadm.Metadata, error) {
+		return fetchMetadata(ctx, f.Kafka, f.BrokerID)
+	})
+	if err != nil {
+		return nil, err
+	}
+	f.awaitController(ctx, metadata.Brokers.NodeIDs())
+	return retryAfterTimeout(ctx, func(ctx context.Context) (*clusterState, error) {
+		return describeCluster(ctx, f.Kafka, f.BrokerID)
+	})
+}
+
+// retryAfterTimeout gives each attempt stepTimeout, and repeats only the attempts that exceed it.
+func retryAfterTimeout[T any](ctx context.Context, attempt func(context.Context) (T, error)) (T, error) {
+	for n := 1; ; n++ {
+		attemptCtx, cancel := context.WithTimeout(ctx, stepTimeout)
+		result, err := attempt(attemptCtx)
+		hasTimedOut := attemptCtx.Err() != nil
 		cancel()
-		if err == nil || !timedOut {
-			break
+		if err == nil || !hasTimedOut || n == describeAttempts {
+			return result, err
 		}
 	}
-	return cluster, err
+}
+
+// awaitController sends a request to the controller through every live broker at once, and waits for the responses.
+//
+// The failed broker may have been the active controller, and may be frozen with its connections open. A live broker
+// then forwards its next request over such a connection, and switches to the new controller only after that request has
+// timed out, 60 seconds later. The client sends each controller request to a random broker. Without this function, the
+// brokers would therefore start their waits one after another, and the waits would add up.
+func (f *Failover) awaitController(ctx context.Context, brokers []int32) {
+	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	defer cancel()
+	stopProgress := f.Progress(func() string { return "waiting for the brokers to reach the active controller" })
+	defer stopProgress()
+
+	var requests sync.WaitGroup
+	for _, id := range brokers {
+		requests.Go(func() {
+			request := kmsg.NewPtrListPartitionReassignmentsRequest()
+			request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{} // nil would select all topics.
+			// An error also ends the broker's wait. If the cause persists, the following requests report it.
+			_, _ = request.RequestWith(ctx, f.Kafka.Broker(int(id)))
+		})
+	}
+	requests.Wait()
 }
 
 // checkRegistered fails if the cluster does not know the broker, so that a wrong ID is not reported as a success.

@@ -1,8 +1,10 @@
 package recovery
 
 import (
+	"context"
 	"regexp"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -45,6 +47,44 @@ func TestCheckDescribeAccess(t *testing.T) {
 	defer client.Close()
 	require.NoError(t, checkDescribeAccess(t.Context(), client, []string{"deleted"}))
 	require.ErrorContains(t, checkDescribeAccess(t.Context(), client, []string{"deleted", "hidden"}), "topic hidden")
+}
+
+// After the active controller has frozen, a real broker blocks forwarded requests until a minute after its first one.
+// The fake's brokers block them until every broker has received one, so a client that tries them in turn never succeeds.
+func TestFailoverStartsTheControllerWaitOnAllBrokersAtOnce(t *testing.T) {
+	const brokers, frozenBroker = 3, 9
+	c, err := kfake.NewCluster(kfake.NumBrokers(brokers), kfake.SeedTopics(1, "orders"))
+	require.NoError(t, err)
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+
+	waiting := map[int32]bool{}
+	allWaiting := make(chan struct{})
+	c.ControlKey(int16(kmsg.ListPartitionReassignments), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		if !waiting[c.CurrentNode()] {
+			waiting[c.CurrentNode()] = true
+			if len(waiting) == brokers {
+				close(allWaiting)
+			}
+		}
+		c.SleepControl(func() {
+			select {
+			case <-allWaiting:
+			case <-ctx.Done():
+			}
+		})
+		return r.ResponseKind(), nil, true
+	})
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...))
+	require.NoError(t, err)
+	defer client.Close()
+
+	f := Failover{Kafka: client, BrokerID: frozenBroker, Progress: func(func() string) func() { return func() {} }}
+	cluster, err := f.describe(ctx)
+	require.NoError(t, err)
+	require.Len(t, cluster.partitions, 1)
 }
 
 func partition(topic string, leader int32, replicas ...int32) partitionState {
