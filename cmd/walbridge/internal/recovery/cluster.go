@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,15 +28,22 @@ type clusterState struct {
 // partitionState is a partition's metadata and its ongoing reassignment, if any.
 type partitionState struct {
 	kadm.PartitionDetail
-	topicID          catalog.TopicID
-	adding, removing []int32
+	topicID catalog.TopicID
+	// adding and removing are the replicas that the reassignment adds and removes. Replicas includes both.
+	adding   []int32
+	removing []int32
 }
 
 func (p partitionState) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
 
 func (p partitionState) isOffline() bool { return p.Leader < 0 }
 
-// replicasWithout returns the replicas before or after the reassignment, given p.adding or p.removing.
+// originalReplicas returns the replicas before the ongoing reassignment, if there is one.
+func (p partitionState) originalReplicas() []int32 { return p.replicasWithout(p.adding) }
+
+// targetReplicas returns the replicas after the ongoing reassignment, if there is one.
+func (p partitionState) targetReplicas() []int32 { return p.replicasWithout(p.removing) }
+
 func (p partitionState) replicasWithout(excluded []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(excluded, id) })
 }
@@ -71,8 +77,11 @@ func describeCluster(ctx context.Context, client *kgo.Client, lostBroker int32) 
 	for _, t := range metadata.Topics.Sorted() {
 		for _, detail := range t.Partitions.Sorted() {
 			p := partitionState{PartitionDetail: detail, topicID: catalog.TopicID(t.ID)}
-			if r, ok := reassignments[t.Topic][p.Partition]; ok { // From the controller, and so more recent.
-				p.Replicas, p.adding, p.removing = r.Replicas, r.AddingReplicas, r.RemovingReplicas
+			reassignment, isReassigning := reassignments[t.Topic][p.Partition]
+			if isReassigning {
+				p.Replicas = reassignment.Replicas // The controller's list is more recent than a broker's metadata.
+				p.adding = reassignment.AddingReplicas
+				p.removing = reassignment.RemovingReplicas
 			}
 			c.partitions = append(c.partitions, p)
 		}
@@ -85,8 +94,10 @@ func describeCluster(ctx context.Context, client *kgo.Client, lostBroker int32) 
 func (c *clusterState) unreplicatedPartitions(broker int32) (map[catalog.Partition]bool, error) {
 	assigned := map[catalog.Partition]bool{}
 	for _, p := range c.partitions {
+		if !slices.Contains(p.Replicas, broker) {
+			continue
+		}
 		switch {
-		case !slices.Contains(p.Replicas, broker):
 		case len(p.Replicas) == 1:
 			assigned[catalog.Partition{Topic: p.Topic, ID: p.Partition, TopicID: p.topicID}] = true
 		case p.isOffline() && len(p.adding) > 0:
@@ -138,10 +149,14 @@ func nextBrokerEpoch(ctx context.Context, client *kgo.Client) (int64, error) {
 	err = kerr.ErrorForCode(response.ErrorCode)
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
-			if err = kerr.ErrorForCode(p.ErrorCode); err == nil && p.HighWatermark > 0 {
+			err = kerr.ErrorForCode(p.ErrorCode)
+			if err == nil && p.HighWatermark > 0 {
 				return p.HighWatermark, nil
 			}
 		}
 	}
-	return 0, cmp.Or(err, errors.New("the controller has no high watermark yet; retry"))
+	if err != nil {
+		return 0, err
+	}
+	return 0, errors.New("the controller has no high watermark yet; retry")
 }

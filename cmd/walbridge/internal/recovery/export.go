@@ -16,8 +16,10 @@ type ExportOptions struct {
 	TopicID string
 	// Partition is negative for all partitions.
 	Partition int32
-	// StartOffset and EndOffset are inclusive. A negative StartOffset means the log start offset.
-	StartOffset, EndOffset int64
+	// StartOffset is the first offset to export. A negative value means the log start offset.
+	StartOffset int64
+	// EndOffset is the last offset to export.
+	EndOffset int64
 	// Dir is the parent of the new partition directories.
 	Dir string
 }
@@ -29,53 +31,64 @@ func (j Job) Export(ctx context.Context, o ExportOptions) (*Report, error) {
 		return nil, err
 	}
 	defer store.Close()
-	logs, cat, err := j.readLogs(ctx, store, false, func(p catalog.Partition) bool {
-		return p.Topic == o.Topic && (o.Partition < 0 || p.ID == o.Partition)
-	})
+	stored, err := j.readLogs(ctx, store, logSelection{includes: o.includes})
 	if err != nil {
 		return nil, err
 	}
-	if logs, err = o.selectTopicID(logs); err != nil {
+	logs, err := o.selectTopicID(stored.logs)
+	if err != nil {
 		return nil, err
 	}
 	for i := range logs {
-		logs[i].Dir, logs[i].Offsets.Last = o.Dir, o.EndOffset
+		log := &logs[i]
+		log.Dir = o.Dir
+		log.Offsets.Last = o.EndOffset
 		if o.StartOffset >= 0 {
-			logs[i].Offsets.First = o.StartOffset
+			log.Offsets.First = o.StartOffset
 		}
-		if logs[i].Exists() {
-			return nil, usageErrorf("%s exists: remove it, or choose another --dir", logs[i].Path())
+		if log.Exists() {
+			return nil, usageErrorf("%s exists: remove it, or choose another --dir", log.Path())
 		}
 	}
-	w, stop := j.newWriter(store, logs)
-	defer stop()
-	report := newReport(cat)
+
+	w, stopProgress := j.newWriter(store, logs)
+	defer stopProgress()
+	report := newReport(stored.catalog)
 	report.Partitions, err = w.Write(ctx, logs)
-	return report.finish(err, true)
+	report.setResult(err)
+	return report, err
 }
 
-// selectTopicID returns the logs of a single topic ID.
-func (o ExportOptions) selectTopicID(logs []restore.Log) (chosen []restore.Log, err error) {
-	ids := map[catalog.TopicID]string{}
+func (o ExportOptions) includes(p catalog.Partition) bool {
+	return p.Topic == o.Topic && (o.Partition < 0 || p.ID == o.Partition)
+}
+
+// selectTopicID returns the logs of a single topic ID. The logs have several IDs if the topic was deleted and
+// recreated. The user must then choose an ID, so the error lists them.
+func (o ExportOptions) selectTopicID(logs []restore.Log) ([]restore.Log, error) {
+	if len(logs) == 0 {
+		return nil, fmt.Errorf("no data found for topic %s", o.Topic)
+	}
+	var selected []restore.Log
+	lastUploads := map[catalog.TopicID]time.Time{}
 	for _, l := range logs {
 		if o.TopicID == "" || o.TopicID == l.TopicID.String() {
-			chosen = append(chosen, l)
+			selected = append(selected, l)
 		}
-		if stored := l.StoredAt().Format(time.RFC3339); stored > ids[l.TopicID] {
-			ids[l.TopicID] = stored
+		if !l.StoredAt().Before(lastUploads[l.TopicID]) {
+			lastUploads[l.TopicID] = l.StoredAt()
 		}
 	}
-	known := ""
-	for id, stored := range ids {
-		known += fmt.Sprintf("\n  --topic-id %s  last upload %s", id, stored)
+
+	choices := ""
+	for id, lastUpload := range lastUploads {
+		choices += fmt.Sprintf("\n  --topic-id %s  last upload %s", id, lastUpload.Format(time.RFC3339))
 	}
 	switch {
-	case len(logs) == 0:
-		return nil, fmt.Errorf("no data found for topic %s", o.Topic)
-	case len(chosen) == 0:
-		return nil, usageErrorf("no data found for topic %s with ID %s; choose one of:%s", o.Topic, o.TopicID, known)
-	case o.TopicID == "" && len(ids) > 1:
-		return nil, usageErrorf("%d topics had the name %s; choose one of:%s", len(ids), o.Topic, known)
+	case len(selected) == 0:
+		return nil, usageErrorf("no data found for topic %s with ID %s; choose one of:%s", o.Topic, o.TopicID, choices)
+	case o.TopicID == "" && len(lastUploads) > 1:
+		return nil, usageErrorf("%d topics had the name %s; choose one of:%s", len(lastUploads), o.Topic, choices)
 	}
-	return chosen, nil
+	return selected, nil
 }

@@ -51,11 +51,14 @@ type Failover struct {
 	// Progress is as in [Job].
 	Progress func(line func() string) (stop func())
 
-	// selections has the topics with durable acks on each possible target, and load its number of partitions.
-	selections map[int32]*regexp.Regexp
-	load       map[int32]int
-	compacted  map[string]bool  // by topic
-	moves      map[string]*Move // by partition name
+	// durableTopics has an entry for each possible target. It matches the topics that have durable acks on that broker.
+	durableTopics map[int32]*regexp.Regexp
+	// moveCounts is the number of partitions that this failover has given to each target.
+	moveCounts map[int32]int
+	// isCompacted is indexed by topic. The backup does not cover compacted topics.
+	isCompacted map[string]bool
+	// moves is indexed by partition name, such as orders-3.
+	moves map[string]*Move
 }
 
 // Move is the state of one partition.
@@ -160,8 +163,10 @@ func (f *Failover) awaitController(ctx context.Context, brokers []int32) {
 
 // checkRegistered fails if the cluster does not know the broker, so that a wrong ID is not reported as a success.
 func (f *Failover) checkRegistered(ctx context.Context, cluster *clusterState) error {
-	if slices.ContainsFunc(cluster.partitions, func(p partitionState) bool { return slices.Contains(p.Replicas, f.BrokerID) }) {
-		return nil
+	for _, p := range cluster.partitions {
+		if slices.Contains(p.Replicas, f.BrokerID) {
+			return nil
+		}
 	}
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.IncludeFencedBrokers = true
@@ -176,47 +181,62 @@ func (f *Failover) checkRegistered(ctx context.Context, cluster *clusterState) e
 	for _, b := range response.Brokers {
 		ids = append(ids, b.NodeID)
 	}
-	if slices.Contains(ids, f.BrokerID) || response.Version < 2 { // Before Kafka 4.0, fenced brokers are omitted.
+	includesFencedBrokers := response.Version >= 2 // Version 2 was added in Kafka 4.0.
+	if slices.Contains(ids, f.BrokerID) || !includesFencedBrokers {
 		return nil
 	}
 	return fmt.Errorf("broker %d is not registered and has no partitions; the registered brokers are %v", f.BrokerID, ids)
 }
 
-// findTargets sets f.selections. It fails if there is no target, or if one in f.Targets is unsuitable.
+// findTargets sets f.durableTopics. It fails if there is no target, or if a broker in f.Targets is unsuitable.
 func (f *Failover) findTargets(ctx context.Context, cluster *clusterState) error {
 	configs, err := kadm.NewClient(f.Kafka).DescribeBrokerConfigs(ctx, cluster.brokers...)
 	if err != nil {
 		return fmt.Errorf("describe the brokers' configuration: %w", err)
 	}
-	f.selections = map[int32]*regexp.Regexp{}
+	f.durableTopics = map[int32]*regexp.Regexp{}
 	for _, id := range cluster.brokers {
-		acks, upload := findConfig(configs, fmt.Sprint(id), acksKey), findConfig(configs, fmt.Sprint(id), backupKey)
-		if !isTrue(acks) || acks.Source != kmsg.ConfigSourceStaticBrokerConfig || !isTrue(upload) ||
-			len(f.Targets) > 0 && !slices.Contains(f.Targets, id) {
+		isAllowed := len(f.Targets) == 0 || slices.Contains(f.Targets, id)
+		if !isAllowed || !hasDurableAcks(configs, id) {
 			continue
 		}
 		topics := findConfig(configs, fmt.Sprint(id), topicsKey)
-		if f.selections[id], err = topiclist.Compile(topics.MaybeValue()); err != nil {
-			return fmt.Errorf("%s of broker %d: %w; replace it with RE2 syntax, such as a list of topic names, and repeat this command", topicsKey, id, err)
+		f.durableTopics[id], err = topiclist.Compile(topics.MaybeValue())
+		if err != nil {
+			return fmt.Errorf("%s of broker %d: %w; replace it with RE2 syntax, such as a list of topic names, "+
+				"and repeat this command", topicsKey, id, err)
 		}
 	}
+
 	const requirement = "the agent with walbridge.durable.acks.enable=true and walbridge.backup.enable=true"
 	for _, id := range f.Targets {
-		if f.selections[id] == nil {
+		if f.durableTopics[id] == nil {
 			return fmt.Errorf("target %d is not a live broker that runs %s", id, requirement)
 		}
 	}
-	if len(f.selections) == 0 {
+	if len(f.durableTopics) == 0 {
 		return errors.New("no live broker runs " + requirement)
 	}
 	return nil
 }
 
-// findConfig returns the zero value if the key is not set.
+// hasDurableAcks reports whether a broker has both durable acks and the backup enabled.
+func hasDurableAcks(configs kadm.ResourceConfigs, broker int32) bool {
+	acks := findConfig(configs, fmt.Sprint(broker), acksKey)
+	backup := findConfig(configs, fmt.Sprint(broker), backupKey)
+	// The agent reads this property only from server.properties, so a dynamic value has no effect.
+	isStatic := acks.Source == kmsg.ConfigSourceStaticBrokerConfig
+	return isTrue(acks) && isStatic && isTrue(backup)
+}
+
+// findConfig returns a key of a resource, which is a topic's name or a broker's id. It returns the zero value if the
+// key is not set.
 func findConfig(configs kadm.ResourceConfigs, resource, key string) kadm.Config {
 	found, _ := configs.On(resource, nil) // An unknown resource has no values.
-	if i := slices.IndexFunc(found.Configs, func(c kadm.Config) bool { return c.Key == key }); i >= 0 {
-		return found.Configs[i]
+	for _, c := range found.Configs {
+		if c.Key == key {
+			return c
+		}
 	}
 	return kadm.Config{}
 }
@@ -225,91 +245,128 @@ func isTrue(c kadm.Config) bool { return strings.EqualFold(strings.TrimSpace(c.M
 
 // needsFailover reports whether p is an RF=1 partition of the broker that is offline or not completely moved.
 func (p partitionState) needsFailover(broker int32) bool {
-	final := p.replicasWithout(p.removing)
-	switch {
-	case !slices.Contains(p.Replicas, broker):
+	if !slices.Contains(p.Replicas, broker) {
 		return false
-	case p.isOffline():
-		return len(final) == 1 || len(p.replicasWithout(p.adding)) == 1
-	default:
-		return slices.Equal(final, []int32{p.Leader})
 	}
+	if p.isOffline() {
+		// During a reassignment, an RF=1 partition has a single replica either before or after it.
+		return len(p.targetReplicas()) == 1 || len(p.originalReplicas()) == 1
+	}
+	// An earlier run has elected the target, but has not completed the reassignment.
+	return slices.Equal(p.targetReplicas(), []int32{p.Leader})
 }
 
-// plan returns the moves, and indexes them in f.moves.
+// plan returns the moves. It also sets f.moves, whose values point into the returned slice.
 func (f *Failover) plan(ctx context.Context, cluster *clusterState) ([]Move, error) {
-	partitions := slices.DeleteFunc(cluster.partitions, func(p partitionState) bool {
-		return !p.needsFailover(f.BrokerID)
-	})
+	var partitions []partitionState
 	topics := kadm.TopicsSet{}
-	for _, p := range partitions {
-		topics.Add(p.Topic)
+	for _, p := range cluster.partitions {
+		if p.needsFailover(f.BrokerID) {
+			partitions = append(partitions, p)
+			topics.Add(p.Topic)
+		}
 	}
 	configs, err := kadm.NewClient(f.Kafka).DescribeTopicConfigs(ctx, topics.Topics()...)
 	if err != nil {
 		return nil, fmt.Errorf("describe the topics' configuration: %w", err)
 	}
-	f.load, f.compacted, f.moves = map[int32]int{}, map[string]bool{}, map[string]*Move{}
+
+	f.moveCounts = map[int32]int{}
+	f.isCompacted = map[string]bool{}
+	f.moves = map[string]*Move{}
 	moves := make([]Move, len(partitions))
 	for i, p := range partitions {
+		// An unknown policy counts as compacted, because electing a broker that cannot recover the log would lose it.
 		policy := findConfig(configs, p.Topic, "cleanup.policy").Value
-		f.compacted[p.Topic] = policy == nil || strings.Contains(*policy, "compact")
+		f.isCompacted[p.Topic] = policy == nil || strings.Contains(*policy, "compact")
 		moves[i] = Move{Topic: p.Topic, Partition: p.Partition, Target: f.chooseTarget(p, cluster.brokers)}
 		f.moves[p.String()] = &moves[i]
 	}
 	return moves, nil
 }
 
-// chooseTarget keeps the target of an earlier run if it can. Otherwise it balances the number of partitions.
-func (f *Failover) chooseTarget(p partitionState, live []int32) (target int32) {
-	candidates := slices.DeleteFunc(slices.Clone(live), func(id int32) bool {
-		return f.selections[id] == nil || !f.selections[id].MatchString(p.Topic)
-	})
-	switch assigned := p.replicasWithout(p.removing)[0]; {
+// chooseTarget returns a partition's new broker, or noTarget, and counts it in f.moveCounts. It keeps the target of an
+// earlier run if it can. Otherwise it chooses the live broker that has received the fewest partitions.
+func (f *Failover) chooseTarget(p partitionState, liveBrokers []int32) int32 {
+	var candidates []int32
+	for _, id := range liveBrokers {
+		if f.durableTopics[id] != nil && f.durableTopics[id].MatchString(p.Topic) {
+			candidates = append(candidates, id)
+		}
+	}
+	isInternal := strings.HasPrefix(p.Topic, "__")
+	earlierTarget := p.targetReplicas()[0]
+
+	var target int32
+	switch {
 	case !p.isOffline():
 		target = p.Leader
-	case len(candidates) == 0 || f.compacted[p.Topic] || strings.HasPrefix(p.Topic, "__"):
+	case len(candidates) == 0 || f.isCompacted[p.Topic] || isInternal:
 		target = noTarget
-	case slices.Contains(candidates, assigned):
-		target = assigned
+	case slices.Contains(candidates, earlierTarget):
+		target = earlierTarget
 	default:
-		target = slices.MinFunc(candidates, func(a, b int32) int { return cmp.Compare(f.load[a], f.load[b]) })
+		target = slices.MinFunc(candidates, func(a, b int32) int { return cmp.Compare(f.moveCounts[a], f.moveCounts[b]) })
 	}
-	f.load[target]++
+	f.moveCounts[target]++
 	return target
 }
 
-// execute repeats step until all moves are done.
+// execute repeats step until all moves are done, an error is permanent, or ctx is done.
 func (f *Failover) execute(ctx context.Context) error {
-	var pending, recovered atomic.Int64
-	pending.Store(int64(len(f.moves)))
-	defer f.Progress(func() string {
-		return fmt.Sprintf("%d of %d partitions to go, %d MiB on the targets",
-			pending.Load(), len(f.moves), recovered.Load()>>20)
-	})()
+	var pendingMoves, recoveredBytes atomic.Int64
+	pendingMoves.Store(int64(len(f.moves)))
+	stopProgress := f.Progress(func() string {
+		return fmt.Sprintf("%d of %d partitions remain, %d MiB recovered on the targets",
+			pendingMoves.Load(), len(f.moves), recoveredBytes.Load()>>20)
+	})
+	defer stopProgress()
+
 	for {
-		n, err := f.step(ctx)
-		kafkaErr, isKafkaErr := errors.AsType[*kerr.Error](err)
-		switch {
-		case isKafkaErr && !kafkaErr.Retriable, errors.Is(err, errBrokerAlive):
+		pending, err := f.step(ctx)
+		if isPermanent(err) {
 			return err
-		case err == nil && n == 0:
-			return nil
-		case err == nil:
-			pending.Store(int64(n))
-			recovered.Store(f.bytesOnTargets(ctx))
+		}
+		if err == nil {
+			if pending == 0 {
+				return nil
+			}
+			pendingMoves.Store(int64(pending))
+			recoveredBytes.Store(f.bytesOnTargets(ctx))
 		}
 		select {
 		case <-time.After(pollInterval):
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("%w. The targets continue to recover; walbridge status shows what "+
-				"blocks them. Repeat this command to complete the failover", context.Cause(ctx)), err)
+			stopErr := fmt.Errorf("%w. The targets continue to recover; walbridge status shows what blocks them. "+
+				"Repeat this command to complete the failover", context.Cause(ctx))
+			return errors.Join(stopErr, err)
 		}
 	}
 }
 
-// step advances each move as far as the cluster's state allows, and returns the number of unfinished ones. The
-// reassignment is completed last, because the old broker deletes its log if it returns after that.
+// isPermanent reports whether a step that has failed with err must not be repeated.
+func isPermanent(err error) bool {
+	kafkaErr, isKafkaErr := errors.AsType[*kerr.Error](err)
+	if isKafkaErr && !kafkaErr.Retriable {
+		return true
+	}
+	return errors.Is(err, errBrokerAlive)
+}
+
+// changes holds the requests of one step, in the order in which they are sent.
+type changes struct {
+	// cancellations end the reassignments that an earlier run or an operator has started.
+	cancellations kadm.AlterPartitionAssignmentsReq
+	assignments   kadm.AlterPartitionAssignmentsReq
+	// elections are unclean: the target is not in the ISR.
+	elections kadm.TopicsSet
+}
+
+// step advances each move as far as the cluster's state allows, and returns the number of unfinished moves.
+//
+// A move has three stages: the partition is reassigned to the target, the target is elected and recovers the log, and
+// the reassignment is completed. The completion comes last, because the old broker deletes its log if it returns after
+// the completion.
 func (f *Failover) step(ctx context.Context) (pending int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -317,60 +374,90 @@ func (f *Failover) step(ctx context.Context) (pending int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	var revert, assign kadm.AlterPartitionAssignmentsReq
-	var elect kadm.TopicsSet
-	recovering := map[int32][]partitionState{} // by leader
+
+	var next changes
+	recoveringByLeader := map[int32][]partitionState{}
 	for _, p := range cluster.partitions {
-		m := f.moves[p.String()]
-		if m == nil || m.Done || m.Target == noTarget {
+		move := f.moves[p.String()]
+		if move == nil || move.Done || move.Target == noTarget {
 			continue
 		}
 		pending++
 		switch {
 		case !p.isOffline():
-			m.Target = p.Leader
-			recovering[p.Leader] = append(recovering[p.Leader], p)
-		case !slices.Contains(cluster.brokers, m.Target):
-			m.Target = f.chooseTarget(p, cluster.brokers)
+			move.Target = p.Leader
+			recoveringByLeader[p.Leader] = append(recoveringByLeader[p.Leader], p)
+		case !slices.Contains(cluster.brokers, move.Target): // The target has failed too.
+			move.Target = f.chooseTarget(p, cluster.brokers)
 		default:
-			if !slices.Equal(p.replicasWithout(p.removing), []int32{m.Target}) {
-				assign.Assign(p.Topic, p.Partition, []int32{m.Target})
-			}
-			elect.Add(p.Topic, p.Partition)
+			next.elect(p, move.Target)
 		}
 	}
-	for leader, partitions := range recovering {
-		for _, p := range f.serving(ctx, leader, partitions) {
+
+	for leader, recovering := range recoveringByLeader {
+		for _, p := range f.servedPartitions(ctx, leader, recovering) {
 			if len(p.Replicas) == 1 {
 				f.moves[p.String()].Done = true
 				pending--
-				continue
+			} else {
+				next.complete(p)
 			}
-			// If the target was already a replica, Kafka still waits for the one that an earlier reassignment added.
-			if slices.ContainsFunc(p.adding, func(id int32) bool { return id != leader }) {
-				revert.CancelAssign(p.Topic, p.Partition)
-			}
-			assign.Assign(p.Topic, p.Partition, []int32{leader}) // Kafka checks for completion only on a change.
 		}
 	}
-	admin := kadm.NewClient(f.Kafka)
-	for _, request := range []kadm.AlterPartitionAssignmentsReq{revert, assign} {
-		responses, err := admin.AlterPartitionAssignments(ctx, request)
-		if err := cmp.Or(err, responses.Error()); err != nil {
-			return 0, fmt.Errorf("reassign partitions: %w", err)
-		}
-	}
-	if len(elect) > 0 { // An empty set would select all partitions. The next step detects failed elections.
-		if _, err := admin.ElectLeaders(ctx, kadm.ElectLiveReplica, elect); err != nil {
-			return 0, fmt.Errorf("elect leaders: %w", err)
-		}
+
+	if err := next.apply(ctx, kadm.NewClient(f.Kafka)); err != nil {
+		return 0, err
 	}
 	return pending, nil
 }
 
-// serving returns the partitions that their leader has recovered. It rejects ListOffsets for the others.
-func (f *Failover) serving(ctx context.Context, leader int32, partitions []partitionState) []partitionState {
-	const latest, earliest = -1, -2
+// elect adds the changes that make target the leader of an offline partition.
+func (c *changes) elect(p partitionState, target int32) {
+	if !slices.Equal(p.targetReplicas(), []int32{target}) {
+		c.assignments.Assign(p.Topic, p.Partition, []int32{target})
+	}
+	c.elections.Add(p.Topic, p.Partition)
+}
+
+// complete adds the changes that make a partition's leader its only replica.
+func (c *changes) complete(p partitionState) {
+	// If the leader was already a replica, Kafka would still wait for the replica that an earlier reassignment added.
+	addsOtherReplica := slices.ContainsFunc(p.adding, func(id int32) bool { return id != p.Leader })
+	if addsOtherReplica {
+		c.cancellations.CancelAssign(p.Topic, p.Partition)
+	}
+	// Repeat the assignment, because Kafka checks whether a reassignment is complete only when the partition changes.
+	c.assignments.Assign(p.Topic, p.Partition, []int32{p.Leader})
+}
+
+func (c *changes) apply(ctx context.Context, admin *kadm.Client) error {
+	for _, request := range []kadm.AlterPartitionAssignmentsReq{c.cancellations, c.assignments} {
+		responses, err := admin.AlterPartitionAssignments(ctx, request)
+		if err == nil {
+			err = responses.Error()
+		}
+		if err != nil {
+			return fmt.Errorf("reassign partitions: %w", err)
+		}
+	}
+	if len(c.elections) == 0 { // An empty set would select all partitions.
+		return nil
+	}
+	// The results are ignored, because the next step repeats the election of a partition that is still offline.
+	if _, err := admin.ElectLeaders(ctx, kadm.ElectLiveReplica, c.elections); err != nil {
+		return fmt.Errorf("elect leaders: %w", err)
+	}
+	return nil
+}
+
+// servedPartitions returns those of the partitions that their leader has recovered. It tells them apart with
+// ListOffsets, which the leader rejects during a recovery.
+func (f *Failover) servedPartitions(ctx context.Context, leader int32, partitions []partitionState) []partitionState {
+	// ListOffsets uses these timestamps to request the ends of the log.
+	const (
+		latest   = -1
+		earliest = -2
+	)
 	byTopic := map[string][]kmsg.ListOffsetsRequestTopicPartition{}
 	for _, p := range partitions {
 		timestamp := int64(latest)

@@ -1,5 +1,11 @@
-// Package recovery sequences the restore and export commands: it reads the catalog from the buckets, selects logs and
-// writes them as Kafka segment files.
+// Package recovery implements the commands that bring back RF=1 partitions from the backup.
+//
+//   - [Job.Restore] writes a failed broker's partitions into the empty log directories of its replacement.
+//   - [Job.Export] writes one topic into any directory, for inspection.
+//   - [Failover] moves partitions with durable acks to live brokers, which then recover the logs themselves.
+//
+// Restore and export read the catalog from the buckets, select logs, and have package restore write them as Kafka
+// segment files. Failover uses only Kafka's admin API.
 package recovery
 
 import (
@@ -15,6 +21,15 @@ import (
 	"github.com/walbridge/walbridge/server/wal/catalog"
 	"github.com/walbridge/walbridge/server/wal/restore"
 	"github.com/walbridge/walbridge/server/wal/rf1/archive"
+)
+
+// The timeouts of bucket requests. They are longer than the daemon's, because no client waits for a recovery.
+const (
+	requestTimeout = 10 * time.Second
+	// hedgeDelay is how long a read may take before another bucket is tried too.
+	hedgeDelay = time.Second
+	// bulkTimeout limits a listing.
+	bulkTimeout = 10 * time.Minute
 )
 
 // Job holds the dependencies of a restore or export. All fields but LeaderEpochs are required.
@@ -43,20 +58,28 @@ type Report struct {
 }
 
 func newReport(c *catalog.Catalog) *Report {
-	return &Report{Corrupt: c.Corrupt, Problems: append([]catalog.Problem{}, c.Problems...)}
+	problems := append([]catalog.Problem{}, c.Problems...) // In JSON, an empty list must be [] and not null.
+	return &Report{Corrupt: c.Corrupt, Problems: problems}
 }
 
-// finish sets OK and Error. Open transactions block read_committed consumers of a restored log, but are harmless in an
-// export.
-func (r *Report) finish(err error, allowOpenTransactions bool) (*Report, error) {
-	isIncomplete := func(p restore.Result) bool {
-		return len(p.Missing) > 0 || len(p.OpenTransactions) > 0 && !allowOpenTransactions
-	}
-	r.OK = err == nil && r.Corrupt == 0 && len(r.NotStored) == 0 && !slices.ContainsFunc(r.Partitions, isIncomplete)
+// setResult sets OK and Error from the job's error and the report's other fields.
+func (r *Report) setResult(err error) {
 	if err != nil {
 		r.Error = err.Error()
 	}
-	return r, err
+	hasMissingRecords := slices.ContainsFunc(r.Partitions, func(p restore.Result) bool { return len(p.Missing) > 0 })
+	r.OK = err == nil && r.Corrupt == 0 && len(r.NotStored) == 0 && !hasMissingRecords
+}
+
+// setRestoreResult is like setResult, but also clears OK if a log has an open transaction. Such a transaction blocks
+// the read_committed consumers of a restored log, whereas it is harmless in an export.
+func (r *Report) setRestoreResult(err error) {
+	r.setResult(err)
+	for _, p := range r.Partitions {
+		if len(p.OpenTransactions) > 0 {
+			r.OK = false
+		}
+	}
 }
 
 // UsageError is an error that requires different arguments.
@@ -64,55 +87,78 @@ type UsageError struct{ error }
 
 func usageErrorf(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
 
-// openStore opens the zones and the archive with timeouts for bulk reads.
+// openStore opens the zones and the archive as one store. The caller must close it.
 func (j Job) openStore() (catalog.Store, error) {
 	c := j.Config
-	buckets := j.Open(c.Buckets())
-	options := quorum.Options{ReadTimeout: 10 * time.Second, HedgeDelay: time.Second, BulkTimeout: 10 * time.Minute}
+	buckets := j.Open(c.Buckets()) // The archive, if there is one, follows the zones.
+	options := quorum.Options{ReadTimeout: requestTimeout, HedgeDelay: hedgeDelay, BulkTimeout: bulkTimeout}
+
 	zoneOptions := options
-	zoneOptions.Quorum, zoneOptions.Local = c.Quorum, c.LocalZone
+	zoneOptions.Quorum = c.Quorum
+	zoneOptions.Local = c.LocalZone
 	zones, err := quorum.New(buckets[:len(c.Zones)], zoneOptions)
 	if err != nil {
 		return nil, err
 	}
-	if zones = zones.Strict(c.ClusterID); c.Archive == "" {
+	zones = zones.Strict(c.ClusterID)
+	if c.Archive == "" {
 		return zones, nil
 	}
+
 	archived, err := quorum.New(buckets[len(c.Zones):], options)
 	return &archive.TieredBucket{Bucket: zones, Archive: archived}, err
 }
 
-// readLogs returns the stored logs of the partitions that filter accepts, as of j.LeaderEpochs.
-func (j Job) readLogs(
-	ctx context.Context, store catalog.Store, unreplicatedOnly bool, filter func(catalog.Partition) bool,
-) ([]restore.Log, *catalog.Catalog, error) {
-	c := catalog.New(j.Config.ClusterID, store, unreplicatedOnly, func(e *framev1.Entry) bool {
-		p := catalog.PartitionOf(e)
-		epoch, limited := j.LeaderEpochs[p.String()]
-		return filter(p) && (!limited || int(e.GetLeaderEpoch()) <= epoch)
-	})
-	defer j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })()
-	if err := c.Read(ctx); err != nil {
-		return nil, nil, fmt.Errorf("read object indexes: %w", err)
+// logSelection selects the logs that readLogs returns.
+type logSelection struct {
+	// unreplicatedOnly skips the objects of replicated partitions without reading them.
+	unreplicatedOnly bool
+	includes         func(catalog.Partition) bool
+}
+
+// storedLogs is the result of readLogs.
+type storedLogs struct {
+	logs    []restore.Log
+	catalog *catalog.Catalog
+}
+
+// readLogs reads the indexes of the stored objects, and returns the selected logs. For a partition in j.LeaderEpochs,
+// it ignores the uploads of later leaders.
+func (j Job) readLogs(ctx context.Context, store catalog.Store, selection logSelection) (storedLogs, error) {
+	includesEntry := func(entry *framev1.Entry) bool {
+		partition := catalog.PartitionOf(entry)
+		lastEpoch, hasLastEpoch := j.LeaderEpochs[partition.String()]
+		isTooNew := hasLastEpoch && int(entry.GetLeaderEpoch()) > lastEpoch
+		return selection.includes(partition) && !isTooNew
 	}
+	c := catalog.New(j.Config.ClusterID, store, selection.unreplicatedOnly, includesEntry)
+	stopProgress := j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })
+	defer stopProgress()
+	if err := c.Read(ctx); err != nil {
+		return storedLogs{}, fmt.Errorf("read object indexes: %w", err)
+	}
+
 	logs := restore.Logs(c)
 	for name, epoch := range j.LeaderEpochs {
 		i := slices.IndexFunc(logs, func(l restore.Log) bool { return l.String() == name })
 		if i < 0 {
-			return nil, nil, usageErrorf("--leader-epoch: no selected partition %s has data of epoch %d or earlier",
+			return storedLogs{}, usageErrorf("--leader-epoch: no selected partition %s has data of epoch %d or earlier",
 				name, epoch)
 		}
-		logs[i].Committed = 0 // It may belong to a later leader.
+		logs[i].Committed = 0 // The recorded high watermark may be that of a later leader.
 	}
-	return logs, c, nil
+	return storedLogs{logs: logs, catalog: c}, nil
 }
 
-// newWriter returns a writer whose progress is displayed until stop is called.
-func (j Job) newWriter(store catalog.Store, logs []restore.Log) (w *restore.Writer, stop func()) {
-	total := int64(0)
+// newWriter returns a writer for the logs, whose progress is displayed until stopProgress is called.
+func (j Job) newWriter(store catalog.Store, logs []restore.Log) (w *restore.Writer, stopProgress func()) {
+	var totalBytes int64
 	for _, l := range logs {
-		total += l.Plan().Bytes
+		totalBytes += l.Plan().Bytes
 	}
 	w = restore.NewWriter(store)
-	return w, j.Progress(func() string { return fmt.Sprintf("%d of %d MiB written", w.Bytes()>>20, total>>20) })
+	stopProgress = j.Progress(func() string {
+		return fmt.Sprintf("%d of %d MiB written", w.Bytes()>>20, totalBytes>>20)
+	})
+	return w, stopProgress
 }

@@ -18,11 +18,11 @@ import (
 )
 
 func TestOpenTransactionFailsRestoreButNotExport(t *testing.T) {
-	for _, allow := range []bool{false, true} {
-		r, err := (&Report{Partitions: []restore.Result{{OpenTransactions: []int64{17}}}}).finish(nil, allow)
-		require.NoError(t, err)
-		require.Equal(t, allow, r.OK)
-	}
+	r := &Report{Partitions: []restore.Result{{OpenTransactions: []int64{17}}}}
+	r.setResult(nil)
+	require.True(t, r.OK)
+	r.setRestoreResult(nil)
+	require.False(t, r.OK)
 }
 
 func TestCheckDescribeAccess(t *testing.T) {
@@ -116,8 +116,8 @@ func TestFailoverPlan(t *testing.T) {
 	const ignored = -2
 	selection := regexp.MustCompile("orders|compacted|__internal")
 	f := Failover{
-		selections: map[int32]*regexp.Regexp{2: selection, 3: selection, 5: selection},
-		load:       map[int32]int{}, compacted: map[string]bool{"compacted": true},
+		durableTopics: map[int32]*regexp.Regexp{2: selection, 3: selection, 5: selection},
+		moveCounts:    map[int32]int{}, isCompacted: map[string]bool{"compacted": true},
 	}
 	for _, tc := range []struct {
 		name string

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -32,52 +31,48 @@ type RestoreOptions struct {
 	DryRun bool
 }
 
+// includes reports whether the user has selected the partition.
+func (o RestoreOptions) includes(p catalog.Partition) bool {
+	return len(o.Partitions) == 0 || slices.Contains(o.Partitions, p.String())
+}
+
 // Restore fences a broker and rebuilds its RF=1 partitions. The report is nil if it fails before writing.
 func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
-	b := restore.Broker{Cluster: j.Config.ClusterID, ID: o.BrokerID, Dirs: o.LogDirs}
-	if err := b.Check(); err != nil {
+	broker := restore.Broker{Cluster: j.Config.ClusterID, ID: o.BrokerID, Dirs: o.LogDirs}
+	if err := broker.Check(); err != nil {
 		return nil, UsageError{err}
 	}
+	// assigned holds the RF=1 partitions that the cluster assigns to the broker. It is nil without a Kafka client.
 	var assigned map[catalog.Partition]bool
 	if o.Kafka != nil {
 		var err error
-		if assigned, err = j.takeOver(ctx, o); err != nil {
+		assigned, err = j.takeOver(ctx, o)
+		if err != nil {
 			return nil, err
 		}
 	}
+
 	store, err := j.openStore()
 	if err != nil {
 		return nil, err
 	}
 	defer store.Close()
-	wanted := func(p catalog.Partition) bool {
-		return len(o.Partitions) == 0 || slices.Contains(o.Partitions, p.String())
-	}
-	topics := map[string]bool{}
-	logs, cat, err := j.readLogs(ctx, store, true, func(p catalog.Partition) bool {
-		if !wanted(p) {
-			return false
-		}
-		topics[p.Topic] = true
-		return assigned == nil || assigned[p]
-	})
+	stored, err := j.readAssignedLogs(ctx, store, o, assigned)
 	if err != nil {
 		return nil, err
 	}
-	if o.Kafka != nil {
-		if err = checkDescribeAccess(ctx, o.Kafka, slices.Sorted(maps.Keys(topics))); err != nil {
-			return nil, err
-		}
+
+	report := newReport(stored.catalog)
+	logs := stored.logs
+	if assigned == nil {
+		logs = broker.LastLedLogs(logs)
 	}
-	for _, l := range logs {
-		delete(assigned, l.Partition)
-	}
-	report := newReport(cat)
-	for _, p := range slices.SortedFunc(maps.Keys(assigned), catalog.Partition.Compare) {
-		if !wanted(p) {
+	for _, p := range partitionsWithoutLog(assigned, stored.logs) {
+		if !o.includes(p) {
 			continue
 		}
-		pin := cat.Pins.Of(p.TopicID, p.ID)
+		// A retention pin records a partition's offsets even after all of its records have expired.
+		pin := stored.catalog.Pins.Of(p.TopicID, p.ID)
 		if pin != nil {
 			logs = append(logs, restore.EmptyLog(p, pin))
 		}
@@ -85,21 +80,59 @@ func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
 			report.NotStored = append(report.NotStored, p.String())
 		}
 	}
-	if assigned == nil {
-		logs = b.LastLedLogs(logs)
-	}
-	b.AssignDirs(logs)
+	broker.AssignDirs(logs)
+
 	if o.DryRun {
 		report.DryRun = true
 		for _, l := range logs {
 			report.Partitions = append(report.Partitions, l.Plan())
 		}
-		return report.finish(nil, false)
+		report.setRestoreResult(nil)
+		return report, nil
 	}
-	w, stop := j.newWriter(store, logs)
-	defer stop()
-	report.Partitions, err = b.Restore(ctx, w, logs)
-	return report.finish(err, false)
+	w, stopProgress := j.newWriter(store, logs)
+	defer stopProgress()
+	report.Partitions, err = broker.Restore(ctx, w, logs)
+	report.setRestoreResult(err)
+	return report, err
+}
+
+// readAssignedLogs returns the stored logs that are both selected and assigned. If assigned is nil, it returns all
+// selected RF=1 logs.
+//
+// It fails if the Kafka client may not describe a stored topic. Such a topic is missing from assigned, so its
+// partitions would silently not be restored.
+func (j Job) readAssignedLogs(
+	ctx context.Context, store catalog.Store, o RestoreOptions, assigned map[catalog.Partition]bool,
+) (storedLogs, error) {
+	storedTopics := map[string]bool{}
+	includes := func(p catalog.Partition) bool {
+		if !o.includes(p) {
+			return false
+		}
+		storedTopics[p.Topic] = true
+		return assigned == nil || assigned[p]
+	}
+	stored, err := j.readLogs(ctx, store, logSelection{unreplicatedOnly: true, includes: includes})
+	if err != nil {
+		return storedLogs{}, err
+	}
+	if o.Kafka != nil {
+		topics := slices.Sorted(maps.Keys(storedTopics))
+		if err := checkDescribeAccess(ctx, o.Kafka, topics); err != nil {
+			return storedLogs{}, err
+		}
+	}
+	return stored, nil
+}
+
+// partitionsWithoutLog returns the assigned partitions that have none of the logs, sorted.
+func partitionsWithoutLog(assigned map[catalog.Partition]bool, logs []restore.Log) []catalog.Partition {
+	remaining := maps.Clone(assigned)
+	for _, l := range logs {
+		delete(remaining, l.Partition)
+	}
+	return slices.SortedFunc(maps.Keys(remaining), catalog.Partition.Compare)
 }
 
 // takeOver checks that a restore is safe, and returns the broker's RF=1 partitions. Unless this is a dry run, it fences
@@ -113,8 +146,11 @@ func (j Job) takeOver(ctx context.Context, o RestoreOptions) (map[catalog.Partit
 		return nil, fmt.Errorf("the bootstrap server belongs to cluster %s, not %s", cluster.id, j.Config.ClusterID)
 	}
 	assigned, err := cluster.unreplicatedPartitions(o.BrokerID)
-	if err != nil || o.DryRun {
-		return assigned, err
+	if err != nil {
+		return nil, err
+	}
+	if o.DryRun {
+		return assigned, nil
 	}
 	if err := j.fence(ctx, o); err != nil {
 		return nil, fmt.Errorf("fence the old broker: %w", err)
@@ -129,13 +165,13 @@ func (j Job) fence(ctx context.Context, o RestoreOptions) error {
 		return fmt.Errorf("describe the KRaft quorum: %w", err)
 	}
 	c := j.Config
-	zones, err := quorum.New(j.Open(c.Zones), quorum.Options{
-		Quorum: c.Quorum, ZoneTimeout: 10 * time.Second, ReadTimeout: 10 * time.Second,
-	})
+	options := quorum.Options{Quorum: c.Quorum, ZoneTimeout: requestTimeout, ReadTimeout: requestTimeout}
+	zones, err := quorum.New(j.Open(c.Zones), options)
 	if err != nil {
 		return err
 	}
-	err = fence.Broker{Zones: zones.Strict(c.ClusterID), Cluster: c.ClusterID, ID: o.BrokerID}.Fence(ctx, epoch, o.Owner)
-	go func() { _ = zones.Close() }() // Close waits for stragglers, which must not delay the restore.
+	broker := fence.Broker{Zones: zones.Strict(c.ClusterID), Cluster: c.ClusterID, ID: o.BrokerID}
+	err = broker.Fence(ctx, epoch, o.Owner)
+	go func() { _ = zones.Close() }() // Close waits for the writes to slow zones, which must not delay the restore.
 	return err
 }
