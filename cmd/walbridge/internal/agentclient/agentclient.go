@@ -1,4 +1,8 @@
-// Package agentclient queries the brokers' agents over Kafka's own protocol, in a tagged field of DescribeCluster.
+// Package agentclient queries the brokers' agents over Kafka's own protocol.
+//
+// A query is a DescribeCluster request with a walbridge.v1.AgentRequest in a tagged field. An agent adds its
+// walbridge.v1.AgentResponse to the response under the same tag, and a broker without an agent ignores the field. The
+// CLI therefore needs no additional port or credentials.
 package agentclient
 
 import (
@@ -18,11 +22,12 @@ import (
 )
 
 const (
-	// tag is described at walbridge.v1.AgentRequest.
-	tag = 1176
-	// brokerTimeout exceeds the agent's timeout for its daemon.
+	// agentTag is the number of the tagged field, in both the request and the response.
+	agentTag = 1176
+	// brokerTimeout limits the query of one broker. It exceeds the time for which an agent waits for its daemon.
 	brokerTimeout = 3 * time.Second
-	pollInterval  = 50 * time.Millisecond
+	// pollInterval is the time between two requests while an agent is still preparing its response.
+	pollInterval = 50 * time.Millisecond
 )
 
 // ErrDenied means that the client's principal may not read the status.
@@ -36,13 +41,16 @@ func Reports(ctx context.Context, client *kgo.Client) (map[int32]health.Report, 
 		return nil, fmt.Errorf("list the brokers: %w", err)
 	}
 	reports := map[int32]health.Report{}
-	for id, r := range queryAll(ctx, client, brokers.NodeIDs(), &walbridgev1.AgentRequest{}) {
-		if r.GetDenied() {
+	for id, response := range queryAll(ctx, client, brokers.NodeIDs(), &walbridgev1.AgentRequest{}) {
+		if response.GetDenied() {
 			return nil, ErrDenied
 		}
 		reports[id] = health.Report{
-			Status: r.GetStatus(), Failure: r.GetError(), NeedsDaemon: r.GetNeedsDaemon(), Clients: r.GetClients(),
-			Selector: r.GetSelector(),
+			Status:      response.GetStatus(),
+			Failure:     response.GetError(),
+			NeedsDaemon: response.GetNeedsDaemon(),
+			Clients:     response.GetClients(),
+			Selector:    response.GetSelector(),
 		}
 	}
 	return reports, nil
@@ -70,46 +78,64 @@ func PollAccounts(ctx context.Context, client *kgo.Client, brokers []int32) Acco
 	return poll
 }
 
-// queryAll queries the brokers concurrently. A failure becomes the error of a response.
-func queryAll(ctx context.Context, client *kgo.Client, brokers []int32, q *walbridgev1.AgentRequest) map[int32]*walbridgev1.AgentResponse {
+// queryAll queries the brokers concurrently, and returns a response for each broker id. If a query fails, its response
+// has only the Error field.
+func queryAll(
+	ctx context.Context, client *kgo.Client, brokers []int32, request *walbridgev1.AgentRequest,
+) map[int32]*walbridgev1.AgentResponse {
 	responses := map[int32]*walbridgev1.AgentResponse{}
 	var mu sync.Mutex
-	var wg sync.WaitGroup
+	var queries sync.WaitGroup
 	for _, id := range brokers {
-		wg.Go(func() {
-			r, err := query(ctx, client.Broker(int(id)), q)
+		queries.Go(func() {
+			response, err := query(ctx, client.Broker(int(id)), request)
 			if err != nil {
-				r = &walbridgev1.AgentResponse{Error: err.Error()}
+				response = &walbridgev1.AgentResponse{Error: err.Error()}
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			responses[id] = r
+			responses[id] = response
 		})
 	}
-	wg.Wait()
+	queries.Wait()
 	return responses
 }
 
-func query(ctx context.Context, broker *kgo.Broker, q *walbridgev1.AgentRequest) (*walbridgev1.AgentResponse, error) {
+// query repeats the request while the agent's response is pending, for at most brokerTimeout. An agent never blocks
+// Kafka's request thread, so it returns a pending response until it has the result.
+func query(ctx context.Context, broker *kgo.Broker, request *walbridgev1.AgentRequest) (*walbridgev1.AgentResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
-	field, _ := proto.Marshal(q) // It has no field that could be invalid.
-	for ; ; time.Sleep(pollInterval) {
-		request := kmsg.NewPtrDescribeClusterRequest()
-		request.UnknownTags.Set(tag, field)
-		response, err := request.RequestWith(ctx, broker)
+	encoded, _ := proto.Marshal(request) // The request has no field that could be invalid.
+	for {
+		response, err := send(ctx, broker, encoded)
 		if err != nil {
 			return nil, err
 		}
-		var r walbridgev1.AgentResponse
-		err = errors.New("it does not run the agent, or the agent does not support its Kafka version")
-		response.UnknownTags.Each(func(key uint32, value []byte) {
-			if key == tag {
-				err = proto.Unmarshal(value, &r)
-			}
-		})
-		if err != nil || !r.GetPending() {
-			return &r, err
+		if !response.GetPending() {
+			return response, nil
 		}
+		time.Sleep(pollInterval)
 	}
+}
+
+// send sends one DescribeCluster request with an encoded AgentRequest, and returns the agent's part of the response.
+func send(ctx context.Context, broker *kgo.Broker, agentRequest []byte) (*walbridgev1.AgentResponse, error) {
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.UnknownTags.Set(agentTag, agentRequest)
+	response, err := request.RequestWith(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	fields := map[uint32][]byte{}
+	response.UnknownTags.Each(func(tag uint32, value []byte) { fields[tag] = value })
+	encoded, hasAgent := fields[agentTag]
+	if !hasAgent {
+		return nil, errors.New("it does not run the agent, or the agent does not support its Kafka version")
+	}
+	var agentResponse walbridgev1.AgentResponse
+	if err := proto.Unmarshal(encoded, &agentResponse); err != nil {
+		return nil, err
+	}
+	return &agentResponse, nil
 }

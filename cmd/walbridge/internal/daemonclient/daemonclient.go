@@ -22,10 +22,11 @@ type Target string
 
 // Dial returns a client that connects on its first RPC. It fails only if the target is invalid.
 func (t Target) Dial() (*grpc.ClientConn, error) {
-	switch path := t.path(); {
-	case !strings.HasPrefix(string(t), "unix:") || strings.Trim(path, "/") == "":
+	path := t.path()
+	if !strings.HasPrefix(string(t), "unix:") || strings.Trim(path, "/") == "" {
 		return nil, fmt.Errorf("--target %q: must be unix:///path", t)
-	case len(path) > config.MaxSocketPath:
+	}
+	if len(path) > config.MaxSocketPath {
 		return nil, fmt.Errorf("--target %q: must be shorter: a socket's path has at most %d bytes, this one has %d",
 			t, config.MaxSocketPath, len(path))
 	}
@@ -36,15 +37,19 @@ func (t Target) Dial() (*grpc.ClientConn, error) {
 	return conn, nil
 }
 
+// path returns the socket's path. Like gRPC, it accepts both unix:path and unix:///path.
 func (t Target) path() string {
-	return strings.TrimPrefix(strings.TrimPrefix(string(t), "unix:"), "//")
+	withoutScheme := strings.TrimPrefix(string(t), "unix:")
+	return strings.TrimPrefix(withoutScheme, "//")
 }
 
-// Explain converts the error of an RPC into a message for the operator.
+// Explain converts the error of an RPC into a message for the operator. If the daemon is unavailable, Explain connects
+// to the socket to find the cause, because gRPC's error does not wrap that of the connection.
 func (t Target) Explain(err error) error {
-	if path := t.path(); status.Code(err) == codes.Unavailable {
-		// gRPC does not wrap the dial error, so dial again to get the errno.
-		switch conn, dialErr := net.Dial("unix", path); {
+	if status.Code(err) == codes.Unavailable {
+		path := t.path()
+		conn, dialErr := net.Dial("unix", path)
+		switch {
 		case dialErr == nil:
 			_ = conn.Close()
 		case errors.Is(dialErr, fs.ErrNotExist):

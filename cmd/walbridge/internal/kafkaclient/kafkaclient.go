@@ -1,5 +1,9 @@
-// Package kafkaclient connects to Kafka like Kafka's own tools, with bootstrap servers and a client.properties.
-// TestClientProperties in integration/compat compares it with Kafka's admin client.
+// Package kafkaclient connects to Kafka as Kafka's own tools do, with bootstrap servers and a client.properties file.
+// An operator can therefore pass an existing file to --command-config.
+//
+// The package reimplements the parts of the Java client that interpret such a file: the properties format
+// (properties.go), config providers (settings.go), TLS (tls.go and package keystore), and SASL (sasl.go, jaas.go and
+// oauth.go). TestClientProperties in integration/compat compares its behavior with that of Kafka's admin client.
 package kafkaclient
 
 import (
@@ -20,36 +24,54 @@ import (
 // probeTimeout is how long New waits for one of several bootstrap servers.
 const probeTimeout = 2 * time.Second
 
-// New returns a client. servers are [listener://]host:port, separated by commas. It does not fail if they are unreachable.
-// file is a client.properties, or empty for a cluster without TLS and authentication. Only its security settings are
-// used, with the JAAS file and default truststore from $KAFKA_OPTS. A valid setting that this package does not
-// implement is an error that contains "not supported".
+// New returns a client. It does not fail if the servers are unreachable.
+//
+// servers is a comma-separated list of [listener://]host:port. file is the path of a client.properties, or empty for a
+// cluster without TLS and authentication. New uses only the file's security settings, together with the JAAS file and
+// the default truststore from $KAFKA_OPTS. If a setting is valid but this package does not implement it, the error
+// contains "not supported".
 func New(servers, file string, opts ...kgo.Opt) (*kgo.Client, error) {
 	seeds, err := parseServers(servers)
 	if err != nil {
 		return nil, err
 	}
-	opts = append(opts, kgo.ClientID("walbridge"), kgo.SeedBrokers(seeds...))
-	if file != "" {
-		s, loadErr := loadSettings(file, os.Getenv("KAFKA_OPTS"))
-		if loadErr != nil {
-			return nil, loadErr
-		}
-		security, securityErr := s.security()
-		if err = cmp.Or(s.err, securityErr); err != nil {
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
-		opts = append(opts, security...)
+	security, err := loadSecurityOptions(file)
+	if err != nil {
+		return nil, err
 	}
+	opts = append(opts, kgo.ClientID("walbridge"), kgo.SeedBrokers(seeds...))
+	opts = append(opts, security...)
 	client, err := kgo.NewClient(opts...)
-	if err == nil && len(seeds) > 1 {
+	if err != nil {
+		return nil, err
+	}
+	if len(seeds) > 1 {
 		keepFastestSeed(client, seeds)
 	}
-	return client, err
+	return client, nil
 }
 
-// keepFastestSeed makes the first server that responds the only seed. The client would pick one at random, and spend a
-// command's whole timeout on it if its zone is down.
+// loadSecurityOptions returns the options for TLS and authentication in a client.properties. file may be empty.
+func loadSecurityOptions(file string) ([]kgo.Opt, error) {
+	if file == "" {
+		return nil, nil
+	}
+	s, err := loadSettings(file, os.Getenv("KAFKA_OPTS"))
+	if err != nil {
+		return nil, err
+	}
+	opts, err := s.securityOptions()
+	if s.variableErr != nil {
+		err = s.variableErr
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return opts, nil
+}
+
+// keepFastestSeed makes the first server that responds the only seed. Otherwise the client would pick a seed at random,
+// and spend a command's whole timeout on that seed if its zone is down.
 func keepFastestSeed(client *kgo.Client, seeds []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
@@ -68,13 +90,16 @@ func keepFastestSeed(client *kgo.Client, seeds []string) {
 	}
 }
 
-func parseServers(servers string) (seeds []string, err error) {
+// parseServers returns the host:port of each server in a comma-separated list.
+func parseServers(servers string) ([]string, error) {
+	var seeds []string
 	for _, server := range splitList(servers) {
-		address := server
-		if _, after, found := strings.Cut(server, "://"); found {
-			address = after // Kafka ignores the listener name.
+		_, address, hasListener := strings.Cut(server, "://") // Kafka ignores the listener's name too.
+		if !hasListener {
+			address = server
 		}
-		if _, port, splitErr := net.SplitHostPort(address); splitErr != nil || port == "" {
+		_, port, err := net.SplitHostPort(address)
+		if err != nil || port == "" {
 			return nil, fmt.Errorf("bootstrap server %q: must be host:port", server)
 		}
 		seeds = append(seeds, address)
@@ -85,23 +110,23 @@ func parseServers(servers string) (seeds []string, err error) {
 	return seeds, nil
 }
 
-// security returns the options for TLS and authentication.
-func (s *settings) security() ([]kgo.Opt, error) {
+// securityOptions returns the options for TLS and authentication that security.protocol requires.
+func (s *settings) securityOptions() ([]kgo.Opt, error) {
 	protocols := []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
-	protocol := strings.ToUpper(cmp.Or(s.get("security.protocol"), protocols[0]))
+	protocol := strings.ToUpper(cmp.Or(s.get("security.protocol"), "PLAINTEXT"))
 	if !slices.Contains(protocols, protocol) {
 		return nil, fmt.Errorf("security.protocol=%s: must be one of %s", protocol, strings.Join(protocols, ", "))
 	}
 	var opts []kgo.Opt
 	if strings.HasSuffix(protocol, "SSL") {
-		client, err := s.tls()
+		client, err := s.tlsClient()
 		if err != nil {
 			return nil, err
 		}
 		opts = append(opts, kgo.Dialer(client.dial))
 	}
 	if strings.HasPrefix(protocol, "SASL") {
-		mechanism, err := s.sasl()
+		mechanism, err := s.saslMechanism()
 		if err != nil {
 			return nil, err
 		}

@@ -1,7 +1,6 @@
 package kafkaclient
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -9,54 +8,80 @@ import (
 	"unicode/utf16"
 )
 
+// propertiesSpace holds the characters that count as whitespace in a properties file.
 const propertiesSpace = " \t\f"
 
 var (
 	lineBreak = regexp.MustCompile(`\r\n|\r|\n`)
-	// propertyLine matches the key and the value of a logical line.
+	// propertyLine matches a logical line, which is a line together with its continuations. Its groups are the key and
+	// the value, both still escaped.
 	propertyLine = regexp.MustCompile(`^((?:\\.|[^\\=: \t\f])*)[ \t\f]*[=:]?[ \t\f]*(.*)$`)
-	// propertyEscape matches consecutive \uXXXX together, because they may be surrogate pairs.
+	// propertyEscape matches an escape sequence. Consecutive \uXXXX sequences are one match, because two of them may form
+	// a surrogate pair.
 	propertyEscape = regexp.MustCompile(`(?:\\u[[:xdigit:]]{4})+|\\.`)
 )
+
+// propertyControls maps the letter after a backslash to its control character.
+var propertyControls = map[byte]string{'t': "\t", 'n': "\n", 'f': "\f", 'r': "\r"}
 
 // parseProperties implements java.util.Properties.load. Errors contain no values.
 //
 // github.com/magiconair/properties differs from Java: it truncates a value that is continued with CRLF, corrupts
 // surrogate pairs, and rejects an empty key and a backslash at the end of the file.
 func parseProperties(text string) (map[string]string, error) {
-	properties, logical := map[string]string{}, ""
-	for i, line := range append(lineBreak.Split(text, -1), "") { // The empty line ends a trailing continuation.
+	lines := lineBreak.Split(text, -1)
+	lines = append(lines, "") // This line ends the continuation of a last line that ends in a backslash.
+
+	properties := map[string]string{}
+	continued := "" // the earlier lines of the current logical line
+	for i, line := range lines {
 		line = strings.TrimLeft(line, propertiesSpace)
-		if logical == "" && (line == "" || line[0] == '#' || line[0] == '!') {
+		isBlankOrComment := line == "" || line[0] == '#' || line[0] == '!'
+		if continued == "" && isBlankOrComment {
 			continue
 		}
-		if backslashes := len(line) - len(strings.TrimRight(line, `\`)); backslashes%2 == 1 {
-			logical += line[:len(line)-1]
+		trailingBackslashes := len(line) - len(strings.TrimRight(line, `\`))
+		if trailingBackslashes%2 == 1 { // The last backslash is not escaped, so it continues the line.
+			continued += line[:len(line)-1]
 			continue
 		}
-		match := propertyLine.FindStringSubmatch(logical + line)
-		key, isValidKey := unescapeProperty(match[1])
-		value, isValidValue := unescapeProperty(match[2])
+
+		groups := propertyLine.FindStringSubmatch(continued + line)
+		continued = ""
+		key, isValidKey := unescapeProperty(groups[1])
+		value, isValidValue := unescapeProperty(groups[2])
 		if !isValidKey || !isValidValue {
 			return nil, fmt.Errorf(`line %d: \u must be followed by four hex digits; write a backslash as \\`, i+1)
 		}
-		properties[key], logical = value, ""
+		properties[key] = value
 	}
 	return properties, nil
 }
 
-func unescapeProperty(text string) (unescaped string, ok bool) {
-	ok = true
+// unescapeProperty replaces the escape sequences in a key or value. isValid is false if a \u lacks its digits.
+func unescapeProperty(text string) (unescaped string, isValid bool) {
+	isValid = true
 	unescaped = propertyEscape.ReplaceAllStringFunc(text, func(escape string) string {
 		if escape[1] != 'u' {
-			return cmp.Or(map[byte]string{'t': "\t", 'n': "\n", 'f': "\f", 'r': "\r"}[escape[1]], escape[1:])
+			return unescapeCharacter(escape, propertyControls)
 		}
-		var units []uint16
+		var codeUnits []uint16
 		for _, digits := range strings.Split(escape, `\u`)[1:] {
 			unit, err := strconv.ParseUint(digits, 16, 16)
-			units, ok = append(units, uint16(unit)), ok && err == nil
+			if err != nil {
+				isValid = false
+			}
+			codeUnits = append(codeUnits, uint16(unit))
 		}
-		return string(utf16.Decode(units))
+		return string(utf16.Decode(codeUnits))
 	})
-	return unescaped, ok
+	return unescaped, isValid
+}
+
+// unescapeCharacter decodes a backslash and one character. A character that is not in controls stands for itself.
+func unescapeCharacter(escape string, controls map[byte]string) string {
+	if control, isControl := controls[escape[1]]; isControl {
+		return control
+	}
+	return escape[1:]
 }

@@ -11,57 +11,93 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
+// securityPackage is the prefix of the names of Kafka's security classes.
 const securityPackage = "org.apache.kafka.common.security."
 
-func (s *settings) sasl() (sasl.Mechanism, error) {
-	// Either module supplies a username and a password to either mechanism.
-	classes := []string{securityPackage + "plain.PlainLoginModule", securityPackage + "scram.ScramLoginModule"}
-	var loginHandlers []string
-	name := strings.ToUpper(cmp.Or(s.get("sasl.mechanism"), "GSSAPI"))
-	switch name {
-	case "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512":
-	case "OAUTHBEARER":
-		classes = []string{oauthPackage + "OAuthBearerLoginModule"}
-		loginHandlers = []string{
+// javaClasses names the Java classes whose behavior this package implements for a SASL mechanism.
+type javaClasses struct {
+	loginModules []string
+	// loginHandlers are the valid values of sasl.login.callback.handler.class.
+	loginHandlers []string
+}
+
+var (
+	// passwordClasses apply to PLAIN and SCRAM. In Kafka, either module supplies its credentials to either mechanism.
+	passwordClasses = javaClasses{
+		loginModules: []string{securityPackage + "plain.PlainLoginModule", securityPackage + "scram.ScramLoginModule"},
+	}
+	oauthClasses = javaClasses{
+		loginModules: []string{oauthPackage + "OAuthBearerLoginModule"},
+		loginHandlers: []string{
 			oauthPackage + "OAuthBearerLoginCallbackHandler",
-			oauthPackage + "secured.OAuthBearerLoginCallbackHandler", // Before Kafka 4.0.
-		}
-	default:
+			oauthPackage + "secured.OAuthBearerLoginCallbackHandler", // The class had this name before Kafka 4.0.
+		},
+	}
+)
+
+// supportedMechanisms is indexed by the value of sasl.mechanism.
+var supportedMechanisms = map[string]javaClasses{
+	"PLAIN":         passwordClasses,
+	"SCRAM-SHA-256": passwordClasses,
+	"SCRAM-SHA-512": passwordClasses,
+	"OAUTHBEARER":   oauthClasses,
+}
+
+// saslMechanism returns the mechanism that sasl.mechanism names, with the credentials of the JAAS configuration.
+func (s *settings) saslMechanism() (sasl.Mechanism, error) {
+	name := strings.ToUpper(cmp.Or(s.get("sasl.mechanism"), "GSSAPI")) // GSSAPI is Kafka's default.
+	classes, isSupported := supportedMechanisms[name]
+	if !isSupported {
 		return nil, fmt.Errorf("sasl.mechanism=%s is not supported; "+
 			"set it to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER", name)
 	}
-	if err := cmp.Or(
-		s.requireBuiltin("sasl.login.class"),
-		s.requireBuiltin("sasl.login.callback.handler.class", loginHandlers...),
-		s.requireBuiltin("sasl.client.callback.handler.class",
-			securityPackage+"authenticator.SaslClientCallbackHandler",
-			oauthPackage+"internals.OAuthBearerSaslClientCallbackHandler"),
-	); err != nil {
+	if err := s.rejectCustomHandlers(classes); err != nil {
 		return nil, err
 	}
-	modules, source, err := s.loginModules()
+
+	login, err := s.loginConfig()
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", source, err)
+		return nil, err
 	}
-	i := slices.IndexFunc(modules, func(m loginModule) bool { return slices.Contains(classes, m.class) })
+	i := slices.IndexFunc(login.modules, func(m loginModule) bool { return slices.Contains(classes.loginModules, m.class) })
 	if i < 0 {
 		return nil, fmt.Errorf("%s: login module %s is not supported with %s; use %s",
-			source, modules[0].class, name, strings.Join(classes, " or "))
+			login.origin, login.modules[0].class, name, strings.Join(classes.loginModules, " or "))
 	}
-	options := modules[i].options
+	options := login.modules[i].options
 	if name == "OAUTHBEARER" {
-		return s.oauth(options)
+		return s.oauthMechanism(options)
 	}
-	auth := scram.Auth{
-		User: options["username"], Pass: options["password"], IsToken: strings.EqualFold(options["tokenauth"], "true"),
+	if options["username"] == "" || options["password"] == "" {
+		return nil, fmt.Errorf(`%s: must have username="…" and password="…"`, login.origin)
 	}
-	switch {
-	case auth.User == "" || auth.Pass == "":
-		return nil, fmt.Errorf(`%s: must have username="…" and password="…"`, source)
-	case name == "PLAIN":
-		return plain.Auth{User: auth.User, Pass: auth.Pass}.AsMechanism(), nil
-	case name == "SCRAM-SHA-256":
-		return auth.AsSha256Mechanism(), nil
+	return passwordMechanism(name, options), nil
+}
+
+// rejectCustomHandlers returns an error if the settings replace a part of Kafka's login with other Java code.
+func (s *settings) rejectCustomHandlers(classes javaClasses) error {
+	if err := s.requireBuiltin("sasl.login.class"); err != nil {
+		return err
 	}
-	return auth.AsSha512Mechanism(), nil
+	if err := s.requireBuiltin("sasl.login.callback.handler.class", classes.loginHandlers...); err != nil {
+		return err
+	}
+	return s.requireBuiltin("sasl.client.callback.handler.class",
+		securityPackage+"authenticator.SaslClientCallbackHandler",
+		oauthPackage+"internals.OAuthBearerSaslClientCallbackHandler")
+}
+
+// passwordMechanism returns PLAIN or one of the SCRAM mechanisms, with the credentials in a login module's options.
+func passwordMechanism(name string, options map[string]string) sasl.Mechanism {
+	user := options["username"]
+	password := options["password"]
+	if name == "PLAIN" {
+		return plain.Auth{User: user, Pass: password}.AsMechanism()
+	}
+	isDelegationToken := strings.EqualFold(options["tokenauth"], "true")
+	auth := scram.Auth{User: user, Pass: password, IsToken: isDelegationToken}
+	if name == "SCRAM-SHA-256" {
+		return auth.AsSha256Mechanism()
+	}
+	return auth.AsSha512Mechanism()
 }

@@ -13,13 +13,15 @@ import (
 	"golang.org/x/text/encoding/charmap"
 )
 
-// settings are the keys of a client.properties. Variables are resolved on lookup, so unused keys cannot fail.
+// settings holds the keys of a client.properties. A value may contain variables, which config providers resolve
+// (KIP-297). Variables are resolved on lookup, so that a key that this package does not use cannot cause an error.
 type settings struct {
 	values map[string]string
 	// system holds the Java system properties in $KAFKA_OPTS.
 	system map[string]string
-	// err is the first failure to resolve a variable. It takes precedence over the errors that it causes.
-	err error
+	// variableErr is the first failure to resolve a variable. Callers report it instead of their own error, which the
+	// missing value has probably caused.
+	variableErr error
 }
 
 func loadSettings(file, kafkaOpts string) (*settings, error) {
@@ -28,83 +30,116 @@ func loadSettings(file, kafkaOpts string) (*settings, error) {
 		return nil, err
 	}
 	// Kafka's tools read this file as ISO 8859-1, even if it is valid UTF-8.
-	if content, err = charmap.ISO8859_1.NewDecoder().Bytes(content); err != nil {
+	text, err := charmap.ISO8859_1.NewDecoder().Bytes(content)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	s := &settings{system: map[string]string{}}
-	if s.values, err = parseProperties(string(content)); err != nil {
+	values, err := parseProperties(string(text))
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	for _, option := range strings.Fields(kafkaOpts) {
-		if property, ok := strings.CutPrefix(option, "-D"); ok {
-			key, value, _ := strings.Cut(property, "=")
-			s.system[key] = value
-		}
-	}
-	return s, nil
+	return &settings{values: values, system: parseSystemProperties(kafkaOpts)}, nil
 }
 
-// variable matches ${provider:[path:]key} (KIP-297).
-var variable = regexp.MustCompile(`\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}`)
-
-// get returns a key's value with variables resolved and whitespace trimmed, or "" if it is not set.
-func (s *settings) get(key string) string {
-	return trim(variable.ReplaceAllStringFunc(s.values[key], func(reference string) string {
-		match := variable.FindStringSubmatch(reference)
-		// Any other text of this form may be a literal password. Kafka also leaves it unchanged.
-		if !s.hasProvider(match[1]) && !slices.Contains([]string{"file", "dir", "directory", "env"}, match[1]) {
-			return reference
+// parseSystemProperties returns the -Dkey=value options among a JVM's options.
+func parseSystemProperties(jvmOptions string) map[string]string {
+	properties := map[string]string{}
+	for _, option := range strings.Fields(jvmOptions) {
+		property, isProperty := strings.CutPrefix(option, "-D")
+		if isProperty {
+			key, value, _ := strings.Cut(property, "=")
+			properties[key] = value
 		}
-		value, err := s.resolve(match[1], match[2], match[3])
-		if err != nil {
-			s.err = cmp.Or(s.err, fmt.Errorf("%s: %s: %w", key, reference, err))
+	}
+	return properties
+}
+
+// variablePattern matches ${provider:key} and ${provider:path:key}. Its groups are the provider, the path and the key.
+var variablePattern = regexp.MustCompile(`\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}`)
+
+// commonProviders are the usual names of Kafka's config providers. A variable with such a name is an error if the
+// provider is not configured.
+var commonProviders = []string{"file", "dir", "directory", "env"}
+
+// variable is a parsed match of variablePattern.
+type variable struct {
+	provider string
+	path     string
+	key      string
+}
+
+// get returns a key's value with variables resolved and whitespace trimmed, or "" if the key is not set. It records a
+// failure in s.variableErr.
+func (s *settings) get(key string) string {
+	resolved := variablePattern.ReplaceAllStringFunc(s.values[key], func(reference string) string {
+		groups := variablePattern.FindStringSubmatch(reference)
+		v := variable{provider: groups[1], path: groups[2], key: groups[3]}
+		if !s.hasProvider(v.provider) && !slices.Contains(commonProviders, v.provider) {
+			return reference // The text may be part of a literal password. Kafka also leaves it unchanged.
+		}
+		value, err := s.resolve(v)
+		if err != nil && s.variableErr == nil {
+			s.variableErr = fmt.Errorf("%s: %s: %w", key, reference, err)
 		}
 		return value
-	}))
+	})
+	return trim(resolved)
 }
 
 func (s *settings) hasProvider(name string) bool {
 	return slices.Contains(splitList(s.values["config.providers"]), name)
 }
 
-// resolve implements Kafka's three config providers. If a variable is undefined, Kafka uses its reference as the value,
-// which the broker then rejects as a wrong password; resolve returns an error instead.
-func (s *settings) resolve(provider, path, key string) (string, error) {
-	const providers = "org.apache.kafka.common.config.provider."
-	prefix := "config.providers." + provider
+// resolve implements Kafka's three config providers. It returns an error for an undefined variable. Kafka would use the
+// variable's own text as the value, which the broker would then reject as a wrong password.
+func (s *settings) resolve(v variable) (string, error) {
+	const providerPackage = "org.apache.kafka.common.config.provider."
+	prefix := "config.providers." + v.provider
 	class := trim(s.values[prefix+".class"])
-	if !s.hasProvider(provider) || class == "" {
-		return "", fmt.Errorf("add %s to config.providers, and set %s.class", provider, prefix)
+	if !s.hasProvider(v.provider) || class == "" {
+		return "", fmt.Errorf("add %s to config.providers, and set %s.class", v.provider, prefix)
 	}
+	allowedPaths := s.values[prefix+".param.allowed.paths"]
 	switch class {
-	case providers + "EnvVarConfigProvider":
-		return resolveEnv(path, key, cmp.Or(s.values[prefix+".param.allowlist.pattern"], ".*"))
-	case providers + "FileConfigProvider":
-		content, err := readAllowedFile(path, s.values[prefix+".param.allowed.paths"])
-		if err != nil {
-			return "", err
-		}
-		properties, err := parseProperties(content) // UTF-8, unlike client.properties
-		if value, ok := properties[key]; ok || err != nil {
-			return value, err
-		}
-		return "", errors.New("the file has no such key")
-	case providers + "DirectoryConfigProvider":
-		return readAllowedFile(filepath.Join(path, key), s.values[prefix+".param.allowed.paths"])
+	case providerPackage + "EnvVarConfigProvider":
+		allowlist := cmp.Or(s.values[prefix+".param.allowlist.pattern"], ".*")
+		return resolveEnv(v, allowlist)
+	case providerPackage + "FileConfigProvider":
+		return resolveFileKey(v, allowedPaths)
+	case providerPackage + "DirectoryConfigProvider":
+		return readAllowedFile(filepath.Join(v.path, v.key), allowedPaths)
 	}
 	return "", fmt.Errorf("config provider %s is not supported; "+
 		"use Kafka's FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider", class)
 }
 
-func resolveEnv(path, name, allowlist string) (string, error) {
+// resolveFileKey returns a key of a properties file. Unlike client.properties, Kafka reads that file as UTF-8.
+func resolveFileKey(v variable, allowedPaths string) (string, error) {
+	content, err := readAllowedFile(v.path, allowedPaths)
+	if err != nil {
+		return "", err
+	}
+	properties, err := parseProperties(content)
+	if err != nil {
+		return "", err
+	}
+	value, isSet := properties[v.key]
+	if !isSet {
+		return "", errors.New("the file has no such key")
+	}
+	return value, nil
+}
+
+// resolveEnv returns an environment variable whose whole name matches the regular expression allowlist.
+func resolveEnv(v variable, allowlist string) (string, error) {
 	allowed, err := regexp.Compile("^(?:" + allowlist + ")$")
-	value, isSet := os.LookupEnv(name)
+	value, isSet := os.LookupEnv(v.key)
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("this allowlist.pattern is not supported: %w", err)
-	case path != "":
+	case v.path != "":
 		return "", errors.New("EnvVarConfigProvider takes no path")
-	case !allowed.MatchString(name):
+	case !allowed.MatchString(v.key):
 		return "", errors.New("the name does not match the provider's allowlist.pattern")
 	case !isSet:
 		return "", errors.New("the environment variable is not set")
@@ -112,22 +147,26 @@ func resolveEnv(path, name, allowlist string) (string, error) {
 	return value, nil
 }
 
-// readAllowedFile reads a file that is, or is below, one of the comma-separated allowedPaths, if there are any.
+// readAllowedFile reads a file. If the comma-separated list allowedPaths is not empty, the file must be one of those
+// paths, or be below one.
 func readAllowedFile(path, allowedPaths string) (string, error) {
-	contains := func(allowed string) bool {
+	containsFile := func(allowed string) bool {
 		relative, err := filepath.Rel(allowed, path)
 		return err == nil && filepath.IsLocal(relative)
 	}
-	if allowed := splitList(allowedPaths); len(allowed) > 0 && !slices.ContainsFunc(allowed, contains) {
+	allowed := splitList(allowedPaths)
+	if len(allowed) > 0 && !slices.ContainsFunc(allowed, containsFile) {
 		return "", errors.New("the path is outside the provider's allowed.paths")
 	}
 	content, err := os.ReadFile(path)
 	return string(content), err
 }
 
-// requireBuiltin returns an error if key names a Java class other than the given ones, which this package implements.
+// requireBuiltin returns an error if key is set to a Java class whose behavior this package does not implement.
+// classes lists the implemented classes.
 func (s *settings) requireBuiltin(key string, classes ...string) error {
-	if class := s.get(key); class != "" && !slices.Contains(classes, class) {
+	class := s.get(key)
+	if class != "" && !slices.Contains(classes, class) {
 		return fmt.Errorf("%s=%s is not supported, because walbridge cannot load Java classes", key, class)
 	}
 	return nil
@@ -139,7 +178,8 @@ func trim(text string) string { return strings.TrimFunc(text, func(r rune) bool 
 // splitList returns the non-empty elements of a comma-separated list.
 func splitList(list string) (elements []string) {
 	for element := range strings.SplitSeq(list, ",") {
-		if element = trim(element); element != "" {
+		element = trim(element)
+		if element != "" {
 			elements = append(elements, element)
 		}
 	}

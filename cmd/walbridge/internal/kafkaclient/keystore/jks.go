@@ -12,13 +12,20 @@ import (
 	jks "github.com/pavlo-v-chernykh/keystore-go/v4"
 )
 
-const jksMagic, jceksMagic = "\xfe\xed\xfe\xed", "\xce\xce\xce\xce"
+const (
+	// jksMagic and jceksMagic are the first bytes of a JKS file and of a JCEKS file.
+	jksMagic   = "\xfe\xed\xfe\xed"
+	jceksMagic = "\xce\xce\xce\xce"
+	// jksSalt is the fixed text in the digest at the end of a JKS file: SHA-1(password, jksSalt, content).
+	jksSalt = "Mighty Aphrodite"
+)
 
-// isJKS includes JCEKS, so that loadJKS can name it in its error.
+// isJKS reports whether data is JKS or JCEKS. JCEKS is not supported, but loadJKS has a specific error for it.
 func isJKS(data []byte) bool {
 	return bytes.HasPrefix(data, []byte(jksMagic)) || bytes.HasPrefix(data, []byte(jceksMagic))
 }
 
+// loadJKS decodes a JKS file. As in Java, an empty password skips the integrity check.
 func loadJKS(data []byte, password string) (jks.KeyStore, error) {
 	store := jks.New(jks.WithOrderedAliases())
 	if bytes.HasPrefix(data, []byte(jceksMagic)) {
@@ -31,7 +38,7 @@ func loadJKS(data []byte, password string) (jks.KeyStore, error) {
 	if password == "" && len(data) > sha1.Size {
 		// The library always checks the trailing digest, so replace it with that of the empty password.
 		body := data[:len(data)-sha1.Size]
-		digest := sha1.Sum(slices.Concat([]byte("Mighty Aphrodite"), body)) // The format's fixed salt.
+		digest := sha1.Sum(slices.Concat([]byte(jksSalt), body))
 		data = slices.Concat(body, digest[:])
 	}
 	if err := store.Load(bytes.NewReader(data), encoded); err != nil {
@@ -58,9 +65,13 @@ func jksCertificates(data []byte, password string) (certificates [][]byte, err e
 		return nil, err
 	}
 	for _, alias := range store.Aliases() {
-		if entry, typeErr := store.GetTrustedCertificateEntry(alias); typeErr == nil {
+		entry, typeErr := store.GetTrustedCertificateEntry(alias)
+		if typeErr == nil {
 			certificates = append(certificates, entry.Certificate.Content)
-		} else if chain, _ := store.GetPrivateKeyEntryCertificateChain(alias); len(chain) > 0 {
+			continue
+		}
+		chain, _ := store.GetPrivateKeyEntryCertificateChain(alias) // Any other type of entry has no chain.
+		if len(chain) > 0 {
 			certificates = append(certificates, chain[0].Content)
 		}
 	}

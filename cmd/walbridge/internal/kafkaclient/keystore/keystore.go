@@ -38,16 +38,17 @@ func TrustedCertificates(data []byte, password string) ([]*x509.Certificate, err
 		return nil, err
 	}
 	var trusted []*x509.Certificate
-	var rejected error
+	errIfEmpty := errors.New("contains no certificate")
 	for _, der := range encoded {
-		if c, parseErr := x509.ParseCertificate(der); parseErr != nil {
-			rejected = parseErr
-		} else {
-			trusted = append(trusted, c)
+		certificate, parseErr := x509.ParseCertificate(der)
+		if parseErr != nil {
+			errIfEmpty = parseErr
+			continue
 		}
+		trusted = append(trusted, certificate)
 	}
 	if len(trusted) == 0 {
-		return nil, cmp.Or(rejected, errors.New("contains no certificate"))
+		return nil, errIfEmpty
 	}
 	return trusted, nil
 }
@@ -102,19 +103,23 @@ func newKeyPair(key crypto.PrivateKey, chain [][]byte) (tls.Certificate, error) 
 	return tls.Certificate{PrivateKey: key, Certificate: chain, Leaf: leaf}, nil
 }
 
+// isKeyOf reports whether the certificate has the public key that belongs to the private key.
 func isKeyOf(key crypto.PrivateKey, c *x509.Certificate) bool {
 	signer, isSigner := key.(crypto.Signer)
 	public, isComparable := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 	return isSigner && isComparable && public.Equal(signer.Public())
 }
 
-// findChain returns the key's certificate and its issuers, leaf first.
-func findChain(key crypto.PrivateKey, unordered []*x509.Certificate) (chain [][]byte) {
-	rest := slices.Clone(unordered)
-	for i := slices.IndexFunc(rest, func(c *x509.Certificate) bool { return isKeyOf(key, c) }); i >= 0; {
-		last := rest[i]
-		chain, rest = append(chain, last.Raw), slices.DeleteFunc(rest, last.Equal)
-		i = slices.IndexFunc(rest, func(c *x509.Certificate) bool { return bytes.Equal(c.RawSubject, last.RawIssuer) })
+// findChain returns the key's certificate and its issuers, leaf first, in DER. It is empty if the key has no certificate.
+func findChain(key crypto.PrivateKey, unordered []*x509.Certificate) [][]byte {
+	var chain [][]byte
+	unused := slices.Clone(unordered)
+	next := slices.IndexFunc(unused, func(c *x509.Certificate) bool { return isKeyOf(key, c) })
+	for next >= 0 {
+		current := unused[next]
+		chain = append(chain, current.Raw)
+		unused = slices.DeleteFunc(unused, current.Equal) // This ends the loop at a self-signed certificate.
+		next = slices.IndexFunc(unused, func(c *x509.Certificate) bool { return bytes.Equal(c.RawSubject, current.RawIssuer) })
 	}
 	return chain
 }

@@ -16,13 +16,16 @@ var pemBlock = regexp.MustCompile(`-BEGIN([^-]*)-+([^-]*)-+END`)
 
 func isPEM(data []byte) bool { return bytes.Contains(data, []byte("-BEGIN")) }
 
-// pemBlocks returns the content of the blocks whose label ends in suffix.
+// pemBlocks returns the decoded content of the blocks whose label ends in suffix. For example, the suffix PRIVATE KEY
+// also selects the labels RSA PRIVATE KEY and ENCRYPTED PRIVATE KEY.
 func pemBlocks(data []byte, suffix string) (blocks [][]byte, err error) {
-	for _, match := range pemBlock.FindAllStringSubmatch(string(data), -1) {
-		if !strings.HasSuffix(strings.Join(strings.Fields(match[1]), " "), suffix) {
+	for _, groups := range pemBlock.FindAllStringSubmatch(string(data), -1) {
+		label := strings.Join(strings.Fields(groups[1]), " ")
+		if !strings.HasSuffix(label, suffix) {
 			continue
 		}
-		block, decodeErr := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(match[2]), ""))
+		body := strings.Join(strings.Fields(groups[2]), "")
+		block, decodeErr := base64.StdEncoding.DecodeString(body)
 		if decodeErr != nil {
 			return nil, fmt.Errorf("PEM block %s: %w", suffix, decodeErr)
 		}

@@ -16,10 +16,13 @@ func VerifyServer(chain []*x509.Certificate, roots *x509.CertPool, host string) 
 	for _, c := range chain[1:] {
 		opts.Intermediates.AddCert(c)
 	}
-	if _, err := chain[0].Verify(opts); err != nil || host == "" {
+	if _, err := chain[0].Verify(opts); err != nil {
 		return err
 	}
-	leaf := *chain[0]
+	if host == "" {
+		return nil
+	}
+	leaf := *chain[0] // A copy, so that the caller's certificate is not modified.
 	if len(leaf.DNSNames) == 0 && leaf.Subject.CommonName != "" {
 		leaf.DNSNames = []string{leaf.Subject.CommonName}
 	}
