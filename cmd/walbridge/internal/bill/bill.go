@@ -265,7 +265,7 @@ func (b *Bill) addUncounted(in *Input, rates ledger.Traffic) {
 		switch {
 		case key.IsDoubtful:
 			doubtful += in.Network.WireBytes(c)
-		case key.IsUnknown():
+		case key.HasUnknownZone():
 			unknown += in.Network.WireBytes(c)
 		default:
 			b.Avoided[key.Direction] += in.price(c.Avoided(key.Direction))

@@ -70,10 +70,7 @@ func compress(s *state, minItem float64) (Action, *state) {
 	if usesGzip {
 		a.Caveat += " Gzip is chosen where a client may lack zstd, which needs less CPU time."
 		for _, party := range a.Affected {
-			obstacle := party.Library.ZstdObstacle()
-			if requirement := party.Library.ZstdRequirement(); requirement != "" {
-				obstacle = "check that " + requirement
-			}
+			obstacle := party.Library.ZstdPreparation()
 			if obstacle != "" {
 				a.Steps = append(a.Steps, Step{Client: &party, Text: "only if you prefer zstd, first " + obstacle})
 			}
@@ -116,7 +113,7 @@ func (s *state) chooseCodecs() map[ledger.Client]library.Codec {
 			unlisted += f.rates[ledger.RecordBytes]
 		}
 		hasConsumer[f.Topic] = true
-		if f.Client.Library.ZstdObstacle() != "" {
+		if !f.Client.Library.AlwaysIncludesZstd() {
 			mayLackZstd[f.Topic] = true
 		}
 	}
@@ -124,7 +121,7 @@ func (s *state) chooseCodecs() map[ledger.Client]library.Codec {
 
 	codecs := map[ledger.Client]library.Codec{}
 	for key := range s.producers() {
-		isSafe := !hasUnlistedConsumers && hasConsumer[key.topic] && !mayLackZstd[key.topic] && key.client.Library.ZstdObstacle() == ""
+		isSafe := !hasUnlistedConsumers && hasConsumer[key.topic] && !mayLackZstd[key.topic] && key.client.Library.AlwaysIncludesZstd()
 		if !isSafe {
 			codecs[key.client] = library.Gzip
 		} else if codecs[key.client] == "" {

@@ -36,7 +36,7 @@ func (b *Bill) notes(s *state) (notes []string) {
 		switch {
 		case f.IsDoubtful:
 			doubtful[name] += s.in.price(s.in.Network.WireBytes(f.rates)) * likelyCrossAZShare(s.cluster)
-		case f.IsUnknown():
+		case f.HasUnknownZone():
 			unknown[name] += s.in.price(s.in.Network.WireBytes(f.rates))
 		case !slices.Contains(brokerZones, f.PeerZone):
 			brokerless[f.PeerZone] += s.flowCost(f)

@@ -24,7 +24,7 @@ func partitionByRack(s *state, minItem float64) (Action, *state) {
 	produced := s.produced()
 	next := s.clone()
 	for i, f := range s.flows {
-		if !f.isListedProducer() || !chosen[f.Client] || f.IsUnknown() || f.rates[ledger.UnkeyedBytes] == 0 {
+		if !f.isListedProducer() || !chosen[f.Client] || f.HasUnknownZone() || f.rates[ledger.UnkeyedBytes] == 0 {
 			continue
 		}
 		local := s.localShares(f, produced)

@@ -194,7 +194,7 @@ func (s *state) tuneProducers(a *Action, producers map[topicClient]ledger.Counte
 			"for its %.0f requests per second to %s, it must keep %.0f more in flight, over all its instances and threads",
 			requests, key.topic, max(1, math.Ceil(requests*latency.Seconds())))})
 
-		instances := float64(s.in.Agents.Producers(key.client.Application))
+		instances := float64(s.in.Agents.ProducerInstances(key.client.Application))
 		observed := producer{
 			bytesPerSecond:    c[ledger.AcksAllBytes] / instances,
 			requestsPerSecond: requests / instances,
@@ -228,9 +228,12 @@ func (a *Action) tune(key topicClient, p producer, latency float64) {
 		a.configure(key.client, Step{Text: p.tuning(latency)})
 		return
 	}
-	settings, condition := library.RelaySettings(p.isLingering)
-	if settings != nil {
-		a.configure(key.client, Step{Settings: settings, Condition: condition})
+	tuning := library.RelayTuning()
+	if !p.isLingering {
+		tuning.Settings = append(tuning.Settings, tuning.LingerSettings...)
+	}
+	if tuning.Settings != nil {
+		a.configure(key.client, Step{Settings: tuning.Settings, Condition: tuning.Condition})
 	}
 }
 

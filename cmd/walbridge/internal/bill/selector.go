@@ -29,7 +29,7 @@ func useSelector(s *state, _ float64) (Action, *state) {
 			excluded[f.Client] = true
 			continue
 		}
-		if f.IsUnknown() || f.Client.Library.MayIgnoreRedirects() {
+		if f.HasUnknownZone() || f.Client.Library.MayIgnoreRedirects() {
 			continue
 		}
 		f.usesFollowers = true

@@ -1,4 +1,12 @@
-// Package exporter presents the ledger as Prometheus metrics, with a bounded number of series. It does no I/O.
+// Package exporter presents the traffic of package ledger as Prometheus metrics. It does no I/O: `walbridge exporter` polls
+// the agents, passes each [Poll] to an [Exporter], and serves that exporter over HTTP.
+//
+// Clients choose their own ids, so there could be any number of applications, but the number of series must be limited.
+// There are therefore two kinds of series:
+//
+//   - A named series has the traffic of one topic and one application. Only the largest traffic gets such a series, and
+//     loses it again when other traffic becomes much larger.
+//   - A rest series has all other traffic of one direction and one pair of zones. It is never removed.
 package exporter
 
 import (
@@ -13,18 +21,21 @@ import (
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// These label values stand for the topics and applications without a series of their own, and for unknown zones.
 const (
-	other       = "(other)"
+	// other is the value of the topic label in a rest series.
+	other = "(other)"
+	// unknownZone is the value of a zone label if the zone is unknown or doubtful.
 	unknownZone = "unknown"
 )
 
 const (
-	// smoothing is the weight of the latest poll in a series' mean. The mean covers about 100 polls.
-	smoothing = 0.01
-	// replaceFactor is how many times larger than the smallest series some traffic must be to replace it.
+	// latestPollWeight is the weight of the latest poll in the moving average of a series. The average therefore covers
+	// about the last 1/0.01 = 100 polls.
+	latestPollWeight = 0.01
+	// replaceFactor is how many times larger than the smallest named series some traffic must be to replace that series.
 	replaceFactor = 2
-	// maxReplacedShare limits the series that one poll replaces, because each costs Prometheus memory for hours.
+	// maxReplacedShare is the fraction of the named series that one poll may replace, in addition to one series. It is
+	// small, because every new series takes memory in Prometheus for hours.
 	maxReplacedShare = 0.01
 )
 
@@ -43,166 +54,218 @@ var (
 
 // Options configure an [Exporter].
 type Options struct {
-	// MaxSeries limits the series of each traffic metric. The series for the rest, three for each pair of zones, always
-	// exist, even if they alone exceed it.
+	// MaxSeries limits the number of series of each traffic metric. The rest series count toward the limit, but always
+	// exist, even if they alone exceed it. There are three for each pair of zones, one per direction.
 	MaxSeries int
 	Network   ledger.Network
-	Prices    cost.Prices
+	// Prices must include the price of cross-AZ traffic.
+	Prices cost.Prices
 }
 
-// labels identifies a series.
-type labels struct {
+// seriesKey has the label values that identify a series.
+type seriesKey struct {
 	direction   ledger.Direction
 	zones       ledger.ZonePair
 	topic       string
 	application ledger.Application
 }
 
-func (l labels) rest() labels {
-	return labels{direction: l.direction, zones: l.zones, topic: other, application: ledger.OtherApplications}
+// rest returns the key of the rest series that has the same direction and zones.
+func (k seriesKey) rest() seriesKey {
+	k.topic = other
+	k.application = ledger.OtherApplications
+	return k
 }
 
-func (l labels) isCrossAZ() bool {
-	return l.zones.From != l.zones.To && l.zones.From != unknownZone && l.zones.To != unknownZone
+// isCrossAZ reports whether the traffic is known to cross zones.
+func (k seriesKey) isCrossAZ() bool {
+	return k.zones.From != k.zones.To && k.zones.From != unknownZone && k.zones.To != unknownZone
 }
 
+// labelValues returns the values in the order of trafficLabels.
+func (k seriesKey) labelValues() []string {
+	return []string{string(k.direction), k.zones.From, k.zones.To, k.topic, k.application.Name, k.application.Principal}
+}
+
+// series is the state of one counter.
 type series struct {
+	// bytes is the value of the counter.
 	bytes float64
-	// isScraped is set once a scrape has seen the series, and scrapedBytes is the value that the latest one saw.
-	isScraped    bool
+	// isScraped is set once a scrape has returned the series.
+	isScraped bool
+	// scrapedBytes is the value that the latest scrape has returned.
 	scrapedBytes float64
-	// meanBytes is the moving average of its bytes per poll.
+	// meanBytes is the moving average of the bytes per poll. Only named series have it.
 	meanBytes float64
 }
 
-// Exporter is a [prometheus.Collector]. It is safe for concurrent use.
+// Exporter is a [prometheus.Collector] for the traffic of one cluster. It is safe for concurrent use.
 //
-// Its counters only grow by the traffic of one poll. Prometheus ignores the first value of a series, so a new series stays
-// at zero until it has been scraped, and its traffic counts as the rest meanwhile. An evicted series simply ends.
+// Its counters add up the differences between polls, so a broker's restart does not reset them. Prometheus's increase()
+// does not count the first value of a series. A new named series therefore stays at zero until it has been scraped once,
+// and its traffic goes to the rest series until then.
 type Exporter struct {
 	options Options
 
-	mu           sync.Mutex
-	named, rests map[labels]*series
+	// mu guards all of the following fields.
+	mu          sync.Mutex
+	namedSeries map[seriesKey]*series
+	restSeries  map[seriesKey]*series
+	// avoidedBytes has the record bytes that the relay and fetching from followers have kept from crossing zones.
 	avoidedBytes map[ledger.Direction]float64
-	// reporting and missing count the brokers of the latest poll.
-	reporting, missing int
+	// reportingBrokers is the number of brokers that returned an account in the latest poll.
+	reportingBrokers int
+	// missingBrokers is the number of brokers that returned no account in the latest poll.
+	missingBrokers int
 }
 
 // New returns an exporter without any traffic.
 func New(options Options) *Exporter {
 	return &Exporter{
-		options: options, named: map[labels]*series{}, rests: map[labels]*series{}, avoidedBytes: map[ledger.Direction]float64{},
+		options:      options,
+		namedSeries:  map[seriesKey]*series{},
+		restSeries:   map[seriesKey]*series{},
+		avoidedBytes: map[ledger.Direction]float64{},
 	}
 }
 
 // Poll is the result of querying all agents once.
 type Poll struct {
 	ledger.Interval
-	// Zones has those of the brokers, so that their series exist before they have traffic.
+	// Zones lists the zones of the brokers. Their rest series are created at once, so that they start at zero.
 	Zones []string
-	// Reporting and Missing count the brokers that did and did not return an account.
-	Reporting, Missing int
+	// Reporting is the number of brokers that returned an account.
+	Reporting int
+	// Missing is the number of brokers that returned no account.
+	Missing int
 }
 
 // Add counts the traffic of a poll.
-func (e *Exporter) Add(p Poll) {
+func (e *Exporter) Add(poll Poll) {
 	traffic := ledger.Traffic{}
-	for _, usage := range p.Brokers {
-		for key, c := range usage.Traffic {
-			traffic.Add(key, c)
-		}
+	for _, usage := range poll.Brokers {
+		traffic.AddAll(usage.Traffic)
 	}
-	amounts := e.bytesByLabels(traffic)
+	polledBytes := e.divideAmongSeries(traffic)
 
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.reporting = p.Reporting
-	e.missing = p.Missing
-	e.createRests(p.Zones)
-	for key, c := range traffic {
-		e.avoidedBytes[key.Direction] += c.Avoided(key.Direction)
+	e.reportingBrokers = poll.Reporting
+	e.missingBrokers = poll.Missing
+	e.createRestSeries(poll.Zones)
+	for key, counters := range traffic {
+		e.avoidedBytes[key.Direction] += counters.Avoided(key.Direction)
 	}
-	for l, s := range e.named {
-		s.meanBytes += smoothing * (amounts[l] - s.meanBytes)
+	for key, named := range e.namedSeries {
+		named.meanBytes += latestPollWeight * (polledBytes[key] - named.meanBytes)
 	}
-	for l, bytes := range amounts {
-		s := e.named[l]
-		if s == nil || !s.isScraped {
-			s = e.rest(l)
+	for key, bytes := range polledBytes {
+		target := e.namedSeries[key]
+		if target == nil || !target.isScraped {
+			target = e.restSeriesOf(key)
 		}
-		s.bytes += bytes
+		target.bytes += bytes
 	}
-	e.admit(amounts)
+	e.updateNamedSeries(polledBytes)
 }
 
-// bytesByLabels charges replication to the producers. Traffic within a zone is free, so it counts as the rest.
-func (e *Exporter) bytesByLabels(traffic ledger.Traffic) map[labels]float64 {
-	shares := traffic.ProducerShares()
-	amounts := map[labels]float64{}
-	for key, c := range traffic {
-		zones := ledger.ZonePair{From: cmp.Or(key.Zones().From, unknownZone), To: cmp.Or(key.Zones().To, unknownZone)}
-		for application, share := range shares.Payers(key) {
-			l := labels{key.Direction, zones, cmp.Or(key.Topic, other), application}
-			if !key.IsUnknown() && !key.IsCrossAZ() {
-				l = l.rest()
+// divideAmongSeries returns the bytes on the wire that each series would get if there were no limit on the series.
+// Replication is charged to the topic's producers. Traffic within a zone is free, so it always goes to a rest series.
+func (e *Exporter) divideAmongSeries(traffic ledger.Traffic) map[seriesKey]float64 {
+	producerShares := traffic.ProducerShares()
+	bytesBySeries := map[seriesKey]float64{}
+	for key, counters := range traffic {
+		zones := key.Zones()
+		zones.From = cmp.Or(zones.From, unknownZone)
+		zones.To = cmp.Or(zones.To, unknownZone)
+		topic := cmp.Or(key.Topic, other)
+		isWithinZone := !key.HasUnknownZone() && !key.IsCrossAZ()
+		wireBytes := e.options.Network.WireBytes(counters)
+
+		for application, share := range producerShares.Payers(key) {
+			target := seriesKey{direction: key.Direction, zones: zones, topic: topic, application: application}
+			if isWithinZone {
+				target = target.rest()
 			}
-			amounts[l] += share * e.options.Network.WireBytes(c)
+			bytesBySeries[target] += share * wireBytes
 		}
 	}
-	return amounts
+	return bytesBySeries
 }
 
-func (e *Exporter) createRests(zones []string) {
-	zones = append(slices.Clone(zones), unknownZone)
+// createRestSeries creates the missing rest series for all pairs of the given zones and the unknown zone.
+func (e *Exporter) createRestSeries(brokerZones []string) {
+	zones := append(slices.Clone(brokerZones), unknownZone)
 	for _, direction := range ledger.Directions {
 		for _, from := range zones {
 			for _, to := range zones {
-				e.rest(labels{direction: direction, zones: ledger.ZonePair{From: from, To: to}})
+				e.restSeriesOf(seriesKey{direction: direction, zones: ledger.ZonePair{From: from, To: to}})
 			}
 		}
 	}
 }
 
-// rest returns the series for the rest of a direction and pair of zones.
-func (e *Exporter) rest(l labels) *series {
-	if e.rests[l.rest()] == nil {
-		e.rests[l.rest()] = &series{}
+// restSeriesOf returns the rest series with the key's direction and zones. It creates that series if necessary.
+func (e *Exporter) restSeriesOf(key seriesKey) *series {
+	restKey := key.rest()
+	if e.restSeries[restKey] == nil {
+		e.restSeries[restKey] = &series{}
 	}
-	return e.rests[l.rest()]
+	return e.restSeries[restKey]
 }
 
-// admit creates series for the largest traffic that has none, in place of the smallest series if necessary.
-func (e *Exporter) admit(amounts map[labels]float64) {
-	candidates := slices.DeleteFunc(slices.Collect(maps.Keys(amounts)), func(l labels) bool {
-		return e.named[l] != nil || l == l.rest() || amounts[l] == 0
+// updateNamedSeries creates named series for the largest traffic that has none. At the limit, a new series replaces the
+// smallest named series, provided that its traffic is clearly larger.
+func (e *Exporter) updateNamedSeries(polledBytes map[seriesKey]float64) {
+	candidates := e.candidatesForNamedSeries(polledBytes)
+	smallestFirst := slices.SortedFunc(maps.Keys(e.namedSeries), func(a, b seriesKey) int {
+		return cmp.Compare(e.namedSeries[a].meanBytes, e.namedSeries[b].meanBytes)
 	})
-	slices.SortFunc(candidates, func(a, b labels) int { return cmp.Compare(amounts[b], amounts[a]) })
-	smallestFirst := slices.SortedFunc(maps.Keys(e.named), func(a, b labels) int {
-		return cmp.Compare(e.named[a].meanBytes, e.named[b].meanBytes)
-	})
-	capacity := max(0, e.options.MaxSeries-len(e.rests))
-	for len(e.named) > capacity { // A new zone has added series for the rest.
+
+	// The capacity shrinks when a new zone adds rest series.
+	capacity := max(0, e.options.MaxSeries-len(e.restSeries))
+	for len(e.namedSeries) > capacity {
 		e.evict(smallestFirst[0])
 		smallestFirst = smallestFirst[1:]
 	}
-	replaceable := smallestFirst[:min(len(smallestFirst), 1+int(maxReplacedShare*float64(capacity)))]
-	for _, l := range candidates {
-		if len(e.named) == capacity {
-			if len(replaceable) == 0 || amounts[l] <= replaceFactor*e.named[replaceable[0]].meanBytes {
+
+	maxReplaced := 1 + int(maxReplacedShare*float64(capacity))
+	replaceable := smallestFirst[:min(len(smallestFirst), maxReplaced)]
+	for _, candidate := range candidates {
+		if len(e.namedSeries) == capacity {
+			if len(replaceable) == 0 {
 				return
 			}
-			e.evict(replaceable[0])
+			smallest := replaceable[0]
+			if polledBytes[candidate] <= replaceFactor*e.namedSeries[smallest].meanBytes {
+				return // The remaining candidates are even smaller.
+			}
+			e.evict(smallest)
 			replaceable = replaceable[1:]
 		}
-		e.named[l] = &series{meanBytes: amounts[l]}
+		e.namedSeries[candidate] = &series{meanBytes: polledBytes[candidate]}
 	}
 }
 
-// evict ends a series. The bytes that no scrape has seen go to the rest.
-func (e *Exporter) evict(l labels) {
-	e.rest(l).bytes += e.named[l].bytes - e.named[l].scrapedBytes
-	delete(e.named, l)
+// candidatesForNamedSeries returns the keys that had traffic in the poll but have no series of their own, largest first.
+func (e *Exporter) candidatesForNamedSeries(polledBytes map[seriesKey]float64) []seriesKey {
+	var candidates []seriesKey
+	for key, bytes := range polledBytes {
+		isRest := key == key.rest()
+		if bytes != 0 && !isRest && e.namedSeries[key] == nil {
+			candidates = append(candidates, key)
+		}
+	}
+	slices.SortFunc(candidates, func(a, b seriesKey) int { return cmp.Compare(polledBytes[b], polledBytes[a]) })
+	return candidates
+}
+
+// evict removes a named series. The bytes that it has counted since the latest scrape go to the rest series, because
+// Prometheus would otherwise never see them.
+func (e *Exporter) evict(key seriesKey) {
+	evicted := e.namedSeries[key]
+	e.restSeriesOf(key).bytes += evicted.bytes - evicted.scrapedBytes
+	delete(e.namedSeries, key)
 }
 
 // Describe implements [prometheus.Collector].
@@ -216,21 +279,30 @@ func (*Exporter) Describe(ch chan<- *prometheus.Desc) {
 func (e *Exporter) Collect(ch chan<- prometheus.Metric) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	dollars := func(bytes float64) float64 { return e.options.Prices.Dollars(cost.Usage{cost.CrossZone: bytes}) }
-	for _, all := range []map[labels]*series{e.named, e.rests} {
-		for l, s := range all {
-			values := []string{string(l.direction), l.zones.From, l.zones.To, l.topic, l.application.Name, l.application.Principal}
-			ch <- prometheus.MustNewConstMetric(bytesDesc, prometheus.CounterValue, s.bytes, values...)
-			if l.isCrossAZ() {
-				ch <- prometheus.MustNewConstMetric(dollarsDesc, prometheus.CounterValue, dollars(s.bytes), values...)
-			}
-			s.isScraped = true
-			s.scrapedBytes = s.bytes
+	e.collectTraffic(ch, e.namedSeries)
+	e.collectTraffic(ch, e.restSeries)
+	for _, direction := range []ledger.Direction{ledger.Replicate, ledger.Consume} {
+		dollars := e.crossAZDollars(e.avoidedBytes[direction])
+		ch <- prometheus.MustNewConstMetric(avoidedDesc, prometheus.CounterValue, dollars, string(direction))
+	}
+	ch <- prometheus.MustNewConstMetric(brokersDesc, prometheus.GaugeValue, float64(e.reportingBrokers), "reporting")
+	ch <- prometheus.MustNewConstMetric(brokersDesc, prometheus.GaugeValue, float64(e.missingBrokers), "missing")
+}
+
+// collectTraffic sends the bytes and the dollars of some series, and records that they have been scraped.
+func (e *Exporter) collectTraffic(ch chan<- prometheus.Metric, all map[seriesKey]*series) {
+	for key, counter := range all {
+		labels := key.labelValues()
+		ch <- prometheus.MustNewConstMetric(bytesDesc, prometheus.CounterValue, counter.bytes, labels...)
+		if key.isCrossAZ() {
+			ch <- prometheus.MustNewConstMetric(dollarsDesc, prometheus.CounterValue, e.crossAZDollars(counter.bytes), labels...)
 		}
+		counter.isScraped = true
+		counter.scrapedBytes = counter.bytes
 	}
-	for _, d := range []ledger.Direction{ledger.Replicate, ledger.Consume} {
-		ch <- prometheus.MustNewConstMetric(avoidedDesc, prometheus.CounterValue, dollars(e.avoidedBytes[d]), string(d))
-	}
-	ch <- prometheus.MustNewConstMetric(brokersDesc, prometheus.GaugeValue, float64(e.reporting), "reporting")
-	ch <- prometheus.MustNewConstMetric(brokersDesc, prometheus.GaugeValue, float64(e.missing), "missing")
+}
+
+// crossAZDollars returns the price of sending some bytes across zones.
+func (e *Exporter) crossAZDollars(bytes float64) float64 {
+	return e.options.Prices.Dollars(cost.Usage{cost.CrossZone: bytes})
 }

@@ -7,52 +7,77 @@ import (
 	"strings"
 )
 
-// Application is the clients that have the same principal, and the same client id apart from a suffix that identifies
-// the instance. Both fields are untrusted.
+// AnonymousPrincipal is the name that Kafka gives to a client that has not authenticated.
+const AnonymousPrincipal = "ANONYMOUS"
+
+// Application stands for all clients that have the same principal, and the same client id apart from a suffix that
+// identifies the instance. For example, "checkout-3" and "checkout-7d9f8c6b5d-x2b4z" both belong to "checkout".
+//
+// Both fields are untrusted, and can contain any character. Use [Application.String] to print them.
 type Application struct {
+	// Name is the client id without its suffix. It is empty if the whole id is such a suffix, like a UUID.
 	Name string `json:"application"`
-	// Principal is empty for unauthenticated clients.
+	// Principal is empty for clients that have not authenticated.
 	Principal string `json:"principal,omitempty"`
 }
 
-// OtherApplications stands for the applications that are not listed.
+// OtherApplications stands for all applications that are not listed.
 var OtherApplications = Application{Name: "(other)"}
 
-// podCharacter is the alphabet of the names that Kubernetes generates (k8s.io/apimachinery/pkg/util/rand). It has no
-// vowels, so it rarely matches a word.
-const podCharacter = `[bcdfghjklmnpqrstvwxz2456789]`
-
-var (
-	// uniquePart matches a part of a client id that belongs to one process, and everything after it: a UUID, or the
-	// hash and suffix of a Deployment's pod.
-	uniquePart = regexp.MustCompile(`(?s)(?:[-_.:@]?(?i:[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}).*|` +
-		`-` + podCharacter + `{6,10}-` + podCharacter + `{5}(?:[-_.:@].*)?)$`)
-	// hostPart matches the default host name of an EC2 instance, and everything after it.
-	hostPart = regexp.MustCompile(`(?s)[-_.:@]ip(?:-\d{1,3}){4}.*$`)
-	// numberedPart matches trailing ordinals, addresses, versions, hexadecimal ids, and the suffixes of other pods.
-	numberedPart = regexp.MustCompile(`(?:[-_.:@#](?:\d+|[0-9a-f]{8,})|-` + podCharacter + `{5})+$`)
-	// wordPart matches the start of a numberedPart, up to a common word that only looks like the suffix of a pod.
-	wordPart = regexp.MustCompile(`^.*-(?:[a-z]{2}sql|https|smtps)`)
+// These are the building blocks of the regular expressions below.
+const (
+	// separator matches a character between two parts of a client id.
+	separator = `[-_.:@]`
+	// uuid matches a UUID in lower or upper case.
+	uuid = `(?i:[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})`
+	// podCharacter matches the alphabet of the names that Kubernetes generates (k8s.io/apimachinery/pkg/util/rand). The
+	// alphabet has no vowels, so it rarely matches a word.
+	podCharacter = `[bcdfghjklmnpqrstvwxz2456789]`
+	// templateHash matches the hash that a Deployment puts into the names of its pods, as in "-7d9f8c6b5d".
+	templateHash = `-` + podCharacter + `{6,10}`
+	// podSuffix matches the random end of a pod's name, as in "-x2b4z".
+	podSuffix = `-` + podCharacter + `{5}`
 )
 
-// NewApplication returns the application of a client.
+var (
+	// processSuffix matches a part of a client id that belongs to exactly one process, and everything after that part. The
+	// part is either a UUID, or the end of the name of a Deployment's pod.
+	processSuffix = regexp.MustCompile(`(?s)(?:` +
+		separator + `?` + uuid + `.*` + `|` +
+		templateHash + podSuffix + `(?:` + separator + `.*)?` +
+		`)$`)
+	// hostSuffix matches the default host name of an EC2 instance, as in "-ip-10-0-3-17", and everything after that name.
+	hostSuffix = regexp.MustCompile(`(?s)` + separator + `ip(?:-\d{1,3}){4}.*$`)
+	// numberedSuffix matches any sequence of numbers, hexadecimal ids and pod suffixes at the end of a client id. That
+	// covers ordinals, IP addresses, versions, and the pods that do not belong to a Deployment.
+	numberedSuffix = regexp.MustCompile(`(?:[-_.:@#](?:\d+|[0-9a-f]{8,})|` + podSuffix + `)+$`)
+	// wordsInSuffix matches the start of a numberedSuffix, up to and including a common word that only looks like the suffix
+	// of a pod. In the suffix "-pgsql-0", it matches "-pgsql".
+	wordsInSuffix = regexp.MustCompile(`^.*-(?:[a-z]{2}sql|https|smtps)`)
+)
+
+// NewApplication returns the application that a client belongs to.
 func NewApplication(principal, clientID string) Application {
-	name := clientID
-	for _, suffix := range []*regexp.Regexp{uniquePart, hostPart} {
-		name = suffix.ReplaceAllString(name, "")
-	}
-	numbered := numberedPart.FindString(name)
-	name = strings.TrimSuffix(name, numbered) + wordPart.FindString(numbered)
-	if principal == "ANONYMOUS" {
+	if principal == AnonymousPrincipal {
 		principal = ""
 	}
-	return Application{Name: name, Principal: principal}
+	return Application{Name: ApplicationName(clientID), Principal: principal}
 }
 
-// namesOneProcess reports whether a client id is certain enough to belong to a single process.
-func namesOneProcess(clientID string) bool { return uniquePart.MatchString(clientID) }
+// ApplicationName returns a client id without the suffix that identifies the instance. The result is always a prefix of
+// the id.
+func ApplicationName(clientID string) string {
+	name := processSuffix.ReplaceAllString(clientID, "")
+	name = hostSuffix.ReplaceAllString(name, "")
+	suffix := numberedSuffix.FindString(name)
+	words := wordsInSuffix.FindString(suffix)
+	return strings.TrimSuffix(name, suffix) + words
+}
 
-// String returns the name to show. It is quoted, so it has no control characters.
+// identifiesOneProcess reports whether a client id is so specific that no two processes would share it.
+func identifiesOneProcess(clientID string) bool { return processSuffix.MatchString(clientID) }
+
+// String returns the name to show to an operator. The untrusted parts are quoted, so the result has no control characters.
 func (a Application) String() string {
 	if a == OtherApplications {
 		return "(other applications)"
@@ -63,7 +88,10 @@ func (a Application) String() string {
 	return strconv.Quote(a.Name) + " of " + strconv.Quote(a.Principal)
 }
 
-// Compare orders applications by name and principal.
+// Compare orders applications by name, and then by principal.
 func (a Application) Compare(other Application) int {
-	return cmp.Or(strings.Compare(a.Name, other.Name), strings.Compare(a.Principal, other.Principal))
+	return cmp.Or(
+		strings.Compare(a.Name, other.Name),
+		strings.Compare(a.Principal, other.Principal),
+	)
 }

@@ -5,87 +5,96 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// observation is one entry of an account, with its change since the previous account.
-type observation struct {
-	*walbridgev1.TrafficEntry
-	brokerZone string
-	change     Counters
-}
-
-func (o observation) isActive() bool { return o.change != Counters{} }
-
-// isPlacedByAddress reports whether the entry is a client's, and has its zone only from walbridge.subnets.
-func (o observation) isPlacedByAddress() bool {
-	return o.GetAddressZone() != "" && !o.GetHasRack() && o.brokerZone != ""
-}
-
-// mayChooseLocalBrokers reports whether the client could be local to every broker that it uses by design: a consumer
-// that fetches from followers, or a producer that may use KIP-1123.
-func (o observation) mayChooseLocalBrokers() bool {
-	c := newCounters(o.GetCounters())
-	if o.GetDirection() == walbridgev1.Direction_DIRECTION_CONSUME {
-		return c[AvoidedBytes] > 0
-	}
-	hasOnlyKeys := c[SampledBytes] > 0 && c[UnkeyedBytes] == 0
-	return library.Library(o.GetSoftware()).HasRackAwarePartitioning() && !hasOnlyKeys
-}
-
-// instance is the clients with the same complete id.
-type instance struct {
-	direction           walbridgev1.Direction
-	principal, clientID string
-}
-
-func (o observation) instance() instance {
-	return instance{o.GetDirection(), o.GetPrincipal(), o.GetClientId()}
-}
-
-// evidence is what all brokers have seen of an instance.
-type evidence struct {
-	// zones has those from which it was active in the latest interval.
-	zones map[string]bool
-	// The other fields cover the brokers' whole uptime, so that a quiet interval proves nothing.
-	hasCrossedZones, mayChooseLocalBrokers bool
-}
-
-// doubtfulAddresses looks for the signs of a load balancer or NAT gateway, which replaces a client's address with its own:
+// findDoubtfulAddresses returns the client addresses whose zone in walbridge.subnets is probably not the client's zone.
+//
+// A load balancer or a NAT gateway replaces a client's address with its own, so the client seems to be in the gateway's
+// zone. There are three signs of that:
 //
 //   - One process appears in several zones at once.
 //   - A client appears local to the brokers of several zones and remote to none, although it cannot choose its brokers.
-//   - A consumer's client.rack names another zone than its address.
+//   - A consumer's client.rack names another zone than its address does.
 //
-// The addresses of such clients are doubtful for all clients that use them.
-func doubtfulAddresses(all []observation) map[string]bool {
-	seen := map[instance]*evidence{}
-	for _, o := range all {
-		if !o.isPlacedByAddress() {
+// The address of such a client is doubtful for every client that uses it. entries must have the entries of all brokers.
+func findDoubtfulAddresses(entries []observation) map[string]bool {
+	hiddenInstances := map[instance]bool{}
+	for client, seen := range collectEvidence(entries) {
+		if len(seen.activeZones) <= 1 {
 			continue
 		}
-		e := seen[o.instance()]
-		if e == nil {
-			e = &evidence{zones: map[string]bool{}}
-			seen[o.instance()] = e
+		isInexplicablyLocal := !seen.hasCrossedZones && !seen.mayChooseLocalBrokers
+		if isInexplicablyLocal || identifiesOneProcess(client.clientID) {
+			hiddenInstances[client] = true
 		}
-		if o.isActive() {
-			e.zones[o.GetZone()] = true
-		}
-		e.hasCrossedZones = e.hasCrossedZones || o.GetZone() != o.brokerZone
-		e.mayChooseLocalBrokers = e.mayChooseLocalBrokers || o.mayChooseLocalBrokers()
 	}
 
-	contradicted := map[instance]bool{}
-	for id, e := range seen {
-		isInexplicablyLocal := !e.hasCrossedZones && !e.mayChooseLocalBrokers
-		if len(e.zones) > 1 && (isInexplicablyLocal || namesOneProcess(id.clientID)) {
-			contradicted[id] = true
-		}
-	}
 	addresses := map[string]bool{}
-	for _, o := range all {
-		contradictsRack := o.GetHasRack() && o.GetAddressZone() != "" && o.GetAddressZone() != o.GetZone()
-		if o.isActive() && (contradictsRack || o.isPlacedByAddress() && contradicted[o.instance()]) {
-			addresses[o.GetAddress()] = true
+	for _, entry := range entries {
+		if !entry.isActive() {
+			continue
+		}
+		isHidden := entry.hasZoneFromAddress() && hiddenInstances[entry.instance()]
+		if isHidden || entry.rackContradictsAddress() {
+			addresses[entry.GetAddress()] = true
 		}
 	}
 	return addresses
+}
+
+// evidence is what all brokers together have seen of one instance. The two booleans cover the whole lifetime of the
+// entries. Otherwise, a client that happened to use only local brokers during one quiet interval would become doubtful.
+type evidence struct {
+	// activeZones has the zones from which the instance had traffic in the latest interval.
+	activeZones map[string]bool
+	// hasCrossedZones is set if a broker has seen the instance in a zone other than the broker's own.
+	hasCrossedZones bool
+	// mayChooseLocalBrokers is set if [observation.mayChooseLocalBrokers] holds for any of the instance's entries.
+	mayChooseLocalBrokers bool
+}
+
+// collectEvidence returns the evidence for each instance whose zone is known only from its address.
+func collectEvidence(entries []observation) map[instance]*evidence {
+	byInstance := map[instance]*evidence{}
+	for _, entry := range entries {
+		if !entry.hasZoneFromAddress() {
+			continue
+		}
+		seen := byInstance[entry.instance()]
+		if seen == nil {
+			seen = &evidence{activeZones: map[string]bool{}}
+			byInstance[entry.instance()] = seen
+		}
+		if entry.isActive() {
+			seen.activeZones[entry.GetZone()] = true
+		}
+		if entry.GetZone() != entry.brokerZone {
+			seen.hasCrossedZones = true
+		}
+		if entry.mayChooseLocalBrokers() {
+			seen.mayChooseLocalBrokers = true
+		}
+	}
+	return byInstance
+}
+
+// hasZoneFromAddress reports whether the entry belongs to a client whose zone comes from walbridge.subnets, and not from
+// client.rack. It is false if the broker's zone is unknown, because there is then no zone to compare with.
+func (o observation) hasZoneFromAddress() bool {
+	return o.GetAddressZone() != "" && !o.GetHasRack() && o.brokerZone != ""
+}
+
+// rackContradictsAddress reports whether client.rack and walbridge.subnets name different zones for the client.
+func (o observation) rackContradictsAddress() bool {
+	return o.GetHasRack() && o.GetAddressZone() != "" && o.GetAddressZone() != o.GetZone()
+}
+
+// mayChooseLocalBrokers reports whether the client could be using only the brokers of its own zone by design. A consumer
+// does so if it fetches from followers. A producer can do so with rack-aware partitioning (KIP-1123), which applies only to
+// records without a key.
+func (o observation) mayChooseLocalBrokers() bool {
+	counters := newCounters(o.GetCounters())
+	if o.GetDirection() == walbridgev1.Direction_DIRECTION_CONSUME {
+		return counters[AvoidedBytes] > 0
+	}
+	hasOnlyKeyedRecords := counters[SampledBytes] > 0 && counters[UnkeyedBytes] == 0
+	return library.Library(o.GetSoftware()).HasRackAwarePartitioning() && !hasOnlyKeyedRecords
 }

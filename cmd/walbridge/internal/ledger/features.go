@@ -11,7 +11,7 @@ const (
 func (m *Meter) DisabledReasons(feature string) map[int32]string {
 	reasons := map[int32]string{}
 	for id, broker := range m.brokers {
-		reason, isDisabled := broker.last.GetDisabledFeatures()[feature]
+		reason, isDisabled := broker.lastAccount.GetDisabledFeatures()[feature]
 		if isDisabled {
 			reasons[id] = reason
 		}

@@ -5,185 +5,177 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/internal/library"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// Interval is the traffic between two polls of the agents. No counter is negative.
+// Interval is the traffic between two polls of the agents. None of its counters is negative.
 type Interval struct {
-	// Brokers has those that returned an account, unless it was their first.
+	// Brokers has the traffic of each broker, by id. It leaves out a broker that returned no account, or its first account.
 	Brokers map[int32]Usage
-	// DoubtfulAddresses lists the source addresses whose zones are contradicted.
+	// DoubtfulAddresses lists the client addresses whose zones are contradicted by other evidence, in sorted order.
 	DoubtfulAddresses []string
-	// Producers has the number of distinct client ids with which each application produced.
-	Producers map[Application]int
+	// ProducerInstances has the number of distinct client ids with which each application has produced.
+	ProducerInstances map[Application]int
 }
 
-// Usage is one broker's traffic in a period.
+// Usage is the traffic of one broker during some period.
 type Usage struct {
+	// Seconds is the length of the period.
 	Seconds float64
+	// Traffic has amounts, not rates.
 	Traffic Traffic
 }
 
-// Meter derives intervals from successive accounts. The zero value is ready to use, but not concurrently.
-type Meter struct{ brokers map[int32]*brokerState }
-
-type brokerState struct {
-	last *walbridgev1.TrafficAccount
-	// overdrawn is how far the entries are ahead of their totals. An agent does not read all counters at the same instant,
-	// so an entry can show bytes one account later than its total.
-	overdrawn Traffic
+// Meter computes the traffic between successive polls of the agents. The zero value is ready to use. It is not safe for
+// concurrent use.
+type Meter struct {
+	brokers map[int32]*brokerState
 }
 
-// Add returns the traffic since each broker's previous account. A broker's first account only sets the starting point.
-// After a restart, or the eviction of an entry, counting continues from zero; the bytes of an evicted entry since the
-// previous account go to the rest, and those of a stopped broker are lost.
+// brokerState is what a [Meter] remembers about one broker between two polls.
+type brokerState struct {
+	// lastAccount is the latest account that the broker has returned.
+	lastAccount *walbridgev1.TrafficAccount
+	// entriesAhead has the traffic that the entries have already shown, but their total has not, by the key of the total.
+	// An agent does not read all of its counters at the same instant, so the same bytes can appear in an entry and in its
+	// total in different accounts.
+	entriesAhead Traffic
+}
+
+// Add records one poll, which has the account of each broker that responded, by broker id. It returns the traffic since
+// each broker's previous account. A broker's first account only sets the starting point.
+//
+// If an agent has evicted an entry, the entry's traffic since the previous account counts as the rest. If a broker has
+// restarted, its traffic between the previous account and the shutdown is lost.
 func (m *Meter) Add(accounts map[int32]*walbridgev1.TrafficAccount) Interval {
 	if m.brokers == nil {
 		m.brokers = map[int32]*brokerState{}
 	}
 	changes := map[int32]accountChange{}
-	var all []observation
+	var allEntries []observation
 	for id, account := range accounts {
-		b := m.brokers[id]
-		if b == nil {
-			m.brokers[id] = &brokerState{last: account, overdrawn: Traffic{}}
+		broker := m.brokers[id]
+		if broker == nil {
+			m.brokers[id] = &brokerState{lastAccount: account, entriesAhead: Traffic{}}
 			continue
 		}
-		if b.last.GetInstance() != account.GetInstance() {
-			*b = brokerState{overdrawn: Traffic{}}
+		hasRestarted := broker.lastAccount.GetInstance() != account.GetInstance()
+		if hasRestarted { // The agent has begun to count from zero again.
+			broker.lastAccount = nil
+			broker.entriesAhead = Traffic{}
 		}
-		changes[id] = subtract(account, b.last, account.GetBrokerZones()[id])
-		all = append(all, changes[id].entries...)
-		b.last = account
+		change := subtractAccounts(account, broker.lastAccount, account.GetBrokerZones()[id])
+		changes[id] = change
+		allEntries = append(allEntries, change.entries...)
+		broker.lastAccount = account
 	}
 
-	doubtful := doubtfulAddresses(all)
+	// Recognizing a doubtful address takes the entries of all brokers, so no broker's traffic could be computed earlier.
+	doubtfulAddresses := findDoubtfulAddresses(allEntries)
 	interval := Interval{
 		Brokers:           map[int32]Usage{},
-		DoubtfulAddresses: slices.Sorted(maps.Keys(doubtful)),
-		Producers:         countProducers(all),
+		DoubtfulAddresses: slices.Sorted(maps.Keys(doubtfulAddresses)),
+		ProducerInstances: countProducerInstances(allEntries),
 	}
 	for id, change := range changes {
-		interval.Brokers[id] = Usage{Seconds: change.seconds, Traffic: m.brokers[id].traffic(change, doubtful)}
+		traffic := m.brokers[id].computeTraffic(change, doubtfulAddresses)
+		interval.Brokers[id] = Usage{Seconds: change.seconds, Traffic: traffic}
 	}
 	return interval
 }
 
-// accountChange is the difference between two accounts of one broker.
-type accountChange struct {
-	seconds         float64
-	totals, entries []observation
-	hasEvicted      bool
-}
-
-// subtract returns the change since the previous account, which may be nil.
-func subtract(account, previous *walbridgev1.TrafficAccount, brokerZone string) accountChange {
-	before := map[uint64]*walbridgev1.TrafficCounters{}
-	for _, e := range slices.Concat(previous.GetTotals(), previous.GetEntries()) {
-		before[e.GetId()] = e.GetCounters()
-	}
-	observe := func(entries []*walbridgev1.TrafficEntry) (all []observation) {
-		for _, e := range entries {
-			if directions[e.GetDirection()] != "" {
-				all = append(all, observation{e, brokerZone, newCounters(e.GetCounters()).Minus(newCounters(before[e.GetId()]))})
-			}
-		}
-		return all
-	}
-	return accountChange{
-		seconds:    account.GetSeconds() - previous.GetSeconds(),
-		totals:     observe(account.GetTotals()),
-		entries:    observe(account.GetEntries()),
-		hasEvicted: account.GetEvictions() != previous.GetEvictions(),
-	}
-}
-
-func (o observation) key() Key {
-	key := Key{Direction: directions[o.GetDirection()], BrokerZone: o.brokerZone, PeerZone: o.GetZone(), Topic: o.GetTopic()}
-	if key.Direction != Replicate && key.Topic != "" {
-		key.Client = Client{NewApplication(o.GetPrincipal(), o.GetClientId()), library.Library(o.GetSoftware())}
-	}
-	return key
-}
-
-// traffic groups the entries by application, and adds the rest of each total.
-func (b *brokerState) traffic(change accountChange, doubtful map[string]bool) Traffic {
+// computeTraffic returns the listed traffic, grouped by application, and the rest of each total. It updates entriesAhead.
+func (b *brokerState) computeTraffic(change accountChange, doubtfulAddresses map[string]bool) Traffic {
 	traffic := Traffic{}
+	// rests has each total minus its entries.
 	rests := Traffic{}
-	for _, o := range change.totals {
-		rests.Add(o.key(), o.change)
+	for _, total := range change.totals {
+		rests.Add(total.key(), total.change)
 	}
-	for _, o := range change.entries {
-		if !o.isActive() {
+	for _, entry := range change.entries {
+		if !entry.isActive() {
 			continue
 		}
-		key := o.key()
-		rests.Add(key.Rest(), o.change.Times(-1))
-		if o.isPlacedByAddress() && doubtful[o.GetAddress()] {
+		key := entry.key()
+		rests.Add(key.Rest(), entry.change.Times(-1))
+		if entry.hasZoneFromAddress() && doubtfulAddresses[entry.GetAddress()] {
 			key.IsDoubtful = true
 			key.PeerZone = ""
 		}
-		traffic.Add(key, o.change)
+		traffic.Add(key, entry.change)
 	}
+
 	for key, rest := range rests {
-		if !change.hasEvicted { // The rest then has only requests without a topic. Any records are in the next account's entries.
+		if !change.hasEvicted {
+			// Without an eviction, the entries include all records. Any records in the rest will therefore appear in the
+			// entries of the next account. What remains is the requests that name no topic.
 			rest = Counters{ProtocolBytes: rest[ProtocolBytes], Writes: rest[Writes], EncryptedWrites: rest[EncryptedWrites]}
 		}
-		rest = rest.Minus(b.overdrawn[key])
-		var overdrawn Counters
-		for i, amount := range rest {
-			overdrawn[i] = max(0, -amount)
-			rest[i] = max(0, amount)
-		}
-		b.overdrawn[key] = overdrawn
-		if rest != (Counters{}) {
+		rest = b.settleRest(key, rest)
+		if !rest.IsZero() {
 			traffic.Add(key, rest)
 		}
 	}
 	return traffic
 }
 
-func countProducers(all []observation) map[Application]int {
-	instances := map[instance]bool{}
-	for _, o := range all {
-		if o.GetDirection() == walbridgev1.Direction_DIRECTION_PRODUCE && o.isActive() {
-			instances[o.instance()] = true
+// settleRest returns a rest without negative counters. A counter is negative if the entries are ahead of their total. That
+// amount is carried over in entriesAhead, and deducted from a later rest, so that no traffic is counted twice.
+func (b *brokerState) settleRest(key Key, rest Counters) Counters {
+	rest = rest.Minus(b.entriesAhead[key])
+	var stillAhead Counters
+	for counter, amount := range rest {
+		stillAhead[counter] = max(0, -amount)
+		rest[counter] = max(0, amount)
+	}
+	b.entriesAhead[key] = stillAhead
+	return rest
+}
+
+// countProducerInstances returns the number of distinct client ids with which each application has produced.
+func countProducerInstances(entries []observation) map[Application]int {
+	producers := map[instance]bool{}
+	for _, entry := range entries {
+		if entry.GetDirection() == walbridgev1.Direction_DIRECTION_PRODUCE && entry.isActive() {
+			producers[entry.instance()] = true
 		}
 	}
 	counts := map[Application]int{}
-	for id := range instances {
-		counts[NewApplication(id.principal, id.clientID)]++
+	for producer := range producers {
+		application := NewApplication(producer.principal, producer.clientID)
+		counts[application]++
 	}
 	return counts
 }
 
-// IsEmpty reports whether no agent has responded.
+// IsEmpty reports whether no agent has ever returned an account.
 func (m *Meter) IsEmpty() bool { return len(m.brokers) == 0 }
 
-// BrokerZones returns the zones of the brokers, according to the agents. A broker's own agent takes precedence.
+// BrokerZones returns the zone of each broker, by id. Every agent reports the zones of all brokers. If the agents disagree
+// about a broker, that broker's own agent takes precedence.
 func (m *Meter) BrokerZones() map[int32]string {
 	zones := map[int32]string{}
-	for _, b := range m.brokers {
-		maps.Copy(zones, b.last.GetBrokerZones())
+	for _, broker := range m.brokers {
+		maps.Copy(zones, broker.lastAccount.GetBrokerZones())
 	}
-	for id, b := range m.brokers {
-		zones[id] = b.last.GetBrokerZones()[id]
+	for id, broker := range m.brokers {
+		zones[id] = broker.lastAccount.GetBrokerZones()[id]
 	}
 	return zones
 }
 
-// Setting returns one of the broker properties in walbridge.v1.TrafficAccount, and whether all brokers have that value.
+// Setting returns the value of a broker property, or "" if it is not set. walbridge.v1.TrafficAccount lists the properties
+// that the agents report. If the brokers have different values, isUniform is false, and the value is that of any broker.
 func (m *Meter) Setting(key string) (value string, isUniform bool) {
-	values := map[string]bool{}
-	for _, b := range m.brokers {
-		value = b.last.GetSettings()[key]
-		values[value] = true
+	distinctValues := map[string]bool{}
+	for _, broker := range m.brokers {
+		value = broker.lastAccount.GetSettings()[key]
+		distinctValues[value] = true
 	}
-	return value, len(values) <= 1
+	return value, len(distinctValues) <= 1
 }
 
-// IsEnabled reports whether a boolean property is true on all brokers.
+// IsEnabled reports whether a boolean broker property is true on all brokers that have returned an account.
 func (m *Meter) IsEnabled(key string) bool {
 	value, isUniform := m.Setting(key)
 	return isUniform && strings.EqualFold(strings.TrimSpace(value), "true")

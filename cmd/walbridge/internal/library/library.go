@@ -1,116 +1,140 @@
-// Package library knows what Kafka's client libraries support, and what they call their settings.
+// Package library describes Kafka's client libraries: which features each library supports, and what it calls its
+// settings. The report uses it to give advice that an application can follow, in the syntax of the application's library.
 package library
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
-// Library is the name and version that a client has sent (KIP-511), such as "apache-kafka-java 4.4.0". Old versions
-// and some libraries, such as KafkaJS and kafka-go, send none.
+// Library is the name and the version that a client has sent to the broker (KIP-511), such as "apache-kafka-java 4.4.0".
+// Old versions send neither, and nor do some libraries, such as KafkaJS and kafka-go.
 type Library string
 
-// family groups the libraries that have the same settings.
+// family is a group of libraries that have the same settings.
 type family int
 
 const (
 	unknown family = iota
+	// java is Apache Kafka's own client.
 	java
-	// librdkafka is the library itself, whose codecs are build options.
+	// librdkafka is the C library itself. Its codecs are build options, so an installation may lack some.
 	librdkafka
-	// confluent is one of Confluent's bindings, which bundle a librdkafka with all codecs.
+	// confluent is any of Confluent's bindings for librdkafka. They bundle a build with all codecs.
 	confluent
 	franzGo
 	sarama
+	// python is kafka-python or aiokafka.
 	python
 )
 
-func (l Library) family() family {
+func (l Library) name() string {
 	name, _, _ := strings.Cut(string(l), " ")
-	switch {
-	case name == "apache-kafka-java":
+	return name
+}
+
+func (l Library) family() family {
+	switch l.name() {
+	case "apache-kafka-java":
 		return java
-	case name == "librdkafka":
+	case "librdkafka":
 		return librdkafka
-	case strings.HasPrefix(name, "confluent-kafka-"):
-		return confluent
-	case name == "kgo":
+	case "kgo":
 		return franzGo
-	case name == "sarama":
+	case "sarama":
 		return sarama
-	case name == "kafka-python" || name == "aiokafka":
+	case "kafka-python", "aiokafka":
 		return python
+	}
+	if strings.HasPrefix(l.name(), "confluent-kafka-") {
+		return confluent
 	}
 	return unknown
 }
 
-func (l Library) isAtLeast(major, minor int) bool {
-	_, text, _ := strings.Cut(string(l), " ")
-	version := make([]int, 2)
-	_, _ = fmt.Sscanf(strings.TrimPrefix(text, "v"), "%d.%d", &version[0], &version[1]) // Zeros mean an old version.
-	return slices.Compare(version, []int{major, minor}) >= 0
+// isAtLeast reports whether the library has the given version or a later one. A number that cannot be parsed counts as
+// zero, so a library with an unusual version counts as old.
+func (l Library) isAtLeast(wantMajor, wantMinor int) bool {
+	_, version, _ := strings.Cut(string(l), " ")
+	version = strings.TrimPrefix(version, "v")
+	var major, minor int
+	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor)
+	if major != wantMajor {
+		return major > wantMajor
+	}
+	return minor >= wantMinor
 }
 
-// String returns the name to show.
+// String returns the name to show to an operator.
 func (l Library) String() string {
-	if l == "" || strings.HasPrefix(string(l), "unknown") { // Kafka substitutes that for a missing name.
+	// Kafka substitutes "unknown" for a name that the client has not sent.
+	if l == "" || strings.HasPrefix(string(l), "unknown") {
 		return "unknown library"
 	}
 	return string(l)
 }
 
-// IsJava reports whether it is Apache Kafka's own client.
+// IsJava reports whether the library is Apache Kafka's own client.
 func (l Library) IsJava() bool { return l.family() == java }
-
-// MayIgnoreRedirects reports whether a consumer keeps fetching from the leader, at least if it has no rack. The source is
-// docs/guides/fetch-from-follower.md.
-func (l Library) MayIgnoreRedirects() bool {
-	name, _, _ := strings.Cut(string(l), " ")
-	return name == "aiokafka" || name == "kafka-python" && l.isAtLeast(3, 0) || strings.Contains(name, "platformatic")
-}
 
 // Codec is a compression codec.
 type Codec string
 
 const (
+	// Zstd needs less CPU time than gzip, but some installations lack it.
 	Zstd Codec = "zstd"
 	// Gzip needs no optional package in any of the common libraries.
 	Gzip Codec = "gzip"
 )
 
-// ZstdRequirement returns what a library that always includes zstd needs to use it, or "" if it needs nothing.
-func (l Library) ZstdRequirement() string {
-	if l.family() == java { // zstd-jni extracts its native library there.
-		return "java.io.tmpdir is writable and not mounted noexec"
+// AlwaysIncludesZstd reports whether every installation of the library includes zstd. Using it may still have a
+// [Library.ZstdRequirement].
+func (l Library) AlwaysIncludesZstd() bool {
+	switch l.family() {
+	case java, confluent, franzGo, sarama:
+		return true
 	}
-	if l.family() == sarama {
+	return false
+}
+
+// ZstdRequirement returns the condition under which a library that always includes zstd can use it. It returns "" if there
+// is no such condition, or if the library may lack zstd.
+func (l Library) ZstdRequirement() string {
+	switch l.family() {
+	case java: // zstd-jni extracts its native library into that directory.
+		return "java.io.tmpdir is writable and not mounted noexec"
+	case sarama:
 		return "Config.Version is at least V2_1_0_0"
 	}
 	return ""
 }
 
-// ZstdObstacle returns what must be done before a client can rely on zstd, or "" if every installation includes it.
-func (l Library) ZstdObstacle() string {
-	switch l.family() {
-	case java, confluent, franzGo, sarama:
+// ZstdPreparation returns what an operator must do before a client can rely on zstd, as an instruction. It returns "" if
+// there is nothing to do.
+func (l Library) ZstdPreparation() string {
+	switch {
+	case l.ZstdRequirement() != "":
+		return "check that " + l.ZstdRequirement()
+	case l.AlwaysIncludesZstd():
 		return ""
-	case librdkafka:
+	case l.family() == librdkafka:
 		return "check that builtin.features lists zstd"
-	case python:
+	case l.family() == python:
 		return "install its optional zstd package"
 	}
 	return "check that it supports zstd"
 }
 
-// CompressionSettings returns the producer settings for a codec, or nil if they are unknown.
+// franzGoCodecs has the expression that selects each codec in franz-go.
+var franzGoCodecs = map[Codec]string{Zstd: "kgo.ZstdCompression()", Gzip: "kgo.GzipCompression()"}
+
+// CompressionSettings returns the producer settings that select a codec, or nil for an unknown library.
 func (l Library) CompressionSettings(codec Codec) []string {
 	switch l.family() {
 	case java, librdkafka, confluent:
 		return []string{"compression.type=" + string(codec)}
 	case franzGo:
-		name := map[Codec]string{Zstd: "Zstd", Gzip: "Gzip"}[codec]
-		return []string{"kgo.ProducerBatchCompression(kgo." + name + "Compression())"}
+		return []string{"kgo.ProducerBatchCompression(" + franzGoCodecs[codec] + ")"}
 	case sarama:
 		return []string{"Producer.Compression=sarama.Compression" + strings.ToUpper(string(codec))}
 	case python:
@@ -119,22 +143,23 @@ func (l Library) CompressionSettings(codec Codec) []string {
 	return nil
 }
 
-// LingerSettings returns the producer settings that keep a batch open for some milliseconds, or nil if they are unknown.
-func (l Library) LingerSettings(ms int) []string {
+// LingerSettings returns the producer settings that keep a batch open for some time, or nil for an unknown library.
+func (l Library) LingerSettings(milliseconds int) []string {
 	switch l.family() {
 	case java, librdkafka, confluent:
-		return []string{fmt.Sprintf("linger.ms=%d", ms)}
+		return []string{fmt.Sprintf("linger.ms=%d", milliseconds)}
 	case franzGo:
-		return []string{fmt.Sprintf("kgo.ProducerLinger(%d*time.Millisecond)", ms)}
+		return []string{fmt.Sprintf("kgo.ProducerLinger(%d*time.Millisecond)", milliseconds)}
 	case sarama:
-		return []string{fmt.Sprintf("Producer.Flush.Frequency=%d*time.Millisecond", ms)}
+		return []string{fmt.Sprintf("Producer.Flush.Frequency=%d*time.Millisecond", milliseconds)}
 	case python:
-		return []string{fmt.Sprintf("linger_ms=%d", ms)}
+		return []string{fmt.Sprintf("linger_ms=%d", milliseconds)}
 	}
 	return nil
 }
 
-// RackAwareSettings returns the producer settings of KIP-1123, or nil if the library lacks them.
+// RackAwareSettings returns the settings with which a producer in the given zone sends its records without a key to the
+// leaders in that zone (KIP-1123). It returns nil if the library lacks that feature.
 func (l Library) RackAwareSettings(zone string) []string {
 	switch {
 	case l.family() == java && l.isAtLeast(4, 4):
@@ -148,19 +173,30 @@ func (l Library) RackAwareSettings(zone string) []string {
 // HasRackAwarePartitioning reports whether the library implements KIP-1123.
 func (l Library) HasRackAwarePartitioning() bool { return l.RackAwareSettings("") != nil }
 
-// RelaySettings returns the settings of docs/guides/producers.md for a library other than Java. It returns nil if the
-// defaults suffice, or if the library is untested. The producer fails to start with them unless the condition holds.
-// keepLinger leaves out linger.ms.
-func (l Library) RelaySettings(keepLinger bool) (settings []string, condition string) {
+// RelayTuning has the settings with which an acks=all producer keeps its throughput on a relayed topic.
+type RelayTuning struct {
+	Settings []string
+	// LingerSettings belong to the tuning too, unless the producer already keeps its batches open for longer.
+	LingerSettings []string
+	// Condition must hold for the producer's other settings. Otherwise the producer fails to start with Settings.
+	Condition string
+}
+
+// RelayTuning returns the tuning from docs/guides/producers.md. It returns the zero value if the library's defaults suffice,
+// or if the library is untested. It also does so for Java, whose settings are computed from the producer's load.
+func (l Library) RelayTuning() RelayTuning {
 	switch l.family() {
 	case librdkafka, confluent:
-		settings = []string{"enable.idempotence=true"}
-		if !keepLinger {
-			settings = append(settings, "linger.ms=10")
+		return RelayTuning{
+			Settings:       []string{"enable.idempotence=true"},
+			LingerSettings: []string{"linger.ms=10"},
+			Condition:      "it sets neither max.in.flight above 5 nor retries=0",
 		}
-		return settings, "it sets neither max.in.flight above 5 nor retries=0"
 	case sarama:
-		return []string{"Producer.Idempotent=true", "Net.MaxOpenRequests=1"}, "Producer.Retry.Max is at least 1"
+		return RelayTuning{
+			Settings:  []string{"Producer.Idempotent=true", "Net.MaxOpenRequests=1"},
+			Condition: "Producer.Retry.Max is at least 1",
+		}
 	}
-	return nil, ""
+	return RelayTuning{}
 }

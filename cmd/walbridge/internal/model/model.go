@@ -1,5 +1,8 @@
-// Package model describes a Kafka cluster: its brokers, their zones, and the placement and load of its partitions. The
-// bill, the plan and the estimate for the relay all use this one description.
+// Package model describes a Kafka cluster: its brokers, their zones, the replicas and the load of its partitions, and the
+// settings that matter for the cross-AZ bill. It does no I/O.
+//
+// Package savings fills in a [Cluster] from Kafka's admin protocol, and estimates the relay for it. Package bill changes
+// copies of that cluster to predict the effect of its recommendations.
 package model
 
 import (
@@ -9,91 +12,116 @@ import (
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
-// Cluster is a measured cluster, or one that a plan has changed.
+// Cluster is a cluster as it was measured, or as it would be after some recommended actions.
 type Cluster struct {
-	ID         string
+	// ID is Kafka's cluster id.
+	ID string
+	// Brokers has the brokers that are online, by id.
 	Brokers    map[int32]Broker
 	Partitions []Partition
-	// Routing has the routing of each topic. A topic that is missing counts as RoutingUnselected.
+	// Routing has the routing of each topic, by name. A topic that is missing counts as [RoutingUnselected].
 	Routing map[string]Routing
-	// Topics has the configuration of each topic. A topic that is missing has the zero value.
+	// Topics has the configuration of each topic, by name. A topic that is missing has the zero value.
 	Topics map[string]TopicConfig
 	// DeniedConfigs lists the topics whose configuration the user is not authorized to read.
 	DeniedConfigs []string
-	// Offline lists the brokers that have replicas but are not in Brokers.
+	// Offline lists the ids of the brokers that have replicas, but are not in Brokers.
 	Offline     []int32
 	Quotas      Quotas
 	Assumptions Assumptions
 }
 
-// Broker holds a broker's advertised host and its zone. The zone is its broker.rack, unless walbridge.racks translates
-// that. It is empty if the broker has no rack.
+// Broker describes a broker that is online.
 type Broker struct {
-	Host, Zone string
-	// IsRackTranslated is set if the zone differs from broker.rack.
+	// Host is the broker's advertised host name.
+	Host string
+	// Zone is the broker's broker.rack, or the zone to which walbridge.racks translates that rack. It is empty if the broker
+	// has no rack.
+	Zone string
+	// IsRackTranslated is set if Zone differs from broker.rack.
 	IsRackTranslated bool
 }
 
-// TopicConfig is the part of a topic's configuration that limits the advice for its producers.
+// TopicConfig is the part of a topic's configuration that affects the advice for its producers.
 type TopicConfig struct {
-	// MaxMessageBytes is max.message.bytes, or 0 if that is unknown.
+	// MaxMessageBytes is the topic's max.message.bytes, or 0 if that is unknown.
 	MaxMessageBytes int
-	// IsRecompressed is set if compression.type is not "producer". The log's size is then independent of the producers' codec.
+	// IsRecompressed is set if the topic's compression.type is not "producer". The leader then stores the records with the
+	// topic's codec, so the size of the log does not depend on the producers' codec.
 	IsRecompressed bool
 }
 
-// Partition holds a partition's replicas, and the growth of its log in bytes per second.
+// Partition describes the replicas and the load of a partition.
 type Partition struct {
-	Topic          string
-	Number, Leader int32
-	Replicas       []int32
-	Rate           float64
+	Topic  string
+	Number int32
+	// Leader is the id of the broker that leads the partition.
+	Leader int32
+	// Replicas has the ids of all brokers with a replica, including the leader. The first is the preferred leader.
+	Replicas []int32
+	// Rate is the growth of the partition's log, in bytes per second.
+	Rate float64
 }
 
-// Zones returns the distinct zones of the brokers in sorted order.
-func (c Cluster) Zones() (names []string) {
-	for _, b := range c.Brokers {
-		if b.Zone != "" {
-			names = append(names, b.Zone)
+// Zones returns the zones of the brokers, sorted and without duplicates.
+func (c Cluster) Zones() []string {
+	var zones []string
+	for _, broker := range c.Brokers {
+		if broker.Zone != "" {
+			zones = append(zones, broker.Zone)
 		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	slices.Sort(zones)
+	return slices.Compact(zones)
 }
 
-// SetZones replaces the racks of the brokers with the zones that an agent has reported.
+// SetZones replaces the racks of the brokers with the zones that the agents have reported, which are given by broker id.
+// The two differ if walbridge.racks translates a rack. A broker without a reported zone keeps its rack.
 func (c Cluster) SetZones(zones map[int32]string) {
-	for id, b := range c.Brokers {
-		if zones[id] != "" && zones[id] != b.Zone {
-			b.Zone = zones[id]
-			b.IsRackTranslated = true
-			c.Brokers[id] = b
+	for id, broker := range c.Brokers {
+		if zones[id] != "" && zones[id] != broker.Zone {
+			broker.Zone = zones[id]
+			broker.IsRackTranslated = true
+			c.Brokers[id] = broker
 		}
 	}
 }
 
-// UnknownBrokers returns the IDs that are not in Brokers.
+// UnknownBrokers returns those of the given ids that are not in Brokers.
 func (c Cluster) UnknownBrokers(ids []int32) []int32 {
-	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
-		_, ok := c.Brokers[id]
-		return ok
-	})
+	var unknown []int32
+	for _, id := range ids {
+		_, isKnown := c.Brokers[id]
+		if !isKnown {
+			unknown = append(unknown, id)
+		}
+	}
+	return unknown
 }
 
-// Assumptions describe what the admin protocol does not expose. Zero values select the defaults.
+const (
+	// defaultFetchers is Kafka's default for num.replica.fetchers.
+	defaultFetchers = 1
+	// steadyLoad is the burst factor of a load without bursts.
+	steadyLoad = 1
+)
+
+// Assumptions are the inputs of the relay's estimate that do not come from the samples of the logs. They come from flags
+// or from the agents. A field that is zero selects its default.
 type Assumptions struct {
-	// BatchSize is the mean size of a record batch in bytes, and Fetchers is num.replica.fetchers.
+	// BatchSize is the mean size of a record batch, in bytes.
 	BatchSize int `json:"batch_size"`
-	Fetchers  int `json:"replica_fetchers"`
-	// BurstFactor is the rate during short bursts, relative to the mean rate.
+	// Fetchers is the brokers' num.replica.fetchers.
+	Fetchers int `json:"replica_fetchers"`
+	// BurstFactor is the rate during short bursts, divided by the mean rate.
 	BurstFactor float64 `json:"burst_factor"`
 }
 
-// WithDefaults returns the assumptions without zero values.
+// WithDefaults returns the assumptions with each zero replaced by its default.
 func (a Assumptions) WithDefaults() Assumptions {
 	return Assumptions{
 		BatchSize:   cmp.Or(a.BatchSize, inlinepolicy.DefaultBatchSize),
-		Fetchers:    cmp.Or(a.Fetchers, 1),
-		BurstFactor: cmp.Or(a.BurstFactor, 1),
+		Fetchers:    cmp.Or(a.Fetchers, defaultFetchers),
+		BurstFactor: cmp.Or(a.BurstFactor, steadyLoad),
 	}
 }

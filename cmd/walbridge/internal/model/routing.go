@@ -6,34 +6,48 @@ import (
 	"github.com/walbridge/walbridge/internal/topiclist"
 )
 
-// The broker properties that the agents report.
+// These are the names of broker properties whose values the agents report.
 const (
-	RelayKey    = "remote.log.wal.storage.system.enable"
-	TopicsKey   = "walbridge.relay.topics"
+	// RelayKey enables the relay.
+	RelayKey = "remote.log.wal.storage.system.enable"
+	// TopicsKey lists the topics that are selected for the relay, as regular expressions.
+	TopicsKey = "walbridge.relay.topics"
+	// SelectorKey enables the replica selector.
 	SelectorKey = "walbridge.selector.enable"
+	// ExcludedClientsKey lists the client ids that the replica selector does not redirect, as regular expressions.
+	ExcludedClientsKey = "walbridge.selector.exclude.clients"
+	// FetchersKey is the number of threads with which a follower fetches from each leader.
 	FetchersKey = "num.replica.fetchers"
 )
 
-// Routing is the rule that selects a topic's route.
+// Routing names the rule that determines whether a topic is selected for the relay. A topic that is not selected is
+// replicated directly, as in stock Kafka.
 type Routing string
 
 const (
-	RoutingUnselected Routing = "unselected" // no setting selects it
-	RoutingEnabled    Routing = "enabled"    // remote.wal.storage.enable=true
-	RoutingDisabled   Routing = "disabled"   // remote.wal.storage.enable=false
-	RoutingListed     Routing = "listed"     // matches walbridge.relay.topics
-	RoutingInternal   Routing = "internal"   // always direct
-	RoutingUnknown    Routing = "unknown"    // the setting is unreadable
+	// RoutingUnselected means that no setting selects the topic.
+	RoutingUnselected Routing = "unselected"
+	// RoutingEnabled means that the topic is selected by its own setting remote.wal.storage.enable=true.
+	RoutingEnabled Routing = "enabled"
+	// RoutingDisabled means that the topic has remote.wal.storage.enable=false, which overrides walbridge.relay.topics.
+	RoutingDisabled Routing = "disabled"
+	// RoutingListed means that the topic is selected because it matches walbridge.relay.topics.
+	RoutingListed Routing = "listed"
+	// RoutingInternal means that the topic is one of Kafka's own, which are never relayed.
+	RoutingInternal Routing = "internal"
+	// RoutingUnknown means that the topic's own setting could not be read.
+	RoutingUnknown Routing = "unknown"
 )
 
-// IsDirect reports whether walbridge.relay.topics cannot select the topic.
-func (r Routing) IsDirect() bool { return r == RoutingDisabled || r == RoutingInternal }
+// IsAlwaysDirect reports whether the topic would stay direct even if it were added to walbridge.relay.topics.
+func (r Routing) IsAlwaysDirect() bool { return r == RoutingDisabled || r == RoutingInternal }
 
-// IsSelected reports whether the topic is relayed while the relay is enabled.
+// IsSelected reports whether the topic is relayed whenever the relay is enabled.
 func (r Routing) IsSelected() bool { return r == RoutingEnabled || r == RoutingListed }
 
-// ApplyTopicList applies walbridge.relay.topics to the topics without a setting of their own. If the brokers' lists differ
-// or the list cannot be evaluated, it returns an error and changes nothing.
+// ApplyTopicList sets [RoutingListed] for each topic that matches the list, and that has no setting of its own. list is the
+// value of walbridge.relay.topics, and isUniform tells whether all brokers have that value. It returns an error and changes
+// nothing if they do not, or if the list uses Java syntax that Go's regular expressions lack.
 func (c *Cluster) ApplyTopicList(list string, isUniform bool) error {
 	if !isUniform {
 		return fmt.Errorf("%s differs between the brokers", TopicsKey)

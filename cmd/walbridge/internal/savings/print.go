@@ -67,7 +67,7 @@ func (r *Report) Text(w io.Writer) error {
 		for _, dollars := range t.Walbridge {
 			cells = append(cells, number(dollars))
 		}
-		if t.Routing.IsDirect() {
+		if t.Routing.IsAlwaysDirect() {
 			t.Name += fmt.Sprintf(" (direct: %s)", t.Routing)
 		}
 		row(t.Name, cells...)

@@ -240,7 +240,7 @@ func crossAZFlows(c model.Cluster) (flows []flow) {
 		rates[key{f.topic, f.leader}] += f.rate
 	}
 	for i, f := range flows {
-		flows[i].isEligible = f.routing.IsSelected() || !f.routing.IsDirect() && rates[key{f.topic, f.leader}] >= minTopicRate
+		flows[i].isEligible = f.routing.IsSelected() || !f.routing.IsAlwaysDirect() && rates[key{f.topic, f.leader}] >= minTopicRate
 	}
 	return flows
 }
