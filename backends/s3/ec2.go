@@ -73,6 +73,7 @@ func readMetadata(ctx context.Context, client *imds.Client, path string) (string
 type ec2Response struct {
 	RouteTables   []routeTable `xml:"routeTableSet>item"`
 	PrefixListIDs []string     `xml:"prefixListSet>item>prefixListId"`
+	Subnets       []ec2Subnet  `xml:"subnetSet>item"`
 	NextToken     string       `xml:"nextToken"`
 	ErrorCode     string       `xml:"Errors>Error>Code"`
 }

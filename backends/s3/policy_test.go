@@ -21,7 +21,7 @@ func TestPolicies(t *testing.T) {
 			"s3:DeleteObject", "s3:GetObject", "s3:ListBucket", "s3:PutObject", "s3express:CreateSession",
 		},
 		"policy-doctor.json": {
-			"ec2:DescribeManagedPrefixLists", "ec2:DescribeRouteTables",
+			"ec2:DescribeManagedPrefixLists", "ec2:DescribeRouteTables", "ec2:DescribeSubnets",
 			"s3:GetBucketVersioning", "s3:GetEncryptionConfiguration", "s3:GetLifecycleConfiguration", "s3express:GetLifecycleConfiguration",
 		},
 	} {
