@@ -1,7 +1,13 @@
-# Creates one S3 Express One Zone bucket per availability zone, a least-privilege IAM role for the broker hosts, and a
-# gateway VPC endpoint, which has no data transfer charge. Through a NAT gateway, the relay costs more than it saves.
+# Creates what the relay and the backup need on AWS, for the brokers in the given subnets:
 #
-#   terraform init && terraform apply -var vpc_id=vpc-… -var 'route_table_ids=["rtb-…"]'
+#   main.tf      the buckets: one S3 Express One Zone bucket per AZ, or else one S3 Standard bucket
+#   endpoint.tf  a gateway VPC endpoint, through which the brokers reach the buckets without a per-GB charge
+#   role.tf      a least-privilege IAM role for EC2 instances or for an EKS service account
+#
+# This module has been planned against mocks, but never applied. docs/guides/aws.md explains how to use it.
+#
+#   terraform init
+#   terraform apply -var region=us-east-1 -var 'subnet_ids=["subnet-…","subnet-…","subnet-…"]'
 
 terraform {
   required_version = ">= 1.5"
@@ -13,47 +19,39 @@ terraform {
   }
 }
 
-variable "region" {
-  type    = string
-  default = "us-east-1"
-}
-
-variable "name" {
-  description = "Prefix for all resource names."
-  type        = string
-  default     = "walbridge"
-}
-
-variable "zones" {
-  description = "AZ IDs of the brokers. Do not use AZ names, which differ between accounts."
-  type        = list(string)
-  default     = ["use1-az4", "use1-az5", "use1-az6"]
-}
-
-variable "vpc_id" {
-  type = string
-}
-
-variable "route_table_ids" {
-  description = "The route tables of all of the brokers' subnets."
-  type        = list(string)
-}
-
-variable "require_gateway_endpoint" {
-  description = "Deny bucket access that bypasses the gateway endpoint, such as through a NAT gateway. Untested on AWS."
-  type        = bool
-  default     = false
-}
-
 provider "aws" {
   region = var.region
 }
 
-resource "aws_s3_directory_bucket" "zone" {
-  for_each = toset(var.zones)
+data "aws_caller_identity" "current" {}
 
-  # A directory bucket's name must include its AZ ID.
-  bucket          = "${var.name}--${each.key}--x-s3"
+data "aws_subnet" "broker" {
+  for_each = var.subnet_ids
+  id       = each.key
+}
+
+locals {
+  # An AZ has an ID, such as use1-az4, and a name, such as us-east-1a. The ID is the same in every account, but the
+  # name is not. This map has the name in the current account for the ID of each of the brokers' AZs.
+  zone_name_by_id = merge([
+    for subnet in data.aws_subnet.broker : { (subnet.availability_zone_id) = subnet.availability_zone }
+  ]...)
+
+  broker_zones_with_express = setintersection(keys(local.zone_name_by_id), var.express_zone_ids)
+
+  # An S3 Express bucket is lost with its AZ, so a single one would not be a safe place for the backup.
+  has_enough_express_zones = length(local.broker_zones_with_express) >= 2
+  uses_express             = var.storage == "auto" ? local.has_enough_express_zones : var.storage == "express"
+
+  # All accounts share one namespace for buckets, so the names include the account ID.
+  bucket_prefix = "${var.name}-${data.aws_caller_identity.current.account_id}"
+}
+
+resource "aws_s3_directory_bucket" "express" {
+  for_each = local.uses_express ? local.broker_zones_with_express : toset([])
+
+  # S3 requires this suffix in the name of a directory bucket, which is the kind of bucket that S3 Express uses.
+  bucket          = "${local.bucket_prefix}--${each.key}--x-s3"
   data_redundancy = "SingleAvailabilityZone"
   type            = "Directory"
 
@@ -63,122 +61,10 @@ resource "aws_s3_directory_bucket" "zone" {
   }
 }
 
-# S3 Express authorizes all object operations through CreateSession.
-data "aws_iam_policy_document" "zones" {
-  statement {
-    sid       = "WalbridgeObjects"
-    actions   = ["s3express:CreateSession"]
-    resources = [for zone in aws_s3_directory_bucket.zone : zone.arn]
+# A new bucket has the settings that Walbridge needs: it is private, it has no versioning and no lifecycle rules, and it
+# is encrypted with SSE-S3, which is free. Terraform refuses to destroy any of the buckets while it holds objects.
+resource "aws_s3_bucket" "standard" {
+  count = local.uses_express ? 0 : 1
 
-    condition {
-      test     = "StringEquals"
-      variable = "s3express:SessionMode"
-      values   = ["ReadWrite"]
-    }
-  }
-
-  # Required only by `walbridge doctor`.
-  statement {
-    sid       = "WalbridgeDoctor"
-    actions   = ["s3express:GetLifecycleConfiguration"]
-    resources = [for zone in aws_s3_directory_bucket.zone : zone.arn]
-  }
-
-  # Required only by `walbridge doctor`. These actions do not support resource-level permissions.
-  statement {
-    sid       = "WalbridgeDoctorRoute"
-    actions   = ["ec2:DescribeRouteTables", "ec2:DescribeManagedPrefixLists"]
-    resources = ["*"]
-  }
-
-  dynamic "statement" {
-    for_each = var.require_gateway_endpoint ? [1] : []
-
-    content {
-      sid       = "WalbridgeRequireExpressEndpoint"
-      effect    = "Deny"
-      actions   = ["s3express:CreateSession"]
-      resources = [for zone in aws_s3_directory_bucket.zone : zone.arn]
-
-      condition {
-        test     = "StringNotEquals"
-        variable = "aws:SourceVpce"
-        values   = [aws_vpc_endpoint.express.id]
-      }
-    }
-  }
-}
-
-data "aws_iam_policy_document" "host" {
-  statement {
-    actions = ["sts:AssumeRole"]
-
-    principals {
-      type        = "Service"
-      identifiers = ["ec2.amazonaws.com"]
-    }
-  }
-}
-
-resource "aws_iam_role" "broker" {
-  name               = "${var.name}-broker"
-  assume_role_policy = data.aws_iam_policy_document.host.json
-}
-
-resource "aws_iam_role_policy" "zones" {
-  name   = "zones"
-  role   = aws_iam_role.broker.id
-  policy = data.aws_iam_policy_document.zones.json
-}
-
-resource "aws_iam_instance_profile" "broker" {
-  name = aws_iam_role.broker.name
-  role = aws_iam_role.broker.name
-}
-
-resource "aws_vpc_endpoint" "express" {
-  vpc_id            = var.vpc_id
-  service_name      = "com.amazonaws.${var.region}.s3express"
-  vpc_endpoint_type = "Gateway"
-  route_table_ids   = var.route_table_ids
-}
-
-output "instance_profile" {
-  description = "Instance profile to attach to the broker hosts."
-  value       = aws_iam_instance_profile.broker.name
-}
-
-data "aws_availability_zone" "zone" {
-  for_each = toset(var.zones)
-  zone_id  = each.key
-}
-
-output "zones" {
-  description = "A complete walbridge.yaml for brokers whose broker.rack is their AZ's name or ID."
-  value = join("", concat(["zones:\n"], [
-    for id, zone in aws_s3_directory_bucket.zone :
-    "  - {name: ${data.aws_availability_zone.zone[id].name}, url: \"s3://${zone.bucket}?region=${var.region}\"}\n"
-  ]))
-}
-
-data "aws_subnets" "all" {
-  filter {
-    name   = "vpc-id"
-    values = [var.vpc_id]
-  }
-}
-
-data "aws_subnet" "each" {
-  for_each = toset(data.aws_subnets.all.ids)
-  id       = each.key
-}
-
-output "subnets" {
-  description = "The value of walbridge.subnets for brokers whose broker.rack is their AZ's name."
-  value       = join(",", [for s in data.aws_subnet.each : "${s.cidr_block}=${s.availability_zone}" if s.cidr_block != ""])
-}
-
-output "subnets_by_zone_id" {
-  description = "The same, for brokers whose broker.rack is their AZ's ID."
-  value       = join(",", [for s in data.aws_subnet.each : "${s.cidr_block}=${s.availability_zone_id}" if s.cidr_block != ""])
+  bucket = "${local.bucket_prefix}-${var.region}"
 }

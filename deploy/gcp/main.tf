@@ -1,4 +1,6 @@
 # Creates one Rapid bucket in each of the brokers' three zones, and a service account for the daemons.
+#
+# This module has been planned against mocks, but never applied. docs/guides/gcp.md explains how to use it.
 
 terraform {
   required_version = ">= 1.5"
@@ -47,16 +49,16 @@ resource "google_service_account" "daemon" {
   display_name = "Walbridge daemons"
 }
 
-# Least privilege: the daemon does not list or modify buckets.
+# The role has only the permissions that the daemon uses. It cannot list or modify buckets.
 resource "google_project_iam_custom_role" "daemon" {
   role_id = replace("${var.name}_daemon", "-", "_")
   title   = "Walbridge daemon"
   permissions = [
     "storage.buckets.get",    # to detect a zonal bucket at startup
-    "storage.objects.create", # also to append
+    "storage.objects.create", # to create objects, and to append to them
     "storage.objects.get",
-    "storage.objects.list",   # reconciliation, inspect
-    "storage.objects.delete", # also to finalize an object before deleting it, if required
+    "storage.objects.list",   # to find stored objects for GC, recovery and `walbridge inspect`
+    "storage.objects.delete", # to delete objects, and to finalize an object if GCS requires that before deleting it
     "storage.objects.update",
     "storage.folders.create", # creating an object implicitly creates its parent folders
     "storage.folders.get",

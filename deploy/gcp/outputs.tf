@@ -1,12 +1,12 @@
 output "zones" {
-  description = "A complete walbridge.yaml. Add a URL prefix per Kafka cluster if clusters share the buckets."
+  description = "A complete walbridge.yaml. If several Kafka clusters share the buckets, add a different path to each cluster's URLs."
   value = yamlencode({
     zones = [for zone in var.zones : { name = zone, url = "gs://${google_storage_bucket.wal[zone].name}?mode=zonal" }]
   })
 }
 
 output "service_account" {
-  description = "Service account to attach to the broker instances; used through Application Default Credentials."
+  description = "The service account to attach to the brokers' VMs, together with the access scope cloud-platform."
   value       = google_service_account.daemon.email
 }
 
@@ -16,6 +16,6 @@ data "google_compute_subnetwork" "each" {
 }
 
 output "subnets" {
-  description = "The value of walbridge.subnets."
+  description = "The value of walbridge.subnets for clients on VMs. For clients on GKE, run `walbridge zones` instead."
   value       = join(",", [for name, zone in var.subnetworks : "${data.google_compute_subnetwork.each[name].ip_cidr_range}=${zone}"])
 }

@@ -20,8 +20,7 @@ variable "zones" {
 
 variable "name" {
   type        = string
-  default     = "walbridge"
-  description = "Globally unique bucket name prefix; also the service account ID."
+  description = "The prefix of the buckets' names, and the ID of the service account. All projects share one namespace for buckets."
 
   validation {
     condition     = can(regex("^[a-z][a-z0-9-]{4,28}[a-z0-9]$", var.name))
@@ -32,5 +31,5 @@ variable "name" {
 variable "subnetworks" {
   type        = map(string)
   default     = {}
-  description = "The zone of each subnetwork, by name. Subnetworks are regional, so list only those whose clients are all in one zone."
+  description = "Maps the name of a subnetwork to a zone, for the output subnets. List only subnetworks whose clients are all in one zone."
 }

@@ -4,10 +4,10 @@ package packaging_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"testing"
 	"time"
@@ -117,18 +117,18 @@ func startKubernetes(t *testing.T) kubernetes {
 func (k kubernetes) applyExample(t *testing.T) (buckets []*s3test.Server) {
 	t.Helper()
 	config := fixture.ReadFile(t, fixture.RepoPath(t, "deploy/kubernetes/example-statefulset/walbridge.yaml"))
-	bucketURL := regexp.MustCompile(`s3://([^?]+)[^"]+`)
-	config = bucketURL.ReplaceAllStringFunc(config, func(url string) string {
+	// A user appends the Terraform module's output instead. The names are those of the nodes' zone labels.
+	config += "zones:\n"
+	for i, zone := range []string{"us-east-1a", "us-east-1b", "us-east-1c"} {
 		listener, err := k.nodes.Listen(0)
 		require.NoError(t, err)
-		bucket, err := s3test.Start(s3test.Options{
-			Listener: listener, Bucket: bucketURL.FindStringSubmatch(url)[1], Profile: latency.Express, OnViolation: t.Errorf,
-		})
+		name := fmt.Sprintf("walbridge-111122223333--use1-az%d--x-s3", 4+i)
+		bucket, err := s3test.Start(s3test.Options{Listener: listener, Bucket: name, Profile: latency.Express, OnViolation: t.Errorf})
 		require.NoError(t, err)
 		t.Cleanup(bucket.Close)
 		buckets = append(buckets, bucket)
-		return url + "&endpoint=" + bucket.URL()
-	})
+		config += fmt.Sprintf("  - {name: %s, url: 's3://%s?region=us-east-1&endpoint=%s'}\n", zone, name, bucket.URL())
+	}
 	require.NoError(t, os.WriteFile(filepath.Join(k.Dir, "walbridge.yaml"), []byte(config), 0o644))
 	t.Log(k.Run(t, `cp -r /opt/example /opt/test/kustomization.yaml /shared
 kubectl create namespace streaming

@@ -3,9 +3,9 @@
 package packaging_test
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -32,26 +32,56 @@ func TestTerraform(t *testing.T) {
 			terraform("init", "-plugin-dir="+filepath.Join(env, "plugins"))
 			require.NotContains(t, terraform("validate"), "Warning")
 
-			var event struct {
-				Plan struct {
-					Outputs struct{ Zones struct{ After string } } `json:"output_changes"`
-				} `json:"test_plan"`
+			outputs := plannedZones(terraform("test", "-verbose"))
+			require.NotEmpty(t, outputs)
+			for run, zones := range outputs {
+				t.Run(run, func(t *testing.T) {
+					checkConfig(t, zones)
+					if cloud != "aws" {
+						return
+					}
+					for _, example := range []string{"example-statefulset", "example-strimzi"} {
+						checkConfig(t, fixture.ReadFile(t, fixture.RepoPath(t, "deploy/kubernetes/"+example+"/walbridge.yaml"))+zones)
+					}
+				})
 			}
-			for line := range strings.Lines(terraform("test", "-json", "-verbose")) {
-				require.NoError(t, json.Unmarshal([]byte(line), &event))
-			}
-			zones := event.Plan.Outputs.Zones.After
-			out, err := fixture.Walbridge(t, "config", "check", fixture.TempFile(t, zones)).CombinedOutput()
-			require.NoError(t, err, "the output zones:\n%s\n%s", zones, out)
 			if cloud != "aws" {
 				return
 			}
-			for _, example := range []string{"example-statefulset", "example-strimzi"} {
-				config := fixture.ReadFile(t, fixture.RepoPath(t, "deploy/kubernetes/"+example+"/walbridge.yaml"))
-				require.Contains(t, config, strings.TrimPrefix(zones, "zones:"), "%s must use the module's zones and buckets", example)
+			for _, host := range []string{"ec2", "eks"} {
+				for region, buckets := range map[string]int{"three_express_zones": 3, "two_express_zones": 2, "no_express_zone": 1} {
+					require.Equal(t, buckets, strings.Count(outputs[region+"_on_"+host], "s3://"), "%s on %s", region, host)
+				}
 			}
 		})
 	}
+}
+
+// zonesOutput matches the output `zones` in a plan. Its groups are all its lines, and the first line's indentation.
+var zonesOutput = regexp.MustCompile(`(?s)\+ zones += <<-EOT\n(( +).*?\n) +EOT\n`)
+
+// plannedZones returns the output `zones` of each plan in the log of `terraform test -verbose`, by the name of the run. It
+// parses the text, because the JSON log repeats the provider's whole schema for every run. It omits the runs with bad
+// input, whose plans are incomplete.
+func plannedZones(log string) map[string]string {
+	outputs := map[string]string{}
+	for _, section := range strings.Split(log, "\n  run \"")[1:] {
+		run, _, _ := strings.Cut(section, `"`)
+		match := zonesOutput.FindStringSubmatch(section)
+		if match == nil || strings.HasPrefix(run, "reject_") {
+			continue
+		}
+		for line := range strings.Lines(match[1]) {
+			outputs[run] += strings.TrimPrefix(line, match[2])
+		}
+	}
+	return outputs
+}
+
+func checkConfig(t *testing.T, config string) {
+	t.Helper()
+	out, err := fixture.Walbridge(t, "config", "check", fixture.TempFile(t, config)).CombinedOutput()
+	require.NoError(t, err, "%s\n%s", config, out)
 }
 
 // conda returns the directory of a cached environment with the conda-forge packages.

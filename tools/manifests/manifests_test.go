@@ -31,12 +31,17 @@ import (
 
 const examples = "../../deploy/kubernetes"
 
+// appendedZones stands for the Terraform module's output, which a user appends to an example's walbridge.yaml.
+const appendedZones = `zones:
+  - {name: us-east-1, url: "s3://walbridge-111122223333-us-east-1?region=us-east-1"}
+`
+
 func TestExamples(t *testing.T) {
 	for _, example := range []string{"example-statefulset", "example-strimzi", "exporter"} {
 		t.Run(example, func(t *testing.T) {
 			for _, resource := range build(t, filepath.Join(examples, example)).Resources() {
 				if resource.GetKind() == "ConfigMap" {
-					checkConfiguration(t, resource.GetDataMap()["walbridge.yaml"])
+					checkConfiguration(t, resource.GetDataMap()["walbridge.yaml"]+appendedZones)
 				}
 			}
 		})

@@ -1,4 +1,12 @@
 # Stock Kafka with one combined broker and controller per zone. The sidecar component adds Walbridge.
+
+# The daemon accesses the buckets as this service account. On EKS, name it in the variable `eks` of deploy/aws, which then
+# gives it the daemons' IAM role through EKS Pod Identity.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: kafka
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -27,15 +35,18 @@ spec:
   serviceName: kafka
   replicas: 3
   podManagementPolicy: Parallel
-  minReadySeconds: 35 # Brokers cache a restarted pod's old address for 30 s.
+  # The other brokers cache a restarted pod's old address for 30 s. The next pod must not restart before that has expired.
+  minReadySeconds: 35
   selector:
     matchLabels: {app: kafka}
   template:
     metadata:
       labels: {app: kafka}
     spec:
+      serviceAccountName: kafka
       terminationGracePeriodSeconds: 120
-      securityContext: {runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000} # shared with the daemon, for socket access
+      # The broker and the daemon run as the same user, so that each accepts the other on their socket.
+      securityContext: {runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
@@ -69,7 +80,7 @@ spec:
           resources:
             requests: {cpu: "2", memory: 8Gi}
             limits: {memory: 8Gi}
-          securityContext: # Pod Security Standard "restricted"
+          securityContext: # This meets the Pod Security Standard "restricted".
             runAsNonRoot: true
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}

@@ -1,5 +1,10 @@
-metrics_listen: :9477 # also for the liveness probe
-zones: # names must match the node label topology.kubernetes.io/zone
-  - {name: us-east-1a, url: "s3://walbridge--use1-az4--x-s3?region=us-east-1"}
-  - {name: us-east-1b, url: "s3://walbridge--use1-az5--x-s3?region=us-east-1"}
-  - {name: us-east-1c, url: "s3://walbridge--use1-az6--x-s3?region=us-east-1"}
+# The daemon's configuration, which is the same for all brokers.
+
+# Prometheus and the liveness probe use this port.
+metrics_listen: :9477
+
+# The daemon does not start until you add your buckets. On AWS, append the output of the Terraform module:
+#
+#   terraform -chdir=deploy/aws output -raw zones >>deploy/kubernetes/example-statefulset/walbridge.yaml
+#
+# If you write `zones` yourself, name each zone like its nodes' label topology.kubernetes.io/zone.

@@ -1,3 +1,5 @@
+# Strimzi runs the brokers under the service account <cluster name>-kafka, which is kafka-kafka here. On EKS, name that account
+# in the variable `eks` of deploy/aws, which then gives it the daemons' IAM role through EKS Pod Identity.
 apiVersion: kafka.strimzi.io/v1
 kind: KafkaNodePool
 metadata:
@@ -10,12 +12,12 @@ spec:
     type: jbod
     volumes:
       - {id: 0, type: persistent-claim, size: 500Gi, kraftMetadata: shared}
-  resources: # includes up to 768Mi for the daemon
+  resources: # The daemon runs in the broker's container, and takes up to 768Mi of this memory.
     requests: {cpu: "2", memory: 9Gi}
     limits: {memory: 9Gi}
   jvmOptions: {"-Xms": 4g, "-Xmx": 4g}
-  # Every broker pool needs these. A pool's template.pod or template.kafkaContainer replaces the one in the Kafka
-  # resource as a whole, so a toleration here would remove volumes that were declared there.
+  # Copy this template to every broker pool. It is not safe in the Kafka resource: if a pool has a template.pod of its own,
+  # even with only a toleration, Strimzi ignores the Kafka resource's template.pod, including its volumes.
   template:
     kafkaContainer:
       env:
@@ -56,7 +58,3 @@ spec:
       rwsm.config.target: unix:///mnt/walbridge-run/walbridge.sock
       remote.log.wal.storage.system.enable: true
       walbridge.relay.topics: clicks
-    template:
-      serviceAccount:
-        metadata:
-          annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::123456789012:role/kafka"}

@@ -3,7 +3,7 @@ kind: Deployment
 metadata:
   name: walbridge-exporter
 spec:
-  # Every replica would count the whole cluster, so two must not overlap.
+  # An exporter reports the whole cluster's traffic. Two exporters would double the bill, even briefly during an update.
   replicas: 1
   strategy: {type: Recreate}
   selector:

@@ -1,3 +1,4 @@
+# This patch adds the agent and the daemon to a StatefulSet of brokers. Kustomize ignores the name below.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -6,6 +7,7 @@ spec:
   template:
     spec:
       initContainers:
+        # This container copies the agent's jar to a volume, from which the broker loads it.
         - name: walbridge-agent
           image: walbridge-agent
           args: [copy-agent, /agent]
@@ -27,21 +29,21 @@ spec:
           volumeMounts:
             - {name: walbridge-agent, mountPath: /agent, readOnly: true}
             - {name: walbridge-run, mountPath: /run/walbridge}
-        # No readiness probe: if the daemon is down, the broker falls back to direct replication and stays ready.
+        # The daemon has no readiness probe, because the broker can replicate directly while the daemon is unhealthy.
         - name: walbridge
           image: walbridge
           args: [serve, --config, /etc/walbridge/walbridge.yaml]
           ports:
             - {name: daemon-metrics, containerPort: 9477}
-          livenessProbe: # fails if a frame writer is stuck, but not during a bucket outage
+          livenessProbe: # This fails if the daemon's write path is stuck, but not during an outage of the buckets.
             httpGet: {path: /livez, port: daemon-metrics}
             timeoutSeconds: 5
           resources:
             requests: {cpu: 500m, memory: 768Mi}
-            limits: {memory: 768Mi} # No CPU limit: throttling causes timeouts and fallback to direct replication.
+            limits: {memory: 768Mi} # Do not limit the CPU: throttling causes timeouts, and followers then replicate directly.
           securityContext: *restricted
           lifecycle:
-            preStop: {sleep: {seconds: 10}} # lets the broker finish its uploads during shutdown
+            preStop: {sleep: {seconds: 10}} # This lets the broker finish its uploads while it shuts down.
           volumeMounts:
             - {name: walbridge-config, mountPath: /etc/walbridge, readOnly: true}
             - {name: walbridge-run, mountPath: /run/walbridge}

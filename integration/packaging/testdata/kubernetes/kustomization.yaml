@@ -1,6 +1,6 @@
 # All differences between example-statefulset and what TestKubernetes runs.
 resources: [example/example-statefulset]
-# The test's walbridge.yaml is the example's, with the endpoint of a fake bucket added to each URL.
+# The test's walbridge.yaml is the example's, followed by the zones of three fake buckets.
 configMapGenerator:
   - {name: walbridge, behavior: replace, files: [walbridge.yaml]}
 patches:

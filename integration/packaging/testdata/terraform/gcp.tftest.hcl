@@ -7,6 +7,7 @@ mock_provider "google" {
 run "plan" {
   command = plan
   variables {
+    name    = "my-wal"
     project = "my-project"
     region  = "us-central1"
     zones   = ["us-central1-a", "us-central1-b", "us-central1-c"]

@@ -1,0 +1,99 @@
+variable "region" {
+  description = "The region of the Kafka cluster, such as us-east-1."
+  type        = string
+
+  validation {
+    condition     = can(regex("^[a-z]+(-[a-z]+)+-[0-9]+$", var.region))
+    error_message = "The region must be a name such as us-east-1, without the letter of an AZ."
+  }
+}
+
+variable "subnet_ids" {
+  description = "Every subnet that has brokers. On EKS, list the subnets of the brokers' nodes and of their pods."
+  type        = set(string)
+
+  validation {
+    condition     = length(var.subnet_ids) > 0 && alltrue([for id in var.subnet_ids : startswith(id, "subnet-")])
+    error_message = "List at least one subnet by its ID, as in [\"subnet-0123456789abcdef0\"]."
+  }
+}
+
+variable "name" {
+  description = "The prefix of the names of the buckets and the role. Give each Kafka cluster in a region its own."
+  type        = string
+  default     = "walbridge"
+
+  # A bucket's name has at most 63 characters. The longest suffix, "-111122223333--apne1-az1--x-s3", takes 30 of them.
+  validation {
+    condition     = can(regex("^[a-z0-9]+(-[a-z0-9]+)*$", var.name)) && length(var.name) <= 30
+    error_message = "The name must consist of at most 30 lowercase letters and digits, with single hyphens between them."
+  }
+}
+
+variable "storage" {
+  description = <<-EOT
+    The kind of bucket. "express" creates an S3 Express One Zone bucket in each of the brokers' AZs that offers it, and
+    requires at least two such AZs. "standard" creates one S3 Standard bucket. "auto" selects "express" if possible.
+  EOT
+  type        = string
+  default     = "auto"
+
+  validation {
+    condition     = contains(["auto", "express", "standard"], var.storage)
+    error_message = "The storage must be auto, express or standard."
+  }
+}
+
+variable "express_zone_ids" {
+  description = <<-EOT
+    The IDs of the AZs that offer S3 Express One Zone. Set this if AWS has added one of your AZs to
+    https://docs.aws.amazon.com/AmazonS3/latest/userguide/s3-express-Endpoints.html.
+  EOT
+  type        = set(string)
+  default = [
+    "use1-az4", "use1-az5", "use1-az6", # us-east-1
+    "use2-az1", "use2-az2",             # us-east-2
+    "usw2-az1", "usw2-az3", "usw2-az4", # us-west-2
+    "aps1-az1", "aps1-az3",             # ap-south-1
+    "apne1-az1", "apne1-az4",           # ap-northeast-1
+    "euw1-az1", "euw1-az3",             # eu-west-1
+    "eun1-az1", "eun1-az2", "eun1-az3", # eu-north-1
+  ]
+
+  validation {
+    condition     = alltrue([for id in var.express_zone_ids : can(regex("^[a-z]+[0-9]+-az[0-9]+$", id))])
+    error_message = "List AZ IDs such as use1-az4, not AZ names such as us-east-1a."
+  }
+}
+
+variable "gateway_endpoint_id" {
+  description = "The existing gateway endpoint of the brokers' route tables. Set this only if the VPC has several for the same service."
+  type        = string
+  default     = null
+}
+
+variable "require_gateway_endpoint" {
+  description = "Deny the role's requests that bypass the gateway endpoint. Through a NAT gateway, the relay costs more than it saves."
+  type        = bool
+  default     = true
+}
+
+variable "eks" {
+  description = <<-EOT
+    The service account of the brokers' pods, if the brokers run on EKS. The role is then for that service account
+    instead of for EC2 instances. The credentials come from EKS Pod Identity ("pod-identity"), or from IAM roles for
+    service accounts ("irsa").
+  EOT
+  type = object({
+    cluster         = string
+    namespace       = string
+    service_account = string
+    credentials     = optional(string, "pod-identity")
+  })
+  default = null
+
+  validation {
+    condition     = var.eks == null ? true : contains(["pod-identity", "irsa"], var.eks.credentials)
+    error_message = "The credentials must be pod-identity or irsa."
+  }
+}
