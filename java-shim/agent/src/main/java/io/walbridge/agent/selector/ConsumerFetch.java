@@ -8,17 +8,21 @@ import org.apache.kafka.common.requests.FetchRequest;
 import org.apache.kafka.common.requests.RequestContext;
 
 /**
- * A Fetch request of a consumer whose protocol version has a preferred read replica (KIP-392).
+ * What the selector needs to know about a consumer's Fetch request.
  *
  * @param connection identifies the consumer, because many consumers can share a client id and an address
+ * @param library the name and version of the client's library (KIP-511)
+ * @param listener the listener that the consumer has connected to, which a follower must also have
  * @param zone the zone of the consumer's rack or, if it sends none, of its subnet; null if it is unknown
- * @param isRedirectable whether it may be given a preferred read replica. A consumer that sends a rack has opted in.
+ * @param isRedirectable whether the consumer may be given a preferred read replica. A consumer that sends a rack has opted in. Any
+ *     other consumer needs a library that can be sent back.
  */
 record ConsumerFetch(String connection, String clientId, ClientInformation library, String listener, String zone,
         boolean hasRack, boolean isRedirectable, boolean isReadCommitted, int maxWaitMs) {
+    /** The first Fetch version with a preferred read replica (KIP-392). */
     private static final short MIN_VERSION = 11;
 
-    /** Returns null for the request of a replica, or of an older consumer. */
+    /** Returns null for the request of a replica, or of a consumer with an older Fetch version. */
     static ConsumerFetch of(RequestContext context, FetchRequest request, Zones zones) {
         if (request.replicaId() != FetchRequest.CONSUMER_REPLICA_ID || request.version() < MIN_VERSION) {
             return null;

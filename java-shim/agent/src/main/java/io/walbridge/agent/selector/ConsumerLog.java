@@ -10,16 +10,22 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 
-/** Remembers which consumers recently read from a leader in another zone, and why. Thread-safe; times are those of System.nanoTime. */
+/**
+ * Remembers which consumers have recently been left to a leader although they could have read from a follower, and why. The status
+ * shows these events. Thread-safe; times are values of System.nanoTime.
+ */
 final class ConsumerLog {
-    /** Each reason has its own limit, so that a frequent one does not evict the others. */
+    /** Each reason has its own limit of clients, so that a frequent reason does not evict the others. */
     static final int MAX_PER_REASON = 32;
     static final Duration RETENTION = Duration.ofMinutes(10);
+    /** Clients choose their names, so the names are truncated to this many characters. */
     private static final int MAX_NAME_LENGTH = 128;
+    private static final double NANOS_PER_SECOND = 1e9;
 
-    /** Each inner map is ordered from the oldest event to the latest. */
-    private final Map<SelectorReason, LinkedHashMap<Client, Occurrence>> events = new LinkedHashMap<>();
+    /** The latest occurrence of each reason for each client. The clients of a reason are ordered from the oldest occurrence. */
+    private final Map<SelectorReason, LinkedHashMap<Client, Occurrence>> occurrences = new LinkedHashMap<>();
 
+    /** @param software the name and version of the client's library */
     private record Client(String id, String software) {}
 
     private record Occurrence(String topic, long at) {}
@@ -27,25 +33,39 @@ final class ConsumerLog {
     synchronized void record(ConsumerFetch consumer, String topic, SelectorReason reason, long now) {
         String software = consumer.library().softwareName() + " " + consumer.library().softwareVersion();
         Client client = new Client(truncate(consumer.clientId()), truncate(software));
-        LinkedHashMap<Client, Occurrence> clients = events.computeIfAbsent(reason, any -> new LinkedHashMap<>());
-        clients.remove(client);
+        LinkedHashMap<Client, Occurrence> clients = occurrences.computeIfAbsent(reason, absent -> new LinkedHashMap<>());
+        clients.remove(client); // A put alone would keep the client's old position in the order.
         clients.put(client, new Occurrence(topic, now));
         if (clients.size() > MAX_PER_REASON) {
-            clients.remove(clients.keySet().iterator().next());
+            Client oldest = clients.keySet().iterator().next();
+            clients.remove(oldest);
         }
     }
 
     private static String truncate(String name) {
-        return name == null ? "" : name.substring(0, Math.min(name.length(), MAX_NAME_LENGTH));
+        if (name == null) {
+            return "";
+        }
+        return name.substring(0, Math.min(name.length(), MAX_NAME_LENGTH));
     }
 
+    /** Returns the events within the retention, and forgets the older events. */
     synchronized List<SelectorEvent> recent(long now) {
-        List<SelectorEvent> recent = new ArrayList<>();
-        events.forEach((reason, clients) -> {
-            clients.values().removeIf(last -> now - last.at > RETENTION.toNanos());
-            clients.forEach((client, last) -> recent.add(SelectorEvent.newBuilder().setReason(reason).setClientId(client.id)
-                    .setSoftware(client.software).setTopic(last.topic).setSecondsAgo((now - last.at) / 1e9).build()));
+        List<SelectorEvent> events = new ArrayList<>();
+        occurrences.forEach((reason, clients) -> {
+            clients.values().removeIf(occurrence -> now - occurrence.at > RETENTION.toNanos());
+            clients.forEach((client, occurrence) -> events.add(describe(reason, client, occurrence, now)));
         });
-        return recent;
+        return events;
+    }
+
+    private static SelectorEvent describe(SelectorReason reason, Client client, Occurrence occurrence, long now) {
+        return SelectorEvent.newBuilder()
+                .setReason(reason)
+                .setClientId(client.id)
+                .setSoftware(client.software)
+                .setTopic(occurrence.topic)
+                .setSecondsAgo((now - occurrence.at) / NANOS_PER_SECOND)
+                .build();
     }
 }

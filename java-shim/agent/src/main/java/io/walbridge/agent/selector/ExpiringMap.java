@@ -7,8 +7,12 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 
-/** A bounded map that evicts the entries that have not been used for a while. Thread-safe; times are those of System.nanoTime. */
+/**
+ * A bounded map that evicts the entries that have not been used for a while. It has no thread: the callers of {@link #getOrCreate} and
+ * {@link #evictExpired} do the evicting. Thread-safe; times are values of System.nanoTime.
+ */
 final class ExpiringMap<K, V> {
+    /** How often the entries are checked for expiry. */
     private static final Duration SWEEP_INTERVAL = Duration.ofSeconds(10);
 
     private final Map<K, Slot<V>> slots = new ConcurrentHashMap<>();
@@ -26,22 +30,25 @@ final class ExpiringMap<K, V> {
         }
     }
 
-    /** @param capacity concurrent insertions can exceed it by one entry each */
+    /**
+     * @param capacity the maximum number of entries, which concurrent insertions can exceed by one entry each
+     * @param retention how long an entry is kept after its last use
+     */
     ExpiringMap(int capacity, Duration retention, long now) {
         this.capacity = capacity;
         this.retention = retention;
         sweptAt = now;
     }
 
-    /** Returns a key's value, and creates it if it is missing. Returns null if the map is too full for that. */
-    V use(K key, long now, Supplier<V> create) {
-        expire(now);
+    /** Returns a key's value, and creates it if it is missing. This counts as a use. Returns null if a new entry does not fit. */
+    V getOrCreate(K key, long now, Supplier<V> create) {
+        evictExpired(now);
         Slot<V> slot = slots.get(key);
         if (slot == null) {
             if (slots.size() >= capacity) {
                 return null;
             }
-            slot = slots.computeIfAbsent(key, any -> new Slot<>(create.get(), now));
+            slot = slots.computeIfAbsent(key, absent -> new Slot<>(create.get(), now));
         }
         slot.usedAt = now;
         return slot.value;
@@ -65,8 +72,8 @@ final class ExpiringMap<K, V> {
         return slots.values().stream().anyMatch(slot -> condition.test(slot.value));
     }
 
-    /** Evicts the expired entries. Most calls return at once. */
-    void expire(long now) {
+    /** Evicts the expired entries if a sweep is due. Most calls return at once. */
+    void evictExpired(long now) {
         if (now - sweptAt >= SWEEP_INTERVAL.toNanos()) {
             sweptAt = now;
             slots.values().removeIf(slot -> now - slot.usedAt > retention.toNanos());

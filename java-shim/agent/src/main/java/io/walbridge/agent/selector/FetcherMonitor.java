@@ -18,72 +18,89 @@ import java.util.concurrent.atomic.LongAdder;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Observes one replica fetcher for the partitions that consumers read from this broker. It records whether they are up to
- * date, and gets their high watermarks promptly (ADR 36). Only the fetcher's own thread may use it.
+ * Observes one replica fetcher, for the partitions that consumers read from this broker. Only the fetcher's own thread may use it.
+ * For each fetch, that thread calls {@link #betweenFetches}, {@link #beforeFetch} and {@link #afterFetch}, in that order.
+ *
+ * <p>The monitor has two jobs (ADR 36). It records in each {@link FollowedPartition} whether the replica is up to date. And it gets
+ * the high watermark promptly for the <em>awaited</em> partitions, which have consumers, and have records that those consumers may
+ * not read yet. For them it shortens the fetch's wait, and it applies a relayed response's high watermark before the bucket read.
  */
 final class FetcherMonitor {
+    /** How often all partitions of the fetcher are checked, including those that no response mentions. */
     private static final Duration SCAN_INTERVAL = Duration.ofMillis(250);
 
     private final Replicas replicas;
-    private final FollowedPartitions followed;
+    private final FollowedPartitions followedPartitions;
     private final SelectorConfig config;
+    /** Counts the fetches that only got the high watermark. All monitors share it. */
     private final LongAdder extraFetches;
-    /** Kafka's lock of {@link #states}. */
-    private final ReentrantLock lock;
-    private final PartitionStates<?> states;
+    /** Kafka's lock of {@link #fetchStates}. */
+    private final ReentrantLock partitionLock;
+    /** The fetcher's own table of its partitions. Each value is an immutable PartitionFetchState. */
+    private final PartitionStates<?> fetchStates;
 
-    private final ShortPoll poll = new ShortPoll();
-    private final Map<TopicPartition, Awaited> awaited = new HashMap<>();
+    private final ShortPoll shortPoll = new ShortPoll();
+    /** The awaited partitions. Other partitions are added too, and {@link #updateAwaited} removes them before the next request. */
+    private final Map<TopicPartition, WatermarkWait> awaited = new HashMap<>();
     /** The response that Kafka is processing, or null. */
-    private FetchResponseData response;
+    private FetchResponseData currentResponse;
+    /** Whether the leader has sent a response without an error. Only then is {@link #respondedAt} valid. */
     private boolean hasResponded;
     private long respondedAt;
     private long scannedAt = System.nanoTime();
+    /** The number of the fetcher's partitions at the latest scan. */
     private int partitionCount;
 
-    /** A partition whose consumers may be waiting for the high watermark. */
-    private static final class Awaited {
+    /** The wait of a partition's consumers for a higher high watermark. */
+    private static final class WatermarkWait {
+        /** The replica's high watermark before the current request, or -1 if it has not been read yet. */
         long highWatermark = -1;
         /** When the wait for a higher value began. */
         long since;
-        /** Kafka's immutable PartitionFetchState from before the current request. */
+        /** The partition's PartitionFetchState before the current request, or null if it has not been read yet. */
         Object fetchState;
     }
 
-    FetcherMonitor(SelectorHooks hooks, Replicas replicas, FollowedPartitions followed, SelectorConfig config,
+    /** Must be called on the replica fetcher's thread. */
+    FetcherMonitor(SelectorHooks hooks, Replicas replicas, FollowedPartitions followedPartitions, SelectorConfig config,
             LongAdder extraFetches) throws Throwable {
         this.replicas = replicas;
-        this.followed = followed;
+        this.followedPartitions = followedPartitions;
         this.config = config;
         this.extraFetches = extraFetches;
         Object fetcher = Thread.currentThread();
-        lock = (ReentrantLock) (Object) hooks.partitionLock.invokeExact(fetcher);
-        states = (PartitionStates<?>) (Object) hooks.partitionStates.invokeExact(fetcher);
+        partitionLock = (ReentrantLock) (Object) hooks.partitionLock.invokeExact(fetcher);
+        fetchStates = (PartitionStates<?>) (Object) hooks.partitionStates.invokeExact(fetcher);
     }
 
     /** Runs after Kafka has processed a response, and before it builds the next request. */
     void betweenFetches() throws Throwable {
-        if (response != null && poll.onResponse(hasRecords(response))) {
-            extraFetches.increment();
+        if (currentResponse != null) {
+            boolean wasExtra = shortPoll.onResponse(hasRecords(currentResponse));
+            if (wasExtra) {
+                extraFetches.increment();
+            }
         }
-        response = null;
+        currentResponse = null;
+
         long now = System.nanoTime();
-        if (followed.isEmpty(now)) {
+        if (followedPartitions.isEmpty(now)) {
             awaited.clear();
             return;
         }
-        lock.lock();
+        partitionLock.lock();
         try {
-            if (now - scannedAt >= SCAN_INTERVAL.toNanos() || states.size() != partitionCount) {
+            boolean isScanDue = now - scannedAt >= SCAN_INTERVAL.toNanos();
+            if (isScanDue || fetchStates.size() != partitionCount) {
                 scanPartitions(now);
             }
             updateAwaited(now);
         } finally {
-            lock.unlock();
+            partitionLock.unlock();
         }
     }
 
-    /** By now the relay has replaced the response's pointers with records. */
+    /** This is checked only after Kafka has processed the response, when the relay has replaced its pointers with records. */
     private static boolean hasRecords(FetchResponseData response) {
         for (var topic : response.responses()) {
             for (PartitionData data : topic.partitions()) {
@@ -95,36 +112,43 @@ final class FetcherMonitor {
         return false;
     }
 
-    /** Covers the partitions that responses omit: those that are idle, and those that have just joined this fetcher. */
+    /**
+     * Applies the latest response to all followed partitions of this fetcher. It includes the partitions that responses omit, because
+     * they are idle or have just joined this fetcher. Requires the partition lock.
+     */
     private void scanPartitions(long now) throws Throwable {
         scannedAt = now;
-        partitionCount = states.size();
-        for (TopicPartition name : states.partitionSet()) {
-            FollowedPartition partition = followed.get(name);
-            if (partition == null) {
+        partitionCount = fetchStates.size();
+        for (TopicPartition name : fetchStates.partitionSet()) {
+            FollowedPartition followed = followedPartitions.get(name);
+            if (followed == null) {
                 continue;
             }
             if (hasResponded) {
-                partition.onLeaderResponse(respondedAt, replicas.offsets(partition.partition).logEnd());
+                long logEndOffset = replicas.offsets(followed.partition).logEnd();
+                followed.onLeaderResponse(respondedAt, logEndOffset);
             }
-            awaited.computeIfAbsent(name, any -> new Awaited());
+            awaited.computeIfAbsent(name, absent -> new WatermarkWait());
         }
     }
 
-    /** Keeps only this fetcher's partitions that have consumers, and records above the high watermark. */
+    /** Removes the partitions that are not awaited, and prepares the others for the next request. Requires the partition lock. */
     private void updateAwaited(long now) throws Throwable {
-        for (Iterator<Map.Entry<TopicPartition, Awaited>> entries = awaited.entrySet().iterator(); entries.hasNext(); ) {
-            Map.Entry<TopicPartition, Awaited> entry = entries.next();
-            Awaited wait = entry.getValue();
-            FollowedPartition partition = followed.get(entry.getKey());
-            wait.fetchState = states.stateValue(entry.getKey());
-            if (!config.isWatermarkEnabled() || wait.fetchState == null || partition == null || !partition.hasConsumers(now)) {
+        Iterator<Map.Entry<TopicPartition, WatermarkWait>> entries = awaited.entrySet().iterator();
+        while (entries.hasNext()) {
+            Map.Entry<TopicPartition, WatermarkWait> entry = entries.next();
+            TopicPartition name = entry.getKey();
+            WatermarkWait wait = entry.getValue();
+            FollowedPartition followed = followedPartitions.get(name);
+            wait.fetchState = fetchStates.stateValue(name);
+            boolean isOnThisFetcher = wait.fetchState != null;
+            if (!config.isWatermarkEnabled() || !isOnThisFetcher || followed == null || !followed.hasConsumers(now)) {
                 entries.remove();
                 continue;
             }
-            Replicas.Offsets offsets = replicas.offsets(partition.partition);
+            Replicas.Offsets offsets = replicas.offsets(followed.partition);
             if (offsets.highWatermark() >= offsets.logEnd()) {
-                entries.remove();
+                entries.remove(); // The consumers may read all records that this replica has.
             } else if (offsets.highWatermark() != wait.highWatermark) {
                 wait.highWatermark = offsets.highWatermark();
                 wait.since = now;
@@ -132,73 +156,78 @@ final class FetcherMonitor {
         }
     }
 
+    /** Shortens the request's wait if a partition is awaited. The partition whose wait began last determines by how much. */
     void beforeFetch(FetchRequestData request) {
         if (awaited.isEmpty()) {
             return;
         }
         long now = System.nanoTime();
-        long waitedNanos = Long.MAX_VALUE;
-        for (Awaited wait : awaited.values()) {
-            waitedNanos = Math.min(waitedNanos, now - wait.since);
+        long shortestWaitNanos = Long.MAX_VALUE;
+        for (WatermarkWait wait : awaited.values()) {
+            shortestWaitNanos = Math.min(shortestWaitNanos, now - wait.since);
         }
-        request.setMaxWaitMs(poll.maxWaitMs(request.maxWaitMs(), waitedNanos, partitionCount));
+        request.setMaxWaitMs(shortPoll.maxWaitMs(request.maxWaitMs(), shortestWaitNanos, partitionCount));
     }
 
     /** Runs before the relay reads the response's pointers from a bucket, and before Kafka processes the response. */
-    void afterFetch(FetchResponseData received) throws Throwable {
-        response = received;
-        if (received.errorCode() != Errors.NONE.code()) {
+    void afterFetch(FetchResponseData response) throws Throwable {
+        currentResponse = response;
+        if (response.errorCode() != Errors.NONE.code()) {
             return;
         }
         hasResponded = true;
         respondedAt = System.nanoTime();
-        if (followed.isEmpty(respondedAt)) {
+        if (followedPartitions.isEmpty(respondedAt)) {
             return;
         }
-        boolean mayHavePointers = TaggedField.get(received) != null;
-        for (var topic : received.responses()) {
+        boolean mayHavePointers = TaggedField.get(response) != null;
+        for (var topic : response.responses()) {
             String topicName = replicas.topicName(topic);
             for (PartitionData data : topic.partitions()) {
-                observe(new TopicPartition(topicName, data.partitionIndex()), data, mayHavePointers);
+                observePartition(new TopicPartition(topicName, data.partitionIndex()), data, mayHavePointers);
             }
         }
     }
 
-    private void observe(TopicPartition name, PartitionData data, boolean mayHavePointers) throws Throwable {
-        FollowedPartition partition = followed.get(name);
-        if (partition == null) {
+    /** @param mayHavePointers whether a bucket read may delay Kafka's processing of the response */
+    private void observePartition(TopicPartition name, PartitionData data, boolean mayHavePointers) throws Throwable {
+        FollowedPartition followed = followedPartitions.get(name);
+        if (followed == null) {
             return;
         }
         if (data.errorCode() != Errors.NONE.code()) {
-            partition.onLeaderError();
+            followed.onLeaderError();
             return;
         }
-        partition.onLeaderHighWatermark(data.highWatermark());
-        Awaited wait = awaited.computeIfAbsent(name, any -> new Awaited());
-        if (!mayHavePointers || FetchResponse.isDivergingEpoch(data) || data.highWatermark() <= wait.highWatermark) {
-            return;
-        }
-        boolean isApplied = applyEarly(name, partition, wait, data.highWatermark());
-        if (isApplied) {
-            replicas.completeDelayedFetches(partition.partition);
+        followed.onLeaderHighWatermark(data.highWatermark());
+        WatermarkWait wait = awaited.computeIfAbsent(name, absent -> new WatermarkWait());
+
+        boolean hasRisen = data.highWatermark() > wait.highWatermark;
+        if (mayHavePointers && hasRisen && !FetchResponse.isDivergingEpoch(data)) {
+            boolean isApplied = applyWatermarkEarly(name, followed, wait, data.highWatermark());
+            if (isApplied) {
+                replicas.completeDelayedFetches(followed.partition); // The partition lock has been released, as it must be.
+            }
         }
     }
 
     /**
-     * Applies a response's high watermark as Kafka would after the bucket read. The leader has validated this replica's log
-     * only for the fetch state of the request. A truncation, a leader change or a removal replaces that state, and the
-     * lock excludes them.
+     * Applies a response's high watermark as Kafka would after the bucket read, and returns whether that was safe. The leader has
+     * validated this replica's log only for the fetch state of the request. A truncation, a leader change or a removal replaces that
+     * state, and none of them can happen while the partition lock is held.
      */
-    private boolean applyEarly(TopicPartition name, FollowedPartition partition, Awaited wait, long highWatermark) throws Throwable {
-        lock.lock();
+    private boolean applyWatermarkEarly(TopicPartition name, FollowedPartition followed, WatermarkWait wait, long highWatermark)
+            throws Throwable {
+        partitionLock.lock();
         try {
-            if (wait.fetchState == null || states.stateValue(name) != wait.fetchState) {
+            boolean isStateUnchanged = wait.fetchState != null && fetchStates.stateValue(name) == wait.fetchState;
+            if (!isStateUnchanged) {
                 return false;
             }
-            replicas.updateHighWatermark(partition.partition, highWatermark);
+            replicas.updateHighWatermark(followed.partition, highWatermark);
             return true;
         } finally {
-            lock.unlock();
+            partitionLock.unlock();
         }
     }
 }

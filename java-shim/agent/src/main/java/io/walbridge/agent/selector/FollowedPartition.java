@@ -4,21 +4,27 @@ package io.walbridge.agent.selector;
 import java.time.Duration;
 
 /**
- * A partition that consumers have read from this broker while it was a follower, in one leader epoch. Thread-safe; times
- * are those of System.nanoTime.
+ * A partition that consumers have read from this broker while it was a follower, in one leader epoch. It records whether the
+ * partition still has consumers, and when the replica was last known to be <em>up to date</em>: it had all records below the high
+ * watermark in its leader's response.
+ *
+ * <p>Request handlers report the consumers, and the replica fetcher reports the leader's responses. Thread-safe; times are values of
+ * System.nanoTime.
  */
 final class FollowedPartition {
-    /** For how long after its long poll a follower may be without a response that shows it to be up to date. */
-    static final Duration MAX_SILENCE = Duration.ofMillis(2_500);
+    /** The replica is behind if it has not been known to be up to date for a long poll plus this time. */
+    static final Duration MAX_STALENESS = Duration.ofMillis(2_500);
     /** A busy consumer sends its next fetch within this time after a response. */
-    private static final Duration TURNAROUND = Duration.ofSeconds(1);
+    private static final Duration CONSUMER_TURNAROUND = Duration.ofSeconds(1);
 
     /** Kafka's Partition. */
     final Object partition;
     final int leaderEpoch;
 
+    /** Until this time, a consumer's fetch may be waiting, or be about to arrive. */
     private volatile long consumedUntil;
     private volatile long upToDateAt;
+    /** The high watermark in the leader's latest response for this partition, or Long.MAX_VALUE after an error. */
     private volatile long leaderHighWatermark;
 
     FollowedPartition(Object partition, int leaderEpoch, long now) {
@@ -28,11 +34,12 @@ final class FollowedPartition {
         upToDateAt = now;
     }
 
-    /** Records a consumer's fetch, which may wait for records. */
+    /** Records a consumer's fetch, which may wait for records for up to maxWaitMs. */
     synchronized void onConsumerFetch(int maxWaitMs, long now) {
-        long until = now + Duration.ofMillis(Math.max(0, maxWaitMs)).plus(TURNAROUND).toNanos();
-        if (until - consumedUntil > 0) {
-            consumedUntil = until;
+        Duration maxWait = Duration.ofMillis(Math.max(0, maxWaitMs)); // A client can send a negative value.
+        long nextFetchBy = now + maxWait.plus(CONSUMER_TURNAROUND).toNanos();
+        if (nextFetchBy - consumedUntil > 0) {
+            consumedUntil = nextFetchBy;
         }
     }
 
@@ -45,23 +52,32 @@ final class FollowedPartition {
         leaderHighWatermark = highWatermark;
     }
 
-    /** Records that the leader has returned an error. Kafka includes the partition in the first response after that. */
+    /**
+     * Records that the leader has returned an error. The replica is then not up to date until the leader sends a high watermark
+     * again. Kafka does that in its first response without the error, even if the partition is idle.
+     */
     void onLeaderError() {
         leaderHighWatermark = Long.MAX_VALUE;
     }
 
     /**
-     * Records that this partition's fetcher has processed a response. If an incremental response omits the partition, the
-     * leader's high watermark is unchanged.
+     * Records that this partition's fetcher has processed a response. The response need not mention the partition: if an incremental
+     * response omits it, the leader's high watermark is unchanged.
      */
     void onLeaderResponse(long receivedAt, long logEndOffset) {
-        if (logEndOffset >= leaderHighWatermark && receivedAt - upToDateAt > 0) {
+        boolean isUpToDate = logEndOffset >= leaderHighWatermark;
+        if (isUpToDate && receivedAt - upToDateAt > 0) {
             upToDateAt = receivedAt;
         }
     }
 
-    /** Whether consumers may be missing committed records here. It needs neither the leader nor the controller. */
+    /**
+     * Whether consumers may be missing committed records on this replica. The check needs neither the leader nor the controller,
+     * because either of them may be unreachable.
+     *
+     * @param longPoll how long an idle follower waits for a response
+     */
     boolean isBehind(Duration longPoll, long now) {
-        return now - upToDateAt > longPoll.toNanos() + MAX_SILENCE.toNanos();
+        return now - upToDateAt > longPoll.toNanos() + MAX_STALENESS.toNanos();
     }
 }

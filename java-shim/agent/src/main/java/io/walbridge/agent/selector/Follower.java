@@ -6,14 +6,19 @@ import java.time.Duration;
 /**
  * A follower as its leader sees it.
  *
- * @param lag the time since it last fetched from the end of the leader's log
+ * @param id the follower's broker id
+ * @param lag the time since the follower last fetched from the end of the leader's log
  */
 record Follower(int id, boolean isInSync, Duration lag, long logStartOffset, long logEndOffset) {
-    /** Less than {@link FollowedPartition#MAX_SILENCE}, so that a leader stops redirecting before the follower sends back. */
+    /**
+     * The lag that a healthy follower may have beyond one long poll. It is less than {@link FollowedPartition#MAX_STALENESS}, so that
+     * the leader has stopped redirecting consumers by the time the follower sends them back.
+     */
     static final Duration MAX_LAG = Duration.ofMillis(1_500);
 
     /**
-     * This is much stricter than the ISR, so that consumers avoid a dead broker long before its session expires.
+     * Whether consumers may be redirected to this follower. The check is much stricter than that of the ISR, so that consumers avoid
+     * a dead broker long before its session expires.
      *
      * @param longPoll how long an idle follower waits between two fetches
      */

@@ -6,10 +6,13 @@ import org.apache.kafka.common.requests.FetchRequest;
 import java.util.Optional;
 
 /**
- * Updates the high watermark in a leader's response to a follower. Kafka reads it before it counts the request's offset,
- * so a response that does not wait lacks the rise that its own request has caused. Thread-safe.
+ * Updates the high watermark in a leader's response to a follower. A follower's fetch offset can raise the high watermark, but Kafka
+ * reads the value for the response before it takes that offset into account. A response that is sent without waiting therefore lacks
+ * the rise that its own request has caused. Thread-safe.
  */
 final class FreshWatermark {
+    private static final int NO_LEADER_EPOCH = -1;
+
     private final SelectorHooks hooks;
     private final Replicas replicas;
 
@@ -18,23 +21,34 @@ final class FreshWatermark {
         this.replicas = replicas;
     }
 
-    /** Returns a LogReadInfo with the current high watermark. The log start offset must stay as it was read (KAFKA-7104). */
-    Object refresh(Object partition, Object params, FetchRequest.PartitionData request, Object info) throws Throwable {
-        if ((int) hooks.fetchReplicaId.invokeExact(params) < 0) {
-            return info;
+    /**
+     * Returns a copy of a read's result with the current high watermark, or the result itself if there is nothing to update.
+     *
+     * @param params the request's FetchParams
+     * @param readInfo the LogReadInfo that Kafka has produced for the partition
+     */
+    Object refresh(Object partition, Object params, FetchRequest.PartitionData request, Object readInfo) throws Throwable {
+        boolean isFromFollower = (int) hooks.fetchReplicaId.invokeExact(params) >= 0;
+        if (!isFromFollower) {
+            return readInfo;
         }
-        long highWatermark = replicas.readableEnd(partition, false);
-        Optional<?> divergence = (Optional<?>) (Object) hooks.readDivergence.invokeExact(info);
-        if (highWatermark <= (long) hooks.readHighWatermark.invokeExact(info) || divergence.isPresent()) {
-            return info;
+        long highWatermark = replicas.readableEnd(partition, /* isReadCommitted= */ false);
+        long oldHighWatermark = (long) hooks.readHighWatermark.invokeExact(readInfo);
+        Optional<?> divergingEpoch = (Optional<?>) (Object) hooks.readDivergence.invokeExact(readInfo);
+        if (highWatermark <= oldHighWatermark || divergingEpoch.isPresent()) {
+            return readInfo;
         }
-        // The follower's log has been validated only for the epoch of its request. Reading the epoch after the high
-        // watermark proves that the value belongs to that epoch.
-        if (request.currentLeaderEpoch.orElse(-1) != replicas.leaderEpoch(partition)) {
-            return info;
+        // The follower's log has been validated only for the leader epoch of its request. The epoch is read after the high
+        // watermark, so an unchanged epoch proves that the high watermark belongs to it.
+        if (request.currentLeaderEpoch.orElse(NO_LEADER_EPOCH) != replicas.leaderEpoch(partition)) {
+            return readInfo;
         }
-        return (Object) hooks.newReadInfo.invokeExact((Object) hooks.readData.invokeExact(info), (Object) divergence, highWatermark,
-                (long) hooks.readLogStart.invokeExact(info), (long) hooks.readLogEnd.invokeExact(info),
-                (long) hooks.readLastStable.invokeExact(info));
+        // All other values stay as they were read. For the log start offset, that is required (KAFKA-7104).
+        Object data = (Object) hooks.readData.invokeExact(readInfo);
+        long logStartOffset = (long) hooks.readLogStart.invokeExact(readInfo);
+        long logEndOffset = (long) hooks.readLogEnd.invokeExact(readInfo);
+        long lastStableOffset = (long) hooks.readLastStable.invokeExact(readInfo);
+        return (Object) hooks.newReadInfo.invokeExact(data, (Object) divergingEpoch, highWatermark, logStartOffset, logEndOffset,
+                lastStableOffset);
     }
 }

@@ -6,23 +6,28 @@ import io.walbridge.agent.broker.TopicRules;
 import java.util.List;
 import java.util.regex.Pattern;
 
-/** Accepts the names that match one of the included patterns, and none of the excluded ones. Immutable. */
+/** Accepts the names that match one of the included patterns, and none of the excluded patterns. Immutable. */
 final class NameFilter {
+    /** The pattern that matches every name. */
     static final String ANY = ".*";
     static final NameFilter NOTHING = new NameFilter(List.of(), List.of());
 
     private final List<Pattern> included;
     private final List<Pattern> excluded;
-    /** The default, for which a fetch evaluates no pattern. */
+    /** True for the default settings. A fetch then evaluates no pattern. */
     private final boolean acceptsAll;
 
     NameFilter(List<Pattern> included, List<Pattern> excluded) {
         this.included = included;
         this.excluded = excluded;
-        acceptsAll = excluded.isEmpty() && included.stream().anyMatch(pattern -> pattern.pattern().equals(ANY));
+        boolean includesAll = included.stream().anyMatch(pattern -> pattern.pattern().equals(ANY));
+        acceptsAll = includesAll && excluded.isEmpty();
     }
 
     boolean accepts(String name) {
-        return acceptsAll || (TopicRules.matches(included, name) && !TopicRules.matches(excluded, name));
+        if (acceptsAll) {
+            return true;
+        }
+        return TopicRules.matches(included, name) && !TopicRules.matches(excluded, name);
     }
 }

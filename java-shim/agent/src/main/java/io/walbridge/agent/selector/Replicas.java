@@ -14,12 +14,12 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 
-/** Reads the state of Kafka's replicas. A "partition" argument is a kafka.cluster.Partition. Thread-safe. */
+/** The selector's access to Kafka's replicas and metadata. A "partition" argument is a kafka.cluster.Partition. Thread-safe. */
 final class Replicas extends BrokerMetadata {
     /** Stands for a missing broker id, as in Kafka's protocol. */
     static final int NONE = -1;
 
-    /** The broker's replica.fetch.wait.max.ms, for which an idle follower hears nothing from its leader. */
+    /** The broker's replica.fetch.wait.max.ms, which is how long an idle follower waits for a response. */
     final Duration longPoll;
     /** Whether replica.selector.class is set. */
     final boolean hasKafkaSelector;
@@ -56,7 +56,8 @@ final class Replicas extends BrokerMetadata {
 
     /** Returns the name of a topic in a Fetch response, which has only the id from version 13. */
     String topicName(FetchableTopicResponse topic) {
-        return topic.topic() == null || topic.topic().isEmpty() ? topicName(topic.topicId()) : topic.topic();
+        boolean hasName = topic.topic() != null && !topic.topic().isEmpty();
+        return hasName ? topic.topic() : topicName(topic.topicId());
     }
 
     boolean isLeader(Object partition) throws Throwable {
@@ -73,16 +74,18 @@ final class Replicas extends BrokerMetadata {
         return leader == brokerId() ? NONE : leader;
     }
 
+    /** Whether this broker is in a partition's ISR, according to the metadata. */
     boolean isInSync(TopicPartition name) throws Throwable {
         return isInSync(name, brokerId());
     }
 
     private boolean isInSync(TopicPartition name, int replica) throws Throwable {
-        Object assignment = registration(name.topic(), name.partition());
-        if (assignment == null) {
+        Object registration = registration(name.topic(), name.partition());
+        if (registration == null) {
             return false;
         }
-        for (int member : (int[]) (Object) hooks.isr.invokeExact(assignment)) {
+        int[] isr = (int[]) (Object) hooks.isr.invokeExact(registration);
+        for (int member : isr) {
             if (member == replica) {
                 return true;
             }
@@ -95,56 +98,76 @@ final class Replicas extends BrokerMetadata {
         if (log == null) {
             return Offsets.DELETED;
         }
-        return new Offsets((long) broker.logStartOffset.invokeExact(log), (long) broker.highWatermark.invokeExact(log),
-                (long) broker.logEndOffset.invokeExact(log));
+        long logStart = (long) broker.logStartOffset.invokeExact(log);
+        long highWatermark = (long) broker.highWatermark.invokeExact(log);
+        long logEnd = (long) broker.logEndOffset.invokeExact(log);
+        return new Offsets(logStart, highWatermark, logEnd);
     }
 
-    /** Returns the offset up to which a consumer may read. */
+    /** Returns the offset up to which a consumer may read, or -1 if the replica has been deleted. */
     long readableEnd(Object partition, boolean isReadCommitted) throws Throwable {
         Object log = log(partition);
         if (log == null) {
             return -1;
         }
-        return isReadCommitted ? (long) hooks.lastStableOffset.invokeExact(log) : (long) broker.highWatermark.invokeExact(log);
+        if (isReadCommitted) {
+            return (long) hooks.lastStableOffset.invokeExact(log);
+        }
+        return (long) broker.highWatermark.invokeExact(log);
     }
 
-    /** Returns a leader's followers that are in a zone and have a listener. */
+    /** Returns the followers of a partition that this broker leads, if they are in a zone and have a listener with that name. */
     List<Follower> followers(Object partition, String zone, String listener) throws Throwable {
         List<Follower> followers = new ArrayList<>();
-        Object replicas = (Object) hooks.iterator.invokeExact((Object) broker.remoteReplicas.invokeExact(partition));
-        while ((boolean) broker.hasNext.invokeExact(replicas)) {
-            Object replica = (Object) broker.next.invokeExact(replicas);
+        Object remoteReplicas = (Object) broker.remoteReplicas.invokeExact(partition);
+        Object iterator = (Object) hooks.iterator.invokeExact(remoteReplicas);
+        while ((boolean) broker.hasNext.invokeExact(iterator)) {
+            Object replica = (Object) broker.next.invokeExact(iterator);
             int id = (int) hooks.replicaId.invokeExact(replica);
-            if (serves(id, zone, listener)) {
-                Object state = (Object) hooks.replicaState.invokeExact(replica);
-                Duration lag = Duration.ofMillis(System.currentTimeMillis() - (long) hooks.lastCaughtUpMs.invokeExact(state));
-                followers.add(new Follower(id, isInSync(name(partition), id), lag,
-                        (long) hooks.replicaLogStart.invokeExact(state), (long) hooks.replicaLogEnd.invokeExact(state)));
+            if (isInZoneWithListener(id, zone, listener)) {
+                followers.add(describeFollower(partition, replica, id));
             }
         }
         return followers;
     }
 
-    private boolean serves(int id, String zone, String listener) throws Throwable {
+    /** @param replica Kafka's Replica, which is the leader's state of a follower */
+    private Follower describeFollower(Object partition, Object replica, int id) throws Throwable {
+        Object state = (Object) hooks.replicaState.invokeExact(replica);
+        long lastCaughtUpMs = (long) hooks.lastCaughtUpMs.invokeExact(state);
+        Duration lag = Duration.ofMillis(System.currentTimeMillis() - lastCaughtUpMs);
+        boolean isInSync = isInSync(name(partition), id);
+        long logStartOffset = (long) hooks.replicaLogStart.invokeExact(state);
+        long logEndOffset = (long) hooks.replicaLogEnd.invokeExact(state);
+        return new Follower(id, isInSync, lag, logStartOffset, logEndOffset);
+    }
+
+    private boolean isInZoneWithListener(int id, String zone, String listener) throws Throwable {
         Object registration = brokerRegistration(id);
         if (registration == null) {
             return false;
         }
         Optional<?> followerRack = (Optional<?>) (Object) broker.rack.invokeExact(registration);
         Map<?, ?> listeners = (Map<?, ?>) (Object) hooks.listeners.invokeExact(registration);
-        return zone.equals(zones.ofRack((String) followerRack.orElse(null))) && listeners.containsKey(listener);
+        String followerZone = zones.ofRack((String) followerRack.orElse(null));
+        return zone.equals(followerZone) && listeners.containsKey(listener);
     }
 
-    /** Returns the UnifiedLog, or null. */
-    Object log(Object partition) throws Throwable {
+    /** Returns the UnifiedLog, or null if the replica has been deleted. */
+    private Object log(Object partition) throws Throwable {
         Object option = (Object) hooks.log.invokeExact(partition);
-        return (boolean) broker.isDefined.invokeExact(option) ? (Object) broker.get.invokeExact(option) : null;
+        boolean hasLog = (boolean) broker.isDefined.invokeExact(option);
+        if (!hasLog) {
+            return null;
+        }
+        return (Object) broker.get.invokeExact(option);
     }
 
     /** Sets a follower's high watermark. Kafka caps it at the log end offset. */
     void updateHighWatermark(Object partition, long highWatermark) throws Throwable {
         Object log = log(partition);
         if (log != null) {
+            // The result is assigned because invokeExact needs the cast.
             Object unused = (Object) hooks.updateHighWatermark.invokeExact(log, highWatermark);
         }
     }

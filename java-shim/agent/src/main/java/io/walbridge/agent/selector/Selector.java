@@ -16,11 +16,14 @@ import java.time.Duration;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
- * The replica selector (ADR 36). As a leader, this broker redirects consumers to their own zone. As a follower, it keeps
- * them up to date, or sends them back. It has no thread of its own. Thread-safe.
+ * The replica selector (ADR 36). As a leader, this broker redirects consumers to their own zone. As a follower, it keeps them up to
+ * date, or sends them back. This class passes each of Kafka's events to the responsible part; the package comment lists those parts.
+ *
+ * <p>For a Fetch request, Kafka calls {@link #startRead}, then {@link #select} and {@link #afterRead} for each partition, then
+ * {@link #endRead}, and finally {@link #beforeResponse}. Thread-safe.
  */
 public final class Selector implements AutoCloseable {
-    /** This covers the longest default of the libraries' fetch waits, which is 5 s in franz-go. */
+    /** Limits {@link #drain}. It covers the longest default of the libraries' fetch waits, which is 5 s in franz-go. */
     private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(6);
     private static final Duration DRAIN_POLL = Duration.ofMillis(50);
 
@@ -29,17 +32,18 @@ public final class Selector implements AutoCloseable {
     private final Zones zones;
     private final SelectorConfig config;
     private final Replicas replicas;
-    private final FollowedPartitions followed;
+    private final FollowedPartitions followedPartitions;
     private final Redirector redirector;
     private final SendBack sendBack;
     private final FreshWatermark freshWatermark;
     private final ConsumerLog log = new ConsumerLog();
+    /** Counts the replica fetches that only got the high watermark. See {@link ShortPoll}. */
     private final LongAdder extraFetches = new LongAdder();
-    /** scala.None. */
+    /** The value scala.None, with which {@link #select} makes this broker serve the consumer itself. */
     private final Object noReplica;
 
-    /** Set while this thread reads for a consumer's new request. A delayed fetch is read again on any thread. */
-    private final ThreadLocal<ConsumerRead> reads = new ThreadLocal<>();
+    /** Set while this thread reads for a consumer's new request. It is not set when a delayed fetch is read again, on any thread. */
+    private final ThreadLocal<ConsumerRead> currentRead = new ThreadLocal<>();
     /** Set on the threads of replica fetchers. */
     private final ThreadLocal<FetcherMonitor> monitors = new ThreadLocal<>();
 
@@ -47,25 +51,26 @@ public final class Selector implements AutoCloseable {
     private final class ConsumerRead {
         final ConsumerFetch consumer;
         final boolean isClientSelected;
-        // A request lists the partitions of a topic together, so this evaluates the patterns about once for each topic.
-        String topic;
-        boolean isTopicSelected;
+        // These two fields cache the result for one topic. A request lists the partitions of a topic together, so the patterns are
+        // evaluated about once for each topic.
+        String latestTopic;
+        boolean isLatestTopicSelected;
 
         ConsumerRead(ConsumerFetch consumer) {
             this.consumer = consumer;
             isClientSelected = config.selectsClient(consumer.clientId());
         }
 
-        /** Returns why the selector does not apply to a topic of this consumer, or null. */
-        SelectorReason exclusion(String name) {
+        /** Returns why the selector does not apply to a topic of this consumer, or null if it does. */
+        SelectorReason exclusion(String topic) {
             if (!zones.isSelectorEnabled()) {
                 return SelectorReason.SELECTOR_REASON_DISABLED;
             }
-            if (!name.equals(topic)) {
-                topic = name;
-                isTopicSelected = config.selectsTopic(name);
+            if (!topic.equals(latestTopic)) {
+                latestTopic = topic;
+                isLatestTopicSelected = config.selectsTopic(topic);
             }
-            return isClientSelected && isTopicSelected ? null : SelectorReason.SELECTOR_REASON_EXCLUDED;
+            return isClientSelected && isLatestTopicSelected ? null : SelectorReason.SELECTOR_REASON_EXCLUDED;
         }
     }
 
@@ -73,12 +78,13 @@ public final class Selector implements AutoCloseable {
     public Selector(PartitionHooks broker, Object replicaManager, Zones zones, SelectorConfig config) throws HookMismatchException {
         this.zones = zones;
         this.config = config;
-        hooks = new SelectorHooks(replicaManager.getClass().getClassLoader());
-        requests = new Requests(replicaManager.getClass().getClassLoader());
+        ClassLoader kafkaLoader = replicaManager.getClass().getClassLoader();
+        hooks = new SelectorHooks(kafkaLoader);
+        requests = new Requests(kafkaLoader);
         replicas = new Replicas(broker, hooks, replicaManager, zones);
-        followed = new FollowedPartitions(replicas);
+        followedPartitions = new FollowedPartitions(replicas);
         redirector = new Redirector(replicas, log);
-        sendBack = new SendBack(replicas, followed, log);
+        sendBack = new SendBack(replicas, followedPartitions, log);
         freshWatermark = new FreshWatermark(hooks, replicas);
         noReplica = HookCallException.call(() -> (Object) hooks.optionOf.invokeExact((Object) null));
         SelectorEvents.selector = this;
@@ -95,16 +101,17 @@ public final class Selector implements AutoCloseable {
         return zones.wasSelectorEnabled() || replicas.hasKafkaSelector;
     }
 
+    /** Remembers whose request this thread is about to read, because Kafka does not pass that on to {@link #select}. */
     void startRead(boolean isFromPurgatory) throws Throwable {
         ConsumerFetch consumer = isFromPurgatory ? null : consumerOf(requests.current());
-        reads.set(consumer == null ? null : new ConsumerRead(consumer));
+        currentRead.set(consumer == null ? null : new ConsumerRead(consumer));
     }
 
     void endRead() {
-        reads.set(null);
+        currentRead.set(null);
     }
 
-    /** Returns null for any other request, including those of share groups, which read only from leaders. */
+    /** Describes a consumer's Fetch request. Returns null for any other request, including ShareFetch, which only leaders serve. */
     private ConsumerFetch consumerOf(Object request) throws Throwable {
         if (request != null && requests.body(request) instanceof FetchRequest fetch) {
             return ConsumerFetch.of(requests.context(request), fetch, zones);
@@ -112,20 +119,38 @@ public final class Selector implements AutoCloseable {
         return null;
     }
 
-    /** See {@link SelectorEvents#selecting}. */
+    /**
+     * Chooses the replica from which a consumer should read a partition.
+     *
+     * @return a scala.Option with the preferred read replica, or an empty one to serve the consumer here; null leaves the choice to
+     *     Kafka's own selector
+     */
     Object select(Object partition, long offset) throws Throwable {
         if (!zones.wasSelectorEnabled()) {
             return null;
         }
-        ConsumerRead read = reads.get();
+        ConsumerRead read = currentRead.get();
         if (read == null) {
+            // This is not a consumer's new request. While this selector is enabled, Kafka's selector must not redirect it either.
             return zones.isSelectorEnabled() ? noReplica : null;
         }
-        ConsumerFetch consumer = read.consumer;
         SelectorReason exclusion = read.exclusion(replicas.name(partition).topic());
         if (replicas.isLeader(partition)) {
-            return exclusion == null ? toOption(redirector.redirect(consumer, partition, offset)) : null;
+            return selectAsLeader(read.consumer, partition, offset, exclusion);
         }
+        return selectAsFollower(read.consumer, partition, offset, exclusion);
+    }
+
+    private Object selectAsLeader(ConsumerFetch consumer, Object partition, long offset, SelectorReason exclusion) throws Throwable {
+        if (exclusion != null) {
+            return null;
+        }
+        return toOption(redirector.redirect(consumer, partition, offset));
+    }
+
+    /** An excluded consumer is sent back, because it may have been redirected before the settings changed. */
+    private Object selectAsFollower(ConsumerFetch consumer, Object partition, long offset, SelectorReason exclusion) throws Throwable {
+        // Kafka's own selector would redirect such a consumer again.
         boolean isLeftToKafka = exclusion != null && replicas.hasKafkaSelector && consumer.hasRack();
         if (isLeftToKafka || !consumer.isRedirectable()) {
             return null;
@@ -133,25 +158,38 @@ public final class Selector implements AutoCloseable {
         return toOption(sendBack.check(consumer, partition, offset, exclusion));
     }
 
+    /** Converts a broker id or {@link Replicas#NONE} to a scala.Option. */
     private Object toOption(int replica) throws Throwable {
-        return replica == Replicas.NONE ? noReplica : (Object) hooks.optionOf.invokeExact((Object) replica);
+        if (replica == Replicas.NONE) {
+            return noReplica;
+        }
+        return (Object) hooks.optionOf.invokeExact((Object) replica);
     }
 
-    /** See {@link SelectorEvents#partitionRead}. */
-    Object afterRead(Object partition, Object params, FetchRequest.PartitionData data, Object info) throws Throwable {
-        ConsumerRead read = reads.get();
-        if (read == null) {
-            boolean mayRedirect = zones.isSelectorEnabled() || replicas.hasKafkaSelector;
-            return mayRedirect && config.isWatermarkEnabled() ? freshWatermark.refresh(partition, params, data, info) : info;
+    /**
+     * Handles the first read of a partition for a fetch. For a consumer, it records that this follower has a consumer. For a follower,
+     * it updates the high watermark in the result.
+     *
+     * @return the LogReadInfo that Kafka continues with
+     */
+    Object afterRead(Object partition, Object params, FetchRequest.PartitionData data, Object readInfo) throws Throwable {
+        ConsumerRead read = currentRead.get();
+        if (read != null) {
+            if (!replicas.isLeader(partition)) {
+                followedPartitions.onConsumerFetch(read.consumer, partition);
+            }
+            return readInfo;
         }
-        if (!replicas.isLeader(partition)) {
-            followed.onConsumerFetch(read.consumer, partition);
+        boolean mayFollowersHaveConsumers = zones.isSelectorEnabled() || replicas.hasKafkaSelector;
+        if (mayFollowersHaveConsumers && config.isWatermarkEnabled()) {
+            return freshWatermark.refresh(partition, params, data, readInfo);
         }
-        return info;
+        return readInfo;
     }
 
+    /** Replaces some errors in a response to a consumer. See {@link SendBack#replaceErrors}. */
     void beforeResponse(Object request, FetchResponseData response) throws Throwable {
-        if (!zones.wasSelectorEnabled() || followed.isEmpty(System.nanoTime())) {
+        if (!zones.wasSelectorEnabled() || followedPartitions.isEmpty(System.nanoTime())) {
             return;
         }
         ConsumerFetch consumer = consumerOf(request);
@@ -161,26 +199,26 @@ public final class Selector implements AutoCloseable {
     }
 
     /** Returns the monitor of this thread, which must be a replica fetcher. */
-    FetcherMonitor startFetcherMonitor() throws Throwable {
+    FetcherMonitor getOrCreateFetcherMonitor() throws Throwable {
         if (monitors.get() == null) {
-            monitors.set(new FetcherMonitor(hooks, replicas, followed, config, extraFetches));
+            monitors.set(new FetcherMonitor(hooks, replicas, followedPartitions, config, extraFetches));
         }
         return monitors.get();
     }
 
-    /** Returns null unless this thread is a replica fetcher. */
+    /** Returns the monitor of this thread, or null unless it is a replica fetcher. */
     FetcherMonitor fetcherMonitor() {
         return monitors.get();
     }
 
     /**
-     * Waits until the consumers have left. The controlled shutdown has removed this broker from every ISR, so it sends each
-     * consumer back at its next fetch, and no leader redirects it again.
+     * Waits until the consumers have left this broker. The controlled shutdown has removed the broker from every ISR, so the broker
+     * sends each consumer back at its next fetch, and no leader redirects a consumer here again.
      */
     void drain() {
         long deadline = System.nanoTime() + DRAIN_TIMEOUT.toNanos();
         try {
-            while (zones.wasSelectorEnabled() && followed.hasConsumers(System.nanoTime()) && System.nanoTime() - deadline < 0) {
+            while (servesConsumersAsFollower() && System.nanoTime() - deadline < 0) {
                 Thread.sleep(DRAIN_POLL.toMillis());
             }
         } catch (InterruptedException e) {
@@ -188,8 +226,16 @@ public final class Selector implements AutoCloseable {
         }
     }
 
+    private boolean servesConsumersAsFollower() {
+        return zones.wasSelectorEnabled() && followedPartitions.hasConsumers(System.nanoTime());
+    }
+
+    /** Returns the selector's part of {@code walbridge status --cluster}. */
     public SelectorStatus status() {
-        return SelectorStatus.newBuilder().addAllEvents(log.recent(System.nanoTime())).setExtraFetches(extraFetches.sum()).build();
+        return SelectorStatus.newBuilder()
+                .addAllEvents(log.recent(System.nanoTime()))
+                .setExtraFetches(extraFetches.sum())
+                .build();
     }
 
     @Override

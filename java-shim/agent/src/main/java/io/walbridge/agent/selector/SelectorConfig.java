@@ -15,7 +15,7 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
 
-/** The dynamic broker properties that tune the replica selector. {@link Zones} has the one that enables it. Thread-safe. */
+/** The dynamic broker properties that tune the replica selector. The property that enables it is in {@link Zones}. Thread-safe. */
 public final class SelectorConfig extends DynamicSettings {
     static final String TOPICS = "walbridge.selector.topics";
     static final String EXCLUDED_TOPICS = "walbridge.selector.exclude.topics";
@@ -41,12 +41,14 @@ public final class SelectorConfig extends DynamicSettings {
     /** No consumer is selected until there is a valid configuration. */
     private volatile Values values = new Values(NameFilter.NOTHING, NameFilter.NOTHING, false);
 
+    /** One consistent set of parsed values. An update replaces all of them or none. */
     private record Values(NameFilter topics, NameFilter clients, boolean isWatermarkEnabled) {}
 
     public SelectorConfig() {
         super(DEFINITION.names());
     }
 
+    /** @throws ConfigException if the value is not a list of regular expressions */
     private static void checkPatterns(String key, Object value) {
         TopicRules.patterns(Map.of(key, value), key);
     }
@@ -66,17 +68,18 @@ public final class SelectorConfig extends DynamicSettings {
     @Override
     protected void apply(Map<String, ?> properties) {
         Map<String, Object> present = new HashMap<>(properties);
-        present.values().removeIf(Objects::isNull);
+        present.values().removeIf(Objects::isNull); // A null value would override the default.
         try {
             Map<String, Object> parsed = DEFINITION.parse(present);
-            values = new Values(filter(parsed, TOPICS, EXCLUDED_TOPICS), filter(parsed, CLIENTS, EXCLUDED_CLIENTS),
-                    (Boolean) parsed.get(WATERMARK));
+            NameFilter topics = parseFilter(parsed, TOPICS, EXCLUDED_TOPICS);
+            NameFilter clients = parseFilter(parsed, CLIENTS, EXCLUDED_CLIENTS);
+            values = new Values(topics, clients, (Boolean) parsed.get(WATERMARK));
         } catch (ConfigException e) {
             LOG.error("Ignoring invalid selector configuration: {}", e.getMessage());
         }
     }
 
-    private static NameFilter filter(Map<String, Object> parsed, String included, String excluded) {
-        return new NameFilter(TopicRules.patterns(parsed, included), TopicRules.patterns(parsed, excluded));
+    private static NameFilter parseFilter(Map<String, Object> parsed, String includedKey, String excludedKey) {
+        return new NameFilter(TopicRules.patterns(parsed, includedKey), TopicRules.patterns(parsed, excludedKey));
     }
 }

@@ -5,14 +5,14 @@ import org.apache.kafka.clients.ClientResponse;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.apache.kafka.common.requests.FetchResponse;
 
-/** Entry points for the selector's advice. Public because the advice is inlined into Kafka's classes. */
+/** The entry points for {@link SelectorAdvice}. They are public because the advice is inlined into Kafka's classes. */
 public final class SelectorEvents {
     /** Null while there is no selector. */
     static volatile Selector selector;
 
     private SelectorEvents() {}
 
-    /** Returns null if no consumer can have been redirected, so that the hooks cost nothing. */
+    /** Returns the selector, or null if no consumer can have been redirected. The hooks then cost next to nothing. */
     private static Selector active() {
         Selector current = selector;
         return current != null && current.isActive() ? current : null;
@@ -26,6 +26,7 @@ public final class SelectorEvents {
         }
     }
 
+    /** This thread has read the partitions of a fetch, or has failed to. */
     public static void readEnded() {
         Selector current = active();
         if (current != null) {
@@ -58,11 +59,11 @@ public final class SelectorEvents {
     public static void betweenFetches() throws Throwable {
         Selector current = active();
         if (current != null) {
-            current.startFetcherMonitor().betweenFetches();
+            current.getOrCreateFetcherMonitor().betweenFetches();
         }
     }
 
-    /** A Fetch request has been built, on any thread. */
+    /** A Fetch request has been built. The thread need not be a replica fetcher. */
     public static void fetchBuilt(Object request) {
         FetcherMonitor monitor = fetcherMonitor();
         if (monitor != null) {

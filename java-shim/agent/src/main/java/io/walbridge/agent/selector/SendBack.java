@@ -6,62 +6,68 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.protocol.Errors;
 
-import java.time.Duration;
 import java.util.Map;
 
 /**
- * The follower's side of the selector: it sends consumers back by naming the leader as their preferred read replica.
- * Unlike any error code, that moves every library that follows redirects (ADR 36). Thread-safe.
+ * The follower's side of the selector. It sends a consumer back by naming the leader as the consumer's preferred read replica. That
+ * moves every library that follows redirects, whereas no error code does (ADR 36). Thread-safe.
  */
 final class SendBack {
-    private static final int MAX_ASSIGNMENTS = 100_000;
-    private static final Duration RETENTION = SendBackBackoff.MAX_INTERVAL.multipliedBy(2);
+    private static final int MAX_BACKOFFS = 100_000;
+    /** The errors that are replaced with a redirect to the leader, and the reason that the status reports for each. */
     private static final Map<Short, SelectorReason> REPLACED_ERRORS = Map.of(
             Errors.NOT_LEADER_OR_FOLLOWER.code(), SelectorReason.SELECTOR_REASON_REASSIGNED,
             Errors.OFFSET_OUT_OF_RANGE.code(), SelectorReason.SELECTOR_REASON_OFFSET_OUT_OF_RANGE);
 
     private final Replicas replicas;
-    private final FollowedPartitions followed;
+    private final FollowedPartitions followedPartitions;
     private final ConsumerLog log;
-    private final ExpiringMap<Assignment, SendBackBackoff> backoffs = new ExpiringMap<>(MAX_ASSIGNMENTS, RETENTION, System.nanoTime());
+    private final ExpiringMap<ConsumerPartition, SendBackBackoff> backoffs =
+            new ExpiringMap<>(MAX_BACKOFFS, SendBackBackoff.RESET_AFTER, System.nanoTime());
 
-    SendBack(Replicas replicas, FollowedPartitions followed, ConsumerLog log) {
+    SendBack(Replicas replicas, FollowedPartitions followedPartitions, ConsumerLog log) {
         this.replicas = replicas;
-        this.followed = followed;
+        this.followedPartitions = followedPartitions;
         this.log = log;
     }
 
     /**
-     * Returns the leader if a consumer should leave this follower, and otherwise {@link Replicas#NONE}.
+     * Returns the leader's id if a consumer should leave this follower now, and otherwise {@link Replicas#NONE}.
      *
-     * @param exclusion why the selector does not apply to this consumer and topic, or null
+     * @param exclusion why the selector does not apply to this consumer and topic, or null if it does
      */
     int check(ConsumerFetch consumer, Object partition, long offset, SelectorReason exclusion) throws Throwable {
         long now = System.nanoTime();
         TopicPartition name = replicas.name(partition);
-        FollowedPartition state = followed.current(partition);
-        SelectorReason fault = fault(partition, state, offset, now);
+        FollowedPartition followed = followedPartitions.current(partition);
+        SelectorReason fault = findFault(partition, followed, offset, now);
         if (fault != null) {
-            return attempt(consumer, name, fault, true, now);
+            return trySendBack(consumer, name, fault, /* isUrgent= */ true, now);
         }
-        if (state == null) {
-            return Replicas.NONE; // It may be a consumer of the former leader, which Kafka is about to fence.
+        if (followed == null) {
+            // No consumer has read the partition in this leader epoch yet. This broker may have just lost the leadership, and Kafka
+            // is then about to reject the request for its old epoch.
+            return Replicas.NONE;
         }
         if (exclusion != null) {
-            return attempt(consumer, name, exclusion, false, now);
+            return trySendBack(consumer, name, exclusion, /* isUrgent= */ false, now);
         }
         if (!replicas.zone().equals(consumer.zone())) {
-            return attempt(consumer, name, SelectorReason.SELECTOR_REASON_OTHER_ZONE, false, now);
+            return trySendBack(consumer, name, SelectorReason.SELECTOR_REASON_OTHER_ZONE, /* isUrgent= */ false, now);
         }
         return Replicas.NONE;
     }
 
-    /** Returns why this replica cannot serve an offset as well as the leader, or null. */
-    private SelectorReason fault(Object partition, FollowedPartition state, long offset, long now) throws Throwable {
+    /**
+     * Returns why this replica cannot serve an offset as well as the leader, or null if it can.
+     *
+     * @param followed null if no consumer has read the partition in its current leader epoch
+     */
+    private SelectorReason findFault(Object partition, FollowedPartition followed, long offset, long now) throws Throwable {
         if (!replicas.isInSync(replicas.name(partition))) {
             return SelectorReason.SELECTOR_REASON_NOT_IN_ISR;
         }
-        if (state != null && state.isBehind(replicas.longPoll, now)) {
+        if (followed != null && followed.isBehind(replicas.longPoll, now)) {
             return SelectorReason.SELECTOR_REASON_BEHIND;
         }
         // Some libraries reset their position or stop if a follower returns OFFSET_OUT_OF_RANGE.
@@ -71,15 +77,16 @@ final class SendBack {
     }
 
     /**
-     * Replaces the errors for replicas that a reassignment has removed, and for offsets that were deleted while the fetch waited.
-     * Not every library leaves after an error.
+     * Replaces errors in a response with redirects to the leader, because not every library leaves after an error. These errors
+     * bypass {@link #check}: a reassignment has removed the replica, or the offset was deleted while the fetch was waiting.
      */
     void replaceErrors(ConsumerFetch consumer, FetchResponseData response) throws Throwable {
         for (var topic : response.responses()) {
             for (var data : topic.partitions()) {
                 SelectorReason reason = REPLACED_ERRORS.get(data.errorCode());
                 if (reason != null) {
-                    replaceError(consumer, new TopicPartition(replicas.topicName(topic), data.partitionIndex()), data, reason);
+                    TopicPartition name = new TopicPartition(replicas.topicName(topic), data.partitionIndex());
+                    replaceError(consumer, name, data, reason);
                 }
             }
         }
@@ -87,24 +94,26 @@ final class SendBack {
 
     private void replaceError(ConsumerFetch consumer, TopicPartition name, FetchResponseData.PartitionData data, SelectorReason reason)
             throws Throwable {
-        if (followed.get(name) == null) {
-            return;
+        if (followedPartitions.get(name) == null) {
+            return; // This broker has not served the partition as a follower, so no redirect has caused the error.
         }
-        int leader = attempt(consumer, name, reason, true, System.nanoTime());
+        int leader = trySendBack(consumer, name, reason, /* isUrgent= */ true, System.nanoTime());
         if (leader != Replicas.NONE) {
             data.setErrorCode(Errors.NONE.code());
-            data.setCurrentLeader(new FetchResponseData.LeaderIdAndEpoch());
+            data.setCurrentLeader(new FetchResponseData.LeaderIdAndEpoch()); // Removes the hint that came with the error.
             data.setPreferredReadReplica(leader);
         }
     }
 
-    private int attempt(ConsumerFetch consumer, TopicPartition name, SelectorReason reason, boolean isUrgent, long now)
+    /** Returns the leader's id, or {@link Replicas#NONE} if no other broker leads the partition or the backoff forbids an attempt. */
+    private int trySendBack(ConsumerFetch consumer, TopicPartition name, SelectorReason reason, boolean isUrgent, long now)
             throws Throwable {
         int leader = replicas.remoteLeader(name);
         if (leader == Replicas.NONE) {
             return Replicas.NONE;
         }
-        SendBackBackoff backoff = backoffs.use(new Assignment(consumer.connection(), name), now, SendBackBackoff::new);
+        ConsumerPartition key = new ConsumerPartition(consumer.connection(), name);
+        SendBackBackoff backoff = backoffs.getOrCreate(key, now, SendBackBackoff::new); // Null if the map is full.
         if (backoff != null && !backoff.tryAcquire(isUrgent, now)) {
             return Replicas.NONE;
         }

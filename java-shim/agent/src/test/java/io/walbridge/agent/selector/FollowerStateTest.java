@@ -72,11 +72,11 @@ class FollowerStateTest {
     @Test
     void tablesAreBoundedAndExpire() {
         ExpiringMap<String, Integer> map = new ExpiringMap<>(2, Duration.ofSeconds(30), 0);
-        assertEquals(1, map.use("a", 0, () -> 1));
-        assertEquals(2, map.use("b", 0, () -> 2));
-        assertNull(map.use("c", 0, () -> 3));
-        assertEquals(1, map.use("a", 20 * SECOND, () -> 4));
-        assertEquals(3, map.use("c", 40 * SECOND, () -> 3));
+        assertEquals(1, map.getOrCreate("a", 0, () -> 1));
+        assertEquals(2, map.getOrCreate("b", 0, () -> 2));
+        assertNull(map.getOrCreate("c", 0, () -> 3));
+        assertEquals(1, map.getOrCreate("a", 20 * SECOND, () -> 4));
+        assertEquals(3, map.getOrCreate("c", 40 * SECOND, () -> 3));
         assertEquals(1, map.peek("a"));
         assertNull(map.peek("b"));
     }
