@@ -9,9 +9,11 @@ import java.util.function.LongSupplier;
 import java.util.function.Supplier;
 
 /**
- * Holds the serialized response to a query for the account. Building it can take 50 ms, and Kafka has already charged
- * the request's quota when the agent sees it. So request threads only share the bytes, and the accounting's thread builds
- * them on demand, at most once a second.
+ * Holds the serialized response to a query for the account. Thread-safe.
+ *
+ * <p>Building the response can take 50 ms. Kafka has already charged the request's quota when the agent sees the query, so a client
+ * could occupy the request handlers for free. The handlers therefore only share the finished bytes. The accounting's thread builds
+ * them on demand, and at most once a second.
  */
 final class AccountCache {
     private static final long LIFETIME_NANOS = TimeUnit.SECONDS.toNanos(1);
@@ -19,15 +21,17 @@ final class AccountCache {
 
     private record Response(byte[] bytes, long builtAt) {}
 
-    private final Supplier<TrafficAccount> account;
+    private final Supplier<TrafficAccount> buildAccount;
     private final Runnable wakeBuilder;
     private final LongSupplier nanoClock;
+    /** The latest response, or null. */
     private volatile Response response;
+    /** Whether a query has found no recent response since the latest response was built. */
     private volatile boolean isRequested;
 
     /** @param wakeBuilder makes another thread call {@link #refresh} */
-    AccountCache(Supplier<TrafficAccount> account, Runnable wakeBuilder, LongSupplier nanoClock) {
-        this.account = account;
+    AccountCache(Supplier<TrafficAccount> buildAccount, Runnable wakeBuilder, LongSupplier nanoClock) {
+        this.buildAccount = buildAccount;
         this.wakeBuilder = wakeBuilder;
         this.nanoClock = nanoClock;
     }
@@ -43,14 +47,14 @@ final class AccountCache {
         return PENDING;
     }
 
-    /** Releases an expired response, and builds a new one if a query is waiting for it. For one thread. */
+    /** Releases an expired response, and builds a new response if a query is waiting for it. Only one thread may call it. */
     void refresh() {
         if (isFresh(response)) {
             return;
         }
         response = null;
         if (isRequested) {
-            byte[] bytes = AgentResponse.newBuilder().setAccount(account.get()).build().toByteArray();
+            byte[] bytes = AgentResponse.newBuilder().setAccount(buildAccount.get()).build().toByteArray();
             isRequested = false;
             response = new Response(bytes, nanoClock.getAsLong());
         }

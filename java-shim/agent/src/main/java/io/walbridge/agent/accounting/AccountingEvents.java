@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.accounting;
 
-/** Entry points for the accounting's advice. Public because the advice is inlined into Kafka's classes. */
+/** The entry points for {@link AccountingAdvice}. They are public because the advice is inlined into Kafka's classes. */
 public final class AccountingEvents {
     /** Null while there is no accounting. */
     static volatile Accounting accounting;
 
     private AccountingEvents() {}
 
-    /** A leader has appended records. The origin is an AppendOrigin. */
+    /** A leader has appended records. The origin is an AppendOrigin, and only the appends of producers count. */
     public static void appended(Object partition, Object records, Enum<?> origin) throws Throwable {
         Accounting current = accounting;
         if (current != null && origin.name().equals("CLIENT")) {

@@ -10,41 +10,60 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.List;
 
-/** Derives the clients' recent rates from the totals. */
+/**
+ * Sums the traffic of this broker's producers and consumers by whether it crosses zones, and derives its rates over the last ten
+ * seconds. Only the accounting's thread uses it.
+ */
 final class ClientWindow {
-    /** Ten intervals of one second. */
-    private static final int SNAPSHOTS = 11;
+    /** A snapshot is added every second, so this many of them span ten seconds. */
+    private static final int MAX_SNAPSHOTS = 11;
+    private static final double NANOS_PER_SECOND = 1e9;
 
-    private record Snapshot(long nanos, ClientBytes bytes) {}
+    /** @param takenAt a value of System.nanoTime */
+    private record Snapshot(long takenAt, ClientBytes bytes) {}
 
+    /** The snapshots, oldest first. */
     private final Deque<Snapshot> snapshots = new ArrayDeque<>();
 
-    /** Adds a snapshot of the totals of a broker in the given zone, and returns the result. For one thread. */
-    ClientTraffic.Builder add(List<TrafficEntry> totals, String zone, long nanos) {
-        ClientBytes now = sum(totals, zone);
-        snapshots.add(new Snapshot(nanos, now));
-        if (snapshots.size() > SNAPSHOTS) {
-            snapshots.remove();
+    /**
+     * Adds a snapshot of the ledger's totals, and returns the sums and the rates.
+     *
+     * @param brokerZone this broker's zone, or "" if it is unknown
+     */
+    ClientTraffic.Builder add(List<TrafficEntry> totals, String brokerZone, long now) {
+        ClientBytes current = sum(totals, brokerZone);
+        snapshots.addLast(new Snapshot(now, current));
+        if (snapshots.size() > MAX_SNAPSHOTS) {
+            snapshots.removeFirst();
         }
-        ClientBytes then = snapshots.element().bytes;
-        double seconds = Math.max(1, (nanos - snapshots.element().nanos) / 1e9);
-        return ClientTraffic.newBuilder().setTotal(now).setPerSecond(ClientBytes.newBuilder()
-                .setProducedCrossAz((now.getProducedCrossAz() - then.getProducedCrossAz()) / seconds)
-                .setConsumedCrossAz((now.getConsumedCrossAz() - then.getConsumedCrossAz()) / seconds)
-                .setConsumedAvoided((now.getConsumedAvoided() - then.getConsumedAvoided()) / seconds)
-                .setUnknownZone((now.getUnknownZone() - then.getUnknownZone()) / seconds));
+        Snapshot oldest = snapshots.getFirst();
+        // The minimum avoids a division by zero for the first snapshot.
+        double seconds = Math.max(1, (now - oldest.takenAt) / NANOS_PER_SECOND);
+        return ClientTraffic.newBuilder().setTotal(current).setPerSecond(rates(oldest.bytes, current, seconds));
     }
 
-    private static ClientBytes sum(List<TrafficEntry> totals, String zone) {
+    /** Returns the bytes per second between two sums. */
+    private static ClientBytes rates(ClientBytes before, ClientBytes after, double seconds) {
+        return ClientBytes.newBuilder()
+                .setProducedCrossAz((after.getProducedCrossAz() - before.getProducedCrossAz()) / seconds)
+                .setConsumedCrossAz((after.getConsumedCrossAz() - before.getConsumedCrossAz()) / seconds)
+                .setConsumedAvoided((after.getConsumedAvoided() - before.getConsumedAvoided()) / seconds)
+                .setUnknownZone((after.getUnknownZone() - before.getUnknownZone()) / seconds)
+                .build();
+    }
+
+    private static ClientBytes sum(List<TrafficEntry> totals, String brokerZone) {
         ClientBytes.Builder sum = ClientBytes.newBuilder();
         for (TrafficEntry total : totals) {
-            long bytes = total.getCounters().getBytes();
             if (total.getDirection() == Direction.DIRECTION_REPLICATE) {
                 continue;
             }
-            if (total.getZone().isEmpty() || zone.isEmpty()) {
+            long bytes = total.getCounters().getBytes();
+            String clientZone = total.getZone();
+            if (clientZone.isEmpty() || brokerZone.isEmpty()) {
                 sum.setUnknownZone(sum.getUnknownZone() + bytes);
-            } else if (total.getZone().equals(zone)) {
+            } else if (clientZone.equals(brokerZone)) {
+                // Traffic within the zone is free. Only the part that would have crossed zones without a follower is reported.
                 sum.setConsumedAvoided(sum.getConsumedAvoided() + total.getCounters().getAvoidedBytes());
             } else if (total.getDirection() == Direction.DIRECTION_PRODUCE) {
                 sum.setProducedCrossAz(sum.getProducedCrossAz() + bytes);

@@ -3,14 +3,14 @@ package io.walbridge.agent.accounting;
 
 import org.apache.kafka.common.Uuid;
 
-import java.util.List;
-
 /** Sums the partitions of one topic in a Fetch or ShareFetch response. Partitions with an error are left out. */
 final class FetchedTopic {
     final Uuid id;
     final String name;
+    /** The partitions in the response, including those without records. */
     int partitions;
     int partitionsWithRecords;
+    /** The size of the record batches. */
     long bytes;
     /** The bytes that a follower serves to a consumer in its zone, in place of a leader in another zone. */
     long avoidedBytes;
@@ -29,12 +29,20 @@ final class FetchedTopic {
     }
 
     /**
-     * Returns this topic's part of the overhead of a request and its response. The bytes are divided by partitions. The
-     * request and the start of the response take one write each, which count for the first topic. Kafka then writes each
-     * partition's records from the log, and the fields that follow them, separately.
+     * Returns this topic's part of the overhead of a request and its response.
+     *
+     * <p>The topics share the protocol's bytes in proportion to their partitions. The request and the start of the response take one
+     * socket write each, and both count for the first topic. Kafka then needs two more writes for each partition with records: one
+     * for the records, which it sends from the log, and one for the fields that follow them.
+     *
+     * @param protocolBytes the size of the request and the response, without the records
+     * @param allPartitions the number of partitions in all topics of the response
      */
-    Overhead share(long protocolBytes, int allPartitions, List<FetchedTopic> all) {
-        long writes = (all.get(0) == this ? 2 : 0) + 2L * partitionsWithRecords;
+    Overhead shareOfOverhead(long protocolBytes, int allPartitions, boolean isFirstTopic) {
+        long writes = 2L * partitionsWithRecords;
+        if (isFirstTopic) {
+            writes += Overhead.WRITES_PER_EXCHANGE;
+        }
         return new Overhead(protocolBytes * partitions / allPartitions, writes);
     }
 }
