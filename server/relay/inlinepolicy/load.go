@@ -1,101 +1,184 @@
 package inlinepolicy
 
-import (
-	"cmp"
-	"math"
-)
+import "math"
 
-// DefaultBatchSize is the size of a record batch where it is unknown, in bytes: the Java producer's batch.size.
+// DefaultBatchSize is the assumed size of a record batch, in bytes, where the real size is unknown. It is the default of
+// the Java producer's batch.size.
 const DefaultBatchSize = 16 << 10
 
 // Flow is the traffic of some partitions that have the same leader and similar rates.
 type Flow struct {
-	// Rate is the produce rate in bytes per second, and Batches in record batches per second. Zero Batches means unknown.
-	Rate, Batches float64
-	Partitions    int
-	// Followers maps each follower in another AZ to the number of these partitions that it replicates.
+	// Rate is the partitions' total produce rate, in bytes per second.
+	Rate float64
+	// Batches is the partitions' total number of record batches per second, or zero if it is unknown.
+	Batches float64
+	// Partitions is the number of partitions.
+	Partitions int
+	// Followers maps the broker id of each follower in another AZ to the number of these partitions that it replicates.
 	Followers map[int32]int
+}
+
+// batchRate returns the record batches per second, or an estimate if that rate is unknown.
+func (f Flow) batchRate() float64 {
+	if f.Batches == 0 {
+		return f.Rate / DefaultBatchSize
+	}
+	return f.Batches
 }
 
 // Load is the relayed traffic of one leader. The zero value is an idle leader.
 type Load struct {
-	// Rate is the produce rate, in bytes per second. Changing it scales all flows.
+	// Rate is the produce rate, in bytes per second. All other fields are independent of the rate, so changing Rate
+	// describes the same partitions and batch sizes with more or less traffic.
 	Rate float64
-	// Followers is the number of cross-AZ followers that fetch each byte.
+	// Followers is the mean number of cross-AZ followers that fetch a byte. It is 2 for RF=3 in three AZs.
 	Followers float64
 
-	batchesPerByte    float64
-	brokers, fetchers float64
-	partitions        []partitions
+	// batchesPerByte is the inverse of the mean size of a record batch.
+	batchesPerByte float64
+	// followerBrokers is the number of brokers in other AZs that replicate at least one of the partitions.
+	followerBrokers float64
+	// fetchersPerBroker is num.replica.fetchers.
+	fetchersPerBroker float64
+	// partitionSets has one element for each flow with traffic.
+	partitionSets []partitionSet
 }
 
-// partitions is a number of partitions, each of which receives a share of the load's batches.
-type partitions struct{ count, share float64 }
+// partitionSet is some partitions that receive record batches at the same rate.
+type partitionSet struct {
+	count float64
+	// batchShare is the share of the load's record batches that each of these partitions receives.
+	batchShare float64
+}
 
-// NewLoad returns the sum of one leader's flows. fetchers is num.replica.fetchers; zero selects Kafka's default.
+// NewLoad returns the sum of one leader's flows. fetchers is num.replica.fetchers, or zero for Kafka's default of 1.
 func NewLoad(flows []Flow, fetchers int) Load {
-	l := Load{fetchers: float64(max(fetchers, 1))}
-	var fetched, batches float64
-	brokers := map[int32]bool{}
-	for _, f := range flows {
-		if f.Rate < 1 { // The moving average of an idle topic would underflow.
+	// The rate of an idle topic is a moving average that decays toward zero, and would make the formulas underflow.
+	const minFlowRate = 1 // byte per second
+
+	var load Load
+	var fetchedRate float64 // bytes per second, summed over all followers
+	var totalBatchRate float64
+	followerIDs := map[int32]bool{}
+	for _, flow := range flows {
+		if flow.Rate < minFlowRate {
 			continue
 		}
-		count, own := float64(max(f.Partitions, 1)), cmp.Or(f.Batches, f.Rate/DefaultBatchSize)
-		l.Rate, batches, l.partitions = l.Rate+f.Rate, batches+own, append(l.partitions, partitions{count, own / count})
-		for id, replicated := range f.Followers {
-			brokers[id], fetched = true, fetched+f.Rate*float64(replicated)/count
+		partitions := float64(max(flow.Partitions, 1))
+		load.Rate += flow.Rate
+		totalBatchRate += flow.batchRate()
+		// Until the total is known, batchShare holds the batches per second of one partition.
+		load.partitionSets = append(load.partitionSets, partitionSet{count: partitions, batchShare: flow.batchRate() / partitions})
+		for id, replicatedPartitions := range flow.Followers {
+			followerIDs[id] = true
+			fetchedRate += flow.Rate * float64(replicatedPartitions) / partitions
 		}
 	}
-	if l.Rate == 0 {
+	if load.Rate == 0 {
 		return Load{}
 	}
-	for i := range l.partitions {
-		l.partitions[i].share /= batches
+
+	for i := range load.partitionSets {
+		load.partitionSets[i].batchShare /= totalBatchRate
 	}
-	l.Followers, l.batchesPerByte, l.brokers = fetched/l.Rate, batches/l.Rate, float64(len(brokers))
-	return l
+	load.Followers = fetchedRate / load.Rate
+	load.batchesPerByte = totalBatchRate / load.Rate
+	load.followerBrokers = float64(len(followerIDs))
+	load.fetchersPerBroker = float64(max(fetchers, 1))
+	return load
 }
 
-func (l Load) partitionCount() (n float64) {
-	for _, p := range l.partitions {
-		n += p.count
+// partitionCount returns the number of partitions with traffic, and at least 1.
+func (l Load) partitionCount() float64 {
+	var count float64
+	for _, set := range l.partitionSets {
+		count += set.count
 	}
-	return max(n, 1)
+	return max(count, 1)
 }
 
-// fanOut is the expected shape of one upload. It assumes Kafka's placement, which gives each partition a random
-// follower in each other zone.
+// expectedSections returns the number of partitions that get at least one batch in an upload of the given size, and at
+// least 1. Batches are assumed to arrive independently, so the number that a partition gets has a Poisson distribution.
+// If its mean is m, the partition gets no batch with the probability e^-m, and so has a section with the probability
+// 1 - e^-m.
+func (l Load) expectedSections(uploadBytes float64) float64 {
+	batches := uploadBytes * l.batchesPerByte
+	var sections float64
+	for _, set := range l.partitionSets {
+		meanBatches := batches * set.batchShare
+		sectionProbability := -math.Expm1(-meanBatches) // This is 1 - e^-m, and stays precise for a small m.
+		sections += set.count * sectionProbability
+	}
+	return max(sections, 1)
+}
+
+// fanOut describes how the sections of one upload are spread over the followers' replica fetchers. It determines the
+// number of reads, which is the main cost in a large cluster.
 type fanOut struct {
-	// sections counts the partitions with new batches, and groups their distinct sets of replica fetchers.
-	sections, groups float64
-	// zones is the number of followers of a partition. Each zone has fetchers, of which readers read this upload.
-	zones, fetchers, readers float64
+	sections float64
+	// zones is the number of other AZs that have followers. Each section has one follower in each of those AZs.
+	zones float64
+	// fetchersPerZone is the number of replica fetchers in one AZ that fetch from this leader.
+	fetchersPerZone float64
+	// readersPerZone is the number of those fetchers that have at least one section in this upload.
+	readersPerZone float64
+	// groups is the number of groups in this upload. A group is all sections that have the same fetcher in every AZ.
+	groups float64
 }
 
-func (l Load) fanOut(bytes float64) fanOut {
-	f, threads := fanOut{zones: max(l.Followers, 1)}, max(l.fetchers, 1)
-	for _, p := range l.partitions {
-		f.sections -= p.count * math.Expm1(-bytes*l.batchesPerByte*p.share)
+// fanOut returns the expected fan-out of an upload of the given size. It assumes Kafka's default placement of replicas,
+// which in effect gives each partition a random follower in each other AZ.
+func (l Load) fanOut(uploadBytes float64) fanOut {
+	sections := l.expectedSections(uploadBytes)
+	zones := max(l.Followers, 1)
+	brokersPerZone := max(l.followerBrokers/zones, 1)
+	fetchersPerBroker := max(l.fetchersPerBroker, 1)
+	fetchersPerZone := brokersPerZone * fetchersPerBroker
+
+	// A group is identified by one broker in each AZ, and by one fetcher number. The number counts only once, because Kafka
+	// derives it from the partition, and so picks the same number on all followers.
+	possibleGroups := math.Pow(brokersPerZone, zones) * fetchersPerBroker
+	return fanOut{
+		sections:        sections,
+		zones:           zones,
+		fetchersPerZone: fetchersPerZone,
+		readersPerZone:  expectedDistinct(sections, fetchersPerZone),
+		groups:          expectedDistinct(sections, possibleGroups),
 	}
-	brokers := max(l.brokers/f.zones, 1) // in one zone
-	f.sections, f.fetchers = max(f.sections, 1), brokers*threads
-	// A partition has the same fetcher number on all followers.
-	f.groups, f.readers = distinct(f.sections, threads*math.Pow(brokers, f.zones)), distinct(f.sections, f.fetchers)
-	return f
 }
 
-// reads returns the number of ranges that followers read from the upload's objects. Sections are sorted by their
-// readers. That makes those of the first reader contiguous, but the others read one range per group, unless each has its
-// own copy. The end of an object splits a range.
-func (f fanOut) reads(objects float64, perReader bool) float64 {
-	split := func(ranges float64) float64 { return ranges + (objects-1)*(1-ranges/f.sections) }
-	others := split(f.groups)
-	if perReader {
-		others = objects * distinct(others/objects, f.fetchers)
+// reads returns the number of read requests that all followers need for the upload, if it is stored as the given number
+// of objects. One request reads one contiguous range.
+//
+// The leader sorts the sections by their fetcher in the first AZ, then by their fetcher in the second AZ, and so on. A
+// fetcher in the first AZ therefore finds all its sections in one range. In every other AZ, only the sections of one
+// group are adjacent, so that AZ needs one read for each group.
+func (f fanOut) reads(objects float64, objectLayout layout) float64 {
+	firstZoneReads := f.splitByObjects(f.readersPerZone, objects)
+	otherZoneReads := f.splitByObjects(f.groups, objects)
+	if objectLayout == copyPerReader {
+		// Each object has a contiguous copy for each of its readers, so a fetcher needs at most one read for each object.
+		groupsPerObject := otherZoneReads / objects
+		otherZoneReads = objects * expectedDistinct(groupsPerObject, f.fetchersPerZone)
 	}
-	return split(f.readers) + (f.zones-1)*others
+	return firstZoneReads + (f.zones-1)*otherZoneReads
 }
 
-// distinct returns the expected number of different results of n draws from a number of equally likely values.
-func distinct(n, values float64) float64 { return min(n, values*(1-math.Pow(1-1/values, n))) }
+// splitByObjects returns how many ranges remain when the upload's ranges are divided among objects. There are objects - 1
+// cuts, and each cut follows some section. That section already ends a range with the probability ranges / sections.
+// Otherwise, the cut adds a range.
+func (f fanOut) splitByObjects(ranges, objects float64) float64 {
+	cuts := objects - 1
+	splitProbability := 1 - ranges/f.sections
+	return ranges + cuts*splitProbability
+}
+
+// expectedDistinct returns the expected number of different values among some independent draws from equally likely
+// values. One draw misses a given value with the probability 1 - 1/values, so all draws miss it with the probability
+// (1 - 1/values)^draws.
+func expectedDistinct(draws, values float64) float64 {
+	missProbability := math.Pow(1-1/values, draws)
+	distinct := values * (1 - missProbability)
+	// For less than one draw, the formula would exceed the number of draws.
+	return min(distinct, draws)
+}

@@ -8,153 +8,190 @@ import (
 )
 
 const (
-	// maxRequestShare is the fraction of the inline cost that requests and additional copies may cost before the upload
-	// interval grows.
+	// maxRequestShare is the most that requests and additional copies should cost, as a share of the cost of sending the
+	// records inline. Above that share, a plan uses a longer interval and larger objects.
 	maxRequestShare = 1.0 / 6
-	// minCopyGain is the fraction of the inline cost that a copy per reader must save, because it also takes time and CPU.
+	// minCopyGain is the least that the layout copyPerReader must save, as a share of the cost of sending the records
+	// inline. A smaller gain is not worth the time and the CPU that the copies take.
 	minCopyGain = 0.02
-	// minRateCostRatio is the cost at MinRate, relative to sending the records inline.
-	minRateCostRatio = 0.6
-	// overhead is the time from the agent's upload to the bucket write, plus the leader's handling of a fetch.
-	overhead = 2 * time.Millisecond
-	// followerTime is the part of a round outside the bucket read: the follower's append, and the network.
-	followerTime = 3 * time.Millisecond
+	// leaderTime is the latency that the leader adds besides the bucket write. It covers the time from the agent's upload to
+	// the start of the write, and the handling of the follower's fetch.
+	leaderTime = 2 * time.Millisecond
 )
 
-// Latency holds medians.
+// Latency holds the median durations of the two steps of the relay that depend on the bucket.
 type Latency struct {
 	// Write is the duration of a bucket write.
 	Write time.Duration
-	// Round is the time from sending pointers to the follower's next fetch: its bucket read, its append, and the network.
+	// Round is the time from the leader's response with pointers to the follower's next fetch. In that time, the follower
+	// reads the records from the bucket, and appends them to its log.
 	Round time.Duration
 }
 
-// Added returns the median latency that the relay adds at an upload interval. A record waits for the next upload, the
-// write, the follower's current round, and its own round.
-func (p Policy) Added(l Latency, interval time.Duration) time.Duration {
-	return interval/2 + overhead*p.timeScale + l.Write + l.Round/3 + l.Round
+// Added returns the median latency that the relay adds to the replication of a record, for an upload interval.
+func (p Policy) Added(latency Latency, interval time.Duration) time.Duration {
+	// A record arrives at a random time within the interval.
+	waitForUpload := interval / 2
+	write := leaderTime*p.timeScale + latency.Write
+	// When the pointer is ready, the follower may be busy with its previous round. The third is an estimate: a follower that
+	// is always busy would have half a round left on average, and an idle follower has nothing left.
+	waitForFollower := latency.Round / 3
+	return waitForUpload + write + waitForFollower + latency.Round
 }
 
-// Plan is how a leader uploads a load.
+// layout is the arrangement of sections in an object.
+type layout int
+
+const (
+	// sharedCopy stores each section once, and all its followers read that copy.
+	sharedCopy layout = iota
+	// copyPerReader stores a section once for each follower. That writes more bytes, but each replica fetcher then needs only
+	// one read for the object.
+	copyPerReader
+)
+
+// Plan describes how a leader uploads a load, and predicts the resulting traffic.
 type Plan struct {
 	// Interval is the time between uploads.
 	Interval time.Duration
-	// ObjectSize is the preferred size of an object's batches, in bytes and without additional copies. Larger uploads
-	// are written as several objects in parallel.
+	// ObjectSize is the preferred size of an object's record batches, in bytes, counting each batch once. A larger upload is
+	// written as several objects in parallel.
 	ObjectSize int
-	// PerReader reports whether an object has a copy of each batch for each follower, which then reads a single range.
+	// PerReader reports whether an object has a separate copy of each batch for each follower.
 	PerReader bool
-	// Second is the expected traffic of one second, and Fetches the number of Fetch responses that point to it.
-	Second  Upload
+	// Second is the expected traffic of one second.
+	Second Upload
+	// Fetches is the expected number of Fetch responses with pointers per second, summed over all followers.
 	Fetches float64
-	// During bursts, each replica fetcher reads fetcherRate bytes per second, and a daemon writes and reads transferRate.
-	fetcherRate, transferRate float64
-	// fetchers is num.replica.fetchers, and partitions the number that have traffic.
-	fetchers, partitions float64
+
+	// The remaining fields are for [Policy.Sizing]. In a forecast, their rates are those during a burst.
+
+	// fetcherRate is the bytes per second that one replica fetcher reads.
+	fetcherRate float64
+	// transferRate is the bytes per second that a daemon writes and reads, if all leaders have this load.
+	transferRate float64
+	// fetchersPerBroker is num.replica.fetchers.
+	fetchersPerBroker float64
+	// partitions is the number of partitions with traffic.
+	partitions float64
 }
 
-// Plan returns the plan for a load. The interval is the longest that meets the target, unless an object fills sooner. If
-// the storage is too slow for the target, it is two fifths of the target. While requests would be too expensive, the
-// interval and the objects grow together, up to an interval of the target itself.
-func (p Policy) Plan(l Latency, load Load) Plan {
-	const minFill = 10 * time.Millisecond // Beyond 100 uploads per second, parallel objects cost less CPU.
-	const step = 1.05
-	size := float64(p.ObjectSize(load.Followers))
-	allowed := max(2*(p.Target-p.Added(l, 0)), p.Target*2/5)
-	shortest := min(allowed, max(seconds(size/load.Rate), minFill*p.timeScale), p.Target)
-	return p.cheaperLayout(load, func(perReader bool) Plan {
-		for interval := shortest; ; interval = min(time.Duration(step*float64(interval)), p.Target) {
-			plan := p.plan(load, interval, size*float64(interval)/float64(shortest), perReader)
-			u := plan.Second
-			extra := p.Prices.Dollars(cost.Usage{cost.Writes: u.Writes, cost.Reads: u.Reads, cost.Written: u.Bytes - load.Rate})
-			if interval == p.Target || extra <= maxRequestShare*p.inline(u.Fetched) {
-				return plan
-			}
-		}
+func (p Plan) layout() layout {
+	if p.PerReader {
+		return copyPerReader
+	}
+	return sharedCopy
+}
+
+// Plan returns the plan for a load, given the bucket's current latency. It starts with the interval that the latency
+// target allows. If the requests would then be too expensive, it gives up latency to save money, up to an interval as long
+// as the target itself. It does so for both layouts, and returns the cheaper plan.
+func (p Policy) Plan(latency Latency, load Load) Plan {
+	objectSize := float64(p.ObjectSize(load.Followers))
+	interval := p.preferredInterval(latency, load, objectSize)
+	return p.cheaperLayout(load, func(objectLayout layout) Plan {
+		return p.affordablePlan(load, interval, objectSize, objectLayout)
 	})
 }
 
-func (p Policy) cheaperLayout(load Load, plan func(perReader bool) Plan) Plan {
-	shared := plan(false)
-	if load.Followers > 1 {
-		if copies := plan(true); p.Saved(copies.Second)-p.Saved(shared.Second) > minCopyGain*p.inline(shared.Second.Fetched) {
-			return copies
+// preferredInterval returns the longest upload interval that meets the latency target, or a shorter interval if an object
+// fills in less time.
+func (p Policy) preferredInterval(latency Latency, load Load, objectSize float64) time.Duration {
+	// Above 100 uploads per second, it takes less CPU time to write several objects in each upload than to upload more often.
+	const minFillTime = 10 * time.Millisecond
+
+	// Half of the interval is added latency, so the interval may be twice what the other steps leave of the target.
+	spareLatency := p.Target - p.Added(latency, 0)
+	allowed := 2 * spareLatency
+	// A slow bucket may leave nothing of the target. Very frequent uploads would then cost much and gain little.
+	allowed = max(allowed, p.Target*2/5)
+	allowed = min(allowed, p.Target)
+
+	fillTime := durationOf(objectSize / load.Rate)
+	fillTime = max(fillTime, minFillTime*p.timeScale)
+	return min(allowed, fillTime)
+}
+
+// affordablePlan lengthens the interval in steps of 5 % until the requests are affordable, or until the interval equals the
+// target. The objects grow with the interval, so that the number of objects in an upload stays the same.
+func (p Policy) affordablePlan(load Load, firstInterval time.Duration, firstObjectSize float64, objectLayout layout) Plan {
+	const growth = 1.05
+	interval := firstInterval
+	for {
+		objectSize := firstObjectSize * float64(interval) / float64(firstInterval)
+		plan := p.predict(load, interval, objectSize, objectLayout)
+		if interval == p.Target || p.hasAffordableRequests(plan, load) {
+			return plan
 		}
+		interval = time.Duration(growth * float64(interval))
+		interval = min(interval, p.Target)
+	}
+}
+
+// hasAffordableRequests reports whether a plan's requests and additional copies stay within maxRequestShare. It leaves out
+// the charge for writing and reading each byte once, because no plan can reduce that charge.
+func (p Policy) hasAffordableRequests(plan Plan, load Load) bool {
+	additionalCopyBytes := plan.Second.Bytes - load.Rate
+	dollars := p.Prices.Dollars(cost.Usage{
+		cost.Writes:  plan.Second.Writes,
+		cost.Reads:   plan.Second.Reads,
+		cost.Written: additionalCopyBytes,
+	})
+	return dollars <= maxRequestShare*p.inlineDollars(plan.Second.Fetched)
+}
+
+// cheaperLayout returns the plan for sharedCopy, unless the plan for copyPerReader is cheaper by more than minCopyGain.
+func (p Policy) cheaperLayout(load Load, planFor func(layout) Plan) Plan {
+	shared := planFor(sharedCopy)
+	if load.Followers <= 1 {
+		return shared
+	}
+	perReader := planFor(copyPerReader)
+	gain := p.Saved(perReader.Second) - p.Saved(shared.Second)
+	if gain > minCopyGain*p.inlineDollars(shared.Second.Fetched) {
+		return perReader
 	}
 	return shared
 }
 
-func (p Policy) plan(load Load, interval time.Duration, objectSize float64, perReader bool) Plan {
+// predict returns the plan with the given interval, object size in bytes, and layout. It computes the expected shape of one
+// upload, and multiplies that by the number of uploads per second.
+func (p Policy) predict(load Load, interval time.Duration, objectSize float64, objectLayout layout) Plan {
 	objectSize = min(objectSize, maxObjectSize)
-	uploads, bytes := 1/interval.Seconds(), load.Rate*interval.Seconds()
-	f, objects, copies := load.fanOut(bytes), max(1, math.Round(bytes/objectSize)), 1.0
-	objects = min(objects, f.sections) // A section is never split.
-	if perReader {
+	uploadsPerSecond := 1 / interval.Seconds()
+	uploadBytes := load.Rate * interval.Seconds()
+	spread := load.fanOut(uploadBytes)
+
+	objectsPerUpload := max(math.Round(uploadBytes/objectSize), 1)
+	objectsPerUpload = min(objectsPerUpload, spread.sections) // A section is never divided among objects.
+	readsPerUpload := spread.reads(objectsPerUpload, objectLayout)
+	copies := 1.0
+	if objectLayout == copyPerReader {
 		copies = load.Followers
 	}
-	attempts := 1 + p.class.hedged
+	attempts := 1 + p.class.hedgedShare
+	// A fetcher needs a partition of its own to take a share of the load.
+	busyFetchersPerZone := min(spread.fetchersPerZone, load.partitionCount())
+
 	return Plan{
-		Interval: interval, ObjectSize: int(objectSize), PerReader: perReader,
-		Fetches: uploads * f.zones * f.readers, fetcherRate: load.Rate / min(f.fetchers, load.partitionCount()),
-		fetchers: load.fetchers, partitions: load.partitionCount(),
-		transferRate: load.Rate * (copies + load.Followers),
+		Interval:   interval,
+		ObjectSize: int(objectSize),
+		PerReader:  objectLayout == copyPerReader,
 		Second: Upload{
-			Bytes: load.Rate * copies, Fetched: load.Rate * load.Followers, Attempts: attempts,
-			Sections: uploads * f.sections * copies, Pointers: uploads * f.sections * load.Followers,
-			Writes: uploads * objects * attempts, Reads: uploads * f.reads(objects, perReader) * attempts,
+			Bytes:    load.Rate * copies,
+			Fetched:  load.Rate * load.Followers,
+			Sections: uploadsPerSecond * spread.sections * copies,
+			Pointers: uploadsPerSecond * spread.sections * load.Followers,
+			Writes:   uploadsPerSecond * objectsPerUpload * attempts,
+			Reads:    uploadsPerSecond * readsPerUpload * attempts,
+			Attempts: attempts,
 		},
+		// Each fetcher that has a section in an upload gets one response for that upload.
+		Fetches:     uploadsPerSecond * spread.zones * spread.readersPerZone,
+		fetcherRate: load.Rate / busyFetchersPerZone,
+		// A daemon writes its own leader's copies. It also reads, for its followers, as much as its leader's followers read.
+		transferRate:      load.Rate * (copies + load.Followers),
+		fetchersPerBroker: load.fetchersPerBroker,
+		partitions:        load.partitionCount(),
 	}
-}
-
-// MinRate returns the produce rate, in bytes per second, from which the relay saves 40 % of the cross-AZ cost of a load
-// like this one. It is +Inf if no rate does.
-func (p Policy) MinRate(load Load) float64 {
-	size := float64(p.ObjectSize(load.Followers)) * 5 / 2 // That of a plan with the longest interval.
-	savesEnough := func(rate float64) bool {
-		load.Rate = rate
-		u := p.cheaperLayout(load, func(perReader bool) Plan { return p.plan(load, p.Target, size, perReader) }).Second
-		return p.Saved(u) > (1-minRateCostRatio)*p.inline(u.Fetched)
-	}
-	low, high := 1.0, 10e9
-	if !savesEnough(high) {
-		return math.Inf(1)
-	}
-	for high > 1.001*low {
-		if middle := math.Sqrt(low * high); savesEnough(middle) {
-			high = middle
-		} else {
-			low = middle
-		}
-	}
-	return high
-}
-
-// Medians returns a bucket's median latencies for requests of a size in bytes.
-type Medians func(bytes int) (write, read time.Duration)
-
-// Forecast returns the plan that a daemon would follow, and the median latency that it would add. Both are zero if it
-// would send the records inline. The load arrives in short bursts of burstFactor times its rate; 1 is a steady load.
-func (p Policy) Forecast(load Load, burstFactor float64, medians Medians) (Plan, time.Duration) {
-	latency := func(written, read float64) (l Latency) {
-		l.Write, _ = medians(int(written))
-		_, l.Round = medians(int(read))
-		l.Round += followerTime * p.timeScale
-		return l
-	}
-	// A low rate does not fill an object within the target, which is the longest interval.
-	size := min(float64(p.ObjectSize(load.Followers)), load.Rate*p.Target.Seconds())
-	plan := p.Plan(latency(size, size), load)
-	load.Rate *= burstFactor // The daemon plans for the mean rate.
-	plan = p.plan(load, plan.Interval, float64(plan.ObjectSize), plan.PerReader)
-	u, share := &plan.Second, 1/burstFactor
-	if p.Saved(*u) <= 0 {
-		return Plan{}, 0
-	}
-	if !p.IsWorthStoring(*u) {
-		share /= 2 // Sizes vary, so the larger uploads are still stored.
-	}
-	for _, n := range []*float64{&plan.Fetches, &u.Bytes, &u.Fetched, &u.Sections, &u.Pointers, &u.Writes, &u.Reads} {
-		*n *= share
-	}
-	return plan, p.Added(latency(u.ObjectBytes(), u.Fetched*u.Attempts/u.Reads), plan.Interval)
 }

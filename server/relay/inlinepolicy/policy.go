@@ -1,10 +1,6 @@
-// Package inlinepolicy chooses between inline records and object storage. It derives the upload interval, the layout of
-// objects and the timeouts from the operator's latency target, the prices and the load (ADR 24). It is also the cost
-// model of `walbridge savings` and `doctor`. All functions are pure.
 package inlinepolicy
 
 import (
-	"cmp"
 	"math"
 	"time"
 
@@ -13,171 +9,176 @@ import (
 )
 
 const (
-	// maxCostRatio is the highest cost of an upload, relative to sending it inline. The margin covers hedged reads.
-	maxCostRatio = 0.8
-	// transferRate is the assumed throughput of one request, in bytes per second.
-	transferRate                 = 100e6
-	minObjectSize, maxObjectSize = 64 << 10, 8 << 20
-	month                        = cost.Month
+	// requestThroughput is the assumed speed at which one request transfers data, in bytes per second. Package latency
+	// has the source.
+	requestThroughput = 100e6
+	// minObjectSize and maxObjectSize limit the preferred size of an object, in bytes.
+	minObjectSize = 64 << 10
+	maxObjectSize = 8 << 20
 )
 
-// The bytes that the relay adds to the records.
-const (
-	// sectionBytes is a section's index entry and encryption in the object.
-	sectionBytes = 64
-	// pointerBytes is a pointer in a Fetch response, and objectBytes the name and the key of its object.
-	pointerBytes, objectBytes = 32, 110
-	// pollShare is an allowance for the additional long polls of direct fetchers, relative to the fetched bytes.
-	pollShare = 0.01
-)
-
-// class holds the assumptions about a storage class.
-type class struct {
-	isZonal       bool
+// storageClass holds the assumptions about a kind of bucket.
+type storageClass struct {
+	isZonal bool
+	// defaultTarget is the default of relay.latency_target.
 	defaultTarget time.Duration
-	// hedged is the fraction of requests that are sent twice.
-	hedged float64
-	// The default request limits of S3, per second.
-	writeLimit, readLimit float64
+	// hedgedShare is the expected number of hedged requests for each regular request.
+	hedgedShare float64
+	// writeLimit and readLimit are S3's default limits, in requests per second. They apply to a whole zonal bucket, and to
+	// each key prefix of a regional bucket.
+	writeLimit float64
+	readLimit  float64
 	// maxFetcherRate is the bytes per second up to which one replica fetcher keeps up in TestScale.
 	maxFetcherRate float64
 }
 
-var (
-	// See https://docs.aws.amazon.com/AmazonS3/latest/userguide/s3-express-performance.html.
-	zonal = class{true, 25 * time.Millisecond, 0.01, 100_000, 200_000, 220e6}
-	// See https://docs.aws.amazon.com/AmazonS3/latest/userguide/optimizing-performance.html.
-	regional = class{false, 250 * time.Millisecond, 0.04, 3500, 5500, 70e6}
-)
+// zonal has the limits of https://docs.aws.amazon.com/AmazonS3/latest/userguide/s3-express-performance.html.
+var zonal = storageClass{
+	isZonal:        true,
+	defaultTarget:  25 * time.Millisecond,
+	hedgedShare:    0.01,
+	writeLimit:     100_000,
+	readLimit:      200_000,
+	maxFetcherRate: 220e6,
+}
 
-// Policy holds the inputs that do not change at run time. Create it with [New].
+// regional has the limits of https://docs.aws.amazon.com/AmazonS3/latest/userguide/optimizing-performance.html.
+var regional = storageClass{
+	defaultTarget:  250 * time.Millisecond,
+	hedgedShare:    0.04,
+	writeLimit:     3500,
+	readLimit:      5500,
+	maxFetcherRate: 70e6,
+}
+
+// Policy holds the model's inputs that do not change at run time. Create it with [New].
 type Policy struct {
 	// Target is the median latency that the relay may add to replication.
 	Target time.Duration
-	// Prices must be complete.
+	// Prices has a price for every item.
 	Prices cost.Prices
-	// Retention is how long objects are stored.
+	// Retention is how long an object is stored before the daemon deletes it.
 	Retention time.Duration
 
-	class class
-	// timeScale is the product of the factors of [Policy.Scaled].
+	class storageClass
+	// timeScale multiplies the model's fixed durations. It is 1 except after [Policy.Scaled]. It is a plain number, and has
+	// this type only to avoid conversions.
 	timeScale time.Duration
 }
 
-// New returns the policy for a daemon's buckets. A target of zero selects 25 ms for zonal buckets and 250 ms for
-// regional ones.
+// New returns the policy for a daemon's buckets. It assumes the prices of AWS us-east-1 where a price is unknown. A target
+// of zero selects 25 ms for zonal buckets and 250 ms for regional buckets.
 func New(storage cost.Storage, target, retention time.Duration) Policy {
-	c := zonal
+	class := zonal
 	if storage.Class == cost.Regional {
-		c = regional
+		class = regional
 	}
-	return Policy{Target: cmp.Or(target, c.defaultTarget), Prices: storage.AssumedPrices(), Retention: retention, class: c, timeScale: 1}
+	if target == 0 {
+		target = class.defaultTarget
+	}
+	return Policy{Target: target, Prices: storage.AssumedPrices(), Retention: retention, class: class, timeScale: 1}
 }
 
-// Scaled returns the policy for a time-scaled benchmark, in which buckets and producers are slower by a factor. Its
-// intervals and timeouts are longer by that factor, and its sizes are unchanged. A higher Target would also change the
-// sizes.
+// Scaled returns the policy for a benchmark that runs in slow motion, with buckets and producers that are slower by a
+// factor. The policy's intervals and timeouts become longer by that factor, and its sizes stay the same. Raising Target
+// would not achieve this, because it also changes the sizes.
 func (p Policy) Scaled(factor int) Policy {
 	p.Target *= time.Duration(factor)
 	p.timeScale *= time.Duration(factor)
 	return p
 }
 
-// ObjectSize returns the smallest preferred object size in bytes, for a number of cross-AZ followers. An object transfers
-// in an eighth of the target, unless its requests would then be too expensive.
+// ObjectSize returns the smallest preferred size of an object, in bytes, for records that the given number of cross-AZ
+// followers fetch. Small objects transfer faster, so the size is what one request transfers in an eighth of the target.
+// It is larger if objects of that size would need too many requests.
 func (p Policy) ObjectSize(followers float64) int {
+	fastSize := p.transferBytes(p.Target / 8)
+	size := max(fastSize, p.affordableObjectSize(followers))
+	size = max(size, minObjectSize)
+	size = min(size, maxObjectSize)
+	return int(size)
+}
+
+// affordableObjectSize returns the size in bytes at which an object's requests cost maxRequestShare of sending the object
+// inline. The object needs one write, and one read for each follower, so the size solves
+//
+//	requestDollars = maxRequestShare × size × inlineDollarsPerByte
+//
+// The result is +Inf if only cross-AZ traffic is free.
+func (p Policy) affordableObjectSize(followers float64) float64 {
 	followers = max(followers, 1)
-	affordable := p.Prices.Dollars(cost.Usage{cost.Writes: 1, cost.Reads: followers}) / (maxRequestShare * p.inline(followers))
-	if math.IsNaN(affordable) {
-		affordable = 0
-	}
-	return int(min(max(p.transferBytes(p.Target/8), affordable, minObjectSize), maxObjectSize))
-}
-
-// Coalescing returns the limits for combining reads: a gap must cost less than a request, and transfer quickly. Gaps also
-// cost bandwidth and CPU, so they may make up only a fifth of a read.
-func (p Policy) Coalescing() pointer.Coalescing {
-	const minGap = 16 << 10 // A request also costs CPU time.
-	gap := p.transferBytes(p.Target / 32)
-	if perByte := p.Prices.Dollars(cost.Usage{cost.Read: 1, cost.BucketCrossZone: 1}); perByte > 0 {
-		gap = min(gap, max(p.Prices.Dollars(cost.Usage{cost.Reads: 1})/perByte, minGap))
-	}
-	return pointer.Coalescing{MaxGap: int(gap), MaxWaste: 0.2}
-}
-
-// Timeout returns the deadline of a bucket write or read, including its hedged request. After it, records are sent
-// inline. More bytes than fit into an object are transferred in parallel.
-func (p Policy) Timeout(bytes int) time.Duration {
-	return 3*p.Target + 3*p.transferTime(min(bytes, maxObjectSize))
-}
-
-// HedgeDelay returns how long a request with the given median latency may take before a second one starts. A median of
-// zero means unknown.
-func (p Policy) HedgeDelay(median time.Duration, bytes int) time.Duration {
-	return min(max(2*cmp.Or(median, p.Target), p.Target/2)+p.transferTime(bytes), p.Timeout(bytes)/2)
-}
-
-// Withhold returns how long followers wait for new batches to be uploaded and written.
-func (p Policy) Withhold() time.Duration { return 3*p.Target + p.Timeout(0) }
-
-// Upload describes the batches of one object, or of all objects in some period.
-type Upload struct {
-	// Bytes is their size, and Fetched the sum of the bytes that each cross-AZ follower fetches.
-	Bytes, Fetched float64
-	// Sections counts their runs of one partition, and Pointers the followers of each.
-	Sections, Pointers float64
-	// Writes and Reads count the requests, including failed and hedged ones.
-	Writes, Reads float64
-	// Attempts is the number of times that each byte is written; at least 1.
-	Attempts float64
-}
-
-// ObjectBytes returns the mean size of the objects' batches.
-func (u Upload) ObjectBytes() float64 { return u.Bytes * max(u.Attempts, 1) / u.Writes }
-
-// Usage returns the billable usage of storing an upload. It omits the headers of Fetch requests and responses, which stock
-// Kafka has too.
-func (p Policy) Usage(u Upload) cost.Usage {
-	written := (u.Bytes + sectionBytes*u.Sections) * max(u.Attempts, 1)
-	return cost.Usage{
-		cost.Writes: u.Writes, cost.Written: written, cost.StoredMonth: written * p.Retention.Hours() / month.Hours(),
-		cost.Reads: u.Reads, cost.Read: u.Fetched, cost.BucketCrossZone: u.Fetched,
-		cost.CrossZone: pollShare*u.Fetched + pointerBytes*u.Pointers + objectBytes*u.Reads,
-	}
-}
-
-// Saved returns the dollars by which storing an upload is cheaper than sending it inline.
-func (p Policy) Saved(u Upload) float64 { return p.inline(u.Fetched) - p.Prices.Dollars(p.Usage(u)) }
-
-// inline returns the dollars for sending bytes across AZs.
-func (p Policy) inline(bytes float64) float64 {
-	return p.Prices.Dollars(cost.Usage{cost.CrossZone: bytes})
-}
-
-// IsWorthStoring reports whether storing an upload is clearly cheaper than sending it inline.
-func (p Policy) IsWorthStoring(u Upload) bool {
-	return p.Saved(u) > (1-maxCostRatio)*p.inline(u.Fetched)
-}
-
-// CanAffordHedge reports whether an upload would save money even if it were written twice.
-func (p Policy) CanAffordHedge(u Upload) bool {
-	u.Writes, u.Attempts = 2*u.Writes/max(u.Attempts, 1), 2
-	return p.Saved(u) > 0
-}
-
-// transferTime returns how long one request takes to transfer the bytes, and transferBytes is its inverse.
-func (p Policy) transferTime(bytes int) time.Duration {
-	return seconds(float64(bytes)/transferRate) * p.timeScale
-}
-
-func (p Policy) transferBytes(d time.Duration) float64 {
-	return (d / p.timeScale).Seconds() * transferRate
-}
-
-// seconds converts to a duration. It maps +Inf to a long duration, and NaN, from 0/0, to zero.
-func seconds(s float64) time.Duration {
-	if math.IsNaN(s) {
+	requestDollars := p.Prices.Dollars(cost.Usage{cost.Writes: 1, cost.Reads: followers})
+	if requestDollars == 0 {
 		return 0
 	}
-	return time.Duration(min(s, time.Hour.Seconds()) * float64(time.Second))
+	inlineDollarsPerByte := p.inlineDollars(followers) // Each follower fetches the byte once.
+	return requestDollars / (maxRequestShare * inlineDollarsPerByte)
+}
+
+// Coalescing returns the limits within which a follower reads two ranges of an object with one request. Such a request
+// also reads the gap between the ranges. The gap must transfer within a 32nd of the target, and must cost less than the
+// request that it saves.
+func (p Policy) Coalescing() pointer.Coalescing {
+	const (
+		// alwaysAffordableGap is worth reading at any price, in bytes, because a request also costs CPU time.
+		alwaysAffordableGap = 16 << 10
+		// maxWaste is the share of a read that may consist of gaps, which cost bandwidth and CPU time.
+		maxWaste = 0.2
+	)
+	maxGap := p.transferBytes(p.Target / 32)
+	dollarsPerByte := p.Prices.Dollars(cost.Usage{cost.Read: 1, cost.BucketCrossZone: 1})
+	if dollarsPerByte > 0 {
+		dollarsPerRequest := p.Prices.Dollars(cost.Usage{cost.Reads: 1})
+		affordableGap := max(dollarsPerRequest/dollarsPerByte, alwaysAffordableGap)
+		maxGap = min(maxGap, affordableGap)
+	}
+	return pointer.Coalescing{MaxGap: int(maxGap), MaxWaste: maxWaste}
+}
+
+// Timeout returns how long a bucket write or read of the given size may take, including its hedged request. After that
+// time, the records are sent inline. The timeout is three times the sum of the target and the expected transfer time.
+func (p Policy) Timeout(bytes int) time.Duration {
+	// More bytes than fit into one object are transferred by parallel requests, and so take no longer.
+	bytesPerRequest := min(bytes, maxObjectSize)
+	return 3 * (p.Target + p.transferTime(bytesPerRequest))
+}
+
+// HedgeDelay returns how long a request of the given size may take before a hedged request starts. median is the median
+// latency of such requests, or zero if it is unknown.
+func (p Policy) HedgeDelay(median time.Duration, bytes int) time.Duration {
+	if median == 0 {
+		median = p.Target
+	}
+	// A request is slow if it takes twice the median. Below half the target, a hedge is not worth its cost.
+	slowLatency := max(2*median, p.Target/2)
+	delay := slowLatency + p.transferTime(bytes)
+	// The hedged request needs the other half of the timeout to finish.
+	return min(delay, p.Timeout(bytes)/2)
+}
+
+// Withhold returns how long a leader withholds new batches from its followers while it waits for their pointers. After
+// that time, it sends the batches inline. The time allows three targets for the upload to start, and then the write's
+// timeout.
+func (p Policy) Withhold() time.Duration {
+	return 3*p.Target + p.Timeout(0)
+}
+
+// transferTime returns how long one request takes to transfer the bytes.
+func (p Policy) transferTime(bytes int) time.Duration {
+	return durationOf(float64(bytes)/requestThroughput) * p.timeScale
+}
+
+// transferBytes returns how many bytes one request transfers in the given time.
+func (p Policy) transferBytes(d time.Duration) float64 {
+	return (d / p.timeScale).Seconds() * requestThroughput
+}
+
+// durationOf converts seconds to a duration. The seconds may come from a division by the rate of an idle leader, so it
+// limits the result to an hour, and converts NaN to zero.
+func durationOf(seconds float64) time.Duration {
+	if math.IsNaN(seconds) {
+		return 0
+	}
+	seconds = min(seconds, time.Hour.Seconds())
+	return time.Duration(seconds * float64(time.Second))
 }
