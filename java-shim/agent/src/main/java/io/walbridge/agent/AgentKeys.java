@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
+import io.walbridge.agent.backup.BackupConfig;
+import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.config.BrokerKeys;
-import io.walbridge.agent.durable.AckEvents;
+import io.walbridge.agent.durable.DurableAcksConfig;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.SelectorConfig;
-import io.walbridge.agent.upload.BackupConfig;
 import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.zones.Zones;
@@ -29,9 +30,10 @@ final class AgentKeys {
         keys.putAll(new ConfigDef().define(KafkaVersion.ALLOW_UNTESTED, ConfigDef.Type.BOOLEAN, false,
                 ConfigDef.Importance.LOW, "Whether all features may run on an untested Kafka version.").configKeys());
         Set<String> staticKeys = new HashSet<>(keys.keySet());
-        staticKeys.add(AckEvents.ENABLE);
+        staticKeys.add(DurableAcksConfig.ENABLE);
         keys.remove(DaemonProcess.COMMAND); // It may contain secrets, so it stays hidden.
         keys.putAll(BackupConfig.DEFINITION.configKeys());
+        keys.putAll(DurableAcksConfig.DEFINITION.configKeys());
         keys.putAll(StorageConfig.DEFINITION.configKeys());
         keys.putAll(PoolConfig.DEFINITION.configKeys());
         keys.putAll(Zones.DEFINITION.configKeys());
@@ -42,6 +44,6 @@ final class AgentKeys {
                 keys.put(StorageConfig.DEFAULT_IMPL_PREFIX + name, key);
             }
         });
-        return new BrokerKeys(keys, staticKeys);
+        return new BrokerKeys(keys, staticKeys, Set.of(TopicRules.TOPICS, BackupConfig.TOPICS));
     }
 }

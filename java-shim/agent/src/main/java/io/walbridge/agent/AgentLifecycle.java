@@ -5,6 +5,7 @@ import io.walbridge.agent.broker.BrokerLifecycle;
 import io.walbridge.agent.check.Verdict;
 import io.walbridge.agent.config.ConfigAdvice;
 import io.walbridge.agent.durable.AckEvents;
+import io.walbridge.agent.durable.DurableAcksConfig;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.KafkaVersion;
 import org.apache.kafka.common.config.AbstractConfig;
@@ -106,7 +107,7 @@ final class AgentLifecycle implements BrokerLifecycle {
     private static void haltWithoutDurableAcks(String reason) {
         try {
             LoggerFactory.getLogger(AgentLifecycle.class).error("Durable acks are not supported; halting the broker. Use "
-                    + "a Kafka version that supports them, or set {}=false. Cause: {}", AckEvents.ENABLE, reason);
+                    + "a Kafka version that supports them, or set {}=false. Cause: {}", DurableAcksConfig.ENABLE, reason);
         } finally {
             Runtime.getRuntime().halt(1);
         }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
-import io.walbridge.agent.upload.RemoteWalManagerMXBean;
+import io.walbridge.agent.backup.RemoteWalManagerMXBean;
 import org.apache.kafka.common.MetricName;
 import org.apache.kafka.common.metrics.Metrics;
 

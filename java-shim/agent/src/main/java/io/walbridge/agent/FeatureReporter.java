@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
+import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.MetaProperties;
-import io.walbridge.agent.durable.AckEvents;
+import io.walbridge.agent.durable.DurableAcksConfig;
 import io.walbridge.agent.relay.RelayConfig;
-import io.walbridge.agent.upload.BackupConfig;
 import io.walbridge.agent.zones.Zones;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.UnsupportedFeature;
@@ -106,7 +106,7 @@ final class FeatureReporter {
             case PRODUCE_PIPELINING ->
                     isEnabled(Feature.RELAY, properties) && isTrue(properties.get(RelayConfig.PIPELINING), true);
             case BACKUP -> isTrue(properties.get(BackupConfig.ENABLE), false);
-            case DURABLE_ACKS -> isTrue(properties.get(AckEvents.ENABLE), false);
+            case DURABLE_ACKS -> isTrue(properties.get(DurableAcksConfig.ENABLE), false);
         };
     }
 

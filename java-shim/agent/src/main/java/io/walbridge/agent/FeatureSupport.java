@@ -3,6 +3,7 @@ package io.walbridge.agent;
 
 import io.walbridge.agent.accounting.Accounting;
 import io.walbridge.agent.accounting.AccountingHooks;
+import io.walbridge.agent.backup.UploadController;
 import io.walbridge.agent.broker.AuthorizedRequests;
 import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.LogHooks;
@@ -11,7 +12,7 @@ import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.check.Verdict;
 import io.walbridge.agent.check.Verdict.Status;
 import io.walbridge.agent.durable.AckHooks;
-import io.walbridge.agent.durable.DurableAcks;
+import io.walbridge.agent.durable.DurableAcksExtension;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.HookResolver;
 import io.walbridge.agent.hook.KafkaVersion;
@@ -23,7 +24,6 @@ import io.walbridge.agent.relay.Relay;
 import io.walbridge.agent.relay.hooks.RelayHooks;
 import io.walbridge.agent.selector.Selector;
 import io.walbridge.agent.selector.SelectorHooks;
-import io.walbridge.agent.upload.UploadController;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageManager;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
@@ -159,7 +159,7 @@ final class FeatureSupport {
             case RELAY -> Relay.class;
             case PRODUCE_PIPELINING -> ProducePipelining.class;
             case BACKUP -> UploadController.class;
-            case DURABLE_ACKS -> DurableAcks.class;
+            case DURABLE_ACKS -> DurableAcksExtension.class;
         };
     }
 

@@ -3,11 +3,14 @@ package io.walbridge.agent;
 
 import static org.junit.jupiter.api.Assertions.assertIterableEquals;
 
+import io.walbridge.agent.backup.BackupConfig;
+import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.config.ConfigEvents;
+import io.walbridge.agent.durable.DurableAcksConfig;
 import io.walbridge.agent.hook.KafkaVersion;
+import io.walbridge.agent.relay.Relay;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.SelectorConfig;
-import io.walbridge.agent.upload.BackupConfig;
 import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.zones.Zones;
@@ -19,6 +22,7 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Locale;
+import java.util.Set;
 
 /** Generates the broker configuration reference from the ConfigDefs. With -Dupdate it rewrites the file. */
 class BrokerConfigReferenceTest {
@@ -49,9 +53,14 @@ class BrokerConfigReferenceTest {
             %s
             ## Backup
 
-            `walbridge.backup.enable`, `walbridge.backup.topics`, `walbridge.durable.accept.loss` and
-            `walbridge.backup.shutdown.timeout.ms` are dynamic. `walbridge.durable.acks.enable` must be set in
-            `server.properties`, and requires a broker restart. Changes to the others apply when the backup is next enabled.
+            `walbridge.backup.enable`, `walbridge.backup.topics` and `walbridge.backup.shutdown.timeout.ms` are dynamic.
+            Changes to the others apply when the backup is next enabled.
+
+            %s
+            ## Durable acks
+
+            `walbridge.durable.accept.loss` is dynamic. `walbridge.durable.acks.enable` must be set in `server.properties`, and
+            requires a broker restart.
 
             %s
             ## Pools and queues
@@ -93,7 +102,8 @@ class BrokerConfigReferenceTest {
         ConfigEvents.topicConfigsDefined(topic);
         String page = TEMPLATE.formatted(table("", Zones.DEFINITION), table("", SelectorConfig.DEFINITION),
                 table("", RelayConfig.DEFINITION),
-                table("", BackupConfig.DEFINITION), table("", PoolConfig.DEFINITION), table("", StorageConfig.DEFINITION),
+                table("", BackupConfig.DEFINITION), table("", DurableAcksConfig.DEFINITION),
+                table("", PoolConfig.DEFINITION), table("", StorageConfig.DEFINITION),
                 table("rwsm.config.", GrpcRemoteWalStorageManagerConfig.DEFINITION),
                 table("", DaemonProcess.DEFINITION), KafkaVersion.ALLOW_UNTESTED, table("", topic));
         if (Boolean.getBoolean("update")) {

@@ -7,8 +7,9 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.accounting.AccountingAdvice;
+import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.config.ConfigAdvice;
-import io.walbridge.agent.durable.AckEvents;
+import io.walbridge.agent.durable.DurableAcksConfig;
 import io.walbridge.agent.hook.HookModule;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.hook.StockKafka;
@@ -69,17 +70,17 @@ class FeatureTest {
 
     @Test
     void anInvalidValueDoesNotDisableDurableAcks() {
-        assertTrue(FeatureSupport.configuresDurableAcks(Map.of(AckEvents.ENABLE, "yes")));
+        assertTrue(FeatureSupport.configuresDurableAcks(Map.of(DurableAcksConfig.ENABLE, "yes")));
         assertTrue(FeatureSupport.configuresDurableAcks(Map.of("remote.log.wal.durable.acks.enable", "true")));
-        assertFalse(FeatureSupport.configuresDurableAcks(Map.of(AckEvents.ENABLE, " False ")));
-        assertFalse(FeatureSupport.configuresDurableAcks(Map.of(AckEvents.TOPICS, "t")));
+        assertFalse(FeatureSupport.configuresDurableAcks(Map.of(DurableAcksConfig.ENABLE, " False ")));
+        assertFalse(FeatureSupport.configuresDurableAcks(Map.of(BackupConfig.TOPICS, "t")));
     }
 
     @Test
     void featuresNeverRunWithoutTheirHooks() {
         Set<Feature> withoutAcks = EnumSet.complementOf(EnumSet.of(Feature.DURABLE_ACKS));
         assertEquals("", refused("4.4.0", withoutAcks, Map.of()));
-        assertEquals("DURABLE_ACKS", refused("4.4.0", withoutAcks, Map.of(AckEvents.ENABLE, "true")));
+        assertEquals("DURABLE_ACKS", refused("4.4.0", withoutAcks, Map.of(DurableAcksConfig.ENABLE, "true")));
         assertEquals("SELECTOR RELAY PRODUCE_PIPELINING", refused("4.4.0", Set.of(Feature.ACCOUNTING, Feature.BACKUP), Map.of()));
     }
 

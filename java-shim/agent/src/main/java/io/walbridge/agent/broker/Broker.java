@@ -47,29 +47,13 @@ public interface Broker {
     /** The ids of the brokers that are not fenced. */
     List<Integer> liveBrokers();
 
-    /** Whether a broker of the cluster ran the agent with durable acks when it last registered. */
-    boolean supportsDurableAcks(int brokerId);
+    /** Whether a broker of the cluster listed a feature (KIP-584) when it last registered. */
+    boolean supportsFeature(int brokerId, String feature);
 
     /** The log directories, by their ids. */
     Map<Uuid, Path> logDirectories();
 
-    /** Whether acks=all requests wait for {@link LeaderPartition#markDurable}. */
-    boolean hasDurableAcks();
-
-    /** Sets whether the upload is running. While it is not, partitions that require durable acks reject records. */
-    void setUploading(boolean running);
-
-    /**
-     * The number of leader partitions that reject records, pending recovery or because durable acks are unavailable.
-     */
-    int blockedPartitions();
-
-    /** Which produce requests are rejected on partitions with durable acks. */
-    enum Backpressure { NONE, REJECT_ACKS_ALL, REJECT_ALL }
-
-    /** Rejects these requests with a retriable error. Has no effect without durable acks. */
-    void setBackpressure(Backpressure level);
-
+    /** Returns the usable space of a log directory, or Long.MAX_VALUE if the directory is unknown. */
     long freeBytes(Uuid logDirectory);
 
     /** Wraps batches in Kafka's Records, typed as Object because the class moved in Kafka 4.3. */

@@ -20,7 +20,6 @@ import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
-import java.util.stream.Stream;
 
 /**
  * Writes upload positions to the log directories, periodically and at shutdown, so that uploads resume after a restart.
@@ -32,7 +31,7 @@ public final class Checkpointer implements Runnable {
     private static final Logger LOG = LoggerFactory.getLogger(Checkpointer.class);
 
     private final Map<Uuid, Path> directories;
-    private final Supplier<Stream<UploadPosition>> positions;
+    private final Supplier<List<UploadPosition>> positions;
     private final LogThrottle throttle;
     private final CountDownLatch stopped = new CountDownLatch(1);
     /** The last content read from or written to each directory. */
@@ -42,7 +41,7 @@ public final class Checkpointer implements Runnable {
      * @param directories the log directories by directory id
      * @param positions the positions to write; the last one of each partition wins
      */
-    public Checkpointer(Map<Uuid, Path> directories, Supplier<Stream<UploadPosition>> positions, LogThrottle throttle) {
+    public Checkpointer(Map<Uuid, Path> directories, Supplier<List<UploadPosition>> positions, LogThrottle throttle) {
         this.directories = new LinkedHashMap<>(directories);
         this.positions = positions;
         this.throttle = throttle;

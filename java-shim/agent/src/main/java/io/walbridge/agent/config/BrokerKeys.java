@@ -3,7 +3,6 @@ package io.walbridge.agent.config;
 
 import io.walbridge.agent.broker.RemovedKeys;
 import io.walbridge.agent.broker.TopicRules;
-import io.walbridge.agent.durable.AckEvents;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.ConfigKey;
 import org.apache.kafka.common.config.ConfigException;
@@ -20,18 +19,20 @@ import java.util.TreeMap;
 public final class BrokerKeys {
     /** Every dynamic property with one of these prefixes must be defined. */
     private static final List<String> NAMESPACES = List.of("walbridge.", "remote.log.wal.", "remote.wal.", "rwsm.config.");
-    private static final Set<String> TOPIC_PATTERNS = Set.of(TopicRules.TOPICS, AckEvents.TOPICS);
 
     private final SortedMap<String, ConfigKey> keys;
     private final Set<String> staticKeys;
+    private final Set<String> topicListKeys;
 
     /**
      * @param keys the definitions by property name
      * @param staticKeys the properties that can only be set in server.properties
+     * @param topicListKeys the properties whose values are lists of topic patterns
      */
-    public BrokerKeys(Map<String, ConfigKey> keys, Set<String> staticKeys) {
+    public BrokerKeys(Map<String, ConfigKey> keys, Set<String> staticKeys, Set<String> topicListKeys) {
         this.keys = new TreeMap<>(keys);
         this.staticKeys = Set.copyOf(staticKeys);
+        this.topicListKeys = Set.copyOf(topicListKeys);
     }
 
     /** Returns null for a property of Kafka or of another plugin. */
@@ -84,7 +85,7 @@ public final class BrokerKeys {
         if (key.validator != null) {
             key.validator.ensureValid(name, parsed);
         }
-        if (TOPIC_PATTERNS.contains(name)) {
+        if (topicListKeys.contains(name)) {
             TopicRules.patterns(Map.of(name, value), name);
         }
     }

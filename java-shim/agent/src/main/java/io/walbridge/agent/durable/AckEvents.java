@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.durable;
 
-import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.hook.HookMismatchException;
 import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
@@ -11,20 +10,12 @@ import java.io.File;
 import java.time.Duration;
 import java.util.concurrent.locks.LockSupport;
 
-/** Entry points for the durable acks advice. Public because the advice is inlined into Kafka's classes. */
+/**
+ * The entry points for {@link AckAdvice}. They are public because the advice is inlined into Kafka's classes. While durable
+ * acks are disabled, they leave Kafka's behaviour unchanged.
+ */
 public final class AckEvents {
-    /** Enables {@link DurableAcks}. Read only at broker startup. */
-    public static final String ENABLE = "walbridge.durable.acks.enable";
-    /** The broker property that selects the topics to back up, and thereby those with durable acks. */
-    public static final String TOPICS = "walbridge.backup.topics";
-    /** The broker property that lists the recoveries that may lose records; see {@link #lossAcceptance}. */
-    public static final String ACCEPT_LOSS = "walbridge.durable.accept.loss";
-
-    /** The reason for {@link LeaderPartition#isRefused}. */
-    public static final String TIERED = "durable acks do not support tiered storage; remove the topic from " + TOPICS
-            + ", or disable its remote.storage.enable";
-
-    /** The supported feature in the registration of a broker with durable acks. It is never finalized. */
+    /** A broker with durable acks registers with this supported feature (KIP-584). The feature is never finalized. */
     public static final String FEATURE = "walbridge.durable.acks";
 
     /** Bounds the delay of a broker whose partitions are in a failed log directory. */
@@ -35,11 +26,6 @@ public final class AckEvents {
     private static volatile DurableAcks acks;
 
     private AckEvents() {}
-
-    /** Returns the entry of {@link #ACCEPT_LOSS} for a leader. The topic ID excludes a recreated topic. */
-    public static String lossAcceptance(LeaderPartition leader) {
-        return leader.id().topicPartition() + ":" + leader.id().topicId() + ":" + leader.leaderEpoch();
-    }
 
     /** Called on the metadata thread after it has applied elections, and again after the rest of the update. */
     public static void metadataApplied() {
@@ -56,13 +42,20 @@ public final class AckEvents {
      */
     public static RuntimeException appendError(Object partition, Enum<?> origin, int requiredAcks) {
         DurableAcks current = acks;
-        return current == null ? null : current.appendError(partition, origin.name().equals("CLIENT"), requiredAcks);
+        if (current == null) {
+            return null;
+        }
+        AppendGuard.Origin writer = origin.name().equals("CLIENT") ? AppendGuard.Origin.CLIENT : AppendGuard.Origin.BROKER;
+        return current.appendGuard().appendError(partition, writer, requiredAcks);
     }
 
     /** Returns the error to report for an append that Kafka has rejected. */
     public static Throwable appendFailure(Object partition, Throwable thrown) {
         DurableAcks current = acks;
-        return current != null && thrown instanceof OutOfOrderSequenceException error ? current.sequenceError(partition, error) : thrown;
+        if (current != null && thrown instanceof OutOfOrderSequenceException error) {
+            return current.appendGuard().sequenceError(partition, error);
+        }
+        return thrown;
     }
 
     /** Whether a Partition or UnifiedLog must not serve clients, because it may lack acknowledged records. */
@@ -93,9 +86,10 @@ public final class AckEvents {
     }
 
     /**
-     * Returns the broker epoch for a request that assigns replicas to log directories. Kafka takes it from the
-     * metadata, so a second process with this broker's id, even an unregistered one, could keep taking the registered
-     * broker's partitions offline. With the process's own epoch the controller rejects the request, and Kafka retries.
+     * Returns the broker epoch for a request that assigns replicas to log directories. Kafka takes that epoch from
+     * the metadata. A second process with this broker's id, even an unregistered one, could therefore keep taking the
+     * registered broker's partitions offline. With the process's own epoch, the controller rejects the request of such a
+     * process, and Kafka retries.
      */
     public static long ownBrokerEpoch(long registered) {
         DurableAcks current = acks;
@@ -124,14 +118,17 @@ public final class AckEvents {
     }
 
     /**
-     * Delays the startup until the controller knows the new log directories of this broker's partitions. It elects a
-     * broker when it unfences it, but only for partitions in known directories, and not when it learns them later. So
-     * after a disk replacement, RF=1 partitions could otherwise stay offline.
+     * Delays the startup until the controller knows the new log directories of this broker's partitions. The controller
+     * elects a broker when it unfences that broker, but only for the partitions in known directories. It holds no election
+     * when it learns a directory later, so RF=1 partitions could otherwise stay offline after a disk replacement.
      */
     public static void awaitDirectoryAssignments() {
         DurableAcks current = acks;
+        if (current == null) {
+            return;
+        }
         long deadline = System.nanoTime() + ASSIGNMENT_TIMEOUT.toNanos();
-        while (current != null && current.metadata().hasReplicaInLostDirectory() && System.nanoTime() - deadline < 0) {
+        while (current.metadata().hasReplicaInLostDirectory() && System.nanoTime() - deadline < 0) {
             LockSupport.parkNanos(ASSIGNMENT_POLL_INTERVAL.toNanos());
         }
     }
@@ -145,7 +142,7 @@ public final class AckEvents {
     }
 
     /** Returns null if durable acks are disabled. */
-    public static DurableAcks acks() {
+    static DurableAcks acks() {
         return acks;
     }
 }

@@ -8,11 +8,13 @@ package io.walbridge.agent.durable;
  * UNGUARDED &lt;--observe--&gt; RECOVERING --recovered--&gt; RECOVERED --uploaded--&gt; DURABLE
  * </pre>
  *
- * <p>The last two phases hold for one leader epoch, or until {@link #UNGUARDED} replaces them.
+ * <p>The last two phases hold for one leader epoch, or until {@link #UNGUARDED} replaces them. RECOVERING is never stored:
+ * {@link #observe} derives it each time.
  *
- * @param limit the cap on the high watermark, a LogOffsetMetadata; null unless the phase is DURABLE
+ * @param leaderEpoch the epoch of the recovery, in the last two phases
+ * @param cap the cap on the high watermark, a LogOffsetMetadata; null unless the phase is DURABLE
  */
-record AckState(Phase phase, int leaderEpoch, Object limit) {
+record AckState(Phase phase, int leaderEpoch, Object cap) {
     static final AckState UNGUARDED = new AckState(Phase.UNGUARDED, -1, null);
     private static final AckState RECOVERING = new AckState(Phase.RECOVERING, -1, null);
 
@@ -32,25 +34,31 @@ record AckState(Phase phase, int leaderEpoch, Object limit) {
     }
 
     /**
-     * Returns the state in the partition's current leader epoch. Nothing but a recovery in that epoch opens a guarded
-     * log: not its content, its epoch or an earlier observation, which may have used stale metadata.
+     * Returns the state in the partition's current leader epoch. Only a recovery in that epoch opens a guarded log.
+     * Neither the log's content nor an earlier observation can do so, because that observation may have used stale metadata.
      *
-     * @param guarded whether the log requires durable acks, or may lack records from when it did
+     * @param isGuarded whether the log requires durable acks, or may lack records from when it did
      */
-    AckState observe(int epoch, boolean guarded) {
+    AckState observe(int epoch, boolean isGuarded) {
         if (isRecoveredIn(epoch)) {
             return this;
         }
-        return guarded ? RECOVERING : UNGUARDED;
+        return isGuarded ? RECOVERING : UNGUARDED;
     }
 
-    /** The earlier leaders are fenced, and the log matches the WAL. */
+    /**
+     * Returns the state after a recovery, when the earlier leaders are fenced and the log matches the WAL. The result of an
+     * earlier epoch changes nothing, and neither does a repeated result.
+     */
     AckState recovered(int epoch) {
-        return epoch < leaderEpoch || isRecoveredIn(epoch) ? this : new AckState(Phase.RECOVERED, epoch, null);
+        if (epoch < leaderEpoch || isRecoveredIn(epoch)) {
+            return this;
+        }
+        return new AckState(Phase.RECOVERED, epoch, null);
     }
 
-    /** The upload of this epoch has stored all unacknowledged records below the limit. */
-    AckState uploaded(int epoch, Object newLimit) {
-        return isRecoveredIn(epoch) ? new AckState(Phase.DURABLE, epoch, newLimit) : this;
+    /** Returns the state after the upload of an epoch has stored all unacknowledged records below a new cap. */
+    AckState uploaded(int epoch, Object newCap) {
+        return isRecoveredIn(epoch) ? new AckState(Phase.DURABLE, epoch, newCap) : this;
     }
 }

@@ -8,20 +8,22 @@ import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 
 /** Empty files in a partition's directory that record whether its log depends on the WAL (ADR 31). */
-public final class DurableMarker {
+final class DurableMarker {
     /**
-     * Exists while the WAL may hold acknowledged records that the log lacks or has not flushed, so that the next start
-     * recovers the log even if its topic is no longer selected. A hook hides it from Kafka. A broker without that hook
-     * would skip the recovery; it takes the file for an index, and fails to start with the name in its error.
+     * The marker. It exists while the WAL may have acknowledged records that the log lacks or has not flushed, so that the
+     * next start recovers the log even if its topic is no longer selected.
+     *
+     * <p>A broker without durable acks would skip that recovery, so it must not load the log. The name is therefore that of an
+     * invalid index: such a broker fails to start, with this name in its error. With durable acks, a hook hides the file.
      */
     static final String NAME = "this-log-requires-walbridge-durable-acks.txnindex";
-    /** Tells a log that is known to be empty from one that a new disk or a new replica has created. */
+    /** The record of a release. It distinguishes a log that is rightly empty from a log on a new disk or a new replica. */
     private static final String RELEASED = "walbridge-no-durable-acks";
 
     private DurableMarker() {}
 
-    /** Also true if the directory cannot be read. */
-    public static boolean exists(Path partitionDirectory) {
+    /** Whether the log has a marker. It is also true if the directory cannot be read. */
+    static boolean exists(Path partitionDirectory) {
         return !Files.notExists(partitionDirectory.resolve(NAME));
     }
 
@@ -29,12 +31,12 @@ public final class DurableMarker {
         return Files.exists(partitionDirectory.resolve(RELEASED));
     }
 
-    /** Leaves an existing marker unchanged. */
+    /** Creates the marker unless it exists, and returns its path. */
     static Path create(Path partitionDirectory) throws IOException {
         return touch(partitionDirectory.resolve(NAME));
     }
 
-    /** The marker survives a power failure once this returns. */
+    /** Creates a marker that survives a power failure. It also syncs the log directory, because the partition may be new. */
     static void createAndSync(Path partitionDirectory) throws IOException {
         sync(create(partitionDirectory));
         sync(partitionDirectory);
@@ -51,6 +53,7 @@ public final class DurableMarker {
         return Files.write(file, new byte[0], StandardOpenOption.CREATE);
     }
 
+    /** Syncs a file or a directory. */
     static void sync(Path path) throws IOException {
         try (FileChannel channel = FileChannel.open(path, StandardOpenOption.READ)) {
             channel.force(true);

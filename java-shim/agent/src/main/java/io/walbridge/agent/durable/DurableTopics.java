@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.durable;
 
+import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.BrokerState;
 import io.walbridge.agent.broker.RemovedKeys;
 import io.walbridge.agent.broker.TopicRules;
@@ -16,8 +17,10 @@ import java.util.regex.Pattern;
  */
 final class DurableTopics {
     private final BrokerState metadata;
-    private AbstractConfig parsed;
-    private boolean parsedAfterStart;
+    /** The configuration that was last parsed. Kafka replaces the object on every change. */
+    private AbstractConfig parsedConfig;
+    /** Whether the broker had started at the previous call, so that the patterns reflect its dynamic configuration. */
+    private boolean hadStarted;
     private List<Pattern> patterns;
 
     DurableTopics(BrokerState metadata) {
@@ -25,22 +28,24 @@ final class DurableTopics {
     }
 
     /**
-     * Returns the patterns, or null if they are unknown. An invalid value keeps the previous patterns, unless these
-     * date from before the broker had started: they may be static ones that a dynamic value overrides.
+     * Returns the patterns, or null if they are unknown. An invalid value keeps the previous patterns, unless these date
+     * from before the broker had started: they may then be static patterns that a dynamic value overrides.
      */
     synchronized List<Pattern> patterns() {
-        boolean started = metadata.hasStarted();
+        boolean hasStarted = metadata.hasStarted();
         AbstractConfig config = metadata.config();
-        if (config != parsed) {
+        if (config != parsedConfig) {
             try {
-                RemovedKeys.DURABLE_ACKS.check(config.originals()); // Ignoring one would deselect its topics.
-                patterns = TopicRules.patterns(config.originals(), AckEvents.TOPICS);
+                RemovedKeys.DURABLE_ACKS.check(config.originals()); // Ignoring a removed key would deselect its topics.
+                patterns = TopicRules.patterns(config.originals(), BackupConfig.TOPICS);
             } catch (ConfigException e) {
-                patterns = parsedAfterStart ? patterns : null;
+                if (!hadStarted) {
+                    patterns = null;
+                }
             }
-            parsed = config;
+            parsedConfig = config;
         }
-        parsedAfterStart = started;
+        hadStarted = hasStarted;
         return patterns;
     }
 }

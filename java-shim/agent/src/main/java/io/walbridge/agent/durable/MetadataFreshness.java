@@ -4,32 +4,34 @@ package io.walbridge.agent.durable;
 import java.time.Duration;
 
 /**
- * Tells whether the broker's metadata is current. By default the controller writes a record at least every 500 ms
- * (metadata.max.idle.interval.ms), so a longer silence means that the broker may have missed elections. Thread-safe; times are
- * those of System.nanoTime.
+ * Determines whether the broker's metadata is current. By default, the controller writes a record at least every 500 ms
+ * (metadata.max.idle.interval.ms), so a longer gap between updates means that the broker may have missed elections.
+ * Thread-safe. All times are those of System.nanoTime.
  */
 final class MetadataFreshness {
-    /** Another broker needs longer to take a partition over, recover it and store records. */
+    /** The longest harmless gap. Another broker needs more time to take over a partition, recover it and store records. */
     static final Duration MAX_GAP = Duration.ofSeconds(2);
 
-    private long updatedAt;
-    /** The first update after the latest gap. */
-    private long steadySince;
+    private long lastUpdateNanos;
+    /** The time of the first update after the latest gap. */
+    private long steadySinceNanos;
 
-    MetadataFreshness(long now) {
-        updatedAt = now;
-        steadySince = now;
+    MetadataFreshness(long nowNanos) {
+        lastUpdateNanos = nowNanos;
+        steadySinceNanos = nowNanos;
     }
 
-    synchronized void onUpdate(long now) {
-        if (now - updatedAt > MAX_GAP.toNanos()) {
-            steadySince = now;
+    synchronized void onUpdate(long nowNanos) {
+        if (nowNanos - lastUpdateNanos > MAX_GAP.toNanos()) {
+            steadySinceNanos = nowNanos;
         }
-        updatedAt = now;
+        lastUpdateNanos = nowNanos;
     }
 
-    /** The first updates after a gap can be old ones, so the updates must have been steady for a while. */
-    synchronized boolean isCurrent(long now) {
-        return now - updatedAt <= MAX_GAP.toNanos() && updatedAt - steadySince >= MAX_GAP.toNanos();
+    synchronized boolean isCurrent(long nowNanos) {
+        boolean hasRecentUpdate = nowNanos - lastUpdateNanos <= MAX_GAP.toNanos();
+        // The first updates after a gap can be old ones, so the updates must also have been steady for a while.
+        boolean isSteady = lastUpdateNanos - steadySinceNanos >= MAX_GAP.toNanos();
+        return hasRecentUpdate && isSteady;
     }
 }

@@ -6,75 +6,102 @@ import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.hook.HookCallException;
 import org.apache.kafka.common.TopicPartition;
 
+import java.lang.invoke.MethodHandle;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 
-/** Reads the partitions' replicas from the metadata image. Thread-safe; takes none of Kafka's locks. */
-public class ReplicaMetadata extends BrokerState {
+/** Adds the assignment of replicas to the {@link BrokerState}. It is thread-safe, and takes none of Kafka's locks. */
+class ReplicaMetadata extends BrokerState {
     private final LogHooks hooks;
-    private final AckHooks acks;
+    private final AckHooks ackHooks;
 
-    public ReplicaMetadata(LogHooks hooks, AckHooks acks, Object replicaManager) {
+    ReplicaMetadata(LogHooks hooks, AckHooks ackHooks, Object replicaManager) {
         super(hooks, replicaManager);
         this.hooks = hooks;
-        this.acks = acks;
+        this.ackHooks = ackHooks;
     }
 
     /**
-     * Whether the partition has RF=1, before or after an ongoing reassignment. A failover adds a replica with an empty
-     * log and elects it. Also true for an unknown partition.
+     * Whether the partition has RF=1, before or after an ongoing reassignment. That includes a failover, which adds a replica
+     * with an empty log and elects it. It is also true for an unknown partition.
      */
-    public boolean isUnreplicated(TopicPartition name) {
+    boolean isUnreplicated(TopicPartition name) {
         return HookCallException.call(() -> {
-            Object state = registration(name.topic(), name.partition());
-            return state == null || ((int[]) (Object) acks.replicas.invokeExact(state)).length <= 1 + Math.max(
-                    ((int[]) (Object) acks.addingReplicas.invokeExact(state)).length,
-                    ((int[]) (Object) acks.removingReplicas.invokeExact(state)).length);
+            Object partition = registration(name.topic(), name.partition());
+            if (partition == null) {
+                return true;
+            }
+            // During a reassignment, the replicas include both those that are being added and those being removed.
+            int replicas = brokerIds(ackHooks.replicas, partition).length;
+            int replicasBefore = replicas - brokerIds(ackHooks.addingReplicas, partition).length;
+            int replicasAfter = replicas - brokerIds(ackHooks.removingReplicas, partition).length;
+            return replicasBefore <= 1 || replicasAfter <= 1;
         });
     }
 
-    /** The partition's replicas, except this broker and those that an ongoing reassignment adds. */
-    public List<Integer> otherOriginalReplicas(TopicPartition name) {
+    /** Returns the partition's replicas, except this broker and the replicas that an ongoing reassignment adds. */
+    List<Integer> otherOriginalReplicas(TopicPartition name) {
         return HookCallException.call(() -> {
-            Object state = registration(name.topic(), name.partition());
-            int[] adding = (int[]) (Object) acks.addingReplicas.invokeExact(state);
-            return Arrays.stream((int[]) (Object) acks.replicas.invokeExact(state))
-                    .filter(id -> id != brokerId() && Arrays.stream(adding).noneMatch(added -> added == id))
-                    .boxed().toList();
+            Object partition = registration(name.topic(), name.partition());
+            List<Integer> adding = Arrays.stream(brokerIds(ackHooks.addingReplicas, partition)).boxed().toList();
+            List<Integer> others = new ArrayList<>();
+            for (int replica : brokerIds(ackHooks.replicas, partition)) {
+                if (replica != brokerId() && !adding.contains(replica)) {
+                    others.add(replica);
+                }
+            }
+            return others;
         });
     }
 
     /** Whether the partition's ISR has more than one member. */
-    public boolean hasFollowerInSync(TopicPartition name) {
+    boolean hasFollowerInSync(TopicPartition name) {
         return HookCallException.call(() -> {
-            Object state = registration(name.topic(), name.partition());
-            return state != null && ((int[]) (Object) acks.registeredIsr.invokeExact(state)).length > 1;
+            Object partition = registration(name.topic(), name.partition());
+            return partition != null && brokerIds(ackHooks.registeredIsr, partition).length > 1;
         });
     }
 
-    public boolean exists(String topic, int partition) {
+    boolean exists(String topic, int partition) {
         return HookCallException.call(() -> registration(topic, partition) != null);
     }
 
-    /** Whether the metadata places one of this broker's replicas in a log directory that it has not registered. */
-    public boolean hasReplicaInLostDirectory() {
+    /** Whether the metadata places one of this broker's replicas in a log directory that the broker has not registered. */
+    boolean hasReplicaInLostDirectory() {
         return HookCallException.call(() -> {
-            Object self = brokerRegistration(brokerId());
-            Object topics = topics();
-            for (Object topic : ((Map<?, ?>) (Object) hooks.topicsById.invokeExact(topics)).values()) {
-                for (Object partition : ((Map<?, ?>) (Object) hooks.partitions.invokeExact(topic)).values()) {
-                    int[] replicas = (int[]) (Object) acks.replicas.invokeExact(partition);
-                    Object[] directories = (Object[]) (Object) acks.directories.invokeExact(partition);
-                    for (int i = 0; i < replicas.length && self != null; i++) {
-                        if (replicas[i] == brokerId()
-                                && !(boolean) acks.hasOnlineDir.invokeExact(self, directories[i])) {
-                            return true;
-                        }
+            Object ownRegistration = brokerRegistration(brokerId());
+            if (ownRegistration == null) {
+                return false;
+            }
+            Map<?, ?> topicsById = (Map<?, ?>) (Object) hooks.topicsById.invokeExact(topics());
+            for (Object topic : topicsById.values()) {
+                Map<?, ?> partitions = (Map<?, ?>) (Object) hooks.partitions.invokeExact(topic);
+                for (Object partition : partitions.values()) {
+                    if (isInLostDirectory(partition, ownRegistration)) {
+                        return true;
                     }
                 }
             }
             return false;
         });
+    }
+
+    private boolean isInLostDirectory(Object partition, Object ownRegistration) throws Throwable {
+        // The two arrays correspond by index.
+        int[] replicas = brokerIds(ackHooks.replicas, partition);
+        Object[] directories = (Object[]) (Object) ackHooks.directories.invokeExact(partition);
+        for (int i = 0; i < replicas.length; i++) {
+            if (replicas[i] == brokerId() && !(boolean) ackHooks.hasOnlineDir.invokeExact(ownRegistration, directories[i])) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /** Reads one of the arrays of broker ids in a PartitionRegistration. */
+    private static int[] brokerIds(MethodHandle getter, Object partition) throws Throwable {
+        return (int[]) (Object) getter.invokeExact(partition);
     }
 }

@@ -10,7 +10,6 @@ import io.walbridge.agent.relay.hooks.ClusterView;
 import io.walbridge.agent.relay.hooks.FetchPath;
 import io.walbridge.agent.relay.hooks.FetcherEvents;
 import io.walbridge.agent.relay.hooks.LeaderTraffic;
-import io.walbridge.agent.upload.RelayUpload;
 import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;

@@ -4,7 +4,6 @@ package io.walbridge.agent.relay;
 import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.hooks.ClusterView;
 import io.walbridge.agent.relay.hooks.LeaderTraffic;
-import io.walbridge.agent.upload.RelayUpload;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.SessionRequest;

@@ -5,7 +5,6 @@ import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.relay.PartitionIndex.Plan;
 import io.walbridge.agent.relay.PartitionIndex.Run;
 import io.walbridge.agent.relay.hooks.FollowerFetches.Position;
-import io.walbridge.agent.upload.RelayIndex;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.WorkerLoop;
 import org.apache.kafka.common.Uuid;

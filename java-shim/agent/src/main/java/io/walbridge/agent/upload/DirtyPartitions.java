@@ -8,72 +8,77 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.locks.LockSupport;
 
 /**
- * Passes partitions with new records from the appending threads, which never block, to the single scanner thread.
- * {@link WalPartition#markDirty} suppresses duplicates.
+ * Passes the partitions that have new records from the appending threads, which never block, to the single scanner
+ * thread. It also implements the scanner's waits. {@link WalPartition#markDirty} suppresses duplicates.
  */
-final class DirtyPartitions {
+public final class DirtyPartitions {
+    private static final long NO_APPEND = 0;
+
     private final Queue<WalPartition> dirty = new ConcurrentLinkedQueue<>();
-    /** When the first partition was added, in Unix milliseconds, or 0. */
-    private volatile long since;
-    private volatile Thread waiting;
-    private volatile boolean woken;
-    private volatile Thread lingering;
-    /** Whether no partition was dirty when the last upload completed. */
-    private volatile boolean idle;
+    /** When the first partition was added since the last drain, in Unix milliseconds. */
+    private volatile long firstAppendMs = NO_APPEND;
+    /** The scanner's thread while it is in {@link #await}, and otherwise null. */
+    private volatile Thread waitingThread;
+    /** The scanner's thread while it is in {@link #linger}, and otherwise null. */
+    private volatile Thread lingeringThread;
+    private volatile boolean isWakeRequested;
+    /** Whether all uploads have completed since the last drain, with no partition dirty at that time. */
+    private volatile boolean isIdle;
 
     void add(WalPartition partition) {
-        if (since == 0) {
-            since = System.currentTimeMillis();
+        if (firstAppendMs == NO_APPEND) {
+            firstAppendMs = System.currentTimeMillis();
         }
         dirty.add(partition);
-        LockSupport.unpark(waiting);
+        LockSupport.unpark(waitingThread);
     }
 
-    /** Drains the partitions and returns when the first was added, in Unix milliseconds. */
-    long drainTo(Collection<WalPartition> partitions) {
-        idle = false;
-        long first = since == 0 ? System.currentTimeMillis() : since;
-        since = 0;
+    /** Moves the dirty partitions to a collection. Returns when the first of them was added, in Unix milliseconds. */
+    public long drainTo(Collection<WalPartition> partitions) {
+        isIdle = false;
+        long addedMs = firstAppendMs == NO_APPEND ? System.currentTimeMillis() : firstAppendMs;
+        firstAppendMs = NO_APPEND;
         for (WalPartition partition = dirty.poll(); partition != null; partition = dirty.poll()) {
             partition.clearDirty();
             partitions.add(partition);
         }
-        return first;
+        return addedMs;
     }
 
-    /** Makes the current or next {@link #await} return. */
-    void wake() {
-        woken = true;
-        LockSupport.unpark(waiting);
+    /** Requests a scan, even if no partition is dirty. It does not end a linger. */
+    public void wake() {
+        isWakeRequested = true;
+        LockSupport.unpark(waitingThread);
     }
 
-    /**
-     * Called when no upload is in flight. Ends the linger if no partition is dirty, so the next append is not delayed.
-     */
+    /** Called when no upload is in flight. If no partition is dirty, it ends the linger, so the next append is not delayed. */
     void onUploadsDrained() {
         if (dirty.isEmpty()) {
-            idle = true;
-            LockSupport.unpark(lingering);
+            isIdle = true;
+            LockSupport.unpark(lingeringThread);
         }
     }
 
-    /** Waits for more appends to batch, unless the upload is idle. */
-    void linger(Duration time) {
-        long end = System.nanoTime() + time.toNanos();
-        lingering = Thread.currentThread();
-        for (long left = time.toNanos(); left > 0 && !idle; left = end - System.nanoTime()) {
-            LockSupport.parkNanos(this, left);
+    /** Waits so that more appends can join the next request. It returns early once the upload is idle. */
+    public void linger(Duration time) {
+        long remainingNanos = time.toNanos();
+        long deadlineNanos = System.nanoTime() + remainingNanos;
+        lingeringThread = Thread.currentThread();
+        while (remainingNanos > 0 && !isIdle) {
+            LockSupport.parkNanos(this, remainingNanos);
+            remainingNanos = deadlineNanos - System.nanoTime();
         }
-        lingering = null;
+        lingeringThread = null;
     }
 
-    /** Waits for a dirty partition, {@link #wake} or the timeout. May return spuriously. */
+    /** Waits for a dirty partition, for {@link #wake}, or for the timeout. It may return spuriously. */
     void await(Duration timeout) {
-        waiting = Thread.currentThread();
-        if (dirty.isEmpty() && !woken) {
+        waitingThread = Thread.currentThread();
+        if (dirty.isEmpty() && !isWakeRequested) {
             LockSupport.parkNanos(this, timeout.toNanos());
         }
-        waiting = null;
-        woken = false; // Reset before the caller checks for work.
+        waitingThread = null;
+        // The caller checks for work after this reset, so it cannot miss a request.
+        isWakeRequested = false;
     }
 }

@@ -5,14 +5,14 @@ import java.util.Map;
 import java.util.TreeMap;
 
 /**
- * The contiguous range of durable offsets of one partition in one leader epoch. Uploads complete in any order and may
- * overlap after retries. Thread-safe.
+ * The contiguous range of offsets that one upload has stored. Requests complete in any order, and may overlap after
+ * retries, so the range only grows once the gaps before a section have been filled. Thread-safe.
  */
 final class DurableRange {
     private long start;
     private long end;
-    /** Durable ranges beyond a gap, from start to exclusive end. They neither overlap nor touch. */
-    private final TreeMap<Long, Long> ahead = new TreeMap<>();
+    /** The stored ranges beyond a gap, as a map from start to exclusive end. They neither overlap nor touch. */
+    private final TreeMap<Long, Long> beyondGap = new TreeMap<>();
 
     DurableRange(long start) {
         this.start = start;
@@ -23,44 +23,45 @@ final class DurableRange {
         return start;
     }
 
-    /** The first offset after the range. */
+    /** Returns the first offset after the range. */
     synchronized long end() {
         return end;
     }
 
-    /** Records that [from, to) is durable. */
+    /** Records that the offsets in [from, to) are stored. */
     synchronized void stored(long from, long to) {
         if (to <= end) {
             return;
         }
-        long first = from;
-        long stop = to;
-        Map.Entry<Long, Long> before = ahead.floorEntry(first);
-        if (before != null && before.getValue() >= first) {
-            first = before.getKey();
+        // Merge the new range with all ranges that it overlaps or touches.
+        long mergedStart = from;
+        long mergedEnd = to;
+        Map.Entry<Long, Long> previous = beyondGap.floorEntry(from);
+        if (previous != null && previous.getValue() >= from) {
+            mergedStart = previous.getKey();
         }
-        Map.Entry<Long, Long> next = ahead.ceilingEntry(first);
-        while (next != null && next.getKey() <= stop) {
-            stop = Math.max(stop, next.getValue());
-            ahead.remove(next.getKey());
-            next = ahead.ceilingEntry(first);
+        Map.Entry<Long, Long> next = beyondGap.ceilingEntry(mergedStart);
+        while (next != null && next.getKey() <= mergedEnd) {
+            mergedEnd = Math.max(mergedEnd, next.getValue());
+            beyondGap.remove(next.getKey());
+            next = beyondGap.ceilingEntry(mergedStart);
         }
-        if (first <= end) {
-            end = stop;
+        if (mergedStart <= end) {
+            end = mergedEnd;
         } else {
-            ahead.put(first, stop);
+            beyondGap.put(mergedStart, mergedEnd);
         }
     }
 
-    /** Advances the start, which closes any gap below offset. */
+    /** Advances the start to the log's start. Earlier offsets no longer need an upload, so gaps among them close. */
     synchronized void logStart(long offset) {
         stored(Math.min(end, offset), offset);
         start = Math.max(start, offset);
     }
 
-    /** Resets to an empty range at offset. No completed or in-flight upload may extend beyond it. */
+    /** Replaces the range with an empty one at the offset. No completed or in-flight upload may extend beyond it. */
     synchronized void restart(long offset) {
-        ahead.clear();
+        beyondGap.clear();
         start = offset;
         end = offset;
     }

@@ -3,40 +3,45 @@ package io.walbridge.agent.upload;
 
 import java.util.concurrent.atomic.AtomicLong;
 
-/** Limits the bytes that are read from the logs but not yet uploaded. Thread-safe. */
+/** Limits the bytes that have been read from the logs but are not yet uploaded. Thread-safe. */
 final class MemoryBudget {
-    private final long max;
-    private final AtomicLong held = new AtomicLong();
+    private final long maxBytes;
+    private final AtomicLong reservedBytes = new AtomicLong();
 
-    MemoryBudget(long max) {
-        this.max = max;
+    MemoryBudget(long maxBytes) {
+        this.maxBytes = maxBytes;
     }
 
+    /** Reserves the bytes and returns true, unless they would exceed the limit. */
     boolean tryReserve(long bytes) {
-        long now;
-        do {
-            now = held.get();
-            if (now + bytes > max) {
+        while (true) {
+            long before = reservedBytes.get();
+            if (before + bytes > maxBytes) {
                 return false;
             }
-        } while (!held.compareAndSet(now, now + bytes));
-        return true;
+            if (reservedBytes.compareAndSet(before, before + bytes)) {
+                return true;
+            }
+        }
     }
 
-    /** Corrects an estimated reservation. Batches are never split, so each reader may exceed the limit by one batch. */
-    void adjust(long bytes) {
-        held.addAndGet(bytes);
+    /**
+     * Corrects a reservation by the difference between the actual size of a read and its estimate. Batches are never
+     * split, so each reader may exceed the limit by one batch.
+     */
+    void adjust(long differenceBytes) {
+        reservedBytes.addAndGet(differenceBytes);
     }
 
     void release(long bytes) {
-        held.addAndGet(-bytes);
+        reservedBytes.addAndGet(-bytes);
     }
 
-    long held() {
-        return held.get();
+    long reservedBytes() {
+        return reservedBytes.get();
     }
 
     boolean hasCapacity(long bytes) {
-        return held.get() + bytes <= max;
+        return reservedBytes.get() + bytes <= maxBytes;
     }
 }

@@ -11,8 +11,8 @@ import java.util.Set;
 import java.util.concurrent.Executor;
 
 /**
- * Schedules {@link RLMWalTask}s for dirty partitions, at most once per linger period. It sleeps until an append or a
- * leader change, so idle partitions use no CPU. Its thread accesses logs and must never be interrupted.
+ * Creates {@link RLMWalTask}s for the partitions that have unread records, at most once per linger period. It sleeps until
+ * an append or a leader change, so idle partitions use no CPU. Its thread accesses logs, and must never be interrupted.
  *
  * <p>The scanner reads the partitions that are caught up on its own thread, because their new records are in the page
  * cache. A backlog may be on disk, so the reader threads read it. The two kinds of reads have separate memory budgets.
@@ -23,60 +23,57 @@ final class PartitionScanner implements WorkerLoop.Step {
     private final UploadEngine.Limits limits;
     private final DirtyPartitions dirtyPartitions;
     private final SectionQueue queue;
-    private final MemoryBudget tailBudget;
-    private final MemoryBudget backlogBudget;
-    private final Executor readers;
+    private final Lane tailLane;
+    private final Lane backlogLane;
     private final UploadMetrics metrics;
     private final LogThrottle throttle;
-    /** Partitions with unread records, longest waiting first. */
+    /** The partitions with unread records. The partition that has waited longest for a read comes first. */
     private final Set<WalPartition> unread = new LinkedHashSet<>();
 
+    /** The threads and the memory for one kind of read. */
+    record Lane(Executor executor, MemoryBudget budget) {}
+
+    /**
+     * @param tailLane reads the partitions that are caught up
+     * @param backlogLane reads the other partitions
+     */
     PartitionScanner(UploadPolicy policy, UploadEngine.Limits limits, DirtyPartitions dirtyPartitions,
-            SectionQueue queue, MemoryBudget tailBudget, MemoryBudget backlogBudget, Executor readers,
-            UploadMetrics metrics, LogThrottle throttle) {
+            SectionQueue queue, Lane tailLane, Lane backlogLane, UploadMetrics metrics, LogThrottle throttle) {
         this.policy = policy;
         this.limits = limits;
         this.dirtyPartitions = dirtyPartitions;
         this.queue = queue;
-        this.tailBudget = tailBudget;
-        this.backlogBudget = backlogBudget;
-        this.readers = readers;
+        this.tailLane = tailLane;
+        this.backlogLane = backlogLane;
         this.metrics = metrics;
         this.throttle = throttle;
     }
 
     @Override
     public void runOnce() {
-        if (clearIfAllRead()) {
+        if (unread.stream().noneMatch(WalPartition::hasUnread)) {
+            unread.clear();
             dirtyPartitions.await(policy.idleInterval());
         }
-        long start = System.nanoTime();
-        scan(start);
+        long startNanos = System.nanoTime();
+        scan(startNanos);
         if (!unread.isEmpty()) {
-            policy.linger(start);
+            policy.linger(startNanos);
         }
     }
 
-    private boolean clearIfAllRead() {
-        if (unread.stream().anyMatch(WalPartition::hasUnread)) {
-            return false;
-        }
-        unread.clear();
-        return true;
-    }
-
-    private void scan(long now) {
-        policy.refresh(now);
-        long since = dirtyPartitions.drainTo(unread);
+    private void scan(long nowNanos) {
+        policy.refresh(nowNanos);
+        long firstAppendMs = dirtyPartitions.drainTo(unread);
         unread.removeIf(partition -> !partition.hasUnread());
-        policy.limitBacklog(unread, now);
+        policy.limitBacklog(unread, nowNanos);
         if (!queue.hasCapacity()) {
             return;
         }
         List<WalPartition> caughtUp = new ArrayList<>();
         List<WalPartition> behind = new ArrayList<>();
         for (WalPartition partition : unread) {
-            if (!partition.isReadable(now)) {
+            if (!partition.isReadable(nowNanos)) {
                 continue;
             }
             if (partition.isCaughtUp()) {
@@ -85,30 +82,31 @@ final class PartitionScanner implements WorkerLoop.Step {
                 behind.add(partition);
             }
         }
-        // A partition that finds no room in the tail budget is no longer caught up, and so moves to the readers.
-        read(caughtUp, since, tailBudget, Runnable::run);
-        if (backlogBudget.hasCapacity(limits.readBytes())) {
-            read(behind, since, backlogBudget, readers);
+        // A partition that finds the tail lane's memory full is no longer caught up, so it moves to the backlog lane.
+        read(caughtUp, tailLane, firstAppendMs);
+        if (backlogLane.budget().hasCapacity(limits.readBytes())) {
+            read(behind, backlogLane, firstAppendMs);
         }
     }
 
     /** Divides the partitions among tasks, and moves them to the end of the waiting order. */
-    private void read(List<WalPartition> partitions, long since, MemoryBudget budget, Executor executor) {
+    private void read(List<WalPartition> partitions, Lane lane, long firstAppendMs) {
         policy.arrange(partitions);
         for (int from = 0; from < partitions.size(); from += limits.taskPartitions()) {
             int to = Math.min(from + limits.taskPartitions(), partitions.size());
             List<WalPartition> group = partitions.subList(from, to);
-            submit(new RLMWalTask(group, since, limits.readBytes(), queue, budget, metrics, throttle), executor);
+            submit(group, lane, firstAppendMs);
             group.forEach(unread::remove);
             unread.addAll(group);
         }
     }
 
-    private static void submit(RLMWalTask task, Executor executor) {
+    private void submit(List<WalPartition> group, Lane lane, long firstAppendMs) {
+        RLMWalTask task = new RLMWalTask(group, firstAppendMs, limits.readBytes(), queue, lane.budget(), metrics, throttle);
         try {
-            executor.execute(task);
+            lane.executor().execute(task);
         } catch (RuntimeException | Error e) {
-            task.cancel(); // Thread creation failed; the next scan retries.
+            task.cancel(); // A reader thread could not be created. The next scan retries.
             throw e;
         }
     }

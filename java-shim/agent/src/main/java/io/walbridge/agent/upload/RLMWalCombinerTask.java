@@ -5,8 +5,6 @@ import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.shim.BrokerFencedException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -15,138 +13,146 @@ import java.util.List;
 import java.util.concurrent.ThreadLocalRandom;
 
 /**
- * KIP-1176's RLMWalCombinerTask: uploads the queued sections as one combined log segment. Several run in parallel. They
- * do not linger; the scanner and the daemon do.
+ * KIP-1176's RLMWalCombinerTask: it takes queued sections, and uploads them in one request, as one combined log segment.
+ * Several combiners run in parallel, each on its own thread. They do not linger; the scanner and the daemon do.
  *
  * <p>Unless the policy uploads {@link UploadPolicy#uploadOnce once}, a failed request is split in half and retried, so that
- * one rejected section cannot block the others. A single section that keeps failing is abandoned and later re-read from
- * the log. The backoffs are short enough to resume within two seconds of an outage's end.
+ * one rejected section cannot block the others. A single section that keeps failing is abandoned, and later read from the
+ * log again.
  */
 final class RLMWalCombinerTask implements WorkerLoop.Step {
+    /** Together with {@link #REREAD_DELAY}, it is short enough to resume within two seconds of the end of an outage. */
     private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofMillis(500));
+    /** The number of failed requests after which a single section is abandoned. */
     private static final int MAX_ATTEMPTS = 4;
+    /** The time until an abandoned section is read again. */
     private static final Duration REREAD_DELAY = Duration.ofSeconds(1);
-
-    private static final Logger LOG = LoggerFactory.getLogger(RLMWalCombinerTask.class);
 
     private final SectionQueue queue;
     private final SectionUploader uploader;
     private final DirtyPartitions dirtyPartitions;
     private final UploadMetrics metrics;
-    private final UploadFailureLog log;
-    private final int maxBytes;
+    private final UploadFailureLog failureLog;
+    private final int maxRequestBytes;
     private final UploadPolicy policy;
-    /** The pending requests. They are kept in a field so that an exception cannot lose a section. */
-    private final Deque<List<WalSection>> batches = new ArrayDeque<>();
-    /** The failed attempts of the first batch. */
+    /** The requests that remain to be uploaded. They are kept in a field, so that an exception cannot lose a section. */
+    private final Deque<List<WalSection>> requests = new ArrayDeque<>();
+    /** The failed attempts of the first pending request. */
     private int attempts;
+    /** The failed attempts since this combiner's last success, which determine its backoff. */
     private int consecutiveFailures;
 
-    RLMWalCombinerTask(SectionQueue queue, SectionUploader uploader,
-            DirtyPartitions dirtyPartitions, UploadMetrics metrics, UploadFailureLog log, int maxBytes,
-            UploadPolicy policy) {
+    RLMWalCombinerTask(SectionQueue queue, SectionUploader uploader, DirtyPartitions dirtyPartitions,
+            UploadMetrics metrics, UploadFailureLog failureLog, int maxRequestBytes, UploadPolicy policy) {
         this.queue = queue;
         this.uploader = uploader;
         this.dirtyPartitions = dirtyPartitions;
         this.metrics = metrics;
-        this.log = log;
-        this.maxBytes = maxBytes;
+        this.failureLog = failureLog;
+        this.maxRequestBytes = maxRequestBytes;
         this.policy = policy;
     }
 
-    /** Makes one attempt to upload the next batch. Interruptible. */
+    /** Makes one attempt to upload the next request. It may be interrupted. */
     @Override
     public void runOnce() throws InterruptedException {
-        if (batches.isEmpty()) {
-            nextBatch();
+        if (requests.isEmpty()) {
+            takeFromQueue();
         }
-        List<WalSection> batch = batches.peek();
-        if (uploadOnce(batch)) {
-            return;
+        List<WalSection> request = requests.peek();
+        if (!delegateToPolicy(request)) {
+            upload(request);
         }
+    }
+
+    private void takeFromQueue() throws InterruptedException {
+        List<WalSection> request = queue.take(queuedBytes -> Math.min(maxRequestBytes, policy.requestBytes(queuedBytes)));
+        requests.add(request);
+        attempts = 0;
+        request.forEach(section -> section.partition().sectionTaken());
+    }
+
+    /** Returns true if the policy has uploaded the request itself. The request is then finished, even after an exception. */
+    private boolean delegateToPolicy(List<WalSection> request) throws InterruptedException {
+        boolean isAttempted = true;
         try {
-            List<StoredSection> stored = uploader.upload(batch);
-            stored.forEach(one -> one.section().partition().stored(one.section(), one.metadata()));
-            metrics.copied(stored);
+            isAttempted = policy.uploadOnce(request, uploader);
+            return isAttempted;
+        } finally {
+            if (isAttempted) {
+                finish(request);
+            }
+        }
+    }
+
+    private void upload(List<WalSection> request) throws InterruptedException {
+        try {
+            List<StoredSection> storedSections = uploader.upload(request);
+            for (StoredSection stored : storedSections) {
+                WalSection section = stored.section();
+                section.partition().sectionStored(section.from(), section.to(), stored.metadata());
+            }
+            metrics.recordSuccess(storedSections);
         } catch (BrokerFencedException e) {
-            halt(e);
+            FencedBroker.halt(e);
         } catch (RemoteStorageException | RuntimeException | Error e) {
             if (Thread.interrupted()) {
                 throw new InterruptedException();
             }
-            failed(batch, e);
+            handleFailure(request, e);
             Thread.sleep(backoffMs());
             return;
         }
         consecutiveFailures = 0;
-        complete(batch);
-        log.stored(batch);
+        finish(request);
+        failureLog.stored(request);
     }
 
-    private boolean uploadOnce(List<WalSection> batch) throws InterruptedException {
-        boolean isDone = true; // Also after an exception.
-        try {
-            isDone = policy.uploadOnce(batch, uploader);
-            return isDone;
-        } finally {
-            if (isDone) {
-                complete(batch);
-            }
+    /** Splits, keeps or abandons a request. It updates the state before it logs, because logging may throw too. */
+    private void handleFailure(List<WalSection> request, Throwable failure) {
+        metrics.recordFailure();
+        consecutiveFailures++;
+        attempts++;
+        if (request.size() > 1) {
+            splitInHalf(request);
+        } else if (attempts >= MAX_ATTEMPTS) {
+            abandon(request.get(0));
+            finish(request);
+        }
+        failureLog.failed(request, failure);
+    }
+
+    private void splitInHalf(List<WalSection> request) {
+        int middle = request.size() / 2;
+        List<WalSection> firstHalf = request.subList(0, middle);
+        List<WalSection> secondHalf = request.subList(middle, request.size());
+        requests.poll();
+        requests.push(secondHalf);
+        requests.push(firstHalf);
+        attempts = 0;
+    }
+
+    private void abandon(WalSection section) {
+        long skippedRecords = section.partition().abandon(section, REREAD_DELAY);
+        if (skippedRecords > 0) {
+            metrics.recordSkipped(skippedRecords, section.sizeInBytes());
         }
     }
 
-    /**
-     * Two brokers with one id would compete for the same partitions. A controlled shutdown would wait minutes for the
-     * controllers, which no longer accept this broker epoch.
-     */
-    static void halt(BrokerFencedException e) {
-        LOG.error("This broker is fenced because it was restored on another host; halting. Do not restart it on "
-                + "this host: {}", e.getMessage());
-        Runtime.getRuntime().halt(1);
-    }
-
-    private void nextBatch() throws InterruptedException {
-        List<WalSection> batch = queue.take(queued -> Math.min(maxBytes, policy.requestBytes(queued)));
-        batches.add(batch);
+    /** Removes the first pending request, and frees its memory. */
+    private void finish(List<WalSection> request) {
+        requests.poll();
         attempts = 0;
-        batch.forEach(section -> section.partition().sectionTaken());
-    }
-
-    private void halve(List<WalSection> batch) {
-        List<WalSection> first = batch.subList(0, batch.size() / 2);
-        List<WalSection> second = batch.subList(batch.size() / 2, batch.size());
-        batches.poll();
-        batches.push(second);
-        batches.push(first);
-        attempts = 0;
-    }
-
-    private void complete(List<WalSection> batch) {
-        batches.poll();
-        attempts = 0;
-        batch.forEach(WalSection::releaseMemory);
-        if (queue.finished(batch.size())) {
+        request.forEach(WalSection::releaseMemory);
+        boolean isDrained = queue.finished(request.size());
+        if (isDrained) {
             dirtyPartitions.onUploadsDrained();
         }
     }
 
-    /** Updates the state before logging, which may itself throw. */
-    private void failed(List<WalSection> batch, Throwable failure) {
-        metrics.failed();
-        consecutiveFailures++;
-        attempts++;
-        if (batch.size() > 1) {
-            halve(batch);
-        } else if (attempts >= MAX_ATTEMPTS) {
-            WalSection section = batch.get(0);
-            metrics.skipped(section.partition().abandon(section, REREAD_DELAY), section);
-            complete(batch);
-        }
-        log.failed(batch, failure);
-    }
-
+    /** Returns a random time between half of the backoff and all of it, so that the combiners do not retry together. */
     private long backoffMs() {
-        long max = BACKOFF.delay(consecutiveFailures).toMillis();
-        return max / 2 + ThreadLocalRandom.current().nextLong(max / 2 + 1);
+        long halfMs = BACKOFF.delay(consecutiveFailures).toMillis() / 2;
+        return halfMs + ThreadLocalRandom.current().nextLong(halfMs + 1);
     }
 }

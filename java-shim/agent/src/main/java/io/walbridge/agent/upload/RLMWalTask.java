@@ -11,45 +11,51 @@ import org.slf4j.LoggerFactory;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
-import java.util.Iterator;
 import java.util.List;
+import java.util.Queue;
 
 /**
- * KIP-1176's RLMWalTask, for many partitions: reads their new records and queues them for the combiners. Its
- * thread must never be interrupted, because that would close the broker's segment file channel.
+ * KIP-1176's RLMWalTask, for many partitions: it reads their new records once, and queues them as sections for the
+ * combiners. Its thread must never be interrupted, because that would close the broker's segment file channel.
  */
 final class RLMWalTask implements Runnable {
     private static final Duration ERROR_BACKOFF = Duration.ofSeconds(1);
 
     private static final Logger LOG = LoggerFactory.getLogger(RLMWalTask.class);
 
-    /** The partitions not yet processed. */
-    private final List<WalPartition> partitions;
-    private final long since;
+    /** The partitions that this task has yet to read. It is their only reader until it calls readerReturned. */
+    private final Queue<WalPartition> partitions;
+    private final long firstAppendMs;
     private final int readBytes;
     private final SectionQueue queue;
-    private final MemoryBudget buffered;
+    private final MemoryBudget budget;
     private final UploadMetrics metrics;
     private final LogThrottle throttle;
-    /** The sections not yet queued. */
+    /** The sections that have been read, but are not yet queued. */
     private final List<WalSection> sections = new ArrayList<>();
-    private long bytes;
+    private long sectionBytes;
 
-    /** @param since the time of the first append, in Unix milliseconds */
-    RLMWalTask(List<WalPartition> partitions, long since, int readBytes, SectionQueue queue, MemoryBudget buffered,
+    /**
+     * Becomes the reader of the partitions. The caller must then run or cancel the task.
+     *
+     * @param firstAppendMs the time of the oldest append that the scan found, in Unix milliseconds
+     * @param readBytes see {@link UploadEngine.Limits}
+     */
+    RLMWalTask(List<WalPartition> partitions, long firstAppendMs, int readBytes, SectionQueue queue, MemoryBudget budget,
             UploadMetrics metrics, LogThrottle throttle) {
-        partitions.forEach(WalPartition::readerSubmitted);
-        this.partitions = new ArrayList<>(partitions);
-        this.since = since;
+        this.partitions = new ArrayDeque<>(partitions);
+        this.firstAppendMs = firstAppendMs;
         this.readBytes = readBytes;
         this.queue = queue;
-        this.buffered = buffered;
+        this.budget = budget;
         this.metrics = metrics;
         this.throttle = throttle;
+        partitions.forEach(WalPartition::readerSubmitted);
     }
 
-    /** Leaves the partitions to another task. Has no effect after {@link #run}. */
+    /** Leaves the partitions that have not been read to a later task. */
     void cancel() {
         partitions.forEach(WalPartition::readerReturned);
         partitions.clear();
@@ -57,52 +63,64 @@ final class RLMWalTask implements Runnable {
 
     @Override
     public void run() {
-        Iterator<WalPartition> left = partitions.iterator();
         try {
-            while (left.hasNext()) {
-                read(left.next());
-                if (bytes >= readBytes) {
-                    enqueue();
+            while (!partitions.isEmpty()) {
+                read(partitions.remove());
+                if (sectionBytes >= readBytes) {
+                    enqueueSections();
                 }
             }
         } finally {
-            left.forEachRemaining(WalPartition::readerReturned);
-            partitions.clear();
-            enqueue();
+            cancel(); // Partitions remain only after an exception.
+            enqueueSections();
         }
     }
 
+    /** Reads one partition. A failure delays only that partition. */
     private void read(WalPartition partition) {
         try {
+            followLogStart(partition);
             readSections(partition);
         } catch (OffsetOutOfRangeException e) {
             // Retention or truncation raced with the read. The next read begins at the new log start offset.
-            LOG.debug("Offset {} is no longer in the log of {}", partition.next(), partition, e);
+            LOG.debug("Offset {} is no longer in the log of {}", partition.nextOffset(), partition, e);
         } catch (IOException | RuntimeException | Error e) {
             partition.backOff(ERROR_BACKOFF);
-            // A former leader's log may be truncated during the read.
+            // An error is expected after a leader change, because the log may be truncated during the read.
             if (partition.leader().isStillLeader() && throttle.allows(partition.leader().id())) {
-                LOG.warn("Cannot read {} from offset {} for the upload; retrying", partition, partition.next(), e);
+                LOG.warn("Cannot read {} from offset {} for the upload; retrying", partition, partition.nextOffset(), e);
             }
         } finally {
             partition.readerReturned();
         }
     }
 
+    /** Skips the records that have left the local log, and reports those that were never read. */
+    private void followLogStart(WalPartition partition) {
+        LeaderPartition leader = partition.leader();
+        long firstRequired = leader.firstRequiredOffset();
+        long lostRecords = partition.advanceLogStart(firstRequired);
+        metrics.recordSkipped(lostRecords, 0);
+        if (lostRecords > 0 && throttle.allows(leader.id())) {
+            LOG.warn("WAL gap, possible data loss: {} records of {} below offset {} were deleted from the log or moved "
+                    + "to tiered storage before they were uploaded, and cannot be restored from the WAL", lostRecords,
+                    partition, firstRequired);
+        }
+    }
+
     /**
-     * Reads up to readBytes, across the ends of segments. The relay scans only once per upload interval, so with one segment
-     * per scan, a burst on a topic with small segments would be withheld until it times out.
+     * Reads up to readBytes, across the ends of log segments. The relay scans only once per upload interval. If a scan read
+     * only one segment, a burst on a topic with small segments would be withheld from the followers until it times out.
      */
     private void readSections(WalPartition partition) throws IOException {
-        followLogStart(partition);
         long logEnd = partition.leader().logEndOffset();
-        int remaining = readBytes;
-        while (remaining > 0) {
-            int size = readSegment(partition, remaining);
+        int remainingBytes = readBytes;
+        while (remainingBytes > 0) {
+            int size = readFromOneSegment(partition, remainingBytes);
             if (size == 0 || !canContinue(partition, logEnd)) {
                 break;
             }
-            remaining -= size;
+            remainingBytes -= size;
         }
         partition.readEnded(logEnd);
     }
@@ -110,70 +128,61 @@ final class RLMWalTask implements Runnable {
     /** Whether the partition has more records below logEnd, and was neither rewound nor skipped during the last read. */
     private boolean canContinue(WalPartition partition, long logEnd) {
         long readTo = sections.get(sections.size() - 1).to();
-        return readTo < logEnd && partition.next() == readTo && partition.hasUnread();
+        return readTo < logEnd && partition.nextOffset() == readTo && partition.hasUnread();
     }
 
-    /** Adds the sections of one read, and returns its size, or 0 if it has added none. */
-    private int readSegment(WalPartition partition, int maxBytes) throws IOException {
+    /** Reads the log once, and adds one section per leader epoch. Returns the bytes read, or 0 if it added no section. */
+    private int readFromOneSegment(WalPartition partition, int maxBytes) throws IOException {
         LeaderPartition leader = partition.leader();
-        if (!buffered.tryReserve(maxBytes)) {
+        if (!budget.tryReserve(maxBytes)) {
             return 0;
         }
-        long reserved = maxBytes;
+        // The part of the reservation that no section owns yet.
+        long unassignedBytes = maxBytes;
         try {
-            long from = partition.next();
-            ByteBuffer read = leader.read(from, maxBytes);
-            int size = read.remaining();
-            List<RecordBatches.Run> runs = RecordBatches.split(read);
+            long from = partition.nextOffset();
+            ByteBuffer buffer = leader.read(from, maxBytes);
+            int size = buffer.remaining();
+            List<RecordBatches.Run> runs = RecordBatches.split(buffer);
             if (!leader.isStillLeader()) {
                 return 0; // The log may have been truncated during the read.
             }
-            if (runs.isEmpty() && read.hasRemaining()) {
+            if (runs.isEmpty() && buffer.hasRemaining()) {
                 throw new IOException("the record batch at offset " + from + " is truncated");
             }
-            buffered.adjust(read.capacity() - reserved);
-            reserved = read.capacity();
+            budget.adjust(buffer.capacity() - unassignedBytes);
+            unassignedBytes = buffer.capacity();
             for (int i = 0; i < runs.size(); i++) {
                 RecordBatches.Run run = runs.get(i);
-                long share = i == runs.size() - 1 ? reserved : run.bytes().remaining();
-                WalSection section = new WalSection(partition, from, run, buffered, share, since);
+                // The last section also accounts for the partial batch that may follow it in the buffer.
+                boolean isLast = i == runs.size() - 1;
+                long reservedBytes = isLast ? unassignedBytes : run.bytes().remaining();
+                WalSection section = new WalSection(partition, from, run, budget, reservedBytes, firstAppendMs);
                 add(section);
-                reserved -= share;
+                unassignedBytes -= reservedBytes;
                 from = section.to();
             }
             return size;
         } finally {
-            buffered.release(reserved);
-        }
-    }
-
-    private void followLogStart(WalPartition partition) {
-        LeaderPartition leader = partition.leader();
-        long from = leader.firstRequiredOffset();
-        long lost = partition.logStart(from);
-        metrics.skipped(lost, 0);
-        if (lost > 0 && throttle.allows(leader.id())) {
-            LOG.warn("WAL gap, possible data loss: {} records of {} below offset {} were deleted from the log or moved "
-                    + "to tiered storage before they were uploaded, and cannot be restored from the WAL", lost,
-                    partition, from);
+            budget.release(unassignedBytes);
         }
     }
 
     private void add(WalSection section) {
         sections.add(section);
-        bytes += section.sizeInBytes();
+        sectionBytes += section.sizeInBytes();
         section.partition().sectionRead(section);
     }
 
-    /** Queues the sections so far. Those that do not fit into the queue are re-read later. */
-    private void enqueue() {
+    /** Queues the sections that have been read so far. Sections that do not fit into the queue are read again later. */
+    private void enqueueSections() {
         int queued = queue.offer(sections);
-        for (WalSection section : sections.subList(queued, sections.size())) {
-            section.partition().sectionTaken();
-            section.partition().abandon(section, Duration.ZERO);
-            section.releaseMemory();
+        for (WalSection rejected : sections.subList(queued, sections.size())) {
+            rejected.partition().sectionTaken();
+            rejected.partition().abandon(rejected, Duration.ZERO);
+            rejected.releaseMemory();
         }
         sections.clear();
-        bytes = 0;
+        sectionBytes = 0;
     }
 }

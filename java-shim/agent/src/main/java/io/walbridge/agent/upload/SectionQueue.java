@@ -10,91 +10,100 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.function.LongUnaryOperator;
 
 /**
- * A bounded queue of sections for the combiners. One offer wakes one combiner. Replicated and RF=1 sections are never
- * taken together, because they go to separate objects. Thread-safe.
+ * The bounded queue between the readers and the combiners. Replicated and RF=1 sections are never taken together, because
+ * they go to separate objects. Thread-safe.
  */
 final class SectionQueue {
-    private final int max;
+    private final int capacity;
     private final Queue<WalSection> replicated = new ArrayDeque<>();
     private final Queue<WalSection> unreplicated = new ArrayDeque<>();
-    /** Which kind was taken last. */
-    private boolean lastReplicated;
-    /** Waiting combiners, woken in LIFO order for CPU cache locality. */
-    private final Deque<Thread> idle = new ArrayDeque<>();
-
-    /** Sections that are queued or being uploaded. */
-    private int inFlight;
+    /** The queue of the two from which sections were last taken. */
+    private Queue<WalSection> lastTakenFrom = unreplicated;
+    /** The combiners that wait for sections. The latest arrival is woken first, because its CPU cache is still warm. */
+    private final Deque<Thread> idleCombiners = new ArrayDeque<>();
+    /** The number of sections that are queued or being uploaded. */
+    private int unfinishedSections;
     private long queuedBytes;
 
-    SectionQueue(int max) {
-        this.max = max;
+    /** @param capacity the maximum number of queued sections */
+    SectionQueue(int capacity) {
+        this.capacity = capacity;
     }
 
-    /** Adds the longest prefix that fits and returns its length. */
+    /** Adds the leading sections that fit, wakes one combiner, and returns the number of sections that were added. */
     synchronized int offer(List<WalSection> sections) {
-        int fit = Math.min(sections.size(), max - waiting());
-        for (WalSection section : sections.subList(0, fit)) {
-            (section.partition().replicated() ? replicated : unreplicated).add(section);
+        int accepted = Math.min(sections.size(), capacity - size());
+        for (WalSection section : sections.subList(0, accepted)) {
+            Queue<WalSection> queue = section.partition().replicated() ? replicated : unreplicated;
+            queue.add(section);
             queuedBytes += section.sizeInBytes();
         }
-        inFlight += fit;
-        if (fit > 0) {
-            LockSupport.unpark(idle.pollLast());
+        unfinishedSections += accepted;
+        if (accepted > 0) {
+            wakeOneCombiner();
         }
-        return fit;
+        return accepted;
     }
 
     /**
      * Blocks until sections are queued, and takes at least one.
      *
-     * @param maxBytes returns how many bytes to take, given those of all queued sections
+     * @param maxBytes computes how many bytes to take from the size of all queued sections
      */
     List<WalSection> take(LongUnaryOperator maxBytes) throws InterruptedException {
         while (true) {
             synchronized (this) {
-                idle.remove(Thread.currentThread()); // Still listed after a spurious wakeup.
-                if (waiting() > 0) {
-                    return first(maxBytes.applyAsLong(queuedBytes));
+                idleCombiners.remove(Thread.currentThread()); // The thread is still listed after a spurious wakeup.
+                if (size() > 0) {
+                    return takeUpTo(maxBytes.applyAsLong(queuedBytes));
                 }
                 if (Thread.interrupted()) {
                     throw new InterruptedException();
                 }
-                idle.add(Thread.currentThread());
+                idleCombiners.add(Thread.currentThread());
             }
             LockSupport.park(this);
         }
     }
 
-    private int waiting() {
-        return replicated.size() + unreplicated.size();
-    }
-
-    private List<WalSection> first(long maxBytes) {
-        // Alternate, so that neither kind starves.
-        lastReplicated = unreplicated.isEmpty() || !lastReplicated && !replicated.isEmpty();
-        Queue<WalSection> waiting = lastReplicated ? replicated : unreplicated;
+    private List<WalSection> takeUpTo(long maxBytes) {
+        Queue<WalSection> queue = chooseQueue();
+        lastTakenFrom = queue;
         List<WalSection> taken = new ArrayList<>();
-        long bytes = 0;
-        for (WalSection next = waiting.peek();
-                next != null && (taken.isEmpty() || bytes + next.sizeInBytes() <= maxBytes);
-                next = waiting.peek()) {
-            taken.add(waiting.poll());
-            bytes += next.sizeInBytes();
-        }
-        queuedBytes -= bytes;
-        if (waiting() > 0) {
-            LockSupport.unpark(idle.pollLast()); // The offer woke only this thread.
+        long takenBytes = 0;
+        do {
+            WalSection section = queue.remove();
+            taken.add(section);
+            takenBytes += section.sizeInBytes();
+        } while (!queue.isEmpty() && takenBytes + queue.peek().sizeInBytes() <= maxBytes);
+        queuedBytes -= takenBytes;
+        if (size() > 0) {
+            wakeOneCombiner(); // The offer woke only this thread.
         }
         return taken;
     }
 
-    /** Counts sections as uploaded or abandoned. Returns true if none remain in flight. */
+    /** Returns a queue that is not empty. It alternates between the two queues, so that neither starves. */
+    private Queue<WalSection> chooseQueue() {
+        Queue<WalSection> other = lastTakenFrom == replicated ? unreplicated : replicated;
+        return other.isEmpty() ? lastTakenFrom : other;
+    }
+
+    private void wakeOneCombiner() {
+        LockSupport.unpark(idleCombiners.pollLast());
+    }
+
+    private int size() {
+        return replicated.size() + unreplicated.size();
+    }
+
+    /** Counts sections as uploaded or abandoned. Returns true if no section is queued or being uploaded any more. */
     synchronized boolean finished(int sections) {
-        inFlight -= sections;
-        return inFlight == 0;
+        unfinishedSections -= sections;
+        return unfinishedSections == 0;
     }
 
     synchronized boolean hasCapacity() {
-        return waiting() < max;
+        return size() < capacity;
     }
 }

@@ -21,13 +21,30 @@ import java.util.List;
 import java.util.NavigableMap;
 import java.util.TreeMap;
 
-/** Uploads sections of many partitions as one combined log segment. Thread-safe. */
-final class SectionUploader {
-    /** A section in a copy. For the relay, it has the ids of its readers; see the combined segment's metadata. */
-    record Entry(WalSection section, List<Integer> readers) {}
+/** Uploads sections of many partitions as one combined log segment, and validates the response. Thread-safe. */
+public final class SectionUploader {
+    /** An event time so old that the daemon regards its linger as over, and writes at once. */
+    private static final long NO_LINGER = 0;
+    /** The file position of a section that has not been stored yet. */
+    private static final long NO_POSITION = -1;
 
     private final Broker broker;
     private final RemoteWalStorageManager storage;
+
+    /**
+     * A section in a request.
+     *
+     * @param readers the ids of the replica fetchers that will read this copy of the section; empty for the backup
+     */
+    public record Entry(WalSection section, List<Integer> readers) {}
+
+    /**
+     * The arguments of one call of the storage manager. The three lists correspond by index.
+     *
+     * @param records the running Kafka's MemoryRecords
+     */
+    private record Request(RemoteWalCombinedLogSegmentMetadata combined, List<Entry> entries,
+            List<RemoteWalLogSegmentMetadata> segments, List<?> records) {}
 
     SectionUploader(Broker broker, RemoteWalStorageManager storage) {
         this.broker = broker;
@@ -35,134 +52,152 @@ final class SectionUploader {
     }
 
     /**
-     * Uploads the sections of partitions that this broker still leads. After an exception the outcome is unknown.
+     * Stores the sections durably, except those of partitions that this broker no longer leads. After an exception, the
+     * outcome is unknown.
      *
      * @param sections must not mix replicated and RF=1 partitions
      * @return the sections that are now durable
      */
     List<StoredSection> upload(List<WalSection> sections) throws RemoteStorageException {
-        return send(sections.stream().map(section -> new Entry(section, List.of())).toList(), Durability.BACKUP);
+        List<Entry> entries = sections.stream().map(section -> new Entry(section, List.of())).toList();
+        return send(entries, Durability.BACKUP);
     }
 
-    /** Like {@link #upload}, but the copy is not durable, and a section may repeat. */
-    List<StoredSection> uploadForRelay(List<Entry> entries) throws RemoteStorageException {
+    /** Like {@link #upload}, but the copy is not durable, and several entries may have the same section. */
+    public List<StoredSection> uploadForRelay(List<Entry> entries) throws RemoteStorageException {
         return send(entries, Durability.RELAY);
     }
 
     private List<StoredSection> send(List<Entry> entries, Durability durability) throws RemoteStorageException {
-        Request request = request(entries, durability);
+        Request request = buildRequest(entries, durability);
         if (request == null) {
             return List.of();
         }
-        RemoteWalCombinedLogSegmentMetadataUpdate update = request.send(storage);
-        List<Entry> included = request.entries;
-        check(request.combined, included, update);
-        List<StoredSection> stored = new ArrayList<>(included.size());
-        for (int i = 0; i < included.size(); i++) {
-            stored.add(new StoredSection(included.get(i).section, included.get(i).readers,
-                    request.segments.get(i).createWithUpdate(sectionUpdate(update, i))));
+        RemoteWalCombinedLogSegmentMetadataUpdate response =
+                storage.copyLogSegmentData(request.combined(), asRecords(request.records()), request.segments());
+        if (!matches(request, response)) {
+            throw new RemoteStorageException("The storage manager's response does not match the upload request: "
+                    + response);
+        }
+        List<StoredSection> stored = new ArrayList<>(request.entries().size());
+        for (int i = 0; i < request.entries().size(); i++) {
+            Entry entry = request.entries().get(i);
+            RemoteWalLogSegmentMetadata metadata = request.segments().get(i).createWithUpdate(sectionUpdate(response, i));
+            stored.add(new StoredSection(entry.section(), entry.readers(), metadata));
         }
         return stored;
     }
 
-    private record Request(RemoteWalCombinedLogSegmentMetadata combined, List<Entry> entries,
-            List<RemoteWalLogSegmentMetadata> segments, List<?> records) {
-        RemoteWalCombinedLogSegmentMetadataUpdate send(RemoteWalStorageManager storage) throws RemoteStorageException {
-            return storage.copyLogSegmentData(combined, asRecords(records), segments);
-        }
-    }
-
     /** Returns null if this broker no longer leads any of the partitions. */
-    private Request request(List<Entry> sections, Durability durability) {
-        Uuid combinedSegmentId = Uuid.randomUuid();
-        long now = System.currentTimeMillis();
-        long since = now;
-        List<Entry> included = new ArrayList<>(sections.size());
-        List<RemoteWalLogSegmentMetadata> segments = new ArrayList<>(sections.size());
-        List<RemoteLogSegmentMetadataEntry> entries = new ArrayList<>(sections.size());
-        List<Object> records = new ArrayList<>(sections.size());
-        for (Entry entry : sections) {
-            WalSection section = entry.section;
-            if (section.partition().leader().isStillLeader()) {
-                RemoteWalLogSegmentMetadata segment = describe(section, now, id(combinedSegmentId, segments.size() + 1))
-                        .createWithUpdate(combinedSegmentId);
-                included.add(entry);
-                // A timestamp of 0 skips the daemon's linger, because a producer may be waiting.
-                since = section.partition().hasDurableAcks() ? 0 : Math.min(since, section.since());
-                segments.add(segment);
-                entries.add(new RemoteLogSegmentMetadataEntry(segment.remoteLogSegmentId(), -1, -1));
-                records.add(broker.records(section.batches().bytes()));
+    private Request buildRequest(List<Entry> candidates, Durability durability) {
+        Uuid combinedId = Uuid.randomUuid();
+        long nowMs = System.currentTimeMillis();
+        List<Entry> entries = new ArrayList<>(candidates.size());
+        List<RemoteWalLogSegmentMetadata> segments = new ArrayList<>(candidates.size());
+        List<RemoteLogSegmentMetadataEntry> locations = new ArrayList<>(candidates.size());
+        List<Object> records = new ArrayList<>(candidates.size());
+        for (Entry entry : candidates) {
+            WalSection section = entry.section();
+            if (!section.partition().leader().isStillLeader()) {
+                continue;
             }
+            Uuid sectionId = sectionId(combinedId, entries.size() + 1);
+            RemoteWalLogSegmentMetadata segment = describe(section, nowMs, sectionId).createWithUpdate(combinedId);
+            entries.add(entry);
+            segments.add(segment);
+            locations.add(new RemoteLogSegmentMetadataEntry(segment.remoteLogSegmentId(), NO_POSITION, NO_POSITION));
+            records.add(broker.records(section.batches().bytes()));
         }
-        if (included.isEmpty()) {
+        if (entries.isEmpty()) {
             return null;
         }
-        boolean replicated = included.get(0).section.partition().replicated();
-        var combined = new RemoteWalCombinedLogSegmentMetadata(combinedSegmentId, entries, broker.id(), since, replicated);
+        boolean replicated = entries.get(0).section().partition().replicated();
+        long lingerStartMs = lingerStartMs(entries, nowMs);
+        var combined = new RemoteWalCombinedLogSegmentMetadata(combinedId, locations, broker.id(), lingerStartMs, replicated);
         if (durability == Durability.RELAY) {
-            combined = combined.forRelay(included.stream().map(Entry::readers).toList());
+            combined = combined.forRelay(entries.stream().map(Entry::readers).toList());
         }
-        return new Request(combined, included, segments, records);
+        return new Request(combined, entries, segments, records);
     }
 
-    /** Derives a section id from the combined segment's id, which is cheaper than a random one. */
-    private static Uuid id(Uuid combinedSegmentId, int number) {
-        return new Uuid(combinedSegmentId.getMostSignificantBits(),
-                combinedSegmentId.getLeastSignificantBits() + number);
+    /** Returns the request's event time, from which the daemon counts its linger: the time of the oldest append. */
+    private static long lingerStartMs(List<Entry> entries, long nowMs) {
+        long oldestMs = nowMs;
+        for (Entry entry : entries) {
+            if (entry.section().partition().hasWaiter()) {
+                return NO_LINGER;
+            }
+            oldestMs = Math.min(oldestMs, entry.section().firstAppendMs());
+        }
+        return oldestMs;
     }
 
-    private RemoteWalLogSegmentMetadata describe(WalSection section, long now, Uuid id) {
+    /** Derives a section's id from the combined segment's id, which is cheaper than generating a random id. */
+    private static Uuid sectionId(Uuid combinedId, int number) {
+        return new Uuid(combinedId.getMostSignificantBits(), combinedId.getLeastSignificantBits() + number);
+    }
+
+    private RemoteWalLogSegmentMetadata describe(WalSection section, long nowMs, Uuid sectionId) {
         LeaderPartition leader = section.partition().leader();
         RecordBatches.Run batches = section.batches();
-        return new RemoteWalLogSegmentMetadata(new RemoteLogSegmentId(leader.id(), id),
-                batches.baseOffset(), batches.lastOffset(), batches.maxTimestamp(), broker.id(), broker.epoch(), now,
+        return new RemoteWalLogSegmentMetadata(new RemoteLogSegmentId(leader.id(), sectionId),
+                batches.baseOffset(), batches.lastOffset(), batches.maxTimestamp(), broker.id(), broker.epoch(), nowMs,
                 leader.leaderEpoch(), epochHistory(section), leader.logStartOffset(), leader.logDirId(),
                 leader.segmentBytes());
     }
 
-    /** If the log starts inside a batch, Kafka moves the first epoch's start there. Extends it to the whole batch. */
+    /**
+     * Returns the leader epoch history of a section. If the log starts inside a batch, Kafka moves the start of the first
+     * epoch there. The section contains the whole batch, so its history moves that start back to the batch's base offset.
+     */
     private static NavigableMap<Integer, Long> epochHistory(WalSection section) {
-        NavigableMap<Integer, Long> epochHistory = section.partition().epochHistory();
+        NavigableMap<Integer, Long> history = section.partition().epochHistory();
         RecordBatches.Run batches = section.batches();
-        if (epochHistory.firstKey() != batches.leaderEpoch()
-                || epochHistory.firstEntry().getValue() <= batches.baseOffset()) {
-            return epochHistory;
+        boolean isFirstEpoch = history.firstKey() == batches.leaderEpoch();
+        boolean startsInsideBatch = isFirstEpoch && history.firstEntry().getValue() > batches.baseOffset();
+        if (!startsInsideBatch) {
+            return history;
         }
-        NavigableMap<Integer, Long> whole = new TreeMap<>(epochHistory);
-        whole.put(batches.leaderEpoch(), batches.baseOffset());
-        return whole;
+        NavigableMap<Integer, Long> extended = new TreeMap<>(history);
+        extended.put(batches.leaderEpoch(), batches.baseOffset());
+        return extended;
     }
 
-    /** Checks that the response has the requested ids and lengths. Encryption may lengthen a copy of the relay. */
-    private static void check(RemoteWalCombinedLogSegmentMetadata combined, List<Entry> included,
-                              RemoteWalCombinedLogSegmentMetadataUpdate update) throws RemoteStorageException {
-        List<RemoteLogSegmentMetadataEntry> locations =
-                update == null ? List.of() : update.remoteLogSegmentMetadataEntries();
-        boolean matches = update != null && update.combinedSegmentId().equals(combined.combinedSegmentId())
-                && locations.size() == included.size();
-        for (int i = 0; matches && i < locations.size(); i++) {
+    /** Whether the response has the requested ids and lengths. Encryption may lengthen the sections of the relay. */
+    private static boolean matches(Request request, RemoteWalCombinedLogSegmentMetadataUpdate response) {
+        if (response == null || !response.combinedSegmentId().equals(request.combined().combinedSegmentId())) {
+            return false;
+        }
+        List<RemoteLogSegmentMetadataEntry> locations = response.remoteLogSegmentMetadataEntries();
+        if (locations.size() != request.entries().size()) {
+            return false;
+        }
+        boolean mayBeLonger = request.combined().durability() == Durability.RELAY;
+        for (int i = 0; i < locations.size(); i++) {
             RemoteLogSegmentMetadataEntry location = locations.get(i);
-            RemoteLogSegmentId requested = combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId();
-            long overhead = location.endFilePosition() - location.startFilePosition() + 1
-                    - included.get(i).section.sizeInBytes();
-            matches = location.remoteLogSegmentId().equals(requested)
-                    && (combined.durability() == Durability.BACKUP ? overhead == 0 : overhead >= 0);
+            if (!location.remoteLogSegmentId().equals(request.segments().get(i).remoteLogSegmentId())) {
+                return false;
+            }
+            long storedBytes = location.endFilePosition() - location.startFilePosition() + 1;
+            long sentBytes = request.entries().get(i).section().sizeInBytes();
+            boolean hasValidLength = mayBeLonger ? storedBytes >= sentBytes : storedBytes == sentBytes;
+            if (!hasValidLength) {
+                return false;
+            }
         }
-        if (!matches) {
-            throw new RemoteStorageException("The storage manager's response does not match the upload request: "
-                    + update);
-        }
+        return true;
     }
 
-    private static RemoteWalLogSegmentMetadataUpdate sectionUpdate(RemoteWalCombinedLogSegmentMetadataUpdate update,
-            int i) {
-        RemoteLogSegmentMetadataEntry location = update.remoteLogSegmentMetadataEntries().get(i);
-        return new RemoteWalLogSegmentMetadataUpdate(location.remoteLogSegmentId(), update.eventTimestampMs(),
-                update.customMetadata(), update.state(), update.brokerId(), update.combinedSegmentId(),
-                update.topicIdPartition(), location.startFilePosition(), location.endFilePosition());
+    /** Returns the part of a response that describes the section with the given index. */
+    private static RemoteWalLogSegmentMetadataUpdate sectionUpdate(RemoteWalCombinedLogSegmentMetadataUpdate response,
+            int index) {
+        RemoteLogSegmentMetadataEntry location = response.remoteLogSegmentMetadataEntries().get(index);
+        return new RemoteWalLogSegmentMetadataUpdate(location.remoteLogSegmentId(), response.eventTimestampMs(),
+                response.customMetadata(), response.state(), response.brokerId(), response.combinedSegmentId(),
+                response.topicIdPartition(), location.startFilePosition(), location.endFilePosition());
     }
 
-    /** The elements are the running Kafka's Records, whose package depends on the version. */
+    /** Casts without naming the elements' class at runtime, because its package depends on Kafka's version. */
     @SuppressWarnings("unchecked")
     private static List<Records> asRecords(List<?> records) {
         return (List<Records>) records;

@@ -18,7 +18,7 @@ import java.util.Set;
 /** The broker properties of KIP-1176 that name the storage manager. The relay and the backup share them. */
 public final class StorageConfig extends AbstractConfig {
     public static final String DEFAULT_IMPL_PREFIX = "rwsm.config.";
-    static final String CLASS_NAME = "remote.log.wal.storage.manager.class.name";
+    public static final String CLASS_NAME = "remote.log.wal.storage.manager.class.name";
     static final String CLASS_PATH = "remote.log.wal.storage.manager.class.path";
     static final String IMPL_PREFIX = "remote.log.wal.storage.manager.impl.prefix";
 
@@ -41,10 +41,11 @@ public final class StorageConfig extends AbstractConfig {
     }
 
     /**
-     * Rejects misspelled properties. Those that are passed to the storage manager are not checked.
+     * Rejects misspelled broker properties. It does not check the properties that are passed to the storage manager.
      *
      * @param namespaces the prefixes of the keys to check
-     * @throws ConfigException if one of the broker's properties has such a prefix, and is not known
+     * @param known the valid keys
+     * @throws ConfigException if a property has one of the prefixes, and is not a valid key
      */
     public static void checkKeys(Map<String, ?> broker, List<String> namespaces, Set<String> known) {
         String implPrefix = Objects.toString(broker.get(IMPL_PREFIX), DEFAULT_IMPL_PREFIX).trim();
@@ -56,13 +57,13 @@ public final class StorageConfig extends AbstractConfig {
         }
     }
 
-    /** Whether the storage manager is the built-in one. */
-    boolean usesDaemon() {
+    /** Whether the storage manager is the built-in shim, which connects to the daemon. */
+    public boolean usesDaemon() {
         return getString(CLASS_NAME).equals(GrpcRemoteWalStorageManager.class.getName());
     }
 
     /** Returns the storage manager's own properties, without their prefix. */
-    Map<String, Object> storageManagerConfig() {
+    public Map<String, Object> storageManagerConfig() {
         Map<String, Object> properties = originalsWithPrefix(getString(IMPL_PREFIX));
         Object daemonUser = originals().get(RelayClient.DAEMON_USER);
         if (usesDaemon() && daemonUser != null) {

@@ -2,8 +2,6 @@
 package io.walbridge.agent.upload;
 
 import io.walbridge.agent.broker.Broker;
-import io.walbridge.agent.durable.AckEvents;
-import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
@@ -20,13 +18,14 @@ import java.util.Map;
 import java.util.stream.Stream;
 
 /**
- * Loads the configured RemoteWalStorageManager. Loading is child-first, so that it can bring its own library versions,
- * except for the JDK, Kafka and SLF4J.
+ * Loads the configured RemoteWalStorageManager. The classes on the storage manager's class path take precedence over the
+ * broker's, so that it can bring its own library versions. The JDK, Kafka and SLF4J always come from the broker.
  */
-final class StorageManagerLoader extends URLClassLoader {
+public final class StorageManagerLoader extends URLClassLoader {
     private static final Logger LOG = LoggerFactory.getLogger(StorageManagerLoader.class);
 
-    private static final List<String> SHARED = List.of("java.", "org.apache.kafka.", "org.slf4j.");
+    /** The classes that the broker and the storage manager exchange, and so must share. */
+    private static final List<String> SHARED_PREFIXES = List.of("java.", "org.apache.kafka.", "org.slf4j.");
 
     private StorageManagerLoader(URL[] urls, ClassLoader parent) {
         super(urls, parent);
@@ -37,16 +36,12 @@ final class StorageManagerLoader extends URLClassLoader {
      *
      * @throws ConfigException if the class cannot be instantiated or rejects its configuration
      */
-    static RemoteWalStorageManager create(StorageConfig config, Broker broker) {
-        RemoteWalStorageManager storage = create(config.getString(StorageConfig.CLASS_NAME),
-                config.getString(StorageConfig.CLASS_PATH), StorageManagerLoader.class.getClassLoader());
+    public static RemoteWalStorageManager create(StorageConfig config, Broker broker) {
+        String className = config.getString(StorageConfig.CLASS_NAME);
+        String classPath = config.getString(StorageConfig.CLASS_PATH);
+        RemoteWalStorageManager storage = instantiate(className, classPath);
         try {
             storage.configure(properties(config, broker));
-            if (broker.hasDurableAcks() && !(storage instanceof GrpcRemoteWalStorageManager)) {
-                throw new ConfigException(StorageConfig.CLASS_NAME, storage.getClass().getName(),
-                        "cannot recover logs, which " + AckEvents.ENABLE
-                                + "=true requires; use the built-in storage manager");
-            }
         } catch (RuntimeException | Error e) {
             close(storage);
             throw e;
@@ -54,7 +49,8 @@ final class StorageManagerLoader extends URLClassLoader {
         return storage;
     }
 
-    static Map<String, Object> properties(StorageConfig config, Broker broker) {
+    /** Returns the configuration of the storage manager: its own properties, and the identity of the broker. */
+    public static Map<String, Object> properties(StorageConfig config, Broker broker) {
         Map<String, Object> properties = config.storageManagerConfig();
         properties.put("cluster.id", broker.clusterId());
         properties.put("broker.id", broker.id());
@@ -62,8 +58,8 @@ final class StorageManagerLoader extends URLClassLoader {
         return properties;
     }
 
-    /** Closes a storage manager and its class loader. */
-    static void close(RemoteWalStorageManager storage) {
+    /** Closes a storage manager and its class loader. Failures are only logged. */
+    public static void close(RemoteWalStorageManager storage) {
         try {
             storage.close();
         } catch (IOException | RuntimeException | Error e) {
@@ -83,11 +79,12 @@ final class StorageManagerLoader extends URLClassLoader {
         }
     }
 
-    private static RemoteWalStorageManager create(String className, String classPath, ClassLoader parent) {
+    private static RemoteWalStorageManager instantiate(String className, String classPath) {
+        ClassLoader parent = StorageManagerLoader.class.getClassLoader();
         ClassLoader loader = classPath.isBlank() ? parent : new StorageManagerLoader(urls(classPath), parent);
         try {
-            return Class.forName(className, true, loader).asSubclass(RemoteWalStorageManager.class)
-                    .getDeclaredConstructor().newInstance();
+            Class<?> type = Class.forName(className, true, loader);
+            return type.asSubclass(RemoteWalStorageManager.class).getDeclaredConstructor().newInstance();
         } catch (ReflectiveOperationException | ClassCastException | LinkageError e) {
             closeJars(loader);
             throw new ConfigException(StorageConfig.CLASS_NAME, className, "cannot be created: " + e);
@@ -96,13 +93,16 @@ final class StorageManagerLoader extends URLClassLoader {
 
     @Override
     protected Class<?> loadClass(String name, boolean resolve) throws ClassNotFoundException {
-        if (SHARED.stream().anyMatch(name::startsWith)) {
+        if (SHARED_PREFIXES.stream().anyMatch(name::startsWith)) {
             return super.loadClass(name, resolve);
         }
         synchronized (getClassLoadingLock(name)) {
             Class<?> loaded = findLoadedClass(name);
+            if (loaded != null) {
+                return loaded;
+            }
             try {
-                return loaded != null ? loaded : findClass(name);
+                return findClass(name);
             } catch (ClassNotFoundException e) {
                 return super.loadClass(name, resolve);
             }
@@ -110,16 +110,19 @@ final class StorageManagerLoader extends URLClassLoader {
     }
 
     private static URL[] urls(String classPath) {
-        return Arrays.stream(classPath.split(File.pathSeparator)).flatMap(StorageManagerLoader::files)
-                .map(StorageManagerLoader::url).toArray(URL[]::new);
+        return Arrays.stream(classPath.split(File.pathSeparator))
+                .flatMap(StorageManagerLoader::expand)
+                .map(StorageManagerLoader::url)
+                .toArray(URL[]::new);
     }
 
-    private static Stream<File> files(String element) {
+    /** Returns the files of one element of a class path. A wildcard stands for all jars of its directory. */
+    private static Stream<File> expand(String element) {
         if (!element.endsWith("/*")) {
             return Stream.of(new File(element));
         }
-        File[] jars = new File(element.substring(0, element.length() - 2))
-                .listFiles((directory, name) -> name.endsWith(".jar"));
+        File directory = new File(element.substring(0, element.length() - "/*".length()));
+        File[] jars = directory.listFiles((parent, name) -> name.endsWith(".jar"));
         return jars == null ? Stream.empty() : Arrays.stream(jars);
     }
 

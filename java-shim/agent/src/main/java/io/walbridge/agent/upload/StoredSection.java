@@ -5,5 +5,10 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.util.List;
 
-/** A durable section and the metadata for fetching it. */
-record StoredSection(WalSection section, List<Integer> readers, RemoteWalLogSegmentMetadata metadata) {}
+/**
+ * A section that the storage manager has stored.
+ *
+ * @param readers see {@link SectionUploader.Entry}
+ * @param metadata the argument with which the storage manager can fetch the section
+ */
+public record StoredSection(WalSection section, List<Integer> readers, RemoteWalLogSegmentMetadata metadata) {}

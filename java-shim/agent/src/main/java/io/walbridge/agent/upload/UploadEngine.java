@@ -14,92 +14,96 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.ThreadFactory;
 
 /**
- * Uploads leader partitions as they are appended: the scanner finds dirty partitions, RLMWalTasks read their
- * new batches, and RLMWalCombinerTasks pass those to the storage manager. Any backlog stays in the logs.
+ * Owns the threads, the queue and the memory of one upload. The package comment describes how they work together.
  *
- * <p>The backup and the relay each have an engine, so that a stalled quorum cannot delay followers.
+ * <p>The backup and the relay each have an engine, so that a stalled quorum of buckets cannot delay followers.
  */
-final class UploadEngine {
+public final class UploadEngine {
     /**
      * The sizes of an engine.
      *
-     * @param readers the threads that read the logs of partitions with a backlog
-     * @param combiners the threads that call the storage manager
-     * @param taskPartitions the maximum partitions per task, whose sections share an upload request if they fit
-     * @param readBytes the maximum bytes of one partition per task, and the approximate bytes that are queued together
-     * @param requestBytes the maximum bytes of an upload request with several sections
+     * @param readers the number of threads that read the logs of partitions with a backlog
+     * @param combiners the number of threads that call the storage manager
+     * @param taskPartitions the maximum number of partitions per task. Their sections share a request if they fit.
+     * @param readBytes the maximum bytes that a task reads from one partition. A task also queues its sections whenever
+     *     it has collected this many bytes.
+     * @param requestBytes the maximum bytes of a request with several sections
      * @param queuedSections the capacity of the queue for the combiners
-     * @param tailBufferBytes the maximum bytes in memory of the partitions that are caught up
-     * @param backlogBufferBytes the maximum bytes in memory of the other partitions
+     * @param tailBufferBytes the memory for the records of partitions that are caught up
+     * @param backlogBufferBytes the memory for the records of the other partitions
      */
-    record Limits(int readers, int combiners, int taskPartitions, int readBytes, int requestBytes, int queuedSections,
-            long tailBufferBytes, long backlogBufferBytes) {}
+    public record Limits(int readers, int combiners, int taskPartitions, int readBytes, int requestBytes,
+            int queuedSections, long tailBufferBytes, long backlogBufferBytes) {}
 
     private final DirtyPartitions dirtyPartitions;
     private final MemoryBudget tailBudget;
     private final MemoryBudget backlogBudget;
     private final ExecutorService readers;
+    private final Thread scannerThread;
+    private final List<Thread> combinerThreads = new ArrayList<>();
+    /** The loops of the scanner and of all combiners. */
     private final List<WorkerLoop> loops = new ArrayList<>();
-    private final Thread scanner;
-    private final List<Thread> combiners = new ArrayList<>();
 
     /**
-     * @param name the prefix of the threads' names
+     * @param threadPrefix the prefix of the threads' names
      * @param dirtyPartitions the instance with which the policy creates its {@link WalPartition}s
-     * @param storage already configured; the caller closes it
+     * @param storage must be configured; the caller closes it
      */
-    UploadEngine(String name, UploadPolicy policy, Limits limits, DirtyPartitions dirtyPartitions, Broker broker,
-            RemoteWalStorageManager storage, UploadMetrics metrics, LogThrottle throttle) {
+    public UploadEngine(String threadPrefix, UploadPolicy policy, Limits limits, DirtyPartitions dirtyPartitions,
+            Broker broker, RemoteWalStorageManager storage, UploadMetrics metrics, LogThrottle throttle) {
         this.dirtyPartitions = dirtyPartitions;
         ClassLoader loader = storage.getClass().getClassLoader();
         SectionQueue queue = new SectionQueue(limits.queuedSections());
+
         tailBudget = new MemoryBudget(limits.tailBufferBytes());
         backlogBudget = new MemoryBudget(limits.backlogBufferBytes());
-        readers = Executors.newFixedThreadPool(limits.readers(), Threads.factory(name + "wal-task-", loader));
-        scanner = newThread(Threads.factory(name + "scanner-", loader),
-                new PartitionScanner(policy, limits, dirtyPartitions, queue, tailBudget, backlogBudget, readers,
-                        metrics, throttle),
-                throttle);
+        readers = Executors.newFixedThreadPool(limits.readers(), Threads.factory(threadPrefix + "wal-task-", loader));
+        var tailLane = new PartitionScanner.Lane(Runnable::run, tailBudget);
+        var backlogLane = new PartitionScanner.Lane(readers, backlogBudget);
+        var scanner = new PartitionScanner(policy, limits, dirtyPartitions, queue, tailLane, backlogLane, metrics, throttle);
+        scannerThread = newLoopThread(Threads.factory(threadPrefix + "scanner-", loader), scanner, throttle);
+
         SectionUploader uploader = new SectionUploader(broker, storage);
-        UploadFailureLog log = new UploadFailureLog(throttle);
-        ThreadFactory factory = Threads.factory(name + "combiner-", loader);
+        UploadFailureLog failureLog = new UploadFailureLog(throttle);
+        ThreadFactory combinerFactory = Threads.factory(threadPrefix + "combiner-", loader);
         for (int i = 0; i < limits.combiners(); i++) {
-            combiners.add(newThread(factory, new RLMWalCombinerTask(queue, uploader, dirtyPartitions,
-                    metrics, log, limits.requestBytes(), policy), throttle));
+            var combiner =
+                    new RLMWalCombinerTask(queue, uploader, dirtyPartitions, metrics, failureLog, limits.requestBytes(), policy);
+            combinerThreads.add(newLoopThread(combinerFactory, combiner, throttle));
         }
     }
 
-    private Thread newThread(ThreadFactory factory, WorkerLoop.Step step, LogThrottle throttle) {
+    private Thread newLoopThread(ThreadFactory factory, WorkerLoop.Step step, LogThrottle throttle) {
         WorkerLoop loop = new WorkerLoop(step, throttle);
         loops.add(loop);
         return factory.newThread(loop);
     }
 
     /** Starts the threads. If this throws, the caller must still call {@link #stop}. */
-    void start() {
-        combiners.forEach(Thread::start);
+    public void start() {
+        combinerThreads.forEach(Thread::start);
         dirtyPartitions.wake(); // The first scan must not wait for an event.
-        scanner.start();
+        scannerThread.start();
     }
 
-    /** Stops the threads asynchronously and permanently. Threads that access logs are not interrupted. */
-    void stop() {
+    /** Stops the threads permanently, without waiting for them. Threads that access logs are not interrupted. */
+    public void stop() {
         loops.forEach(WorkerLoop::stop);
         dirtyPartitions.wake();
-        combiners.forEach(Thread::interrupt);
+        combinerThreads.forEach(Thread::interrupt);
     }
 
     /** After {@link #stop}, waits for the threads until a deadline in {@link System#nanoTime} units. */
-    void join(long deadlineNanos) throws InterruptedException {
-        Threads.join(scanner, deadlineNanos);
-        readers.shutdown(); // Not shutdownNow: an interrupt would close a segment's file channel.
-        for (Thread combiner : combiners) {
+    public void join(long deadlineNanos) throws InterruptedException {
+        Threads.join(scannerThread, deadlineNanos);
+        readers.shutdown(); // shutdownNow would interrupt the readers, and so close a segment's file channel.
+        for (Thread combiner : combinerThreads) {
             Threads.join(combiner, deadlineNanos);
         }
     }
 
-    /** The bytes of records in memory. */
-    long bufferedBytes() {
-        return tailBudget.held() + backlogBudget.held();
+    /** Returns the size of the records that are in memory. */
+    public long bufferedBytes() {
+        return tailBudget.reservedBytes() + backlogBudget.reservedBytes();
     }
 }

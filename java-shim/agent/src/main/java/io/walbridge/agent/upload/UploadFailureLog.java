@@ -3,52 +3,52 @@ package io.walbridge.agent.upload;
 
 import io.grpc.Status;
 import io.walbridge.agent.worker.LogThrottle;
+import org.apache.kafka.common.TopicIdPartition;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.util.List;
 import java.util.concurrent.atomic.AtomicReference;
 
-/** Logs upload failures, rate-limited, and the subsequent recovery. Thread-safe. */
+/** Logs the failures of uploads that are retried, at a limited rate, and then the end of the outage. Thread-safe. */
 final class UploadFailureLog {
     private static final Logger LOG = LoggerFactory.getLogger(UploadFailureLog.class);
 
     private final LogThrottle throttle;
-    /** The partition in the last logged failure. Only its own upload counts as a recovery. */
-    private final AtomicReference<WalPartition> failing = new AtomicReference<>();
+    /** The partition that the last warning named, or null. The successes of other partitions do not end the outage. */
+    private final AtomicReference<WalPartition> failingPartition = new AtomicReference<>();
 
     UploadFailureLog(LogThrottle throttle) {
         this.throttle = throttle;
     }
 
     void failed(List<WalSection> sections, Throwable failure) {
-        // Throttle by gRPC status code, so that a new cause is logged immediately.
-        if (throttle.allows(Status.fromThrowable(failure).getCode())) {
-            WalSection first = sections.get(0);
-            failing.set(first.partition());
-            LOG.warn("Cannot upload {} sections to the WAL, including {} from offset {}; retrying: {}",
-                    sections.size(), first.partition(), first.from(), failure.toString());
-            LOG.debug("Upload request failed", failure);
+        // Each gRPC status code is throttled separately, so that a new cause is logged immediately.
+        Status.Code cause = Status.fromThrowable(failure).getCode();
+        if (!throttle.allows(cause)) {
+            return;
         }
+        WalSection first = sections.get(0);
+        failingPartition.set(first.partition());
+        LOG.warn("Cannot upload {} sections to the WAL, including {} from offset {}; retrying: {}",
+                sections.size(), first.partition(), first.from(), failure.toString());
+        LOG.debug("Upload request failed", failure);
     }
 
-    /** Logs the failure of an upload that is not retried. */
-    void dropped(Throwable failure) {
-        if (throttle.allows(UploadFailureLog.class)) {
-            LOG.warn("Cannot upload the records of relayed partitions; followers receive them across AZs: {}",
-                    failure.toString());
-        }
-    }
-
+    /** Logs the end of an outage once, when the failing partition is among the stored sections or has a new leader. */
     void stored(List<WalSection> sections) {
-        WalPartition failed = failing.get();
-        if (failed != null && (!failed.leader().isStillLeader() || contains(sections, failed))
-                && failing.compareAndSet(failed, null)) {
+        WalPartition failing = failingPartition.get();
+        if (failing == null) {
+            return;
+        }
+        boolean isOver = !failing.leader().isStillLeader() || contains(sections, failing);
+        if (isOver && failingPartition.compareAndSet(failing, null)) {
             LOG.info("Backup has recovered");
         }
     }
 
     private static boolean contains(List<WalSection> sections, WalPartition partition) {
-        return sections.stream().anyMatch(section -> section.partition().leader().id().equals(partition.leader().id()));
+        TopicIdPartition id = partition.leader().id();
+        return sections.stream().anyMatch(section -> section.partition().leader().id().equals(id));
     }
 }

@@ -4,76 +4,75 @@ package io.walbridge.agent.upload;
 import java.util.List;
 import java.util.concurrent.atomic.LongAdder;
 
-/** Upload counters since the broker started. Thread-safe. */
-final class UploadMetrics {
-    private final LongAdder copies = new LongAdder();
+/** The counters of an upload. One instance can outlive several engines. Thread-safe. */
+public final class UploadMetrics {
+    private final LongAdder requests = new LongAdder();
     private final LongAdder failures = new LongAdder();
     private final LongAdder sections = new LongAdder();
     private final LongAdder records = new LongAdder();
     private final LongAdder bytes = new LongAdder();
     private final LongAdder skippedRecords = new LongAdder();
     private final LongAdder skippedBytes = new LongAdder();
-    private volatile boolean failing;
+    private volatile boolean isFailing;
 
-    void copied(List<StoredSection> stored) {
-        copies.increment();
-        for (StoredSection uploaded : stored) {
-            WalSection section = uploaded.section();
+    void recordSuccess(List<StoredSection> storedSections) {
+        requests.increment();
+        for (StoredSection stored : storedSections) {
+            WalSection section = stored.section();
             sections.increment();
             records.add(section.batches().records());
             bytes.add(section.sizeInBytes());
         }
-        failing = false;
+        isFailing = false;
     }
 
-    void failed() {
+    void recordFailure() {
         failures.increment();
-        failing = true;
+        isFailing = true;
     }
 
-    /** Counts records that will never be uploaded. The size is 0 if they were deleted from the log. */
-    void skipped(long records, long bytes) {
-        skippedRecords.add(records);
-        skippedBytes.add(bytes);
+    /**
+     * Counts records that will never be uploaded.
+     *
+     * @param byteCount their size, or 0 if it is unknown because they were deleted from the log
+     */
+    public void recordSkipped(long recordCount, long byteCount) {
+        skippedRecords.add(recordCount);
+        skippedBytes.add(byteCount);
     }
 
-    /** Counts the records of an abandoned section that will not be read again. */
-    void skipped(long records, WalSection section) {
-        if (records > 0) {
-            skipped(records, section.sizeInBytes());
-        }
+    /** Whether the most recently completed request failed. */
+    public boolean isFailing() {
+        return isFailing;
     }
 
-    /** Whether the most recently completed upload request failed. */
-    boolean isFailing() {
-        return failing;
+    /** Returns the number of successful requests. */
+    public long requests() {
+        return requests.sum();
     }
 
-    long copies() {
-        return copies.sum();
-    }
-
-    long failures() {
+    /** Returns the number of failed requests. */
+    public long failures() {
         return failures.sum();
     }
 
-    long sections() {
+    public long sections() {
         return sections.sum();
     }
 
-    long records() {
+    public long records() {
         return records.sum();
     }
 
-    long bytes() {
+    public long bytes() {
         return bytes.sum();
     }
 
-    long skippedRecords() {
+    public long skippedRecords() {
         return skippedRecords.sum();
     }
 
-    long skippedBytes() {
+    public long skippedBytes() {
         return skippedBytes.sum();
     }
 }

@@ -6,23 +6,24 @@ import java.util.Collection;
 import java.util.List;
 
 /**
- * The decisions in which the backup and the relay differ. An {@link UploadEngine} does the rest. The last two methods
- * run on its combiner threads, and the others on its scanner thread.
+ * The decisions in which the backup and the relay differ. An {@link UploadEngine} does the rest. It calls
+ * {@link #requestBytes} and {@link #uploadOnce} on its combiner threads, and the other methods on its scanner thread.
+ * All times are those of {@link System#nanoTime}.
  */
-interface UploadPolicy {
-    /** Starts and stops the uploads of partitions. Called before each scan, with {@link System#nanoTime}. */
+public interface UploadPolicy {
+    /** Starts and stops the uploads of partitions. It is called before each scan. */
     void refresh(long nowNanos);
 
-    /** May make partitions skip records. Called in each scan, with the partitions that have unread records. */
+    /** Lets partitions skip records. It is called in each scan, with the partitions that have unread records. */
     void limitBacklog(Collection<WalPartition> unread, long nowNanos);
 
     /** Waits for more appends after a scan that found records. */
     void linger(long scanStartNanos);
 
-    /** Returns the longest time between two scans without appends. */
+    /** Returns the longest time between two scans while there are no appends. */
     Duration idleInterval();
 
-    /** Orders the partitions that a scan is about to read, and so their sections. */
+    /** Sorts the partitions that a scan is about to read. Their sections are queued in the same order. */
     default void arrange(List<WalPartition> readable) {}
 
     /** Returns the preferred size of the next request, given the size of all queued sections. */
@@ -31,8 +32,10 @@ interface UploadPolicy {
     }
 
     /**
-     * Lets the policy make a single attempt to upload the sections. If it returns false instead, the engine retries
-     * them until the storage manager has confirmed them.
+     * Lets the policy upload the sections itself, in a single attempt.
+     *
+     * @return true if the policy has made that attempt, whatever its outcome; false to have the engine upload the
+     *     sections, and retry until they are stored
      */
     default boolean uploadOnce(List<WalSection> sections, SectionUploader uploader) throws InterruptedException {
         return false;

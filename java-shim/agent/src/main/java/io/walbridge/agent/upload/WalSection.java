@@ -4,27 +4,27 @@ package io.walbridge.agent.upload;
 import io.walbridge.agent.broker.RecordBatches;
 
 /**
- * Complete record batches of one partition that are waiting for upload.
+ * Complete record batches of one partition and one leader epoch, which are in memory and wait for their upload.
  *
- * @param from the first offset covered: below the base offset after a gap in the log, and above it if the log starts
- *     inside the first batch
+ * @param from the first offset that the section covers. It is below the first batch's base offset after a gap in the
+ *     log, and above it if the log starts inside that batch.
  * @param budget the budget that the section's memory counts against
- * @param reserved the bytes reserved from that budget
- * @param since the approximate time of the oldest append in the same scan, in Unix milliseconds
+ * @param reservedBytes the section's share of that budget
+ * @param firstAppendMs the approximate time of the oldest append that the same scan found, in Unix milliseconds
  */
-record WalSection(WalPartition partition, long from, RecordBatches.Run batches, MemoryBudget budget, long reserved,
-                  long since) {
-    /** The offset after the last one covered. */
-    long to() {
+public record WalSection(WalPartition partition, long from, RecordBatches.Run batches, MemoryBudget budget,
+        long reservedBytes, long firstAppendMs) {
+    /** Returns the offset after the last one that the section covers. */
+    public long to() {
         return batches.lastOffset() + 1;
     }
 
-    int sizeInBytes() {
+    public int sizeInBytes() {
         return batches.bytes().remaining();
     }
 
     /** Returns the section's memory to its budget. Call it once, when the section is uploaded or abandoned. */
     void releaseMemory() {
-        budget.release(reserved);
+        budget.release(reservedBytes);
     }
 }

@@ -13,7 +13,6 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
-import java.util.Optional;
 import java.util.Random;
 import java.util.Set;
 import java.util.TreeMap;
@@ -31,10 +30,7 @@ public final class FakeBroker implements Broker {
     public volatile long epoch = 5;
     public final Set<Uuid> deletedTopics = ConcurrentHashMap.newKeySet();
     public volatile Map<Uuid, Path> logDirectories = Map.of();
-    public volatile boolean durableAcks;
     public volatile boolean started = true;
-    public volatile boolean uploading;
-    public volatile Backpressure backpressure = Backpressure.NONE;
     public volatile Runnable beforeLeadershipVersion = () -> {};
     public volatile long freeBytes = Long.MAX_VALUE;
 
@@ -111,8 +107,8 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
-    public boolean supportsDurableAcks(int brokerId) {
-        return durableAcks;
+    public boolean supportsFeature(int brokerId, String feature) {
+        return false;
     }
 
     @Override
@@ -121,31 +117,8 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
-    public boolean hasDurableAcks() {
-        return durableAcks;
-    }
-
-    @Override
     public boolean hasStarted() {
         return started && epoch >= 0;
-    }
-
-    @Override
-    public void setUploading(boolean running) {
-        uploading = running;
-        if (!running) {
-            leaderPartitions().forEach(LeaderPartition::releaseAcks);
-        }
-    }
-
-    @Override
-    public int blockedPartitions() {
-        return 0;
-    }
-
-    @Override
-    public void setBackpressure(Backpressure level) {
-        backpressure = level;
     }
 
     @Override
@@ -288,12 +261,49 @@ public final class FakeBroker implements Broker {
             return new FakeLeader(this, leaderEpoch);
         }
 
+        /** Caps the high watermark at an offset. */
+        public synchronized void acknowledge(long offset) {
+            acknowledged = offset;
+            highWatermark = Math.max(highWatermark, Math.min(offset, end()));
+        }
+
+        /** Removes the cap on the high watermark, unless the partition requires durable acks. */
+        public synchronized void releaseAcks() {
+            if (!requiresDurableAcks) {
+                acknowledged = -1;
+                highWatermark = end();
+            }
+        }
+
+        public synchronized void truncateTo(long offset) {
+            log.removeIf(batch -> batch.lastOffset() >= offset);
+            epochHistory.values().removeIf(start -> start >= offset);
+        }
+
+        /** Appends batches with their own offsets and leader epochs. */
+        public synchronized void appendAsFollower(ByteBuffer batches) {
+            if (appendFailures-- > 0) {
+                throw new RecordBatchTooLargeException("injected failure");
+            }
+            while (batches.hasRemaining()) {
+                byte[] bytes = new byte[RecordBatches.first(batches).remaining()];
+                batches.get(bytes);
+                RecordBatches.Run run = RecordBatches.split(ByteBuffer.wrap(bytes)).get(0);
+                epochHistory.putIfAbsent(run.leaderEpoch(), run.baseOffset());
+                log.add(new Batch(run.baseOffset(), run.lastOffset(), run.leaderEpoch(), bytes));
+            }
+        }
+
+        public synchronized void beginEpoch(int epoch) {
+            epochHistory.putIfAbsent(epoch, end());
+        }
+
         private Batch last() {
             return log.get(log.size() - 1);
         }
     }
 
-    private record FakeLeader(FakePartition partition, int leaderEpoch) implements LeaderPartition {
+    public record FakeLeader(FakePartition partition, int leaderEpoch) implements LeaderPartition {
         @Override
         public TopicIdPartition id() {
             return partition.id;
@@ -373,105 +383,6 @@ public final class FakeBroker implements Broker {
                     }
                 }
                 return ByteBuffer.wrap(read.toByteArray());
-            }
-        }
-
-        @Override
-        public void markDurable(long offset) {
-            synchronized (partition) {
-                partition.acknowledged = offset;
-                partition.highWatermark = Math.max(partition.highWatermark, Math.min(offset, partition.end()));
-            }
-        }
-
-        @Override
-        public void releaseAcks() {
-            synchronized (partition) {
-                if (!partition.requiresDurableAcks) {
-                    partition.acknowledged = -1;
-                    partition.highWatermark = partition.end();
-                }
-            }
-        }
-
-        @Override
-        public boolean requiresDurableAcks() {
-            return partition.requiresDurableAcks;
-        }
-
-        @Override
-        public RecoveryGoal markRecovering() {
-            return partition.requiresDurableAcks ? RecoveryGoal.GUARD : RecoveryGoal.RELEASE;
-        }
-
-        @Override
-        public void markReleased() {
-            markRecovered();
-        }
-
-        @Override
-        public boolean isRefused() {
-            return false;
-        }
-
-        @Override
-        public List<Integer> staleReplicas() {
-            return List.of();
-        }
-
-        @Override
-        public Optional<Path> saveSegments(long offset) {
-            return Optional.empty();
-        }
-
-        @Override
-        public boolean isLossAccepted() {
-            return partition.lossAccepted;
-        }
-
-        @Override
-        public NavigableMap<Long, Long> gaps() {
-            return new TreeMap<>();
-        }
-
-        @Override
-        public boolean needsRecovery() {
-            return partition.needsRecovery;
-        }
-
-        @Override
-        public void markRecovered() {
-            partition.needsRecovery = false;
-        }
-
-        @Override
-        public void truncate(long offset, boolean restart) {
-            synchronized (partition) {
-                partition.log.removeIf(batch -> batch.lastOffset() >= offset);
-                partition.epochHistory.values().removeIf(start -> start >= offset);
-            }
-        }
-
-        @Override
-        public void append(ByteBuffer batches) {
-            synchronized (partition) {
-                if (partition.appendFailures-- > 0) {
-                    throw new RecordBatchTooLargeException("injected failure");
-                }
-                while (batches.hasRemaining()) {
-                    byte[] bytes = new byte[RecordBatches.first(batches).remaining()];
-                    batches.get(bytes);
-                    RecordBatches.Run run = RecordBatches.split(ByteBuffer.wrap(bytes)).get(0);
-                    partition.epochHistory.putIfAbsent(run.leaderEpoch(), run.baseOffset());
-                    partition.log.add(new Batch(run.baseOffset(), run.lastOffset(), run.leaderEpoch(), bytes));
-                }
-            }
-        }
-
-        @Override
-        public void beginEpoch() {
-            synchronized (partition) {
-                partition.epochHistory.putIfAbsent(leaderEpoch, partition.end());
             }
         }
 

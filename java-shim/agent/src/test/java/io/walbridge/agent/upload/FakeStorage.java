@@ -26,20 +26,20 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /** In-memory storage that can be slow, fail before or after storing, and return invalid responses. */
-class FakeStorage implements RemoteWalStorageManager {
-    record Stored(RemoteWalLogSegmentMetadata metadata, byte[] bytes, boolean replicated) {}
+public class FakeStorage implements RemoteWalStorageManager {
+    public record Stored(RemoteWalLogSegmentMetadata metadata, byte[] bytes, boolean replicated) {}
 
-    final ConcurrentLinkedQueue<Stored> stored = new ConcurrentLinkedQueue<>();
-    final AtomicInteger largestCopy = new AtomicInteger();
-    final AtomicInteger fetches = new AtomicInteger();
+    public final ConcurrentLinkedQueue<Stored> stored = new ConcurrentLinkedQueue<>();
+    public final AtomicInteger largestCopy = new AtomicInteger();
+    public final AtomicInteger fetches = new AtomicInteger();
     /** The percentage of uploads that fail. */
-    volatile int failures;
-    volatile int maxDelayMs;
-    volatile boolean down;
-    volatile Predicate<RemoteWalLogSegmentMetadata> rejected = segment -> false;
+    public volatile int failures;
+    public volatile int maxDelayMs;
+    public volatile boolean down;
+    public volatile Predicate<RemoteWalLogSegmentMetadata> rejected = segment -> false;
     /** If set, every upload throws this error. */
-    volatile Supplier<Error> error;
-    volatile boolean closed;
+    public volatile Supplier<Error> error;
+    public volatile boolean closed;
 
     @Override
     public RemoteWalCombinedLogSegmentMetadataUpdate copyLogSegmentData(

@@ -86,7 +86,7 @@ class SectionQueueTest {
 
     private static WalSection section(int bytes, boolean replicated) {
         WalPartition partition =
-                new WalPartition(null, replicated, new TreeMap<>(), new DirtyPartitions(), 0, null);
+                new WalPartition(null, replicated, new TreeMap<>(), new DirtyPartitions(), 0);
         return new WalSection(partition, 0, new RecordBatches.Run(ByteBuffer.allocate(bytes), 0, 0, 0, 0, 1), null,
                 bytes, 0);
     }

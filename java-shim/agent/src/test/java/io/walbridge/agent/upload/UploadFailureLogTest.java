@@ -95,7 +95,7 @@ class UploadFailureLogTest {
 
     private static WalSection section(FakePartition partition) {
         WalPartition upload =
-                new WalPartition(partition.leader(), false, new TreeMap<>(), new DirtyPartitions(), 0, null);
+                new WalPartition(partition.leader(), false, new TreeMap<>(), new DirtyPartitions(), 0);
         return new WalSection(upload, 0, new RecordBatches.Run(ByteBuffer.allocate(1), 0, 0, 0, 0, 1), null, 0, 0);
     }
 }

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import io.walbridge.agent.broker.RemovedKeys;
+import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.agent.upload.PoolConfig;
+import io.walbridge.agent.upload.StorageConfig;
+import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.config.ConfigDef.Importance;
+import org.apache.kafka.common.config.ConfigDef.Range;
+import org.apache.kafka.common.config.ConfigDef.Type;
+import org.apache.kafka.common.config.ConfigException;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+
+/** The backup's broker properties. */
+public final class BackupConfig extends AbstractConfig {
+    public static final String ENABLE = "walbridge.backup.enable";
+    public static final String TOPICS = "walbridge.backup.topics";
+    static final String MAX_REQUEST_BYTES = "walbridge.backup.max.request.bytes";
+    static final String BUFFER_BYTES = "walbridge.backup.buffer.bytes";
+    static final String MAX_BACKLOG_BYTES = "walbridge.backup.max.backlog.bytes";
+    static final String LINGER_MS = "walbridge.backup.linger.ms";
+    static final String SHUTDOWN_TIMEOUT_MS = "walbridge.backup.shutdown.timeout.ms";
+
+    /** The size of one read of a log. Each part of the buffer must have room for one. */
+    static final int READ_BYTES = 1 << 20;
+
+    public static final ConfigDef DEFINITION = new ConfigDef()
+            .define(ENABLE, Type.BOOLEAN, false, Importance.HIGH,
+                    "Whether this broker backs up the selected topics to a quorum of buckets.")
+            .define(TOPICS, Type.LIST, List.of(), Importance.HIGH,
+                    "The topics to back up: regular expressions that match whole names. Internal and compacted topics "
+                            + "are ineligible.")
+            .define(MAX_REQUEST_BYTES, Type.INT, 4 * 1024 * 1024, Range.atLeast(1), Importance.MEDIUM,
+                    "The maximum size of an upload request. A larger section is uploaded on its own.")
+            .define(BUFFER_BYTES, Type.LONG, 64L * 1024 * 1024, Range.atLeast(4L * READ_BYTES),
+                    Importance.MEDIUM, "The memory for records that were read from the logs but are not yet uploaded. "
+                            + "A quarter is reserved for partitions without a backlog. Reading pauses when it is full.")
+            .define(MAX_BACKLOG_BYTES, Type.LONG, 1024L * 1024 * 1024, Range.atLeast(0), Importance.MEDIUM,
+                    "The maximum upload backlog, applied separately to the total of all replicated partitions and to "
+                            + "the total of those with durable acks. Above it, the replicated partitions with the "
+                            + "largest backlog skip to their log end, leaving a gap in the WAL; partitions with "
+                            + "durable acks reject `acks=all` requests with NOT_ENOUGH_REPLICAS.")
+            .define(LINGER_MS, Type.LONG, 10L, Range.between(1, 1_000), Importance.MEDIUM,
+                    "How long to collect appends into one upload request. It counts towards the daemon's "
+                            + "`combine.linger`. An append does not linger if the upload is idle.")
+            .define(SHUTDOWN_TIMEOUT_MS, Type.LONG, 3_000L, Range.between(0, 60_000), Importance.LOW,
+                    "How long broker shutdown waits for the upload to catch up, before it gives up leadership and "
+                            + "again before it closes the logs. It does not wait while upload requests are failing.");
+
+    /** The names of the backup's own properties, of those that it shares with the relay, and of those that were removed. */
+    static final Set<String> NAMES = Stream.of(DEFINITION.names(), StorageConfig.DEFINITION.names(),
+            PoolConfig.DEFINITION.names(), RemovedKeys.BACKUP.names()).flatMap(Set::stream).collect(Collectors.toSet());
+
+    /** A key with one of these prefixes must be among the {@link #NAMES}. */
+    private static final List<String> NAMESPACES = List.of("remote.log.wal.storage.manager.", "remote.wal.log.manager.",
+            "walbridge.backup.");
+
+    private final StorageConfig storage;
+    private final PoolConfig pools;
+    private final TopicSelection selection;
+
+    /** @throws ConfigException if a value is invalid, or a key with one of the backup's prefixes is unknown or removed */
+    BackupConfig(Map<String, ?> broker) {
+        super(DEFINITION, broker, false);
+        RemovedKeys.BACKUP.check(broker);
+        StorageConfig.checkKeys(broker, NAMESPACES, NAMES);
+        storage = new StorageConfig(broker);
+        pools = new PoolConfig(broker);
+        selection = new TopicSelection(TopicRules.patterns(broker, TOPICS));
+    }
+
+    boolean enabled() {
+        return getBoolean(ENABLE);
+    }
+
+    StorageConfig storage() {
+        return storage;
+    }
+
+    PoolConfig pools() {
+        return pools;
+    }
+
+    TopicSelection selection() {
+        return selection;
+    }
+
+    int maxRequestBytes() {
+        return getInt(MAX_REQUEST_BYTES);
+    }
+
+    long bufferBytes() {
+        return getLong(BUFFER_BYTES);
+    }
+
+    long maxBacklogBytes() {
+        return getLong(MAX_BACKLOG_BYTES);
+    }
+
+    Duration linger() {
+        return Duration.ofMillis(getLong(LINGER_MS));
+    }
+
+    Duration shutdownTimeout() {
+        return Duration.ofMillis(getLong(SHUTDOWN_TIMEOUT_MS));
+    }
+
+    /** Returns the topic patterns as the operator wrote them. */
+    List<String> topicPatterns() {
+        return getList(TOPICS);
+    }
+}

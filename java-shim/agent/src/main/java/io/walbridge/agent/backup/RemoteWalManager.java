@@ -1,0 +1,234 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.checkpoint.CheckpointVerifier;
+import io.walbridge.agent.checkpoint.Checkpointer;
+import io.walbridge.agent.checkpoint.UploadPosition;
+import io.walbridge.agent.checkpoint.UploadPositions;
+import io.walbridge.agent.upload.DirtyPartitions;
+import io.walbridge.agent.upload.PoolConfig;
+import io.walbridge.agent.upload.StorageManagerLoader;
+import io.walbridge.agent.upload.UploadEngine;
+import io.walbridge.agent.upload.UploadMetrics;
+import io.walbridge.agent.upload.UploadPolicy;
+import io.walbridge.agent.worker.LogThrottle;
+import io.walbridge.agent.worker.Threads;
+import io.walbridge.agent.worker.WorkerLoop;
+import io.walbridge.proto.v1.RetentionPins;
+import io.walbridge.shim.GrpcRemoteWalStorageManager;
+import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.ThreadFactory;
+
+/**
+ * One run of the backup, from its start to its stop. It runs an {@link UploadEngine} with the {@link BackupPolicy}, and adds
+ * checkpoints and status reports. Only {@link #flush} and {@link #close} block their callers.
+ */
+final class RemoteWalManager {
+    /** The minimum time between two warnings about the same subject. */
+    private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
+    /** The number of threads that verify checkpoints and recover logs. */
+    private static final int RESUME_THREADS = 4;
+    /** Limits a task, so that the reader threads share a large scan. */
+    private static final int TASK_PARTITIONS = 128;
+    /** The partitions that are caught up get one of this many parts of walbridge.backup.buffer.bytes. */
+    private static final int TAIL_BUFFER_DIVISOR = 4;
+    private static final Duration FLUSH_POLL_INTERVAL = Duration.ofMillis(5);
+
+    private static final Logger LOG = LoggerFactory.getLogger(RemoteWalManager.class);
+
+    private final Broker broker;
+    private final RemoteWalStorageManager storage;
+    private final RetainedState retained;
+    private final DirtyPartitions dirtyPartitions = new DirtyPartitions();
+    private final Runnable onLeadershipChange = dirtyPartitions::wake;
+    private final ExecutorService resumePool;
+    private final CheckpointVerifier verifier;
+    private final Checkpointer checkpointer;
+    private final Thread checkpointThread;
+    private final UploadGate gate;
+    private final UploadRegistry registry;
+    private final UploadEngine engine;
+    private final UploadStatus status;
+    /** Null with a third-party storage manager, because reports are not part of the KIP's interface. */
+    private final Reporter reporter;
+
+    /**
+     * The state that outlives a run, so that the next run can resume.
+     *
+     * @param stoppedUploads the positions that the uploads had when they stopped
+     */
+    record RetainedState(UploadMetrics metrics, UploadPositions stoppedUploads, PinReporter pins) {
+        RetainedState() {
+            this(new UploadMetrics(), new UploadPositions(), new PinReporter());
+        }
+    }
+
+    /** The loop of the {@link AgentReporter}, and its thread. The thread reads no log, so it may be interrupted. */
+    private record Reporter(WorkerLoop loop, Thread thread) {}
+
+    /** @param storage must be configured; {@link #close} closes it */
+    RemoteWalManager(BackupConfig config, Broker broker, RemoteWalStorageManager storage, BackupExtension extension,
+            RetainedState retained) {
+        this.broker = broker;
+        this.storage = storage;
+        this.retained = retained;
+        LogThrottle throttle = new LogThrottle(LOG_PERIOD);
+
+        // These parts determine where each partition's upload resumes.
+        resumePool = Threads.onDemand(RESUME_THREADS, threadFactory("walbridge-resume-"));
+        verifier = new CheckpointVerifier(storage, resumePool, throttle);
+        checkpointer = new Checkpointer(broker.logDirectories(), this::uploadPositions, throttle);
+        checkpointThread = threadFactory("walbridge-checkpoint-").newThread(checkpointer);
+        gate = extension.newGate(
+                new BackupExtension.GateContext(storage, resumePool, this::requestRefresh, config.maxBacklogBytes(), throttle));
+
+        // These parts determine what is uploaded, and when.
+        registry = new UploadRegistry(broker, config.selection(), dirtyPartitions, retained.stoppedUploads(), verifier,
+                retained.pins(), gate);
+        UploadPolicy policy = new BackupPolicy(config, registry, gate, dirtyPartitions, retained.metrics(), throttle);
+        engine = new UploadEngine("walbridge-", policy, limits(config), dirtyPartitions, broker, storage, retained.metrics(),
+                throttle);
+
+        status = new UploadStatus(registry, gate, engine);
+        if (storage instanceof GrpcRemoteWalStorageManager daemon) {
+            WorkerLoop loop = new WorkerLoop(new AgentReporter(daemon::report, this, extension, retained.metrics()), throttle);
+            reporter = new Reporter(loop, threadFactory("walbridge-report-").newThread(loop));
+        } else {
+            reporter = null;
+        }
+    }
+
+    private static UploadEngine.Limits limits(BackupConfig config) {
+        PoolConfig pools = config.pools();
+        long tailBufferBytes = config.bufferBytes() / TAIL_BUFFER_DIVISOR;
+        long backlogBufferBytes = config.bufferBytes() - tailBufferBytes;
+        return new UploadEngine.Limits(pools.readers(), pools.backupCombiners(), TASK_PARTITIONS, BackupConfig.READ_BYTES,
+                config.maxRequestBytes(), pools.queuedSections(), tailBufferBytes, backlogBufferBytes);
+    }
+
+    private void requestRefresh() {
+        registry.invalidate();
+        dirtyPartitions.wake();
+    }
+
+    /** Loads the checkpoints and starts the threads. If this throws, the caller must call {@link #close}. */
+    void start() {
+        checkpointer.load(verifier);
+        broker.onLeadershipChange(onLeadershipChange);
+        if (reporter != null) {
+            reporter.thread().start();
+        }
+        engine.start();
+        checkpointThread.start();
+    }
+
+    /** Changes the topic selection asynchronously. */
+    void select(TopicSelection topics) {
+        registry.select(topics);
+        dirtyPartitions.wake();
+    }
+
+    UploadStatus status() {
+        return status;
+    }
+
+    /** Returns the retention pins, or empty if they are unknown. */
+    Optional<RetentionPins> pins() {
+        return retained.pins().report(broker, gate, System.nanoTime());
+    }
+
+    /** Returns the positions for a checkpoint. If a partition has several, its latest position comes last. */
+    private List<UploadPosition> uploadPositions() {
+        List<PartitionBackup> uploads = registry.current();
+        List<UploadPosition> positions = new ArrayList<>(verifier.positions());
+        positions.addAll(retained.stoppedUploads().all());
+        for (PartitionBackup upload : uploads) {
+            UploadPosition position = upload.position();
+            if (position != null) {
+                positions.add(position);
+            }
+        }
+        return positions;
+    }
+
+    /** Waits until the records that have been appended so far are uploaded. It gives up at once if uploads are failing. */
+    void flush(Duration timeout) throws InterruptedException {
+        long deadlineNanos = System.nanoTime() + timeout.toNanos();
+        Map<PartitionBackup, Long> logEnds = new HashMap<>();
+        status.active().forEach(upload -> logEnds.put(upload, upload.leader().logEndOffset()));
+        while (status.active().anyMatch(upload -> isBehind(upload, logEnds.getOrDefault(upload, 0L)))) {
+            if (retained.metrics().isFailing() || System.nanoTime() - deadlineNanos >= 0) {
+                LOG.warn("Stopping with {} records not yet uploaded; RF=1 partitions risk data loss if this broker's "
+                        + "disk fails before the upload resumes", status.lagRecords());
+                return;
+            }
+            Thread.sleep(FLUSH_POLL_INTERVAL.toMillis());
+        }
+    }
+
+    /** Whether an upload has yet to reach an offset. It has no lag if the records in between have left the log. */
+    private static boolean isBehind(PartitionBackup upload, long offset) {
+        return upload.lag() > 0 && upload.walEnd() < offset;
+    }
+
+    /**
+     * Flushes the backlog, and stops permanently.
+     *
+     * @param stopTimeout the time for stopping the threads and the storage manager, after which they are abandoned
+     */
+    void close(Duration flushTimeout, Duration stopTimeout) throws InterruptedException {
+        try {
+            flush(flushTimeout);
+        } finally {
+            stop(stopTimeout);
+        }
+    }
+
+    private void stop(Duration timeout) throws InterruptedException {
+        long deadlineNanos = System.nanoTime() + timeout.toNanos();
+        engine.stop();
+        broker.removeOnLeadershipChange(onLeadershipChange);
+        if (reporter != null) {
+            reporter.loop().stop();
+            reporter.thread().interrupt();
+        }
+        // The rest runs on a separate thread, because closing the storage manager may block indefinitely.
+        Thread shutdownThread = threadFactory("walbridge-end-").newThread(() -> shutDown(deadlineNanos));
+        shutdownThread.start();
+        Threads.join(shutdownThread, deadlineNanos);
+    }
+
+    /** Waits for the threads, saves the final positions in a checkpoint, and closes the storage manager. */
+    private void shutDown(long deadlineNanos) {
+        try {
+            engine.join(deadlineNanos);
+            resumePool.shutdown();
+            if (reporter != null) {
+                Threads.join(reporter.thread(), deadlineNanos);
+            }
+            registry.stop();
+            checkpointer.stop();
+            Threads.join(checkpointThread, deadlineNanos);
+        } catch (InterruptedException e) {
+            LOG.debug("Interrupted while stopping the upload", e);
+        } finally {
+            StorageManagerLoader.close(storage);
+        }
+    }
+
+    /** Returns a factory of daemon threads that have the storage manager's class loader as their context class loader. */
+    private ThreadFactory threadFactory(String prefix) {
+        return Threads.factory(prefix, storage.getClass().getClassLoader());
+    }
+}

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import java.util.List;
+import java.util.Map;
+
+/**
+ * The backup's JMX interface, registered as {@code walbridge:type=Backup}. Counters accumulate since the
+ * broker started. Gauges are 0 or empty while the upload is disabled.
+ */
+public interface RemoteWalManagerMXBean {
+    boolean isEnabled();
+
+    /**
+     * Resumes the upload, or stops it without flushing, and waits for the change. The override lasts until the broker
+     * restarts or walbridge.backup.enable changes.
+     *
+     * @throws IllegalStateException if the upload cannot start
+     */
+    void setEnabled(boolean enabled);
+
+    /** The patterns in walbridge.backup.topics. */
+    List<String> getTopics();
+
+    /** The selected topics that cannot be uploaded, with the reasons. */
+    Map<String, String> getIneligibleTopics();
+
+    /**
+     * RF=1 partitions that reject records because they await recovery or durable acks are unavailable. Unlike the other
+     * gauges, it is also reported while the upload is disabled.
+     */
+    int getBlockedPartitions();
+
+    /** Successful upload requests. Each contains sections of one or more partitions. */
+    long getUploadRequests();
+
+    /** Failed upload requests, which are retried. */
+    long getFailedUploadRequests();
+
+    /** Sections uploaded. */
+    long getSections();
+
+    /** Records uploaded, including transaction markers. */
+    long getRecords();
+
+    /** Bytes of record batches uploaded. */
+    long getBytes();
+
+    /** Offsets missing from the WAL because the backlog was too large, or retention deleted them before the upload. */
+    long getSkippedRecords();
+
+    /** Bytes skipped because the backlog was too large. */
+    long getSkippedBytes();
+
+    /** Bytes read from the logs but not yet uploaded. */
+    long getBufferedBytes();
+
+    /** Partitions being uploaded. */
+    int getPartitions();
+
+    /** Records not yet uploaded, summed over all partitions. */
+    long getLagRecords();
+
+    /**
+     * The WAL start offset by topic-partition: the offset at which the upload began in this leader epoch, or resumed
+     * after it last skipped records. It does not advance when expired objects are deleted.
+     */
+    Map<String, Long> getWalStarts();
+
+    /** The WAL end offset by topic-partition. */
+    Map<String, Long> getWalEnds();
+
+    /** The exclusive end offset of the durable range that begins at the WAL start, or -1 if not being uploaded. */
+    long walEnd(String topic, int partition);
+}

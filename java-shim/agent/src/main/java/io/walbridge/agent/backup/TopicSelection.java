@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import io.walbridge.agent.broker.TopicRules;
+
+import java.util.List;
+import java.util.Optional;
+import java.util.regex.Pattern;
+
+/** Selects the topics to back up: those that match a pattern and are not ineligible. */
+final class TopicSelection {
+    private final List<Pattern> topics;
+
+    TopicSelection(List<Pattern> topics) {
+        this.topics = List.copyOf(topics);
+    }
+
+    boolean matches(String topic) {
+        return TopicRules.matches(topics, topic);
+    }
+
+    /** Returns why the topic cannot be uploaded, or empty if it can. */
+    static Optional<String> ineligibilityReason(String topic, boolean compacted) {
+        if (topic.startsWith("__")) {
+            return Optional.of("it is an internal topic");
+        }
+        if (compacted) {
+            return Optional.of("it is compacted, and a compacted log cannot be restored from a bounded WAL");
+        }
+        return Optional.empty();
+    }
+}

@@ -1,0 +1,332 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.upload.StorageManagerLoader;
+import io.walbridge.agent.upload.UploadMetrics;
+import io.walbridge.agent.worker.Threads;
+import org.apache.kafka.common.Reconfigurable;
+import org.apache.kafka.common.config.ConfigException;
+import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Future;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.function.Function;
+
+/**
+ * Starts and stops the backup at runtime, through dynamic configuration or JMX; the latest change wins. It keeps the
+ * counters, positions and pins across restarts of the backup. A disabled backup has no threads, connections or buffers.
+ *
+ * <p>Thread-safe: all changes run on a single-threaded executor.
+ */
+public final class UploadController implements RemoteWalManagerMXBean, Reconfigurable {
+    /** The time that a run has to stop its threads and its storage manager, after which they are abandoned. */
+    private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
+    private static final Duration JMX_TIMEOUT = Duration.ofSeconds(30);
+
+    private static final Logger LOG = LoggerFactory.getLogger(UploadController.class);
+
+    private final Broker broker;
+    private final BackupExtension extension;
+    private final RemoteWalManager.RetainedState retained = new RemoteWalManager.RetainedState();
+    private final UploadMetrics metrics = retained.metrics();
+    private final ExecutorService executor = Threads.onDemand(1, UploadController::newThread);
+    /** The last valid configuration, or null if there has been none. */
+    private volatile BackupConfig config;
+    /** Null while the backup is not running. */
+    private volatile RemoteWalManager manager;
+    private volatile boolean hasDynamicUpdate;
+
+    public UploadController(Broker broker, BackupExtension extension) {
+        this.broker = broker;
+        this.extension = extension;
+    }
+
+    private static Thread newThread(Runnable task) {
+        Thread thread = new Thread(task, "walbridge-switch");
+        thread.setDaemon(true);
+        thread.setContextClassLoader(UploadController.class.getClassLoader());
+        return thread;
+    }
+
+    /** Applies the initial configuration asynchronously, unless a dynamic update has already arrived. */
+    public void configureInitial(Map<String, ?> properties) {
+        executor.execute(() -> {
+            if (!hasDynamicUpdate) {
+                apply(properties);
+            }
+        });
+    }
+
+    /** Waits for the upload of the records appended so far, for at most walbridge.backup.shutdown.timeout.ms. */
+    public void flush() throws InterruptedException {
+        RemoteWalManager running = manager;
+        if (running != null) {
+            running.flush(config.shutdownTimeout());
+        }
+    }
+
+    /** Flushes and stops the upload, within walbridge.backup.shutdown.timeout.ms plus two seconds. Idempotent. */
+    public void close() throws InterruptedException {
+        BackupConfig lastConfig = config;
+        Duration flushTimeout = lastConfig == null ? Duration.ZERO : lastConfig.shutdownTimeout();
+        if (!executor.isShutdown()) {
+            executor.submit(() -> {
+                stopUpload(flushTimeout);
+                return null;
+            });
+            executor.shutdown();
+        }
+        // The second STOP_TIMEOUT allows for a change that is still running on the executor.
+        Duration timeout = flushTimeout.plus(STOP_TIMEOUT.multipliedBy(2));
+        if (!executor.awaitTermination(timeout.toMillis(), TimeUnit.MILLISECONDS)) {
+            LOG.warn("Timed out waiting for the backup to stop; continuing the broker's shutdown");
+        }
+    }
+
+    @Override
+    public void configure(Map<String, ?> configs) {}
+
+    @Override
+    public Set<String> reconfigurableConfigs() {
+        Set<String> names = new HashSet<>(BackupConfig.NAMES);
+        names.addAll(extension.configNames());
+        return names;
+    }
+
+    /**
+     * Accepts everything. Kafka also calls this for changes that are already committed, and an exception would make it discard
+     * the changes of its own properties too (ADR 5).
+     */
+    @Override
+    public void validateReconfiguration(Map<String, ?> configs) {}
+
+    /** Runs on the broker's metadata thread and must not block. */
+    @Override
+    public void reconfigure(Map<String, ?> configs) {
+        hasDynamicUpdate = true;
+        try {
+            executor.execute(() -> apply(configs));
+        } catch (RejectedExecutionException e) {
+            LOG.debug("The broker is shutting down", e);
+        }
+    }
+
+    /** Applies the broker's properties, unless they are invalid. It does not undo a change that was made over JMX. */
+    private void apply(Map<String, ?> properties) {
+        BackupConfig previous = config;
+        try {
+            BackupConfig updated = new BackupConfig(properties);
+            extension.checkConfig(properties);
+            config = updated;
+            if (previous == null || previous.enabled() != updated.enabled()) {
+                applyEnabled();
+            } else if (!previous.topicPatterns().equals(updated.topicPatterns())) {
+                applyTopics();
+            }
+        } catch (ConfigException e) {
+            LOG.error("Invalid backup configuration; {}: {}",
+                    manager == null ? "the backup is disabled" : "keeping the previous one", e.getMessage());
+        } catch (Exception | Error e) {
+            LOG.error("Cannot apply the backup configuration", e);
+        } finally {
+            notifyExtensionIfStopped();
+        }
+    }
+
+    private void notifyExtensionIfStopped() {
+        if (manager == null) {
+            extension.onNotRunning();
+        }
+    }
+
+    private void applyEnabled() throws InterruptedException {
+        if (config.enabled()) {
+            startUpload();
+        } else {
+            stopUpload(Duration.ZERO);
+            LOG.info("Backup is disabled: {} is not true", BackupConfig.ENABLE);
+        }
+    }
+
+    private void applyTopics() {
+        if (manager != null) {
+            manager.select(config.selection());
+            LOG.info("Backup topics changed to {}", config.topicPatterns());
+        }
+    }
+
+    /** Starts a run, unless there is one. If this throws, all threads and the storage manager have been released. */
+    private void startUpload() throws InterruptedException {
+        if (manager != null) {
+            return;
+        }
+        RemoteWalStorageManager storage = StorageManagerLoader.create(config.storage(), broker);
+        RemoteWalManager starting = null;
+        try {
+            extension.checkStorage(storage);
+            starting = new RemoteWalManager(config, broker, storage, extension, retained);
+            extension.onStarting();
+            starting.start();
+            manager = starting;
+        } finally {
+            boolean hasFailed = manager == null;
+            if (hasFailed && starting != null) {
+                starting.close(Duration.ZERO, STOP_TIMEOUT); // This also closes the storage manager.
+            } else if (hasFailed) {
+                StorageManagerLoader.close(storage);
+            }
+        }
+        LOG.info("Backup started for topics {} of cluster {}, using {}", config.topicPatterns(),
+                broker.clusterId(), storage.getClass().getName());
+    }
+
+    private void stopUpload(Duration flushTimeout) throws InterruptedException {
+        RemoteWalManager stopping = manager;
+        manager = null;
+        if (stopping != null) {
+            stopping.close(flushTimeout, STOP_TIMEOUT);
+        }
+    }
+
+    @Override
+    public boolean isEnabled() {
+        return manager != null;
+    }
+
+    @Override
+    public void setEnabled(boolean enabled) {
+        // The exceptions have no causes, because the JMX client may lack their classes.
+        try {
+            Future<Void> change = executor.submit(() -> {
+                applyJmxChange(enabled);
+                return null;
+            });
+            change.get(JMX_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS);
+        } catch (ExecutionException e) {
+            LOG.error("Cannot enable or disable the backup over JMX", e.getCause());
+            throw new IllegalStateException("Cannot enable or disable the backup: " + e.getCause());
+        } catch (TimeoutException e) {
+            throw new IllegalStateException("The backup is still starting or stopping after " + JMX_TIMEOUT);
+        } catch (RejectedExecutionException e) {
+            throw new IllegalStateException("the broker is shutting down");
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            throw new IllegalStateException("interrupted");
+        }
+    }
+
+    private void applyJmxChange(boolean enabled) throws InterruptedException {
+        if (config == null) {
+            throw new IllegalStateException("the broker's configuration is not valid");
+        }
+        try {
+            if (enabled) {
+                startUpload();
+            } else {
+                stopUpload(Duration.ZERO);
+                LOG.info("Backup is disabled over JMX");
+            }
+        } finally {
+            notifyExtensionIfStopped();
+        }
+    }
+
+    @Override
+    public List<String> getTopics() {
+        BackupConfig current = config;
+        return current == null ? List.of() : current.topicPatterns();
+    }
+
+    @Override
+    public Map<String, String> getIneligibleTopics() {
+        return query(UploadStatus::ineligibleTopics, Map.of());
+    }
+
+    @Override
+    public long getUploadRequests() {
+        return metrics.requests();
+    }
+
+    @Override
+    public long getFailedUploadRequests() {
+        return metrics.failures();
+    }
+
+    @Override
+    public long getSections() {
+        return metrics.sections();
+    }
+
+    @Override
+    public long getRecords() {
+        return metrics.records();
+    }
+
+    @Override
+    public long getBytes() {
+        return metrics.bytes();
+    }
+
+    @Override
+    public long getSkippedRecords() {
+        return metrics.skippedRecords();
+    }
+
+    @Override
+    public long getSkippedBytes() {
+        return metrics.skippedBytes();
+    }
+
+    @Override
+    public long getBufferedBytes() {
+        return query(UploadStatus::bufferedBytes, 0L);
+    }
+
+    @Override
+    public int getPartitions() {
+        return query(UploadStatus::partitions, 0);
+    }
+
+    @Override
+    public int getBlockedPartitions() {
+        return extension.blockedPartitionCount();
+    }
+
+    @Override
+    public long getLagRecords() {
+        return query(UploadStatus::lagRecords, 0L);
+    }
+
+    @Override
+    public Map<String, Long> getWalStarts() {
+        return query(UploadStatus::walStarts, Map.of());
+    }
+
+    @Override
+    public Map<String, Long> getWalEnds() {
+        return query(UploadStatus::walEnds, Map.of());
+    }
+
+    @Override
+    public long walEnd(String topic, int partition) {
+        return query(status -> status.walEnd(topic, partition), UploadStatus.NOT_UPLOADED);
+    }
+
+    /** Reads a gauge of the running backup. */
+    private <T> T query(Function<UploadStatus, T> getter, T ifDisabled) {
+        RemoteWalManager running = manager;
+        return running == null ? ifDisabled : getter.apply(running.status());
+    }
+}

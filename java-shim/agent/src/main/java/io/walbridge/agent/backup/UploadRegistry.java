@@ -1,0 +1,331 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import com.google.protobuf.ByteString;
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.checkpoint.CheckpointVerifier;
+import io.walbridge.agent.checkpoint.ResumePoint;
+import io.walbridge.agent.checkpoint.UploadPosition;
+import io.walbridge.agent.checkpoint.UploadPositions;
+import io.walbridge.agent.upload.DirtyPartitions;
+import org.apache.kafka.common.TopicIdPartition;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.NavigableMap;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+
+/**
+ * Keeps one {@link PartitionBackup} for each selected partition that this broker leads. A <em>refresh</em> compares the
+ * uploads with the current leaderships, and stops and starts uploads to match. Thread-safe.
+ */
+final class UploadRegistry {
+    /** The delay before an upload that failed to start is retried. */
+    private static final Duration RETRY_INTERVAL = Duration.ofSeconds(1);
+    /** A value of {@link #seenVersion} that forces a refresh. */
+    private static final long STALE = -1;
+
+    private static final Logger LOG = LoggerFactory.getLogger(UploadRegistry.class);
+
+    private final Broker broker;
+    private final DirtyPartitions dirtyPartitions;
+    private final UploadPositions stoppedUploads;
+    private final CheckpointVerifier verifier;
+    private final PinReporter pins;
+    private final UploadGate gate;
+
+    // The results of the last refresh, which other threads read without the lock.
+    private volatile List<PartitionBackup> current = List.of();
+    private volatile Map<String, String> ineligibleTopics = Map.of();
+
+    // The remaining fields are guarded by this object's lock.
+    private final Map<TopicIdPartition, PartitionBackup> uploads = new HashMap<>();
+    private TopicSelection selection;
+    private boolean isStopped;
+    /** The {@link #version} at the start of the last complete refresh. */
+    private long seenVersion = STALE;
+    /** The number of invalid checkpoints at the start of the last refresh. */
+    private long seenInvalidCount;
+    private long lastRefreshNanos = System.nanoTime();
+    /** The last error of the last refresh, or null if it had none. */
+    private String lastFailure;
+    /** The reason that has been logged for each ineligible topic. */
+    private final Map<String, String> loggedIneligible = new HashMap<>();
+
+    /** What one refresh has found so far. */
+    private static final class Findings {
+        final Set<TopicIdPartition> uploaded = new HashSet<>();
+        final List<UploadGate.RecoveryRequest> unrecovered = new ArrayList<>();
+        /** The reason for each selected topic that cannot be uploaded. */
+        final Map<String, String> ineligibleTopics = new HashMap<>();
+        String lastFailure;
+    }
+
+    /** @param stoppedUploads receives the position of each stopped upload, so that a later upload can resume there */
+    UploadRegistry(Broker broker, TopicSelection selection, DirtyPartitions dirtyPartitions,
+            UploadPositions stoppedUploads, CheckpointVerifier verifier, PinReporter pins, UploadGate gate) {
+        this.broker = broker;
+        this.selection = selection;
+        this.dirtyPartitions = dirtyPartitions;
+        this.stoppedUploads = stoppedUploads;
+        this.verifier = verifier;
+        this.pins = pins;
+        this.gate = gate;
+    }
+
+    /** Returns the uploads as of the last refresh, in no particular order. */
+    List<PartitionBackup> current() {
+        return current;
+    }
+
+    /** Returns the selected topics that cannot be uploaded, with the reasons. */
+    Map<String, String> ineligibleTopics() {
+        return ineligibleTopics;
+    }
+
+    /** Changes the topic selection. The next refresh applies it. */
+    synchronized void select(TopicSelection newSelection) {
+        selection = newSelection;
+        seenVersion = STALE;
+    }
+
+    /** Forces the next {@link #refreshIfChanged} to refresh. */
+    synchronized void invalidate() {
+        seenVersion = STALE;
+    }
+
+    /** Stops all uploads and recoveries permanently. */
+    synchronized void stop() {
+        isStopped = true;
+        gate.setRecoveryRequests(List.of());
+        stopAllExcept(Set.of());
+    }
+
+    /** Refreshes if leadership or the selection may have changed, a checkpoint has proved invalid, or a retry is due. */
+    synchronized void refreshIfChanged() {
+        boolean isRetryDue = lastFailure != null && System.nanoTime() - lastRefreshNanos > RETRY_INTERVAL.toNanos();
+        if (version() != seenVersion || verifier.invalidCount() != seenInvalidCount || isRetryDue) {
+            refresh();
+        }
+        gate.startDueRecoveries();
+    }
+
+    /** Adds two counters that only increase, so the sum changes whenever either of them does. */
+    private long version() {
+        return gate.version() + broker.leadershipVersion();
+    }
+
+    /** Starts and stops uploads to match the current leadership and topic selection. */
+    synchronized void refresh() {
+        if (isStopped || !broker.hasStarted()) {
+            return;
+        }
+        lastRefreshNanos = System.nanoTime();
+        long version = version();
+        seenVersion = STALE; // If this refresh throws, the next scan repeats it.
+        seenInvalidCount = verifier.invalidCount();
+
+        Findings findings = new Findings();
+        for (LeaderPartition leader : broker.leaderPartitions()) {
+            try {
+                reconcile(leader, findings);
+            } catch (RuntimeException e) {
+                findings.lastFailure = leader + ": " + e; // The other partitions are not affected.
+            }
+        }
+        stopAllExcept(findings.uploaded);
+        ineligibleTopics = Map.copyOf(findings.ineligibleTopics);
+        current.forEach(UploadRegistry::rescanIfUnread);
+        current.forEach(this::verifyResumePoint);
+        gate.setRecoveryRequests(findings.unrecovered);
+        gate.startDueRecoveries();
+
+        if (findings.lastFailure != null && !findings.lastFailure.equals(lastFailure)) {
+            LOG.warn("Cannot start the backup of some partitions; retrying. Last error: {}", findings.lastFailure);
+        }
+        lastFailure = findings.lastFailure;
+        seenVersion = version;
+    }
+
+    /** Keeps, replaces, starts or stops the upload of one leader partition. The order of the steps protects durable acks. */
+    private void reconcile(LeaderPartition leader, Findings findings) {
+        // 1. Observe the partition. A log can need recovery even if its topic is no longer selected.
+        boolean isSelected = isSelected(leader, findings);
+        boolean isGuarded = gate.isGuarded(leader);
+        boolean needsRecovery = gate.needsRecovery(leader);
+        PartitionBackup existing = uploads.get(leader.id());
+        boolean replicated = isSelected && !isGuarded && countsAsReplicated(leader, existing);
+
+        // 2. Stop an upload that no longer fits. This must precede the gate's changes to the partition, so that the upload's
+        // in-flight requests cannot move the high watermark afterwards.
+        boolean keepsExisting = existing != null && isSelected && !needsRecovery && existing.isGuarded() == isGuarded
+                && canContinue(existing, leader, replicated);
+        if (existing != null && !keepsExisting) {
+            stopAndSavePosition(existing);
+        }
+
+        // 3. Let the gate apply a completed recovery, or hold the partition back until there is one.
+        Optional<PartitionBackup.Factory> factory = gate.admit(leader, new UploadGate.Observation(isGuarded, needsRecovery));
+        if (factory.isEmpty()) {
+            findings.unrecovered.add(recoveryRequest(leader));
+            return;
+        }
+
+        // 4. Start an upload, unless the existing one continues.
+        if (keepsExisting) {
+            findings.uploaded.add(leader.id());
+        } else if (isSelected) {
+            boolean hasBegun = begin(leader, replicated, factory.get());
+            if (hasBegun) {
+                findings.uploaded.add(leader.id());
+            }
+        }
+    }
+
+    /** Whether the partition is to be backed up. It records and logs a topic that matches a pattern but is ineligible. */
+    private boolean isSelected(LeaderPartition leader, Findings findings) {
+        if (gate.isGuarded(leader)) {
+            return true; // The selection is out of date if another property of the backup is invalid.
+        }
+        String topic = leader.id().topic();
+        if (!selection.matches(topic)) {
+            return false;
+        }
+        Optional<String> ineligibility = TopicSelection.ineligibilityReason(topic, leader.isCompacted());
+        if (ineligibility.isEmpty()) {
+            loggedIneligible.remove(topic);
+            return true;
+        }
+        String reason = ineligibility.get();
+        findings.ineligibleTopics.put(topic, reason);
+        // Each reason is logged once, even across leader changes.
+        String loggedReason = loggedIneligible.put(topic, reason);
+        if (!reason.equals(loggedReason)) {
+            LOG.warn("Topic {} is not backed up: {}", topic, reason);
+        }
+        return false;
+    }
+
+    /**
+     * Whether to upload the partition as replicated, which lets its sections expire. An RF=1 partition counts as replicated
+     * only once an added replica has joined the ISR. A replicated partition remains so when its ISR shrinks.
+     *
+     * @param existing the partition's current upload, or null
+     */
+    private boolean countsAsReplicated(LeaderPartition leader, PartitionBackup existing) {
+        boolean wasUnreplicated;
+        if (existing != null) {
+            wasUnreplicated = !existing.replicated();
+        } else {
+            ResumePoint resumePoint = resumePoint(leader);
+            wasUnreplicated = resumePoint != null && !resumePoint.position().replicated();
+        }
+        return leader.hasReplicaInSync() || (leader.isReplicated() && !wasUnreplicated);
+    }
+
+    /** Whether a running upload still matches the partition, and the WAL has the records below its start. */
+    private boolean canContinue(PartitionBackup upload, LeaderPartition leader, boolean replicated) {
+        if (upload.cursor().isStopped() || !upload.leader().equals(leader) || upload.replicated() != replicated) {
+            return false;
+        }
+        if (upload.resumedFrom() != null && upload.resumedFrom().isInvalid()) {
+            return false;
+        }
+        return replicated || !pins.needsReupload(leader);
+    }
+
+    private UploadGate.RecoveryRequest recoveryRequest(LeaderPartition leader) {
+        ResumePoint resumePoint = resumePoint(leader);
+        if (resumePoint == null || resumePoint.position().replicated()) {
+            return new UploadGate.RecoveryRequest(leader, null, null);
+        }
+        UploadPosition position = resumePoint.position();
+        ByteString extent = ByteString.copyFrom(verifier.extentBefore(position));
+        return new UploadGate.RecoveryRequest(leader, position, extent);
+    }
+
+    /** Returns the position of the partition's last upload, in this process or in an earlier one, or null. */
+    private ResumePoint resumePoint(LeaderPartition leader) {
+        UploadPosition position = stoppedUploads.get(leader.id());
+        return position != null ? ResumePoint.verified(position) : verifier.get(leader.id());
+    }
+
+    /** Like {@link #resumePoint}, but returns null for an RF=1 upload if GC may have deleted records below the position. */
+    private ResumePoint usableResumePoint(LeaderPartition leader, boolean replicated) {
+        ResumePoint resumePoint = resumePoint(leader);
+        if (replicated) {
+            return resumePoint;
+        }
+        boolean wasUnpinned = pins.needsReupload(leader);
+        boolean wasNeverPinned = resumePoint != null && resumePoint.position().replicated();
+        return wasUnpinned || wasNeverPinned ? null : resumePoint;
+    }
+
+    /** Starts an upload, from an earlier position as far as the log still matches it. Returns false after a leader change. */
+    private boolean begin(LeaderPartition leader, boolean replicated, PartitionBackup.Factory factory) {
+        ResumePoint resumePoint = usableResumePoint(leader, replicated);
+        // The view is copied because TreeMap.headMap caches its size, which makes even concurrent reads unsafe.
+        NavigableMap<Integer, Long> epochHistory = new TreeMap<>(leader.epochHistory().headMap(leader.leaderEpoch(), true));
+        long startOffset = leader.firstRequiredOffset();
+        if (resumePoint != null) {
+            startOffset = resumePoint.position().resumeOffset(epochHistory, startOffset, leader.logEndOffset());
+        }
+        if (!leader.isStillLeader()) {
+            return false; // The log may have been truncated while its history and offsets were read.
+        }
+        PartitionBackup upload = factory.create(
+                new PartitionBackup.Start(leader, replicated, epochHistory, dirtyPartitions, startOffset, resumePoint));
+        if (resumePoint == null) {
+            pins.markReuploading(leader);
+        }
+        if (resumePoint == null || upload.isBackfilling()) {
+            // The old position must go, because a recovery would mistake it for the progress of this upload.
+            stoppedUploads.remove(leader.id());
+            verifier.remove(leader.id());
+        }
+        upload.begin();
+        uploads.put(leader.id(), upload);
+        return true;
+    }
+
+    /** Schedules a scan of a partition with unread records, in case the notification of an append was missed. */
+    private static void rescanIfUnread(PartitionBackup upload) {
+        if (upload.cursor().hasUnread()) {
+            upload.cursor().markDirty();
+        }
+    }
+
+    private void verifyResumePoint(PartitionBackup upload) {
+        if (upload.resumedFrom() != null) {
+            verifier.check(upload.leader(), upload.replicated(), upload.resumedFrom());
+        }
+    }
+
+    /** Stops and removes the uploads of all other partitions, and publishes the remaining ones. */
+    private void stopAllExcept(Set<TopicIdPartition> kept) {
+        uploads.forEach((id, upload) -> {
+            if (!kept.contains(id)) {
+                stopAndSavePosition(upload);
+            }
+        });
+        uploads.keySet().retainAll(kept);
+        current = List.copyOf(uploads.values());
+    }
+
+    private void stopAndSavePosition(PartitionBackup upload) {
+        upload.stop();
+        UploadPosition position = upload.position();
+        if (position != null) {
+            stoppedUploads.put(position);
+        }
+    }
+}

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import io.walbridge.agent.upload.UploadEngine;
+import io.walbridge.proto.v1.BlockedPartition;
+import org.apache.kafka.common.TopicPartition;
+
+import java.util.Map;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+
+/** A live, read-only view of a running backup. {@link RemoteWalManagerMXBean} documents its gauges. Thread-safe. */
+record UploadStatus(UploadRegistry registry, UploadGate gate, UploadEngine engine) {
+    /** The WAL end offset of a partition that is not being uploaded. */
+    static final long NOT_UPLOADED = -1;
+
+    /** Returns the uploads, except those whose leadership was lost since the last refresh. */
+    Stream<PartitionBackup> active() {
+        return registry.current().stream().filter(upload -> upload.leader().isStillLeader());
+    }
+
+    int partitions() {
+        return (int) active().count();
+    }
+
+    long bufferedBytes() {
+        return engine.bufferedBytes();
+    }
+
+    long lagRecords() {
+        return active().mapToLong(PartitionBackup::lag).sum();
+    }
+
+    Map<String, Long> walStarts() {
+        return active().collect(Collectors.toMap(UploadStatus::name, PartitionBackup::walStart));
+    }
+
+    Map<String, Long> walEnds() {
+        return active().collect(Collectors.toMap(UploadStatus::name, PartitionBackup::walEnd));
+    }
+
+    long walEnd(String topic, int partition) {
+        TopicPartition name = new TopicPartition(topic, partition);
+        return active()
+                .filter(upload -> upload.leader().id().topicPartition().equals(name))
+                .mapToLong(PartitionBackup::walEnd)
+                .findAny()
+                .orElse(NOT_UPLOADED);
+    }
+
+    /** Returns the sorted names of the RF=1 partitions that cannot currently be restored from the WAL. */
+    Stream<String> unrestorable() {
+        return active()
+                .filter(upload -> !upload.replicated() && !upload.isRestorable())
+                .map(UploadStatus::name)
+                .sorted();
+    }
+
+    /** Returns the partitions that reject their clients. */
+    Stream<BlockedPartition> blocked() {
+        return gate.blockedPartitions(registry.current()).stream();
+    }
+
+    Map<String, String> ineligibleTopics() {
+        return registry.ineligibleTopics();
+    }
+
+    private static String name(PartitionBackup upload) {
+        return upload.leader().id().topicPartition().toString();
+    }
+}

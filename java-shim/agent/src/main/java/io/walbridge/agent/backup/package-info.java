@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/**
+ * The backup, which uploads the selected topics to a quorum of buckets. The data in the buckets is called the WAL.
+ *
+ * <p>{@link io.walbridge.agent.backup.UploadController} starts and stops the backup as the configuration changes. Each run
+ * is a {@code RemoteWalManager}, which combines these parts:
+ *
+ * <ul>
+ *   <li>an engine of the package {@code upload}, with the {@code BackupPolicy};
+ *   <li>the {@code UploadRegistry}, which keeps one {@code PartitionBackup} for each selected leader partition;
+ *   <li>the package {@code checkpoint}, which lets the uploads resume after a restart;
+ *   <li>the {@code AgentReporter}, which sends the status and the retention pins to the daemon.
+ * </ul>
+ *
+ * <p>The backup only observes the broker: no client waits for it. A feature that makes clients depend on the WAL, as
+ * durable acks do, sits on top of this package as a {@link io.walbridge.agent.backup.BackupExtension}.
+ */
+package io.walbridge.agent.backup;

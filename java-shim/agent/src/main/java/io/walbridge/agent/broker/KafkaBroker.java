@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.broker;
+
+import io.walbridge.agent.hook.HookCallException;
+import io.walbridge.agent.hook.HookMismatchException;
+import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.Uuid;
+
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+
+/** Implements {@link Broker} with the hooks into kafka.server.ReplicaManager. */
+public final class KafkaBroker implements Broker {
+    private final LogHooks hooks;
+    private final BrokerState metadata;
+    private final String clusterId;
+    private final int id;
+    private final String rack;
+    private final Map<Uuid, Path> logDirectories;
+    /** The ConfigurationsImage at the last call of {@link #leadershipVersion}. */
+    private Object seenConfigs;
+    private long configChanges;
+
+    /** @throws IOException if the cluster's id cannot be read */
+    public KafkaBroker(LogHooks hooks, Object replicaManager, BrokerState metadata) throws IOException {
+        this.hooks = hooks;
+        this.metadata = metadata;
+        Map<String, Object> properties = new DynamicConfig(hooks, replicaManager).properties();
+        clusterId = MetaProperties.clusterId(properties);
+        id = MetaProperties.brokerId(properties);
+        rack = Objects.toString(properties.get("broker.rack"), "").trim();
+        logDirectories = Map.copyOf(MetaProperties.logDirectories(properties));
+    }
+
+    /**
+     * Resolves the hooks, and creates a broker with its own view of the metadata.
+     *
+     * @throws HookMismatchException naming the first hook that is not as expected
+     * @throws IOException if the cluster's id cannot be read
+     */
+    public static KafkaBroker of(Object replicaManager) throws HookMismatchException, IOException {
+        LogHooks hooks = new LogHooks(replicaManager.getClass().getClassLoader());
+        return new KafkaBroker(hooks, replicaManager, new BrokerState(hooks, replicaManager));
+    }
+
+    public LogHooks hooks() {
+        return hooks;
+    }
+
+    @Override
+    public String clusterId() {
+        return clusterId;
+    }
+
+    @Override
+    public int id() {
+        return id;
+    }
+
+    @Override
+    public String rack() {
+        return rack;
+    }
+
+    @Override
+    public long epoch() {
+        return metadata.epoch();
+    }
+
+    @Override
+    public boolean hasStarted() {
+        return metadata.hasStarted();
+    }
+
+    @Override
+    public synchronized long leadershipVersion() {
+        Object configs = metadata.configs();
+        if (configs != seenConfigs) {
+            seenConfigs = configs;
+            configChanges++;
+        }
+        return BrokerEvents.deltasApplied() + configChanges;
+    }
+
+    @Override
+    public void onLeadershipChange(Runnable listener) {
+        BrokerEvents.onDelta(listener);
+    }
+
+    @Override
+    public void removeOnLeadershipChange(Runnable listener) {
+        BrokerEvents.removeOnDelta(listener);
+    }
+
+    @Override
+    public List<LeaderPartition> leaderPartitions() {
+        return HookCallException.call(() -> {
+            List<LeaderPartition> leaders = new ArrayList<>();
+            for (Object partition : metadata.leaderPartitions()) {
+                LeaderPartition leader = wrap(partition);
+                if (leader != null) {
+                    leaders.add(leader);
+                }
+            }
+            return leaders;
+        });
+    }
+
+    @Override
+    public List<LeaderPartition> leaderPartitions(Set<Uuid> topics) {
+        if (topics.isEmpty()) {
+            return List.of();
+        }
+        return leaderPartitions().stream().filter(leader -> topics.contains(leader.id().topicId())).toList();
+    }
+
+    /** Binds a Partition to its current leader epoch and log. Returns null if its leadership has changed or is changing. */
+    private LeaderPartition wrap(Object partition) throws Throwable {
+        int leaderEpoch = (int) hooks.getLeaderEpoch.invokeExact(partition);
+        Object logOption = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
+        Object topicIdOption = (Object) hooks.topicId.invokeExact(partition);
+        if (!(boolean) hooks.isDefined.invokeExact(logOption) || !(boolean) hooks.isDefined.invokeExact(topicIdOption)) {
+            return null;
+        }
+        TopicPartition name = (TopicPartition) (Object) hooks.topicPartition.invokeExact(partition);
+        Uuid topicId = (Uuid) (Object) hooks.get.invokeExact(topicIdOption);
+        Object log = (Object) hooks.get.invokeExact(logOption);
+        var leader = new KafkaLeaderPartition(hooks, partition, log, new TopicIdPartition(topicId, name), leaderEpoch);
+        return leader.isStillLeader() ? leader : null;
+    }
+
+    @Override
+    public Set<Uuid> topicIds() {
+        return metadata.topicIds();
+    }
+
+    @Override
+    public List<Integer> liveBrokers() {
+        return metadata.liveBrokers();
+    }
+
+    @Override
+    public boolean supportsFeature(int brokerId, String feature) {
+        return metadata.supportsFeature(brokerId, feature);
+    }
+
+    @Override
+    public Map<Uuid, Path> logDirectories() {
+        return logDirectories;
+    }
+
+    @Override
+    public long freeBytes(Uuid logDirectory) {
+        Path directory = logDirectories.get(logDirectory);
+        return directory == null ? Long.MAX_VALUE : directory.toFile().getUsableSpace();
+    }
+
+    @Override
+    public Object records(ByteBuffer batches) {
+        return HookCallException.call(() -> (Object) hooks.readableRecords.invokeExact((Object) batches));
+    }
+}

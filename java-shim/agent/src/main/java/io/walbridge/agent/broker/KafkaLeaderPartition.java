@@ -1,0 +1,299 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.broker;
+
+import io.walbridge.agent.hook.HookCallException;
+import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.config.TopicConfig;
+
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Collection;
+import java.util.NavigableMap;
+import java.util.Objects;
+import java.util.TreeMap;
+
+/**
+ * Implements {@link LeaderPartition} with the hooks into a kafka.cluster.Partition and its UnifiedLog. The methods that
+ * run for every append catch exceptions themselves, to save the lambda that {@link HookCallException#call} needs.
+ */
+public final class KafkaLeaderPartition implements LeaderPartition {
+    private final LogHooks hooks;
+    private final Object partition;
+    private final Object log;
+    private final TopicIdPartition id;
+    private final int leaderEpoch;
+    /** Where the last read ended, or null if it did not reach the log end. */
+    private volatile ReadEnd readEnd;
+
+    /**
+     * The place at which a read reached the log end.
+     *
+     * @param records a FileRecords slice of the active segment, through which later appends can be read too
+     * @param recordsPosition the position in the segment's file at which that slice starts
+     * @param segmentBaseOffset identifies the segment
+     * @param position the log end, as a position in the segment's file
+     * @param offset the log end offset
+     */
+    private record ReadEnd(Object records, int recordsPosition, long segmentBaseOffset, int position, long offset) {}
+
+    public KafkaLeaderPartition(LogHooks hooks, Object partition, Object log, TopicIdPartition id, int leaderEpoch) {
+        this.hooks = hooks;
+        this.partition = partition;
+        this.log = log;
+        this.id = id;
+        this.leaderEpoch = leaderEpoch;
+    }
+
+    /** Returns the kafka.cluster.Partition, for a feature with hooks of its own. */
+    public Object kafkaPartition() {
+        return partition;
+    }
+
+    /** Returns the UnifiedLog, for a feature with hooks of its own. */
+    public Object kafkaLog() {
+        return log;
+    }
+
+    @Override
+    public TopicIdPartition id() {
+        return id;
+    }
+
+    @Override
+    public int leaderEpoch() {
+        return leaderEpoch;
+    }
+
+    /**
+     * Kafka does not update the leader and the epoch atomically. Epochs only increase, so checking the epoch before and
+     * after the leader gives a consistent result.
+     */
+    @Override
+    public boolean isStillLeader() {
+        try {
+            return (int) hooks.getLeaderEpoch.invokeExact(partition) == leaderEpoch
+                    && (boolean) hooks.isLeader.invokeExact(partition)
+                    && (int) hooks.getLeaderEpoch.invokeExact(partition) == leaderEpoch;
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
+    public long logStartOffset() {
+        try {
+            return (long) hooks.logStartOffset.invokeExact(log);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
+    public long logEndOffset() {
+        try {
+            return (long) hooks.logEndOffset.invokeExact(log);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
+    public long highWatermark() {
+        return HookCallException.call(() -> (long) hooks.highWatermark.invokeExact(log));
+    }
+
+    @Override
+    public long firstRequiredOffset() {
+        return HookCallException.call(() -> {
+            long logStart = logStartOffset();
+            if (!(boolean) hooks.remoteLogEnabled.invokeExact(log)) {
+                return logStart; // If tiered storage was enabled before, its segments are gone.
+            }
+            long localStart = (long) hooks.localLogStartOffset.invokeExact(log);
+            long tieredEnd = (long) hooks.highestOffsetInRemoteStorage.invokeExact(log) + 1;
+            long firstUntiered = Math.max(localStart, tieredEnd);
+            return Math.max(logStart, firstUntiered);
+        });
+    }
+
+    @Override
+    public long bytesFrom(long offset) {
+        return HookCallException.call(() -> {
+            Object location = (Object) hooks.offsetMetadata.invokeExact(log, offset);
+            // The segment and the position are -1 if the offset is not in the log.
+            long firstSegment = (long) hooks.segmentBaseOffset.invokeExact(location);
+            int bytesBefore = Math.max(0, (int) hooks.positionInSegment.invokeExact(location));
+            long segmentBytes = 0;
+            for (Object segment : (Collection<?>) (Object) hooks.logSegments.invokeExact(log)) {
+                if ((long) hooks.baseOffset.invokeExact(segment) >= firstSegment) {
+                    segmentBytes += (int) hooks.segmentSize.invokeExact(segment);
+                }
+            }
+            return Math.max(0, segmentBytes - bytesBefore);
+        });
+    }
+
+    @Override
+    public boolean isReplicated() {
+        return HookCallException.call(() -> {
+            Object followers = (Object) hooks.remoteReplicas.invokeExact(partition);
+            return !(boolean) hooks.isEmpty.invokeExact(followers);
+        });
+    }
+
+    @Override
+    public boolean hasReplicaInSync() {
+        return HookCallException.call(() -> {
+            Object isr = (Object) hooks.inSyncReplicaIds.invokeExact(partition);
+            return (int) hooks.size.invokeExact(isr) > 1;
+        });
+    }
+
+    @Override
+    public ByteBuffer read(long offset, int maxBytes) throws IOException {
+        try {
+            ByteBuffer continued = continueRead(offset, maxBytes);
+            return continued != null ? continued : seekAndRead(offset, maxBytes);
+        } catch (IOException e) {
+            throw e;
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    /**
+     * Reads everything that was appended since the previous read. This avoids Kafka's offset lookup, which scans batch
+     * headers and costs more than the read itself.
+     *
+     * @return null if the previous read did not reach the log end at this offset, the segment has rolled since, or the new
+     *     records exceed maxBytes
+     */
+    private ByteBuffer continueRead(long offset, int maxBytes) throws Throwable {
+        ReadEnd previous = readEnd;
+        if (previous == null || previous.offset() != offset) {
+            return null;
+        }
+        Object logEnd = (Object) hooks.logEndOffsetMetadata.invokeExact(log);
+        if ((long) hooks.segmentBaseOffset.invokeExact(logEnd) != previous.segmentBaseOffset()) {
+            return null;
+        }
+        int endPosition = (int) hooks.positionInSegment.invokeExact(logEnd);
+        int size = endPosition - previous.position();
+        if (size <= 0 || size > maxBytes) {
+            return null;
+        }
+        ByteBuffer bytes = ByteBuffer.allocate(size);
+        hooks.readInto.invokeExact(previous.records(), (Object) bytes, previous.position() - previous.recordsPosition());
+        // A batch starts with its base offset. Anything else means that the file has changed.
+        if (bytes.remaining() < size || bytes.getLong(0) != offset) {
+            return null;
+        }
+        long endOffset = (long) hooks.messageOffset.invokeExact(logEnd);
+        readEnd = new ReadEnd(previous.records(), previous.recordsPosition(), previous.segmentBaseOffset(), endPosition,
+                endOffset);
+        return bytes;
+    }
+
+    /** Reads as a fetch request does. If that reaches the log end, the next read can continue from there. */
+    private ByteBuffer seekAndRead(long offset, int maxBytes) throws Throwable {
+        readEnd = null;
+        Object isolation = (Object) hooks.readToLogEnd.invokeExact();
+        boolean atLeastOneBatch = true;
+        Object fetched = (Object) hooks.read.invokeExact(log, offset, maxBytes, isolation, atLeastOneBatch);
+        Object records = (Object) hooks.fetchedRecords.invokeExact(fetched);
+        if (!hooks.fileRecords.isInstance(records)) {
+            return ByteBuffer.allocate(0); // Kafka returns MemoryRecords.EMPTY at the log end.
+        }
+        ByteBuffer bytes = ByteBuffer.allocate((int) hooks.sizeInBytes.invokeExact(records));
+        hooks.readInto.invokeExact(records, (Object) bytes, 0);
+
+        Object start = (Object) hooks.fetchedFrom.invokeExact(fetched);
+        int startPosition = (int) hooks.positionInSegment.invokeExact(start);
+        long segment = (long) hooks.segmentBaseOffset.invokeExact(start);
+        Object logEnd = (Object) hooks.logEndOffsetMetadata.invokeExact(log);
+        int endPosition = (int) hooks.positionInSegment.invokeExact(logEnd);
+        boolean isActiveSegment = segment == (long) hooks.segmentBaseOffset.invokeExact(logEnd);
+        if (isActiveSegment && startPosition + bytes.remaining() == endPosition) {
+            long endOffset = (long) hooks.messageOffset.invokeExact(logEnd);
+            readEnd = new ReadEnd(records, startPosition, segment, endPosition, endOffset);
+        }
+        return bytes;
+    }
+
+    @Override
+    public void completeDelayedRequests() {
+        try {
+            hooks.completeDelayedRequests.invokeExact(partition);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
+    public void onAppend(Runnable listener) {
+        BrokerEvents.onAppend(partition, listener);
+    }
+
+    @Override
+    public void removeOnAppend(Runnable listener) {
+        BrokerEvents.removeOnAppend(partition, listener);
+    }
+
+    @Override
+    @SuppressWarnings("unchecked")
+    public NavigableMap<Integer, Long> epochHistory() {
+        return HookCallException.call(() -> {
+            Object cache = (Object) hooks.leaderEpochCache.invokeExact(log);
+            if (hooks.isEpochCacheOptional) {
+                if (!(boolean) hooks.isDefined.invokeExact(cache)) {
+                    return new TreeMap<>();
+                }
+                cache = (Object) hooks.get.invokeExact(cache);
+            }
+            return (NavigableMap<Integer, Long>) (Object) hooks.epochWithOffsets.invokeExact(cache);
+        });
+    }
+
+    @Override
+    public Uuid logDirId() {
+        return HookCallException.call(() -> {
+            Object idOption = (Object) hooks.logDirectoryId.invokeExact(partition);
+            if (!(boolean) hooks.isDefined.invokeExact(idOption)) {
+                return Uuid.ZERO_UUID;
+            }
+            return (Uuid) (Object) hooks.get.invokeExact(idOption);
+        });
+    }
+
+    @Override
+    public int segmentBytes() {
+        return logConfig().getInt(TopicConfig.SEGMENT_BYTES_CONFIG);
+    }
+
+    @Override
+    public boolean isCompacted() {
+        return logConfig().getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
+    }
+
+    private AbstractConfig logConfig() {
+        return HookCallException.call(() -> (AbstractConfig) (Object) hooks.logConfig.invokeExact(log));
+    }
+
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof KafkaLeaderPartition that && partition == that.partition && log == that.log
+                && leaderEpoch == that.leaderEpoch && id.equals(that.id);
+    }
+
+    @Override
+    public int hashCode() {
+        return Objects.hash(id, leaderEpoch);
+    }
+
+    @Override
+    public String toString() {
+        return id.topicPartition() + " at leader epoch " + leaderEpoch;
+    }
+}

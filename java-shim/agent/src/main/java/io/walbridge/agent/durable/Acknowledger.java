@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.durable;
+
+import io.walbridge.agent.upload.WalPartition;
+
+import java.util.concurrent.Executor;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/**
+ * Raises the high watermark of one partition with durable acks as its sections are stored. The updates take Kafka's locks
+ * and complete produce requests, so they run on an executor instead of the combiner's thread. At most one update is queued.
+ */
+final class Acknowledger implements WalPartition.Waiter {
+    private final Executor executor;
+    private final Runnable update;
+    private final AtomicBoolean isScheduled = new AtomicBoolean();
+    /** Whether updates are allowed. They are not until a section of this upload has been stored; see {@link GuardedBackup}. */
+    private volatile boolean isOpen;
+    /** Guarded by this object's lock, which is also held during an update. */
+    private boolean isStopped;
+
+    /** @param hasNothingToUpload whether the log is empty, so that there is no first section to wait for */
+    Acknowledger(Executor executor, Runnable update, boolean hasNothingToUpload) {
+        this.executor = executor;
+        this.update = update;
+        this.isOpen = hasNothingToUpload;
+    }
+
+    @Override
+    public void onBegin() {
+        scheduleUpdate();
+    }
+
+    @Override
+    public void onStored(boolean isContiguous) {
+        if (isContiguous) {
+            isOpen = true;
+        }
+        scheduleUpdate();
+    }
+
+    /** Waits for an update that is in progress, and prevents further updates. */
+    @Override
+    public synchronized void onStop() {
+        isStopped = true;
+    }
+
+    private void scheduleUpdate() {
+        if (!isOpen || !isScheduled.compareAndSet(false, true)) {
+            return;
+        }
+        try {
+            executor.execute(this::runUpdate);
+        } catch (RuntimeException | Error e) {
+            isScheduled.set(false); // The thread could not be created. The next call retries.
+            throw e;
+        }
+    }
+
+    private synchronized void runUpdate() {
+        isScheduled.set(false); // A section that is stored from now on needs another update.
+        if (!isStopped) {
+            update.run();
+        }
+    }
+}

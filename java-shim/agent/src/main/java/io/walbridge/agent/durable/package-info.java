@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/**
+ * Durable acks: on an RF=1 partition with a backup, acks=all waits until the records are in a quorum of buckets, and a new
+ * leader recovers them before it serves clients. The feature is experimental and frozen, and its code decides whether data
+ * is lost. Read ADR 31 before changing it.
+ *
+ * <p>The package has two sides, which meet in the interfaces {@code DurableBroker} and {@code DurableLog}.
+ *
+ * <p><b>The Kafka side</b> runs on Kafka's threads, through {@code AckAdvice} and {@code AckEvents}. {@code DurableAcks}
+ * keeps the state of each log, and caps its high watermark. {@code AppendGuard} rejects appends. This side fails closed,
+ * and does not depend on the backup running: without a backup, the guarded logs reject records.
+ *
+ * <p><b>The backup side</b> plugs into the package {@code backup} as {@code DurableAcksExtension}. Its {@code DurableGate}
+ * holds the upload of a log back until {@code Recovery} has reconciled the log with the WAL. It then starts a
+ * {@code GuardedBackup}, whose {@code Acknowledger} raises the cap as sections are stored, while a {@code Backfill} uploads
+ * the older records.
+ *
+ * <p>Only the agent's top-level package imports this package.
+ */
+package io.walbridge.agent.durable;

@@ -1,0 +1,350 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.agent.Simulation;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.Semaphore;
+import java.util.regex.Pattern;
+
+@Timeout(60)
+class RemoteWalManagerTest extends UploadTest {
+    @Test
+    void uploadsExistingAndNewRecords() throws InterruptedException {
+        FakePartition partition = broker.create("t", 0);
+        partition.lead(3);
+        append(partition, random, 50);
+        start();
+        await(() -> status.lagRecords() == 0 && status.walEnd("t", 0) == partition.end());
+        append(partition, random, 50);
+        awaitUploaded(partition);
+        assertLogUploaded(partition);
+        stop();
+        assertEquals(partition.batches().stream().mapToLong(batch -> batch.bytes().length).sum(), metrics.bytes());
+        assertEquals(partition.end(), metrics.records());
+        await(() -> status.bufferedBytes() == 0);
+    }
+
+    @Test
+    void uploadsOnlySelectedLeaderPartitions() {
+        FakePartition other = broker.create("other", 0);
+        other.lead(1);
+        FakePartition compacted = broker.create("t-compacted", 0);
+        compacted.compact();
+        compacted.lead(1);
+        FakePartition followed = broker.create("t", 1);
+        followed.follow(1);
+        FakePartition leader = broker.create("t", 0);
+        leader.lead(1);
+        for (FakePartition partition : List.of(other, compacted, followed, leader)) {
+            append(partition, random, 5);
+        }
+        start();
+        await(() -> status.walEnd("t", 0) == leader.end());
+        assertEquals(Map.of("t-0", leader.end()), status.walEnds());
+        assertEquals(Set.of(leader.id()), stored().keySet());
+    }
+
+    @Test
+    void waitsForTheBrokerToRegister() {
+        FakePartition partition = lead(1).get(0);
+        append(partition, random, 10);
+        broker.epoch = -1;
+        start();
+        assertThrows(AssertionError.class,
+                () -> await(() -> status.partitions() > 0 || !storage.stored.isEmpty(), Duration.ofMillis(300)));
+        broker.epoch = 7;
+        awaitUploaded(partition);
+        assertTrue(storage.stored.stream().allMatch(section -> section.metadata().brokerEpoch() == 7));
+    }
+
+    @Test
+    void aSlowBacklogReadDoesNotDelayNewRecords() {
+        config.put("remote.wal.log.manager.thread.pool.size", "1");
+        FakePartition caughtUp = uploaded(10);
+        Semaphore disk = new Semaphore(0);
+        FakePartition behind = broker.create("t", 1);
+        behind.beforeRead = disk::acquireUninterruptibly;
+        behind.follow(1);
+        append(behind, random, 10);
+        behind.lead(2);
+        try {
+            await(disk::hasQueuedThreads);
+            append(caughtUp, random, 3);
+            awaitUploaded(caughtUp);
+        } finally {
+            disk.release(Integer.MAX_VALUE);
+        }
+        awaitUploaded(behind);
+    }
+
+    @Test
+    void aBacklogCannotTakeTheMemoryForNewRecords() {
+        config.put("walbridge.backup.buffer.bytes", String.valueOf(4 << 20));
+        FakePartition caughtUp = uploaded(10);
+        storage.down = true;
+        FakePartition behind = broker.create("t", 1);
+        behind.follow(1);
+        append(behind, random, 60, 300_000);
+        behind.lead(2);
+        await(() -> status.bufferedBytes() > 2 << 20 && metrics.failures() > 10);
+        Semaphore reads = new Semaphore(0);
+        caughtUp.beforeRead = reads::release;
+        append(caughtUp, random, 1);
+        await(reads::tryAcquire);
+    }
+
+    @Test
+    void catchesUpAfterAnOutage() {
+        List<FakePartition> partitions = lead(20);
+        storage.down = true;
+        start();
+        partitions.forEach(partition -> append(partition, random, 20));
+        await(() -> metrics.failures() > 5);
+        assertTrue(storage.stored.isEmpty());
+        storage.down = false;
+        await(() -> status.lagRecords() == 0);
+        partitions.forEach(this::assertLogUploaded);
+    }
+
+    @Test
+    void memoryIsBoundedDuringAnOutage() {
+        config.put("walbridge.backup.buffer.bytes", String.valueOf(4 << 20));
+        config.put("walbridge.backup.max.request.bytes", String.valueOf(2 << 20));
+        List<FakePartition> partitions = lead(8);
+        storage.down = true;
+        partitions.forEach(partition -> append(partition, random, 20, 300_000));
+        start();
+        await(() -> status.bufferedBytes() > 2 << 20);
+        await(() -> metrics.failures() > 10);
+        assertTrue(status.bufferedBytes() <= 4 << 20, status.bufferedBytes() + " bytes");
+        storage.down = false;
+        await(() -> status.lagRecords() == 0);
+        partitions.forEach(this::assertLogUploaded);
+        assertTrue(storage.largestCopy.get() <= 2 << 20, storage.largestCopy + " bytes");
+        await(() -> status.bufferedBytes() == 0);
+    }
+
+    @Test
+    void replicatedPartitionsSkipAnExcessiveBacklog() {
+        config.put("walbridge.backup.max.backlog.bytes", String.valueOf(4 << 20));
+        config.put("walbridge.backup.buffer.bytes", String.valueOf(4 << 20));
+        FakePartition unreplicated = lead(1).get(0);
+        storage.down = true;
+        // The RF=1 partition fills the buffer, so the other partition's backlog stays in its log.
+        append(unreplicated, random, 60, 300_000);
+        start();
+        await(() -> status.bufferedBytes() > 2 << 20);
+        FakePartition replicated = broker.create("t", 1);
+        replicated.replicate();
+        replicated.follow(1);
+        append(replicated, random, 60, 300_000);
+        replicated.lead(2);
+        await(() -> metrics.skippedRecords() > 0);
+        long skippedTo = replicated.end();
+        assertEquals(skippedTo, status.walStarts().get("t-1"));
+        assertEquals(skippedTo, status.walEnd("t", 1));
+        storage.down = false;
+        append(replicated, random, 5);
+        await(() -> status.lagRecords() == 0);
+        assertWalRangeUploaded(replicated);
+        assertEquals(skippedTo, status.walStarts().get("t-1"), "the WAL range must exclude the gap");
+        assertTrue(metrics.skippedRecords() <= skippedTo && metrics.skippedBytes() > 4 << 20);
+        assertLogUploaded(unreplicated);
+    }
+
+    @Test
+    void uploadsAnOversizedBatch() {
+        config.put("walbridge.backup.max.request.bytes", "1000");
+        FakePartition partition = lead(1).get(0);
+        partition.append(random, 5 << 20);
+        start();
+        awaitUploaded(partition);
+        assertLogUploaded(partition);
+        await(() -> status.bufferedBytes() == 0);
+    }
+
+    @Test
+    void oneRejectedPartitionDoesNotBlockOthers() {
+        config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
+        List<FakePartition> partitions = lead(10);
+        storage.rejected = segment -> segment.remoteLogSegmentId().topicIdPartition().partition() == 3;
+        partitions.forEach(partition -> append(partition, random, 3));
+        start();
+        long expected = partitions.stream().filter(partition -> partition.id().partition() != 3)
+                .mapToLong(FakePartition::end).sum();
+        await(() -> metrics.records() == expected);
+        storage.rejected = segment -> false;
+        await(() -> status.lagRecords() == 0);
+        partitions.forEach(this::assertLogUploaded);
+    }
+
+    @Test
+    void survivesAnErrorThatCannotBeLogged() {
+        config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
+        List<FakePartition> partitions = lead(10);
+        storage.error = () -> new Error() {
+            private static final long serialVersionUID = 1L;
+
+            @Override
+            public String toString() {
+                throw new StackOverflowError();
+            }
+        };
+        partitions.forEach(partition -> append(partition, random, 3));
+        start();
+        await(() -> metrics.failures() >= 3);
+        storage.error = null;
+        await(() -> status.lagRecords() == 0);
+        partitions.forEach(this::assertLogUploaded);
+        await(() -> status.bufferedBytes() == 0);
+    }
+
+    @Test
+    void reportsIneligibleTopics() {
+        FakePartition compacted = broker.create("t-compacted", 0);
+        compacted.compact();
+        compacted.lead(1);
+        lead(1);
+        start();
+        await(() -> status.partitions() == 1 && !status.ineligibleTopics().isEmpty());
+        assertEquals(Set.of("t-compacted"), status.ineligibleTopics().keySet());
+        assertTrue(status.ineligibleTopics().get("t-compacted").contains("compacted"));
+        manager.select(new TopicSelection(List.of(Pattern.compile("other"))));
+        await(() -> status.partitions() == 0 && status.ineligibleTopics().isEmpty());
+    }
+
+    @Test
+    void resumesAfterRegainingLeadership() throws InterruptedException {
+        FakePartition partition = uploaded(10);
+        partition.follow(2);
+        await(() -> status.partitions() == 0);
+        assertEquals(-1, status.walEnd("t", 0));
+        append(partition, random, 10);
+        partition.lead(3);
+        append(partition, random, 10);
+        awaitUploaded(partition);
+        assertLogUploaded(partition);
+        stop();
+        assertEquals(partition.end(), metrics.records(), "records are stored once");
+    }
+
+    @Test
+    void reuploadsTruncatedOffsets() {
+        FakePartition partition = uploaded(10);
+        partition.follow(2);
+        await(() -> status.partitions() == 0);
+        partition.truncate(4);
+        append(partition, random, 8);
+        partition.lead(3);
+        awaitUploaded(partition);
+        assertLogUploaded(partition);
+    }
+
+    @Test
+    void beginsWithinABatch() {
+        FakePartition partition = lead(1).get(0);
+        append(partition, random, 20);
+        long middle = partition.batches().stream().filter(batch -> batch.lastOffset() > batch.baseOffset() + 1)
+                .skip(2).findFirst().orElseThrow().lastOffset();
+        partition.deleteRecords(middle);
+        start();
+        awaitUploaded(partition);
+        assertLogUploaded(partition);
+        assertEquals(0, metrics.skippedRecords(), "offsets below the log start must not count as skipped");
+    }
+
+    @Test
+    void countsRecordsDeletedBeforeTheirUpload() {
+        config.put("walbridge.backup.buffer.bytes", String.valueOf(4 << 20));
+        FakePartition partition = lead(1).get(0);
+        storage.down = true;
+        append(partition, random, 60, 400_000);
+        start();
+        await(() -> metrics.failures() > 0);
+        long deleted = partition.end();
+        partition.deleteRecords(deleted);
+        append(partition, random, 20);
+        storage.down = false;
+        await(() -> status.lagRecords() == 0 && status.bufferedBytes() == 0);
+        long read = storage.stored.stream().mapToLong(section -> section.metadata().endOffset() + 1)
+                .filter(end -> end <= deleted).max().orElse(0);
+        assertTrue(read < deleted && metrics.skippedRecords() >= deleted - read,
+                metrics.skippedRecords() + " of " + deleted + " counted, stored up to " + read);
+        assertLogUploaded(partition);
+    }
+
+    @Test
+    void closeFlushesTheBacklog() throws InterruptedException {
+        storage.maxDelayMs = 20;
+        List<FakePartition> partitions = lead(30);
+        start();
+        await(() -> status.partitions() == 30);
+        partitions.forEach(partition -> append(partition, random, 10));
+        manager.close(TIMEOUT, TIMEOUT);
+        partitions.forEach(this::assertLogUploaded);
+        assertTrue(storage.closed);
+    }
+
+    @Test
+    void closeDoesNotWaitForAStorageThatIsDown() throws InterruptedException {
+        FakePartition partition = lead(1).get(0);
+        storage.down = true;
+        ThreadGroup group = new ThreadGroup("upload"); // Inherited by the manager's threads.
+        Thread starter = new Thread(group, this::start);
+        starter.start();
+        starter.join();
+        append(partition, random, 10);
+        await(() -> metrics.failures() > 0);
+        manager.close(Duration.ofDays(1), Duration.ofDays(1));
+        assertFalse(Thread.getAllStackTraces().keySet().stream()
+                .anyMatch(thread -> thread.getThreadGroup() == group
+                        && thread.getName().startsWith("walbridge-combiner")));
+    }
+
+    /** Simulates random appends, elections, truncation and retention, with 10% of uploads failing. */
+    @Test
+    void walRangeIsDurableUnderRandomFaults() throws InterruptedException {
+        storage.failures = 10;
+        storage.maxDelayMs = 4;
+        List<FakePartition> partitions = lead(6);
+        int[] epochs = new int[partitions.size()];
+        Arrays.fill(epochs, 1);
+        start();
+        for (int step = 0; step < Simulation.iterations(8_000); step++) {
+            int i = random.nextInt(partitions.size());
+            FakePartition partition = partitions.get(i);
+            switch (random.nextInt(100)) {
+                case 0 -> {
+                    partition.follow(++epochs[i]);
+                    partition.truncate(random.nextInt(4));
+                    append(partition, random, random.nextInt(4));
+                    partition.lead(++epochs[i]);
+                }
+                case 1 -> partition.lead(++epochs[i]);
+                case 2 -> partition.deleteRecords(partition.end() - random.nextInt(100));
+                default -> partition.append(random, 2000);
+            }
+            if (step % 200 == 0) {
+                assertWalRangeUploaded(partition);
+            }
+            Thread.sleep(0, 500_000);
+        }
+        storage.failures = 0;
+        await(() -> status.partitions() == partitions.size() && status.lagRecords() == 0);
+        partitions.forEach(this::assertWalRangeUploaded);
+        partitions.forEach(this::assertLogUploaded);
+    }
+}

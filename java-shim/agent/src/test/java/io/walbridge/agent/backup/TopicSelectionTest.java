@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import org.junit.jupiter.api.Test;
+
+import java.util.List;
+import java.util.Optional;
+import java.util.regex.Pattern;
+
+class TopicSelectionTest {
+    private final TopicSelection selection =
+            new TopicSelection(List.of(Pattern.compile("orders"), Pattern.compile("log-.*")));
+
+    @Test
+    void matchesWholeNames() {
+        assertTrue(selection.matches("orders"));
+        assertTrue(selection.matches("log-web"));
+        assertFalse(selection.matches("orders2"));
+        assertFalse(selection.matches("my-log-web"));
+    }
+
+    @Test
+    void selectsNothingByDefault() {
+        assertFalse(new TopicSelection(List.of()).matches("orders"));
+    }
+
+    @Test
+    void internalAndCompactedTopicsAreIneligible() {
+        assertEquals(Optional.empty(), TopicSelection.ineligibilityReason("orders", false));
+        assertTrue(TopicSelection.ineligibilityReason("__consumer_offsets", true).orElseThrow().contains("internal"));
+        assertTrue(TopicSelection.ineligibilityReason("__transaction_state", false).orElseThrow().contains("internal"));
+        assertTrue(TopicSelection.ineligibilityReason("orders", true).orElseThrow().contains("compacted"));
+    }
+}

@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.agent.Simulation;
+import io.walbridge.agent.broker.FakeBroker.Batch;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.upload.FakeStorage;
+import io.walbridge.proto.frame.v1.Pin;
+import io.walbridge.proto.v1.RetentionPins;
+import org.apache.kafka.common.Uuid;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Arrays;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+
+/** The WAL must retain the records of an RF=1 partition for as long as its log does. */
+@Timeout(120)
+class UnreplicatedRetentionTest extends UploadTest {
+    @TempDir
+    Path disk;
+
+    @BeforeEach
+    void makeLogDirectories() throws IOException {
+        broker.logDirectories = Map.of(Uuid.randomUuid(), disk);
+        for (int i = 0; i < 4; i++) {
+            Files.createDirectory(disk.resolve("t-" + i));
+        }
+    }
+
+    @Test
+    void uploadsSeparatelyFromReplicatedPartitions() {
+        List<FakePartition> partitions = lead(4);
+        partitions.get(1).replicate();
+        partitions.get(3).replicate();
+        start();
+        for (int i = 0; i < 50; i++) {
+            partitions.forEach(partition -> partition.append(random, 1000));
+        }
+        await(() -> status.partitions() == 4 && status.lagRecords() == 0);
+        storage.stored.forEach(section ->
+                assertEquals(section.metadata().topicIdPartition().partition() % 2 == 1, section.replicated()));
+        partitions.forEach(this::assertLogUploaded);
+    }
+
+    /** A reassignment may take hours, or never complete. */
+    @Test
+    void staysUnreplicatedUntilAFollowerJoinsTheIsr() throws Exception {
+        FakePartition partition = uploaded();
+        partition.addReplica();
+        restart();
+        append(partition, random, 10);
+        awaitUploaded(partition);
+        assertTrue(storage.stored.stream().noneMatch(FakeStorage.Stored::replicated));
+        partition.replicate();
+        await(() -> status.partitions() == 1);
+        await(() -> {
+            append(partition, random, 1);
+            awaitUploaded(partition);
+            return storage.stored.stream().anyMatch(FakeStorage.Stored::replicated);
+        });
+        assertEquals(0, pins().getPartitions(0).getFirstRequiredOffset(), "the RF=1 objects must stay pinned");
+    }
+
+    /** The earlier, replicated uploads are not pinned. */
+    @Test
+    void reuploadsWhenTheReplicationFactorDropsToOne() {
+        FakePartition partition = lead(1).get(0);
+        partition.replicate();
+        append(partition, random, 20);
+        start();
+        awaitUploaded(partition);
+        partition.removeReplicas();
+        await(() -> {
+            storage.stored.removeIf(FakeStorage.Stored::replicated);
+            return firstMissing(partition) == null;
+        });
+    }
+
+    @Test
+    void reportsPinsOnlyOnceTheBrokerHasStarted() {
+        FakePartition partition = uploaded();
+        partition.deleteRecords(5);
+        assertEquals(5, pins().getPartitions(0).getFirstRequiredOffset());
+        broker.started = false;
+        assertEquals(Optional.empty(), manager.pins());
+    }
+
+    @Test
+    void reportsADeletedTopicAfterTheGracePeriod() {
+        PinReporter pins = new PinReporter();
+        long grace = PinReporter.DELETION_GRACE.toNanos();
+        Uuid topic = lead(1).get(0).id().topicId();
+        pins.report(broker, UploadGate.OPEN, 0);
+        broker.deletedTopics.add(topic);
+        assertEquals(0, pins.report(broker, UploadGate.OPEN, grace).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(0, pins.report(broker, UploadGate.OPEN, 2 * grace - 1).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(1, pins.report(broker, UploadGate.OPEN, 2 * grace).orElseThrow().getDeletedTopicIdsCount());
+    }
+
+    /** Simulates random log events and restarts, while GC immediately deletes every unpinned section. */
+    @Test
+    void gcNeverDeletesRetainedRecords() throws Exception {
+        storage.failures = 10;
+        List<FakePartition> partitions = lead(4);
+        int[] epochs = new int[partitions.size()];
+        Arrays.fill(epochs, 1);
+        byte[] kept = null;
+        start();
+        for (int step = 0; step < Simulation.iterations(4_000); step++) {
+            int i = random.nextInt(partitions.size());
+            FakePartition partition = partitions.get(i);
+            switch (random.nextInt(200)) {
+                case 0 -> {
+                    partition.follow(++epochs[i]);
+                    partition.truncate(random.nextInt(4));
+                    append(partition, random, random.nextInt(4));
+                    partition.lead(++epochs[i]);
+                }
+                case 1 -> partition.lead(++epochs[i]);
+                case 2, 3, 4 -> partition.deleteRecords(partition.end() - random.nextInt(300));
+                case 5, 6, 7 -> {
+                    if (random.nextInt(3) == 0) {
+                        partition.replicate();
+                    } else {
+                        partition.removeReplicas();
+                    }
+                    kept = null; // Checkpoints are at most a few seconds stale.
+                }
+                case 8 -> {
+                    stop();
+                    Path file = disk.resolve("walbridge-checkpoint");
+                    if (kept != null && random.nextBoolean()) { // A crash before the last write.
+                        Files.write(file, kept);
+                    } else if (Files.exists(file)) {
+                        kept = Files.readAllBytes(file);
+                    }
+                    start();
+                }
+                default -> partition.append(random, 2000);
+            }
+            if (step % 10 == 0) {
+                runGc();
+                assertKept(partition);
+            }
+            Thread.sleep(0, 500_000);
+        }
+        storage.failures = 0;
+        partitions.forEach(FakePartition::removeReplicas);
+        await(() -> status.partitions() == partitions.size() && status.lagRecords() == 0);
+        for (FakePartition partition : partitions) {
+            await(() -> firstMissingUnreplicated(partition, 0, Long.MAX_VALUE) == null);
+            runGc();
+            assertKept(partition);
+        }
+    }
+
+    /** Applies the GC rules with zero retention. */
+    private void runGc() {
+        for (Pin pin : pins().getPartitionsList()) {
+            storage.stored.removeIf(section -> section.metadata().topicIdPartition().partition() == pin.getPartition()
+                    && section.metadata().leaderEpoch() <= pin.getLeaderEpoch()
+                    && section.metadata().endOffset() < pin.getFirstRequiredOffset());
+        }
+    }
+
+    private void assertKept(FakePartition partition) {
+        if (!partition.leader().isReplicated()) {
+            await(() -> isWalRangeRetained(partition)); // A change to RF=1 is detected asynchronously.
+        }
+    }
+
+    private boolean isWalRangeRetained(FakePartition partition) {
+        synchronized (partition) {
+            long walEnd = status.walEnd("t", partition.id().partition());
+            long walStart = status.walStarts().getOrDefault("t-" + partition.id().partition(), walEnd);
+            return firstMissingUnreplicated(partition, walStart, walEnd) == null;
+        }
+    }
+
+    private Batch firstMissingUnreplicated(FakePartition partition, long from, long to) {
+        Set<ByteBuffer> unreplicated = new HashSet<>();
+        for (FakeStorage.Stored section : storage.stored) {
+            if (!section.replicated() && section.metadata().topicIdPartition().equals(partition.id())) {
+                for (int at = 0; at < section.bytes().length; ) {
+                    int size = ByteBuffer.wrap(section.bytes()).getInt(at + 8) + 12;
+                    unreplicated.add(ByteBuffer.wrap(section.bytes(), at, size).slice());
+                    at += size;
+                }
+            }
+        }
+        return partition.batches().stream()
+                .filter(batch -> batch.baseOffset() >= from && batch.lastOffset() < to)
+                .filter(batch -> !unreplicated.contains(ByteBuffer.wrap(batch.bytes()))).findFirst().orElse(null);
+    }
+
+    private FakePartition uploaded() {
+        FakePartition partition = lead(1).get(0);
+        append(partition, random, 20);
+        start();
+        awaitUploaded(partition);
+        assertFalse(storage.stored.isEmpty());
+        return partition;
+    }
+
+    private RetentionPins pins() {
+        return manager.pins().orElseThrow();
+    }
+}

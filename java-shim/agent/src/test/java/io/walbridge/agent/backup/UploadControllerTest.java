@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import static io.walbridge.agent.backup.UploadTest.await;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.agent.Simulation;
+import io.walbridge.agent.broker.FakeBroker;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.upload.PoolConfig;
+import io.walbridge.agent.upload.StorageConfig;
+import org.apache.kafka.common.config.ConfigException;
+import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.parallel.Isolated;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Random;
+import java.util.concurrent.CompletableFuture;
+import java.util.stream.Collectors;
+
+@Timeout(60)
+@Isolated("checks all threads of the JVM")
+class UploadControllerTest {
+    private final FakeBroker broker = new FakeBroker();
+    private final Random random = Simulation.random();
+    private final Map<String, String> config = new HashMap<>(Map.of(
+            BackupConfig.ENABLE, "true",
+            BackupConfig.TOPICS, "t",
+            StorageConfig.CLASS_NAME, CountingStorage.class.getName()));
+    private final UploadController upload = new UploadController(broker, BackupExtension.NONE);
+    private FakePartition partition;
+
+    @BeforeEach
+    void lead() {
+        CountingStorage.reset();
+        partition = broker.create("t", 0);
+        partition.lead(1);
+        append(20);
+    }
+
+    @AfterEach
+    void close() throws InterruptedException {
+        upload.close();
+        await(() -> threads().isEmpty());
+        assertEquals(CountingStorage.CREATED.get(), CountingStorage.CLOSED.get(), "storage managers closed");
+    }
+
+    @Test
+    void resumesWhenReenabled() {
+        upload.configureInitial(config);
+        await(this::caughtUp);
+        for (int i = 0; i < 10; i++) {
+            upload.setEnabled(false);
+            await(() -> CountingStorage.CLOSED.get() == CountingStorage.CREATED.get());
+            assertFalse(upload.isEnabled());
+            assertEquals(0, upload.getPartitions());
+            append(5);
+            upload.setEnabled(true);
+            await(this::caughtUp);
+        }
+        await(() -> upload.getRecords() >= partition.end());
+        assertEquals(partition.end(), upload.getRecords(), "every record is stored once");
+        assertEquals(11, CountingStorage.CREATED.get());
+    }
+
+    @Test
+    void disablingRemovesThreadsAndListeners() {
+        upload.configureInitial(config);
+        await(this::caughtUp);
+        upload.setEnabled(false);
+        await(() -> threads().isEmpty());
+        assertFalse(partition.hasListener());
+    }
+
+    @Test
+    void latestConfigOrJmxChangeWins() {
+        upload.configureInitial(configured(BackupConfig.ENABLE, "false"));
+        upload.reconfigure(configured(BackupConfig.ENABLE, "true"));
+        await(this::caughtUp);
+        upload.setEnabled(false);
+        upload.reconfigure(configured(BackupConfig.TOPICS, "t,u"));
+        await(() -> upload.getTopics().equals(List.of("t", "u")));
+        assertFalse(upload.isEnabled(), "an unrelated change enabled the upload");
+        upload.setEnabled(true);
+        upload.reconfigure(configured(BackupConfig.ENABLE, "false"));
+        await(() -> !upload.isEnabled());
+    }
+
+    @Test
+    void initialConfigDoesNotOverrideADynamicUpdate() {
+        upload.reconfigure(configured(BackupConfig.ENABLE, "true"));
+        upload.configureInitial(configured(BackupConfig.ENABLE, "false"));
+        await(this::caughtUp);
+    }
+
+    @Test
+    void changesTopicsWithoutARestart() {
+        FakePartition other = broker.create("u", 0);
+        other.lead(1);
+        other.append(random, 100);
+        upload.configureInitial(config);
+        await(this::caughtUp);
+        upload.reconfigure(configured(BackupConfig.TOPICS, "u"));
+        await(() -> upload.getWalEnds().equals(Map.of("u-0", other.end())));
+        append(5);
+        upload.reconfigure(configured(BackupConfig.TOPICS, "t|u"));
+        await(() -> upload.getPartitions() == 2 && upload.getLagRecords() == 0);
+        await(() -> upload.getRecords() >= partition.end() + other.end());
+        assertEquals(partition.end() + other.end(), upload.getRecords(), "every record is stored once");
+        assertEquals(1, CountingStorage.CREATED.get());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"walbridge.upload.topics", "walbridge.upload.linger.ms", "walbridge.topics.exclude"})
+    void startsOnlyOnceARemovedKeyIsDeleted(String key) {
+        upload.configureInitial(configured(key, "1"));
+        assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
+        assertTrue(upload.reconfigurableConfigs().contains(key), "Kafka must report the deletion");
+        upload.reconfigure(config);
+        await(this::caughtUp);
+    }
+
+    @Test
+    void ignoresInvalidValues() {
+        upload.configureInitial(config);
+        await(this::caughtUp);
+        upload.reconfigure(configured(BackupConfig.TOPICS, "a(b"));
+        upload.reconfigure(configured(BackupConfig.ENABLE, "perhaps"));
+        upload.setEnabled(true); // Waits for both reconfigurations.
+        assertEquals(List.of("t"), upload.getTopics());
+        append(5);
+        await(this::caughtUp);
+    }
+
+    @Test
+    void failedStartReleasesItsResources() {
+        CountingStorage.failToConfigure = true;
+        upload.configureInitial(config);
+        assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
+        assertFalse(upload.isEnabled());
+        CountingStorage.failToConfigure = false;
+        upload.setEnabled(true);
+        await(this::caughtUp);
+    }
+
+    @Test
+    void staysDisabledIfTheConfigOrStorageClassIsInvalid() {
+        for (String key : List.of(PoolConfig.THREADS, StorageConfig.CLASS_NAME)) {
+            upload.reconfigure(configured(key, "invalid"));
+            assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
+            assertFalse(upload.isEnabled());
+        }
+    }
+
+    /** The test's teardown checks that the storage manager is closed. */
+    @Test
+    void anExtensionCanRejectTheStorageManager() throws InterruptedException {
+        UploadController rejecting = new UploadController(broker, new BackupExtension() {
+            @Override
+            public void checkStorage(RemoteWalStorageManager storage) {
+                throw new ConfigException("unsuitable");
+            }
+        });
+        rejecting.configureInitial(config);
+        assertThrows(IllegalStateException.class, () -> rejecting.setEnabled(true));
+        rejecting.close();
+        assertEquals(2, CountingStorage.CREATED.get());
+    }
+
+    @Test
+    void closeTimesOutIfStorageHangs() throws InterruptedException {
+        CountingStorage.released = new CompletableFuture<>();
+        upload.configureInitial(configured(BackupConfig.SHUTDOWN_TIMEOUT_MS, "100"));
+        await(() -> CountingStorage.UPLOADS.get() > 0);
+        upload.close();
+        CountingStorage.released.complete(null);
+    }
+
+    private Map<String, String> configured(String key, String value) {
+        Map<String, String> changed = new HashMap<>(config);
+        changed.put(key, value);
+        return changed;
+    }
+
+    private void append(int batches) {
+        for (int i = 0; i < batches; i++) {
+            partition.append(random, 100);
+        }
+    }
+
+    private boolean caughtUp() {
+        return upload.walEnd("t", 0) == partition.end();
+    }
+
+    private static List<String> threads() {
+        return Thread.getAllStackTraces().keySet().stream().map(Thread::getName)
+                .filter(name -> name.startsWith("walbridge-")).collect(Collectors.toList());
+    }
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.durable;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.agent.backup.BackupExtension;
+import io.walbridge.agent.backup.UploadGate;
+import io.walbridge.agent.backup.UploadTest;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.durable.DurableBroker.Backpressure;
+import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+import java.util.List;
+
+/** Records are acknowledged to acks=all producers only once they are durable. */
+@Timeout(60)
+class DurableAcksTest extends UploadTest {
+    private final FakePartition partition = lead(1).get(0);
+    private final FakeDurableBroker durableBroker = new FakeDurableBroker(broker);
+
+    @BeforeEach
+    void enableDurableAcks() {
+        Recovery.Store noDaemon = (logs, handler) -> {
+            throw new RemoteStorageException("these logs need no recovery");
+        };
+        extension = new BackupExtension() {
+            @Override
+            public UploadGate newGate(GateContext context) {
+                return DurableGate.create(broker, durableBroker, noDaemon, context);
+            }
+        };
+        partition.requiresDurableAcks = true;
+    }
+
+    @Test
+    void acknowledgesUploadedRecords() {
+        start();
+        await(() -> uploadedPartitions() == 1);
+        for (int i = 0; i < 100; i++) {
+            append(partition, random, 1 + random.nextInt(3));
+            assertWalRangeUploaded(partition);
+            assertTrue(partition.acknowledged <= walEnd(partition));
+        }
+        await(() -> partition.acknowledged == partition.end());
+        assertLogUploaded(partition);
+    }
+
+    @Test
+    void withholdsAcksDuringAnOutage() {
+        start();
+        append(partition, random, 3);
+        await(() -> partition.acknowledged == partition.end());
+        long before = partition.end();
+        storage.down = true;
+        append(partition, random, 3);
+        await(() -> metrics.failures() > 2);
+        assertEquals(before, partition.acknowledged);
+        storage.down = false;
+        await(() -> partition.acknowledged == partition.end());
+    }
+
+    @Test
+    void largeBacklogStaysUnacknowledgedInTheNextEpoch() {
+        storage.down = true;
+        start();
+        await(() -> partition.acknowledged == 0);
+        append(partition, random, 30, 100_000);
+        partition.lead(2);
+        long before = metrics.failures();
+        await(() -> metrics.failures() > before + 3);
+        assertEquals(0, partition.leader().highWatermark(), "records that are not durable are visible");
+        storage.down = false;
+        await(() -> partition.acknowledged == partition.end());
+        assertLogUploaded(partition);
+    }
+
+    @Test
+    void acknowledgesNewRecordsDurablyDuringTheBackfill() {
+        partition.requiresDurableAcks = false;
+        append(partition, random, 50, 100_000);
+        long old = partition.batches().get(49).baseOffset();
+        partition.requiresDurableAcks = true;
+        storage.down = true;
+        start();
+        append(partition, random, 3);
+        await(() -> metrics.failures() > 0);
+        assertEquals(-1, partition.acknowledged, "no section has the new epoch history yet");
+
+        storage.rejected = section -> section.startOffset() < old;
+        storage.down = false;
+        await(() -> partition.acknowledged == partition.end());
+        assertWalRangeUploaded(partition);
+        assertEquals(List.of("t-0"), unrestorable());
+
+        storage.rejected = section -> false;
+        await(() -> lagRecords() == 0 && unrestorable().isEmpty());
+        assertLogUploaded(partition);
+    }
+
+    @Test
+    void doesNotCapReplicatedPartitions() {
+        start();
+        await(() -> partition.acknowledged == 0);
+        partition.requiresDurableAcks = false;
+        partition.replicate();
+        await(() -> partition.acknowledged == -1);
+        append(partition, random, 5);
+        await(() -> uploadedPartitions() == 1 && lagRecords() == 0);
+        assertEquals(-1, partition.acknowledged);
+    }
+
+    @Test
+    void rejectsProducersWhileTheBacklogIsTooLarge() {
+        config.put("walbridge.backup.max.backlog.bytes", "10000");
+        start();
+        await(() -> partition.acknowledged == 0);
+        storage.down = true;
+        append(partition, random, 5);
+        assertEquals(Backpressure.NONE, durableBroker.backpressure);
+        append(partition, random, 50);
+        await(() -> durableBroker.backpressure == Backpressure.REJECT_ACKS_ALL);
+        broker.freeBytes = 10_000; // Retention cannot delete records above the high watermark.
+        await(() -> durableBroker.backpressure == Backpressure.REJECT_ALL);
+        storage.down = false;
+        await(() -> durableBroker.backpressure == Backpressure.NONE && partition.acknowledged == partition.end());
+    }
+}
