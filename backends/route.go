@@ -1,5 +1,11 @@
 package backends
 
+import "context"
+
+// RouteCheck checks the network path from this host to one bucket. It returns soon after ctx is done. It reports a failure
+// as a route of the kind [RouteUnknown].
+type RouteCheck func(ctx context.Context) Route
+
 // RouteKind classifies the network path from this host to a bucket by its price.
 type RouteKind int
 

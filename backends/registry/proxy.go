@@ -10,7 +10,8 @@ import (
 // this process. It returns "" if there is none, or if the bucket's configuration is invalid. It makes no requests.
 func (l Location) Proxy(ctx context.Context) string {
 	env := httpproxy.FromEnvironment()
-	if l.endpoint == nil || env.HTTPProxy == "" && env.HTTPSProxy == "" {
+	hasProxy := env.HTTPProxy != "" || env.HTTPSProxy != ""
+	if !hasProxy || l.endpoint == nil {
 		return ""
 	}
 	endpoint, err := l.endpoint(ctx)
@@ -21,5 +22,5 @@ func (l Location) Proxy(ctx context.Context) string {
 	if err != nil || proxy == nil {
 		return ""
 	}
-	return proxy.Host // without the password
+	return proxy.Host // The whole URL could contain a password.
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/walbridge/walbridge/backends/s3"
 )
 
+// schemes maps each URL scheme to the parser of its URLs.
 var schemes = map[string]func(bucketURL string) (Location, error){
 	"file":   parseFile,
 	"s3":     parseS3,
@@ -43,7 +44,10 @@ type Location struct {
 	// Regional reports whether the bucket is known to span a region. It is false for a gs:// URL without a mode.
 	Regional bool
 
+	// open connects to the bucket.
 	open func(context.Context, *slog.Logger) (backends.Bucket, error)
+	// checkRoute is nil unless the bucket can be in AWS.
+	checkRoute backends.RouteCheck
 	// endpoint returns the URL of the bucket's server. It is nil for a file system.
 	endpoint func(context.Context) (*url.URL, error)
 }
@@ -56,8 +60,8 @@ func Parse(bucketURL string) (Location, error) {
 	}
 	parse, ok := schemes[u.Scheme]
 	if !ok {
-		return Location{}, fmt.Errorf("bucket %q: unknown scheme %q: must be %s", bucketURL, u.Scheme,
-			strings.Join(slices.Sorted(maps.Keys(schemes)), ", "))
+		known := strings.Join(slices.Sorted(maps.Keys(schemes)), ", ")
+		return Location{}, fmt.Errorf("bucket %q: unknown scheme %q: must be %s", bucketURL, u.Scheme, known)
 	}
 	return parse(bucketURL)
 }
@@ -70,16 +74,16 @@ func Validate(bucketURL string) error {
 
 // Open opens the bucket at a URL. Its errors are redacted.
 func Open(ctx context.Context, bucketURL string, logger *slog.Logger) (backends.Bucket, error) {
-	l, err := Parse(bucketURL)
+	location, err := Parse(bucketURL)
 	if err != nil {
 		return nil, backends.RedactError(err, bucketURL)
 	}
-	if proxy := l.Proxy(ctx); proxy != "" {
+	if proxy := location.Proxy(ctx); proxy != "" {
 		logger.Warn("bucket requests use an HTTP proxy; its traffic may cost more than the relay saves",
 			"url", backends.RedactURL(bucketURL), "proxy", proxy)
 	}
-	b, err := l.open(ctx, logger)
-	return b, backends.RedactError(err, bucketURL)
+	bucket, err := location.open(ctx, logger)
+	return bucket, backends.RedactError(err, bucketURL)
 }
 
 func parseFile(bucketURL string) (Location, error) {
@@ -87,44 +91,71 @@ func parseFile(bucketURL string) (Location, error) {
 	if err != nil || u.Host != "" || !strings.HasPrefix(u.Path, "/") {
 		return Location{}, fmt.Errorf("bucket %q: must be file:///absolute/path", bucketURL)
 	}
-	open := func(ctx context.Context, _ *slog.Logger) (backends.Bucket, error) { return file.Open(ctx, u.Path) }
-	return Location{Caps: backends.Caps{Appends: math.MaxInt, MaxAppend: maxAppend, FreeRequests: true}, open: open}, nil
+	return Location{
+		Caps: backends.Caps{Appends: math.MaxInt, MaxAppend: maxAppend, FreeRequests: true},
+		open: func(ctx context.Context, _ *slog.Logger) (backends.Bucket, error) {
+			return file.Open(ctx, u.Path)
+		},
+	}, nil
 }
 
 func parseS3(bucketURL string) (Location, error) {
-	o, err := s3.ParseURL(bucketURL)
-	open := func(ctx context.Context, logger *slog.Logger) (backends.Bucket, error) {
-		o.Logger = logger
-		return s3.Open(ctx, o)
+	options, err := s3.ParseURL(bucketURL)
+	location := Location{
+		Caps:     backends.Caps{Appends: 1, MaxAppend: maxAppend},
+		ZoneID:   options.ZoneID(),
+		Region:   options.Region,
+		Regional: options.ZoneID() == "",
+		open: func(ctx context.Context, logger *slog.Logger) (backends.Bucket, error) {
+			withLogger := options
+			withLogger.Logger = logger
+			return s3.Open(ctx, withLogger)
+		},
+		endpoint: func(ctx context.Context) (*url.URL, error) {
+			return s3.ResolveEndpoint(ctx, options)
+		},
 	}
-	return Location{
-		Caps:   backends.Caps{Appends: 1, MaxAppend: maxAppend},
-		ZoneID: o.ZoneID(), Region: o.Region, Regional: o.ZoneID() == "", open: open,
-		endpoint: func(ctx context.Context) (*url.URL, error) { return s3.ResolveEndpoint(ctx, o) },
-	}, err
+	if !options.HasCustomEndpoint() {
+		location.checkRoute = func(ctx context.Context) backends.Route {
+			return s3.CheckRoute(ctx, options)
+		}
+	}
+	return location, err
 }
 
 func parseGCS(bucketURL string) (Location, error) {
-	o, err := gcs.ParseURL(bucketURL)
+	options, err := gcs.ParseURL(bucketURL)
 	// Without a mode in the URL, append support is unknown until the bucket is opened.
-	caps := backends.Caps{Appends: 1, MaxAppend: maxAppend, Provisional: o.Mode == ""}
-	if o.Mode == gcs.Zonal {
+	caps := backends.Caps{Appends: 1, MaxAppend: maxAppend, Provisional: options.Mode == ""}
+	if options.Mode == gcs.Zonal {
 		caps.Appends = math.MaxInt
 	}
-	open := func(ctx context.Context, logger *slog.Logger) (backends.Bucket, error) {
-		o.Logger = logger
-		return gcs.Open(ctx, o)
-	}
-	endpoint := func(context.Context) (*url.URL, error) { return gcs.Endpoint(), nil }
-	return Location{Caps: caps, Cloud: "gcp", Regional: o.Mode == gcs.Regional, open: open, endpoint: endpoint}, err
+	return Location{
+		Caps:     caps,
+		Cloud:    "gcp",
+		Regional: options.Mode == gcs.Regional,
+		open: func(ctx context.Context, logger *slog.Logger) (backends.Bucket, error) {
+			options.Logger = logger
+			return gcs.Open(ctx, options)
+		},
+		endpoint: func(context.Context) (*url.URL, error) {
+			return gcs.Endpoint(), nil
+		},
+	}, err
 }
 
 func parseAzure(bucketURL string) (Location, error) {
-	o, err := azure.ParseURL(bucketURL)
-	open := func(ctx context.Context, logger *slog.Logger) (backends.Bucket, error) {
-		o.Logger = logger
-		return azure.Open(ctx, o)
-	}
-	endpoint := func(context.Context) (*url.URL, error) { return url.Parse(o.ServiceURL()) }
-	return Location{Caps: azure.Caps, Cloud: "azure", Regional: true, open: open, endpoint: endpoint}, err
+	options, err := azure.ParseURL(bucketURL)
+	return Location{
+		Caps:     azure.Caps,
+		Cloud:    "azure",
+		Regional: true,
+		open: func(ctx context.Context, logger *slog.Logger) (backends.Bucket, error) {
+			options.Logger = logger
+			return azure.Open(ctx, options)
+		},
+		endpoint: func(context.Context) (*url.URL, error) {
+			return url.Parse(options.ServiceURL())
+		},
+	}, err
 }

@@ -54,7 +54,7 @@ func TestCapsBeforeOpen(t *testing.T) {
 func TestMutedHandler(t *testing.T) {
 	var out bytes.Buffer
 	var muted atomic.Bool
-	logger := slog.New(mutedHandler{slog.NewTextHandler(&out, nil), &muted}).With("zone", "a")
+	logger := slog.New(mutedHandler{slog.NewTextHandler(&out, nil), muted.Load}).With("zone", "a")
 	logger.Info("first")
 	muted.Store(true)
 	logger.WithGroup("g").Warn("again")

@@ -58,18 +58,6 @@ func CheckRoute(ctx context.Context, o Options) backends.Route {
 	return routeChecker{metadataTimeout: metadataTimeout, probe: probeHop}.check(ctx, o)
 }
 
-// DiagnoseRoute returns the finding of [CheckRoute]. If isLocal is set and the route has no problem, it also warns if a
-// directory bucket is not in the instance's AZ.
-func DiagnoseRoute(ctx context.Context, o Options, isLocal bool) backends.Finding {
-	route := CheckRoute(ctx, o)
-	isInOtherZone := o.isDirectoryBucket() && route.HostZoneID != "" && route.HostZoneID != o.ZoneID()
-	if isLocal && isInOtherZone && route.Finding.Verdict == backends.OK {
-		return routeFinding(backends.Warning, "use a bucket in "+route.HostZoneID+", if that zone has S3 Express",
-			"the bucket is in %s, but this host is in %s", o.ZoneID(), route.HostZoneID)
-	}
-	return route.Finding
-}
-
 // routeChecker holds the dependencies of CheckRoute that tests replace.
 type routeChecker struct {
 	metadataTimeout time.Duration

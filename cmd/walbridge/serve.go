@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
+	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
@@ -71,6 +72,10 @@ func daemonEnvironment(configPath string) daemon.Environment {
 		LookupProxy: func(ctx context.Context, bucketURL string) string {
 			location, _ := registry.Parse(bucketURL) // validated by config.Load
 			return location.Proxy(ctx)
+		},
+		LookupRouteCheck: func(bucketURL string) backends.RouteCheck {
+			location, _ := registry.Parse(bucketURL) // The URL was validated by config.Load.
+			return location.RouteCheck()
 		},
 		ReloadConfig: func() (*config.Config, error) { return loadConfig(configPath) },
 	}

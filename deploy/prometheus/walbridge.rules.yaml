@@ -30,6 +30,13 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The relay at {{ $labels.instance }} is failing; run walbridge status there"}
 
+      # It also fires if only the backup is enabled, which continues through the gateway.
+      - alert: WalbridgeNATRoute
+        expr: walbridge_bucket_route{state="nat"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} reaches its buckets through a NAT gateway; run walbridge status there"}
+
       - alert: WalbridgeNoAgent
         expr: walbridge_relay_agent_connected == 0
         for: 30m

@@ -151,3 +151,16 @@ tests:
       - {alertname: WalbridgeDown, eval_time: 10m, exp_alerts: []}
       - {alertname: WalbridgeRelayFailing, eval_time: 7m, exp_alerts: []}
       - {alertname: WalbridgeHighInlineRatio, eval_time: 2h, exp_alerts: []}
+
+  # Only a NAT route that the operator has not allowed causes an alert.
+  - interval: 1m
+    input_series:
+      - {series: 'walbridge_bucket_route{instance="a", state="nat"}', values: '1x20'}
+      - {series: 'walbridge_bucket_route{instance="b", state="nat_allowed"}', values: '1x20'}
+      - {series: 'walbridge_bucket_route{instance="c", state="unverified"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: WalbridgeNATRoute
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, state: nat}
+            exp_annotations: {summary: "a reaches its buckets through a NAT gateway; run walbridge status there"}

@@ -41,6 +41,10 @@ type Options struct {
 	Archive backends.Bucket
 	// Proxies maps zones to their HTTP proxies, for the status.
 	Proxies map[string]string
+	// RouteChecks check the network paths to the zones' buckets. A bucket outside AWS has no check.
+	RouteChecks []backends.RouteCheck
+	// RouteCheckInterval, if not zero, overrides the time between two runs of RouteChecks.
+	RouteCheckInterval time.Duration
 	// GRPC holds additional server options, such as credentials and tracing.
 	GRPC []grpc.ServerOption
 	// Storage determines the relay's policy and its reported savings.
@@ -81,6 +85,8 @@ func Run(ctx context.Context, l net.Listener, opts Options) error {
 		heartbeats := func() []combine.Heartbeat { return d.writers.Load().heartbeats() }
 		d.watchdog.start(func(ctx context.Context) { runWatchdog(ctx, heartbeats, opts) })
 	}
+	d.routes = newRouteMonitor(opts)
+	d.running.start(d.routes.run)
 	d.service = newService(opts)
 	d.server = startGRPC(l, d.service, opts, func() { cancel(nil) })
 	err := d.start(ctx)
@@ -99,6 +105,7 @@ type instance struct {
 	cancel  context.CancelCauseFunc
 	service *rpc.Service
 	server  *grpcServer
+	routes  *routeMonitor
 	// watchdog monitors writers, and running holds all other background goroutines.
 	watchdog, running components
 	writers           atomic.Pointer[writers]
@@ -204,7 +211,7 @@ func (d *instance) closeBuckets() (err error) {
 // startRelay starts routing and reads. Records are sent inline until startRelayStore is called.
 func (d *instance) startRelay() (err error) {
 	d.clock = incarnation.NewClock(time.Now())
-	if d.relay, err = newRelay(d.opts, d.clock); err != nil {
+	if d.relay, err = newRelay(d.opts, d.clock, d.routes); err != nil {
 		return err
 	}
 	d.running.start(d.relay.Run)
@@ -272,7 +279,7 @@ func newService(opts Options) *rpc.Service {
 // another value.
 var timeScale = "1"
 
-func newRelay(opts Options, clock incarnation.Clock) (*relay.Relay, error) {
+func newRelay(opts Options, clock incarnation.Clock, routes *routeMonitor) (*relay.Relay, error) {
 	c := opts.Config
 	factor, err := strconv.Atoi(timeScale)
 	if err != nil {
@@ -280,8 +287,9 @@ func newRelay(opts Options, clock incarnation.Clock) (*relay.Relay, error) {
 	}
 	return relay.New(relay.Options{
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: quorum.LocalFirst(opts.Zones, c.LocalZone),
-		BufferSize: int64(c.Relay.BufferSize),
-		Policy:     inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c)).Scaled(factor),
+		BufferSize:  int64(c.Relay.BufferSize),
+		BucketRoute: routes.current,
+		Policy:      inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c)).Scaled(factor),
 		Objects: batchstore.Objects{
 			Clock: clock, MaxItemAge: time.Duration(c.Pool.MaxItemAge), Age: time.Duration(c.Combine.ObjectAge),
 		},

@@ -23,7 +23,7 @@ import (
 // ErrConfig is wrapped by startup errors that require a configuration change, such as an unknown user.
 var ErrConfig = errors.New("invalid configuration")
 
-// Environment holds the dependencies that the binary supplies to [Main]. All fields are required.
+// Environment holds the dependencies that the binary supplies to [Main]. All fields except RouteCheckInterval are required.
 type Environment struct {
 	Version string
 	// Registry collects the daemon's metrics.
@@ -32,6 +32,10 @@ type Environment struct {
 	OpenBucket func(bucketURL string, timeout time.Duration, logger *slog.Logger) backends.Bucket
 	// LookupProxy returns the HTTP proxy that requests to a bucket use, or "".
 	LookupProxy func(ctx context.Context, bucketURL string) string
+	// LookupRouteCheck returns the check of the network path to a bucket, or nil if the bucket has none.
+	LookupRouteCheck func(bucketURL string) backends.RouteCheck
+	// RouteCheckInterval is as in [Options].
+	RouteCheckInterval time.Duration
 	// LoadPrices returns the class and prices of the buckets. After an error, which is logged, its result is still used.
 	LoadPrices func(*config.Config) (cost.Storage, error)
 	// ReloadConfig is called on SIGHUP.
@@ -46,6 +50,7 @@ func Main(ctx context.Context, c *config.Config, env Environment) error {
 		return err
 	}
 	opts := Options{Config: c, Version: env.Version, Logger: logger, Registerer: env.Registry}
+	opts.RouteCheckInterval = env.RouteCheckInterval
 	var err error
 	if opts.Storage, err = env.LoadPrices(c); err != nil {
 		logger.Warn("cannot load relay.prices; using the list prices", "err", err)
@@ -138,6 +143,9 @@ func (o *Options) openZones(ctx context.Context, env Environment, tracer *tracin
 	o.Proxies = map[string]string{}
 	for _, z := range c.Zones {
 		o.Proxies[z.Name] = env.LookupProxy(ctx, z.URL)
+		if check := env.LookupRouteCheck(z.URL); check != nil {
+			o.RouteChecks = append(o.RouteChecks, check)
+		}
 		o.Zones = append(o.Zones, backends.Zone{Name: z.Name, Bucket: open(z, time.Duration(c.Timeouts.Write))})
 	}
 	if c.Archive != "" {

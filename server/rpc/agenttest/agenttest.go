@@ -50,18 +50,33 @@ func Batch(size int) []byte {
 
 // Copy uploads each batch for its own partition, with two readers.
 func (a Agent) Copy(ctx context.Context, batches ...[]byte) (*walbridgev1.CopyLogSegmentDataResponse, error) {
+	return a.upload(ctx, walbridgev1.Durability_DURABILITY_RELAY, batches)
+}
+
+// BackUp uploads a batch of a replicated partition for the backup.
+func (a Agent) BackUp(ctx context.Context, batch []byte) error {
+	_, err := a.upload(ctx, walbridgev1.Durability_DURABILITY_BACKUP, [][]byte{batch})
+	return err
+}
+
+func (a Agent) upload(
+	ctx context.Context, durability walbridgev1.Durability, batches [][]byte,
+) (*walbridgev1.CopyLogSegmentDataResponse, error) {
 	type request = walbridgev1.CopyLogSegmentDataRequest
+	isRelayed := durability == walbridgev1.Durability_DURABILITY_RELAY
 	header := &walbridgev1.CopyHeader{
 		ClusterId: a.Cluster, BrokerId: a.Broker, CombinedSegmentId: id,
-		Durability: walbridgev1.Durability_DURABILITY_RELAY,
+		Durability: durability,
 	}
 	trailer := &walbridgev1.CopyTrailer{}
 	requests := []*request{{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header}}}
 	for i, b := range batches {
-		header.Readers = append(header.Readers, &walbridgev1.Readers{Ids: []int32{1, 2}})
+		if isRelayed {
+			header.Readers = append(header.Readers, &walbridgev1.Readers{Ids: []int32{1, 2}})
+		}
 		header.Entries = append(header.Entries, &framev1.Entry{
 			TopicId: id, Topic: Topic, Partition: int32(i), SegmentId: id, LeaderEpoch: 4, BaseOffset: 100, LastOffset: 109,
-			Lineage: []*framev1.EpochStart{{Epoch: 4}}, LogDirId: id, Length: uint32(len(b)),
+			Lineage: []*framev1.EpochStart{{Epoch: 4}}, LogDirId: id, Length: uint32(len(b)), Replicated: !isRelayed,
 		})
 		trailer.Crc32C = append(trailer.Crc32C, backends.Checksum(b))
 		requests = append(requests, &request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: b}})
