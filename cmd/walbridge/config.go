@@ -36,26 +36,31 @@ func configCheckCommand() *cobra.Command {
 		Example: "  walbridge config check " + defaultConfig,
 		Args:    exactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := loadConfig(args[0])
-			if err == nil {
-				_, err = loadPrices(c)
-			}
-			if output == "json" {
-				result := map[string]any{"ok": err == nil}
-				if err != nil {
-					result["errors"] = strings.Split(err.Error(), "\n")
-				}
-				return errors.Join(err, printJSON(cmd.OutOrStdout(), result))
-			}
-			if err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok, %d zones, quorum %d\n", args[0], len(c.Zones), c.Quorum)
-			return err
+			return checkConfig(cmd.OutOrStdout(), args[0], output)
 		},
 	}
 	output.addFlag(cmd)
 	return cmd
+}
+
+// checkConfig validates a configuration file together with the price file that it names, and prints the result.
+func checkConfig(w io.Writer, path string, output outputFormat) error {
+	c, err := loadConfig(path)
+	if err == nil {
+		_, err = loadPrices(c)
+	}
+	if output == "json" {
+		result := map[string]any{"ok": err == nil}
+		if err != nil {
+			result["errors"] = strings.Split(err.Error(), "\n")
+		}
+		return errors.Join(err, printJSON(w, result))
+	}
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(w, "%s: ok, %d zones, quorum %d\n", path, len(c.Zones), c.Quorum)
+	return err
 }
 
 func configReferenceCommand() *cobra.Command {
@@ -77,6 +82,7 @@ func configReferenceCommand() *cobra.Command {
 	return cmd
 }
 
+// loadConfig reads and validates the daemon's configuration. Its errors are usage errors.
 func loadConfig(path string) (*config.Config, error) {
 	c, err := config.Load(path, registry.Validate)
 	if err != nil {
@@ -85,13 +91,16 @@ func loadConfig(path string) (*config.Config, error) {
 	return c, nil
 }
 
-// openZones returns lazily opened buckets for commands that access storage without a daemon.
+// openZones returns the zones' buckets for a command that accesses them without a daemon. Each bucket is opened on its
+// first use, so that the command can work with a quorum. A failing bucket causes a warning until ctx is done. The caller
+// must close the buckets.
 func openZones(ctx context.Context, zones []config.Zone) []backends.Zone {
+	const openTimeout = time.Minute
 	var opened []backends.Zone
 	for _, z := range zones {
-		bucket := registry.OpenLazy(z.URL, time.Minute, slog.New(slog.DiscardHandler))
-		opened = append(opened, backends.Zone{Name: z.Name, Bucket: bucket})
-		go watchBucket(ctx, opened[len(opened)-1])
+		zone := backends.Zone{Name: z.Name, Bucket: registry.OpenLazy(z.URL, openTimeout, slog.New(slog.DiscardHandler))}
+		go watchBucket(ctx, zone)
+		opened = append(opened, zone)
 	}
 	return opened
 }

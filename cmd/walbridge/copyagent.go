@@ -21,21 +21,25 @@ func copyAgentCommand() *cobra.Command {
 	}
 }
 
-// copyAgent replaces the jar atomically, because a running broker may have the old one open.
+// copyAgent copies the jar into dir. It replaces an existing jar atomically, because a running broker may have that
+// file open.
 func copyAgent(jar, dir string) error {
-	from, err := os.Open(jar)
+	source, err := os.Open(jar)
 	if err != nil {
 		return fmt.Errorf("%w; run this command in the walbridge-agent image", err)
 	}
-	defer from.Close()
-	to, err := os.CreateTemp(dir, ".walbridge-agent-*")
+	defer source.Close()
+	temporary, err := os.CreateTemp(dir, ".walbridge-agent-*")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(to.Name())
-	_, err = io.Copy(to, from)
-	if err := errors.Join(err, to.Chmod(0o644), to.Close()); err != nil {
+	defer os.Remove(temporary.Name()) // This has no effect after the rename.
+
+	_, copyErr := io.Copy(temporary, source)
+	chmodErr := temporary.Chmod(0o644) // The broker runs as another user.
+	closeErr := temporary.Close()
+	if err := errors.Join(copyErr, chmodErr, closeErr); err != nil {
 		return err
 	}
-	return os.Rename(to.Name(), filepath.Join(dir, filepath.Base(jar)))
+	return os.Rename(temporary.Name(), filepath.Join(dir, filepath.Base(jar)))
 }

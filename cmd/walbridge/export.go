@@ -33,7 +33,7 @@ Exit code 3 means that records are missing or corrupt; the output lists them.`,
 			case o.EndOffset < o.StartOffset:
 				return usageErrorf("--end-offset %d is before --start-offset %d", o.EndOffset, o.StartOffset)
 			}
-			job, err := jobFlags.load(cmd.Context(), cmd.ErrOrStderr())
+			job, err := jobFlags.newJob(cmd.Context(), cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}

@@ -28,19 +28,22 @@ import (
 )
 
 const (
-	// minSeries leaves room for named series next to those for the rest of four zones and the unknown one.
+	// minSeries is the lowest --max-series. Each direction and pair of zones needs a series for its "(other)" traffic.
+	// With four zones and the unknown zone, this limit still leaves series for named topics and applications.
 	minSeries = 100
 	// exporterTimeout applies to listing the brokers, and to reading the header of a scrape.
 	exporterTimeout = 10 * time.Second
 )
 
 type exporterOptions struct {
-	kafka         kafkaFlags
-	listen        string
-	interval      time.Duration
-	maxSeries     int
-	cloud, prices string
-	output        outputFormat
+	kafka     kafkaFlags
+	listen    string
+	interval  time.Duration
+	maxSeries int
+	cloud     string
+	// prices is the path of a file with price overrides.
+	prices string
+	output outputFormat
 }
 
 func exporterCommand() *cobra.Command {
@@ -56,7 +59,9 @@ The largest topics and applications get a series of their own, up to --max-serie
 labeled "(other)". The metrics have no authentication, and reveal the names of topics and principals.
 
 The cloud is detected from broker.rack. To override its price, pass a YAML file with an entry such as
-"cross_az_gb: 0.012". It logs only changes of the brokers that do not report, in the format of --output.`,
+"cross_az_gb: 0.012".
+
+The exporter logs a line when a broker stops or resumes reporting. --output sets the format of the log.`,
 		Example: `  walbridge exporter --bootstrap-server broker-1:9092
   walbridge exporter --bootstrap-server broker-1:9093 --command-config client.properties --listen :9478`,
 		Args: exactArgs(0),
@@ -77,9 +82,9 @@ The cloud is detected from broker.rack. To override its price, pass a YAML file 
 	}
 	flags := cmd.Flags()
 	o.kafka.addFlags(cmd)
-	flags.StringVar(&o.listen, "listen", "localhost:9478", "address of the metrics: host:port")
+	flags.StringVar(&o.listen, "listen", "localhost:9478", "address to serve the metrics on: host:port")
 	flags.DurationVar(&o.interval, "interval", 10*time.Second, "time between two polls of the agents")
-	flags.IntVar(&o.maxSeries, "max-series", 2000, "limit of the series of each traffic metric")
+	flags.IntVar(&o.maxSeries, "max-series", 2000, "maximum number of series for each traffic metric")
 	flags.StringVar(&o.cloud, "cloud", "", "price list: aws-us-east-1, aws, gcp or azure (default: detected)")
 	flags.StringVar(&o.prices, "prices", "", "YAML file with price overrides")
 	o.output.addFlag(cmd)
@@ -103,7 +108,7 @@ func (o *exporterOptions) run(ctx context.Context, stderr io.Writer) error {
 	if first.Reporting == 0 {
 		return errors.New("no broker returned its traffic; load the agent on the brokers, and grant Describe on the cluster")
 	}
-	options, err := o.exporterOptions(first.Zones)
+	options, err := o.metricsOptions(first.Zones)
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
@@ -116,35 +121,33 @@ func (o *exporterOptions) run(ctx context.Context, stderr io.Writer) error {
 	}
 	var latest atomic.Pointer[exporter.Poll]
 	latest.Store(&first)
-	defer showProgress(stderr, func() string {
-		p := latest.Load()
-		return fmt.Sprintf("serving http://%v/metrics; %d of %d brokers report", listener.Addr(), p.Reporting, p.Reporting+p.Missing)
-	})()
+	stopProgress := showProgress(stderr, func() string {
+		poll := latest.Load()
+		return fmt.Sprintf("serving http://%v/metrics; %d of %d brokers report",
+			listener.Addr(), poll.Reporting, poll.Reporting+poll.Missing)
+	})
+	defer stopProgress()
 
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return serveMetrics(ctx, listener, metrics) })
 	group.Go(func() error {
-		for tick := time.Tick(o.interval); ; {
-			select {
-			case <-tick:
-			case <-ctx.Done():
-				return nil
-			}
-			_ = agents.listBrokers(ctx) // The known brokers are polled anyway, and count as missing if they fail too.
-			p := agents.poll(ctx)
-			metrics.Add(p)
-			latest.Store(&p)
-		}
+		agents.run(ctx, o.interval, func(poll exporter.Poll) {
+			metrics.Add(poll)
+			latest.Store(&poll)
+		})
+		return nil
 	})
 	return group.Wait()
 }
 
-func (o *exporterOptions) exporterOptions(zones []string) (exporter.Options, error) {
-	known := cost.ListPrices()
-	cloud, _ := known.Detect(zones)
+// metricsOptions returns the exporter's options, with the prices of --cloud or else of the cloud that has these zones.
+func (o *exporterOptions) metricsOptions(zones []string) (exporter.Options, error) {
+	priceLists := cost.ListPrices()
+	cloud, _ := priceLists.Detect(zones) // Without a match, --prices must supply the price.
 	if o.cloud != "" {
 		var err error
-		if cloud, err = known.Cloud(o.cloud); err != nil {
+		cloud, err = priceLists.Cloud(o.cloud)
+		if err != nil {
 			return exporter.Options{}, fmt.Errorf("--cloud %w", err)
 		}
 	}
@@ -169,8 +172,14 @@ func serveMetrics(ctx context.Context, listener net.Listener, collector promethe
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.HandleFunc("GET /livez", func(http.ResponseWriter, *http.Request) {})
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: exporterTimeout, WriteTimeout: time.Minute, IdleTimeout: 5 * time.Minute}
-	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	server := &http.Server{
+		Handler:           mux,
+		ReadHeaderTimeout: exporterTimeout,
+		WriteTimeout:      time.Minute,
+		IdleTimeout:       5 * time.Minute,
+	}
+	stopWatching := context.AfterFunc(ctx, func() { _ = server.Close() })
+	defer stopWatching()
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
@@ -179,14 +188,31 @@ func serveMetrics(ctx context.Context, listener net.Listener, collector promethe
 
 // agentPoller queries the agents of a cluster whose brokers come and go.
 type agentPoller struct {
-	kafka   *kgo.Client
-	log     *slog.Logger
-	meter   ledger.Meter
+	kafka *kgo.Client
+	log   *slog.Logger
+	meter ledger.Meter
+	// brokers is the latest list of the cluster's brokers.
 	brokers []int32
+	// missing lists the brokers that returned no traffic account in the latest poll.
 	missing []int32
 }
 
-// listBrokers keeps the previous list if it fails.
+// run polls the agents at the interval, and passes each result to onPoll, until ctx is done.
+func (p *agentPoller) run(ctx context.Context, interval time.Duration, onPoll func(exporter.Poll)) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		_ = p.listBrokers(ctx) // After an error, the known brokers are polled, and count as missing if they fail too.
+		onPoll(p.poll(ctx))
+	}
+}
+
+// listBrokers updates p.brokers. It keeps the previous list if it fails.
 func (p *agentPoller) listBrokers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, exporterTimeout)
 	defer cancel()
@@ -198,20 +224,38 @@ func (p *agentPoller) listBrokers(ctx context.Context) error {
 	return nil
 }
 
+// poll returns the traffic since the previous poll.
 func (p *agentPoller) poll(ctx context.Context) exporter.Poll {
-	ids := slices.Sorted(slices.Values(p.brokers))
-	accounts := agentclient.PollAccounts(ctx, p.kafka, ids).Accounts
+	brokers := slices.Sorted(slices.Values(p.brokers))
+	accounts := agentclient.PollAccounts(ctx, p.kafka, brokers).Accounts
 	interval := p.meter.Add(accounts)
-	missing := slices.DeleteFunc(ids, func(id int32) bool { return accounts[id] != nil })
-	switch {
-	case ctx.Err() != nil || slices.Equal(missing, p.missing):
-	case len(missing) > 0:
-		p.log.Warn("exporter: brokers do not report; their traffic is missing", "brokers", missing)
-	default:
-		p.log.Info("exporter: all brokers report")
+
+	var missing []int32
+	for _, id := range brokers {
+		if accounts[id] == nil {
+			missing = append(missing, id)
+		}
+	}
+	isShuttingDown := ctx.Err() != nil
+	if !isShuttingDown && !slices.Equal(missing, p.missing) {
+		p.logMissing(missing)
 	}
 	p.missing = missing
-	zones := slices.Compact(slices.Sorted(maps.Values(p.meter.BrokerZones())))
-	zones = slices.DeleteFunc(zones, func(zone string) bool { return zone == "" })
+
+	var zones []string
+	for _, zone := range p.meter.BrokerZones() {
+		if zone != "" && !slices.Contains(zones, zone) {
+			zones = append(zones, zone)
+		}
+	}
+	slices.Sort(zones)
 	return exporter.Poll{Interval: interval, Zones: zones, Reporting: len(accounts), Missing: len(missing)}
+}
+
+func (p *agentPoller) logMissing(missing []int32) {
+	if len(missing) > 0 {
+		p.log.Warn("exporter: brokers do not report; their traffic is missing", "brokers", missing)
+	} else {
+		p.log.Info("exporter: all brokers report")
+	}
 }

@@ -20,10 +20,10 @@ func failoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "failover --broker ID --bootstrap-server HOST:PORT",
 		Short: "Move a dead broker's RF=1 partitions with durable acks to live brokers",
-		Long: `Reassign a dead broker's RF=1 partitions to live brokers and elect them. Each new leader fences the old
-one and recovers the log from the buckets, so no record with a durable ack is lost. The command waits
-until all partitions are served, and chooses another target if one fails. If it is interrupted, run it
-again.
+		Long: `Reassign a dead broker's RF=1 partitions to live brokers, and elect those brokers. Each new leader fences
+the old leader and recovers the log from the buckets, so no record with a durable ack is lost. The
+command waits until all partitions are served, and chooses another target if a target fails. If the
+command is interrupted, run it again.
 
 It refuses to run until the controller has fenced the broker. A target must run the agent with durable
 acks for the topic. Partitions without such a target are listed and stay offline; the exit code is 1.
@@ -33,14 +33,16 @@ on all topics. It needs no access to the buckets.`,
 		Example: `  walbridge failover --broker 1 --bootstrap-server broker-2:9092 --dry-run
   walbridge failover --broker 1 --bootstrap-server broker-2:9092 --to 2,3`,
 		Args: exactArgs(0),
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.BrokerID < 0 || kafka.bootstrap == "" {
 				return usageErrorf("--broker and --bootstrap-server are required")
 			}
-			if f.Kafka, err = kafka.newClient(); err != nil {
+			client, err := kafka.newClient()
+			if err != nil {
 				return err
 			}
-			defer f.Kafka.Close()
+			defer client.Close()
+			f.Kafka = client
 			f.Progress = func(line func() string) func() { return showProgress(cmd.ErrOrStderr(), line) }
 			ctx, cancel := context.WithTimeoutCause(cmd.Context(), timeout, fmt.Errorf("timed out after %v", timeout))
 			defer cancel()
@@ -55,7 +57,7 @@ on all topics. It needs no access to the buckets.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.Int32Var(&f.BrokerID, "broker", -1, "node.id of the dead broker (required)")
+	flags.Int32Var(&f.BrokerID, "broker", unknownBroker, "node.id of the dead broker (required)")
 	flags.Int32SliceVar(&f.Targets, "to", nil, "node.ids of the targets (default: all live brokers with durable acks)")
 	flags.BoolVar(&f.DryRun, "dry-run", false, "list the partitions and their targets without changing the cluster")
 	flags.DurationVar(&timeout, "timeout", 12*time.Hour, "how long to wait for the targets")
@@ -69,7 +71,8 @@ func printFailover(w io.Writer, r *recovery.FailoverReport) error {
 	t := table{header: "PARTITION\tTARGET\tSTATE"}
 	moved := 0
 	for _, m := range r.Partitions {
-		switch name := fmt.Sprintf("%s-%d", m.Topic, m.Partition); {
+		name := partitionName(m.Topic, m.Partition)
+		switch {
 		case m.Target < 0:
 			t.add(name, "none", "offline: no target has durable acks for this topic")
 		case r.DryRun:

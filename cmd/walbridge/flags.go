@@ -27,7 +27,8 @@ func addConfigFlag(cmd *cobra.Command, path *string) {
 	cmd.Flags().StringVar(path, "config", defaultConfig, "daemon configuration file")
 }
 
-// hideDefaults omits the defaults of numeric flags from the help, for sentinels such as -1.
+// hideDefaults omits the defaults of flags from the help, because a default such as -1 only means "not set". The flags
+// keep their values: pflag uses DefValue only for the help, and omits a default of "0".
 func hideDefaults(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
 		cmd.Flags().Lookup(name).DefValue = "0"
@@ -48,26 +49,43 @@ func dialDaemon(target daemonclient.Target) (*grpc.ClientConn, error) {
 
 // kafkaFlags are the connection flags of Kafka's own command-line tools.
 type kafkaFlags struct {
-	bootstrap, properties string
+	// bootstrap is --bootstrap-server, and is empty if the flag is not set.
+	bootstrap string
+	// properties is the path in --command-config.
+	properties string
 }
 
 func (k *kafkaFlags) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&k.bootstrap, "bootstrap-server", "", "Kafka brokers to connect to: host:port,...")
 	cmd.Flags().StringVar(&k.properties, "command-config", "", "Kafka client properties file, for TLS and SASL")
-	cmd.PreRunE = func(*cobra.Command, []string) error {
-		if k.properties != "" && k.bootstrap == "" {
-			return usageErrorf("--command-config requires --bootstrap-server")
-		}
-		for server := range strings.SplitSeq(k.bootstrap, ",") {
-			_, port, err := net.SplitHostPort(strings.TrimSpace(server)) // newClient reports other errors.
-			if n, _ := strconv.Atoi(port); err == nil && (n < 1 || n > 65535) {
-				return usageErrorf("bootstrap server %q: must be host:port, with a port from 1 to 65535", server)
-			}
-		}
-		return nil
-	}
+	cmd.PreRunE = func(*cobra.Command, []string) error { return k.validate() }
 }
 
+func (k *kafkaFlags) validate() error {
+	if k.properties != "" && k.bootstrap == "" {
+		return usageErrorf("--command-config requires --bootstrap-server")
+	}
+	for server := range strings.SplitSeq(k.bootstrap, ",") {
+		_, portText, splitErr := net.SplitHostPort(strings.TrimSpace(server))
+		hasPort := splitErr == nil // newClient reports a server without a port.
+		if hasPort && !isValidPort(portText) {
+			return usageErrorf("bootstrap server %q: must be host:port, with a port from 1 to 65535", server)
+		}
+	}
+	return nil
+}
+
+func isValidPort(text string) bool {
+	port, err := strconv.Atoi(text)
+	return err == nil && port >= 1 && port <= 65535
+}
+
+// toolOptions returns the connection options for the Kafka commands that reports print.
+func (k *kafkaFlags) toolOptions() bill.ToolOptions {
+	return bill.ToolOptions{Bootstrap: k.bootstrap, Properties: k.properties}
+}
+
+// newClient returns a client that warns about unreachable brokers. The caller must close it.
 func (k *kafkaFlags) newClient() (*kgo.Client, error) {
 	client, err := kafkaclient.New(k.bootstrap, k.properties, kgo.WithHooks(&brokerWatcher{warnf: warnf}))
 	if err != nil {
@@ -99,7 +117,8 @@ func (f *outputFormat) Type() string   { return "string" }
 type timeFlag struct{ time.Time }
 
 func (f *timeFlag) Set(text string) error {
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+	ago, err := time.ParseDuration(text)
+	if err == nil && ago >= 0 {
 		f.Time = time.Now().Add(-ago)
 		return nil
 	}
@@ -119,7 +138,3 @@ func (f *timeFlag) String() string {
 }
 
 func (f *timeFlag) Type() string { return "time" }
-
-func (f kafkaFlags) toolOptions() bill.ToolOptions {
-	return bill.ToolOptions{Bootstrap: f.bootstrap, Properties: f.properties}
-}

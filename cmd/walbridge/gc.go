@@ -44,7 +44,7 @@ To delete data regardless of its retention, use purge.`,
 	return cmd
 }
 
-// gcWindow is one line of the JSON output.
+// gcWindow is one line of the JSON output. A window holds the objects that one daemon incarnation created in one minute.
 type gcWindow struct {
 	Window      time.Time `json:"window"`
 	Broker      int32     `json:"broker"`
@@ -65,33 +65,39 @@ func (o *gcOptions) run(ctx context.Context, w io.Writer) error {
 		return o.daemon.Explain(err)
 	}
 	t := table{header: "WINDOW\tSTATE\tKIND\tBROKER\tINCARNATION\tREASON"}
-	counts := map[string]int{}
+	counts := map[string]int{} // by state
 	for {
-		r, err := stream.Recv()
+		response, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			break
 		}
 		if err != nil {
 			return errors.Join(t.print(w), o.daemon.Explain(err))
 		}
-		v := gcWindow{
-			r.GetWindow().AsTime(), r.GetBrokerId(), r.GetIncarnation(), r.GetKind(), r.GetExpired(), r.GetReason(),
+		window := gcWindow{
+			Window:      response.GetWindow().AsTime(),
+			Broker:      response.GetBrokerId(),
+			Incarnation: response.GetIncarnation(),
+			Kind:        response.GetKind(),
+			Expired:     response.GetExpired(),
+			Reason:      response.GetReason(),
 		}
 		if o.output == "json" {
-			if err := printJSON(w, v); err != nil {
+			if err := printJSON(w, window); err != nil {
 				return err
 			}
 			continue
 		}
 		state := "retained"
-		if v.Expired {
+		if window.Expired {
 			state = "expired"
 		}
 		counts[state]++
-		t.add(v.Window.Format(windowLayout), state, v.Kind, v.Broker, v.Incarnation, v.Reason)
+		t.add(window.Window.Format(windowLayout), state, window.Kind, window.Broker, window.Incarnation, window.Reason)
 	}
-	if o.output == "text" {
-		t.footer = fmt.Sprintf("%d windows retained, %d expired", counts["retained"], counts["expired"])
+	if o.output == "json" {
+		return nil
 	}
+	t.footer = fmt.Sprintf("%d windows retained, %d expired", counts["retained"], counts["expired"])
 	return t.print(w)
 }

@@ -57,6 +57,7 @@ type objectReport struct {
 	Frames []frameReport `json:"frames"`
 }
 
+// frameReport describes a frame. Position and Length are in bytes, and Position counts from the start of the object.
 type frameReport struct {
 	Position    int64         `json:"position"`
 	Length      int64         `json:"length"`
@@ -67,6 +68,7 @@ type frameReport struct {
 	Entries     []entryReport `json:"entries"`
 }
 
+// entryReport describes an entry of a frame's index, which locates one partition's record batches in the frame.
 type entryReport struct {
 	Topic          string `json:"topic"`
 	TopicID        string `json:"topic_id"`
@@ -85,97 +87,129 @@ type entryReport struct {
 	CRC32C         string `json:"crc32c"`
 }
 
+// inspect prints the object or the bucket at the URL target.
 func inspect(ctx context.Context, w io.Writer, target string, output outputFormat, depth frame.Depth) error {
-	bucketURL, name, err := splitObject(target)
+	location, err := splitObject(target)
 	if err == nil {
-		err = registry.Validate(bucketURL)
+		err = registry.Validate(location.bucketURL)
 	}
 	if err != nil {
 		return exitError{exitUsage, backends.RedactError(err, target)}
 	}
-	bucket, err := registry.Open(ctx, bucketURL, slog.New(slog.DiscardHandler))
+	bucket, err := registry.Open(ctx, location.bucketURL, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
 	defer bucket.Close()
-	go watchBucket(ctx, backends.Zone{Name: backends.RedactURL(bucketURL), Bucket: bucket})
-	objects, corrupt, skipped := 0, 0, 0
-	report := func(name string) error {
-		r, err := inspectObject(ctx, bucket, name, depth)
-		if err != nil {
-			return err
-		}
-		objects++
-		if r.State == "corrupt" {
-			corrupt++
-		}
-		if output == "json" {
-			return printJSON(w, r)
-		}
-		printObject(w, r)
-		return nil
+	zone := backends.Zone{Name: backends.RedactURL(location.bucketURL), Bucket: bucket}
+	go watchBucket(ctx, zone)
+
+	run := inspection{zone: zone, depth: depth, output: output, w: w}
+	if location.name != "" {
+		err = run.reportObject(ctx, location.name)
+	} else {
+		err = run.reportBucket(ctx)
 	}
-	if name != "" {
-		reportErr := report(name)
-		return errors.Join(reportErr, corruptError(corrupt))
+	if err == nil && run.corrupt > 0 {
+		return exitError{exitCorrupt, fmt.Errorf("%d corrupt objects", run.corrupt)}
 	}
-	for object, err := range bucket.List(ctx, "") {
+	return err
+}
+
+// inspection is one run of the inspect command.
+type inspection struct {
+	zone   backends.Zone
+	depth  frame.Depth
+	output outputFormat
+	w      io.Writer
+	// objects counts the reported objects, of which corrupt are corrupt.
+	objects int
+	corrupt int
+}
+
+func (n *inspection) reportObject(ctx context.Context, name string) error {
+	report, err := inspectObject(ctx, n.zone.Bucket, name, n.depth)
+	if err != nil {
+		return err
+	}
+	n.objects++
+	if report.State == "corrupt" {
+		n.corrupt++
+	}
+	if n.output == "json" {
+		return printJSON(n.w, report)
+	}
+	printObject(n.w, report)
+	return nil
+}
+
+// reportBucket reports every object whose name is that of an object with frames. In text output, a summary follows.
+func (n *inspection) reportBucket(ctx context.Context) error {
+	skipped := 0
+	for object, err := range n.zone.Bucket.List(ctx, "") {
 		if err != nil {
-			return fmt.Errorf("list %s: %w", backends.RedactURL(bucketURL), err)
+			return fmt.Errorf("list %s: %w", n.zone.Name, err)
 		}
-		if _, _, err = frame.ParseName(object.Name); err != nil {
-			skipped++ // Metadata or an unrelated object.
+		if !isFrameObject(object.Name) {
+			skipped++ // The object is metadata, or belongs to another program.
 			continue
 		}
-		// The object may have been deleted since it was listed.
-		if err = report(object.Name); err != nil && !errors.Is(err, backends.ErrNotFound) {
+		err = n.reportObject(ctx, object.Name)
+		if err != nil && !errors.Is(err, backends.ErrNotFound) { // The object may have been deleted since it was listed.
 			return err
 		}
 	}
-	if output == "text" {
-		fmt.Fprintf(w, "%d objects, %d corrupt\n", objects, corrupt)
-		if objects == 0 && skipped > 0 {
-			fmt.Fprintf(w, "skipped %d objects with unrecognized names: check the URL's prefix\n", skipped)
-		}
-	}
-	return corruptError(corrupt)
-}
-
-func corruptError(n int) error {
-	if n == 0 {
+	if n.output == "json" {
 		return nil
 	}
-	return exitError{exitCorrupt, fmt.Errorf("%d corrupt objects", n)}
+	fmt.Fprintf(n.w, "%d objects, %d corrupt\n", n.objects, n.corrupt)
+	if n.objects == 0 && skipped > 0 {
+		fmt.Fprintf(n.w, "skipped %d objects with unrecognized names: check the URL's prefix\n", skipped)
+	}
+	return nil
 }
 
-// splitObject splits a target into a bucket URL and an object name, which is empty if the path does not end in one.
-func splitObject(target string) (bucketURL, name string, err error) {
+func isFrameObject(name string) bool {
+	_, _, err := frame.ParseName(name)
+	return err == nil
+}
+
+// objectLocation is the argument of inspect. name is empty for a whole bucket.
+type objectLocation struct {
+	bucketURL string
+	name      string
+}
+
+// splitObject separates an object's name from the end of a URL's path, if the path ends in such a name.
+func splitObject(target string) (objectLocation, error) {
 	u, err := url.Parse(target)
 	if err != nil {
-		return "", "", fmt.Errorf("%q: %w", target, err)
+		return objectLocation{}, fmt.Errorf("%q: %w", target, err)
 	}
 	if u.Scheme == "" {
-		return "", "", fmt.Errorf("%q is not a URL: expected, for example, file:///srv/walbridge/zone-a", target)
+		return objectLocation{}, fmt.Errorf("%q is not a URL: expected, for example, file:///srv/walbridge/zone-a", target)
 	}
+	const nameParts = 5 // cluster/broker/incarnation/window/ULID
 	parts := strings.Split(u.Path, "/")
-	const depth = 5 // cluster, broker, incarnation, window, ULID
-	if len(parts) <= depth {
-		return target, "", nil
+	if len(parts) <= nameParts {
+		return objectLocation{bucketURL: target}, nil
 	}
-	tail := strings.Join(parts[len(parts)-depth:], "/")
-	if _, _, err := frame.ParseName(tail); err == nil {
-		u.Path = strings.TrimSuffix(u.Path, "/"+tail)
-		return u.String(), tail, nil
+	name := strings.Join(parts[len(parts)-nameParts:], "/")
+	if !isFrameObject(name) {
+		return objectLocation{bucketURL: target}, nil
 	}
-	return target, "", nil
+	u.Path = strings.TrimSuffix(u.Path, "/"+name)
+	return objectLocation{bucketURL: u.String(), name: name}, nil
 }
 
+// inspectObject reads an object's frames. Corruption is a state in the report, and not an error.
 func inspectObject(ctx context.Context, b backends.Bucket, name string, depth frame.Depth) (objectReport, error) {
 	r := objectReport{Object: name, State: "empty", Frames: []frameReport{}}
 	readAt := func(p []byte, off int64, _ func([]byte) error) error { return b.ReadAt(ctx, name, p, off) }
 	for f, err := range frame.Scan(name, readAt, depth) {
-		if corrupt, ok := errors.AsType[*frame.CorruptError](err); ok {
-			r.State, r.Error = "corrupt", corrupt.Error()
+		if corrupt, isCorrupt := errors.AsType[*frame.CorruptError](err); isCorrupt {
+			r.State = "corrupt"
+			r.Error = corrupt.Error()
 			return r, nil
 		}
 		if err != nil {
@@ -183,31 +217,43 @@ func inspectObject(ctx context.Context, b backends.Bucket, name string, depth fr
 		}
 		r.State = "ok"
 		r.Bytes = f.Position + f.Size()
-		r.Frames = append(r.Frames, reportFrame(f))
+		r.Frames = append(r.Frames, newFrameReport(f))
 	}
 	return r, nil
 }
 
-func reportFrame(f frame.Scanned) frameReport {
+func newFrameReport(f frame.Scanned) frameReport {
 	r := frameReport{
-		Position: f.Position, Length: f.Size(), CRC32C: fmt.Sprintf("%08x", f.CRC32C),
-		ClusterID: f.Index.GetClusterId(),
-		BrokerID:  f.Index.GetBrokerId(), Incarnation: f.Index.GetIncarnation(),
+		Position:    f.Position,
+		Length:      f.Size(),
+		CRC32C:      fmt.Sprintf("%08x", f.CRC32C),
+		ClusterID:   f.Index.GetClusterId(),
+		BrokerID:    f.Index.GetBrokerId(),
+		Incarnation: f.Index.GetIncarnation(),
 	}
 	for _, e := range f.Index.GetEntries() {
-		r.Entries = append(r.Entries, reportEntry(e))
+		r.Entries = append(r.Entries, newEntryReport(e))
 	}
 	return r
 }
 
-func reportEntry(e *framev1.Entry) entryReport {
+func newEntryReport(e *framev1.Entry) entryReport {
 	return entryReport{
-		Topic: e.GetTopic(), TopicID: hex.EncodeToString(e.GetTopicId()), Partition: e.GetPartition(),
-		LeaderEpoch: e.GetLeaderEpoch(), BrokerEpoch: e.GetBrokerEpoch(),
-		BaseOffset: e.GetBaseOffset(), LastOffset: e.GetLastOffset(), MaxTimestampMS: e.GetMaxTimestampMs(),
-		LogStartOffset: e.GetLogStartOffset(), Restorable: e.GetRestorable(),
-		Relayed: e.GetRelayed(), Encrypted: e.GetEncrypted(),
-		Position: e.GetPosition(), Length: e.GetLength(), CRC32C: fmt.Sprintf("%08x", e.GetCrc32C()),
+		Topic:          e.GetTopic(),
+		TopicID:        hex.EncodeToString(e.GetTopicId()),
+		Partition:      e.GetPartition(),
+		LeaderEpoch:    e.GetLeaderEpoch(),
+		BrokerEpoch:    e.GetBrokerEpoch(),
+		BaseOffset:     e.GetBaseOffset(),
+		LastOffset:     e.GetLastOffset(),
+		MaxTimestampMS: e.GetMaxTimestampMs(),
+		LogStartOffset: e.GetLogStartOffset(),
+		Restorable:     e.GetRestorable(),
+		Relayed:        e.GetRelayed(),
+		Encrypted:      e.GetEncrypted(),
+		Position:       e.GetPosition(),
+		Length:         e.GetLength(),
+		CRC32C:         fmt.Sprintf("%08x", e.GetCrc32C()),
 	}
 }
 

@@ -1,4 +1,8 @@
 // Command walbridge is the daemon and its command-line tools.
+//
+// Each subcommand has a file with its name, which defines its flags and help, validates them, and prints the result.
+// The logic is in the packages under internal and server. flags.go, identity.go, output.go, prices.go and warn.go hold
+// what several subcommands share.
 package main
 
 import (
@@ -32,9 +36,10 @@ type exitError struct {
 
 func (e exitError) Unwrap() error { return e.error }
 
-// errReported fails a command whose output already describes the failure.
+// errReported makes a command exit with exitFailed and no message, because its output already describes the failure.
 var errReported = errors.New("failed")
 
+// usageErrorf returns an error about invalid arguments or an invalid configuration.
 func usageErrorf(format string, args ...any) error {
 	return exitError{exitUsage, fmt.Errorf(format, args...)}
 }
@@ -94,8 +99,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if !errors.Is(err, errReported) {
 		fmt.Fprintln(stderr, "walbridge:", err)
 	}
-	if c, ok := errors.AsType[exitError](err); ok {
-		return c.code
+	if exit, hasCode := errors.AsType[exitError](err); hasCode {
+		return exit.code
 	}
 	return exitFailed
 }

@@ -224,8 +224,8 @@ func TestSplitObject(t *testing.T) {
 		"file:///srv/a/" + object:                    {"file:///srv/a", object},
 		"s3://bucket/prefix/" + object + "?region=x": {"s3://bucket/prefix?region=x", object},
 	} {
-		zone, name, err := splitObject(target)
+		location, err := splitObject(target)
 		require.NoError(t, err)
-		require.Equal(t, want, [2]string{zone, name})
+		require.Equal(t, want, [2]string{location.bucketURL, location.name})
 	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -24,53 +23,80 @@ func printJSON(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }
 
 // table is text output in aligned columns.
 type table struct {
-	header string // tab-separated; omitted if there are no rows
+	// header holds the column names, separated by tabs. It is not printed if there are no rows.
+	header string
+	// footer is printed after the rows, even if there are none.
 	footer string
-	limit  int // maximum number of rows to print; 0 means all
-	rows   []string
+	// limit is the maximum number of rows to print. Zero means all rows.
+	limit int
+	rows  []string
 }
 
+// add appends a row. It replaces control characters, because a cell may contain text from a client or another host.
 func (t *table) add(cells ...any) {
 	row := make([]string, len(cells))
 	for i, cell := range cells {
-		row[i] = strings.Map(func(r rune) rune { // Cells may contain text from clients and other hosts.
-			if unicode.IsControl(r) {
-				return ' '
-			}
-			return r
-		}, fmt.Sprint(cell))
+		row[i] = strings.Map(replaceControl, fmt.Sprint(cell))
 	}
 	t.rows = append(t.rows, strings.Join(row, "\t"))
 }
 
-func (t *table) print(w io.Writer) error {
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	if t.header != "" && len(t.rows) > 0 {
-		fmt.Fprintln(tw, t.header)
-	}
-	n := min(len(t.rows), cmp.Or(t.limit, len(t.rows)))
-	for _, row := range t.rows[:n] {
-		fmt.Fprintln(tw, row)
-	}
-	if n < len(t.rows) {
-		fmt.Fprintf(tw, "and %d more; see --output json\n", len(t.rows)-n)
-	}
-	if t.footer != "" {
-		fmt.Fprintln(tw, t.footer)
-	}
-	return tw.Flush()
+// addContinuation appends a row that has text only in the last column of the previous row. The table must have a row.
+func (t *table) addContinuation(text string) {
+	previous := t.rows[len(t.rows)-1]
+	emptyCells := strings.Repeat("\t", strings.Count(previous, "\t"))
+	t.rows = append(t.rows, emptyCells+strings.Map(replaceControl, text))
 }
 
-func size[N int64 | uint64](n N) string {
+func replaceControl(r rune) rune {
+	if unicode.IsControl(r) {
+		return ' '
+	}
+	return r
+}
+
+func (t *table) print(w io.Writer) error {
+	aligned := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	if t.header != "" && len(t.rows) > 0 {
+		fmt.Fprintln(aligned, t.header)
+	}
+	shown := t.rows
+	if t.limit > 0 && len(shown) > t.limit {
+		shown = shown[:t.limit]
+	}
+	for _, row := range shown {
+		fmt.Fprintln(aligned, row)
+	}
+	if len(shown) < len(t.rows) {
+		fmt.Fprintf(aligned, "and %d more; see --output json\n", len(t.rows)-len(shown))
+	}
+	if t.footer != "" {
+		fmt.Fprintln(aligned, t.footer)
+	}
+	return aligned.Flush()
+}
+
+// formatBytes formats a size in the largest binary unit that leaves at least two digits before the decimal point.
+func formatBytes[N int64 | uint64](n N) string {
+	const (
+		kib = 1 << 10
+		mib = 1 << 20
+		gib = 1 << 30
+	)
 	switch {
-	case n >= 10<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 10<<20:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	case n >= 10<<10:
-		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
+	case n >= 10*gib:
+		return fmt.Sprintf("%.1f GiB", float64(n)/gib)
+	case n >= 10*mib:
+		return fmt.Sprintf("%.1f MiB", float64(n)/mib)
+	case n >= 10*kib:
+		return fmt.Sprintf("%.1f KiB", float64(n)/kib)
 	}
 	return fmt.Sprintf("%d bytes", n)
+}
+
+// partitionName returns Kafka's name for a partition, such as orders-3.
+func partitionName(topic string, partition int32) string {
+	return fmt.Sprintf("%s-%d", topic, partition)
 }
 
 // eraseLine is the ANSI sequence that clears the terminal's current line and moves the cursor to its start.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"maps"
 
@@ -10,12 +9,15 @@ import (
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// loadPrices returns the storage class of the zones, which is regional if any bucket is, and its list prices with the
-// overrides in relay.prices. There are no list prices if the zones differ in their price list. On error, it still
-// returns the class and the list prices.
+// loadPrices returns the storage class and the prices of the zones' buckets.
+//
+// The class is regional if any bucket is regional. The prices are the list prices of the buckets' cloud, with the
+// overrides in relay.prices. If the buckets are in clouds or regions with different price lists, only the overrides
+// apply. On error, loadPrices still returns the class and the list prices.
 func loadPrices(c *config.Config) (cost.Storage, error) {
 	storage := cost.Storage{Class: cost.Zonal, Prices: cost.Prices{}}
-	known, clouds := cost.ListPrices(), map[string]cost.Cloud{}
+	priceLists := cost.ListPrices()
+	cloudsByName := map[string]cost.Cloud{}
 	var errs []error
 	for _, z := range c.Zones {
 		location, err := registry.Parse(z.URL)
@@ -26,21 +28,18 @@ func loadPrices(c *config.Config) (cost.Storage, error) {
 		if location.Regional {
 			storage.Class = cost.Regional
 		}
-		// Price lists match AZs, and an AZ's name is that of its region plus a letter.
-		cloud, _ := known.Detect([]string{cmp.Or(location.ZoneID, location.Region+"a")})
-		if location.Cloud != "" {
-			cloud, err = known.Cloud(location.Cloud)
-			errs = append(errs, err)
-		}
-		clouds[cloud.Name] = cloud
+		cloud, err := findCloud(priceLists, location)
+		errs = append(errs, err)
+		cloudsByName[cloud.Name] = cloud
 	}
-	if len(clouds) == 1 {
-		for _, cloud := range clouds {
+	if len(cloudsByName) == 1 {
+		for _, cloud := range cloudsByName {
 			maps.Copy(storage.Prices, cloud.Prices[storage.Class])
 		}
 	}
+
 	if c.Relay.Prices != "" {
-		overridden := maps.Clone(storage.Prices)
+		overridden := maps.Clone(storage.Prices) // A failed Replace may leave its map partly updated.
 		if err := overridden.Replace(c.Relay.Prices); err != nil {
 			errs = append(errs, usageErrorf("relay.prices: %w", err))
 		} else {
@@ -48,4 +47,18 @@ func loadPrices(c *config.Config) (cost.Storage, error) {
 		}
 	}
 	return storage, errors.Join(errs...)
+}
+
+// findCloud returns the price list for a bucket, or the zero Cloud if no list applies.
+func findCloud(priceLists cost.List, location registry.Location) (cost.Cloud, error) {
+	if location.Cloud != "" {
+		return priceLists.Cloud(location.Cloud)
+	}
+	// Price lists are detected from AZs. If the URL names only a region, use the name of that region's first AZ.
+	zone := location.ZoneID
+	if zone == "" {
+		zone = location.Region + "a"
+	}
+	cloud, _ := priceLists.Detect([]string{zone})
+	return cloud, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/wal/gc"
 )
 
@@ -54,7 +55,7 @@ restore, they remain the only backup until topic retention has deleted all resto
 		},
 	}
 	flags := cmd.Flags()
-	flags.Int32Var(&o.broker, "broker", -1, "node.id of the broker (required)")
+	flags.Int32Var(&o.broker, "broker", unknownBroker, "node.id of the broker (required)")
 	flags.Var(&o.before, "before", "delete only objects older than this time or duration, such as 48h")
 	flags.BoolVar(&o.yes, "yes", false, "delete the objects instead of listing them")
 	flags.DurationVar(&o.timeout, "timeout", time.Hour, "timeout for the whole command")
@@ -69,60 +70,76 @@ func (o *purgeOptions) run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	before := o.before.Add(-c.MaxObjectOpenTime())
-	if o.before.IsZero() {
-		if o.broker == c.BrokerID {
-			return usageErrorf("broker %d is the local broker: use --before to delete its older objects", o.broker)
-		}
-		before = time.Now().AddDate(1, 0, 0) // The broker's clock may have been ahead.
-	}
-	opts := gc.Options{ClusterID: c.ClusterID, BrokerID: o.broker, Quorum: c.Quorum, Zones: openZones(ctx, c.Buckets())}
-	for _, z := range opts.Zones {
-		defer z.Bucket.Close()
-	}
-	found, err := gc.PlanPurge(ctx, opts, before)
+	cutoff, err := o.cutoff(c)
 	if err != nil {
 		return err
 	}
-	active := o.before.IsZero() &&
-		slices.ContainsFunc(found.Usage, func(s gc.Usage) bool { return time.Since(s.Last) < activeWindow })
-	if err := o.print(w, found.Usage, active); err != nil {
+	zones := openZones(ctx, c.Buckets())
+	for _, z := range zones {
+		defer z.Bucket.Close()
+	}
+	plan, err := gc.PlanPurge(ctx, gc.Options{ClusterID: c.ClusterID, BrokerID: o.broker, Quorum: c.Quorum, Zones: zones}, cutoff)
+	if err != nil {
 		return err
 	}
-	if active {
+	if err := o.print(w, plan.Usage); err != nil {
+		return err
+	}
+	if o.isBlockedByDaemon(plan.Usage) {
 		return fmt.Errorf("broker %d wrote objects within the last %v: stop its daemon first", o.broker, activeWindow)
 	}
-	if len(found.Usage) == 0 || !o.yes {
+	if len(plan.Usage) == 0 || !o.yes {
 		return nil
 	}
-	return found.Delete(ctx)
+	return plan.Delete(ctx)
 }
 
-func (o *purgeOptions) print(w io.Writer, stored []gc.Usage, active bool) error {
+// cutoff returns the creation time before which objects are deleted.
+func (o *purgeOptions) cutoff(c *config.Config) (time.Time, error) {
+	if !o.before.IsZero() {
+		// An object can receive data for some time after its creation. Data that is newer than --before must remain.
+		return o.before.Add(-c.MaxObjectOpenTime()), nil
+	}
+	if o.broker == c.BrokerID {
+		return time.Time{}, usageErrorf("broker %d is the local broker: use --before to delete its older objects", o.broker)
+	}
+	return time.Now().AddDate(1, 0, 0), nil // This selects all objects, even if the broker's clock was ahead.
+}
+
+// isBlockedByDaemon reports whether the command would delete all objects of a broker whose daemon seems to be running.
+func (o *purgeOptions) isBlockedByDaemon(stored []gc.Usage) bool {
+	isRecent := func(usage gc.Usage) bool { return time.Since(usage.Last) < activeWindow }
+	return o.before.IsZero() && slices.ContainsFunc(stored, isRecent)
+}
+
+func (o *purgeOptions) print(w io.Writer, stored []gc.Usage) error {
 	if o.output == "json" {
-		for _, s := range stored {
-			if err := printJSON(w, s); err != nil {
+		for _, usage := range stored {
+			if err := printJSON(w, usage); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	t := table{header: "INCARNATION\tFIRST WINDOW\tLAST WINDOW\tOBJECTS\tSIZE\tCONTENTS"}
-	for _, s := range stored {
-		contents := "replicated partitions"
-		if s.Kind == "relayed" {
+	for _, usage := range stored {
+		var contents string
+		switch usage.Kind {
+		case "replicated":
+			contents = "replicated partitions"
+		case "relayed":
 			contents = "relayed batches"
-		} else if s.Kind != "replicated" {
+		default:
 			contents = "RF=1 data: may be the only copy"
 			t.footer = "WARNING: purging RF=1 data can cause permanent data loss.\n"
 		}
-		first, last := s.First.Format(windowLayout), s.Last.Format(windowLayout)
-		t.add(s.Incarnation, first, last, s.Objects, size(s.Bytes), contents)
+		t.add(usage.Incarnation, usage.First.Format(windowLayout), usage.Last.Format(windowLayout),
+			usage.Objects, formatBytes(usage.Bytes), contents)
 	}
 	switch {
 	case len(stored) == 0:
 		t.footer += fmt.Sprintf("No objects found for broker %d.", o.broker)
-	case active:
+	case o.isBlockedByDaemon(stored):
 		t.footer += "No objects were deleted."
 	case o.yes:
 		t.footer += fmt.Sprintf("Deleting these objects of broker %d.", o.broker)

@@ -40,8 +40,9 @@ Restore queries --bootstrap-server for the lost partitions, and checks that the 
 It aborts if a replicated partition has no leader, because the broker would lead it with an empty log
 and its followers would truncate. It then fences the old broker: if that host returns, its daemon exits.
 
-The last leader's log is restored. If that leader had lost records, the output lists them as
-superseded; --leader-epoch restores them instead of the later ones.
+Restore writes the log of each partition's last leader. That leader may have lost records of an earlier
+leader and reused their offsets. The output lists such records as superseded, and --leader-epoch
+restores the earlier leader's log instead.
 
 WARNING: risk of data loss.
   - Records that had not been uploaded are lost. This includes records acknowledged with acks=all,
@@ -70,7 +71,7 @@ corrupt; the output lists them.`,
 	flags := cmd.Flags()
 	flags.StringArrayVar(&o.LogDirs, "log-dir", nil, "a directory in the broker's log.dirs (required, repeatable)")
 	flags.StringArrayVar(&o.Partitions, "partition", nil, "restore only this partition, such as orders-3 (repeatable)")
-	flags.Int32Var(&o.BrokerID, "broker", -1, "node.id of the broker (default: that of this host's broker, if known)")
+	flags.Int32Var(&o.BrokerID, "broker", unknownBroker, "node.id of the broker (default: that of this host's broker, if known)")
 	flags.BoolVar(&o.onlyBroker, "only-broker", false, "single-broker cluster: skip the safety checks and fencing")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "list the partitions without fencing or writing")
 	hideDefaults(cmd, "broker")
@@ -81,7 +82,7 @@ corrupt; the output lists them.`,
 }
 
 func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
-	job, err := o.job.load(ctx, stderr)
+	job, err := o.job.newJob(ctx, stderr)
 	if err != nil {
 		return err
 	}
@@ -93,7 +94,8 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 	case o.BrokerID < 0:
 		return usageErrorf("the node id is unknown: pass --broker")
 	case o.kafka.bootstrap != "":
-		if o.Kafka, err = o.kafka.newClient(); err != nil {
+		o.Kafka, err = o.kafka.newClient()
+		if err != nil {
 			return err
 		}
 		defer o.Kafka.Close()
@@ -119,14 +121,22 @@ func (f *recoveryFlags) addFlags(cmd *cobra.Command) {
 	hideDefaults(cmd, "leader-epoch")
 }
 
-func (f *recoveryFlags) load(ctx context.Context, stderr io.Writer) (recovery.Job, error) {
+// newJob loads the configuration, and returns a job that shows its progress on stderr.
+func (f *recoveryFlags) newJob(ctx context.Context, stderr io.Writer) (recovery.Job, error) {
 	c, err := f.config.load(ctx)
-	progress := func(line func() string) func() { return showProgress(stderr, line) }
-	open := func(zones []config.Zone) []backends.Zone { return openZones(ctx, zones) }
-	return recovery.Job{Config: c, Open: open, Progress: progress, LeaderEpochs: f.leaderEpochs}, err
+	if err != nil {
+		return recovery.Job{}, err
+	}
+	return recovery.Job{
+		Config:       c,
+		Open:         func(zones []config.Zone) []backends.Zone { return openZones(ctx, zones) },
+		Progress:     func(line func() string) func() { return showProgress(stderr, line) },
+		LeaderEpochs: f.leaderEpochs,
+	}, nil
 }
 
-// finishRecovery prints the result of a restore or export and returns the command's error.
+// finishRecovery prints the result of a restore or export and returns the command's error. The report is nil if
+// the job failed before it wrote anything.
 func finishRecovery(w io.Writer, output outputFormat, r *recovery.Report, err error) error {
 	switch {
 	case errors.As(err, new(recovery.UsageError)):
@@ -142,6 +152,7 @@ func finishRecovery(w io.Writer, output outputFormat, r *recovery.Report, err er
 	return errors.Join(err, printRecovery(w, r))
 }
 
+// printRecovery prints the corrupt objects and, unless the job failed, the partitions with any data loss.
 func printRecovery(w io.Writer, r *recovery.Report) error {
 	for _, p := range r.Problems {
 		fmt.Fprintf(w, "CORRUPT: %s: %s\n", p.Object, p.Error)
@@ -154,7 +165,7 @@ func printRecovery(w io.Writer, r *recovery.Report) error {
 	var total int64
 	for _, p := range r.Partitions {
 		total += p.Bytes
-		t.add(p.Dir, fmt.Sprintf("%d to %d", p.First, p.Next-1), size(p.Bytes))
+		t.add(p.Dir, fmt.Sprintf("%d to %d", p.First, p.Next-1), formatBytes(p.Bytes))
 		for _, m := range p.Missing {
 			fmt.Fprintf(&notes, "DATA LOSS: %s: offsets %d to %d are missing: %s\n", p.Dir, m.First, m.Last, m.Reason)
 		}
@@ -173,6 +184,6 @@ func printRecovery(w io.Writer, r *recovery.Report) error {
 	if r.DryRun {
 		verb = "would be written"
 	}
-	t.footer = notes.String() + fmt.Sprintf("%d partitions (%s) %s", len(r.Partitions), size(total), verb)
+	t.footer = notes.String() + fmt.Sprintf("%d partitions (%s) %s", len(r.Partitions), formatBytes(total), verb)
 	return t.print(w)
 }

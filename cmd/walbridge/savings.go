@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,18 +23,33 @@ import (
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
-// minBatchSize is about the size of a record batch with one small record.
-const minBatchSize = 100
+const (
+	// minBatchSize is the lowest --batch-size, in bytes. It is about the size of a record batch with one small record.
+	minBatchSize = 100
+	// maxFetchers and maxBurstFactor are the highest values of --replica-fetchers and --burst-factor.
+	maxFetchers    = 128
+	maxBurstFactor = 20
+)
+
+// savingsFormats maps each value of --output to the method that writes a report in that format.
+var savingsFormats = map[string]func(*savings.Report, io.Writer) error{
+	"text": (*savings.Report).Text,
+	"json": (*savings.Report).JSON,
+	"csv":  (*savings.Report).CSV,
+	"html": (*savings.Report).HTML,
+}
 
 type savingsOptions struct {
-	kafka         kafkaFlags
-	measure       time.Duration
-	cloud, prices string
-	pricesClass   string
-	latencies     string
-	baseline      string
-	output        string
-	assumed       model.Assumptions
+	kafka    kafkaFlags
+	duration time.Duration
+	cloud    string
+	// prices, latencies and baseline are the paths of optional files.
+	prices      string
+	latencies   string
+	baseline    string
+	pricesClass string
+	output      string
+	assumed     model.Assumptions
 }
 
 func savingsCommand() *cobra.Command {
@@ -55,7 +69,7 @@ walbridge.subnets or client.rack. Without the agent, the report covers replicati
 read-only. It requires Describe on the cluster, and Describe and DescribeConfigs on all topics. If
 permissions are missing or brokers do not respond, the report is marked as partial and the exit code is 1.
 
-For the relay, it compares zonal buckets (S3 Express One Zone, GCS Rapid) and regional ones (S3 Standard,
+For the relay, the report compares zonal buckets (S3 Express One Zone, GCS Rapid) and regional ones (S3 Standard,
 regional GCS) at two latency targets each. --output csv has only this comparison.
 
 Measure under typical load, because the result is extrapolated to a month. Ctrl-C stops measuring
@@ -70,43 +84,15 @@ The number of requests also depends on --batch-size, --replica-fetchers and --bu
   walbridge savings --bootstrap-server broker-1:9092 --baseline before.json`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			printReport, ok := map[string]func(*savings.Report, io.Writer) error{
-				"text": (*savings.Report).Text, "json": (*savings.Report).JSON, "csv": (*savings.Report).CSV,
-				"html": (*savings.Report).HTML,
-			}[o.output]
-			switch {
-			case !ok:
-				return usageErrorf("--output %q: must be text, json, csv or html", o.output)
-			case o.kafka.bootstrap == "":
-				return usageErrorf("--bootstrap-server is required")
-			case o.pricesClass != string(cost.Zonal) && o.pricesClass != string(cost.Regional):
-				return usageErrorf("--prices-class %q: must be zonal or regional", o.pricesClass)
-			case cmd.Flags().Changed("batch-size") && o.assumed.BatchSize < minBatchSize:
-				return usageErrorf("--batch-size %d: must be %d bytes or more", o.assumed.BatchSize, minBatchSize)
-			case cmd.Flags().Changed("replica-fetchers") && (o.assumed.Fetchers < 1 || o.assumed.Fetchers > 128):
-				return usageErrorf("--replica-fetchers %d: must be 1 to 128", o.assumed.Fetchers)
-			case !(o.assumed.BurstFactor >= 1 && o.assumed.BurstFactor <= 20):
-				return usageErrorf("--burst-factor %v: must be 1 to 20", o.assumed.BurstFactor)
-			case o.baseline != "" && o.output == "csv":
-				return usageErrorf("--baseline: --output must be text, json or html")
-			case o.measure < time.Second:
-				return usageErrorf("--for %v: must be 1s or more", o.measure)
-			}
-			report, err := o.run(cmd.Context(), cmd.ErrOrStderr())
-			if report == nil {
+			if err := o.validate(cmd); err != nil {
 				return err
 			}
-			if o.output == "csv" { // It has no place for them.
-				for _, note := range report.AllNotes() {
-					fmt.Fprintf(cmd.ErrOrStderr(), "Note: %s.\n", note)
-				}
-			}
-			return errors.Join(printReport(report, cmd.OutOrStdout()), err, report.Err())
+			return o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	flags := cmd.Flags()
 	o.kafka.addFlags(cmd)
-	flags.DurationVar(&o.measure, "for", 10*time.Minute, "how long to measure")
+	flags.DurationVar(&o.duration, "for", 10*time.Minute, "how long to measure")
 	flags.StringVar(&o.cloud, "cloud", "", "price list: aws-us-east-1, aws, gcp or azure (default: detected)")
 	flags.StringVar(&o.prices, "prices", "", "YAML file with price overrides")
 	flags.StringVar(&o.pricesClass, "prices-class", "zonal", "storage class that --prices describes: zonal or regional")
@@ -120,28 +106,84 @@ The number of requests also depends on --batch-size, --replica-fetchers and --bu
 	return cmd
 }
 
-// run returns both a report and an error if the measurement ended early because of a failure.
-func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.Report, error) {
-	var measured savings.Latencies
+func (o *savingsOptions) validate(cmd *cobra.Command) error {
+	isSet := cmd.Flags().Changed
+	isValidBurstFactor := o.assumed.BurstFactor >= 1 && o.assumed.BurstFactor <= maxBurstFactor // It is false for NaN.
+	switch {
+	case savingsFormats[o.output] == nil:
+		return usageErrorf("--output %q: must be text, json, csv or html", o.output)
+	case o.kafka.bootstrap == "":
+		return usageErrorf("--bootstrap-server is required")
+	case o.pricesClass != string(cost.Zonal) && o.pricesClass != string(cost.Regional):
+		return usageErrorf("--prices-class %q: must be zonal or regional", o.pricesClass)
+	case isSet("batch-size") && o.assumed.BatchSize < minBatchSize:
+		return usageErrorf("--batch-size %d: must be %d bytes or more", o.assumed.BatchSize, minBatchSize)
+	case isSet("replica-fetchers") && (o.assumed.Fetchers < 1 || o.assumed.Fetchers > maxFetchers):
+		return usageErrorf("--replica-fetchers %d: must be 1 to %d", o.assumed.Fetchers, maxFetchers)
+	case !isValidBurstFactor:
+		return usageErrorf("--burst-factor %v: must be 1 to %d", o.assumed.BurstFactor, maxBurstFactor)
+	case o.baseline != "" && o.output == "csv":
+		return usageErrorf("--baseline: --output must be text, json or html")
+	case o.duration < time.Second:
+		return usageErrorf("--for %v: must be 1s or more", o.duration)
+	}
+	return nil
+}
+
+func (o *savingsOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
+	report, measureErr := o.buildReport(ctx, stderr)
+	if report == nil {
+		return measureErr
+	}
+	if o.output == "csv" { // The other formats include the notes.
+		for _, note := range report.AllNotes() {
+			fmt.Fprintf(stderr, "Note: %s.\n", note)
+		}
+	}
+	printErr := savingsFormats[o.output](report, stdout)
+	return errors.Join(printErr, measureErr, report.Err())
+}
+
+// savingsInputs holds what the flags refer to. It is loaded first, so that a mistake does not waste a measurement.
+type savingsInputs struct {
+	// latencies is empty without --latencies.
+	latencies savings.Latencies
+	// baseline is nil without --baseline.
+	baseline *savings.Report
+	// cloud is the price list of --cloud. Without that flag, it has no prices, and is named after the --prices file.
+	cloud cost.Cloud
+}
+
+func (o *savingsOptions) loadInputs(priceLists cost.List) (*savingsInputs, error) {
+	noPrices := map[cost.Class]cost.Prices{cost.Zonal: {}, cost.Regional: {}}
+	inputs := &savingsInputs{cloud: cost.Cloud{Name: o.prices, Prices: noPrices}}
 	if o.latencies != "" {
-		if err := measured.Load(o.latencies); err != nil {
+		if err := inputs.latencies.Load(o.latencies); err != nil {
 			return nil, usageErrorf("--latencies: %w", err)
 		}
 	}
-	var baseline *savings.Report
+	var err error
 	if o.baseline != "" {
-		var err error
-		if baseline, err = savings.LoadBaseline(o.baseline); err != nil {
+		inputs.baseline, err = savings.LoadBaseline(o.baseline)
+		if err != nil {
 			return nil, usageErrorf("--baseline: %w", err)
 		}
 	}
-	known := cost.ListPrices()
-	cloud := cost.Cloud{Name: o.prices, Prices: map[cost.Class]cost.Prices{cost.Zonal: {}, cost.Regional: {}}}
 	if o.cloud != "" {
-		var err error
-		if cloud, err = known.Cloud(o.cloud); err != nil {
+		inputs.cloud, err = priceLists.Cloud(o.cloud)
+		if err != nil {
 			return nil, usageErrorf("--cloud %w", err)
 		}
+	}
+	return inputs, nil
+}
+
+// buildReport measures the cluster. It returns both a report and an error if a failure ended the measurement early.
+func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*savings.Report, error) {
+	priceLists := cost.ListPrices()
+	inputs, err := o.loadInputs(priceLists)
+	if err != nil {
+		return nil, err
 	}
 	kafka, err := o.kafka.newClient()
 	if err != nil {
@@ -152,9 +194,11 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if err != nil {
 		return nil, fmt.Errorf("cluster at %s: %w", o.kafka.bootstrap, err)
 	}
-	if baseline != nil && baseline.Cluster != cluster.ID {
-		return nil, usageErrorf("--baseline: %s is a report of the cluster %s, but this is %s", o.baseline, baseline.Cluster, cluster.ID)
+	if inputs.baseline != nil && inputs.baseline.Cluster != cluster.ID {
+		return nil, usageErrorf("--baseline: %s is a report of the cluster %s, but this is %s",
+			o.baseline, inputs.baseline.Cluster, cluster.ID)
 	}
+
 	agents := ledger.Measurement{AccountingOff: map[int32]string{}}
 	pollAgents := func() {
 		poll := agentclient.PollAccounts(ctx, kafka, slices.Collect(maps.Keys(cluster.Brokers)))
@@ -163,64 +207,95 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	}
 	pollAgents()
 	cluster.SetZones(agents.BrokerZones())
-	if found, ok := known.Detect(cluster.Zones()); ok && o.cloud == "" {
-		cloud = found
+
+	cloud := inputs.cloud
+	detected, isDetected := priceLists.Detect(cluster.Zones())
+	if isDetected && o.cloud == "" {
+		cloud = detected
 	}
-	if err = o.overridePrices(cloud); err != nil {
+	if err := o.overridePrices(cloud); err != nil {
 		return nil, exitError{exitUsage, err}
 	}
-	if reason := savings.NoSavingsReason(cluster, known, cloud.Prices[cost.Zonal]); reason != "" {
+	if reason := savings.NoSavingsReason(cluster, priceLists, cloud.Prices[cost.Zonal]); reason != "" {
 		return savings.NewUnmeasured(cluster, reason, cloud.Name), nil
 	}
-	if len(cloud.Prices[cost.Zonal].Unknown()) > 0 && len(cloud.Prices[cost.Regional].Unknown()) > 0 {
-		_, isPriced := cloud.Prices[cost.Zonal][cost.CrossZone]
-		if agents.IsEmpty() || !isPriced {
-			return nil, exitError{exitUsage, missingPricesError(cluster, cloud, cost.Class(o.pricesClass))}
-		}
-		for class, prices := range cloud.Prices { // Most of the bill does not depend on them.
-			cloud.Prices[class] = cost.Storage{Class: class, Prices: prices}.AssumedPrices()
-		}
+	if err := o.completePrices(cloud, cluster, &agents); err != nil {
+		return nil, exitError{exitUsage, err}
 	}
-	var notes []string
-	cluster.Assumptions = o.assumed
-	load, err := o.measureLogs(ctx, kafka, terminal, pollAgents)
+
+	load, measureErr := o.measureLogs(ctx, kafka, stderr, pollAgents)
 	if load.Duration == 0 {
-		return nil, err
+		return nil, measureErr
 	}
-	cluster.Assumptions.BatchSize = cmp.Or(o.assumed.BatchSize, agents.BatchSize())
-	if setting, isUniform := agents.Setting(model.FetchersKey); isUniform && o.assumed.Fetchers == 0 {
-		cluster.Assumptions.Fetchers, _ = strconv.Atoi(strings.TrimSpace(setting)) // If it is unset, zero selects the default.
-	}
-	if listErr := cluster.ApplyTopicList(agents.Setting(model.TopicsKey)); listErr != nil {
-		notes = append(notes, "the estimate for the relay ignores the brokers' topic list: "+listErr.Error())
-	}
-	report := savings.New(cluster, load, cloud, &measured)
+	notes := o.applyBrokerSettings(&cluster, &agents)
+	report := savings.New(cluster, load, cloud, &inputs.latencies)
 	report.Notes = append(notes, report.Notes...)
 	report.AddBill(load, &agents, o.kafka.toolOptions())
-	if baseline != nil {
-		report.Compare(baseline)
+	if inputs.baseline != nil {
+		report.Compare(inputs.baseline)
 	}
-	if err != nil {
-		err = fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), err)
+	if measureErr != nil {
+		return &report, fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), measureErr)
 	}
-	return &report, err
+	return &report, nil
 }
 
-// measureLogs shows the progress of [savings.Measure], and calls onSample after each sample.
-func (o *savingsOptions) measureLogs(ctx context.Context, kafka *kgo.Client, terminal io.Writer, onSample func()) (savings.Load, error) {
-	var progress atomic.Value
-	progress.Store("")
+// completePrices handles a cloud in which both storage classes lack some prices. If the agents report traffic and the
+// cross-AZ price is known, most of the bill does not depend on the missing prices, so they are assumed. Otherwise the
+// report would have no content, and completePrices returns an error.
+func (o *savingsOptions) completePrices(cloud cost.Cloud, cluster model.Cluster, agents *ledger.Measurement) error {
+	if len(cloud.Prices[cost.Zonal].Unknown()) == 0 || len(cloud.Prices[cost.Regional].Unknown()) == 0 {
+		return nil
+	}
+	_, hasCrossAZPrice := cloud.Prices[cost.Zonal][cost.CrossZone]
+	if agents.IsEmpty() || !hasCrossAZPrice {
+		return missingPricesError(cluster, cloud, cost.Class(o.pricesClass))
+	}
+	for class, prices := range cloud.Prices {
+		cloud.Prices[class] = cost.Storage{Class: class, Prices: prices}.AssumedPrices()
+	}
+	return nil
+}
+
+// applyBrokerSettings sets the cluster's assumptions and its relayed topics. A flag takes precedence over what the
+// agents have reported. The result holds notes for the report.
+func (o *savingsOptions) applyBrokerSettings(cluster *model.Cluster, agents *ledger.Measurement) (notes []string) {
+	cluster.Assumptions = o.assumed
+	if o.assumed.BatchSize == 0 {
+		cluster.Assumptions.BatchSize = agents.BatchSize()
+	}
+	fetchers, isUniform := agents.Setting(model.FetchersKey)
+	if o.assumed.Fetchers == 0 && isUniform {
+		// If the brokers do not set the property, the result is zero, which selects Kafka's default.
+		cluster.Assumptions.Fetchers, _ = strconv.Atoi(strings.TrimSpace(fetchers))
+	}
+	if err := cluster.ApplyTopicList(agents.Setting(model.TopicsKey)); err != nil {
+		notes = append(notes, "the estimate for the relay ignores the brokers' topic list: "+err.Error())
+	}
+	return notes
+}
+
+// measureLogs calls [savings.Measure] and shows its progress. It calls onSample after each sample.
+func (o *savingsOptions) measureLogs(
+	ctx context.Context, kafka *kgo.Client, stderr io.Writer, onSample func(),
+) (savings.Load, error) {
 	start := time.Now()
-	defer showProgress(terminal, func() string {
-		return fmt.Sprintf("%v of %v measured%v", time.Since(start).Round(time.Second), o.measure, progress.Load())
-	})()
-	return savings.Measure(ctx, kafka, o.measure, func(l savings.Load) {
-		onSample()
-		bytes := 0.0
-		for _, f := range l.Flows {
-			bytes += f.Bytes
+	var appendedBytes atomic.Int64
+	stopProgress := showProgress(stderr, func() string {
+		line := fmt.Sprintf("%v of %v measured", time.Since(start).Round(time.Second), o.duration)
+		if appendedBytes.Load() > 0 {
+			line += fmt.Sprintf(", %s appended", formatBytes(appendedBytes.Load()))
 		}
-		progress.Store(fmt.Sprintf(", %s appended", size(int64(bytes))))
+		return line
+	})
+	defer stopProgress()
+	return savings.Measure(ctx, kafka, o.duration, func(load savings.Load) {
+		onSample()
+		total := 0.0
+		for _, flow := range load.Flows {
+			total += flow.Bytes
+		}
+		appendedBytes.Store(int64(total))
 	})
 }
 

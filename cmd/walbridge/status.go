@@ -22,14 +22,16 @@ import (
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 
+// watchInterval is the time between two reports with --watch.
 const watchInterval = 2 * time.Second
 
 type statusOptions struct {
-	daemon         daemonclient.Target
-	kafka          kafkaFlags
-	output         outputFormat
-	cluster, watch bool
-	timeout        time.Duration
+	daemon  daemonclient.Target
+	kafka   kafkaFlags
+	output  outputFormat
+	cluster bool
+	watch   bool
+	timeout time.Duration
 }
 
 func statusCommand() *cobra.Command {
@@ -45,11 +47,11 @@ command that selects them. They are followed by the daemon's buckets, the backup
 since the daemon started.
 
 The figures come from the Fetch responses of the last 10 seconds. They cover the partitions that this
-broker leads. With --cluster, they cover all brokers instead, whose agents are asked over Kafka's own
-protocol; that needs Describe on the cluster, and no local daemon.
+broker leads. With --cluster, they cover all brokers instead. The command then queries the brokers'
+agents over Kafka's own protocol, so it needs Describe on the cluster, but no local daemon.
 
 Exit code 1 means that the relay is enabled but failing, that the daemon is unreachable or degraded,
-or, with --cluster, that no agent has answered.`,
+or, with --cluster, that no agent has responded.`,
 		Example: `  walbridge status --watch
   walbridge status --cluster --bootstrap-server broker-1:9092
   walbridge status --output json`,
@@ -92,7 +94,7 @@ func (o *statusOptions) run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	if !status.GetHealthy() {
-		return errors.New(verdict(status))
+		return errors.New(formatVerdict(status))
 	}
 	return nil
 }
@@ -122,76 +124,126 @@ func (o *statusOptions) queryCluster(ctx context.Context) (*walbridgev1.GetStatu
 	if err != nil {
 		return nil, fmt.Errorf("cluster at %s: %w", o.kafka.bootstrap, err)
 	}
-	relay := &walbridgev1.RelayStatus{Health: health.Merge(reports), Clients: health.SumClients(reports)}
-	relay.Selectors = selectorStatuses(reports)
-	for _, r := range reports {
-		if r.Status == nil {
+	relay := &walbridgev1.RelayStatus{
+		Health:    health.Merge(reports),
+		Clients:   health.SumClients(reports),
+		Selectors: selectorStatuses(reports),
+	}
+	for _, report := range reports {
+		if report.Status == nil {
 			continue
 		}
-		if relay.AgentConnected = true; r.Status.GetSavings().DollarsPerHour == nil {
-			relay.Savings = r.Status.GetSavings() // It explains why there is no total.
+		relay.AgentConnected = true
+		// If a broker cannot price its savings, the cluster has no total. That broker's savings explain the reason.
+		savings := report.Status.GetSavings()
+		if savings.DollarsPerHour == nil {
+			relay.Savings = savings
 		}
 	}
 	isKnown := relay.Health.GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
 	isHealthy := isKnown && len(relay.Health.GetProblems()) == 0
-	return &walbridgev1.GetStatusResponse{BrokerId: -1, Relay: relay, Healthy: isHealthy}, nil
+	return &walbridgev1.GetStatusResponse{BrokerId: unknownBroker, Relay: relay, Healthy: isHealthy}, nil
 }
 
 // watch repeats a report until ctx is done, and continues after errors other than usage errors. On a terminal, each
 // report replaces the previous one.
 func watch(ctx context.Context, stdout, stderr io.Writer, report func(context.Context, io.Writer) error) error {
-	for tick := time.Tick(watchInterval); ; {
-		var b bytes.Buffer
-		err := report(ctx, &b)
-		if _, isUsage := errors.AsType[exitError](err); isUsage {
-			return err
+	ticker := time.NewTicker(watchInterval)
+	defer ticker.Stop()
+	for {
+		var output bytes.Buffer
+		reportErr := report(ctx, &output)
+		if _, isUsageError := errors.AsType[exitError](reportErr); isUsageError {
+			return reportErr
 		}
 		select {
-		case <-ctx.Done():
+		case <-ctx.Done(): // The report was interrupted, so its output is incomplete.
 			return nil
 		default:
 		}
-		text := b.String()
-		if width, height, ok := terminalSize(stdout); ok {
-			text = redraw(cmp.Or(text, fmt.Sprintln(err)), width, height)
-		} else if text == "" {
-			fmt.Fprintln(stderr, "walbridge:", err)
-		}
-		if _, err := io.WriteString(stdout, text); err != nil {
+		if err := showReport(stdout, stderr, output.String(), reportErr); err != nil {
 			return err
 		}
 		select {
-		case <-tick:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-func terminalSize(w io.Writer) (width, height int, ok bool) {
-	f, ok := w.(*os.File)
-	if !ok {
-		return 0, 0, false
+// showReport writes one report of watch. It shows reportErr only if there is no text, because the text of an unhealthy
+// status already includes the error.
+func showReport(stdout, stderr io.Writer, text string, reportErr error) error {
+	if !isTerminal(stdout) {
+		if text == "" {
+			fmt.Fprintln(stderr, "walbridge:", reportErr)
+		}
+		_, err := io.WriteString(stdout, text)
+		return err
 	}
-	width, height, err := term.GetSize(int(f.Fd()))
-	return cmp.Or(width, 80), cmp.Or(height, 24), err == nil
+	if text == "" {
+		text = fmt.Sprintln(reportErr)
+	}
+	width, height := terminalSize(stdout.(*os.File))
+	_, err := io.WriteString(stdout, redraw(text, width, height))
+	return err
+}
+
+// terminalSize returns the number of columns and lines. It assumes 80 by 24 if the terminal does not report its size.
+func terminalSize(terminal *os.File) (width, height int) {
+	width, height, _ = term.GetSize(int(terminal.Fd()))
+	return cmp.Or(width, 80), cmp.Or(height, 24)
 }
 
 // redraw returns the escape sequences that replace the screen with as many lines of text as fit without scrolling.
 func redraw(text string, width, height int) string {
-	const home, eraseLine, eraseBelow = "\x1b[H", "\x1b[K", "\x1b[J"
-	screen := home
+	const (
+		moveToTop       = "\x1b[H"
+		eraseRestOfLine = "\x1b[K"
+		eraseBelow      = "\x1b[J"
+	)
+	screen := moveToTop
+	usedRows := 0
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
-		if height -= 1 + len(line)/width; height <= 0 {
+		usedRows += 1 + len(line)/width // A long line wraps.
+		if usedRows >= height {         // The last row stays free for the cursor.
 			break
 		}
-		screen += line + eraseLine + "\n"
+		screen += line + eraseRestOfLine + "\n"
 	}
 	return screen + eraseBelow
 }
 
-// verdict summarizes the status in one line. It starts in upper case if the daemon is not healthy.
-func verdict(s *walbridgev1.GetStatusResponse) string {
+// formatVerdict summarizes the status in one line. It starts in upper case if the daemon is not healthy.
+func formatVerdict(s *walbridgev1.GetStatusResponse) string {
+	relay := s.GetRelay()
+	h := relay.GetHealth()
+	faults := daemonFaults(s)
+	isUnknown := h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
+	isDisabled := h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED
+	isIdle := h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_IDLE
+	switch {
+	case len(h.GetProblems()) > 0:
+		parts := append([]string{health.Describe(h)}, faults...)
+		return strings.Join(parts, "; ")
+	case len(faults) > 0:
+		return "DEGRADED: " + strings.Join(faults, "; ")
+	case isUnknown && len(h.GetMissing()) > 0:
+		return "UNKNOWN: no broker's agent has responded"
+	case isDisabled && relay.GetClients().GetSelectorEnabled():
+		return "selector only: the replica selector is enabled, and the relay is not"
+	case isDisabled && !relay.GetAgentConnected():
+		return "disabled: no broker runs the relay with a daemon"
+	case isIdle && s.GetBrokerId() >= 0:
+		return health.Describe(h) + " from this broker"
+	default:
+		return health.Describe(h)
+	}
+}
+
+// daemonFaults describes everything that makes a daemon unhealthy, other than the relay's problems.
+func daemonFaults(s *walbridgev1.GetStatusResponse) []string {
 	var faults []string
 	if s.GetWaitingFor() != "" {
 		faults = append(faults, "the daemon is not ready")
@@ -204,8 +256,9 @@ func verdict(s *walbridgev1.GetStatusResponse) string {
 			faults = append(faults, "enabled but not supported on this broker: "+f.GetName())
 		}
 	}
-	if n := len(s.GetAgent().GetReport().GetBlockedPartitions()); n > 0 {
-		faults = append(faults, fmt.Sprintf("%d partitions with durable acks are blocked", n))
+	blocked := s.GetAgent().GetReport().GetBlockedPartitions()
+	if len(blocked) > 0 {
+		faults = append(faults, fmt.Sprintf("%d partitions with durable acks are blocked", len(blocked)))
 	} else if s.GetAgent().GetBlocked() {
 		faults = append(faults, "durable acks are unavailable: the broker or its backup is not running")
 	}
@@ -217,22 +270,7 @@ func verdict(s *walbridgev1.GetStatusResponse) string {
 	if s.GetGc().GetHaltReason() != "" {
 		faults = append(faults, "GC is halted")
 	}
-	switch h := s.GetRelay().GetHealth(); {
-	case len(h.GetProblems()) > 0:
-		return strings.Join(append([]string{health.Describe(h)}, faults...), "; ")
-	case len(faults) > 0:
-		return "DEGRADED: " + strings.Join(faults, "; ")
-	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED && len(h.GetMissing()) > 0:
-		return "UNKNOWN: no broker's agent has answered"
-	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED && s.GetRelay().GetClients().GetSelectorEnabled():
-		return "selector only: the replica selector is enabled, and the relay is not"
-	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED && !s.GetRelay().GetAgentConnected():
-		return "disabled: no broker runs the relay with a daemon"
-	case h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_IDLE && s.GetBrokerId() >= 0:
-		return health.Describe(h) + " from this broker"
-	default:
-		return health.Describe(h)
-	}
+	return faults
 }
 
 func (o *statusOptions) print(w io.Writer, s *walbridgev1.GetStatusResponse) error {
@@ -244,175 +282,54 @@ func (o *statusOptions) print(w io.Writer, s *walbridgev1.GetStatusResponse) err
 		return printJSON(w, json.RawMessage(b)) // This removes protojson's randomized whitespace.
 	}
 	var v statusView
-	v.addFields()
-	v.add("verdict", "%s", verdict(s))
+	v.startFields()
+	v.add("verdict", "%s", formatVerdict(s))
 	v.addHealth(s.GetRelay(), o.cluster)
-	v.addActions(s.GetRelay().GetHealth(), o.kafka)
+	v.addDirectTopics(s.GetRelay().GetHealth(), o.kafka)
 	if o.cluster {
 		v.addSelectorEvents(s.GetRelay().GetSelectors())
-		return v.print(w)
+	} else {
+		v.addDaemon(s)
 	}
-	v.addFields()
-	v.add("daemon", "%s, incarnation %d, up %s",
-		s.GetVersion(), s.GetIncarnation(), s.GetUptime().AsDuration().Round(time.Second))
-	if s.GetWaitingFor() != "" {
-		v.add("waiting for", "%s", s.GetWaitingFor())
-	}
-	v.addAgent(s.GetAgent(), s.GetRelay().GetAgentConnected())
-	if s.GetBrokerId() < 0 {
-		return v.print(w)
-	}
-	v.add("identity", "broker %d of cluster %s, rack %s, local zone %s", s.GetBrokerId(), s.GetClusterId(),
-		cmp.Or(s.GetRack(), "unknown"), cmp.Or(s.GetLocalZone(), "none"))
-	usesUpload := s.GetAgent().GetReport() != nil || s.GetFramesWritten() > 0 || s.GetUploadsFailed() > 0
-	if usesUpload {
-		v.addUploads(s)
-	}
-	v.addZones(s)
-	v.addGC(s.GetGc(), usesUpload)
-	v.addRelay(s.GetRelay())
 	return v.print(w)
-}
-
-func (v *statusView) addUploads(s *walbridgev1.GetStatusResponse) {
-	v.add("backup", "%d frames, %s; %d frames under-replicated; %d uploads failed",
-		s.GetFramesWritten(), size(s.GetBytesWritten()), s.GetFramesUnderReplicated(), s.GetUploadsFailed())
-	v.add("in flight", "%s of %s", size(s.GetInflightBytes()), size(s.GetMaxInflightBytes()))
-	writers, p := s.GetWriters(), s.GetPool()
-	v.add("writers", "%d of %d busy, %d uploads queued", writers.GetBusy(), writers.GetWriters(), writers.GetQueued())
-	v.add("pool", "%d of %d writers ready, %d loading; %d created, %d acquired, %d discarded, %d failed",
-		p.GetReady(), p.GetTarget(), p.GetLoading(), p.GetCreated(), p.GetAcquired(), p.GetDiscarded(), p.GetFailed())
-	v.add("quorum", "%d of %d zones", s.GetQuorum(), len(s.GetZones()))
 }
 
 // maxListed limits lists of topics and partitions in text output.
 const maxListed = 20
 
-// statusView is the text output of status: sections of key-value fields, and tables.
+// statusView builds the text output of status. The output is a sequence of sections, each of which is either a table or
+// a list of labeled fields. The methods in status_*.go add the sections.
 type statusView struct {
 	sections []*table
-	// fields is the section that add appends to.
+	// fields is the latest list of fields. It can still grow after tables have been added below it.
 	fields *table
-	// explained identifies the causes whose remedies have been added.
+	// explained identifies the causes whose remedies have been added, so that each remedy is printed once.
 	explained []string
 }
 
-func (v *statusView) addFields() { v.fields = v.addTable("", 0) }
+// startFields starts a new list of fields.
+func (v *statusView) startFields() { v.fields = v.addTable("", 0) }
 
-func (v *statusView) add(key, format string, args ...any) {
-	v.fields.add(key, fmt.Sprintf(format, args...))
+// add adds a field to the latest list of fields.
+func (v *statusView) add(label, format string, args ...any) {
+	v.fields.add(label, fmt.Sprintf(format, args...))
 }
 
+// addTable adds a section. It is omitted from the output if it gets no rows. A limit of 0 prints all rows.
 func (v *statusView) addTable(header string, limit int) *table {
 	t := &table{header: header, limit: limit}
 	v.sections = append(v.sections, t)
 	return t
 }
 
-func (v *statusView) print(w io.Writer) (err error) {
-	for i, t := range v.sections {
-		if i > 0 && len(t.rows) > 0 {
+func (v *statusView) print(w io.Writer) error {
+	for i, section := range v.sections {
+		if i > 0 && len(section.rows) > 0 {
 			fmt.Fprintln(w)
 		}
-		err = cmp.Or(err, t.print(w))
-	}
-	return err
-}
-
-func (v *statusView) addZones(s *walbridgev1.GetStatusResponse) {
-	t := v.addTable("ZONE\tSTATE\tBUCKET\tLAST ERROR", 0)
-	for _, z := range s.GetZones() {
-		state, lastError := "healthy", "-"
-		if s.GetWaitingFor() != "" {
-			state = "unknown"
-		}
-		if z.GetLastError() != "" {
-			lastError = z.GetLastErrorTime().AsTime().Format(time.RFC3339) + ": " + z.GetLastError()
-		}
-		for _, relayed := range s.GetRelay().GetZones() {
-			if relayed.GetName() == z.GetName() && relayed.GetError() != "" {
-				state = "avoided by the relay since " + relayed.GetSince().AsTime().Format(time.RFC3339)
-				lastError = relayed.GetError()
-			}
-		}
-		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
-			state = "down since " + z.GetDownSince().AsTime().Format(time.RFC3339)
-		}
-		t.add(z.GetName(), state, z.GetUrl(), lastError)
-		if z.GetProxy() != "" {
-			v.add("WARNING", "zone %s uses the HTTP proxy %s, whose traffic may cost more than the relay saves",
-				z.GetName(), z.GetProxy())
-		}
-		if n := z.GetMissingObjects(); n > 0 {
-			v.add("WARNING", "reduced durability: %d RF=1 objects await re-replication to zone %s", n, z.GetName())
+		if err := section.print(w); err != nil {
+			return err
 		}
 	}
-}
-
-// addAgent adds the agent's last report. An agent that is connected only for the relay sends no reports.
-func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
-	if a.GetIdentityMismatch() != "" {
-		v.add("mismatch", "%s", a.GetIdentityMismatch())
-	}
-	r := a.GetReport()
-	switch {
-	case r != nil:
-		v.add("agent", "%s on Kafka %s, reported at %s; backing up %d partitions, lag %d records", r.GetAgentVersion(),
-			r.GetKafkaVersion(), a.GetTime().AsTime().Format(time.RFC3339), r.GetPartitions(), r.GetLagRecords())
-	case connected:
-		v.add("agent", "connected for the relay")
-	case len(a.GetUnsupportedFeatures()) > 0:
-		v.add("agent", "loaded; relay and backup inactive")
-	default:
-		v.add("agent", "has not reported")
-	}
-	for _, f := range a.GetUnsupportedFeatures() {
-		v.add("unsupported", "%s: %s", f.GetName(), f.GetReason())
-	}
-	warn := func(label string, names []string) {
-		if len(names) > maxListed {
-			v.add("WARNING", "%s: %s and %d more", label, strings.Join(names[:maxListed], ", "), len(names)-maxListed)
-		} else if len(names) > 0 {
-			v.add("WARNING", "%s: %s", label, strings.Join(names, ", "))
-		}
-	}
-	warn("risk of data loss: not restorable until the initial upload completes", r.GetUnrestorable())
-	if ids := r.GetBrokersWithoutDurableAcks(); len(ids) > 0 {
-		v.add("WARNING", "risk of data loss: brokers %v lack the agent or walbridge.durable.acks.enable=true", ids)
-	}
-	blocked := v.addTable("BLOCKED\tLOG END\tREASON", maxListed)
-	for _, p := range r.GetBlockedPartitions() {
-		name, reason := fmt.Sprintf("%s-%d", p.GetTopic(), p.GetPartition()), cmp.Or(p.GetError(), "recovering")
-		blocked.add(name, p.GetLogEndOffset(), reason)
-	}
-	t := v.addTable("NOT BACKED UP\tREASON", maxListed)
-	for _, p := range r.GetIneligiblePartitions() {
-		name := p.GetTopic()
-		if p.Partition != nil {
-			name = fmt.Sprintf("%s-%d", name, p.GetPartition())
-		}
-		t.add(name, p.GetReason())
-	}
-}
-
-// addGC adds GC's failures. The retention and the counters matter only to the backup.
-func (v *statusView) addGC(s *walbridgev1.GCStatus, usesUpload bool) {
-	if s.GetHaltReason() != "" {
-		v.add("gc", "halted: %s", s.GetHaltReason())
-		return
-	}
-	if s != nil && usesUpload {
-		v.add("gc", "retention %s", s.GetRetention().AsDuration())
-	}
-	for _, z := range s.GetZones() {
-		if usesUpload && z.GetDeletedObjects() > 0 {
-			v.add("gc", "zone %s: %d objects deleted", z.GetName(), z.GetDeletedObjects())
-		}
-		if z.GetLastError() != "" {
-			v.add("gc", "zone %s: last error: %s", z.GetName(), z.GetLastError())
-		}
-	}
-	if a := s.GetArchive(); a.GetPendingWindows() > 0 || a.GetLastError() != "" {
-		v.add("RF=1 data", "%d windows to archive; %s", a.GetPendingWindows(), cmp.Or(a.GetLastError(), "in progress"))
-	}
+	return nil
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -15,34 +14,36 @@ import (
 )
 
 const (
-	// maxRows limits the table of direct topics in text output.
-	maxRows = 10
+	// maxDirectTopics limits the table of direct topics in text output.
+	maxDirectTopics = 10
 	// minTopicRate is the lowest rate of a direct topic in text output, in bytes per second. It costs about $1 per month.
 	minTopicRate = 20e3
 )
 
-func rate(bytesPerSecond float64) string { return fmt.Sprintf("%.2f MB/s", bytesPerSecond/1e6) }
+func formatRate(bytesPerSecond float64) string { return fmt.Sprintf("%.2f MB/s", bytesPerSecond/1e6) }
 
-// percent rounds down, so that it never claims 100%.
-func percent(ratio float64) string { return fmt.Sprintf("%.0f%%", math.Floor(100*ratio)) }
+// formatPercent rounds down, so that it prints 100% only for a ratio of 1.
+func formatPercent(ratio float64) string { return fmt.Sprintf("%.0f%%", math.Floor(100*ratio)) }
 
-func dollars(amount float64) string {
+// formatDollars prints an amount that rounds to zero without a sign.
+func formatDollars(amount float64) string {
 	if amount <= -0.005 {
 		return fmt.Sprintf("-$%.2f", -amount)
 	}
 	return fmt.Sprintf("$%.2f", math.Abs(amount))
 }
 
-// addHealth adds the relay's figures and problems, and the table of peers.
+// addHealth adds the relay's figures and problems, and the table of flows. wholeCluster is true with --cluster.
 func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 	h := r.GetHealth()
 	scope := "from this broker"
 	if wholeCluster {
 		scope = "in the cluster"
 	}
-	if t := h.GetTraffic(); t.GetReplicatedBytesPerSecond() > 0 {
+	traffic := h.GetTraffic()
+	if traffic.GetReplicatedBytesPerSecond() > 0 {
 		v.add("avoided", "%s of %s of cross-AZ replication %s, over the last 10 s",
-			percent(t.GetAvoidedRatio()), rate(t.GetReplicatedBytesPerSecond()), scope)
+			formatPercent(traffic.GetAvoidedRatio()), formatRate(traffic.GetReplicatedBytesPerSecond()), scope)
 	}
 	if r.GetAgentConnected() && h.GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED {
 		v.addSavings(h, r.GetSavings(), wholeCluster)
@@ -51,77 +52,95 @@ func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 	v.addSelector(r.GetClients(), h.GetCrossAzPrice())
 	for _, p := range h.GetProblems() {
 		v.add("problem", "%s", health.DescribeProblem(p))
-		v.addRemedy(v.fields, 1, p.GetCause())
+		v.addRemedy(v.fields, p.GetCause())
 	}
 	for _, id := range slices.Sorted(maps.Keys(h.GetMissing())) {
 		v.add("partial", "the partitions that broker %d leads are not included: %s", id, h.GetMissing()[id])
 	}
+	v.addFlows(h.GetFlows())
+}
 
-	flows := v.addTable("LEADER\tFOLLOWER\tREPLICATED\tCROSS-AZ\tAVOIDED\tSTATE\tREASON", 2*maxListed)
-	for _, failing := range []bool{true, false} {
-		for _, f := range h.GetFlows() {
-			if t := f.GetTraffic(); f.GetFailing() == failing && (failing || t.GetReplicatedBytesPerSecond() > 0) {
-				flows.add(f.GetLeader(), f.GetFollower(), rate(t.GetReplicatedBytesPerSecond()),
-					rate(t.GetCrossAzBytesPerSecond()), percent(t.GetAvoidedRatio()),
-					map[bool]string{true: "FAILING", false: "ok"}[failing], flowReason(f))
-				v.addRemedy(flows, 6, f.GetCause())
-			}
+// addFlows adds a row for each pair of leader and follower. Failing flows come first, and idle flows are omitted.
+func (v *statusView) addFlows(flows []*walbridgev1.RelayFlow) {
+	t := v.addTable("LEADER\tFOLLOWER\tREPLICATED\tCROSS-AZ\tAVOIDED\tSTATE\tREASON", 2*maxListed)
+	addRow := func(f *walbridgev1.RelayFlow, state string) {
+		traffic := f.GetTraffic()
+		t.add(f.GetLeader(), f.GetFollower(), formatRate(traffic.GetReplicatedBytesPerSecond()),
+			formatRate(traffic.GetCrossAzBytesPerSecond()), formatPercent(traffic.GetAvoidedRatio()), state, flowReason(f))
+		v.addRemedy(t, f.GetCause())
+	}
+	for _, f := range flows {
+		if f.GetFailing() {
+			addRow(f, "FAILING")
+		}
+	}
+	for _, f := range flows {
+		if !f.GetFailing() && f.GetTraffic().GetReplicatedBytesPerSecond() > 0 {
+			addRow(f, "ok")
 		}
 	}
 }
 
-// flowReason returns the flow's main cause, with its share of the traffic unless it explains all of it.
+// flowReason returns the main cause of a flow's cross-AZ traffic. If the cause applies to only a part of the flow, the
+// text starts with the size of that part.
 func flowReason(f *walbridgev1.RelayFlow) string {
-	c := f.GetCause()
-	switch share := c.GetBytesPerSecond() / f.GetTraffic().GetReplicatedBytesPerSecond(); {
-	case c == nil:
+	cause := f.GetCause()
+	if cause == nil {
 		return "-"
+	}
+	share := cause.GetBytesPerSecond() / f.GetTraffic().GetReplicatedBytesPerSecond()
+	switch {
 	case f.GetFailing() || share >= 0.99:
-		return c.GetDetail()
+		return cause.GetDetail()
 	case share < 0.01:
-		return "for under 1%: " + c.GetDetail()
+		return "for under 1%: " + cause.GetDetail()
 	default:
-		return "for " + percent(share) + ": " + c.GetDetail()
+		return "for " + formatPercent(share) + ": " + cause.GetDetail()
 	}
 }
 
 // addSelector adds what the replica selector avoids, if it is in use. The price is in dollars per GiB, or 0 if unknown.
 func (v *statusView) addSelector(c *walbridgev1.ClientTraffic, price float64) {
-	avoided, unknown := c.GetPerSecond().GetConsumedAvoided(), c.GetPerSecond().GetUnknownZone()
+	// These rates are in bytes per second. Without the selector, all of total would cross AZs.
+	avoided := c.GetPerSecond().GetConsumedAvoided()
+	total := avoided + c.GetPerSecond().GetConsumedCrossAz()
+	unknown := c.GetPerSecond().GetUnknownZone()
 	if !c.GetSelectorEnabled() && avoided == 0 {
 		return
 	}
 	text := "enabled; no cross-AZ consumption to avoid in the last 10 s"
-	if total := avoided + c.GetPerSecond().GetConsumedCrossAz(); total > 0 {
-		text = fmt.Sprintf("avoids %s of %s of cross-AZ consumption", percent(avoided/total), rate(total))
+	if total > 0 {
+		text = fmt.Sprintf("avoids %s of %s of cross-AZ consumption", formatPercent(avoided/total), formatRate(total))
 	}
-	if avoided*price > 0 {
-		text += ", " + dollars(avoided*time.Hour.Seconds()/(1<<30)*price) + " per hour"
+	if avoided > 0 && price > 0 {
+		gibPerHour := avoided * time.Hour.Seconds() / (1 << 30)
+		text += ", " + formatDollars(gibPerHour*price) + " per hour"
 	}
 	v.add("selector", "%s", text)
 	if c.GetSelectorEnabled() && unknown > 0 {
-		v.add("", "clients in unknown zones transfer %s -> add their subnets to walbridge.subnets", rate(unknown))
+		v.add("", "clients in unknown zones transfer %s -> add their subnets to walbridge.subnets", formatRate(unknown))
 	}
 }
 
-// addActions adds the direct topics, and the commands that select them.
-func (v *statusView) addActions(h *walbridgev1.RelayHealth, kafka kafkaFlags) {
+// addDirectTopics adds the topics that are not relayed, and the commands that select them. The health lists the topics
+// in descending order of rate.
+func (v *statusView) addDirectTopics(h *walbridgev1.RelayHealth, kafka kafkaFlags) {
 	topics := v.addTable("DIRECT TOPIC\tCROSS-AZ\tPER MONTH\tREASON", 0)
 	commands := v.addTable("TO SELECT\tRUN", 0)
 	for i, t := range h.GetDirectTopics() {
 		if t.GetBytesPerSecond() < minTopicRate {
 			break
 		}
-		if i == maxRows {
+		if i == maxDirectTopics {
 			topics.footer = "and more; see --output json"
 			break
 		}
 		price := "unknown"
 		if t.DollarsPerMonth != nil {
-			price = dollars(t.GetDollarsPerMonth())
+			price = formatDollars(t.GetDollarsPerMonth())
 		}
-		topics.add(t.GetTopic(), rate(t.GetBytesPerSecond()), price, t.GetCause().GetDetail())
-		v.addRemedy(topics, 3, t.GetCause())
+		topics.add(t.GetTopic(), formatRate(t.GetBytesPerSecond()), price, t.GetCause().GetDetail())
+		v.addRemedy(topics, t.GetCause())
 		if t.GetRelayTopics() != "" {
 			commands.add(t.GetTopic(), kafka.toolOptions().Set(model.TopicsKey, t.GetRelayTopics()))
 		}
@@ -131,18 +150,21 @@ func (v *statusView) addActions(h *walbridgev1.RelayHealth, kafka kafkaFlags) {
 	}
 }
 
-// addRemedy adds a row with the remedy in the given column, unless the same cause has been explained above.
-func (v *statusView) addRemedy(t *table, column int, c *walbridgev1.RelayCause) {
-	key := c.GetReason()
-	if key == string(health.Policy) { // Each rule has its own remedy.
-		key = c.GetDetail() + c.GetRemedy()
+// addRemedy adds a row with a cause's remedy, unless the same cause has been explained above. The remedy is in the last
+// column, below the reason in the table's latest row.
+func (v *statusView) addRemedy(t *table, cause *walbridgev1.RelayCause) {
+	key := cause.GetReason()
+	if key == string(health.Policy) { // This reason covers all routing rules, and each rule has its own remedy.
+		key = cause.GetDetail() + cause.GetRemedy()
 	}
-	if c.GetRemedy() != "" && !slices.Contains(v.explained, key) {
-		v.explained = append(v.explained, key)
-		t.add(append(slices.Repeat([]any{""}, column), "-> "+c.GetRemedy())...)
+	if cause.GetRemedy() == "" || slices.Contains(v.explained, key) {
+		return
 	}
+	v.explained = append(v.explained, key)
+	t.addContinuation("-> " + cause.GetRemedy())
 }
 
+// addSavings adds the relay's savings after the cost of its buckets, or the reason why they are unknown.
 func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.RelaySavings, wholeCluster bool) {
 	switch {
 	case s.GetCrossAzFree():
@@ -150,8 +172,11 @@ func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.Relay
 	case len(s.GetUnknownPrices()) > 0:
 		v.add("net savings", "unknown: set relay.prices to a file with %s", strings.Join(s.GetUnknownPrices(), ", "))
 	case h.GetDollarsPerHour() != 0:
-		v.add("net savings", "%s per hour %s, over the last minute", dollars(h.GetDollarsPerHour()),
-			map[bool]string{true: "in the cluster", false: "on this broker"}[wholeCluster])
+		scope := "on this broker"
+		if wholeCluster {
+			scope = "in the cluster"
+		}
+		v.add("net savings", "%s per hour %s, over the last minute", formatDollars(h.GetDollarsPerHour()), scope)
 	}
 	if len(s.GetAssumedPrices()) > 0 {
 		v.add("prices", "assumed to be those of AWS us-east-1; to use your region's, set relay.prices to a file with %s",
@@ -159,46 +184,70 @@ func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.Relay
 	}
 }
 
+// latencyPrecision is what mean latencies are rounded to.
+const latencyPrecision = 10 * time.Microsecond
+
 // addRelay adds this daemon's routes and its counters since startup.
 func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
-	const precision = 10 * time.Microsecond
-	if avoided := r.GetSavings().GetAvoidedBytes(); avoided > 0 {
-		v.add("relay", "%s avoided as a leader since startup; a write takes %v on average", size(avoided),
-			r.GetMeanWrite().AsDuration().Round(precision))
+	avoidedBytes := r.GetSavings().GetAvoidedBytes()
+	if avoidedBytes > 0 {
+		meanWrite := r.GetMeanWrite().AsDuration().Round(latencyPrecision)
+		v.add("relay", "%s avoided as a leader since startup; a write takes %v on average", formatBytes(avoidedBytes), meanWrite)
 	}
-	if list := r.GetRoutingConfig().GetTopics(); list != "" {
-		v.add("routing", "%s=%s", model.TopicsKey, list)
+	topicList := r.GetRoutingConfig().GetTopics()
+	if topicList != "" {
+		v.add("routing", "%s=%s", model.TopicsKey, topicList)
 	}
+	v.addBucketRequests(r)
+	v.addPeers(r)
+
+	routes := v.addTable("RELAYED TOPIC\tPRODUCED\tREASON", maxListed)
+	for _, route := range r.GetRoutes() {
+		if route.GetRelayed() {
+			routes.add(route.GetTopic(), formatRate(route.GetBytesPerSecond()), route.GetReason())
+		}
+	}
+}
+
+// addBucketRequests adds the relay's writes to each bucket, and its reads from each bucket.
+func (v *statusView) addBucketRequests(r *walbridgev1.RelayStatus) {
 	writes := v.addTable("WRITTEN TO ZONE\tWRITES\tSIZE\tAVG SIZE", 0)
 	reads := v.addTable("READ FROM ZONE\tREADS\tSIZE", 0)
 	for _, z := range r.GetZones() {
 		if z.GetFrames() > 0 {
-			writes.add(z.GetName(), z.GetFrames(), size(z.GetBytes()), size(z.GetBytes()/z.GetFrames()))
+			writes.add(z.GetName(), z.GetFrames(), formatBytes(z.GetBytes()), formatBytes(z.GetBytes()/z.GetFrames()))
 		}
 		if z.GetReads() > 0 {
-			reads.add(z.GetName(), z.GetReads(), size(z.GetReadBytes()))
+			reads.add(z.GetName(), z.GetReads(), formatBytes(z.GetReadBytes()))
 		}
 	}
+}
+
+// addPeers adds what this broker has sent to each of its followers, and what it has read from each of its leaders.
+func (v *statusView) addPeers(r *walbridgev1.RelayStatus) {
 	followers := v.addTable("TO FOLLOWER\tVIA BUCKET\tINLINE", maxListed)
 	leaders := v.addTable("FROM LEADER\tVIA BUCKET\tAVG READ\tFAILED READS", maxListed)
-	for _, p := range r.GetPeers() {
-		var inline []string
-		for _, reason := range slices.Sorted(maps.Keys(p.GetInlineBytes())) {
-			inline = append(inline, reason+" "+size(p.GetInlineBytes()[reason]))
+	for _, peer := range r.GetPeers() {
+		if peer.GetStoredBytes() > 0 || len(peer.GetInlineBytes()) > 0 {
+			followers.add(peer.GetBrokerId(), formatBytes(peer.GetStoredBytes()), formatInlineBytes(peer.GetInlineBytes()))
 		}
-		if p.GetStoredBytes() > 0 || len(inline) > 0 {
-			followers.add(p.GetBrokerId(), size(p.GetStoredBytes()), cmp.Or(strings.Join(inline, "; "), "-"))
-		}
-		if p.GetReads() > 0 {
-			leaders.add(p.GetBrokerId(), size(p.GetReadBytes()), p.GetMeanRead().AsDuration().Round(precision), p.GetReadsFailed())
-		} else if p.GetReadsFailed() > 0 {
-			leaders.add(p.GetBrokerId(), "-", "-", p.GetReadsFailed())
+		if peer.GetReads() > 0 {
+			meanRead := peer.GetMeanRead().AsDuration().Round(latencyPrecision)
+			leaders.add(peer.GetBrokerId(), formatBytes(peer.GetReadBytes()), meanRead, peer.GetReadsFailed())
+		} else if peer.GetReadsFailed() > 0 {
+			leaders.add(peer.GetBrokerId(), "-", "-", peer.GetReadsFailed())
 		}
 	}
-	routes := v.addTable("RELAYED TOPIC\tPRODUCED\tREASON", maxListed)
-	for _, t := range r.GetRoutes() {
-		if t.GetRelayed() {
-			routes.add(t.GetTopic(), rate(t.GetBytesPerSecond()), t.GetReason())
-		}
+}
+
+// formatInlineBytes lists each reason for sending records inline with its bytes.
+func formatInlineBytes(bytesByReason map[string]uint64) string {
+	if len(bytesByReason) == 0 {
+		return "-"
 	}
+	var parts []string
+	for _, reason := range slices.Sorted(maps.Keys(bytesByReason)) {
+		parts = append(parts, reason+" "+formatBytes(bytesByReason[reason]))
+	}
+	return strings.Join(parts, "; ")
 }

@@ -51,7 +51,7 @@ func (v *statusView) addSelectorEvents(statuses map[int32]*walbridgev1.SelectorS
 	t := v.addTable("CONSUMER\tLIBRARY\tTOPIC\tBROKER\tWHEN\tREASON", maxListed)
 	for _, event := range events {
 		library := event.GetSoftware()
-		if library == "unknown unknown" {
+		if library == "unknown unknown" { // Kafka's placeholders for the name and the version of a client's software.
 			library = "unknown"
 		}
 		age := time.Duration(event.GetSecondsAgo()) * time.Second

@@ -63,7 +63,7 @@ func TestPrintStatus(t *testing.T) {
 				`orders kafka-configs.sh --bootstrap-server "$BOOTSTRAP_SERVER" --alter --entity-type brokers ` +
 					`--entity-default --add-config 'walbridge.relay.topics=[it'\''s,orders]'`}},
 		{"no broker reports", `relay {health {missing {key: 2 value: "refused"}}}`,
-			[]string{"verdict UNKNOWN: no broker's agent has answered partial"}},
+			[]string{"verdict UNKNOWN: no broker's agent has responded partial"}},
 		{"counters", `relay {routing_config {topics: "clicks.*"} savings {avoided_bytes: 52428800}
 			routes {topic: "clicks" relayed: true reason: "selected" bytes_per_second: 20e6}
 			zones {name: "a" frames: 3 bytes: 307200 reads: 7 read_bytes: 20971520}
@@ -129,7 +129,7 @@ func TestClusterStatusFailsWithoutAnswers(t *testing.T) {
 	kafka, err := fakekafka.Start(fakekafka.Config{Racks: []string{"a", "b", "c"}})
 	require.NoError(t, err)
 	defer kafka.Close()
-	out := expect(t, exitFailed, "no broker's agent has answered", "status", "--cluster", "--bootstrap-server", kafka.ListenAddrs()[0])
+	out := expect(t, exitFailed, "no broker's agent has responded", "status", "--cluster", "--bootstrap-server", kafka.ListenAddrs()[0])
 	require.Contains(t, out, "it does not run the agent")
 }
 
@@ -153,5 +153,5 @@ func TestWatch(t *testing.T) {
 }
 
 func TestDollarsHasNoNegativeZero(t *testing.T) {
-	require.Equal(t, "$0.00", dollars(-0.004))
+	require.Equal(t, "$0.00", formatDollars(-0.004))
 }

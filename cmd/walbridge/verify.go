@@ -12,11 +12,13 @@ import (
 )
 
 type verifyOptions struct {
-	config       configFlags
-	broker       int32
-	since, until timeFlag
-	rate         config.Bytes
-	output       outputFormat
+	config configFlags
+	broker int32
+	since  timeFlag
+	until  timeFlag
+	// rate is in bytes per second.
+	rate   config.Bytes
+	output outputFormat
 }
 
 func verifyCommand() *cobra.Command {
@@ -39,7 +41,7 @@ Exit codes: 0 verified, 1 some data could not be read, 3 data is corrupt.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.Int32Var(&o.broker, "broker", -1, "verify only this broker's objects (default: all brokers)")
+	flags.Int32Var(&o.broker, "broker", unknownBroker, "verify only this broker's objects (default: all brokers)")
 	flags.Var(&o.since, "since", "verify only data written since this time or duration, such as 30m")
 	flags.Var(&o.until, "until", "verify only data written until this time or duration")
 	flags.Var(&o.rate, "rate", "read limit per second across all buckets; 0B disables it")
@@ -68,22 +70,28 @@ func (o *verifyOptions) run(cmd *cobra.Command) error {
 	for _, z := range buckets {
 		defer z.Bucket.Close()
 	}
-	zones, archived := buckets[:len(c.Zones)], buckets[len(c.Zones):]
 	opts := verify.Options{
-		Cluster: c.ClusterID, Zones: zones, To: o.until.Time, Quorum: c.Quorum, BytesPerSecond: int64(o.rate),
+		Cluster:        c.ClusterID,
+		Zones:          buckets[:len(c.Zones)],
+		Quorum:         c.Quorum,
+		To:             o.until.Time,
+		BytesPerSecond: int64(o.rate),
 	}
 	if o.broker >= 0 {
 		opts.Broker = &o.broker
 	}
 	if !o.since.IsZero() {
+		// Objects are selected by their creation time, and an older object can still contain data from this period.
 		opts.From = o.since.Add(-c.MaxObjectOpenTime())
 	}
 	var result verifyReport
 	result.Report, err = verifyBuckets(cmd, opts)
 	if c.Archive != "" { // Read the archive last, so that objects that are archived meanwhile are not missed.
-		opts.Zones, opts.Quorum = archived, 1
-		found, archiveErr := verifyBuckets(cmd, opts)
-		result.Archive, err = &found, errors.Join(err, archiveErr)
+		opts.Zones = buckets[len(c.Zones):]
+		opts.Quorum = 1
+		archiveReport, archiveErr := verifyBuckets(cmd, opts)
+		result.Archive = &archiveReport
+		err = errors.Join(err, archiveErr)
 	}
 	return o.finish(cmd.OutOrStdout(), result, err)
 }
@@ -93,7 +101,7 @@ func verifyBuckets(cmd *cobra.Command, opts verify.Options) (verify.Report, erro
 	verifier := verify.New(opts)
 	stop := showProgress(cmd.ErrOrStderr(), func() string {
 		p := verifier.Progress()
-		return fmt.Sprintf("%d of %d windows, %s read, %d corrupt", p.Windows, p.TotalWindows, size(p.Bytes), p.Corrupt)
+		return fmt.Sprintf("%d of %d windows, %s read, %d corrupt", p.Windows, p.TotalWindows, formatBytes(p.Bytes), p.Corrupt)
 	})
 	defer stop()
 	return verifier.Run(cmd.Context())
@@ -101,11 +109,11 @@ func verifyBuckets(cmd *cobra.Command, opts verify.Options) (verify.Report, erro
 
 // finish prints the result and returns the command's error.
 func (o *verifyOptions) finish(w io.Writer, r verifyReport, err error) error {
-	failures := r.Corrupt
+	corrupt := r.Corrupt
 	if r.Archive != nil {
-		failures += r.Archive.Corrupt
+		corrupt += r.Archive.Corrupt
 	}
-	r.OK = err == nil && failures == 0
+	r.OK = err == nil && corrupt == 0
 	if err != nil {
 		r.Error = err.Error()
 	}
@@ -114,14 +122,13 @@ func (o *verifyOptions) finish(w io.Writer, r verifyReport, err error) error {
 			return printErr
 		}
 	} else {
-		p := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
-		printBucketReport(p, r.Report)
+		printBucketReport(w, r.Report)
 		if r.Archive != nil {
-			printBucketReport(p, *r.Archive)
+			printBucketReport(w, *r.Archive)
 		}
 	}
 	switch {
-	case failures > 0:
+	case corrupt > 0:
 		return exitError{exitCorrupt, errors.Join(errors.New("stored data is corrupt"), err)}
 	case err != nil:
 		return fmt.Errorf("verification incomplete: %w", err)
@@ -129,25 +136,27 @@ func (o *verifyOptions) finish(w io.Writer, r verifyReport, err error) error {
 	return nil
 }
 
-func printBucketReport(p func(format string, args ...any), r verify.Report) {
-	for _, f := range r.Problems {
-		if f.Zone != "" {
-			f.Zone += ": "
+func printBucketReport(w io.Writer, r verify.Report) {
+	for _, problem := range r.Problems {
+		location := problem.Object
+		if problem.Zone != "" {
+			location = problem.Zone + ": " + problem.Object
 		}
-		p("CORRUPT: %s%s: %s", f.Zone, f.Object, f.Error)
+		fmt.Fprintf(w, "CORRUPT: %s: %s\n", location, problem.Error)
 	}
-	if more := r.Corrupt - len(r.Problems); more > 0 {
-		p("and %d more", more)
+	if r.Corrupt > len(r.Problems) {
+		fmt.Fprintf(w, "and %d more\n", r.Corrupt-len(r.Problems))
 	}
 	for _, z := range r.Zones {
-		p("zone %s: %d objects", z.Name, z.Objects)
+		fmt.Fprintf(w, "zone %s: %d objects\n", z.Name, z.Objects)
 	}
-	p("%d windows, %d objects, %d frames, %d entries: %d corrupt", r.Windows, r.Objects, r.Frames, r.Entries, r.Corrupt)
+	fmt.Fprintf(w, "%d windows, %d objects, %d frames, %d entries: %d corrupt\n",
+		r.Windows, r.Objects, r.Frames, r.Entries, r.Corrupt)
 	if r.BelowQuorum > 0 {
-		p("WARNING: %d frames are below quorum: they were never acknowledged, or replicas were lost", r.BelowQuorum)
+		fmt.Fprintf(w, "WARNING: %d frames are below quorum: they were never acknowledged, or replicas were lost\n", r.BelowQuorum)
 	}
 	if r.Truncated > 0 {
-		p("%d object replicas end in a partial frame, which is expected after a daemon crash", r.Truncated)
+		fmt.Fprintf(w, "%d object replicas end in a partial frame, which is expected after a daemon crash\n", r.Truncated)
 	}
-	p("%s read", size(r.Bytes))
+	fmt.Fprintf(w, "%s read\n", formatBytes(r.Bytes))
 }

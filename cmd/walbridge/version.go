@@ -37,11 +37,14 @@ func buildVersion() string {
 	if version != "" {
 		return version
 	}
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-				return "dev-" + s.Value[:12]
-			}
+	info, hasInfo := debug.ReadBuildInfo()
+	if !hasInfo {
+		return "dev"
+	}
+	const shortCommit = 12 // hexadecimal digits
+	for _, setting := range info.Settings {
+		if setting.Key == "vcs.revision" && len(setting.Value) >= shortCommit {
+			return "dev-" + setting.Value[:shortCommit]
 		}
 	}
 	return "dev"

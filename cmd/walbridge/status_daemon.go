@@ -1,0 +1,165 @@
+package main
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// addDaemon adds the sections that describe the local daemon, its agent and its buckets.
+func (v *statusView) addDaemon(s *walbridgev1.GetStatusResponse) {
+	v.startFields()
+	uptime := s.GetUptime().AsDuration().Round(time.Second)
+	v.add("daemon", "%s, incarnation %d, up %s", s.GetVersion(), s.GetIncarnation(), uptime)
+	if s.GetWaitingFor() != "" {
+		v.add("waiting for", "%s", s.GetWaitingFor())
+	}
+	v.addAgent(s)
+	if s.GetBrokerId() < 0 { // The daemon opens its buckets only when it knows its broker.
+		return
+	}
+	v.add("identity", "broker %d of cluster %s, rack %s, local zone %s", s.GetBrokerId(), s.GetClusterId(),
+		cmp.Or(s.GetRack(), "unknown"), cmp.Or(s.GetLocalZone(), "none"))
+	if usesBackup(s) {
+		v.addBackup(s)
+	}
+	v.addZones(s)
+	v.addGC(s)
+	v.addRelay(s.GetRelay())
+}
+
+// usesBackup reports whether the backup is running, or has run since the daemon started.
+func usesBackup(s *walbridgev1.GetStatusResponse) bool {
+	return s.GetAgent().GetReport() != nil || s.GetFramesWritten() > 0 || s.GetUploadsFailed() > 0
+}
+
+func (v *statusView) addBackup(s *walbridgev1.GetStatusResponse) {
+	v.add("backup", "%d frames, %s; %d frames under-replicated; %d uploads failed",
+		s.GetFramesWritten(), formatBytes(s.GetBytesWritten()), s.GetFramesUnderReplicated(), s.GetUploadsFailed())
+	v.add("in flight", "%s of %s", formatBytes(s.GetInflightBytes()), formatBytes(s.GetMaxInflightBytes()))
+	writers := s.GetWriters()
+	v.add("writers", "%d of %d busy, %d uploads queued", writers.GetBusy(), writers.GetWriters(), writers.GetQueued())
+	pool := s.GetPool()
+	v.add("pool", "%d of %d writers ready, %d loading; %d created, %d acquired, %d discarded, %d failed",
+		pool.GetReady(), pool.GetTarget(), pool.GetLoading(),
+		pool.GetCreated(), pool.GetAcquired(), pool.GetDiscarded(), pool.GetFailed())
+	v.add("quorum", "%d of %d zones", s.GetQuorum(), len(s.GetZones()))
+}
+
+// addZones adds the table of buckets. The backup and the relay track a bucket's health separately, and the table shows
+// the more severe state.
+func (v *statusView) addZones(s *walbridgev1.GetStatusResponse) {
+	t := v.addTable("ZONE\tSTATE\tBUCKET\tLAST ERROR", 0)
+	for _, z := range s.GetZones() {
+		state := "healthy"
+		if s.GetWaitingFor() != "" {
+			state = "unknown"
+		}
+		lastError := "-"
+		if z.GetLastError() != "" {
+			lastError = z.GetLastErrorTime().AsTime().Format(time.RFC3339) + ": " + z.GetLastError()
+		}
+		for _, relayZone := range s.GetRelay().GetZones() {
+			if relayZone.GetName() == z.GetName() && relayZone.GetError() != "" {
+				state = "avoided by the relay since " + relayZone.GetSince().AsTime().Format(time.RFC3339)
+				lastError = relayZone.GetError()
+			}
+		}
+		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
+			state = "down since " + z.GetDownSince().AsTime().Format(time.RFC3339)
+		}
+		t.add(z.GetName(), state, z.GetUrl(), lastError)
+
+		if z.GetProxy() != "" {
+			v.add("WARNING", "zone %s uses the HTTP proxy %s, whose traffic may cost more than the relay saves",
+				z.GetName(), z.GetProxy())
+		}
+		if z.GetMissingObjects() > 0 {
+			v.add("WARNING", "reduced durability: %d RF=1 objects await re-replication to zone %s",
+				z.GetMissingObjects(), z.GetName())
+		}
+	}
+}
+
+// addAgent adds the agent's state. An agent sends reports only while the backup is enabled.
+func (v *statusView) addAgent(s *walbridgev1.GetStatusResponse) {
+	agent := s.GetAgent()
+	if agent.GetIdentityMismatch() != "" {
+		v.add("mismatch", "%s", agent.GetIdentityMismatch())
+	}
+	report := agent.GetReport()
+	switch {
+	case report != nil:
+		v.add("agent", "%s on Kafka %s, reported at %s; backing up %d partitions, lag %d records",
+			report.GetAgentVersion(), report.GetKafkaVersion(), agent.GetTime().AsTime().Format(time.RFC3339),
+			report.GetPartitions(), report.GetLagRecords())
+	case s.GetRelay().GetAgentConnected():
+		v.add("agent", "connected for the relay")
+	case len(agent.GetUnsupportedFeatures()) > 0:
+		v.add("agent", "loaded; relay and backup inactive")
+	default:
+		v.add("agent", "has not reported")
+	}
+	for _, feature := range agent.GetUnsupportedFeatures() {
+		v.add("unsupported", "%s: %s", feature.GetName(), feature.GetReason())
+	}
+	v.addUnprotectedPartitions(agent)
+}
+
+// addUnprotectedPartitions adds the partitions that the backup does not protect, and those that durable acks block.
+func (v *statusView) addUnprotectedPartitions(agent *walbridgev1.AgentStatus) {
+	report := agent.GetReport()
+	const notRestorable = "risk of data loss: not restorable until the initial upload completes"
+	unrestorable := report.GetUnrestorable()
+	if len(unrestorable) > maxListed {
+		listed := strings.Join(unrestorable[:maxListed], ", ")
+		v.add("WARNING", "%s: %s and %d more", notRestorable, listed, len(unrestorable)-maxListed)
+	} else if len(unrestorable) > 0 {
+		v.add("WARNING", "%s: %s", notRestorable, strings.Join(unrestorable, ", "))
+	}
+	if len(report.GetBrokersWithoutDurableAcks()) > 0 {
+		v.add("WARNING", "risk of data loss: brokers %v lack the agent or walbridge.durable.acks.enable=true",
+			report.GetBrokersWithoutDurableAcks())
+	}
+
+	blocked := v.addTable("BLOCKED\tLOG END\tREASON", maxListed)
+	for _, p := range report.GetBlockedPartitions() {
+		reason := cmp.Or(p.GetError(), "recovering")
+		blocked.add(partitionName(p.GetTopic(), p.GetPartition()), p.GetLogEndOffset(), reason)
+	}
+	ineligible := v.addTable("NOT BACKED UP\tREASON", maxListed)
+	for _, p := range report.GetIneligiblePartitions() {
+		name := p.GetTopic()
+		if p.Partition != nil { // Otherwise the reason applies to the whole topic.
+			name = partitionName(p.GetTopic(), p.GetPartition())
+		}
+		ineligible.add(name, p.GetReason())
+	}
+}
+
+// addGC adds GC's failures. It adds the retention and the counters only if the backup is in use.
+func (v *statusView) addGC(s *walbridgev1.GetStatusResponse) {
+	gc := s.GetGc()
+	if gc.GetHaltReason() != "" {
+		v.add("gc", "halted: %s", gc.GetHaltReason())
+		return
+	}
+	if gc != nil && usesBackup(s) {
+		v.add("gc", "retention %s", gc.GetRetention().AsDuration())
+	}
+	for _, z := range gc.GetZones() {
+		if usesBackup(s) && z.GetDeletedObjects() > 0 {
+			v.add("gc", "zone %s: %d objects deleted", z.GetName(), z.GetDeletedObjects())
+		}
+		if z.GetLastError() != "" {
+			v.add("gc", "zone %s: last error: %s", z.GetName(), z.GetLastError())
+		}
+	}
+	archive := gc.GetArchive()
+	if archive.GetPendingWindows() > 0 || archive.GetLastError() != "" {
+		state := cmp.Or(archive.GetLastError(), "in progress")
+		v.add("RF=1 data", "%d windows to archive; %s", archive.GetPendingWindows(), state)
+	}
+}
