@@ -180,11 +180,12 @@ func TestTrial(t *testing.T) {
 		requireInjectedLatencies(t, store.complete(t).Load)
 
 		report := store.interrupt(t, func() {
-			server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: s3test.Denied, Times: -1})
+			// The backend does not retry this error, so each failed request reaches the report.
+			server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: s3test.Moved, Times: -1})
 			before := server.Calls(s3test.PutObject)
 			awaitCondition(t, "writes fail", func() bool { return server.Calls(s3test.PutObject) > before+5 })
 		})
-		require.Contains(t, fmt.Sprint(report.Errors), "put denied, HTTP 403, AccessDenied")
+		require.Contains(t, fmt.Sprint(report.Errors), "put other, HTTP 301, PermanentRedirect")
 
 		server.Heal()
 		server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: s3test.IgnoreChecks, Times: -1})

@@ -155,9 +155,8 @@ func errorCode(err error) string {
 			break
 		}
 	}
-	var response interface{ HTTPStatusCode() int }
-	if errors.As(err, &response) && response.HTTPStatusCode() > 0 {
-		code += fmt.Sprintf(", HTTP %d", response.HTTPStatusCode())
+	if httpStatus(err) > 0 {
+		code += fmt.Sprintf(", HTTP %d", httpStatus(err))
 	}
 	var s3Error interface{ ErrorCode() string }
 	if errors.As(err, &s3Error) && slices.Contains(publishedS3Codes, s3Error.ErrorCode()) {
@@ -168,6 +167,15 @@ func errorCode(err error) string {
 		code += ", gRPC " + grpcCode.String()
 	}
 	return code
+}
+
+// httpStatus returns the status of the S3 response that caused err, or 0 if there was none.
+func httpStatus(err error) int {
+	var response interface{ HTTPStatusCode() int }
+	if errors.As(err, &response) {
+		return response.HTTPStatusCode()
+	}
+	return 0
 }
 
 // histogramGrowth is the ratio between the latencies of two adjacent bins. Percentiles are thus accurate to 0.5 %, and

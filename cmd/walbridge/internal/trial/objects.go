@@ -120,13 +120,20 @@ func (v *inventory) remove(names []string) {
 
 // observeWrite postpones the last deletion if the store might still execute a write that has just returned.
 func (v *inventory) observeWrite(elapsed time.Duration, err error) {
-	hasKnownOutcome := err == nil || errors.Is(err, backends.ErrExists) || errors.Is(err, backends.ErrDenied)
+	hasKnownOutcome := err == nil || isRejection(err)
 	if hasKnownOutcome && elapsed < slowWrite {
 		return
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.settledAt = time.Now().Add(lateWriteWindow)
+}
+
+// isRejection reports whether err is a response with which the store has refused a write.
+func isRejection(err error) bool {
+	status := httpStatus(err)
+	isRedirectOrClientError := status >= 300 && status < 500
+	return isRedirectOrClientError || errors.Is(err, backends.ErrExists) || errors.Is(err, backends.ErrDenied)
 }
 
 // expire deletes expired objects until ctx is done. This limits the storage that a long trial uses, and what a killed
