@@ -36,6 +36,20 @@ jobs:
       - uses: actions/upload-artifact@v4
         if: failure()
         with: {name: "report-${{ matrix.step }}", path: .cache/test, include-hidden-files: true}
+  # Fails when Kafka's trunk changes a hook, so that the agent can follow before the release.
+  kafka-trunk:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/setup
+      - run: make agent
+      - uses: actions/checkout@v5
+        with: {repository: apache/kafka, ref: trunk, path: kafka-trunk, persist-credentials: false}
+      - run: ./gradlew --no-daemon jar
+        working-directory: kafka-trunk
+      # Exit code 3 means that all hooks match but the version is untested, which trunk always is.
+      - run: java -jar java-shim/agent/target/walbridge-agent.jar check kafka-trunk || [ $? -eq 3 ]
   other:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

@@ -9,42 +9,103 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/upload"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// TestUnsupportedKafka simulates a future Kafka by renaming one of the agent's hooks. The agent must disable itself,
-// log one line, report to the daemon, and leave the broker unaffected.
+// TestUnsupportedKafka simulates a future Kafka by renaming one of the agent's hooks. The agent must disable the features
+// that use the hook, log and report the reason, and leave the broker unaffected.
 func TestUnsupportedKafka(t *testing.T) {
+	const backup = "backup (enabled)"
 	cases := []struct {
 		name, hook string
 		rename     renamer
+		// unsupported has the features that the daemon's status lists. It is nil if no code of the agent runs.
+		unsupported []string
+		// subjects has the subject of each log line "… is disabled".
+		subjects []string
 	}{
-		{"called method", "kafka.cluster.Partition.leaderLogIfLocal(): scala.Option",
-			renameMember("leaderLogIfLocal", "leaderLogIfHere")},
-		{"instrumented method", "kafka.cluster.Partition.appendRecordsToLeader",
-			renameMember("appendRecordsToLeader", "appendAsLeader")},
-		{"class", "class kafka.server.ReplicaManager",
-			renameClass("kafka/server/ReplicaManager", "kafka/server/LocalReplicaManager")},
+		{
+			name: "method that only the uploads call", hook: "kafka.cluster.Partition.leaderLogIfLocal(): scala.Option",
+			rename:      renameMember("leaderLogIfLocal", "leaderLogIfHere"),
+			unsupported: []string{"relay", "produce pipelining", backup, "durable acks"},
+			subjects:    []string{"The backup", "The relay"},
+		},
+		{
+			name: "method that all features call", hook: "kafka.server.DynamicBrokerConfig.currentKafkaConfig()",
+			rename:      renameMember("currentKafkaConfig", "latestKafkaConfig"),
+			unsupported: []string{"traffic accounting", "replica selector", "relay", "produce pipelining", backup, "durable acks"},
+			subjects:    []string{"Walbridge"},
+		},
+		{
+			name: "instrumented method", hook: "kafka.cluster.Partition.appendRecordsToLeader",
+			rename:      renameMember("appendRecordsToLeader", "appendAsLeader"),
+			unsupported: []string{"traffic accounting", "relay", "produce pipelining", backup, "durable acks"},
+			subjects:    []string{"The backup", "The traffic accounting", "The relay"},
+		},
+		{
+			name: "class", hook: "class kafka.server.ReplicaManager",
+			rename:   renameClass("kafka/server/ReplicaManager", "kafka/server/LocalReplicaManager"),
+			subjects: []string{"Walbridge"},
+		},
 	}
 	for _, tc := range fixture.Size(cases[:1], cases) {
 		t.Run(tc.name, func(t *testing.T) {
 			cfg := kafka.Config{Version: kafka.Newest, Libs: tc.rename.kafkaLibs(t, kafka.Newest)}
 			n := startWithRecords(t, cfg, agentOption(t))
-			if tc.name != "class" { // Without that class, no code of the agent runs in the broker.
-				n.awaitUnsupported(t, "traffic accounting", "replica selector", "relay", "produce pipelining", "backup (enabled)", "durable acks")
+			reason := "Kafka " + kafka.Newest + " lacks the hook " + tc.hook
+			if tc.unsupported != nil {
+				n.awaitUnsupported(t, tc.unsupported...)
+				response := n.queryAccount(t)
+				if slices.Contains(tc.unsupported, "traffic accounting") {
+					require.Contains(t, response.GetAccountingOffReason(), reason)
+				} else {
+					require.Contains(t, response.GetAccount().GetDisabledFeatures()["relay"], reason)
+					require.NotEmpty(t, response.GetAccount().GetEntries())
+				}
 			}
 			n.stopCleanly(t)
 			stored, err := upload.Stored(t.Context(), n.zone.Daemon)
 			require.NoError(t, err)
 			require.Empty(t, stored)
 			lines := n.agentLog(t)
-			require.Len(t, lines, 1)
-			require.Contains(t, lines[0], "Walbridge is disabled: Kafka "+kafka.Newest+" lacks the hook "+tc.hook)
+			require.Len(t, lines, len(tc.subjects))
+			for i, subject := range tc.subjects {
+				require.Contains(t, lines[i], subject+" is disabled: "+reason)
+			}
 		})
 	}
+}
+
+// queryAccount returns the agent's response to the query of `walbridge savings`.
+func (n node) queryAccount(t *testing.T) *walbridgev1.AgentResponse {
+	const agentTag = 1176
+	query, err := proto.Marshal(&walbridgev1.AgentRequest{Account: true})
+	require.NoError(t, err)
+	client := n.Client()
+	var result walbridgev1.AgentResponse
+	fixture.Eventually(t, "the agent responds", func(ctx context.Context) error {
+		request := kmsg.NewPtrDescribeClusterRequest()
+		request.UnknownTags.Set(agentTag, query)
+		response, requestErr := request.RequestWith(ctx, client)
+		if requestErr != nil {
+			return requestErr
+		}
+		var field []byte
+		response.UnknownTags.Each(func(tag uint32, value []byte) {
+			if tag == agentTag {
+				field = value
+			}
+		})
+		parseErr := proto.Unmarshal(field, &result)
+		return errors.Join(parseErr, fixture.ErrorUnless(field != nil && !result.GetPending(), "the response is missing or pending"))
+	})
+	return &result
 }
 
 // awaitUnsupported waits until the daemon's status lists exactly these unsupported features.

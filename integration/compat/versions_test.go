@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/upload"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 // TestKafkaVersions verifies the upload on every supported Kafka version, on the newest LTS JDK, and with each
@@ -46,9 +47,19 @@ func TestUntestedKafka(t *testing.T) {
 	libs := relabeledLibs(t, version)
 	t.Run("default", func(t *testing.T) {
 		n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
-		n.awaitUnsupported(t, "traffic accounting", "replica selector", "relay", "produce pipelining", "durable acks")
+		n.awaitUnsupported(t, "replica selector", "relay", "produce pipelining", "durable acks")
 		require.NoError(t, upload.AwaitEnd(t.Context(), n.zone.Daemon, n.Admin(), allPartitions))
 		require.Contains(t, strings.Join(n.agentLog(t), "\n"), "The relay is disabled: Kafka "+version+" is untested")
+
+		account := n.queryAccount(t).GetAccount()
+		require.Contains(t, account.GetDisabledFeatures()["replica selector"], "Kafka "+version+" is untested")
+		require.Contains(t, account.GetDisabledFeatures()["relay"], "Kafka "+version+" is untested")
+		counted := map[walbridgev1.Direction]uint64{}
+		for _, total := range account.GetTotals() {
+			counted[total.GetDirection()] += total.GetCounters().GetBytes()
+		}
+		require.Positive(t, counted[walbridgev1.Direction_DIRECTION_PRODUCE])
+		require.Positive(t, counted[walbridgev1.Direction_DIRECTION_CONSUME])
 	})
 	start := func(t *testing.T, isOverridden string) (log string, err error) {
 		c, err := kafka.New(t.Context(), kafka.Config{
@@ -69,6 +80,7 @@ func TestUntestedKafka(t *testing.T) {
 		log, err := start(t, "true")
 		require.NoError(t, err)
 		require.NotContains(t, log, "is untested")
+		require.NotContains(t, log, "lacks the hook")
 		require.Contains(t, log, "Running on the untested Kafka "+version)
 	})
 }
