@@ -11,7 +11,6 @@ import org.slf4j.LoggerFactory;
 
 import java.io.IOException;
 import java.time.Duration;
-import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
@@ -21,15 +20,17 @@ import java.util.concurrent.TimeUnit;
  */
 final class DaemonProcess implements AutoCloseable {
     static final String COMMAND = "walbridge.daemon.command";
-    static final ConfigDef DEFINITION = new ConfigDef().define(COMMAND, Type.STRING, "", Importance.LOW,
-            "If set, the agent runs this command as a child process and restarts it when it exits. Arguments are "
-                    + "split at whitespace, without quoting.")
+    static final ConfigDef DEFINITION = new ConfigDef()
+            .define(COMMAND, Type.STRING, "", Importance.LOW,
+                    "If set, the agent runs this command as a child process and restarts it when it exits. Arguments are "
+                            + "split at whitespace, without quoting.")
             .define(RelayClient.DAEMON_USER, Type.STRING, RelayClient.DEFAULT_DAEMON_USER, Importance.LOW,
                     "The name or uid of the daemon's user. The agent connects only to a daemon of this user, the "
                             + "broker's own user or root.");
 
+    /** The longest delay before a restart. A daemon that has run for longer than this resets the backoff. */
     private static final Duration MAX_BACKOFF = Duration.ofSeconds(30);
-    /** The container exits with the broker, so give the daemon time to delete its unused objects. */
+    /** How long the daemon has to delete its unused objects. It cannot do so later, because the container exits with the broker. */
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(5);
 
     private static final Logger LOG = LoggerFactory.getLogger(DaemonProcess.class);
@@ -37,50 +38,65 @@ final class DaemonProcess implements AutoCloseable {
     private final ProcessBuilder builder;
     private final Backoff backoff;
     private final CountDownLatch closed = new CountDownLatch(1);
-    private final Thread thread = new Thread(this::run, "walbridge-daemon");
+    private final Thread thread = new Thread(this::supervise, "walbridge-daemon");
+    /** The latest process, or null before the first start. Guarded by this. */
     private Process process;
 
+    /** Starts the daemon on a new thread, and restarts it until {@link #close}. */
     DaemonProcess(String command, Duration initialBackoff) {
-        builder = new ProcessBuilder(List.of(command.trim().split("\\s+")))
-                .redirectOutput(ProcessBuilder.Redirect.INHERIT).redirectError(ProcessBuilder.Redirect.INHERIT);
+        builder = new ProcessBuilder(command.trim().split("\\s+"));
+        builder.redirectOutput(ProcessBuilder.Redirect.INHERIT);
+        builder.redirectError(ProcessBuilder.Redirect.INHERIT);
         builder.environment().put("WALBRIDGE_STOP_AT_EOF", "true");
         backoff = new Backoff(initialBackoff, MAX_BACKOFF);
         thread.setDaemon(true);
         thread.start();
     }
 
-    private void run() {
-        int failures = 0;
-        Duration delay;
+    private void supervise() {
+        int consecutiveFailures = 0;
         try {
-            do {
+            while (!isClosed()) {
                 long startedAt = System.nanoTime();
                 String outcome = runOnce();
-                if (closed.getCount() == 0) {
+                if (isClosed()) {
                     return;
                 }
-                failures = System.nanoTime() - startedAt > MAX_BACKOFF.toNanos() ? 1 : failures + 1;
-                delay = backoff.delay(failures);
+                long uptimeNanos = System.nanoTime() - startedAt;
+                if (uptimeNanos > MAX_BACKOFF.toNanos()) {
+                    consecutiveFailures = 0;
+                }
+                consecutiveFailures++;
+                Duration delay = backoff.delay(consecutiveFailures);
                 LOG.warn("The daemon {}; restarting it in {} ms", outcome, delay.toMillis());
-            } while (!closed.await(delay.toMillis(), TimeUnit.MILLISECONDS));
+                closed.await(delay.toMillis(), TimeUnit.MILLISECONDS);
+            }
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
     }
 
-    /** Runs the daemon and describes its exit. */
+    private boolean isClosed() {
+        return closed.getCount() == 0;
+    }
+
+    /** Runs the daemon until it exits, and returns a text that completes "The daemon …". */
     private String runOnce() throws InterruptedException {
         try {
             Process started = start();
-            return started == null ? "was not started" : "exited with code " + started.waitFor();
+            if (started == null) {
+                return "was not started";
+            }
+            int exitCode = started.waitFor();
+            return "exited with code " + exitCode;
         } catch (IOException e) {
             return "failed to start: " + e.getMessage();
         }
     }
 
-    /** Returns null after {@link #close}. */
+    /** Starts the daemon, or returns null after {@link #close}. */
     private synchronized Process start() throws IOException {
-        if (closed.getCount() == 0) {
+        if (isClosed()) {
             return null;
         }
         process = builder.start();
@@ -88,7 +104,7 @@ final class DaemonProcess implements AutoCloseable {
         return process;
     }
 
-    /** Stops the daemon gracefully and waits up to five seconds for it to exit. */
+    /** Closes the daemon's stdin, which stops it gracefully, and waits up to {@link #STOP_TIMEOUT} for it to exit. */
     @Override
     public void close() {
         try {

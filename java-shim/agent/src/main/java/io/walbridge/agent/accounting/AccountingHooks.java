@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.accounting;
 
+import io.walbridge.agent.broker.BrokerAdvice;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.HookResolver;
 
@@ -9,25 +10,36 @@ import java.lang.invoke.MethodHandle;
 import java.nio.ByteBuffer;
 import java.util.Collection;
 
-/** The members of Kafka that the traffic accounting uses, besides the {@link BrokerHooks}. */
+/** The members of Kafka that only the traffic accounting uses. It also needs the BrokerHooks and the QueryHooks. */
 public final class AccountingHooks extends HookResolver {
-    // The records of a batch. The class of the buffers moved in 4.4.
-    private final Class<?> buffers =
+    // The batches of a produce request, and whether their records have keys. BufferSupplier moved in Kafka 4.4.
+    private final Class<?> memoryRecords = recordType("MemoryRecords");
+    private final Class<?> bufferSupplier =
             type("org.apache.kafka.common.utils.internals.BufferSupplier", "org.apache.kafka.common.utils.BufferSupplier");
-    final MethodHandle noBuffers = getter(buffers, "NO_CACHING", buffers);
-    final MethodHandle buffer = method(recordType("MemoryRecords"), "buffer", ByteBuffer.class);
-    final MethodHandle batches = method(recordType("MemoryRecords"), "batches", Iterable.class);
-    final MethodHandle recordHeaders = method(recordType("MutableRecordBatch"), "skipKeyValueIterator", Closeable.class, buffers);
+    final MethodHandle buffer = method(memoryRecords, "buffer", ByteBuffer.class);
+    final MethodHandle batches = method(memoryRecords, "batches", Iterable.class);
+    /** Reads the BufferSupplier that keeps no buffers, which is the argument of {@link #recordHeaders}. */
+    final MethodHandle noBuffers = getter(bufferSupplier, "NO_CACHING", bufferSupplier);
+    /** Iterates over a batch's records without reading their keys and values. */
+    final MethodHandle recordHeaders =
+            method(recordType("MutableRecordBatch"), "skipKeyValueIterator", Closeable.class, bufferSupplier);
     final MethodHandle hasKey = method(recordType("Record"), "hasKey", boolean.class);
+
+    /** Compresses a sample with the zstd library that Kafka ships, to estimate what compression would save. */
     final MethodHandle compress = method(type("com.github.luben.zstd.Zstd"), "compress", byte[].class, byte[].class);
 
-    /** Its return type changed in 4.1. */
+    /** Returns the topics of a ShareFetch response. It cannot be called directly, because its return type changed in Kafka 4.1. */
     final MethodHandle sharedTopics =
             method(type("org.apache.kafka.common.message.ShareFetchResponseData"), "responses", Collection.class);
 
     /** @throws HookMismatchException naming the first hook that is not as expected */
     public AccountingHooks(ClassLoader loader) throws HookMismatchException {
         super(loader);
-        woven(AccountingAdvice.MODULE);
+        requireWoven(AccountingAdvice.MODULE);
+        // The advice accesses these parameters by position, and recognizes a producer's append by the name of its origin.
+        Class<?> appendOrigin = type("org.apache.kafka.storage.internals.log.AppendOrigin");
+        requireFirstParameters(type(BrokerAdvice.PARTITION), "appendRecordsToLeader", memoryRecords, appendOrigin);
+        getter(appendOrigin, "CLIENT", appendOrigin);
+        requireSendResponse();
     }
 }

@@ -33,7 +33,7 @@ public final class BrokerAdvice {
 
     private BrokerAdvice() {}
 
-    /** For the constructor of KafkaApis. */
+    /** Passes the KafkaApis, which has the broker's authorizer, to the agent after its constructor. */
     static final class ApisCreated {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.This Object apis) {
@@ -41,7 +41,7 @@ public final class BrokerAdvice {
         }
     }
 
-    /** For the constructors of ReplicaManager. */
+    /** Starts the agent after the constructor of ReplicaManager, before the broker has any partition. */
     static final class Created {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.This Object replicaManager, @Advice.AllArguments Object[] arguments) {
@@ -49,7 +49,7 @@ public final class BrokerAdvice {
         }
     }
 
-    /** For BrokerServer.shutdown. */
+    /** Runs before BrokerServer.shutdown, while the broker still leads its partitions. */
     static final class ShutdownRequested {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter() {
@@ -57,7 +57,7 @@ public final class BrokerAdvice {
         }
     }
 
-    /** For ReplicaManager.shutdown. */
+    /** Stops the agent before ReplicaManager.shutdown, while the logs are still open. */
     static final class ShuttingDown {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter() {
@@ -65,7 +65,7 @@ public final class BrokerAdvice {
         }
     }
 
-    /** For ReplicaManager.applyDelta. */
+    /** Runs after ReplicaManager.applyDelta. It also runs after an exception, because some leaders may have changed. */
     static final class DeltaApplied {
         @Advice.OnMethodExit(suppress = Throwable.class, onThrowable = Throwable.class)
         static void exit() {
@@ -73,7 +73,7 @@ public final class BrokerAdvice {
         }
     }
 
-    /** For Partition.appendRecordsToLeader. */
+    /** Runs after Partition.appendRecordsToLeader has succeeded. */
     static final class Appended {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.This Object partition) {

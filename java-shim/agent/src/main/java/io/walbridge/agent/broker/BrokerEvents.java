@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.broker;
 
-
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -9,15 +8,22 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Stream;
 
-/** Entry points for the lifecycle and append advice. Public because the advice is inlined into Kafka's classes. */
+/**
+ * Passes the calls of {@link BrokerAdvice} on to the agent's listeners. It is public because the advice is inlined into Kafka's
+ * classes. Thread-safe.
+ */
 public final class BrokerEvents {
     private static final AtomicLong DELTAS_APPLIED = new AtomicLong();
     private static final AtomicReference<Runnable> DELTA_LISTENER = new AtomicReference<>();
-    /** Keyed by kafka.cluster.Partition, whose equals compares topic and partition number. */
+    /**
+     * The listeners of each kafka.cluster.Partition, whose equals method compares the topic and the partition number. The lists
+     * are immutable, so that an append reads them without a lock.
+     */
     private static final Map<Object, List<Runnable>> APPEND_LISTENERS = new ConcurrentHashMap<>();
 
     private static volatile BrokerLifecycle lifecycle;
-    private static boolean shutdownRequested;
+    /** Guarded by the class. */
+    private static boolean isShutdownRequested;
 
     private BrokerEvents() {}
 
@@ -40,10 +46,10 @@ public final class BrokerEvents {
         APPEND_LISTENERS.getOrDefault(partition, List.of()).forEach(Runnable::run);
     }
 
-    /** Called before a controlled shutdown gives up leadership. Idempotent: shutdown overloads call each other. */
+    /** Called before a controlled shutdown gives up leadership. Only the first call counts, because Kafka's overloads call each other. */
     public static synchronized void shutdownRequested() {
-        if (!shutdownRequested) {
-            shutdownRequested = true;
+        if (!isShutdownRequested) {
+            isShutdownRequested = true;
             lifecycle.shutdownRequested();
         }
     }
@@ -58,26 +64,30 @@ public final class BrokerEvents {
         lifecycle = listener;
     }
 
+    /** Sets the single listener that runs after each metadata delta, which is a change of topics or leaders. */
     public static void onDelta(Runnable listener) {
         DELTA_LISTENER.set(listener);
     }
 
+    /** Removes the listener, unless another has replaced it. */
     public static void removeOnDelta(Runnable listener) {
         DELTA_LISTENER.compareAndSet(listener, null);
     }
 
+    /** Adds a listener that runs after each append to a partition that this broker leads. */
     public static void onAppend(Object partition, Runnable listener) {
         APPEND_LISTENERS.merge(partition, List.of(listener),
-                (old, added) -> Stream.concat(old.stream(), added.stream()).toList());
+                (existing, added) -> Stream.concat(existing.stream(), added.stream()).toList());
     }
 
     public static void removeOnAppend(Object partition, Runnable listener) {
-        APPEND_LISTENERS.computeIfPresent(partition, (key, old) -> {
-            List<Runnable> rest = old.stream().filter(other -> other != listener).toList();
-            return rest.isEmpty() ? null : rest;
+        APPEND_LISTENERS.computeIfPresent(partition, (key, existing) -> {
+            List<Runnable> remaining = existing.stream().filter(other -> other != listener).toList();
+            return remaining.isEmpty() ? null : remaining; // Null removes the partition's entry.
         });
     }
 
+    /** Returns the number of metadata deltas so far. While it does not change, no leader on this broker has changed. */
     public static long deltasApplied() {
         return DELTAS_APPLIED.get();
     }

@@ -69,6 +69,6 @@ public class BrokerHooks extends HookResolver {
     /** @throws HookMismatchException naming the first hook that is not as expected */
     public BrokerHooks(ClassLoader loader) throws HookMismatchException {
         super(loader);
-        woven(BrokerAdvice.MODULE);
+        requireWoven(BrokerAdvice.MODULE);
     }
 }

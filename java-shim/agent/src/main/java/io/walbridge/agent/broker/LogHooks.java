@@ -85,8 +85,8 @@ public final class LogHooks extends PartitionHooks {
     /** @throws HookMismatchException naming the first hook that is not as expected */
     public LogHooks(ClassLoader loader) throws HookMismatchException {
         super(loader);
-        woven(BrokerAdvice.LEADER_MODULE);
-        constructorTaking(replicaManager, Metrics.class);
+        requireWoven(BrokerAdvice.LEADER_MODULE);
+        requireConstructorParameter(replicaManager, Metrics.class);
     }
 
     private boolean returnsOption(Class<?> owner, String methodName) {

@@ -8,20 +8,27 @@ import org.slf4j.LoggerFactory;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Properties;
-import java.util.stream.Stream;
 
-/** Reads the broker's identity from its configuration and its meta.properties files. */
+/**
+ * Reads the broker's identity from its configuration, and from the file meta.properties that Kafka keeps in each log directory. It
+ * needs no hook. A "broker" argument has the broker's properties.
+ */
 public final class MetaProperties {
+    /** Kafka's default for log.dir. */
+    private static final String DEFAULT_LOG_DIR = "/tmp/kafka-logs";
+
     private static final Logger LOG = LoggerFactory.getLogger(MetaProperties.class);
 
     private MetaProperties() {}
 
+    /** Returns node.id, or else its older name broker.id. */
     public static int brokerId(Map<String, ?> broker) {
         Object id = Objects.requireNonNullElse(broker.get("node.id"), broker.get("broker.id"));
         return Integer.parseInt(id.toString().trim());
@@ -29,7 +36,11 @@ public final class MetaProperties {
 
     /** Returns the cluster id from the first readable log directory. */
     public static String clusterId(Map<String, ?> broker) throws IOException {
-        List<Path> directories = Stream.concat(logDirs(broker), metadataLogDir(broker)).toList();
+        List<Path> directories = new ArrayList<>(logDirs(broker));
+        Object metadataLogDir = broker.get("metadata.log.dir");
+        if (metadataLogDir != null) {
+            directories.add(Path.of(metadataLogDir.toString().trim()));
+        }
         IOException failure = null;
         for (Path directory : directories) {
             try {
@@ -44,10 +55,10 @@ public final class MetaProperties {
         throw new IOException("No meta.properties in " + directories + " has a cluster.id", failure);
     }
 
-    /** The log directories by their ids, without those that cannot be read. */
+    /** Returns the log directories by their ids, without those that cannot be read. */
     public static Map<Uuid, Path> logDirectories(Map<String, ?> broker) {
         Map<Uuid, Path> directories = new LinkedHashMap<>();
-        logDirs(broker).forEach(directory -> {
+        for (Path directory : logDirs(broker)) {
             try {
                 String id = read(directory).getProperty("directory.id");
                 if (id != null) {
@@ -57,7 +68,7 @@ public final class MetaProperties {
                 LOG.warn("Cannot read meta.properties in {}; no upload checkpoint will be written there: {}", directory,
                         e.toString());
             }
-        });
+        }
         return directories;
     }
 
@@ -69,13 +80,12 @@ public final class MetaProperties {
         return properties;
     }
 
-    private static Stream<Path> logDirs(Map<String, ?> broker) {
-        Object logDirs = Objects.requireNonNullElse(broker.get("log.dirs"),
-                Objects.requireNonNullElse(broker.get("log.dir"), "/tmp/kafka-logs"));
-        return Arrays.stream(logDirs.toString().split(",")).map(String::trim).map(Path::of);
-    }
-
-    private static Stream<Path> metadataLogDir(Map<String, ?> broker) {
-        return Stream.ofNullable(broker.get("metadata.log.dir")).map(Object::toString).map(String::trim).map(Path::of);
+    /** Returns the directories in log.dirs, or else in log.dir, as Kafka does. */
+    private static List<Path> logDirs(Map<String, ?> broker) {
+        Object list = broker.get("log.dirs");
+        if (list == null) {
+            list = Objects.requireNonNullElse(broker.get("log.dir"), DEFAULT_LOG_DIR);
+        }
+        return Arrays.stream(list.toString().split(",")).map(String::trim).map(Path::of).toList();
     }
 }

@@ -8,19 +8,23 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Splits log bytes into runs of record batches with the same leader epoch. It parses the v2 batch headers itself,
- * because Kafka's record classes moved in 4.3.
+ * Finds the record batches in a log's bytes. It parses the batch headers itself, because Kafka's record classes moved in 4.3. No
+ * method changes the position of its argument, and the buffers that they return share its content.
  */
 public final class RecordBatches {
+    // The positions of the fields in a batch's header, in bytes. See "Record Batch" in Kafka's documentation.
+    private static final int BASE_OFFSET = 0;
     private static final int LENGTH = 8;
     private static final int LEADER_EPOCH = 12;
     private static final int MAGIC = 16;
     private static final int LAST_OFFSET_DELTA = 23;
     private static final int MAX_TIMESTAMP = 35;
     private static final int RECORD_COUNT = 57;
-    /** Bytes before the part that the length field counts. */
+
+    /** The size of the base offset and the length field, which the length does not include. */
     private static final int LOG_OVERHEAD = 12;
-    private static final int HEADER = 61;
+    private static final int HEADER_SIZE = 61;
+    /** The only batch format that has the header above. */
     private static final byte MAGIC_V2 = 2;
 
     private RecordBatches() {}
@@ -41,22 +45,22 @@ public final class RecordBatches {
      * @throws CorruptRecordException if it is not a v2 record batch
      */
     public static ByteBuffer first(ByteBuffer bytes) {
-        int at = bytes.position();
-        if (bytes.remaining() < HEADER) {
+        int start = bytes.position();
+        if (bytes.remaining() < HEADER_SIZE) {
             return null;
         }
-        int size = LOG_OVERHEAD + bytes.getInt(at + LENGTH);
-        long baseOffset = bytes.getLong(at);
-        byte magic = bytes.get(at + MAGIC);
+        int size = LOG_OVERHEAD + bytes.getInt(start + LENGTH);
+        long baseOffset = bytes.getLong(start + BASE_OFFSET);
+        byte magic = bytes.get(start + MAGIC);
         if (magic != MAGIC_V2) {
             throw new CorruptRecordException("record batch at offset " + baseOffset + " has format v" + magic
                     + "; only v2 (written since Kafka 0.11) can be stored");
         }
-        if (size < HEADER) {
+        if (size < HEADER_SIZE) {
             throw new CorruptRecordException("record batch at offset " + baseOffset + " has an invalid size of " + size
                     + " bytes");
         }
-        return size > bytes.remaining() ? null : bytes.slice(at, size);
+        return size > bytes.remaining() ? null : bytes.slice(start, size);
     }
 
     /** Returns the number of records in a result of {@link #first}. */
@@ -71,17 +75,20 @@ public final class RecordBatches {
      */
     public static List<Run> split(ByteBuffer bytes) {
         List<Run> runs = new ArrayList<>(1);
+        int runStart = bytes.position();
         ByteBuffer rest = bytes.duplicate();
         for (ByteBuffer batch = first(rest); batch != null; batch = first(rest)) {
-            rest.position(rest.position() + batch.remaining());
-            Run run = describe(batch);
-            if (!runs.isEmpty() && runs.get(runs.size() - 1).leaderEpoch == run.leaderEpoch) {
-                Run before = runs.remove(runs.size() - 1);
-                int size = before.bytes.remaining() + batch.remaining();
-                run = new Run(bytes.slice(rest.position() - size, size), run.leaderEpoch, before.baseOffset,
-                        run.lastOffset, Math.max(before.maxTimestamp, run.maxTimestamp), before.records + run.records);
+            Run next = describe(batch);
+            int batchStart = rest.position();
+            rest.position(batchStart + batch.remaining());
+            int last = runs.size() - 1;
+            if (last >= 0 && runs.get(last).leaderEpoch == next.leaderEpoch) {
+                ByteBuffer joinedBytes = bytes.slice(runStart, rest.position() - runStart);
+                runs.set(last, join(runs.get(last), next, joinedBytes));
+            } else {
+                runStart = batchStart;
+                runs.add(next);
             }
-            runs.add(run);
         }
         return runs;
     }
@@ -113,15 +120,25 @@ public final class RecordBatches {
     /** Returns the size of the leading batches whose offsets are all below the given one. */
     public static int bytesBefore(ByteBuffer bytes, long offset) {
         ByteBuffer rest = bytes.duplicate();
-        for (ByteBuffer batch = first(rest); batch != null && describe(batch).lastOffset < offset; batch = first(rest)) {
+        for (ByteBuffer batch = first(rest); batch != null; batch = first(rest)) {
+            if (describe(batch).lastOffset >= offset) {
+                break;
+            }
             rest.position(rest.position() + batch.remaining());
         }
         return rest.position() - bytes.position();
     }
 
+    /** Returns the run that consists of a single batch. */
     private static Run describe(ByteBuffer batch) {
-        long baseOffset = batch.getLong(0);
-        return new Run(batch, batch.getInt(LEADER_EPOCH), baseOffset, baseOffset + batch.getInt(LAST_OFFSET_DELTA),
-                batch.getLong(MAX_TIMESTAMP), batch.getInt(RECORD_COUNT));
+        long baseOffset = batch.getLong(BASE_OFFSET);
+        long lastOffset = baseOffset + batch.getInt(LAST_OFFSET_DELTA);
+        return new Run(batch, batch.getInt(LEADER_EPOCH), baseOffset, lastOffset, batch.getLong(MAX_TIMESTAMP), recordCount(batch));
+    }
+
+    /** Merges two adjacent runs of the same leader epoch, given the bytes of both. */
+    private static Run join(Run earlier, Run later, ByteBuffer bytes) {
+        long maxTimestamp = Math.max(earlier.maxTimestamp, later.maxTimestamp);
+        return new Run(bytes, earlier.leaderEpoch, earlier.baseOffset, later.lastOffset, maxTimestamp, earlier.records + later.records);
     }
 }

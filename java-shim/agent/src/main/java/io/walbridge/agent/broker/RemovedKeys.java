@@ -11,9 +11,9 @@ import java.util.Set;
 import java.util.TreeMap;
 
 /**
- * The broker properties that a feature no longer reads. Ignoring one would silently change what is relayed, backed up
- * or acknowledged, so the feature does not run while one is set. A dynamic value survives an upgrade in the cluster
- * metadata. Immutable.
+ * The broker properties that a feature no longer reads. They can still be set after an upgrade, also as dynamic values in
+ * the cluster metadata. Ignoring such a property would silently change what is relayed, backed up or acknowledged, so the
+ * feature does not run until the operator has deleted it. Immutable.
  */
 public final class RemovedKeys {
     private static final String EXCLUDE = "walbridge.topics.exclude";
@@ -26,8 +26,10 @@ public final class RemovedKeys {
             "walbridge.upload.topics", renamedTo("walbridge.backup.topics") + ", set walbridge.backup.enable=true, "
                     + "set remote.log.wal.storage.system.enable=false unless you want the relay"));
 
+    /** The properties that stop the backup. They include those of durable acks. */
     public static final RemovedKeys BACKUP = new RemovedKeys(backupRemedies());
 
+    /** The properties that stop the relay. */
     public static final RemovedKeys RELAY = new RemovedKeys(Map.of(
             "walbridge.relay.enable", renamedTo("remote.log.wal.storage.system.enable"),
             "walbridge.relay.auto.routing.enable",
@@ -35,7 +37,7 @@ public final class RemovedKeys {
             "walbridge.topics.include", renamedTo(TopicRules.TOPICS),
             EXCLUDE, EXCLUDE_REMEDY));
 
-    /** What to do before deleting each key, by key. */
+    /** What the operator must do before deleting a property, by the name of the property. */
     private final Map<String, String> remedies;
 
     private RemovedKeys(Map<String, String> remedies) {
@@ -62,14 +64,17 @@ public final class RemovedKeys {
     }
 
     /**
-     * @throws ConfigException if any of the properties were removed. It names each with its replacement and its value, because
+     * Checks that none of the removed properties is set.
+     *
+     * @throws ConfigException that names each removed property with its replacement. It also has the value, because
      *     Kafka's tools hide the values of keys that Kafka does not define.
      */
     public void check(Map<String, ?> properties) {
         List<String> problems = new ArrayList<>();
         remedies.forEach((key, remedy) -> {
             if (properties.containsKey(key)) {
-                problems.add(key + " was removed, and is set to \"" + properties.get(key) + "\": " + remedy + ", and then delete " + key);
+                problems.add(key + " was removed, and is set to \"" + properties.get(key) + "\": " + remedy
+                        + ", and then delete " + key);
             }
         });
         if (!problems.isEmpty()) {

@@ -7,11 +7,12 @@ import org.apache.kafka.common.protocol.types.RawTaggedField;
 
 /** The agent's tagged field in Kafka's requests and responses. Brokers and clients ignore unknown tags (KIP-482). */
 public final class TaggedField {
+    /** The number of the KIP. Kafka numbers its own tags from zero, so it is unlikely to reach this one. */
     private static final int TAG = 1176;
 
     private TaggedField() {}
 
-    /** Returns null if the message lacks the field. */
+    /** Returns the field's value, or null if the message lacks the field. */
     public static byte[] get(Message message) {
         for (RawTaggedField field : message.unknownTaggedFields()) {
             if (field.tag() == TAG) {
@@ -21,7 +22,7 @@ public final class TaggedField {
         return null;
     }
 
-    /** The message must have a flexible version, and lack the field. */
+    /** Adds the field to a message that lacks it. The message must have a flexible version, which is one that allows tags. */
     public static void add(Message message, MessageLite value) {
         add(message, value.toByteArray());
     }

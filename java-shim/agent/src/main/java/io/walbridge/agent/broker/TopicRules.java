@@ -11,7 +11,10 @@ import java.util.Optional;
 import java.util.regex.Pattern;
 import java.util.regex.PatternSyntaxException;
 
-/** Resolves the configuration that selects a topic for the relay. Immutable. */
+/**
+ * Decides whether a topic is selected for the relay. Two settings can select it: the topic's own configuration, and the broker's
+ * list of topics. The topic's configuration takes precedence. Immutable.
+ */
 public final class TopicRules {
     /** The topic configuration of KIP-1176: true, false, or {@link #AUTO}. */
     public static final String TOPIC_KEY = "remote.wal.storage.enable";
@@ -22,7 +25,16 @@ public final class TopicRules {
 
     /** The rules, in order of precedence. */
     public enum Rule {
-        INTERNAL, TOPIC_DISABLED, TOPIC_ENABLED, LISTED, NONE
+        /** The topic is one of Kafka's own, which are never selected. */
+        INTERNAL,
+        /** The topic's configuration is false or invalid. */
+        TOPIC_DISABLED,
+        /** The topic's configuration is true. */
+        TOPIC_ENABLED,
+        /** The broker's list matches the topic's name. */
+        LISTED,
+        /** Nothing selects the topic. */
+        NONE
     }
 
     private final List<Pattern> topics;
@@ -56,7 +68,7 @@ public final class TopicRules {
     }
 
     /**
-     * Parses a value of {@link #TOPIC_KEY} as Kafka parses booleans; empty for null and {@link #AUTO}.
+     * Parses a value of {@link #TOPIC_KEY} as Kafka parses booleans. The result is empty for null and for {@link #AUTO}.
      *
      * @throws ConfigException for any other value
      */
@@ -72,9 +84,9 @@ public final class TopicRules {
     }
 
     /**
-     * Compiles a broker property that lists regular expressions; empty if it is not set.
+     * Compiles a broker property that lists regular expressions. The result is empty if the property is not set.
      *
-     * @throws ConfigException if one is invalid
+     * @throws ConfigException if an expression is invalid
      */
     public static List<Pattern> patterns(Map<String, ?> broker, String key) {
         Object value = Objects.requireNonNullElse(broker.get(key), "");
@@ -82,27 +94,36 @@ public final class TopicRules {
             value = stripBrackets(text.trim());
         }
         try {
-            return ((List<?>) ConfigDef.parseType(key, value, ConfigDef.Type.LIST)).stream()
-                    .map(expression -> Pattern.compile(expression.toString())).toList();
+            List<?> expressions = (List<?>) ConfigDef.parseType(key, value, ConfigDef.Type.LIST);
+            return expressions.stream().map(expression -> Pattern.compile(expression.toString())).toList();
         } catch (PatternSyntaxException e) {
             throw new ConfigException(key, e.getPattern(), "Expected a regular expression: " + e.getDescription());
         }
     }
 
     /**
-     * Accepts the list syntax of kafka-configs.sh, {@code [a,b]}, everywhere. As a regular expression it would be a
-     * character class, and would silently select no topic.
+     * Removes a pair of brackets around the whole list. That is the list syntax of kafka-configs.sh, {@code [a,b]}, which users
+     * also write in server.properties. As a regular expression it would be a character class, and would silently select no topic.
      */
     private static String stripBrackets(String list) {
+        boolean isEnclosed = list.startsWith("[") && closingBracketIndex(list) == list.length() - 1;
+        return isEnclosed ? list.substring(1, list.length() - 1) : list;
+    }
+
+    /** Returns the index of the bracket that closes the one at the start of the text, or -1. */
+    private static int closingBracketIndex(String text) {
         int depth = 0;
-        for (int i = 0; list.startsWith("[") && i < list.length(); i++) {
-            if (list.charAt(i) == '[') {
+        for (int i = 0; i < text.length(); i++) {
+            if (text.charAt(i) == '[') {
                 depth++;
-            } else if (list.charAt(i) == ']' && --depth == 0) {
-                return i == list.length() - 1 ? list.substring(1, i) : list;
+            } else if (text.charAt(i) == ']') {
+                depth--;
+            }
+            if (depth == 0) {
+                return i;
             }
         }
-        return list;
+        return -1;
     }
 
     /** Whether one of the patterns matches the whole name. */

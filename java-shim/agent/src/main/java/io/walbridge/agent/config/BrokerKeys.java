@@ -19,6 +19,8 @@ import java.util.TreeMap;
 public final class BrokerKeys {
     /** Every dynamic property with one of these prefixes must be defined. */
     private static final List<String> NAMESPACES = List.of("walbridge.", "remote.log.wal.", "remote.wal.", "rwsm.config.");
+    /** The start of a reference such as ${env:NAME}, which only the broker that applies the value can resolve. */
+    private static final String CONFIG_PROVIDER_REFERENCE = "${";
 
     private final SortedMap<String, ConfigKey> keys;
     private final Set<String> staticKeys;
@@ -35,17 +37,18 @@ public final class BrokerKeys {
         this.topicListKeys = Set.copyOf(topicListKeys);
     }
 
-    /** Returns null for a property of Kafka or of another plugin. */
+    /** Returns a property's definition, or null for a property of Kafka or of another plugin. */
     ConfigKey get(String name) {
         return keys.get(name);
     }
 
+    /** Whether the property is Walbridge's, and can be changed without a restart. */
     boolean isDynamic(String name) {
         return keys.containsKey(name) && !staticKeys.contains(name);
     }
 
     /**
-     * Validates a dynamic value. One that refers to a config provider is only checked when it is applied.
+     * Validates a dynamic value. A value that refers to a config provider is checked only when it is applied.
      *
      * @throws InvalidConfigurationException if the value is invalid, or the property is misspelled, removed or not
      *     dynamic
@@ -70,15 +73,17 @@ public final class BrokerKeys {
             throw new ConfigException(
                     "Cannot update " + name + " dynamically; set it in server.properties and restart the broker");
         }
-        if (!keys.containsKey(name) && NAMESPACES.stream().anyMatch(name::startsWith)) {
+        boolean hasWalbridgePrefix = NAMESPACES.stream().anyMatch(name::startsWith);
+        if (hasWalbridgePrefix && !keys.containsKey(name)) {
+            List<String> dynamicKeys = keys.keySet().stream().filter(this::isDynamic).toList();
             throw new ConfigException("Unknown configuration " + name + "; Walbridge's dynamic broker "
-                    + "configurations are " + keys.keySet().stream().filter(this::isDynamic).toList());
+                    + "configurations are " + dynamicKeys);
         }
     }
 
     private void checkValue(String name, String value) {
         ConfigKey key = keys.get(name);
-        if (key == null || value == null || value.contains("${")) {
+        if (key == null || value == null || value.contains(CONFIG_PROVIDER_REFERENCE)) {
             return;
         }
         Object parsed = ConfigDef.parseType(name, value, key.type);

@@ -15,7 +15,8 @@ import java.util.function.Supplier;
 
 /** The advice for {@link ConfigEvents}, on brokers and controllers. No feature depends on it. */
 public final class ConfigAdvice {
-    public static final HookModule MODULE = new HookModule("the validation of its configuration", "io.walbridge.agent.config.ConfigEvents", List.of(
+    public static final HookModule MODULE = new HookModule("the validation of its configuration",
+            "io.walbridge.agent.config.ConfigEvents", List.of(
             // Kafka defines the settings of topics.
             new WovenMethod("org.apache.kafka.storage.internals.log.LogConfig", "<clinit>", Defined.class),
             // A client describes a configuration.
@@ -30,7 +31,10 @@ public final class ConfigAdvice {
 
     private ConfigAdvice() {}
 
-    /** Sets the source of the agent's broker properties. It is called on any thread, but never from a transformer. */
+    /**
+     * Sets the source of the agent's broker properties. It is a supplier because the definitions use Kafka's classes, which premain
+     * must not load. The supplier is called on any thread, but never from a transformer.
+     */
     public static void setKeys(Supplier<BrokerKeys> source) {
         keys = source;
     }
@@ -39,7 +43,7 @@ public final class ConfigAdvice {
         return keys.get();
     }
 
-    /** For the end of LogConfig's static initializer. */
+    /** Adds the topic setting at the end of LogConfig's static initializer, before Kafka copies the definitions. */
     static final class Defined {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.FieldValue("CONFIG") ConfigDef settings) {
@@ -47,7 +51,7 @@ public final class ConfigAdvice {
         }
     }
 
-    /** For KafkaConfig.configType. */
+    /** Makes KafkaConfig.configType return the type of Walbridge's properties. */
     static final class FindingType {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Argument(0) String name,
@@ -57,7 +61,7 @@ public final class ConfigAdvice {
         }
     }
 
-    /** For ConfigHelper.createBrokerConfigEntry. */
+    /** Completes the result of ConfigHelper.createBrokerConfigEntry for Walbridge's properties. */
     static final class BrokerConfigDescribed {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Argument(2) boolean includeDocumentation,
@@ -66,7 +70,7 @@ public final class ConfigAdvice {
         }
     }
 
-    /** For ConfigHelper.createTopicConfigEntry. */
+    /** Completes the result of ConfigHelper.createTopicConfigEntry for the topic setting. */
     static final class TopicConfigDescribed {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Return DescribeConfigsResourceResult entry) {
@@ -74,7 +78,10 @@ public final class ConfigAdvice {
         }
     }
 
-    /** For ConfigAdminManager.validateBrokerConfigChange. A LinkageError must not block Kafka's own changes. */
+    /**
+     * Rejects an invalid change on a broker, by throwing from ConfigAdminManager.validateBrokerConfigChange. It suppresses
+     * only a LinkageError, so that a broken agent does not block Kafka's own changes.
+     */
     static final class Altering {
         @Advice.OnMethodEnter(suppress = LinkageError.class)
         static void enter(@Advice.Argument(0) Object resource) {
@@ -82,7 +89,10 @@ public final class ConfigAdvice {
         }
     }
 
-    /** For both overloads of ControllerConfigurationValidator.validate. */
+    /**
+     * Rejects an invalid change on a controller, by throwing from ControllerConfigurationValidator.validate. Only one of its
+     * two overloads has the maps.
+     */
     static final class Validating {
         @Advice.OnMethodEnter(suppress = LinkageError.class)
         static void enter(@Advice.Argument(0) ConfigResource resource,

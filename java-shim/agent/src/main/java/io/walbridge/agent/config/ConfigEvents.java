@@ -24,7 +24,7 @@ public final class ConfigEvents {
 
     /** Registers the KIP's topic configuration, which Kafka would otherwise reject or drop as unknown. */
     public static void topicConfigsDefined(ConfigDef settings) {
-        // Not a BOOLEAN: DescribeConfigs would then show false for a topic that the broker's list selects.
+        // The type is not BOOLEAN, because DescribeConfigs would then show false for a topic that the broker's list selects.
         settings.define(TopicRules.TOPIC_KEY, ConfigDef.Type.STRING, TopicRules.AUTO,
                 (name, value) -> TopicRules.parseSetting(value), ConfigDef.Importance.MEDIUM,
                 "Whether this topic is relayed through object storage: true, false or auto. With auto, it is relayed "
@@ -38,16 +38,20 @@ public final class ConfigEvents {
      */
     public static Object type(String name, Object kafkaType) throws ReflectiveOperationException {
         ConfigDef.ConfigKey key = ConfigAdvice.keys().get(name);
-        return key == null ? kafkaType : Class.forName("scala.Some", true, kafkaType.getClass().getClassLoader())
-                .getConstructor(Object.class).newInstance(key.type);
+        if (key == null) {
+            return kafkaType;
+        }
+        Class<?> some = Class.forName("scala.Some", /* initialize= */ true, kafkaType.getClass().getClassLoader());
+        return some.getConstructor(Object.class).newInstance(key.type);
     }
 
-    /** Completes the description of a broker property. */
+    /** Adds whether one of Walbridge's broker properties can be changed dynamically, and its documentation. */
     public static void brokerConfigDescribed(DescribeConfigsResourceResult entry, boolean includeDocumentation) {
         BrokerKeys keys = ConfigAdvice.keys();
         ConfigDef.ConfigKey key = keys.get(entry.name());
         if (key != null) {
-            entry.setReadOnly(!keys.isDynamic(entry.name())).setDocumentation(includeDocumentation ? key.documentation : null);
+            entry.setReadOnly(!keys.isDynamic(entry.name()));
+            entry.setDocumentation(includeDocumentation ? key.documentation : null);
         }
     }
 
@@ -66,25 +70,38 @@ public final class ConfigEvents {
      * @throws org.apache.kafka.common.errors.InvalidConfigurationException see {@link BrokerKeys#check}
      */
     public static void altering(Object resource) {
-        // Not through the collections' own types, because their superclass moved in 4.4.
+        // The variables have the type Collection, because the superclass of Kafka's own collections moved in 4.4.
         if (resource instanceof IncrementalAlterConfigsRequestData.AlterConfigsResource incremental) {
             Collection<IncrementalAlterConfigsRequestData.AlterableConfig> changes = incremental.configs();
-            changes.stream().filter(change -> change.configOperation() != DELETE)
-                    .forEach(change -> ConfigAdvice.keys().check(change.name(), change.value()));
+            for (var change : changes) {
+                if (change.configOperation() != DELETE) {
+                    ConfigAdvice.keys().check(change.name(), change.value());
+                }
+            }
         } else if (resource instanceof AlterConfigsRequestData.AlterConfigsResource legacy) {
-            Collection<AlterConfigsRequestData.AlterableConfig> values = legacy.configs();
-            values.forEach(value -> ConfigAdvice.keys().check(value.name(), value.value()));
+            Collection<AlterConfigsRequestData.AlterableConfig> properties = legacy.configs();
+            for (var property : properties) {
+                ConfigAdvice.keys().check(property.name(), property.value());
+            }
         }
     }
 
-    /** As {@link #altering}, on a controller. Both maps are null if a resource is only described. */
+    /**
+     * Validates the changed values of a broker's configuration on a controller.
+     *
+     * @param after the dynamic properties with the change; it is null if the resource is only being described
+     * @param before the dynamic properties without the change
+     * @throws org.apache.kafka.common.errors.InvalidConfigurationException see {@link BrokerKeys#check}
+     */
     public static void validating(ConfigResource resource, Map<String, String> after, Map<String, String> before) {
-        if (after != null && resource.type() == ConfigResource.Type.BROKER) {
-            after.forEach((name, value) -> {
-                if (!Objects.equals(value, before.get(name))) {
-                    ConfigAdvice.keys().check(name, value);
-                }
-            });
+        if (after == null || resource.type() != ConfigResource.Type.BROKER) {
+            return;
         }
+        after.forEach((name, value) -> {
+            boolean isChanged = !Objects.equals(value, before.get(name));
+            if (isChanged) {
+                ConfigAdvice.keys().check(name, value);
+            }
+        });
     }
 }

@@ -9,6 +9,6 @@ public final class ConfigHooks extends HookResolver {
     /** @throws HookMismatchException naming the first hook that is not as expected */
     public ConfigHooks(ClassLoader loader) throws HookMismatchException {
         super(loader);
-        woven(ConfigAdvice.MODULE);
+        requireWoven(ConfigAdvice.MODULE);
     }
 }

@@ -14,9 +14,8 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
 
 /** The members of Kafka that durable acks use, besides the {@link LogHooks}. */
 public final class AckHooks extends HookResolver {
-    public final Class<?> partition = type("kafka.cluster.Partition");
-    private final Class<?> unifiedLog = type(
-            "kafka.log.UnifiedLog", "org.apache.kafka.storage.internals.log.UnifiedLog");
+    public final Class<?> partition = type(BrokerAdvice.PARTITION);
+    private final Class<?> unifiedLog = unifiedLogType();
     private final Class<?> logOffset = type("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
     public final MethodHandle unknownOffset = getter(logOffset, "UNKNOWN_OFFSET_METADATA", logOffset);
     public final MethodHandle logName = method(unifiedLog, "topicPartition", TopicPartition.class);
@@ -63,7 +62,7 @@ public final class AckHooks extends HookResolver {
         method(unifiedLog, AckAdvice.HIGH_WATERMARK, Object.class, logOffset);
         method(partition, "checkEnoughReplicasReachOffset", tuple, long.class);
         // Of the classes that have moved, only the ones of this version are instrumented.
-        woven(AckAdvice.MODULE, partition, unifiedLog, type(BrokerAdvice.REPLICA_MANAGER),
+        requireWovenIn(AckAdvice.MODULE, partition, unifiedLog, type(BrokerAdvice.REPLICA_MANAGER),
                 type("org.apache.kafka.server.AssignmentsManager"),
                 type("org.apache.kafka.storage.internals.log.LogFileUtils"),
                 type("kafka.server.metadata.BrokerMetadataPublisher"),

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.hook;
 
-/** Wraps a checked exception thrown by a hook. */
+/**
+ * Wraps a checked exception that a method of Kafka has thrown. A call through a method handle declares Throwable, and the
+ * static methods here let callers avoid declaring it too.
+ */
 public final class HookCallException extends RuntimeException {
     private static final long serialVersionUID = 1L;
 
@@ -9,6 +12,7 @@ public final class HookCallException extends RuntimeException {
         super(cause);
     }
 
+    /** Code that calls hooks. */
     public interface Call<T> {
         T call() throws Throwable;
     }
@@ -22,7 +26,10 @@ public final class HookCallException extends RuntimeException {
         }
     }
 
-    /** Rethrows unchecked exceptions and wraps checked ones. */
+    /**
+     * Rethrows an unchecked exception, and wraps a checked one. It never returns; its result type lets a caller write
+     * {@code throw rethrow(e)}, so that the compiler knows that.
+     */
     public static RuntimeException rethrow(Throwable thrown) {
         if (thrown instanceof RuntimeException e) {
             throw e;

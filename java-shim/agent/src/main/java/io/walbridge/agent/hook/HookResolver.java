@@ -3,7 +3,6 @@ package io.walbridge.agent.hook;
 
 import java.lang.invoke.MethodHandle;
 import java.lang.invoke.MethodHandles;
-import java.lang.reflect.AccessibleObject;
 import java.lang.reflect.Constructor;
 import java.lang.reflect.Field;
 import java.lang.reflect.Method;
@@ -13,59 +12,52 @@ import java.util.List;
 import java.util.stream.Collectors;
 
 /**
- * Finds members of Kafka's classes by name and exact signature. Handles take and return Object for every reference
- * type, since the agent compiles against no class of the broker. A subclass lists one feature's hooks as fields, so they
- * resolve completely or its constructor throws.
+ * Finds members of Kafka's classes by name and exact signature. A subclass declares one feature's hooks as final fields, so
+ * either all of them resolve, or its constructor throws.
+ *
+ * <p>The agent is compiled against no class of the broker, so every handle takes and returns Object in place of each reference
+ * type. {@link MethodHandle#invokeExact} needs exactly those static types. That is why callers cast arguments and results to
+ * Object, as in {@code (String) (Object) topicName.invokeExact(topic)}.
  */
 public class HookResolver {
     private static final MethodHandles.Lookup LOOKUP = MethodHandles.lookup();
 
     private final ClassLoader loader;
 
+    /** Creates the handle that reads or writes a field. */
+    private interface FieldAccess {
+        MethodHandle of(Field field) throws IllegalAccessException;
+    }
+
+    /** @param loader the loader of Kafka's classes */
     protected HookResolver(ClassLoader loader) {
         this.loader = loader;
     }
 
-    /** Returns the first class that exists. Kafka moves classes between versions. */
+    /**
+     * Returns the first of the classes that exists, since Kafka moves classes between versions. It loads the class, which makes
+     * the agent instrument it, but does not initialize it.
+     */
     protected final Class<?> type(String... names) throws HookMismatchException {
-        ClassNotFoundException missing = null;
+        ClassNotFoundException lastFailure = null;
         for (String name : names) {
             try {
-                return Class.forName(name, false, loader);
+                return Class.forName(name, /* initialize= */ false, loader);
             } catch (ClassNotFoundException e) {
-                missing = e;
+                lastFailure = e;
             }
         }
-        throw new HookMismatchException("class " + String.join(" or ", names), missing);
+        throw new HookMismatchException("class " + String.join(" or ", names), lastFailure);
     }
 
-    /** Finds a declared or public inherited method whose return type is assignable to {@code result}. */
-    protected final MethodHandle method(Class<?> owner, String name, Class<?> result, Class<?>... parameters)
-            throws HookMismatchException {
-        String hook = owner.getName() + "." + name + "(" + signature(parameters) + "): " + result.getTypeName();
-        try {
-            Method method = find(owner, name, parameters);
-            if (!result.isAssignableFrom(method.getReturnType())) {
-                throw new NoSuchMethodException("it returns " + method.getReturnType().getTypeName());
-            }
-            return erased(LOOKUP.unreflect(accessible(method)));
-        } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
-            throw new HookMismatchException(hook, e);
-        }
-    }
-
-    /** Finds a public constructor. */
-    protected final MethodHandle constructor(Class<?> owner, Class<?>... parameters) throws HookMismatchException {
-        try {
-            return erased(LOOKUP.unreflectConstructor(owner.getConstructor(parameters)));
-        } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
-            throw new HookMismatchException(owner.getName() + "(" + signature(parameters) + ")", e);
-        }
-    }
-
-    /** Finds a record class. Kafka 4.3 moved them to an internal package. */
+    /** Finds a class such as MemoryRecords. Kafka 4.3 moved these classes to an internal package. */
     protected final Class<?> recordType(String name) throws HookMismatchException {
         return type("org.apache.kafka.common.record.internal." + name, "org.apache.kafka.common.record." + name);
+    }
+
+    /** Finds a class such as Request, which was nested in RequestChannel before Kafka 4.4. */
+    protected final Class<?> networkType(String name) throws HookMismatchException {
+        return type("kafka.network.RequestChannel$" + name, "org.apache.kafka.network." + name);
     }
 
     /** Finds the class of a partition's log. The order matters: Kafka 4.0 already has the new class, but with only static methods. */
@@ -73,26 +65,86 @@ public class HookResolver {
         return type("kafka.log.UnifiedLog", "org.apache.kafka.storage.internals.log.UnifiedLog");
     }
 
-    /** Finds a class of the request channel. Kafka 4.4 moved them. */
-    protected final Class<?> networkType(String name) throws HookMismatchException {
-        return type("kafka.network.RequestChannel$" + name, "org.apache.kafka.network." + name);
+    /** Finds the class with the parameters of a fetch request. It moved in Kafka 4.0. */
+    protected final Class<?> fetchParamsType() throws HookMismatchException {
+        return type("org.apache.kafka.server.storage.log.FetchParams", "org.apache.kafka.storage.internals.log.FetchParams");
     }
 
-    /** Checks that all of a module's methods exist and are instrumented. */
-    protected final void woven(HookModule module) throws HookMismatchException {
+    /** Finds a declared or public inherited method whose return type is assignable to {@code result}. */
+    protected final MethodHandle method(Class<?> owner, String name, Class<?> result, Class<?>... parameters)
+            throws HookMismatchException {
+        try {
+            Method method = findMethod(owner, name, parameters);
+            if (!result.isAssignableFrom(method.getReturnType())) {
+                throw new NoSuchMethodException("it returns " + method.getReturnType().getTypeName());
+            }
+            method.setAccessible(true);
+            return eraseTypes(LOOKUP.unreflect(method));
+        } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
+            String hook = owner.getName() + "." + name + "(" + describe(parameters) + "): " + result.getTypeName();
+            throw new HookMismatchException(hook, e);
+        }
+    }
+
+    private static Method findMethod(Class<?> owner, String name, Class<?>... parameters) throws NoSuchMethodException {
+        try {
+            return owner.getMethod(name, parameters);
+        } catch (NoSuchMethodException e) {
+            return owner.getDeclaredMethod(name, parameters);
+        }
+    }
+
+    /** Finds a public constructor. */
+    protected final MethodHandle constructor(Class<?> owner, Class<?>... parameters) throws HookMismatchException {
+        try {
+            return eraseTypes(LOOKUP.unreflectConstructor(owner.getConstructor(parameters)));
+        } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
+            throw new HookMismatchException(owner.getName() + "(" + describe(parameters) + ")", e);
+        }
+    }
+
+    /** Returns a handle that reads a field whose type is assignable to {@code type}. */
+    protected final MethodHandle getter(Class<?> owner, String name, Class<?> type) throws HookMismatchException {
+        return field(owner, name, type, LOOKUP::unreflectGetter);
+    }
+
+    /** Returns a handle that writes a field. The field may be final, but neither static nor a component of a record. */
+    protected final MethodHandle setter(Class<?> owner, String name, Class<?> type) throws HookMismatchException {
+        return field(owner, name, type, LOOKUP::unreflectSetter);
+    }
+
+    private static MethodHandle field(Class<?> owner, String name, Class<?> type, FieldAccess access)
+            throws HookMismatchException {
+        try {
+            Field field = owner.getDeclaredField(name);
+            if (!type.isAssignableFrom(field.getType())) {
+                throw new NoSuchFieldException("its type is " + field.getType().getTypeName());
+            }
+            field.setAccessible(true);
+            return eraseTypes(access.of(field));
+        } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
+            throw new HookMismatchException(owner.getName() + "." + name + ": " + type.getTypeName(), e);
+        }
+    }
+
+    /** Checks that all of a module's methods exist, and that their classes have been instrumented. */
+    protected final void requireWoven(HookModule module) throws HookMismatchException {
         List<Class<?>> owners = new ArrayList<>();
         for (WovenMethod method : module.methods()) {
-            owners.add(type(method.type())); // This loads, and therefore instruments, the class.
+            owners.add(type(method.type()));
         }
-        woven(module, owners.toArray(Class<?>[]::new));
+        requireWovenIn(module, owners.toArray(Class<?>[]::new));
     }
 
-    /** Checks only the module's methods in these classes. Its others belong to other Kafka versions. */
-    protected final void woven(HookModule module, Class<?>... owners) throws HookMismatchException {
+    /**
+     * Is like {@link #requireWoven}, but checks only some classes. It is for a module that lists a moved class under each of its
+     * names, of which every Kafka version has only one.
+     */
+    protected final void requireWovenIn(HookModule module, Class<?>... owners) throws HookMismatchException {
         for (Class<?> owner : owners) {
             for (WovenMethod method : module.methodsOf(owner.getName())) {
-                boolean isNamed = !method.name().startsWith("<"); // Skip constructors and static initializers.
-                if (isNamed && !declares(owner, method.name())) {
+                boolean isInitializer = method.name().startsWith("<"); // Reflection does not list <init> and <clinit> as methods.
+                if (!isInitializer && !declares(owner, method.name())) {
                     throw new HookMismatchException(owner.getName() + "." + method.name(),
                             new NoSuchMethodException("no method has this name"));
                 }
@@ -101,66 +153,48 @@ public class HookResolver {
         module.checkIntact();
     }
 
-    protected static boolean declares(Class<?> owner, String method) {
-        return Arrays.stream(owner.getDeclaredMethods()).anyMatch(m -> m.getName().equals(method));
+    /**
+     * Checks that one overload of a method starts with these parameters. Weaving does not detect a change of the parameters
+     * that advice receives as Object.
+     */
+    protected final void requireFirstParameters(Class<?> owner, String name, Class<?>... first) throws HookMismatchException {
+        for (Method method : owner.getDeclaredMethods()) {
+            Class<?>[] leading = Arrays.copyOf(method.getParameterTypes(), first.length);
+            if (method.getName().equals(name) && Arrays.equals(leading, first)) {
+                return;
+            }
+        }
+        throw new HookMismatchException(owner.getName() + "." + name + "(" + describe(first) + ", ...)",
+                new NoSuchMethodException("no overload starts with these parameters"));
     }
 
-    /** Checks that every constructor of the class has a parameter of the type. */
-    protected final void constructorTaking(Class<?> owner, Class<?> parameter) throws HookMismatchException {
+    /** Checks the overload of RequestChannel.sendResponse in which several features find a request with its response. */
+    protected final void requireSendResponse() throws HookMismatchException {
+        requireFirstParameters(type("kafka.network.RequestChannel"), "sendResponse", networkType("Request"),
+                type("org.apache.kafka.common.requests.AbstractResponse"));
+    }
+
+    /** Checks that every constructor of a class has a parameter of the type, in any position. */
+    protected final void requireConstructorParameter(Class<?> owner, Class<?> parameter) throws HookMismatchException {
         for (Constructor<?> constructor : owner.getDeclaredConstructors()) {
             if (!List.of(constructor.getParameterTypes()).contains(parameter)) {
-                throw new HookMismatchException(owner.getName() + "(…, " + parameter.getTypeName() + ", …)",
+                throw new HookMismatchException(owner.getName() + "(..., " + parameter.getTypeName() + ", ...)",
                         new NoSuchMethodException("found " + constructor));
             }
         }
     }
 
-    /** Finds a field whose type is assignable to {@code type}. */
-    protected final MethodHandle getter(Class<?> owner, String name, Class<?> type) throws HookMismatchException {
-        return field(owner, name, type, LOOKUP::unreflectGetter);
+    /** Whether a class itself has a method with this name, whatever its parameters. */
+    protected static boolean declares(Class<?> owner, String methodName) {
+        return Arrays.stream(owner.getDeclaredMethods()).anyMatch(method -> method.getName().equals(methodName));
     }
 
-    /** Like {@link #getter}. The field may be final, but neither static nor a component of a record. */
-    protected final MethodHandle setter(Class<?> owner, String name, Class<?> type) throws HookMismatchException {
-        return field(owner, name, type, LOOKUP::unreflectSetter);
-    }
-
-    private interface FieldAccess {
-        MethodHandle of(Field field) throws IllegalAccessException;
-    }
-
-    private static MethodHandle field(Class<?> owner, String name, Class<?> type, FieldAccess access)
-            throws HookMismatchException {
-        String hook = owner.getName() + "." + name + ": " + type.getTypeName();
-        try {
-            Field field = owner.getDeclaredField(name);
-            if (!type.isAssignableFrom(field.getType())) {
-                throw new NoSuchFieldException("its type is " + field.getType().getTypeName());
-            }
-            return erased(access.of(accessible(field)));
-        } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
-            throw new HookMismatchException(hook, e);
-        }
-    }
-
-    private static String signature(Class<?>... parameters) {
+    private static String describe(Class<?>... parameters) {
         return Arrays.stream(parameters).map(Class::getTypeName).collect(Collectors.joining(", "));
     }
 
-    private static Method find(Class<?> owner, String name, Class<?>... parameters) throws NoSuchMethodException {
-        try {
-            return owner.getMethod(name, parameters);
-        } catch (NoSuchMethodException e) {
-            return owner.getDeclaredMethod(name, parameters);
-        }
-    }
-
-    private static <T extends AccessibleObject> T accessible(T member) {
-        member.setAccessible(true);
-        return member;
-    }
-
-    private static MethodHandle erased(MethodHandle handle) {
+    /** Replaces each reference type in a handle's signature with Object. */
+    private static MethodHandle eraseTypes(MethodHandle handle) {
         return handle.asType(handle.type().erase());
     }
 }

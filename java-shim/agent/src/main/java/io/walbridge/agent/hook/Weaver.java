@@ -9,29 +9,41 @@ import net.bytebuddy.dynamic.ClassFileLocator;
 import net.bytebuddy.dynamic.scaffold.TypeValidation;
 import net.bytebuddy.pool.TypePool;
 
+import java.util.ArrayList;
 import java.util.List;
 
-/** Inlines advice into a class that is being loaded, without loading other classes. */
+/**
+ * Inlines advice into a class that is being loaded.
+ *
+ * <p>It parses class files instead of using reflection, which would load the parameter types of the advice. The JVM does not
+ * transform a class that is loaded from within a transformer, so such a class would silently lack its own advice.
+ */
 public final class Weaver {
     private Weaver() {}
 
-    public static byte[] weave(ClassLoader loader, String name, byte[] classFile, List<WovenMethod> methods) {
-        ClassFileLocator locator = new ClassFileLocator.Compound(ClassFileLocator.Simple.of(name, classFile),
+    /**
+     * Returns the class file with advice in every overload of the methods.
+     *
+     * @throws IllegalStateException if advice does not fit its method, for example because a parameter has another type
+     */
+    public static byte[] weave(ClassLoader loader, String className, byte[] classFile, List<WovenMethod> methods) {
+        // The argument comes first, because it may already have the advice of another module.
+        ClassFileLocator classFiles = new ClassFileLocator.Compound(
+                ClassFileLocator.Simple.of(className, classFile),
                 ClassFileLocator.ForClassLoader.of(loader),
                 ClassFileLocator.ForClassLoader.of(Weaver.class.getClassLoader()));
-        TypePool pool = TypePool.Default.of(locator);
-        TypeDescription type = pool.describe(name).resolve();
-        return new ByteBuddy().with(TypeValidation.DISABLED).redefine(type, locator)
-                .visit(new AsmVisitorWrapper.Compound(methods.stream().map(m -> advice(m, pool, locator)).toList()))
-                .make().getBytes();
-    }
-
-    /**
-     * Parses the advice instead of using reflection, which would load its parameter types. The JVM does not transform
-     * a class that is loaded from within a transformer, so that class would silently lack its own advice.
-     */
-    private static AsmVisitorWrapper advice(WovenMethod woven, TypePool pool, ClassFileLocator locator) {
-        return Advice.to(pool.describe(woven.advice().getName()).resolve(), locator)
-                .on(method -> method.getInternalName().equals(woven.name()));
+        TypePool types = TypePool.Default.of(classFiles);
+        List<AsmVisitorWrapper> allAdvice = new ArrayList<>();
+        for (WovenMethod woven : methods) {
+            TypeDescription adviceClass = types.describe(woven.advice().getName()).resolve();
+            Advice advice = Advice.to(adviceClass, classFiles);
+            allAdvice.add(advice.on(method -> method.getInternalName().equals(woven.name())));
+        }
+        return new ByteBuddy()
+                .with(TypeValidation.DISABLED)
+                .redefine(types.describe(className).resolve(), classFiles)
+                .visit(new AsmVisitorWrapper.Compound(allAdvice))
+                .make()
+                .getBytes();
     }
 }

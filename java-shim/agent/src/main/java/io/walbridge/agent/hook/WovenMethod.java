@@ -2,8 +2,10 @@
 package io.walbridge.agent.hook;
 
 /**
- * A broker method and the advice to inline into it.
+ * A method of Kafka and the advice to inline into all of its overloads.
  *
- * @param name the JVM's name for the method, such as {@code <init>}
+ * @param type the name of Kafka's class
+ * @param name the JVM's name for the method, which is {@code <init>} for a constructor
+ * @param advice a class with Byte Buddy's {@code @Advice} annotations
  */
 public record WovenMethod(String type, String name, Class<?> advice) {}

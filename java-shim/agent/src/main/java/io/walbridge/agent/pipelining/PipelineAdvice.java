@@ -22,13 +22,13 @@ public final class PipelineAdvice {
             new WovenMethod("kafka.network.RequestChannel", "sendRequest", RequestReceived.class),
             new WovenMethod("kafka.server.KafkaApis", "handleProduceRequest", ProduceHandled.class),
             new WovenMethod(PROCESSOR, "dequeueResponse", ResponseDequeued.class),
-            // Kafka's mute state machine.
+            // Kafka mutes a connection, which means that it stops reading from it, while a request is pending.
             new WovenMethod(PROCESSOR, "handleChannelMuteEvent", MuteEvent.class),
             new WovenMethod(PROCESSOR, "tryUnmuteChannel", Unmuting.class)));
 
     private PipelineAdvice() {}
 
-    /** For Processor.processNewResponses. */
+    /** Runs before Processor.processNewResponses, which precedes each poll of a network thread. */
     static final class BeforePoll {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.FieldValue("selector") Selector selector,
@@ -37,7 +37,7 @@ public final class PipelineAdvice {
         }
     }
 
-    /** For Processor.processCompletedReceives. */
+    /** Runs before Processor.processCompletedReceives, which follows each poll of a network thread. */
     static final class AfterPoll {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter() throws Throwable {
@@ -45,7 +45,10 @@ public final class PipelineAdvice {
         }
     }
 
-    /** For RequestChannel.sendRequest. An exception makes Kafka close the connection, which preserves ordering. */
+    /**
+     * Runs before RequestChannel.sendRequest queues a request for the handlers. It does not suppress an exception: Kafka then
+     * closes the connection, which preserves the order of its requests.
+     */
     static final class RequestReceived {
         @Advice.OnMethodEnter
         static void enter(@Advice.Argument(0) Object request) throws Throwable {
@@ -53,7 +56,7 @@ public final class PipelineAdvice {
         }
     }
 
-    /** For KafkaApis.handleProduceRequest. */
+    /** Runs after KafkaApis.handleProduceRequest, when the records are in the leader's log but may not be replicated yet. */
     static final class ProduceHandled {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Argument(0) Object request) throws Throwable {
@@ -61,7 +64,10 @@ public final class PipelineAdvice {
         }
     }
 
-    /** For Processor.dequeueResponse. Repeats the original method if the response is held. */
+    /**
+     * Holds back the result of Processor.dequeueResponse if an earlier response of its connection is still pending. The method
+     * is then repeated, and returns the next response.
+     */
     static final class ResponseDequeued {
         @Advice.OnMethodExit(repeatOn = Advice.OnNonDefaultValue.class)
         static boolean exit(@Advice.Return Object response) throws Throwable {
@@ -69,19 +75,20 @@ public final class PipelineAdvice {
         }
     }
 
-    /** For Processor.handleChannelMuteEvent. Skips the original method for a pipelined connection. */
+    /** Skips Processor.handleChannelMuteEvent for a pipelined connection, whose state the agent keeps itself. */
     static final class MuteEvent {
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class)
-        static boolean enter(@Advice.Argument(0) String id, @Advice.Argument(1) KafkaChannel.ChannelMuteEvent event) {
-            return PipelineEvents.handleMuteEvent(id, event);
+        static boolean enter(@Advice.Argument(0) String connectionId,
+                             @Advice.Argument(1) KafkaChannel.ChannelMuteEvent event) {
+            return PipelineEvents.handleMuteEvent(connectionId, event);
         }
     }
 
-    /** For Processor.tryUnmuteChannel. */
+    /** Skips Processor.tryUnmuteChannel while the broker must not read another request from the connection. */
     static final class Unmuting {
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class)
-        static boolean enter(@Advice.Argument(0) String id) {
-            return PipelineEvents.staysMuted(id);
+        static boolean enter(@Advice.Argument(0) String connectionId) {
+            return PipelineEvents.staysMuted(connectionId);
         }
     }
 }

@@ -13,6 +13,7 @@ public final class QueryHooks extends HookResolver {
     public QueryHooks(ClassLoader loader) throws HookMismatchException {
         super(loader);
         requests = new AuthorizedRequests(loader);
-        woven(QueryAdvice.MODULE);
+        requireWoven(QueryAdvice.MODULE);
+        requireSendResponse();
     }
 }

@@ -17,7 +17,7 @@ public final class SelectorAdvice {
             // A broker reads the partitions of a fetch, chooses a replica for each or reads it, and responds.
             new WovenMethod(BrokerAdvice.REPLICA_MANAGER, "readFromLog", Reading.class),
             new WovenMethod(BrokerAdvice.REPLICA_MANAGER, "findPreferredReadReplica", Selecting.class),
-            new WovenMethod("kafka.cluster.Partition", "fetchRecords", PartitionRead.class),
+            new WovenMethod(BrokerAdvice.PARTITION, "fetchRecords", PartitionRead.class),
             new WovenMethod("kafka.network.RequestChannel", "sendResponse", Responding.class),
             // A replica fetcher is between two fetches, builds a request, and receives the response.
             new WovenMethod("kafka.server.ReplicaFetcherThread", "doWork", BetweenFetches.class),
@@ -28,7 +28,7 @@ public final class SelectorAdvice {
 
     private SelectorAdvice() {}
 
-    /** For ReplicaManager.readFromLog. */
+    /** Brackets ReplicaManager.readFromLog, which reads all partitions of one fetch request. */
     static final class Reading {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.Argument(3) boolean isFromPurgatory) throws Throwable {
@@ -41,7 +41,7 @@ public final class SelectorAdvice {
         }
     }
 
-    /** For ReplicaManager.findPreferredReadReplica, which is skipped if the agent has decided. */
+    /** Replaces ReplicaManager.findPreferredReadReplica if the agent has chosen a replica. Otherwise Kafka's method runs. */
     static final class Selecting {
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
         static Object enter(@Advice.Argument(0) Object partition, @Advice.Argument(3) long offset) throws Throwable {
@@ -57,7 +57,10 @@ public final class SelectorAdvice {
         }
     }
 
-    /** For Partition.fetchRecords, if it succeeds. */
+    /**
+     * Lets the selector replace the result of Partition.fetchRecords. It leaves alone the second read of a fetch that has
+     * waited.
+     */
     static final class PartitionRead {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.This Object partition, @Advice.Argument(0) Object params,
@@ -69,7 +72,10 @@ public final class SelectorAdvice {
         }
     }
 
-    /** For RequestChannel.sendResponse. One of its overloads has the request and the response. */
+    /**
+     * Lets the selector change a response before RequestChannel.sendResponse serializes it. Only one of its overloads has a
+     * second argument, which is the response.
+     */
     static final class Responding {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.Argument(0) Object request,
@@ -78,7 +84,7 @@ public final class SelectorAdvice {
         }
     }
 
-    /** For ReplicaFetcherThread.doWork. */
+    /** Runs on a replica fetcher's thread before each of its fetches, in ReplicaFetcherThread.doWork. */
     static final class BetweenFetches {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter() throws Throwable {
@@ -86,7 +92,10 @@ public final class SelectorAdvice {
         }
     }
 
-    /** For FetchRequest.Builder.build. */
+    /**
+     * Lets the selector change the result of FetchRequest.Builder.build, which also runs on threads other than replica
+     * fetchers.
+     */
     static final class FetchBuilt {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Return Object request) {
@@ -94,7 +103,7 @@ public final class SelectorAdvice {
         }
     }
 
-    /** For BrokerBlockingSender.sendRequest, on the fetcher's thread. */
+    /** Passes a leader's response to the selector after BrokerBlockingSender.sendRequest, on the replica fetcher's thread. */
     static final class Received {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Return ClientResponse response) throws Throwable {
@@ -102,7 +111,7 @@ public final class SelectorAdvice {
         }
     }
 
-    /** For SocketServer.stopProcessingRequests. */
+    /** Runs before SocketServer.stopProcessingRequests closes the consumers' connections. */
     static final class Disconnecting {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter() {

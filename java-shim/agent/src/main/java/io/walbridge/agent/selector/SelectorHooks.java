@@ -10,18 +10,18 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.locks.ReentrantLock;
 
-/** The members of Kafka that the replica selector uses, besides the PartitionHooks. */
+/** The members of Kafka that only the replica selector uses. It also needs the PartitionHooks and the Requests. */
 public final class SelectorHooks extends HookResolver {
-    // Scala's collections.
+    // Scala's Option and Iterator.
     private final Class<?> option = type("scala.Option");
     final MethodHandle optionOf = method(option, "apply", option, Object.class);
     final MethodHandle iterator = method(type("scala.collection.IterableOnce"), "iterator", Object.class);
 
-    // The cluster's metadata.
+    // A partition's ISR and a broker's listeners, according to the cluster metadata.
     final MethodHandle isr = getter(type("org.apache.kafka.metadata.PartitionRegistration"), "isr", int[].class);
     final MethodHandle listeners = method(type("org.apache.kafka.metadata.BrokerRegistration"), "listeners", Map.class);
 
-    // A leader's view of its followers.
+    // A leader's view of its followers. Both classes moved in Kafka 4.1.
     private final Class<?> replica = type("org.apache.kafka.server.replica.Replica", "kafka.cluster.Replica");
     private final Class<?> state = type("org.apache.kafka.server.replica.ReplicaState", "kafka.cluster.ReplicaState");
     final MethodHandle replicaId = method(replica, "brokerId", int.class);
@@ -31,8 +31,8 @@ public final class SelectorHooks extends HookResolver {
     final MethodHandle lastCaughtUpMs = method(state, "lastCaughtUpTimeMs", long.class);
 
     // The local log. The result of maybeUpdateHighWatermark changed its type in 4.1.
-    private final Class<?> partition = type("kafka.cluster.Partition");
-    private final Class<?> unifiedLog = type("kafka.log.UnifiedLog", "org.apache.kafka.storage.internals.log.UnifiedLog");
+    private final Class<?> partition = type(BrokerAdvice.PARTITION);
+    private final Class<?> unifiedLog = unifiedLogType();
     final MethodHandle log = method(partition, "log", option);
     final MethodHandle lastStableOffset = method(unifiedLog, "lastStableOffset", long.class);
     final MethodHandle updateHighWatermark = method(unifiedLog, "maybeUpdateHighWatermark", Object.class, long.class);
@@ -43,9 +43,8 @@ public final class SelectorHooks extends HookResolver {
     final MethodHandle partitionStates =
             getter(fetcher, "partitionStates", type("org.apache.kafka.common.internals.PartitionStates"));
 
-    // A read for a fetch. The class of its parameters moved in 4.0.
-    private final Class<?> params = type("org.apache.kafka.server.storage.log.FetchParams",
-            "org.apache.kafka.storage.internals.log.FetchParams");
+    // The result of reading a partition for a fetch, which the selector copies with a newer high watermark.
+    private final Class<?> params = fetchParamsType();
     private final Class<?> readInfo = type("org.apache.kafka.storage.internals.log.LogReadInfo");
     private final Class<?> dataInfo = type("org.apache.kafka.storage.internals.log.FetchDataInfo");
     final MethodHandle fetchReplicaId = getter(params, "replicaId", int.class);
@@ -70,6 +69,7 @@ public final class SelectorHooks extends HookResolver {
         method(partition, "fetchRecords", readInfo, params,
                 type("org.apache.kafka.common.requests.FetchRequest$PartitionData"), long.class, int.class,
                 boolean.class, boolean.class);
-        woven(SelectorAdvice.MODULE);
+        requireWoven(SelectorAdvice.MODULE);
+        requireSendResponse();
     }
 }

@@ -22,27 +22,27 @@ public final class RelayAdvice {
     public static final HookModule MODULE = new HookModule("the relay", "io.walbridge.agent.relay.hooks.FetcherEvents", List.of(
             // A replica fetcher is between two fetches, builds a request, receives the response, and appends it.
             new WovenMethod("kafka.server.ReplicaFetcherThread", "doWork", BetweenFetches.class),
-            new WovenMethod("org.apache.kafka.common.requests.FetchRequest$Builder", "build",
-                    FetchBuilt.class),
+            new WovenMethod("org.apache.kafka.common.requests.FetchRequest$Builder", "build", FetchBuilt.class),
             new WovenMethod("kafka.server.BrokerBlockingSender", "sendRequest", Received.class),
-            new WovenMethod("kafka.cluster.Partition", "appendRecordsToFollowerOrFutureReplica", Appending.class),
+            new WovenMethod(BrokerAdvice.PARTITION, "appendRecordsToFollowerOrFutureReplica", Appending.class),
             // A leader reads for a fetch, tracks the follower, lets the fetch wait, and responds.
-            new WovenMethod("kafka.cluster.Partition", "fetchRecords", ReadingForFetch.class),
-            new WovenMethod("kafka.cluster.Partition", "updateFollowerFetchState", TrackingFollower.class),
+            new WovenMethod(BrokerAdvice.PARTITION, "fetchRecords", ReadingForFetch.class),
+            new WovenMethod(BrokerAdvice.PARTITION, "updateFollowerFetchState", TrackingFollower.class),
             new WovenMethod(DELAYED_FETCH, "tryComplete", CompletingFetch.class),
             new WovenMethod(MOVED_DELAYED_FETCH, "tryComplete", CompletingFetch.class),
             new WovenMethod("kafka.network.RequestChannel", "sendResponse", Responding.class),
             BrokerAdvice.APIS_CREATED,
             // A leader has appended a produce request's records.
-            new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Produced.class),
+            new WovenMethod(BrokerAdvice.PARTITION, "appendRecordsToLeader", Produced.class),
             // A replica fetcher copies the backoff of a partition. The class exists from Kafka 4.1.
             new WovenMethod("org.apache.kafka.server.PartitionFetchState", "delay", CopyingBackoff.class)));
 
     private RelayAdvice() {}
 
     /**
-     * For PartitionFetchState.delay. From Kafka 4.0, a truncation restarts the partition's expired backoff, which delays
-     * acks=all requests by another second after a leader change. The relay makes such truncations common.
+     * Makes PartitionFetchState.delay return zero for a backoff that has expired. From Kafka 4.0, a truncation copies this
+     * delay to the partition's new state, which restarts the backoff. After a leader change, acks=all requests then wait for
+     * another second. The relay makes such truncations common.
      */
     static final class CopyingBackoff {
         @Advice.OnMethodExit(suppress = Throwable.class)
@@ -54,7 +54,7 @@ public final class RelayAdvice {
         }
     }
 
-    /** For ReplicaFetcherThread.doWork. */
+    /** Runs on a replica fetcher's thread before each of its fetches, in ReplicaFetcherThread.doWork. */
     static final class BetweenFetches {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter() {
@@ -62,7 +62,7 @@ public final class RelayAdvice {
         }
     }
 
-    /** For FetchRequest.Builder.build. */
+    /** Lets a follower add its tagged field to the result of FetchRequest.Builder.build. */
     static final class FetchBuilt {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Return Object request) {
@@ -70,7 +70,10 @@ public final class RelayAdvice {
         }
     }
 
-    /** For BrokerBlockingSender.sendRequest, on the fetcher's thread. */
+    /**
+     * Passes a leader's response to the relay after BrokerBlockingSender.sendRequest, on the replica fetcher's thread. The
+     * relay replaces its pointers with records before Kafka processes it.
+     */
     static final class Received {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Return ClientResponse response) {
@@ -78,7 +81,7 @@ public final class RelayAdvice {
         }
     }
 
-    /** For Partition.appendRecordsToFollowerOrFutureReplica, which is skipped if the agent has appended the records. */
+    /** Replaces Partition.appendRecordsToFollowerOrFutureReplica if the agent has appended the records itself. */
     static final class Appending {
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
         static Object enter(@Advice.This Object partition, @Advice.Argument(0) Object records,
@@ -95,7 +98,10 @@ public final class RelayAdvice {
         }
     }
 
-    /** For Partition.fetchRecords, which also serves consumers. */
+    /**
+     * Limits how much Partition.fetchRecords reads for a follower, and passes the result to the relay. The method also serves
+     * consumers, for which the advice changes nothing.
+     */
     static final class ReadingForFetch {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static Object enter(@Advice.This Object partition, @Advice.Argument(0) Object params,
@@ -119,7 +125,10 @@ public final class RelayAdvice {
         }
     }
 
-    /** For Partition.updateFollowerFetchState. Withheld records must not count as the follower's lag. */
+    /**
+     * Makes Partition.updateFollowerFetchState compare a follower with the offset that the leader has offered to it, instead
+     * of the log end offset. Records that the leader withholds until their upload must not count as the follower's lag.
+     */
     static final class TrackingFollower {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.This Object partition,
@@ -128,7 +137,10 @@ public final class RelayAdvice {
         }
     }
 
-    /** For DelayedFetch.tryComplete, which returns false if it is skipped. */
+    /**
+     * Skips DelayedFetch.tryComplete while a follower's records are withheld. The method then returns false, and the fetch
+     * waits.
+     */
     static final class CompletingFetch {
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
         static boolean enter(@Advice.FieldValue("params") Object params) throws Throwable {
@@ -136,7 +148,10 @@ public final class RelayAdvice {
         }
     }
 
-    /** For RequestChannel.sendResponse. One of its overloads has the request and the response. */
+    /**
+     * Lets a leader add pointers to a response before RequestChannel.sendResponse serializes it. Only one of its overloads has
+     * a second argument, which is the response.
+     */
     static final class Responding {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.Argument(0) Object request,
@@ -145,7 +160,7 @@ public final class RelayAdvice {
         }
     }
 
-    /** For Partition.appendRecordsToLeader. */
+    /** Measures a topic's traffic after Partition.appendRecordsToLeader has succeeded. */
     static final class Produced {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.This Object partition, @Advice.Argument(0) Object records,
