@@ -16,6 +16,7 @@ import org.apache.kafka.common.config.ConfigDef;
 
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 
@@ -26,24 +27,35 @@ final class AgentKeys {
     private AgentKeys() {}
 
     private static BrokerKeys collect() {
-        Map<String, ConfigDef.ConfigKey> keys = new HashMap<>(DaemonProcess.DEFINITION.configKeys());
-        keys.putAll(new ConfigDef().define(KafkaVersion.ALLOW_UNTESTED, ConfigDef.Type.BOOLEAN, false,
-                ConfigDef.Importance.LOW, "Whether all features may run on an untested Kafka version.").configKeys());
-        Set<String> staticKeys = new HashSet<>(keys.keySet());
+        ConfigDef versionGuard = new ConfigDef().define(KafkaVersion.ALLOW_UNTESTED, ConfigDef.Type.BOOLEAN, false,
+                ConfigDef.Importance.LOW, "Whether all features may run on an untested Kafka version.");
+        List<ConfigDef> definitions = List.of(versionGuard, DaemonProcess.DEFINITION, BackupConfig.DEFINITION,
+                DurableAcksConfig.DEFINITION, StorageConfig.DEFINITION, PoolConfig.DEFINITION, Zones.DEFINITION,
+                SelectorConfig.DEFINITION, RelayConfig.DEFINITION);
+        Map<String, ConfigDef.ConfigKey> keys = new HashMap<>();
+        for (ConfigDef definition : definitions) {
+            keys.putAll(definition.configKeys());
+        }
+        keys.putAll(shimKeys());
+        // Kafka hides the value of a property without a definition, and the command may contain secrets.
+        keys.remove(DaemonProcess.COMMAND);
+
+        Set<String> staticKeys = new HashSet<>(DaemonProcess.DEFINITION.names());
+        staticKeys.add(KafkaVersion.ALLOW_UNTESTED);
         staticKeys.add(DurableAcksConfig.ENABLE);
-        keys.remove(DaemonProcess.COMMAND); // It may contain secrets, so it stays hidden.
-        keys.putAll(BackupConfig.DEFINITION.configKeys());
-        keys.putAll(DurableAcksConfig.DEFINITION.configKeys());
-        keys.putAll(StorageConfig.DEFINITION.configKeys());
-        keys.putAll(PoolConfig.DEFINITION.configKeys());
-        keys.putAll(Zones.DEFINITION.configKeys());
-        keys.putAll(SelectorConfig.DEFINITION.configKeys());
-        keys.putAll(RelayConfig.DEFINITION.configKeys());
-        GrpcRemoteWalStorageManagerConfig.DEFINITION.configKeys().forEach((name, key) -> {
-            if (key.hasDefault() && !key.internalConfig) { // The agent sets the others.
-                keys.put(StorageConfig.DEFAULT_IMPL_PREFIX + name, key);
+
+        Set<String> topicListKeys = Set.of(TopicRules.TOPICS, BackupConfig.TOPICS);
+        return new BrokerKeys(keys, staticKeys, topicListKeys);
+    }
+
+    /** Returns the shim's settings under their names as broker properties. It leaves out those that the agent sets itself. */
+    private static Map<String, ConfigDef.ConfigKey> shimKeys() {
+        Map<String, ConfigDef.ConfigKey> keys = new HashMap<>();
+        for (ConfigDef.ConfigKey key : GrpcRemoteWalStorageManagerConfig.DEFINITION.configKeys().values()) {
+            if (key.hasDefault() && !key.internalConfig) {
+                keys.put(StorageConfig.DEFAULT_IMPL_PREFIX + key.name, key);
             }
-        });
-        return new BrokerKeys(keys, staticKeys, Set.of(TopicRules.TOPICS, BackupConfig.TOPICS));
+        }
+        return keys;
     }
 }

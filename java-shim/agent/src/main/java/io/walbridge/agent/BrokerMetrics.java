@@ -17,23 +17,23 @@ final class BrokerMetrics implements AutoCloseable {
     private final List<MetricName> added = new ArrayList<>();
 
     /** Registers all metrics, or none if it throws. */
-    BrokerMetrics(Metrics registry, RemoteWalManagerMXBean upload) {
+    BrokerMetrics(Metrics registry, RemoteWalManagerMXBean backup) {
         this.registry = registry;
         try {
-            add("enabled", "1 if the backup is running, otherwise 0", () -> upload.isEnabled() ? 1 : 0);
-            add("upload-requests-total", "Successful upload requests", upload::getUploadRequests);
-            add("failed-upload-requests-total", "Failed upload requests", upload::getFailedUploadRequests);
-            add("sections-total", "Sections uploaded", upload::getSections);
-            add("records-total", "Records uploaded", upload::getRecords);
-            add("bytes-total", "Bytes of record batches uploaded", upload::getBytes);
-            add("skipped-records-total", "Records skipped and missing from the WAL", upload::getSkippedRecords);
-            add("skipped-bytes-total", "Bytes skipped and missing from the WAL", upload::getSkippedBytes);
-            add("buffered-bytes", "Bytes read from the logs but not yet uploaded", upload::getBufferedBytes);
-            add("lag-records", "Records not yet uploaded", upload::getLagRecords);
-            add("partitions", "Partitions being uploaded", upload::getPartitions);
-            add("blocked-partitions", "Partitions with durable acks that reject records", upload::getBlockedPartitions);
+            add("enabled", "1 if the backup is running, otherwise 0", () -> backup.isEnabled() ? 1 : 0);
+            add("upload-requests-total", "Successful upload requests", backup::getUploadRequests);
+            add("failed-upload-requests-total", "Failed upload requests", backup::getFailedUploadRequests);
+            add("sections-total", "Sections uploaded", backup::getSections);
+            add("records-total", "Records uploaded", backup::getRecords);
+            add("bytes-total", "Bytes of record batches uploaded", backup::getBytes);
+            add("skipped-records-total", "Records skipped and missing from the WAL", backup::getSkippedRecords);
+            add("skipped-bytes-total", "Bytes skipped and missing from the WAL", backup::getSkippedBytes);
+            add("buffered-bytes", "Bytes read from the logs but not yet uploaded", backup::getBufferedBytes);
+            add("lag-records", "Records not yet uploaded", backup::getLagRecords);
+            add("partitions", "Partitions being uploaded", backup::getPartitions);
+            add("blocked-partitions", "Partitions with durable acks that reject records", backup::getBlockedPartitions);
             add("ineligible-topics", "Selected topics that cannot be uploaded",
-                    () -> upload.getIneligibleTopics().size());
+                    () -> backup.getIneligibleTopics().size());
         } catch (RuntimeException | Error e) {
             close();
             throw e;

@@ -5,6 +5,7 @@ import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.MetaProperties;
 import io.walbridge.agent.durable.DurableAcksConfig;
 import io.walbridge.agent.relay.RelayConfig;
+import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.zones.Zones;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.UnsupportedFeature;
@@ -18,6 +19,7 @@ import org.slf4j.LoggerFactory;
 
 import java.io.IOException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -31,7 +33,7 @@ import java.util.stream.Stream;
  */
 final class FeatureReporter {
     private static final String THREAD = "walbridge-unsupported-features";
-    private static final Duration PERIOD = Duration.ofSeconds(10);
+    private static final Duration REPORT_INTERVAL = Duration.ofSeconds(10);
     private static final Duration CONFIG_CHECK_INTERVAL = Duration.ofSeconds(1);
 
     private static final Logger LOG = LoggerFactory.getLogger(FeatureReporter.class);
@@ -39,53 +41,65 @@ final class FeatureReporter {
     private FeatureReporter() {}
 
     /**
-     * Starts a thread that reports whenever a feature is enabled. Until then it only checks the configuration.
+     * Starts a thread that reports while the configuration enables any feature. A broker on which none is enabled may have no
+     * daemon, so until then the thread only checks the configuration.
      *
      * @param config the KafkaConfig, whose originals follow dynamic changes
      */
     static void start(Map<Feature, String> reasons, AbstractConfig config) {
-        Thread thread = new Thread(() -> {
-            while (true) {
-                try {
-                    reportWhileEnabled(reasons, config);
-                } catch (IOException | RuntimeException | LinkageError e) {
-                    LOG.debug("Cannot report the unsupported features", e);
-                }
-                LockSupport.parkNanos(CONFIG_CHECK_INTERVAL.toNanos());
-            }
-        }, THREAD);
+        Thread thread = new Thread(() -> run(reasons, config), THREAD);
         thread.setDaemon(true);
         thread.start();
     }
 
-    /** Returns, and closes its connection, once all features are disabled. */
+    private static void run(Map<Feature, String> reasons, AbstractConfig config) {
+        while (true) {
+            try {
+                reportWhileEnabled(reasons, config);
+            } catch (IOException | RuntimeException | LinkageError e) {
+                LOG.debug("Cannot report the unsupported features", e);
+            }
+            LockSupport.parkNanos(CONFIG_CHECK_INTERVAL.toNanos());
+        }
+    }
+
+    /** Reports periodically. It closes its connection and returns once the configuration enables no feature. */
     static void reportWhileEnabled(Map<Feature, String> reasons, AbstractConfig config) throws IOException {
         Map<String, Object> properties = config.originals();
         if (!isAnyEnabled(properties)) {
             return;
         }
         ReportAgentRequest identity = ReportAgentRequest.newBuilder()
-                .setClusterId(MetaProperties.clusterId(properties)).setBrokerId(MetaProperties.brokerId(properties))
+                .setClusterId(MetaProperties.clusterId(properties))
+                .setBrokerId(MetaProperties.brokerId(properties))
                 .build();
-        String rack = Objects.toString(properties.get("broker.rack"), "").trim();
-        try (WalClient daemon = new WalClient(new GrpcRemoteWalStorageManagerConfig(Map.of(
-                GrpcRemoteWalStorageManagerConfig.TARGET, Objects.toString(properties.get("rwsm.config." + GrpcRemoteWalStorageManagerConfig.TARGET),
-                        GrpcRemoteWalStorageManagerConfig.DEFAULT_TARGET),
-                GrpcRemoteWalStorageManagerConfig.DAEMON_USER,
-                Objects.toString(properties.get(RelayClient.DAEMON_USER), RelayClient.DEFAULT_DAEMON_USER),
-                GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, identity.getClusterId(),
-                GrpcRemoteWalStorageManagerConfig.BROKER_ID, identity.getBrokerId(),
-                GrpcRemoteWalStorageManagerConfig.BROKER_RACK, rack), false), THREAD)) {
-            for (; isAnyEnabled(properties); properties = config.originals()) {
+        try (WalClient daemon = new WalClient(clientConfig(identity, properties), THREAD)) {
+            while (isAnyEnabled(properties)) {
+                ReportAgentRequest report = identity.toBuilder().addAllUnsupportedFeatures(describe(reasons, properties)).build();
                 try {
-                    daemon.report(identity.toBuilder().addAllUnsupportedFeatures(describe(reasons, properties))
-                            .build(), PERIOD);
+                    daemon.report(report, REPORT_INTERVAL);
                 } catch (RemoteStorageException e) {
                     LOG.debug("Cannot send the unsupported features to the daemon", e);
                 }
-                LockSupport.parkNanos(PERIOD.toNanos());
+                LockSupport.parkNanos(REPORT_INTERVAL.toNanos());
+                properties = config.originals();
             }
         }
+    }
+
+    /** Returns only the settings that are needed to reach the daemon, so that another invalid setting cannot prevent the report. */
+    private static GrpcRemoteWalStorageManagerConfig clientConfig(ReportAgentRequest identity, Map<String, ?> properties) {
+        Object target = properties.get(StorageConfig.DEFAULT_IMPL_PREFIX + GrpcRemoteWalStorageManagerConfig.TARGET);
+        Object daemonUser = properties.get(RelayClient.DAEMON_USER);
+        String rack = Objects.toString(properties.get("broker.rack"), "").trim();
+        Map<String, Object> settings = Map.of(
+                GrpcRemoteWalStorageManagerConfig.TARGET, Objects.toString(target, GrpcRemoteWalStorageManagerConfig.DEFAULT_TARGET),
+                GrpcRemoteWalStorageManagerConfig.DAEMON_USER, Objects.toString(daemonUser, RelayClient.DEFAULT_DAEMON_USER),
+                GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, identity.getClusterId(),
+                GrpcRemoteWalStorageManagerConfig.BROKER_ID, identity.getBrokerId(),
+                GrpcRemoteWalStorageManagerConfig.BROKER_RACK, rack);
+        boolean logsSettings = false;
+        return new GrpcRemoteWalStorageManagerConfig(settings, logsSettings);
     }
 
     private static boolean isAnyEnabled(Map<String, ?> properties) {
@@ -93,24 +107,31 @@ final class FeatureReporter {
     }
 
     private static List<UnsupportedFeature> describe(Map<Feature, String> reasons, Map<String, ?> properties) {
-        return reasons.entrySet().stream().map(entry -> UnsupportedFeature.newBuilder()
-                .setName(entry.getKey().toString()).setReason(entry.getValue())
-                .setEnabled(isEnabled(entry.getKey(), properties)).build()).toList();
+        List<UnsupportedFeature> features = new ArrayList<>();
+        reasons.forEach((feature, reason) -> features.add(UnsupportedFeature.newBuilder()
+                .setName(feature.toString())
+                .setReason(reason)
+                .setEnabled(isEnabled(feature, properties))
+                .build()));
+        return features;
     }
 
+    /** Whether the configuration enables a feature. The daemon reports itself as unhealthy if such a feature is unsupported. */
     private static boolean isEnabled(Feature feature, Map<String, ?> properties) {
         return switch (feature) {
             case ACCOUNTING -> false; // It has no setting.
-            case SELECTOR -> isTrue(properties.get(Zones.SELECTOR), false);
-            case RELAY -> isTrue(properties.get(RelayConfig.ENABLE), false);
-            case PRODUCE_PIPELINING ->
-                    isEnabled(Feature.RELAY, properties) && isTrue(properties.get(RelayConfig.PIPELINING), true);
-            case BACKUP -> isTrue(properties.get(BackupConfig.ENABLE), false);
-            case DURABLE_ACKS -> isTrue(properties.get(DurableAcksConfig.ENABLE), false);
+            case SELECTOR -> isTrue(properties.get(Zones.SELECTOR));
+            case RELAY -> isTrue(properties.get(RelayConfig.ENABLE));
+            case PRODUCE_PIPELINING -> {
+                Object pipelining = properties.get(RelayConfig.PIPELINING); // The default is true.
+                yield isEnabled(Feature.RELAY, properties) && (pipelining == null || isTrue(pipelining));
+            }
+            case BACKUP -> isTrue(properties.get(BackupConfig.ENABLE));
+            case DURABLE_ACKS -> isTrue(properties.get(DurableAcksConfig.ENABLE));
         };
     }
 
-    private static boolean isTrue(Object value, boolean ifUnset) {
-        return value == null ? ifUnset : Boolean.parseBoolean(value.toString().trim());
+    private static boolean isTrue(Object value) {
+        return value != null && Boolean.parseBoolean(value.toString().trim());
     }
 }

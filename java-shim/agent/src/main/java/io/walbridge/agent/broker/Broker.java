@@ -9,16 +9,16 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 
-/** The upload's view of the broker. Thread-safe. */
+/** The local broker, as the relay and the backup see it when they upload records. Thread-safe. */
 public interface Broker {
     String clusterId();
 
     int id();
 
-    /** broker.rack, or empty. */
+    /** Returns the property broker.rack, or "" if it is not set. */
     String rack();
 
-    /** The KRaft epoch of this broker's registration; -1 before it has registered. */
+    /** Returns the epoch of this broker's registration with the controller, or -1 before it has registered. */
     long epoch();
 
     /**
@@ -27,10 +27,13 @@ public interface Broker {
      */
     boolean hasStarted();
 
-    /** Increases whenever leadership or topic selection may have changed, but not when a log changes directory. */
+    /**
+     * Returns a number that increases whenever a leader or a configuration may have changed. A caller lists the partitions again only
+     * after it has increased. It does not increase when a log moves to another log directory.
+     */
     long leadershipVersion();
 
-    /** Sets the single listener for possible leadership changes. It must not block. */
+    /** Sets the single listener for possible leadership changes. It runs on Kafka's metadata thread, and must not block. */
     void onLeadershipChange(Runnable listener);
 
     void removeOnLeadershipChange(Runnable listener);
@@ -38,24 +41,24 @@ public interface Broker {
     /** Returns the online partitions that this broker leads. */
     List<LeaderPartition> leaderPartitions();
 
-    /** The same for some topics. */
+    /** Returns the online partitions of some topics that this broker leads. */
     List<LeaderPartition> leaderPartitions(Set<Uuid> topics);
 
-    /** The topics in the cluster metadata. */
+    /** Returns the ids of the topics in the cluster metadata. */
     Set<Uuid> topicIds();
 
-    /** The ids of the brokers that are not fenced. */
+    /** Returns the ids of the brokers that are not fenced. */
     List<Integer> liveBrokers();
 
     /** Whether a broker of the cluster listed a feature (KIP-584) when it last registered. */
     boolean supportsFeature(int brokerId, String feature);
 
-    /** The log directories, by their ids. */
+    /** Returns the log directories, by their ids. */
     Map<Uuid, Path> logDirectories();
 
-    /** Returns the usable space of a log directory, or Long.MAX_VALUE if the directory is unknown. */
+    /** Returns the usable bytes of a log directory, or Long.MAX_VALUE if the directory is unknown. */
     long freeBytes(Uuid logDirectory);
 
-    /** Wraps batches in Kafka's Records, typed as Object because the class moved in Kafka 4.3. */
+    /** Wraps batches in Kafka's MemoryRecords. The type is Object because the class moved in Kafka 4.3. */
     Object records(ByteBuffer batches);
 }

@@ -9,8 +9,8 @@ import java.nio.ByteBuffer;
 import java.util.NavigableMap;
 
 /**
- * A partition that this broker leads, bound to one leader epoch and one log. Instances are equal if all three match.
- * Thread-safe.
+ * A partition that this broker leads, bound to one leader epoch and one log. Two instances are equal if they have the same
+ * partition, leader epoch and log. Thread-safe.
  *
  * <p>A thread that reads or modifies the log must never be interrupted: that would close the segment's file channel.
  */
@@ -32,11 +32,12 @@ public interface LeaderPartition {
     long highWatermark();
 
     /**
-     * The first offset that the WAL must retain: the log start, or the first offset not in tiered storage (KIP-405).
+     * Returns the first offset that the WAL must retain. That is the log start offset, unless the topic uses tiered storage
+     * (KIP-405). The WAL need not retain the records that are in the remote tier.
      */
     long firstRequiredOffset();
 
-    /** The size of the log from offset to its end, or of the whole log if it starts later. */
+    /** Returns the bytes from an offset to the log end, or the size of the whole log if the log starts after the offset. */
     long bytesFrom(long offset);
 
     /** Whether another replica is assigned, in the ISR or not. */
@@ -61,13 +62,15 @@ public interface LeaderPartition {
 
     void removeOnAppend(Runnable listener);
 
-    /** The start offset of every leader epoch of the log. May be empty once {@link #isStillLeader} is false. */
+    /** Returns the start offset of each leader epoch of the log, by epoch. It may be empty once {@link #isStillLeader} is false. */
     NavigableMap<Integer, Long> epochHistory();
 
-    /** The id of the log directory that holds the log. */
+    /** Returns the id of the log directory that holds the log, or Uuid.ZERO_UUID if it is unknown. */
     Uuid logDirId();
 
+    /** Returns the topic's segment.bytes. */
     int segmentBytes();
 
+    /** Whether the topic's cleanup.policy includes compact. */
     boolean isCompacted();
 }

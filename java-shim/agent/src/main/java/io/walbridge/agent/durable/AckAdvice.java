@@ -15,49 +15,46 @@ import java.util.Collection;
 import java.util.List;
 import java.util.Optional;
 
-/** The advice for durable acks. */
+/**
+ * The advice for durable acks. A class that Kafka has moved is listed under each of its names. Some advice deliberately does not
+ * suppress exceptions, so that a failure of the agent fails the request instead of acknowledging it.
+ */
 public final class AckAdvice {
     static final String HIGH_WATERMARK = "maybeIncrementHighWatermark";
 
     public static final HookModule MODULE = new HookModule("durable acks", "io.walbridge.agent.durable.AckEvents", List.of(
             // A client's records are about to be appended.
-            new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Appending.class),
+            new WovenMethod(BrokerAdvice.PARTITION, "appendRecordsToLeader", Appending.class),
             // A client reads or deletes records.
-            new WovenMethod("kafka.cluster.Partition", "checkCurrentLeaderEpoch", Reading.class),
-            new WovenMethod("kafka.cluster.Partition", "deleteRecordsOnLeader", Modifying.class),
+            new WovenMethod(BrokerAdvice.PARTITION, "checkCurrentLeaderEpoch", Reading.class),
+            new WovenMethod(BrokerAdvice.PARTITION, "deleteRecordsOnLeader", Modifying.class),
             // The broker reports the log directories of its replicas.
-            new WovenMethod("org.apache.kafka.server.AssignmentsManager", "sendAssignments",
-                    AssigningDirectories.class),
+            new WovenMethod("org.apache.kafka.server.AssignmentsManager", "sendAssignments", AssigningDirectories.class),
             // A waiting produce request may complete.
-            new WovenMethod("kafka.cluster.Partition", "checkEnoughReplicasReachOffset",
-                    Acknowledging.class),
+            new WovenMethod(BrokerAdvice.PARTITION, "checkEnoughReplicasReachOffset", Acknowledging.class),
             // The broker loads a log directory with a DurableMarker.
-            new WovenMethod("org.apache.kafka.storage.internals.log.LogFileUtils", "isIndexFile",
-                    LoadingFile.class),
+            new WovenMethod("org.apache.kafka.storage.internals.log.LogFileUtils", "isIndexFile", LoadingFile.class),
             // The broker may have been unfenced, or its configuration may have changed. Elections come first.
             new WovenMethod(BrokerAdvice.REPLICA_MANAGER, "applyDelta", MetadataPublished.class),
-            new WovenMethod("kafka.server.metadata.BrokerMetadataPublisher", "onMetadataUpdate",
-                    MetadataPublished.class),
-            // The log appends them, or its high watermark is about to rise. The class moved in 4.1.
+            new WovenMethod("kafka.server.metadata.BrokerMetadataPublisher", "onMetadataUpdate", MetadataPublished.class),
+            // The log appends records, or its high watermark is about to rise. The class moved in 4.1.
             new WovenMethod("kafka.log.UnifiedLog", "appendAsLeader", Modifying.class),
-            new WovenMethod("org.apache.kafka.storage.internals.log.UnifiedLog", "appendAsLeader",
-                    Modifying.class),
+            new WovenMethod("org.apache.kafka.storage.internals.log.UnifiedLog", "appendAsLeader", Modifying.class),
             new WovenMethod("kafka.log.UnifiedLog", HIGH_WATERMARK, RaisingHighWatermark.class),
-            new WovenMethod("org.apache.kafka.storage.internals.log.UnifiedLog", HIGH_WATERMARK,
-                    RaisingHighWatermark.class),
+            new WovenMethod("org.apache.kafka.storage.internals.log.UnifiedLog", HIGH_WATERMARK, RaisingHighWatermark.class),
             // The transaction coordinator looks up the destination of a marker. The class moved here in 4.3.
-            new WovenMethod("org.apache.kafka.metadata.KRaftMetadataCache", "getPartitionLeaderEndpoint",
-                    FindingLeader.class),
-            // The broker registers, and later asks to be unfenced. The second class moved in 4.3.
-            new WovenMethod("org.apache.kafka.common.requests.BrokerRegistrationRequest$Builder", "<init>",
-                    Registering.class),
+            new WovenMethod("org.apache.kafka.metadata.KRaftMetadataCache", "getPartitionLeaderEndpoint", FindingLeader.class),
+            // The broker registers, and later requests to be unfenced. The second class moved in 4.3.
+            new WovenMethod("org.apache.kafka.common.requests.BrokerRegistrationRequest$Builder", "<init>", Registering.class),
             new WovenMethod("kafka.server.BrokerLifecycleManager", "setReadyToUnfence", Unfencing.class),
-            new WovenMethod("org.apache.kafka.server.BrokerLifecycleManager", "setReadyToUnfence",
-                    Unfencing.class)));
+            new WovenMethod("org.apache.kafka.server.BrokerLifecycleManager", "setReadyToUnfence", Unfencing.class)));
 
     private AckAdvice() {}
 
-    /** For Partition.appendRecordsToLeader. Skips the original method if the append is rejected. */
+    /**
+     * Skips Partition.appendRecordsToLeader, and throws instead, if durable acks reject the append. It may also replace
+     * Kafka's own exception.
+     */
     static final class Appending {
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
         static RuntimeException enter(@Advice.This Object partition, @Advice.Argument(1) Enum<?> origin,
@@ -76,7 +73,10 @@ public final class AckAdvice {
         }
     }
 
-    /** For Partition.checkCurrentLeaderEpoch, which precedes every read by a client or a follower. */
+    /**
+     * Makes Partition.checkCurrentLeaderEpoch fail while the log is being recovered. That method precedes every read by a
+     * client or a follower.
+     */
     static final class Reading {
         @Advice.OnMethodExit
         static void exit(@Advice.This Object partition, @Advice.Return(readOnly = false) Errors error) {
@@ -87,8 +87,8 @@ public final class AckAdvice {
     }
 
     /**
-     * For Partition.deleteRecordsOnLeader and UnifiedLog.appendAsLeader. Unlike {@link Appending}, the latter runs
-     * under the lock that excludes leader changes.
+     * Throws from Partition.deleteRecordsOnLeader and UnifiedLog.appendAsLeader while the log is being recovered. This second
+     * check of an append is needed because only appendAsLeader runs under the lock that excludes leader changes.
      */
     static final class Modifying {
         @Advice.OnMethodEnter
@@ -97,7 +97,7 @@ public final class AckAdvice {
         }
     }
 
-    /** For AssignmentsManager.sendAssignments. */
+    /** Makes AssignmentsManager.sendAssignments use this process's own broker epoch. See {@link AckEvents#ownBrokerEpoch}. */
     static final class AssigningDirectories {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.Argument(value = 0, readOnly = false) long brokerEpoch) {
@@ -105,7 +105,10 @@ public final class AckAdvice {
         }
     }
 
-    /** For Partition.checkEnoughReplicasReachOffset, which decides whether a waiting produce request completes. */
+    /**
+     * May replace the result of Partition.checkEnoughReplicasReachOffset, which decides whether a waiting produce request
+     * completes.
+     */
     static final class Acknowledging {
         @Advice.OnMethodExit
         static void exit(@Advice.This Object partition,
@@ -114,7 +117,7 @@ public final class AckAdvice {
         }
     }
 
-    /** For LogFileUtils.isIndexFile. */
+    /** Makes LogFileUtils.isIndexFile return false for a {@link DurableMarker}, which stock Kafka takes for an index file. */
     static final class LoadingFile {
         @Advice.OnMethodExit
         static void exit(@Advice.Argument(0) File file, @Advice.Return(readOnly = false) boolean isIndex) {
@@ -122,7 +125,7 @@ public final class AckAdvice {
         }
     }
 
-    /** For ReplicaManager.applyDelta and BrokerMetadataPublisher.onMetadataUpdate. */
+    /** Runs after ReplicaManager.applyDelta and after BrokerMetadataPublisher.onMetadataUpdate, even if they throw. */
     static final class MetadataPublished {
         @Advice.OnMethodExit(suppress = Throwable.class, onThrowable = Throwable.class)
         static void exit() {
@@ -130,16 +133,19 @@ public final class AckAdvice {
         }
     }
 
-    /** For UnifiedLog.maybeIncrementHighWatermark. */
+    /** Caps the argument of UnifiedLog.maybeIncrementHighWatermark, so that only durable records are acknowledged. */
     static final class RaisingHighWatermark {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.This Object log,
-                          @Advice.Argument(value = 0, readOnly = false, typing = Assigner.Typing.DYNAMIC) Object to) {
-            to = AckEvents.capHighWatermark(log, to);
+                          @Advice.Argument(value = 0, readOnly = false, typing = Assigner.Typing.DYNAMIC) Object offset) {
+            offset = AckEvents.capHighWatermark(log, offset);
         }
     }
 
-    /** For KRaftMetadataCache.getPartitionLeaderEndpoint. */
+    /**
+     * Makes KRaftMetadataCache.getPartitionLeaderEndpoint distinguish a leaderless partition from a deleted one. See {@link
+     * AckEvents#isLeaderless}.
+     */
     static final class FindingLeader {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Argument(0) String topic, @Advice.Argument(1) int partition,
@@ -150,12 +156,15 @@ public final class AckAdvice {
         }
     }
 
-    /** For the constructor of BrokerRegistrationRequest.Builder. Every broker's metadata gets the registration. */
+    /**
+     * Adds {@link AckEvents#FEATURE} to the registration in the constructor of BrokerRegistrationRequest.Builder. The other
+     * brokers then see it in their metadata.
+     */
     static final class Registering {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.Argument(0) BrokerRegistrationRequestData request) {
             if (AckEvents.isActive()) {
-                // Not through the collection's own type, because its superclass moved in 4.4.
+                // The variable has the type Collection, because the superclass of Kafka's own collection moved in 4.4.
                 Collection<BrokerRegistrationRequestData.Feature> features = request.features();
                 features.add(new BrokerRegistrationRequestData.Feature().setName(AckEvents.FEATURE)
                         .setMaxSupportedVersion((short) 1));
@@ -163,7 +172,7 @@ public final class AckAdvice {
         }
     }
 
-    /** For BrokerLifecycleManager.setReadyToUnfence. */
+    /** Delays BrokerLifecycleManager.setReadyToUnfence. See {@link AckEvents#awaitDirectoryAssignments}. */
     static final class Unfencing {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter() {

@@ -12,37 +12,49 @@ import java.lang.invoke.MethodHandle;
 import java.util.Optional;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 
-/** The members of Kafka that durable acks use, besides the {@link LogHooks}. */
+/** The members of Kafka that only durable acks use. They also need the LogHooks. */
 public final class AckHooks extends HookResolver {
-    public final Class<?> partition = type(BrokerAdvice.PARTITION);
+    final Class<?> partition = type(BrokerAdvice.PARTITION);
+    private final Class<?> replicaManager = type(BrokerAdvice.REPLICA_MANAGER);
     private final Class<?> unifiedLog = unifiedLogType();
+
+    // Scala's Option and Tuple2.
+    private final Class<?> option = type("scala.Option");
+    final Class<?> tuple = type("scala.Tuple2");
+    /** Wraps a value in a scala.Option. */
+    final MethodHandle some = method(option, "apply", option, Object.class);
+
+    // A log, its files and its partition.
+    final MethodHandle logName = method(unifiedLog, "topicPartition", TopicPartition.class);
+    final MethodHandle logDirectory = method(unifiedLog, "dir", File.class);
+    final MethodHandle flush = method(unifiedLog, "flush", void.class, boolean.class);
+    final MethodHandle onlinePartition = method(replicaManager, "onlinePartition", option, TopicPartition.class);
+
+    // Raising the high watermark after an upload, and completing the requests that wait for it.
     private final Class<?> logOffset = type("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
-    public final MethodHandle unknownOffset = getter(logOffset, "UNKNOWN_OFFSET_METADATA", logOffset);
-    public final MethodHandle logName = method(unifiedLog, "topicPartition", TopicPartition.class);
-    public final MethodHandle logDirectory = method(unifiedLog, "dir", File.class);
-    public final MethodHandle flush = method(unifiedLog, "flush", void.class, boolean.class);
-    public final MethodHandle onlinePartition =
-            method(type(BrokerAdvice.REPLICA_MANAGER), "onlinePartition", type("scala.Option"), TopicPartition.class);
-    public final MethodHandle leaderIsrUpdateLock =
-            method(partition, "leaderIsrUpdateLock", ReentrantReadWriteLock.class);
-    public final MethodHandle raiseHighWatermark =
-            method(partition, "maybeIncrementLeaderHW", boolean.class, unifiedLog, long.class);
-    public final MethodHandle truncate = method(partition, "truncateTo", void.class, long.class, boolean.class);
-    /** The last parameter of restart is a scala.Option in 4.0, and later an Optional. This returns an empty one. */
-    public final MethodHandle sameLogStart = method(partition, "truncateFullyAndStartAt$default$3", Object.class);
-    public final MethodHandle restart;
-    public final MethodHandle nextOffset =
-            method(type("org.apache.kafka.storage.internals.log.LogSegment"), "readNextOffset", long.class);
-    public final MethodHandle some = method(type("scala.Option"), "apply", type("scala.Option"), Object.class);
-    public final MethodHandle setEpochStart =
-            method(partition, "leaderEpochStartOffsetOpt_$eq", void.class, type("scala.Option"));
-    public final MethodHandle futureLogLock = getter(partition, "futureLogLock", Object.class);
-    public final MethodHandle appendAsFollower = method(partition, "appendRecordsToFollowerOrFutureReplica",
-            type("scala.Option"), recordType("MemoryRecords"), boolean.class, int.class);
-    public final MethodHandle assignEpochStart =
-            method(unifiedLog, "assignEpochStartOffset", void.class, int.class, long.class);
-    public final MethodHandle completeDelayedRequests = method(partition, "tryCompleteDelayedRequests", void.class);
-    public final Class<?> tuple = type("scala.Tuple2");
+    final MethodHandle unknownOffset = getter(logOffset, "UNKNOWN_OFFSET_METADATA", logOffset);
+    /** Returns the lock that excludes changes of a partition's leader and ISR. */
+    final MethodHandle leaderIsrUpdateLock = method(partition, "leaderIsrUpdateLock", ReentrantReadWriteLock.class);
+    final MethodHandle raiseHighWatermark = method(partition, "maybeIncrementLeaderHW", boolean.class, unifiedLog, long.class);
+    final MethodHandle completeDelayedRequests = method(partition, "tryCompleteDelayedRequests", void.class);
+
+    // Rewriting a log during its recovery, with the methods that a follower uses.
+    /** Returns the offset after the last record of a segment. */
+    final MethodHandle nextOffset = method(type("org.apache.kafka.storage.internals.log.LogSegment"), "readNextOffset", long.class);
+    final MethodHandle futureLogLock = getter(partition, "futureLogLock", Object.class);
+    final MethodHandle truncate = method(partition, "truncateTo", void.class, long.class, boolean.class);
+    /** The type of an optional argument: scala.Option up to Kafka 4.0, whose log is a Scala class, and Optional later. */
+    private final Class<?> optionalArgument = unifiedLog.getName().startsWith("kafka.") ? option : Optional.class;
+    /** Deletes all records of a log, and starts it at an offset. */
+    final MethodHandle restart = method(partition, "truncateFullyAndStartAt", void.class, long.class, boolean.class, optionalArgument);
+    /** Returns Scala's default for the last argument of {@link #restart}, which is an empty log start offset. */
+    final MethodHandle sameLogStart = method(partition, "truncateFullyAndStartAt$default$3", Object.class);
+    final MethodHandle appendAsFollower = method(partition, "appendRecordsToFollowerOrFutureReplica", option,
+            recordType("MemoryRecords"), boolean.class, int.class);
+
+    // Starting the current leader epoch after a recovery. The log and the partition each keep its start offset.
+    final MethodHandle assignEpochStart = method(unifiedLog, "assignEpochStartOffset", void.class, int.class, long.class);
+    final MethodHandle setEpochStart = method(partition, "leaderEpochStartOffsetOpt_$eq", void.class, option);
 
     // The replicas in the metadata.
     private final Class<?> brokerRegistration = type("org.apache.kafka.metadata.BrokerRegistration");
@@ -57,12 +69,13 @@ public final class AckHooks extends HookResolver {
     /** @throws HookMismatchException naming the first hook that is not as expected */
     public AckHooks(ClassLoader loader) throws HookMismatchException {
         super(loader);
-        restart = method(partition, "truncateFullyAndStartAt", void.class, long.class, boolean.class,
-                unifiedLog.getName().startsWith("kafka.") ? type("scala.Option") : Optional.class);
+        // The advice replaces an argument of the first method, and the result of the second.
         method(unifiedLog, AckAdvice.HIGH_WATERMARK, Object.class, logOffset);
         method(partition, "checkEnoughReplicasReachOffset", tuple, long.class);
-        // Of the classes that have moved, only the ones of this version are instrumented.
-        requireWovenIn(AckAdvice.MODULE, partition, unifiedLog, type(BrokerAdvice.REPLICA_MANAGER),
+        requireWovenIn(AckAdvice.MODULE,
+                partition,
+                unifiedLog,
+                replicaManager,
                 type("org.apache.kafka.server.AssignmentsManager"),
                 type("org.apache.kafka.storage.internals.log.LogFileUtils"),
                 type("kafka.server.metadata.BrokerMetadataPublisher"),
