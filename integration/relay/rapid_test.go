@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// TestRelayOnRapid replicates a topic through fake GCS Rapid buckets, with the real SDK and default settings.
+// TestRelayOnRapid replicates a topic through fake GCS Rapid buckets, with the real SDK and the default latency target.
 // TestRelayOnRapidInVirtualTime in server/relay bounds the slow writes and reads.
 func TestRelayOnRapid(t *testing.T) {
 	const (
