@@ -125,7 +125,7 @@ func (s *schedule) start() (stop func()) {
 		MaxItemAge: time.Second + s.duration(20*time.Second),
 	})
 	s.Combiner, err = combine.New(combine.Options{
-		Identity: identity, Objects: objects, Caps: s.bucket.Caps(),
+		Identity: identity, Objects: objects, Caps: s.bucket.Caps(), ShareObjects: s.intN(2) == 0,
 		Writers: 1 + s.intN(4), Linger: s.duration(15 * ms), MaxFrameBytes: int64(500 + s.intN(5000)),
 		Rotation: combine.Rotation{Appends: 1 + s.intN(5), Bytes: int64(1 + s.intN(10_000)), Age: s.duration(time.Second) + 1},
 	})
