@@ -174,7 +174,11 @@ func (t *Trial) runStages(ctx context.Context, observer Observer, report *Report
 
 	for i, z := range t.zones {
 		observer.OnStage("checking the bucket of zone " + z.Name)
-		verdict := observer.observeFindings(t.openAndCheck(ctx, z))
+		findings := t.openAndCheck(ctx, z)
+		if ctx.Err() != nil { // The findings then describe the interruption, and not the bucket.
+			return context.Cause(ctx)
+		}
+		verdict := observer.observeFindings(findings)
 		report.Buckets[i].Checks = verdict
 		if verdict == backends.Problem {
 			report.Outcome = CheckFailed
