@@ -96,7 +96,7 @@ func (r *Report) Text(w io.Writer) error {
 	optionRow("estimated added latency", "", "", func(o Option) string { return fmt.Sprintf("%.0f ms", o.AddedMS) })
 	usage := func(n, limit float64) string { return p.Sprintf("%.0f of %.0f", n, limit) }
 	optionRow("reads/s per zonal bucket or regional prefix", "", "", func(o Option) string { return usage(o.Reads, o.ReadLimit) })
-	optionRow("writes/s, likewise", "", "", func(o Option) string { return usage(o.Writes, o.WriteLimit) })
+	optionRow("writes/s per zonal bucket or regional prefix", "", "", func(o Option) string { return usage(o.Writes, o.WriteLimit) })
 	optionRow("cores per daemon", "", "", func(o Option) string { return fmt.Sprintf("%.1f", o.Cores) })
 	if err := t.Flush(); err != nil {
 		return err
