@@ -1,5 +1,6 @@
 # Configuration of the Walbridge daemon, identical on all broker hosts. To check it: walbridge config check FILE
-# Only zones is required. Commented keys show the defaults. docs/reference/daemon-config.md explains every key.
+# Only `zones` is required. The commented keys show a default or an example.
+# docs/reference/daemon-config.md explains every key.
 
 # One bucket per availability zone. Name each zone after its brokers' broker.rack.
 # A file:// bucket must contain a directory named .walbridge, which shows that its file system is mounted.
@@ -15,14 +16,14 @@ zones:
 # broker_id: 1
 # local_zone: zone-a
 
-# The address for the broker's agent.
+# The socket to which the broker's agent connects.
 # listen: unix:///run/walbridge/walbridge.sock
 # Prometheus metrics, without authentication; off by default.
 # metrics_listen: 127.0.0.1:9477
 # Profiles and metrics for the daemon's own user; off by default.
 # admin_listen: unix:///run/walbridge/admin.sock
 
-# Minimum retention of the backup. RF=1 data is retained for as long as a restore needs it.
+# How long the backup is kept at least. The data of RF=1 topics is kept for as long as a restore needs it.
 # retention: 1h
 # An optional regional bucket for RF=1 data older than the retention, at about a tenth of the price.
 # archive: s3://my-archive?region=us-east-1
@@ -38,11 +39,13 @@ zones:
 #   copy_bytes: 32MiB            # one upload request; at least the largest max.message.bytes
 #   connections: 32              # at most half of them for one user
 
+# The daemon combines the records of many partitions into a frame, which is one write to a bucket.
 # combine:
 #   linger: 10ms                 # how long a frame waits for more records
 #   max_frames_per_object: 32    # if all buckets support appends
 #   object_age: 1m               # roll an object at this age
 
+# The daemon opens objects before it needs them, so that a write does not wait for an object to be created.
 # pool:
 #   min_depth: 4                 # pre-warmed writers kept even when idle
 #   max_item_age: 2m             # an unused writer of this age is discarded

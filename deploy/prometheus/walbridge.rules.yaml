@@ -1,5 +1,5 @@
-# Alerts for Prometheus. Each has an entry in docs/runbook.md. All daemons are scraped with the job
-# name walbridge, and exporters with walbridge-exporter. Test a change with: promtool test rules walbridge.rules_test.yaml
+# Alerts for Prometheus. Each alert has an entry in docs/runbook.md. The rules expect the job name walbridge for the
+# daemons, and walbridge-exporter for the exporters. Test a change with: promtool test rules walbridge.rules_test.yaml
 groups:
   - name: walbridge
     rules:
@@ -15,6 +15,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.zone }} is unavailable for writes from {{ $labels.instance }}"}
 
+      # Fires if failures cause more than a tenth of the relayed topics' bytes to be sent inline.
       - alert: WalbridgeHighInlineRatio
         expr: |
           sum(rate(walbridge_relay_record_bytes_total{reason=~"upload_timeout|store_unavailable|read_failed|buffer_full"}[10m]))
@@ -23,7 +24,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $value | humanize }}B/s sent inline (cross-AZ) instead of through object storage"}
 
-      # The average also catches a relay that fails after every cooldown.
+      # A failing relay retries after a cooldown, which resets the metric for a moment. The average ignores those moments.
       - alert: WalbridgeRelayFailing
         expr: avg_over_time(walbridge_relay_failing[10m]) > 0.5
         for: 5m
@@ -43,7 +44,11 @@ groups:
         labels: {severity: info}
         annotations: {summary: "The broker at {{ $labels.instance }} is stopped, or its agent is not connected"}
 
-      # Compares the avoided share with that of the past day. A broker whose traffic has fallen may stop relaying.
+      # The avoided share is the share of a broker's replication that does not cross AZs. The alert considers only brokers
+      # whose avoided share exceeded 20 % over the past day, and fires in two cases:
+      #  - The share has fallen by more than half. This is ignored if the traffic has halved too, because a broker with
+      #    little traffic is right to stop relaying.
+      #  - The relay has been disabled.
       - alert: WalbridgeSavingLost
         expr: |
           1 - sum by (instance) (rate(walbridge_relay_cross_az_bytes_total[10m]))
@@ -52,7 +57,7 @@ groups:
                 / sum by (instance) (rate(walbridge_relay_replicated_bytes_total[1d])) > 0.2)
           and sum by (instance) (rate(walbridge_relay_replicated_bytes_total[10m]))
             > 0.5 * sum by (instance) (rate(walbridge_relay_replicated_bytes_total[1d]))
-          # A broker with the relay disabled does not count its replication.
+          # The second case needs its own term, because a broker with the relay disabled does not count its replication.
           or (1 - sum by (instance) (rate(walbridge_relay_cross_az_bytes_total[1d]))
                 / sum by (instance) (rate(walbridge_relay_replicated_bytes_total[1d])) > 0.2)
             and on (instance) walbridge_relay_enabled == 0
@@ -67,8 +72,8 @@ groups:
         labels: {severity: info}
         annotations: {summary: "Object storage costs ${{ $value | humanize }} per hour more than it saves"}
 
-      # Compares whole days a week apart, so that daily and weekly cycles cancel out. It ignores a rise below $10 a day.
-      # The last line requires data for the whole earlier day.
+      # Fires if the last day cost more than 1.25 times the same day a week ago, plus $10. Comparing whole days a week apart
+      # cancels out daily and weekly cycles. The last line requires that the exporter was running when the earlier day began.
       - alert: WalbridgeBillRising
         expr: |
           sum by (job) (increase(walbridge_traffic_dollars_total[1d]))
@@ -140,7 +145,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has {{ $value }} minutes of data waiting to be archived"}
 
-      # A Kafka metric, as named by a JMX exporter without rewrite rules.
+      # This metric comes from Kafka. The rule uses the name that the JMX exporter gives it if there are no rewrite rules.
       - alert: KafkaFailedPartitions
         expr: kafka_server_ReplicaFetcherManager_Value{name="FailedPartitionsCount"} > 0
         for: 5m

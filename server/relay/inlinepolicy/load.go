@@ -150,9 +150,9 @@ func (l Load) fanOut(uploadBytes float64) fanOut {
 // reads returns the number of read requests that all followers need for the upload, if it is stored as the given number
 // of objects. One request reads one contiguous range.
 //
-// The leader sorts the sections by their fetcher in the first AZ, then by their fetcher in the second AZ, and so on. A
-// fetcher in the first AZ therefore finds all its sections in one range. In every other AZ, only the sections of one
-// group are adjacent, so that AZ needs one read for each group.
+// The leader sorts the sections by their first fetcher, then by their second fetcher, and so on. The model assumes that
+// all first fetchers are in the same AZ. A fetcher in that AZ then finds all its sections in one range. In every other AZ,
+// only the sections of one group are adjacent, so that AZ needs one read for each group.
 func (f fanOut) reads(objects float64, objectLayout layout) float64 {
 	firstZoneReads := f.splitByObjects(f.readersPerZone, objects)
 	otherZoneReads := f.splitByObjects(f.groups, objects)
