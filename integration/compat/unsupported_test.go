@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/protobuf/proto"
 
@@ -87,7 +88,9 @@ func (n node) queryAccount(t *testing.T) *walbridgev1.AgentResponse {
 	const agentTag = 1176
 	query, err := proto.Marshal(&walbridgev1.AgentRequest{Account: true})
 	require.NoError(t, err)
-	client := n.Client()
+	client, err := kgo.NewClient(n.Client()...)
+	require.NoError(t, err)
+	defer client.Close()
 	var result walbridgev1.AgentResponse
 	fixture.Eventually(t, "the agent responds", func(ctx context.Context) error {
 		request := kmsg.NewPtrDescribeClusterRequest()
