@@ -6,24 +6,30 @@ import (
 	"sync"
 )
 
-// components are background goroutines. They stop in reverse order, because each may depend on earlier ones.
-type components []*component
+// components is a group of background goroutines. They stop in the reverse order of their start, because each may depend
+// on those that started earlier. The zero value is an empty group. It is not safe for concurrent use.
+type components struct {
+	started []*component
+}
 
+// component is one background goroutine.
 type component struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 }
 
-func (all *components) start(run func(context.Context)) {
+// start calls run in a new goroutine. run must return soon after its context is canceled.
+func (g *components) start(run func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &component{cancel: cancel}
-	p.done.Go(func() { run(ctx) })
-	*all = append(*all, p)
+	c := &component{cancel: cancel}
+	c.done.Go(func() { run(ctx) })
+	g.started = append(g.started, c)
 }
 
-func (all *components) stop() {
-	for _, p := range slices.Backward(*all) {
-		p.cancel()
-		p.done.Wait()
+// stop cancels the goroutines one at a time, and waits for each.
+func (g *components) stop() {
+	for _, c := range slices.Backward(g.started) {
+		c.cancel()
+		c.done.Wait()
 	}
 }

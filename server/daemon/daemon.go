@@ -1,8 +1,13 @@
-// Package daemon assembles and runs the daemon. [Main] sets up the process. [Run] connects the quorum, writers, relay,
-// GC and gRPC service, and can be embedded in tests and benchmarks.
+// Package daemon assembles and runs the daemon, the process that serves one broker's agent. [Main] sets up the process:
+// logging, limits, sockets, metrics and systemd. [Run] connects the components, and can be embedded in tests and benchmarks.
 //
-// The gRPC server starts before the broker's identity is known and the buckets are reachable, so that status can report
-// what the daemon is waiting for. It stops before the components that its in-flight requests depend on.
+// Run starts the components in this order:
+//
+//  1. The gRPC server and the route check. The status can then report what the daemon is waiting for.
+//  2. The quorum of buckets and the relay's reads, once the agent or the configuration has identified the broker.
+//  3. The backup's writers, repair, GC and the relay's writes, once a quorum of buckets has accepted the daemon's claims.
+//
+// The gRPC server stops first, because its requests in flight depend on the other components.
 package daemon
 
 import (
@@ -36,8 +41,9 @@ import (
 type Options struct {
 	Config  *config.Config
 	Version string
-	// Zones and Archive are the buckets. Archive may be nil.
-	Zones   []backends.Zone
+	// Zones holds the bucket of each availability zone.
+	Zones []backends.Zone
+	// Archive is the regional bucket for old RF=1 data, or nil.
 	Archive backends.Bucket
 	// Proxies maps zones to their HTTP proxies, for the status.
 	Proxies map[string]string
@@ -55,13 +61,17 @@ type Options struct {
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 
-	// OnListening is called when the gRPC server has started, OnReady when it accepts uploads, and OnStopping when
-	// shutdown begins. Each may be nil.
-	OnListening, OnReady, OnStopping func()
+	// OnListening is called when the gRPC server has started. It may be nil.
+	OnListening func()
+	// OnReady is called when the daemon accepts uploads. It may be nil.
+	OnReady func()
+	// OnStopping is called when the shutdown begins. It may be nil.
+	OnStopping func()
 	// OnIdentity is called when the broker's identity is known. It may be nil.
 	OnIdentity func(cluster string, broker int32)
-	// OnHeartbeat is called every HeartbeatInterval while no writer is stuck. A zero interval disables it.
-	OnHeartbeat       func()
+	// OnHeartbeat is called every HeartbeatInterval while no writer is stuck.
+	OnHeartbeat func()
+	// HeartbeatInterval is zero if there are no heartbeats.
 	HeartbeatInterval time.Duration
 }
 
@@ -89,6 +99,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) error {
 	d.running.start(d.routes.run)
 	d.service = newService(opts)
 	d.server = startGRPC(l, d.service, opts, func() { cancel(nil) })
+
 	err := d.start(ctx)
 	if err == nil {
 		<-ctx.Done()
@@ -97,85 +108,94 @@ func Run(ctx context.Context, l net.Listener, opts Options) error {
 	return errors.Join(err, d.shutdown())
 }
 
-// instance is the state of one call of Run.
+// instance is the state of one call of Run. The fields are set in the order in which the components start.
 type instance struct {
 	// opts.Config includes the identity and the local zone once they are known.
 	opts Options
 	// cancel begins the shutdown.
-	cancel  context.CancelCauseFunc
+	cancel context.CancelCauseFunc
+	// watchdog holds the goroutine that monitors the writers.
+	watchdog components
+	// running holds all other background goroutines.
+	running components
+
+	routes  *routeMonitor
 	service *rpc.Service
 	server  *grpcServer
-	routes  *routeMonitor
-	// watchdog monitors writers, and running holds all other background goroutines.
-	watchdog, running components
-	writers           atomic.Pointer[writers]
 
-	// zones and archive are nil until openBuckets has set them.
-	zones, archive *quorum.Bucket
-	// strictZones ignores emptied buckets, on which fencing, recovery and GC must not rely.
+	// zones is the quorum of the zones' buckets.
+	zones *quorum.Bucket
+	// strictZones is a view of zones that ignores emptied buckets, on which fencing, recovery and GC must not rely.
 	strictZones *quorum.Bucket
+	// archive is nil if no archive is configured.
+	archive *quorum.Bucket
 	// stored reads strictZones and archive as one bucket.
 	stored rpc.Bucket
-	clock  incarnation.Clock
-	relay  *relay.Relay
+
+	// clock provides the times in object names.
+	clock incarnation.Clock
+	relay *relay.Relay
+	// writers is atomic because the watchdog, which starts earlier, reads it.
+	writers atomic.Pointer[writers]
 }
 
 // start starts the components in the order of their dependencies. If ctx is canceled, it returns nil early.
 func (d *instance) start(ctx context.Context) error {
-	loaded, c := d.opts.Config, awaitIdentity(ctx, d.service, d.opts)
-	if c == nil {
+	loaded := d.opts.Config
+	identified := awaitIdentity(ctx, d.service, d.opts)
+	if identified == nil {
 		return nil
 	}
-	d.opts.Config = c
+	d.opts.Config = identified
 	if d.opts.OnIdentity != nil {
-		d.opts.OnIdentity(c.ClusterID, c.BrokerID)
+		d.opts.OnIdentity(identified.ClusterID, identified.BrokerID)
 	}
+
 	if err := d.openBuckets(); err != nil {
 		return err
 	}
 	if err := d.startRelay(); err != nil {
 		return err
 	}
-	d.service.Bind(rpc.Broker{
-		Bucket: d.stored, Relay: d.relay, LocalZone: c.LocalZone,
-		CheckRack: func(rack string) error { return checkRack(rack, loaded, d.opts, d.cancel) },
-	})
+	racks := rackChecker{loaded: loaded, localZone: identified.LocalZone, logger: d.opts.Logger, restart: d.cancel}
+	d.service.Bind(rpc.Broker{Bucket: d.stored, Relay: d.relay, LocalZone: identified.LocalZone, CheckRack: racks.check})
+
 	features, err := newRF1(d.opts, d.strictZones, d.stored, d.service.RetentionPins)
 	if err != nil {
 		return err
 	}
 	features.repairer.Bootstrap(ctx)
-
-	// Status reports the unreplicated incarnation. It must be the highest one, or doctor detects a second daemon.
-	incarnations := map[incarnation.Kind]uint32{}
-	for _, kind := range []incarnation.Kind{incarnation.Relayed, incarnation.Replicated, incarnation.Unreplicated} {
-		var ok bool
-		if incarnations[kind], ok = claimIncarnation(ctx, d.zones, d.service, d.opts, kind); !ok {
-			return nil
-		}
+	claimed, ok := d.claimIncarnations(ctx)
+	if !ok {
+		return nil
 	}
-	if err := d.startUploads(incarnations, features); err != nil {
+	if err := d.startUploads(claimed, features); err != nil {
 		return err
 	}
-	d.startRelayStore(incarnations[incarnation.Relayed])
+	d.startRelayStore(claimed[incarnation.Relayed])
 	return nil
 }
 
-// shutdown stops whatever has started, each part before those that it uses.
+// shutdown stops whatever has started, each component before those that it uses.
 func (d *instance) shutdown() error {
 	serveErr := d.server.stop()
 	d.running.stop()
 	closeErr := d.closeBuckets()
-	d.watchdog.stop() // Last, so that systemd does not abort a slow shutdown.
+	d.watchdog.stop() // It stops last, so that systemd does not abort a slow shutdown.
 	return errors.Join(serveErr, closeErr)
 }
 
+// openBuckets sets zones, strictZones, archive and stored. It does not wait for any bucket.
 func (d *instance) openBuckets() (err error) {
 	c := d.opts.Config
 	d.zones, err = quorum.New(d.opts.Zones, quorum.Options{
-		Quorum: c.Quorum, Local: c.LocalZone, ZoneTimeout: time.Duration(c.Timeouts.Write),
-		ReadTimeout: time.Duration(c.Timeouts.Read), MaxStragglerBytes: int64(c.Limits.StragglerBytes()),
-		Logger: d.opts.Logger, Registerer: d.opts.Registerer,
+		Quorum:            c.Quorum,
+		Local:             c.LocalZone,
+		ZoneTimeout:       time.Duration(c.Timeouts.Write),
+		ReadTimeout:       time.Duration(c.Timeouts.Read),
+		MaxStragglerBytes: int64(c.Limits.StragglerBytes()),
+		Logger:            d.opts.Logger,
+		Registerer:        d.opts.Registerer,
 	})
 	if err != nil {
 		return err
@@ -183,7 +203,8 @@ func (d *instance) openBuckets() (err error) {
 	d.strictZones = d.zones.Strict(c.ClusterID)
 	d.stored = d.strictZones
 	if d.opts.Archive != nil {
-		if d.archive, err = quorum.New([]backends.Zone{*d.opts.archiveZone()}, quorum.Relaxed); err != nil {
+		d.archive, err = quorum.New([]backends.Zone{*d.opts.archiveZone()}, quorum.Relaxed)
+		if err != nil {
 			return err
 		}
 		d.stored = withArchive(d.strictZones, d.archive)
@@ -192,34 +213,63 @@ func (d *instance) openBuckets() (err error) {
 	return nil
 }
 
-// closeBuckets closes each bucket, through its quorum if it has one.
-func (d *instance) closeBuckets() (err error) {
+// closeBuckets closes every bucket. A quorum closes its own buckets, but the daemon may have stopped before it had one.
+func (d *instance) closeBuckets() error {
+	var errs []error
 	if d.archive != nil {
 		_ = d.archive.Close()
 	} else if d.opts.Archive != nil {
-		err = d.opts.Archive.Close()
+		errs = append(errs, d.opts.Archive.Close())
 	}
+
 	if d.zones != nil {
-		return errors.Join(err, d.zones.Close())
+		errs = append(errs, d.zones.Close())
+	} else {
+		for _, zone := range d.opts.Zones {
+			errs = append(errs, zone.Bucket.Close())
+		}
 	}
-	for _, z := range d.opts.Zones {
-		err = errors.Join(err, z.Bucket.Close())
-	}
-	return err
+	return errors.Join(errs...)
 }
 
-// startRelay starts routing and reads. Records are sent inline until startRelayStore is called.
-func (d *instance) startRelay() (err error) {
-	d.clock = incarnation.NewClock(time.Now())
-	if d.relay, err = newRelay(d.opts, d.clock, d.routes); err != nil {
-		return err
+// timeScale is the factor of [inlinepolicy.Policy.Scaled]. It is not a setting: `make bench` links a second binary with
+// another value.
+var timeScale = "1"
+
+// startRelay starts the relay's reads and its health monitoring. Records are sent inline until startRelayStore is called.
+func (d *instance) startRelay() error {
+	c := d.opts.Config
+	factor, err := strconv.Atoi(timeScale)
+	if err != nil {
+		return fmt.Errorf("time scale: %w", err)
 	}
+	policy := inlinepolicy.New(d.opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c))
+
+	d.clock = incarnation.NewClock(time.Now())
+	d.relay = relay.New(relay.Options{
+		ClusterID: c.ClusterID,
+		BrokerID:  c.BrokerID,
+		Zones:     quorum.LocalFirst(d.opts.Zones, c.LocalZone),
+		Objects: batchstore.Objects{
+			Clock:      d.clock,
+			MaxItemAge: time.Duration(c.Pool.MaxItemAge),
+			Age:        time.Duration(c.Combine.ObjectAge),
+		},
+		Policy:      policy.Scaled(factor),
+		Prices:      d.opts.Storage.Prices,
+		BufferSize:  int64(c.Relay.BufferSize),
+		BucketRoute: d.routes.current,
+		Logger:      d.opts.Logger,
+		Registerer:  d.opts.Registerer,
+	})
 	d.running.start(d.relay.Run)
 	return nil
 }
 
+// startRelayStore starts the relay's writes.
 func (d *instance) startRelayStore(relayedIncarnation uint32) {
-	id := frame.Identity{ClusterID: d.opts.Config.ClusterID, BrokerID: d.opts.Config.BrokerID, Incarnation: relayedIncarnation}
+	c := d.opts.Config
+	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: relayedIncarnation}
 	d.running.start(func(ctx context.Context) {
 		if err := d.relay.RunStore(ctx, id); err != nil {
 			d.opts.Logger.Error("relay: cannot open the buckets; sending all records inline", "err", err)
@@ -227,9 +277,9 @@ func (d *instance) startRelayStore(relayedIncarnation uint32) {
 	})
 }
 
-// startUploads starts the writers, repair and GC, and then accepts uploads.
-func (d *instance) startUploads(incarnations map[incarnation.Kind]uint32, features *rf1) error {
-	w, err := newWriters(d.opts, d.clock, d.zones, incarnations, features.guard, d.cancel)
+// startUploads starts the backup's writers, repair and GC, and then accepts uploads.
+func (d *instance) startUploads(claimed incarnations, features *rf1) error {
+	w, err := d.newWriters(claimed, features.guard)
 	if err != nil {
 		return err
 	}
@@ -237,11 +287,17 @@ func (d *instance) startUploads(incarnations map[incarnation.Kind]uint32, featur
 	d.writers.Store(w)
 	d.running.start(features.repairer.Run)
 	d.running.start(features.repairer.RunRebuilds)
-	collector := newCollector(d.opts, d.clock, incarnations, d.stored, d.service.RetentionPins, features)
+	collector := d.newCollector(claimed, features)
 	d.running.start(collector.Run)
+
 	d.service.Open(rpc.Store{
-		Incarnation: incarnations[incarnation.Unreplicated], Copier: w, PoolStatus: w.poolStatus, GC: collector,
-		Recoverer: features.recoverer, Missing: features.repairer.Missing, OnFenced: d.cancel,
+		Incarnation: claimed[incarnation.Unreplicated],
+		Copier:      w,
+		PoolStatus:  w.poolStatus,
+		GC:          collector,
+		Recoverer:   features.recoverer,
+		Missing:     features.repairer.Missing,
+		OnFenced:    d.cancel,
 	})
 	d.server.setReady()
 	return nil
@@ -249,86 +305,35 @@ func (d *instance) startUploads(incarnations map[incarnation.Kind]uint32, featur
 
 // stopReason returns the error that made the daemon cancel ctx, or nil after a normal shutdown.
 func stopReason(ctx context.Context, logger *slog.Logger) error {
-	switch err := context.Cause(ctx); {
-	case errors.Is(err, wal.ErrFenced):
+	cause := context.Cause(ctx)
+	switch {
+	case errors.Is(cause, wal.ErrFenced):
 		logger.Error("stopping: fenced because the broker was restored on another host. "+
-			"Stop the broker on this host to prevent data loss", "err", err)
-		return err
-	case errors.Is(err, errRackChanged):
-		return err
+			"Stop the broker on this host to prevent data loss", "err", cause)
+		return cause
+	case errors.Is(cause, errRackChanged):
+		return cause
 	default:
 		return nil
 	}
 }
 
 func newService(opts Options) *rpc.Service {
-	c, urls := opts.Config, map[string]string{}
-	for _, z := range c.Zones {
-		urls[z.Name] = backends.RedactURL(z.URL)
+	c := opts.Config
+	redactedURLs := map[string]string{}
+	for _, zone := range c.Zones {
+		redactedURLs[zone.Name] = backends.RedactURL(zone.URL)
 	}
 	return rpc.New(rpc.Options{
-		Identity: rpc.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID}, Version: opts.Version,
-		URLs: urls, Proxies: opts.Proxies,
-		MaxInflightBytes: int64(c.Limits.InflightBytes), MaxCopyBytes: int64(c.Limits.CopyBytes),
-		CopyTimeout: time.Duration(c.Timeouts.Copy),
-		GRPC:        opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,
+		Identity:         rpc.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID},
+		Version:          opts.Version,
+		URLs:             redactedURLs,
+		Proxies:          opts.Proxies,
+		MaxInflightBytes: int64(c.Limits.InflightBytes),
+		MaxCopyBytes:     int64(c.Limits.CopyBytes),
+		CopyTimeout:      time.Duration(c.Timeouts.Copy),
+		GRPC:             opts.GRPC,
+		Logger:           opts.Logger,
+		Registerer:       opts.Registerer,
 	})
-}
-
-// timeScale is the factor of [inlinepolicy.Policy.Scaled]. It is not a setting: `make bench` links a second binary with
-// another value.
-var timeScale = "1"
-
-func newRelay(opts Options, clock incarnation.Clock, routes *routeMonitor) (*relay.Relay, error) {
-	c := opts.Config
-	factor, err := strconv.Atoi(timeScale)
-	if err != nil {
-		return nil, fmt.Errorf("time scale: %w", err)
-	}
-	return relay.New(relay.Options{
-		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: quorum.LocalFirst(opts.Zones, c.LocalZone),
-		BufferSize:  int64(c.Relay.BufferSize),
-		BucketRoute: routes.current,
-		Policy:      inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c)).Scaled(factor),
-		Objects: batchstore.Objects{
-			Clock: clock, MaxItemAge: time.Duration(c.Pool.MaxItemAge), Age: time.Duration(c.Combine.ObjectAge),
-		},
-		Prices: opts.Storage.Prices, Logger: opts.Logger, Registerer: opts.Registerer,
-	}), nil
-}
-
-// claimIncarnation claims a new incarnation. A daemon often starts before its network or file systems, so it retries
-// until it succeeds or ctx is canceled.
-func claimIncarnation(ctx context.Context, zones *quorum.Bucket, service *rpc.Service, opts Options,
-	kind incarnation.Kind,
-) (uint32, bool) {
-	owner := incarnation.Self(opts.Version)
-	owner.Kind = kind
-	const (
-		minBackoff, maxBackoff = 100 * time.Millisecond, time.Second
-		attemptTimeout         = 10 * time.Second
-		logInterval            = time.Minute
-	)
-	var lastLog time.Time
-	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
-		attemptCtx, cancel := context.WithTimeout(ctx, attemptTimeout)
-		number, err := incarnation.Claim(attemptCtx, zones, opts.Config.ClusterID, opts.Config.BrokerID, owner)
-		cancel()
-		if err == nil {
-			return number, true
-		}
-		if ctx.Err() != nil {
-			return 0, false
-		}
-		service.SetWaitReason(fmt.Sprintf("a quorum of buckets: %v", err))
-		if time.Since(lastLog) >= logInterval {
-			lastLog = time.Now()
-			opts.Logger.Warn("waiting for a quorum of buckets; rejecting uploads", "err", err)
-		}
-		select {
-		case <-time.After(backoff):
-		case <-ctx.Done():
-			return 0, false
-		}
-	}
 }

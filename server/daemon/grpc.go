@@ -22,7 +22,8 @@ type grpcServer struct {
 	service *rpc.Service
 	grpc    *grpc.Server
 	health  *health.Server
-	served  chan error // the result of Serve
+	// served receives the error of Serve, if there is one, and is closed when Serve has returned.
+	served chan error
 }
 
 // startGRPC serves in the background and calls onExit when the server stops.
@@ -32,27 +33,30 @@ func startGRPC(l net.Listener, service *rpc.Service, opts Options, onExit func()
 	g.setStatus(grpc_health_v1.HealthCheckResponse_NOT_SERVING)
 	go func() {
 		defer onExit()
-		if err := g.grpc.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+		err := g.grpc.Serve(l)
+		if err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			g.served <- fmt.Errorf("serve on %s: %w", l.Addr(), err)
 		}
 		close(g.served)
 	}()
-	call(opts.OnListening)
+	callIfSet(opts.OnListening)
 	return g
 }
 
+// setReady reports that the daemon accepts uploads.
 func (g *grpcServer) setReady() {
 	g.setStatus(grpc_health_v1.HealthCheckResponse_SERVING)
-	call(g.opts.OnReady)
+	callIfSet(g.opts.OnReady)
 }
 
+// setStatus sets the health status of WalService.
 func (g *grpcServer) setStatus(s grpc_health_v1.HealthCheckResponse_ServingStatus) {
 	g.health.SetServingStatus(walbridgev1.WalService_ServiceDesc.ServiceName, s)
 }
 
 // stop drains in-flight requests for up to timeouts.drain and returns the error of Serve, if any.
 func (g *grpcServer) stop() error {
-	call(g.opts.OnStopping)
+	callIfSet(g.opts.OnStopping)
 	g.opts.Logger.Info("stopping", "inflight_bytes", g.service.InflightBytes())
 	g.health.Shutdown()
 	g.service.Stop()
@@ -67,7 +71,7 @@ func (g *grpcServer) stop() error {
 	return <-g.served
 }
 
-func call(f func()) {
+func callIfSet(f func()) {
 	if f != nil {
 		f()
 	}

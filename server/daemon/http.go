@@ -39,45 +39,52 @@ func (h *livenessHandler) heartbeat() {
 }
 
 func (h *livenessHandler) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
-	if age := time.Since(*h.last.Load()); age > h.timeout {
+	age := time.Since(*h.last.Load())
+	if age > h.timeout {
 		http.Error(w, fmt.Sprintf("stuck for %v", age), http.StatusServiceUnavailable)
 	}
 }
 
-// serveHTTP serves metrics, and profiles on the admin socket, if they are configured.
-func serveHTTP(c *config.Config, registry *prometheus.Registry, liveness http.Handler, logger *slog.Logger) (
-	stop func(), err error,
-) {
+// serveHTTP serves the metrics and the liveness probe on metrics_listen, and the metrics and profiles on admin_listen. It
+// skips an address that is not configured. stop closes the servers.
+func serveHTTP(
+	c *config.Config, registry *prometheus.Registry, liveness http.Handler, logger *slog.Logger,
+) (stop func(), err error) {
 	var servers []*http.Server
 	stop = func() {
-		for _, s := range servers {
-			_ = s.Close()
+		for _, server := range servers {
+			_ = server.Close()
 		}
 	}
 	metrics := http.NewServeMux()
 	metrics.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry}))
 	metrics.Handle("GET /livez", liveness)
+
 	if c.MetricsListen != "" {
-		l, err := net.Listen("tcp", c.MetricsListen)
-		if err != nil {
-			return nil, fmt.Errorf("metrics_listen: %w", err)
+		listener, listenErr := net.Listen("tcp", c.MetricsListen)
+		if listenErr != nil {
+			return nil, fmt.Errorf("metrics_listen: %w", listenErr)
 		}
-		servers = append(servers, startHTTP(connlimit.Listen(l, maxScrapers), metrics, logger))
+		servers = append(servers, startHTTP(connlimit.Listen(listener, maxScrapers), metrics, logger))
 	}
 	if c.AdminListen != "" {
-		u, err := url.Parse(c.AdminListen)
-		if err != nil {
+		listener, listenErr := listenAdmin(c.AdminListen)
+		if listenErr != nil {
 			stop()
-			return nil, fmt.Errorf("admin_listen: %w", err)
+			return nil, fmt.Errorf("admin_listen: %w", listenErr)
 		}
-		l, err := listenUnix(u.Path, 0o600, -1)
-		if err != nil {
-			stop()
-			return nil, fmt.Errorf("admin_listen: %w", err)
-		}
-		servers = append(servers, startHTTP(l, adminHandler(metrics), logger))
+		servers = append(servers, startHTTP(listener, adminHandler(metrics), logger))
 	}
 	return stop, nil
+}
+
+// listenAdmin opens a Unix socket that only the daemon's own user can use.
+func listenAdmin(address string) (net.Listener, error) {
+	u, err := url.Parse(address)
+	if err != nil {
+		return nil, err
+	}
+	return listenUnix(u.Path, 0o600, anyGroup)
 }
 
 func adminHandler(metrics http.Handler) http.Handler {
@@ -91,16 +98,20 @@ func adminHandler(metrics http.Handler) http.Handler {
 	return mux
 }
 
-func startHTTP(l net.Listener, h http.Handler, logger *slog.Logger) *http.Server {
-	// The write timeout must be long enough for CPU profiles.
-	s := &http.Server{
-		Handler: h, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 2 * time.Minute, IdleTimeout: time.Minute,
-		MaxHeaderBytes: 16 << 10,
+// startHTTP serves in the background until the returned server is closed.
+func startHTTP(listener net.Listener, handler http.Handler, logger *slog.Logger) *http.Server {
+	server := &http.Server{
+		Handler:           handler,
+		ReadHeaderTimeout: 5 * time.Second,
+		WriteTimeout:      2 * time.Minute, // It must be long enough for a CPU profile.
+		IdleTimeout:       time.Minute,
+		MaxHeaderBytes:    16 << 10,
 	}
 	go func() {
-		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			logger.Error("cannot serve metrics and profiles", "listen", l.Addr().String(), "err", err)
+		err := server.Serve(listener)
+		if !errors.Is(err, http.ErrServerClosed) {
+			logger.Error("cannot serve metrics and profiles", "listen", listener.Addr().String(), "err", err)
 		}
 	}()
-	return s
+	return server
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/rpc"
@@ -25,32 +26,47 @@ func awaitIdentity(ctx context.Context, service *rpc.Service, opts Options) *con
 		}
 	}
 	id := service.Identity()
-	c.ClusterID, c.BrokerID = id.ClusterID, id.BrokerID
+	c.ClusterID = id.ClusterID
+	c.BrokerID = id.BrokerID
 	if c.LocalZone == "" {
 		c.LocalZone = c.ZoneOf(id.Rack)
 	}
 	return &c
 }
 
-// checkRack compares the broker's rack with the local zone. file is the configuration as loaded, and opts.Config the
-// result of awaitIdentity. It calls restart if a restart would select the right zone.
-func checkRack(rack string, file *config.Config, opts Options, restart func(error)) error {
-	local, zone := opts.Config.LocalZone, file.ZoneOf(rack)
+// rackChecker compares the broker.rack that an agent reports with the daemon's local zone.
+type rackChecker struct {
+	// loaded is the configuration before awaitIdentity has completed it.
+	loaded *config.Config
+	// localZone is the zone whose bucket the daemon prefers, or "".
+	localZone string
+	logger    *slog.Logger
+	// restart stops the daemon, so that its supervisor starts it again.
+	restart func(error)
+}
+
+// check returns an error if the rack belongs to another zone than the local zone, and the operator must correct the
+// configuration. If a restart would select the right zone, it restarts the daemon instead.
+func (r rackChecker) check(rack string) error {
+	rackZone := r.loaded.ZoneOf(rack)
+	hasConfiguredZone := r.loaded.LocalZone != ""
 	switch {
-	case zone == "" && file.LocalZone == "":
-		opts.Logger.Warn("no bucket is configured for this host's availability zone", "rack", rack)
+	case rackZone == "" && !hasConfiguredZone:
+		r.logger.Warn("no bucket is configured for this host's availability zone", "rack", rack)
 		return nil
-	case zone == "" || zone == local:
+	case rackZone == "" || rackZone == r.localZone:
 		return nil
-	case file.LocalZone == "" && !file.HasIdentity():
-		restart(errRackChanged)
+	case !hasConfiguredZone && !r.loaded.HasIdentity():
+		// The local zone came from an earlier rack. After a restart, it will come from this rack.
+		r.restart(errRackChanged)
 		return nil
 	}
-	err := fmt.Errorf("broker.rack is %q, but local_zone is %q; correct or remove local_zone", rack, local)
-	if local == "" {
+
+	err := fmt.Errorf("broker.rack is %q, but local_zone is %q; correct or remove local_zone", rack, r.localZone)
+	if r.localZone == "" {
 		err = fmt.Errorf("broker.rack is %q, but the daemon started without a local zone; "+
 			"set local_zone, or remove cluster_id and broker_id", rack)
 	}
-	opts.Logger.Warn("the local zone differs from broker.rack; bucket requests cross zones", "err", err)
+	r.logger.Warn("the local zone differs from broker.rack; bucket requests cross zones", "err", err)
 	return err
 }

@@ -8,28 +8,39 @@ import (
 	"github.com/walbridge/walbridge/server/wal/catalog"
 )
 
+const (
+	// gcPercent is the value of GOGC: a collection starts when the heap has grown to five times the live heap.
+	gcPercent = 400
+	// ballastBytes raises the heap size at which a collection starts by five times as much, 40 MiB.
+	ballastBytes = 8 << 20
+	// baseMemory is the allowance for everything except the configured buffers, in bytes.
+	baseMemory = 160 << 20
+)
+
 // ballast counts as live heap, but is never written and so uses no physical memory.
 var ballast []byte //nolint:unused // It only needs to be reachable.
 
 // TuneGC reduces the frequency of Go garbage collections, which dominate the p99 upload latency because the live heap
-// is small and the allocation rate is high. It sets GOGC=400 and raises the minimum heap target by 40 MiB. It has no
-// effect if GOGC or GOMEMLIMIT is set.
+// is small and the allocation rate is high. It has no effect if GOGC or GOMEMLIMIT is set.
 func TuneGC() {
 	if os.Getenv("GOGC") == "" && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetGCPercent(400)
-		ballast = make([]byte, 8<<20)
+		debug.SetGCPercent(gcPercent)
+		ballast = make([]byte, ballastBytes)
 	}
 }
 
-// limitMemory derives Go's soft memory limit from the configured buffer sizes, unless GOMEMLIMIT is set.
+// limitMemory sets Go's soft memory limit to the sum of all buffers' limits, unless GOMEMLIMIT is set.
 func limitMemory(c *config.Config) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	other := 160<<20 + int64(c.Relay.BufferSize)
+	limit := int64(baseMemory)
+	limit += int64(c.Relay.BufferSize)
+	limit += int64(c.Limits.InflightBytes)
+	limit += catalog.FetchMemory
+	limit += int64(len(c.Zones)) * int64(c.Limits.StragglerBytes())
 	if c.Archive != "" {
-		other += compactionMemory
+		limit += compactionMemory
 	}
-	buffers := c.Limits.InflightBytes + catalog.FetchMemory + config.Bytes(len(c.Zones))*c.Limits.StragglerBytes()
-	debug.SetMemoryLimit(int64(buffers) + other)
+	debug.SetMemoryLimit(limit)
 }

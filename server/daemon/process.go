@@ -49,53 +49,73 @@ func Main(ctx context.Context, c *config.Config, env Environment) error {
 	if err := setUpProcess(c, env.Registry); err != nil {
 		return err
 	}
-	opts := Options{Config: c, Version: env.Version, Logger: logger, Registerer: env.Registry}
-	opts.RouteCheckInterval = env.RouteCheckInterval
-	var err error
-	if opts.Storage, err = env.LoadPrices(c); err != nil {
-		logger.Warn("cannot load relay.prices; using the list prices", "err", err)
-	}
-	if opts.HeartbeatInterval, err = watchdogPeriod(); err != nil {
+	opts, err := newOptions(c, env, logger)
+	if err != nil {
 		return err
 	}
 	brokerUID, err := LookupBrokerUID(c.Socket)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	var tracer *tracing.Tracer
-	if t := c.Tracing; t.Endpoint != "" {
-		tracer, err = tracing.New(ctx, tracing.Options{
-			Endpoint: t.Endpoint, Headers: t.Headers, SampleRatio: t.SampleRatio, Version: env.Version,
-		})
-		if err != nil {
-			return err
-		}
+
+	tracer, err := newTracer(ctx, c.Tracing, env.Version)
+	if err != nil {
+		return err
+	}
+	if tracer != nil {
 		defer closeTracer(tracer, logger)
 		opts.GRPC = append(opts.GRPC, tracer.Server())
 	}
-	liveness := newLivenessHandler(3 * opts.HeartbeatInterval)
+
+	liveness := newLivenessHandler(heartbeatsPerTimeout * opts.HeartbeatInterval)
 	stopHTTP, err := serveHTTP(c, env.Registry, liveness, logger)
 	if err != nil {
 		return err
 	}
 	defer stopHTTP()
+
 	socket, err := openListener(c)
 	if err != nil {
 		return err
 	}
-	l := socketauth.Listen(socket, socketauth.Options{
-		BrokerUID: brokerUID, Max: c.Limits.Connections, Logger: logger, Registerer: env.Registry,
+	listener := socketauth.Listen(socket, socketauth.Options{
+		BrokerUID:  brokerUID,
+		Max:        c.Limits.Connections,
+		Logger:     logger,
+		Registerer: env.Registry,
 	})
-	reloads := &reloader{load: env.ReloadConfig, running: *c, level: level, listener: l, logger: logger}
+
+	reloads := &reloader{load: env.ReloadConfig, running: *c, level: level, listener: listener, logger: logger}
 	ctx, cancel := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer cancel()
 	background.Go(func() { reloads.run(ctx) })
 
-	opts.reportLifecycle(l.Addr(), liveness.heartbeat, tracer)
+	opts.reportLifecycle(listener.Addr(), liveness.heartbeat, tracer)
 	opts.openZones(ctx, env, tracer)
-	return Run(ctx, l, opts)
+	return Run(ctx, listener, opts)
+}
+
+// newOptions returns the options of Run, without the buckets and the callbacks.
+func newOptions(c *config.Config, env Environment, logger *slog.Logger) (Options, error) {
+	storage, err := env.LoadPrices(c)
+	if err != nil {
+		logger.Warn("cannot load relay.prices; using the list prices", "err", err)
+	}
+	interval, err := heartbeatInterval()
+	if err != nil {
+		return Options{}, err
+	}
+	return Options{
+		Config:             c,
+		Version:            env.Version,
+		Storage:            storage,
+		HeartbeatInterval:  interval,
+		RouteCheckInterval: env.RouteCheckInterval,
+		Logger:             logger,
+		Registerer:         env.Registry,
+	}, nil
 }
 
 // setUpProcess disables core dumps, tunes the Go garbage collector and registers the runtime's metrics.
@@ -111,7 +131,8 @@ func setUpProcess(c *config.Config, registry *prometheus.Registry) error {
 
 // reportLifecycle sets the callbacks that notify systemd, the log, the liveness probe and the tracer, which may be nil.
 func (o *Options) reportLifecycle(listen net.Addr, markAlive func(), tracer *tracing.Tracer) {
-	c, logger := o.Config, o.Logger
+	c := o.Config
+	logger := o.Logger
 	// systemd starts the broker after this notification, so it must not wait for the agent or the buckets.
 	o.OnListening = func() { notify(logger, notifyReady) }
 	o.OnIdentity = func(cluster string, broker int32) {
@@ -130,33 +151,53 @@ func (o *Options) reportLifecycle(listen net.Addr, markAlive func(), tracer *tra
 	}
 }
 
-// openZones sets Zones, Proxies and Archive from the configuration. tracer may be nil.
+// archiveOpenTimeout limits one attempt to open the archive. No upload waits for the archive, so it may be slow.
+const archiveOpenTimeout = time.Minute
+
+// openZones sets Zones, Proxies, RouteChecks and Archive from the configuration. tracer may be nil.
 func (o *Options) openZones(ctx context.Context, env Environment, tracer *tracing.Tracer) {
-	open := func(z config.Zone, timeout time.Duration) backends.Bucket {
-		b := metered.Wrap(env.OpenBucket(z.URL, timeout, o.Logger.With("zone", z.Name)), z.Name, env.Registry)
+	open := func(zone config.Zone, timeout time.Duration) backends.Bucket {
+		bucket := env.OpenBucket(zone.URL, timeout, o.Logger.With("zone", zone.Name))
+		bucket = metered.Wrap(bucket, zone.Name, env.Registry)
 		if tracer != nil {
-			b = tracer.Wrap(b, z.Name)
+			bucket = tracer.Wrap(bucket, zone.Name)
 		}
-		return b
+		return bucket
 	}
 	c := o.Config
 	o.Proxies = map[string]string{}
-	for _, z := range c.Zones {
-		o.Proxies[z.Name] = env.LookupProxy(ctx, z.URL)
-		if check := env.LookupRouteCheck(z.URL); check != nil {
+	for _, zone := range c.Zones {
+		bucket := open(zone, time.Duration(c.Timeouts.Write))
+		o.Zones = append(o.Zones, backends.Zone{Name: zone.Name, Bucket: bucket})
+		o.Proxies[zone.Name] = env.LookupProxy(ctx, zone.URL)
+		if check := env.LookupRouteCheck(zone.URL); check != nil {
 			o.RouteChecks = append(o.RouteChecks, check)
 		}
-		o.Zones = append(o.Zones, backends.Zone{Name: z.Name, Bucket: open(z, time.Duration(c.Timeouts.Write))})
 	}
 	if c.Archive != "" {
-		o.Archive = open(config.Zone{Name: config.ArchiveName, URL: c.Archive}, time.Minute)
+		o.Archive = open(config.Zone{Name: config.ArchiveName, URL: c.Archive}, archiveOpenTimeout)
 	}
 }
 
-func closeTracer(t *tracing.Tracer, logger *slog.Logger) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+// newTracer returns nil without an error if tracing is disabled.
+func newTracer(ctx context.Context, c config.Tracing, version string) (*tracing.Tracer, error) {
+	if c.Endpoint == "" {
+		return nil, nil
+	}
+	return tracing.New(ctx, tracing.Options{
+		Endpoint:    c.Endpoint,
+		Headers:     c.Headers,
+		SampleRatio: c.SampleRatio,
+		Version:     version,
+	})
+}
+
+// closeTracer flushes the remaining spans. An unreachable collector delays the shutdown only briefly.
+func closeTracer(tracer *tracing.Tracer, logger *slog.Logger) {
+	const flushTimeout = 2 * time.Second
+	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
-	if err := t.Close(ctx); err != nil {
+	if err := tracer.Close(ctx); err != nil {
 		logger.Warn("cannot flush traces", "err", err)
 	}
 }

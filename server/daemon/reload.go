@@ -14,6 +14,7 @@ import (
 
 // reloader applies changes of the configuration file to the running daemon, where possible.
 type reloader struct {
+	// load reads and validates the file.
 	load func() (*config.Config, error)
 	// running is the active configuration.
 	running  config.Config
@@ -41,21 +42,26 @@ func (r *reloader) run(ctx context.Context) {
 
 // reload applies all reloadable keys, or none if the file is invalid.
 func (r *reloader) reload() {
-	c, brokerUID, err := r.read()
-	if err != nil {
+	if err := r.applyFile(); err != nil {
 		r.logger.Error("reload failed; keeping the current configuration", "err", err)
-		return
 	}
-	applied, needRestart := config.Changes(&r.running, c)
-	r.running.Log.Level, r.running.Socket.BrokerUser = c.Log.Level, c.Socket.BrokerUser
-	r.level.Set(parseLevel(c.Log))
-	r.listener.SetBrokerUID(brokerUID)
-	r.logger.Info("reloaded", "applied", strings.Join(applied, " "), "wait_for_restart", strings.Join(needRestart, " "))
 }
 
-func (r *reloader) read() (c *config.Config, brokerUID uint32, err error) {
-	if c, err = r.load(); err == nil {
-		brokerUID, err = LookupBrokerUID(c.Socket)
+func (r *reloader) applyFile() error {
+	next, err := r.load()
+	if err != nil {
+		return err
 	}
-	return c, brokerUID, err
+	brokerUID, err := LookupBrokerUID(next.Socket)
+	if err != nil {
+		return err
+	}
+	applied, needRestart := config.Changes(&r.running, next)
+
+	r.running.Log.Level = next.Log.Level
+	r.level.Set(parseLevel(next.Log))
+	r.running.Socket.BrokerUser = next.Socket.BrokerUser
+	r.listener.SetBrokerUID(brokerUID)
+	r.logger.Info("reloaded", "applied", strings.Join(applied, " "), "wait_for_restart", strings.Join(needRestart, " "))
+	return nil
 }

@@ -19,26 +19,38 @@ import (
 // compactionMemory is the memory that moving a window to the archive uses, in bytes.
 const compactionMemory = compact.Memory
 
-// rf1 holds the RF=1 features. No other file of the server imports their packages.
+// rf1 holds the features for partitions with a replication factor of 1, whose backup may be their only other copy. No other
+// file of the server imports the packages of these features.
 type rf1 struct {
-	guard     uploadGuard
+	// guard rejects the uploads of a broker or a leader that has been replaced.
+	guard uploadGuard
+	// recoverer returns the stored records that a new leader's log lacks.
 	recoverer rpc.Recoverer
+	// compactor moves old data to the archive.
 	compactor gc.Compactor
-	repairer  *repair.Repairer
+	// repairer copies objects to the buckets that lack them.
+	repairer *repair.Repairer
 }
 
-func newRF1(opts Options, strictZones *quorum.Bucket, stored rpc.Bucket, pins func() *walbridgev1.RetentionPins) (
-	*rf1, error,
-) {
+// newRF1 creates the features, but starts nothing. pins returns the agent's latest retention pins, or nil.
+func newRF1(
+	opts Options, strictZones *quorum.Bucket, stored rpc.Bucket, pins func() *walbridgev1.RetentionPins,
+) (*rf1, error) {
 	c := opts.Config
+	// The live broker with the lowest ID coordinates the rebuild of a bucket. Without that information, every broker does.
+	isCoordinator := func() bool {
+		liveBrokers := pins().GetLiveBrokers()
+		return len(liveBrokers) == 0 || slices.Min(liveBrokers) == c.BrokerID
+	}
 	repairer, err := repair.New(repair.Options{
-		ClusterID: c.ClusterID, Zones: opts.Zones, Quorum: c.Quorum,
-		WriteTimeout: time.Duration(c.Timeouts.Copy), MaxOpenTime: maxOpenTime(c),
-		IsCoordinator: func() bool {
-			live := pins().GetLiveBrokers()
-			return len(live) == 0 || slices.Min(live) == c.BrokerID
-		},
-		Logger: opts.Logger, Registerer: opts.Registerer,
+		ClusterID:     c.ClusterID,
+		Zones:         opts.Zones,
+		Quorum:        c.Quorum,
+		WriteTimeout:  time.Duration(c.Timeouts.Copy),
+		MaxOpenTime:   maxOpenTime(c),
+		IsCoordinator: isCoordinator,
+		Logger:        opts.Logger,
+		Registerer:    opts.Registerer,
 	})
 	if err != nil {
 		return nil, err

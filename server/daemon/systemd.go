@@ -16,6 +16,7 @@ const (
 	notifyWatchdog = daemon.SdNotifyWatchdog
 )
 
+// notify sends a state to systemd, and logs a failure.
 func notify(logger *slog.Logger, state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
 		logger.Warn("cannot notify systemd", "state", state, "err", err)
@@ -26,17 +27,26 @@ func notify(logger *slog.Logger, state string) {
 func notifyReloading(logger *slog.Logger) {
 	var now unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // This clock cannot fail.
-	notify(logger, fmt.Sprintf("%s\nMONOTONIC_USEC=%d", daemon.SdNotifyReloading, now.Nano()/1000))
+	micros := time.Duration(now.Nano()).Microseconds()
+	notify(logger, fmt.Sprintf("%s\nMONOTONIC_USEC=%d", daemon.SdNotifyReloading, micros))
 }
 
-// watchdogPeriod returns the heartbeat interval for the systemd watchdog and /livez: a third of their timeout.
-func watchdogPeriod() (time.Duration, error) {
-	d, err := daemon.SdWatchdogEnabled(false)
+const (
+	// heartbeatsPerTimeout is the number of heartbeats within the timeout of the systemd watchdog and of /livez. One late
+	// heartbeat therefore causes no restart.
+	heartbeatsPerTimeout = 3
+	// defaultWatchdogTimeout applies to /livez if systemd has no watchdog for the daemon.
+	defaultWatchdogTimeout = 30 * time.Second
+)
+
+// heartbeatInterval returns the time between two heartbeats for the systemd watchdog and /livez.
+func heartbeatInterval() (time.Duration, error) {
+	timeout, err := daemon.SdWatchdogEnabled(false)
 	if err != nil {
 		return 0, fmt.Errorf("WATCHDOG_USEC: %w", err)
 	}
-	if d == 0 {
-		d = 30 * time.Second
+	if timeout == 0 {
+		timeout = defaultWatchdogTimeout
 	}
-	return d / 3, nil
+	return timeout / heartbeatsPerTimeout, nil
 }

@@ -15,17 +15,22 @@ const stuckAfter = 5 * time.Second
 // runWatchdog calls opts.OnHeartbeat periodically while no writer is stuck, until ctx is canceled.
 func runWatchdog(ctx context.Context, heartbeats func() []combine.Heartbeat, opts Options) {
 	limit := time.Duration(opts.Config.Timeouts.Copy) + stuckAfter
-	isStuck := func(h combine.Heartbeat) bool { return h.State != combine.Idle && time.Since(h.Since) > limit }
-	for tick, wasStuck := time.Tick(opts.HeartbeatInterval), false; ; {
-		all := heartbeats()
-		i := slices.IndexFunc(all, isStuck)
-		if i < 0 {
+	isStuck := func(writer combine.Heartbeat) bool {
+		return writer.State != combine.Idle && time.Since(writer.Since) > limit
+	}
+	tick := time.Tick(opts.HeartbeatInterval)
+	hasLogged := false
+	for {
+		states := heartbeats()
+		stuck := slices.IndexFunc(states, isStuck)
+		if stuck < 0 {
+			hasLogged = false
 			opts.OnHeartbeat()
-		} else if !wasStuck {
+		} else if !hasLogged {
+			hasLogged = true
 			opts.Logger.Error("writer stuck; withholding systemd watchdog pings",
-				"writer", i, "state", all[i].State.String(), "since", all[i].Since)
+				"writer", stuck, "state", states[stuck].State.String(), "since", states[stuck].Since)
 		}
-		wasStuck = i >= 0
 		select {
 		case <-tick:
 		case <-ctx.Done():

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/pool"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -15,72 +14,89 @@ import (
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
-// writers routes uploads by kind. Replicated and RF=1 data never share an object, because their retention differs.
+// writers is the backup's write path. It routes each upload by its kind: replicated and RF=1 data never share an object,
+// because their retention differs.
 type writers struct {
-	replicated, unreplicated *writer
-	// guard fences RF=1 uploads. onFenced is called when it finds the whole broker fenced.
-	guard    uploadGuard
+	replicated   *writer
+	unreplicated *writer
+	// guard fences RF=1 uploads.
+	guard uploadGuard
+	// onFenced is called when guard finds that the whole broker is fenced.
 	onFenced func(error)
 }
 
 // uploadGuard rejects the RF=1 uploads of a fenced broker or leader.
 type uploadGuard interface {
-	// Admit is called before the entries are written, and Confirm before they are acknowledged.
+	// Admit is called before the entries are written.
 	Admit(ctx context.Context, entries []*framev1.Entry) error
+	// Confirm is called after the entries were written to the extent, and before they are acknowledged.
 	Confirm(ctx context.Context, entries []*framev1.Entry, extent frame.Extent) error
 }
 
-// writer is the write path of one incarnation.
+// writer is the write path for one kind of data: a combiner, and the pool of open objects to which it appends frames.
 type writer struct {
 	*combine.Combiner
 	objects *pool.LoadingQueue[combine.Object]
 }
 
-func newWriters(opts Options, clock incarnation.Clock, zones *quorum.Bucket, incarnations map[incarnation.Kind]uint32,
-	guard uploadGuard, onFenced func(error),
-) (*writers, error) {
-	r, err := newWriter(opts, clock, zones, incarnation.Replicated, incarnations[incarnation.Replicated])
+func (d *instance) newWriters(claimed incarnations, guard uploadGuard) (*writers, error) {
+	replicated, err := d.newWriter(incarnation.Replicated, claimed)
 	if err != nil {
 		return nil, err
 	}
-	s, err := newWriter(opts, clock, zones, incarnation.Unreplicated, incarnations[incarnation.Unreplicated])
+	unreplicated, err := d.newWriter(incarnation.Unreplicated, claimed)
 	if err != nil {
 		return nil, err
 	}
-	return &writers{replicated: r, unreplicated: s, guard: guard, onFenced: onFenced}, nil
+	return &writers{replicated: replicated, unreplicated: unreplicated, guard: guard, onFenced: d.cancel}, nil
 }
 
-func newWriter(opts Options, clock incarnation.Clock, zones *quorum.Bucket, kind incarnation.Kind, number uint32) (
-	*writer, error,
-) {
-	c := opts.Config
-	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: number}
-	registerer := combine.WithLabels(opts.Registerer, kind, combine.AllZones)
-	opener := &combine.Opener{Bucket: zones, Identity: id, Clock: clock, Logger: opts.Logger}
+func (d *instance) newWriter(kind incarnation.Kind, claimed incarnations) (*writer, error) {
+	c := d.opts.Config
+	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: claimed[kind]}
+	registerer := combine.WithLabels(d.opts.Registerer, kind, combine.AllZones)
+	opener := &combine.Opener{Bucket: d.zones, Identity: id, Clock: d.clock, Logger: d.opts.Logger}
 	objects := pool.New(pool.Options[combine.Object]{
-		MinDepth: c.Pool.MinDepth, MaxItemAge: time.Duration(c.Pool.MaxItemAge),
-		Load: opener.Open, Discard: opener.Discard, Registerer: registerer,
-		OnDemand: true, // Most brokers upload at most one kind.
+		MinDepth:   c.Pool.MinDepth,
+		MaxItemAge: time.Duration(c.Pool.MaxItemAge),
+		Load:       opener.Open,
+		Discard:    opener.Discard,
+		OnDemand:   true, // Most brokers upload at most one kind.
+		Registerer: registerer,
 	})
+
+	// An append to the quorum normally completes or fails within timeouts.write, so this longer timeout is only a backstop.
+	attemptTimeout := time.Duration(c.Timeouts.Write) * 3 / 2
 	combiner, err := combine.New(combine.Options{
-		Identity: id, Objects: objects, Caps: zones.Caps(), Logger: opts.Logger, Registerer: registerer,
-		Writers: opts.Writers, Linger: time.Duration(c.Combine.Linger),
-		MaxCopyBytes: int64(c.Limits.CopyBytes), FrameTimeout: time.Duration(c.Timeouts.Copy),
-		// A backstop: quorum appends normally complete or fail within timeouts.write.
-		AttemptTimeout: time.Duration(c.Timeouts.Write) * 3 / 2,
+		Identity:       id,
+		Objects:        objects,
+		Caps:           d.zones.Caps(),
+		Writers:        d.opts.Writers,
+		Linger:         time.Duration(c.Combine.Linger),
+		MaxCopyBytes:   int64(c.Limits.CopyBytes),
+		FrameTimeout:   time.Duration(c.Timeouts.Copy),
+		AttemptTimeout: attemptTimeout,
 		Rotation:       combine.Rotation{Appends: c.Combine.MaxFramesPerObject, Age: time.Duration(c.Combine.ObjectAge)},
+		Logger:         d.opts.Logger,
+		Registerer:     registerer,
 	})
-	return &writer{combiner, objects}, err
+	if err != nil {
+		return nil, err
+	}
+	return &writer{Combiner: combiner, objects: objects}, nil
 }
 
+func (w *writers) all() []*writer { return []*writer{w.replicated, w.unreplicated} }
+
+// start starts each pool before its combiner, so that the combiner stops first.
 func (w *writers) start(running *components) {
-	for _, each := range []*writer{w.replicated, w.unreplicated} {
+	for _, each := range w.all() {
 		running.start(each.objects.Run)
 		running.start(each.Run)
 	}
 }
 
-// Copy stores sections that are all of one kind.
+// Copy stores sections that are all of one kind. waited is the time that their records have already spent in the broker.
 func (w *writers) Copy(ctx context.Context, sections []frame.Section, waited time.Duration) (combine.Result, error) {
 	if len(sections) > 0 && sections[0].Entry.GetReplicated() {
 		return w.replicated.Copy(ctx, sections, waited)
@@ -92,9 +108,10 @@ func (w *writers) Copy(ctx context.Context, sections []frame.Section, waited tim
 	return result, err
 }
 
-func (w *writers) copyUnreplicated(ctx context.Context, sections []frame.Section, waited time.Duration) (
-	combine.Result, error,
-) {
+// copyUnreplicated stores RF=1 sections, and checks before and after the write that their leader is not fenced.
+func (w *writers) copyUnreplicated(
+	ctx context.Context, sections []frame.Section, waited time.Duration,
+) (combine.Result, error) {
 	var entries []*framev1.Entry
 	for _, s := range sections {
 		if s.Entry.GetRestorable() { // Recovery ignores other sections, so they need no fencing.
@@ -108,10 +125,10 @@ func (w *writers) copyUnreplicated(ctx context.Context, sections []frame.Section
 		return combine.Result{}, err
 	}
 	result, err := w.unreplicated.Copy(ctx, sections, waited)
-	if err == nil {
-		err = w.guard.Confirm(ctx, entries, result.Extent)
+	if err != nil {
+		return result, err
 	}
-	return result, err
+	return result, w.guard.Confirm(ctx, entries, result.Extent)
 }
 
 // heartbeats returns the state of all frame writers. There are none if w is nil.
@@ -124,25 +141,33 @@ func (w *writers) heartbeats() []combine.Heartbeat {
 
 // Stats returns the totals of both kinds.
 func (w *writers) Stats() combine.Stats {
-	a, b := w.replicated.Stats(), w.unreplicated.Stats()
-	return combine.Stats{
-		Writers: a.Writers + b.Writers, Busy: a.Busy + b.Busy, Queued: a.Queued + b.Queued, Frames: a.Frames + b.Frames,
-		Bytes: a.Bytes + b.Bytes, Uploads: a.Uploads + b.Uploads, FailedFrames: a.FailedFrames + b.FailedFrames,
-		Retries: a.Retries + b.Retries,
+	var total combine.Stats
+	for _, each := range w.all() {
+		stats := each.Stats()
+		total.Writers += stats.Writers
+		total.Busy += stats.Busy
+		total.Queued += stats.Queued
+		total.Frames += stats.Frames
+		total.Bytes += stats.Bytes
+		total.Uploads += stats.Uploads
+		total.FailedFrames += stats.FailedFrames
+		total.Retries += stats.Retries
 	}
+	return total
 }
 
+// poolStatus returns the totals of both kinds' pools.
 func (w *writers) poolStatus() *walbridgev1.PoolStatus {
-	st := &walbridgev1.PoolStatus{}
-	for _, each := range []*writer{w.replicated, w.unreplicated} {
-		s := each.objects.Stats()
-		st.Ready += uint32(s.Depth)
-		st.Target += uint32(s.Target)
-		st.Loading += uint32(s.Loading)
-		st.Created += s.Loaded
-		st.Acquired += s.Acquired
-		st.Discarded += s.DiscardedExpired + s.DiscardedClosed
-		st.Failed += s.LoadErrors
+	total := &walbridgev1.PoolStatus{}
+	for _, each := range w.all() {
+		stats := each.objects.Stats()
+		total.Ready += uint32(stats.Depth)
+		total.Target += uint32(stats.Target)
+		total.Loading += uint32(stats.Loading)
+		total.Created += stats.Loaded
+		total.Acquired += stats.Acquired
+		total.Discarded += stats.DiscardedExpired + stats.DiscardedClosed
+		total.Failed += stats.LoadErrors
 	}
-	return st
+	return total
 }

@@ -12,52 +12,62 @@ import (
 
 type listener struct {
 	net.Listener
-	max int
+	limit int
 
-	mu   sync.Mutex
-	open []*conn // oldest first
+	mu sync.Mutex
+	// open holds the accepted connections that are not closed yet, the oldest first.
+	open []*conn
 }
 
+// conn is a connection that removes itself from its listener when it is closed.
 type conn struct {
 	net.Conn
 	listener *listener
-	host     string
+	// host is the client's address without the port.
+	host string
 }
 
 // Listen returns a listener that keeps at most limit connections of l open.
-func Listen(l net.Listener, limit int) net.Listener { return &listener{Listener: l, max: limit} }
+func Listen(l net.Listener, limit int) net.Listener {
+	return &listener{Listener: l, limit: limit}
+}
 
 func (l *listener) Accept() (net.Conn, error) {
-	inner, err := l.Listener.Accept()
+	accepted, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{Conn: inner, listener: l}
-	c.host, _, _ = net.SplitHostPort(inner.RemoteAddr().String())
+	host, _, _ := net.SplitHostPort(accepted.RemoteAddr().String())
+	c := &conn{Conn: accepted, listener: l, host: host}
 	if evicted := l.add(c); evicted != nil {
 		_ = evicted.Close()
 	}
 	return c, nil
 }
 
-// add tracks c, and returns the connection to close, if any.
+// add tracks a new connection. If that exceeds the limit, it returns the connection to close, and otherwise nil.
 func (l *listener) add(c *conn) (evicted *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open = append(l.open, c); len(l.open) <= l.max {
+	l.open = append(l.open, c)
+	if len(l.open) <= l.limit {
 		return nil
 	}
-	counts := map[string]int{}
+	perHost := map[string]int{}
 	for _, each := range l.open {
-		counts[each.host]++
+		perHost[each.host]++
 	}
-	// MaxFunc returns the first of several maxima.
-	return slices.MaxFunc(l.open, func(a, b *conn) int { return counts[a.host] - counts[b.host] })
+	// MaxFunc returns the first of several maxima, which is the oldest connection of the busiest host.
+	return slices.MaxFunc(l.open, func(a, b *conn) int { return perHost[a.host] - perHost[b.host] })
+}
+
+func (l *listener) remove(c *conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.open = slices.DeleteFunc(l.open, func(other *conn) bool { return other == c })
 }
 
 func (c *conn) Close() error {
-	c.listener.mu.Lock()
-	c.listener.open = slices.DeleteFunc(c.listener.open, func(other *conn) bool { return other == c })
-	c.listener.mu.Unlock()
+	c.listener.remove(c)
 	return c.Conn.Close()
 }

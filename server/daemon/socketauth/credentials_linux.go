@@ -15,9 +15,10 @@ func unixPeer(c *net.UnixConn) (Peer, error) {
 	}
 	var cred *unix.Ucred
 	var credErr error
-	if err := raw.Control(func(fd uintptr) {
+	err = raw.Control(func(fd uintptr) {
 		cred, credErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-	}); err != nil {
+	})
+	if err != nil {
 		return Peer{}, err
 	}
 	if credErr != nil {

@@ -13,6 +13,7 @@ import (
 
 // Options configure a Listener. All are required.
 type Options struct {
+	// BrokerUID is the user that may change data, in addition to root and the daemon's own user.
 	BrokerUID uint32
 	// Max is the maximum number of connections. One user gets at most half of them, and so do all read-only users together.
 	Max        int
@@ -20,104 +21,128 @@ type Options struct {
 	Registerer prometheus.Registerer
 }
 
+// rejection is the reason for closing a new connection. Its values appear in the log and in a metric.
+type rejection string
+
+const (
+	admitted        rejection = ""
+	unknownPeer     rejection = "unknown"
+	tooMany         rejection = "too_many"
+	tooManyForQuota rejection = "too_many_of_peer"
+)
+
+// logInterval is the minimum time between two log lines about rejections, so that a flood of connections does not flood the
+// log.
+const logInterval = time.Second
+
 // Listener closes unidentified and excess connections in Accept. It is safe for concurrent use.
 type Listener struct {
 	net.Listener
-	opts     Options
-	self     uint32
-	broker   atomic.Uint32
-	rejected *prometheus.CounterVec
+	opts      Options
+	daemonUID uint32
+	brokerUID atomic.Uint32
+	rejected  *prometheus.CounterVec
 
-	mu      sync.Mutex
-	total   int
-	perPeer map[string]int
-	lastLog time.Time
-	skipped int
+	mu sync.Mutex
+	// total counts all open connections.
+	total int
+	// perQuota counts the open connections by the result of quotaOf.
+	perQuota map[string]int
+	// loggedAt is when a rejection was last logged.
+	loggedAt time.Time
+	// notLogged counts the rejections since loggedAt.
+	notLogged int
 }
 
-// Listen wraps l with the rules of opts.
-func Listen(l net.Listener, opts Options) *Listener {
-	p := &Listener{Listener: l, opts: opts, self: uint32(os.Getuid()), perPeer: map[string]int{}}
-	p.SetBrokerUID(opts.BrokerUID)
-	p.rejected = prometheus.NewCounterVec(prometheus.CounterOpts{
+// Listen wraps inner with the rules of opts, and registers a metric.
+func Listen(inner net.Listener, opts Options) *Listener {
+	l := &Listener{Listener: inner, opts: opts, daemonUID: uint32(os.Getuid()), perQuota: map[string]int{}}
+	l.SetBrokerUID(opts.BrokerUID)
+	l.rejected = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "walbridge_server_connections_rejected_total",
 		Help: "Connections rejected as unidentified or over the limit.",
 	}, []string{"reason"})
-	opts.Registerer.MustRegister(p.rejected)
-	return p
+	opts.Registerer.MustRegister(l.rejected)
+	return l
 }
 
 // SetBrokerUID changes the broker's user. Open connections are not affected.
-func (l *Listener) SetBrokerUID(uid uint32) { l.broker.Store(uid) }
+func (l *Listener) SetBrokerUID(uid uint32) { l.brokerUID.Store(uid) }
 
-// Accept implements net.Listener.
+// Accept implements net.Listener. The RemoteAddr of the connection is a [Peer].
 func (l *Listener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
-		p, reason := l.admit(c)
-		if reason == "" {
-			return &conn{Conn: c, peer: p, release: sync.OnceFunc(func() { l.release(quotaOf(p)) })}, nil
+		peer, reason := l.admit(c)
+		if reason == admitted {
+			release := sync.OnceFunc(func() { l.release(peer) })
+			return &conn{Conn: c, peer: peer, release: release}, nil
 		}
-		l.reject(p, reason)
+		l.recordRejection(peer, reason)
 		_ = c.Close()
 	}
 }
 
-// admit counts the connection, or returns why it is rejected.
-func (l *Listener) admit(c net.Conn) (p Peer, reason string) {
-	p, err := identify(c)
+// admit identifies the connection's peer. It counts the connection, unless it returns a reason to reject it.
+func (l *Listener) admit(c net.Conn) (Peer, rejection) {
+	peer, err := identify(c)
 	if err != nil {
-		return p, "unknown"
+		return peer, unknownPeer
 	}
-	p.IsReadOnly = !isPrivileged(p.UID, l.broker.Load(), l.self)
+	peer.IsReadOnly = !isPrivileged(peer.UID, l.brokerUID.Load(), l.daemonUID)
+	quota := quotaOf(peer)
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.total >= l.opts.Max:
-		return p, "too_many"
-	case l.perPeer[quotaOf(p)] >= l.opts.Max/2:
-		return p, "too_many_of_peer"
+		return peer, tooMany
+	case l.perQuota[quota] >= l.opts.Max/2:
+		return peer, tooManyForQuota
 	}
 	l.total++
-	l.perPeer[quotaOf(p)]++
-	return p, ""
+	l.perQuota[quota]++
+	return peer, admitted
 }
 
 // quotaOf returns the name of the connection limit that a peer counts towards.
-func quotaOf(p Peer) string {
-	if p.IsReadOnly {
+func quotaOf(peer Peer) string {
+	if peer.IsReadOnly {
 		return "read-only"
 	}
-	return p.Name
+	return peer.Name
 }
 
-func (l *Listener) release(name string) {
+// release undoes admit for a connection that was closed.
+func (l *Listener) release(peer Peer) {
+	quota := quotaOf(peer)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.total--
-	if l.perPeer[name]--; l.perPeer[name] == 0 {
-		delete(l.perPeer, name)
+	l.perQuota[quota]--
+	if l.perQuota[quota] == 0 {
+		delete(l.perQuota, quota)
 	}
 }
 
-// reject counts a rejection and logs at most one line a second: flooding the socket must not flood the log.
-func (l *Listener) reject(p Peer, reason string) {
-	l.rejected.WithLabelValues(reason).Inc()
+func (l *Listener) recordRejection(peer Peer, reason rejection) {
+	l.rejected.WithLabelValues(string(reason)).Inc()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.lastLog) < time.Second {
-		l.skipped++
+	if time.Since(l.loggedAt) < logInterval {
+		l.notLogged++
 		return
 	}
-	l.opts.Logger.Warn("connection rejected", "peer", p.Name, "gid", p.GID, "pid", p.PID, "reason", reason,
-		"not_logged", l.skipped)
-	l.lastLog, l.skipped = time.Now(), 0
+	l.opts.Logger.Warn("connection rejected", "peer", peer.Name, "gid", peer.GID, "pid", peer.PID, "reason", string(reason),
+		"not_logged", l.notLogged)
+	l.loggedAt = time.Now()
+	l.notLogged = 0
 }
 
-// conn releases its slot when it is closed.
+// conn is an admitted connection. It stops counting towards the limits when it is closed.
 type conn struct {
 	net.Conn
 	peer    Peer

@@ -1,4 +1,7 @@
 // Package socketauth identifies Unix socket clients by their peer credentials, and limits their connections.
+//
+// The socket's file mode decides who can connect. Of those users, only the broker's user, the daemon's user and root may
+// change data. This package marks all others as read-only, and package rpc enforces that.
 package socketauth
 
 import (
@@ -10,9 +13,11 @@ import (
 type Peer struct {
 	// Name identifies the peer, also in logs: "uid 1000".
 	Name string
-	// UID, GID and PID are those of the process.
-	UID, GID uint32
-	PID      int32
+	// UID is the user of the client's process when it connected.
+	UID uint32
+	// GID is the primary group of that process.
+	GID uint32
+	PID int32
 	// IsReadOnly is set unless the user is the broker's, the daemon's or root.
 	IsReadOnly bool
 }
@@ -22,8 +27,10 @@ func (Peer) Network() string { return "unix" }
 
 func (p Peer) String() string { return p.Name }
 
-// isPrivileged reports whether a user may change anything. Root and the daemon's own user (self) could bypass the check.
-func isPrivileged(uid, broker, self uint32) bool { return uid == 0 || uid == broker || uid == self }
+// isPrivileged reports whether the user uid may change data. Root and the daemon's own user could bypass the check anyway.
+func isPrivileged(uid, brokerUID, daemonUID uint32) bool {
+	return uid == 0 || uid == brokerUID || uid == daemonUID
+}
 
 var errNoCredentials = errors.New("peer credentials are unavailable")
 

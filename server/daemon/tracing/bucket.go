@@ -11,29 +11,33 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// Wrap returns b with a span for every operation in the zone, as a child of its caller's span, such as a frame's span.
+// instrumentationName identifies the code that has created a span.
+const instrumentationName = "github.com/walbridge/walbridge/server/daemon/tracing"
+
+// Wrap returns a bucket that records a span for every operation of b. The span is a child of the span in the operation's
+// context, such as that of a frame. zone is the bucket's name in the spans.
 func (t *Tracer) Wrap(b backends.Bucket, zone string) backends.Bucket {
-	return &bucket{
-		Bucket: b, zone: zone, tracer: t.provider.Tracer("github.com/walbridge/walbridge/server/daemon/tracing"),
-	}
+	return &bucket{Bucket: b, zone: zone, tracer: t.provider.Tracer(instrumentationName)}
 }
 
+// bucket is the decorator that Wrap returns.
 type bucket struct {
 	backends.Bucket
 	zone   string
 	tracer trace.Tracer
 }
 
-// startSpan starts a span; the returned function ends it with the operation's error.
-func (b *bucket) startSpan(ctx context.Context, op, object string, attrs ...attribute.KeyValue,
+// startSpan starts the span of an operation. The returned function ends the span with the operation's error.
+func (b *bucket) startSpan(
+	ctx context.Context, op, object string, attrs ...attribute.KeyValue,
 ) (context.Context, func(error)) {
-	ctx, s := b.tracer.Start(ctx, "zone."+op, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(
-		append(attrs, attribute.String("walbridge.zone", b.zone), attribute.String("walbridge.object", object))...))
+	attrs = append(attrs, attribute.String("walbridge.zone", b.zone), attribute.String("walbridge.object", object))
+	ctx, span := b.tracer.Start(ctx, "zone."+op, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attrs...))
 	return ctx, func(err error) {
 		if err != nil {
-			s.SetStatus(codes.Error, err.Error())
+			span.SetStatus(codes.Error, err.Error())
 		}
-		s.End()
+		span.End()
 	}
 }
 
@@ -82,6 +86,7 @@ func (b *bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	return deleted, err
 }
 
+// writer records a span for every Append to the object name.
 type writer struct {
 	backends.Writer
 	bucket *bucket

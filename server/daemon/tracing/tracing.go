@@ -36,36 +36,50 @@ type Tracer struct {
 	exporter *brokerExporter
 }
 
+// exportTimeout limits one request to the collector.
+const exportTimeout = 5 * time.Second
+
 // New returns a Tracer. It does not wait for the collector, which may start later.
 func New(ctx context.Context, o Options) (*Tracer, error) {
-	headers := map[string]string{}
-	for pair := range strings.SplitSeq(o.Headers, ",") {
-		if name, value, ok := strings.Cut(pair, "="); ok {
-			headers[name] = value
-		}
-	}
-	otlp, err := otlptracegrpc.New(ctx, otlptracegrpc.WithEndpointURL(o.Endpoint),
-		otlptracegrpc.WithHeaders(headers),
-		otlptracegrpc.WithTimeout(5*time.Second))
+	otlp, err := otlptracegrpc.New(ctx,
+		otlptracegrpc.WithEndpointURL(o.Endpoint),
+		otlptracegrpc.WithHeaders(parseHeaders(o.Headers)),
+		otlptracegrpc.WithTimeout(exportTimeout))
 	if err != nil {
 		return nil, fmt.Errorf("tracing.endpoint %s: %w", o.Endpoint, err)
 	}
 	exporter := &brokerExporter{SpanExporter: otlp}
-	exporter.resource.Store(resource.NewSchemaless(
-		attribute.String("service.name", "walbridge"), attribute.String("service.version", o.Version)))
-	return &Tracer{exporter: exporter, provider: sdk.NewTracerProvider(
-		sdk.WithBatcher(exporter), // Its queue is limited; it drops spans when full.
-		sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(o.SampleRatio))),
-	)}, nil
+	service := resource.NewSchemaless(
+		attribute.String("service.name", "walbridge"),
+		attribute.String("service.version", o.Version))
+	exporter.resource.Store(service)
+
+	provider := sdk.NewTracerProvider(
+		sdk.WithBatcher(exporter), // The batcher drops spans when its queue is full.
+		sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(o.SampleRatio))))
+	return &Tracer{provider: provider, exporter: exporter}, nil
 }
 
-// SetBroker adds the broker's identity to the resource of all spans that are not exported yet.
+// parseHeaders parses the format of Options.Headers.
+func parseHeaders(list string) map[string]string {
+	headers := map[string]string{}
+	for pair := range strings.SplitSeq(list, ",") {
+		if name, value, ok := strings.Cut(pair, "="); ok {
+			headers[name] = value
+		}
+	}
+	return headers
+}
+
+// SetBroker adds the broker's identity to all spans that are not exported yet.
 func (t *Tracer) SetBroker(cluster string, broker int32) {
-	t.exporter.resource.Store(resource.NewSchemaless(append(t.exporter.resource.Load().Attributes(),
-		attribute.String("walbridge.cluster", cluster), attribute.Int("walbridge.broker", int(broker)))...))
+	attrs := t.exporter.resource.Load().Attributes()
+	attrs = append(attrs, attribute.String("walbridge.cluster", cluster), attribute.Int("walbridge.broker", int(broker)))
+	t.exporter.resource.Store(resource.NewSchemaless(attrs...))
 }
 
-// brokerExporter sets the resource at export time, because a provider's resource is immutable.
+// brokerExporter sets each span's resource, which is the set of attributes that describes this process. It does so at export
+// time, because a provider's resource is immutable, and the daemon learns the broker's identity only after its start.
 type brokerExporter struct {
 	sdk.SpanExporter
 	resource atomic.Pointer[resource.Resource]
@@ -74,11 +88,12 @@ type brokerExporter struct {
 func (e *brokerExporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
 	wrapped := make([]sdk.ReadOnlySpan, len(spans))
 	for i, span := range spans {
-		wrapped[i] = resourceSpan{span, e.resource.Load()}
+		wrapped[i] = resourceSpan{ReadOnlySpan: span, resource: e.resource.Load()}
 	}
 	return e.SpanExporter.ExportSpans(ctx, wrapped)
 }
 
+// resourceSpan is a span with a replaced resource.
 type resourceSpan struct {
 	sdk.ReadOnlySpan
 	resource *resource.Resource
@@ -86,10 +101,12 @@ type resourceSpan struct {
 
 func (s resourceSpan) Resource() *resource.Resource { return s.resource }
 
-// Server adds a span to every request, continuing the caller's W3C trace context.
+// Server returns the gRPC option that adds a span to every request, continuing the caller's W3C trace context.
 func (t *Tracer) Server() grpc.ServerOption {
-	return grpc.StatsHandler(otelgrpc.NewServerHandler(
-		otelgrpc.WithTracerProvider(t.provider), otelgrpc.WithPropagators(propagation.TraceContext{})))
+	handler := otelgrpc.NewServerHandler(
+		otelgrpc.WithTracerProvider(t.provider),
+		otelgrpc.WithPropagators(propagation.TraceContext{}))
+	return grpc.StatsHandler(handler)
 }
 
 // Close flushes buffered spans until ctx is done.

@@ -1,0 +1,59 @@
+package daemon
+
+import (
+	"time"
+
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/wal/gc"
+	"github.com/walbridge/walbridge/server/write/incarnation"
+)
+
+// maxOpenTime bounds the time from an object's creation until its last append has completed.
+func maxOpenTime(c *config.Config) time.Duration {
+	return c.MaxObjectOpenTime() + time.Duration(c.Timeouts.Copy)
+}
+
+// relayedLifetime returns how long the relay's objects typically exist, which determines their storage cost. Beyond the
+// retention and the open time, an object waits on average for half of GC's time window, and for half of GC's interval. The
+// formula counts one interval for both waits.
+func relayedLifetime(c *config.Config) time.Duration {
+	return gc.RelayedRetention + maxOpenTime(c) + gc.Interval
+}
+
+// newCollector returns the garbage collector, which deletes the broker's expired objects.
+func (d *instance) newCollector(claimed incarnations, features *rf1) *gc.Collector {
+	c := d.opts.Config
+	kinds := map[uint32]incarnation.Kind{}
+	for kind, number := range claimed {
+		kinds[number] = kind
+	}
+	return gc.New(gc.Options{
+		ClusterID:    c.ClusterID,
+		BrokerID:     c.BrokerID,
+		Zones:        d.opts.Zones,
+		Archive:      d.opts.archiveZone(),
+		Quorum:       c.Quorum,
+		Store:        d.stored,
+		Compactor:    features.compactor,
+		OnRetained:   features.scheduleRepair,
+		Clock:        d.clock,
+		Incarnations: kinds,
+		Retention:    time.Duration(c.Retention),
+		MaxOpenTime:  maxOpenTime(c),
+		Report:       func() gc.Report { return gcReport(d.service.RetentionPins()) },
+		Logger:       d.opts.Logger,
+		Registerer:   d.opts.Registerer,
+	})
+}
+
+// gcReport converts the agent's retention pins, which mark the RF=1 records that GC must keep. If pins is nil, the report
+// has no pin set, which tells GC that the pins are unknown.
+func gcReport(pins *walbridgev1.RetentionPins) gc.Report {
+	if pins == nil {
+		return gc.Report{}
+	}
+	set := &framev1.PinSet{Partitions: pins.GetPartitions(), DeletedTopicIds: pins.GetDeletedTopicIds()}
+	return gc.Report{Pins: set, LiveBrokers: pins.GetLiveBrokers()}
+}
