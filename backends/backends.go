@@ -1,8 +1,11 @@
 // Package backends defines the interface between the daemon and the stores that hold its objects.
 //
-// A store is a [Bucket] of write-once objects. Every store runs the conformance suite, backendtest.Run. Decorators (a
-// quorum of buckets, metrics, injected faults) wrap Buckets in a Bucket and run the same suite. This package imports only
-// the standard library, and backends do not import the server.
+// A store is a [Bucket] of objects. An object is created once, grows only by appends, and is never overwritten. The
+// subdirectories implement the interface for S3, GCS, Azure, file systems and memory, and package registry opens them by URL.
+// Decorators, such as the quorum, the metrics and injected faults, wrap Buckets in another Bucket. Every store and every
+// decorator runs the conformance suite, backendtest.Run.
+//
+// This package imports only the standard library, and backends do not import the server.
 package backends
 
 import (
@@ -14,11 +17,13 @@ import (
 // Bucket is one store: a zone's bucket, or a quorum of them. All methods are safe for concurrent use.
 //
 // Every method returns soon after ctx is done, with an error that wraps ctx.Err(). An error that wraps none of this
-// package's sentinels means "unavailable, outcome unknown".
+// package's sentinels means that the store is unavailable, and that the operation may or may not have taken effect.
 type Bucket interface {
-	// Create opens the object name for writing and fails with ErrExists if it exists. A store that creates the object
-	// with its first bytes may return ErrExists from the first Append instead. If the store supports empty objects, the
-	// object exists, durably and with length 0, when Create returns. ctx limits Create, not the Writer's lifetime.
+	// Create opens a new object for writing. It fails with ErrExists if the name is taken. ctx limits Create, and not
+	// the Writer's lifetime.
+	//
+	// If the store supports empty objects, the object exists, durably and with length 0, when Create returns. A store
+	// that creates the object with its first bytes may return ErrExists from the first Append instead.
 	//
 	// If ctx is derived from [WithUniqueName], the store may omit the check for an existing object.
 	Create(ctx context.Context, name string) (Writer, error)
@@ -28,9 +33,9 @@ type Bucket interface {
 	// undefined. Bytes of a durable Append are visible to every ReadAt that starts after the Append returned.
 	ReadAt(ctx context.Context, name string, p []byte, off int64) error
 
-	// List yields every object below the directory dir, at any depth, in no order; dir "" is the whole bucket. A
-	// directory that does not exist is empty. List ends at the first error. Objects created or deleted meanwhile may or
-	// may not be listed; every other object is listed at least once.
+	// List yields every object below the directory dir, at any depth and in no order. The directory "" is the whole
+	// bucket, and a directory that does not exist is empty. List ends at the first error. An object that is created or
+	// deleted during the listing may or may not be listed. Every other object is listed at least once.
 	List(ctx context.Context, dir string) iter.Seq2[Object, error]
 
 	// Dirs returns the directories directly below dir, sorted, with their full names, so that a caller can list a large
@@ -38,8 +43,8 @@ type Bucket interface {
 	// still be returned.
 	Dirs(ctx context.Context, dir string) ([]string, error)
 
-	// Delete deletes the named objects; one that does not exist counts as deleted. It returns the names that the store
-	// confirmed, even if err is not nil, so that a throttled caller makes progress.
+	// Delete deletes the named objects. An object that does not exist counts as deleted. Delete returns the names that
+	// the store has confirmed, even if err is not nil, so that a throttled caller makes progress.
 	Delete(ctx context.Context, names []string) (deleted []string, err error)
 
 	// Caps returns the append limits. They never shrink, but may grow when a lazily opened bucket becomes available.
@@ -55,8 +60,8 @@ type Zone struct {
 	Bucket Bucket
 }
 
-// Writer writes one object. It is not safe for concurrent use. After an error every later Append fails, and it is
-// unknown whether the bytes of the failed one are stored.
+// Writer writes one object. It is not safe for concurrent use. After an Append has failed, it is unknown whether
+// its bytes are stored, and every later Append fails.
 type Writer interface {
 	// Append adds p to the end of the object. When it returns nil, the bytes are durable and readable. crc is the
 	// CRC-32C of p, as returned by Checksum; if it does not match, the store stores nothing and fails with ErrChecksum.
@@ -80,7 +85,7 @@ type Object struct {
 	DurableSize int64
 }
 
-// Caps holds a backend's append limits.
+// Caps holds a backend's capabilities: its append limits, and whether its requests are billed.
 type Caps struct {
 	// Appends is the number of Appends per object: 1 for a store that does not support appends.
 	Appends int
@@ -92,25 +97,32 @@ type Caps struct {
 	FreeRequests bool
 }
 
-// IsSingleAppend reports whether every object is a single append.
+// IsSingleAppend reports whether the store is known to accept only one Append per object.
 func (c Caps) IsSingleAppend() bool { return c.Appends == 1 && !c.Provisional }
 
-// Names are relative, slash-separated, and at most MaxName bytes long. They consist of a-z A-Z 0-9 . _ - in parts that
-// are not empty and do not start with a dot. Every Bucket rejects other names with ErrName, see CheckName.
+// MaxName is the maximum length of an object's name, in bytes. See [CheckName] for the other rules.
 const MaxName = 512
 
 // Stores wrap these sentinels with context: fmt.Errorf("append %s: %w", name, backends.ErrThrottled).
 var (
-	ErrExists    = errors.New("object exists")
-	ErrNotFound  = errors.New("object not found")
-	ErrRange     = errors.New("range outside the object")
-	ErrChecksum  = errors.New("checksum mismatch")
+	// ErrExists means that another Writer has created an object with this name.
+	ErrExists = errors.New("object exists")
+	// ErrNotFound means that the object does not exist. A missing bucket has no sentinel.
+	ErrNotFound = errors.New("object not found")
+	// ErrRange means that the object ends before the end of the requested bytes.
+	ErrRange = errors.New("range outside the object")
+	// ErrChecksum means that written or read bytes do not match their CRC-32C.
+	ErrChecksum = errors.New("checksum mismatch")
+	// ErrThrottled means that the store limits the request rate. The caller should back off before it retries.
 	ErrThrottled = errors.New("throttled")
-	ErrDenied    = errors.New("access denied")
-	ErrName      = errors.New("invalid object name")
+	// ErrDenied means that the credentials are invalid or lack a permission.
+	ErrDenied = errors.New("access denied")
+	// ErrName means that [CheckName] or [CheckDir] rejects the name.
+	ErrName = errors.New("invalid object name")
 	// ErrClosed is returned for an Append after Close or after a failed Append.
 	ErrClosed = errors.New("writer closed")
-	// ErrTooLarge and ErrTooMany are returned for an Append beyond Caps.
+	// ErrTooLarge is returned for an Append that is longer than Caps.MaxAppend.
 	ErrTooLarge = errors.New("append exceeds the backend's size limit")
-	ErrTooMany  = errors.New("object has reached the backend's append limit")
+	// ErrTooMany is returned for an Append beyond Caps.Appends.
+	ErrTooMany = errors.New("object has reached the backend's append limit")
 )

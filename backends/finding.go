@@ -5,13 +5,19 @@ type Verdict int
 
 // The verdicts of a check.
 const (
-	OK      Verdict = iota
-	Skipped         // the check did not run
-	Warning         // increases cost or risk
-	Problem         // causes an outage or data loss, or costs more than Walbridge saves
+	// OK means that the check passed.
+	OK Verdict = iota
+	// Skipped means that the check did not run.
+	Skipped
+	// Warning marks a finding that increases the cost or the risk.
+	Warning
+	// Problem marks a finding that causes an outage or data loss, or that costs more than Walbridge saves.
+	Problem
 )
 
-func (v Verdict) String() string { return [...]string{"ok", "skipped", "warning", "problem"}[v] }
+var verdictNames = [...]string{OK: "ok", Skipped: "skipped", Warning: "warning", Problem: "problem"}
+
+func (v Verdict) String() string { return verdictNames[v] }
 
 // MarshalText implements encoding.TextMarshaler.
 func (v Verdict) MarshalText() ([]byte, error) { return []byte(v.String()), nil }
@@ -20,7 +26,8 @@ func (v Verdict) MarshalText() ([]byte, error) { return []byte(v.String()), nil 
 type Finding struct {
 	Verdict Verdict `json:"verdict"`
 	// Check is the subject, such as "identity" or "versioning".
-	Check  string `json:"check"`
+	Check string `json:"check"`
+	// Detail describes what the check has found.
 	Detail string `json:"detail"`
 	// Remedy is the corrective action. It is empty if none is needed or Detail includes it.
 	Remedy string `json:"remedy,omitempty"`

@@ -5,8 +5,11 @@ import (
 	"strings"
 )
 
-// CheckName returns nil if name is a valid object name, or an error that wraps ErrName. It keeps names from outside (a
-// cluster id, an object to inspect) from escaping the bucket.
+// CheckName returns nil if name is a valid object name, or else an error that wraps ErrName. Every Bucket calls it, so that a
+// name from outside, such as a cluster ID, cannot escape the bucket.
+//
+// A valid name has at most MaxName bytes, and consists of parts that are separated by slashes. A part is not empty, does not
+// start with a dot, and has only the characters a-z, A-Z, 0-9, dot, underscore and hyphen.
 func CheckName(name string) error {
 	if name == "" {
 		return fmt.Errorf("%w: it is empty", ErrName)
@@ -29,11 +32,17 @@ func CheckDir(dir string) error {
 		case part[0] == '.':
 			return fmt.Errorf("%w %q: part %q starts with a dot", ErrName, dir, part)
 		}
-		for i := range len(part) {
-			if c := part[i]; !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '.' || c == '_' || c == '-') {
+		for _, c := range []byte(part) {
+			if !isNameCharacter(c) {
 				return fmt.Errorf("%w %q: character %q", ErrName, dir, c)
 			}
 		}
 	}
 	return nil
+}
+
+func isNameCharacter(c byte) bool {
+	isLetter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+	isDigit := '0' <= c && c <= '9'
+	return isLetter || isDigit || c == '.' || c == '_' || c == '-'
 }

@@ -6,26 +6,38 @@ import (
 	"strings"
 )
 
+// mask replaces a secret.
 const mask = "xxxxx"
 
-// secretPattern captures a secret in one of its groups. It operates on text, because errors quote invalid URLs too.
+// secretPattern matches the parts of a URL that can be secret. It operates on text, because errors quote invalid URLs too.
+// Each alternative captures its secret in one group.
 var secretPattern = regexp.MustCompile(`(?i)` + strings.Join([]string{
-	`(?:kms_key|role_arn|meta\.[\w-]+)=[^&#]*`, // not secret
+	// These parameters are not secret. They have no group, and only keep the next alternatives from matching.
+	`(?:kms_key|role_arn|meta\.[\w-]+)=[^&#]*`,
+	// The value of a parameter or a setting whose name suggests a secret.
 	`(?:secret|key|sig|signature|token|password|credential|external_id)(?:=|: )([^&]+)`,
-	`:(/?[^/?#][^?#]*)@`, // a password; an AWS secret key can contain slashes
+	// The password in user:password@host. It can contain slashes, as an AWS secret key does.
+	`:(/?[^/?#][^?#]*)@`,
+	// The fragment, which can be the rest of a secret that contains a #.
 	`#(.+)`,
 }, "|"))
+
+// capturedSecret returns the secret in a submatch of secretPattern, or "". At most one of its groups is not empty.
+func capturedSecret(submatch []string) string {
+	return strings.Join(submatch[1:], "")
+}
 
 // Redact masks the passwords, secret parameters and fragment in a URL, a connection string or a setting. It is a
 // heuristic, and may mask more than necessary.
 func Redact(text string) string {
 	return secretPattern.ReplaceAllStringFunc(text, func(match string) string {
-		secret := strings.Join(secretPattern.FindStringSubmatch(match)[1:], "")
+		secret := capturedSecret(secretPattern.FindStringSubmatch(match))
 		if secret == "" {
 			return match
 		}
-		at := strings.LastIndex(match, secret)
-		return match[:at] + mask + match[at+len(secret):]
+		start := strings.LastIndex(match, secret)
+		end := start + len(secret)
+		return match[:start] + mask + match[end:]
 	})
 }
 
@@ -42,12 +54,14 @@ func RedactError(err error, bucketURL string) error {
 	if err == nil {
 		return nil
 	}
-	if _, parseErr := url.Parse(bucketURL); parseErr != nil { // The parser's message can quote any part of a secret.
-		return &redactedError{err, "invalid bucket URL: must be scheme://bucket/prefix, with special characters percent-encoded"}
+	if _, parseErr := url.Parse(bucketURL); parseErr != nil {
+		// The parser's message can quote any part of a secret, so replace all of it.
+		const text = "invalid bucket URL: must be scheme://bucket/prefix, with special characters percent-encoded"
+		return &redactedError{err: err, text: text}
 	}
 	text := err.Error()
-	for _, groups := range secretPattern.FindAllStringSubmatch(bucketURL, -1) {
-		secret := strings.Join(groups[1:], "")
+	for _, submatch := range secretPattern.FindAllStringSubmatch(bucketURL, -1) {
+		secret := capturedSecret(submatch)
 		if secret == "" {
 			continue
 		}
@@ -56,7 +70,7 @@ func RedactError(err error, bucketURL string) error {
 			text = strings.ReplaceAll(text, decoded, mask)
 		}
 	}
-	return &redactedError{err, text}
+	return &redactedError{err: err, text: text}
 }
 
 // redactedError wraps an error and replaces its text.

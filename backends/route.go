@@ -9,7 +9,7 @@ type RouteCheck func(ctx context.Context) Route
 // RouteKind classifies the network path from this host to a bucket by its price.
 type RouteKind int
 
-// The kinds of routes. If a host has several buckets, the highest kind describes the host.
+// The kinds of routes. They are ordered from the best to the worst.
 const (
 	// RouteNotApplicable means that the backend has no route check for this bucket, because the bucket is not in AWS.
 	RouteNotApplicable RouteKind = iota

@@ -11,5 +11,7 @@ func Write(ctx context.Context, b Bucket, name string, p []byte) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(w.Append(ctx, p, Checksum(p)), w.Close(ctx))
+	appendErr := w.Append(ctx, p, Checksum(p))
+	closeErr := w.Close(ctx)
+	return errors.Join(appendErr, closeErr)
 }

@@ -40,8 +40,10 @@ const (
 type endpoint struct {
 	// base has a path to which a key can be appended.
 	base url.URL
-	// service and region are the scope of the signature.
-	service, region string
+	// service is the signing name, s3 or s3express.
+	service string
+	// region is the signing region.
+	region string
 }
 
 // resolveEndpoint has the SDK build a request, without any I/O, and takes the endpoint from that request. This applies all

@@ -55,7 +55,7 @@ func (op *operation) attempt(ctx context.Context) (retry.Class, error) {
 		}
 		err = op.request(ctx)
 		if err == nil {
-			return retry.Permanent, nil
+			return 0, nil
 		}
 
 		class := b.retryClass(err)

@@ -132,8 +132,10 @@ func lookupIPv4(ctx context.Context, host string) (netip.Addr, error) {
 
 // networkPath holds the facts that determine the route from an instance to a bucket.
 type networkPath struct {
-	// host and region are those of the bucket.
-	host, region string
+	// host is the name of the bucket's endpoint.
+	host string
+	// region is the bucket's region.
+	region string
 	// service is the name of the gateway endpoint's service, and of its prefix list.
 	service string
 

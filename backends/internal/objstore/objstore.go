@@ -1,4 +1,7 @@
 // Package objstore implements the parts of backends.Bucket and backends.Writer that do not depend on the store.
+//
+// A name identifies an object within a backends.Bucket. A key identifies it in the store, where the Bucket's objects may be
+// below a root directory, the prefix in the bucket's URL.
 package objstore
 
 import (
@@ -24,25 +27,18 @@ type Writer struct {
 	// Release, if set, is called by Close. failed reports whether an Append has failed.
 	Release func(ctx context.Context, failed bool) error
 
+	// appends counts the successful Appends.
 	appends int
-	size    int64
-	closed  bool
+	// size is the object's length in bytes.
+	size int64
+	// closed is set by Close, and by a failed Append.
+	closed bool
 }
 
 // Append implements backends.Writer.
-func (w *Writer) Append(ctx context.Context, p []byte, crc uint32) (err error) {
-	switch {
-	case w.closed:
-		err = backends.ErrClosed
-	case w.appends >= w.Caps.Appends:
-		err = backends.ErrTooMany
-	case int64(len(p)) > w.Caps.MaxAppend:
-		err = backends.ErrTooLarge
-	case !w.StoreVerifies && backends.Checksum(p) != crc:
-		err = backends.ErrChecksum
-	case ctx.Err() != nil:
-		err = ctx.Err()
-	default:
+func (w *Writer) Append(ctx context.Context, p []byte, crc uint32) error {
+	err := w.checkAppend(ctx, p, crc)
+	if err == nil {
 		err = w.Store(ctx, p, crc, w.size)
 	}
 	if err != nil {
@@ -52,6 +48,22 @@ func (w *Writer) Append(ctx context.Context, p []byte, crc uint32) (err error) {
 	w.appends++
 	w.size += int64(len(p))
 	return nil
+}
+
+// checkAppend returns the error of an Append that must not reach the store.
+func (w *Writer) checkAppend(ctx context.Context, p []byte, crc uint32) error {
+	switch {
+	case w.closed:
+		return backends.ErrClosed
+	case w.appends >= w.Caps.Appends:
+		return backends.ErrTooMany
+	case int64(len(p)) > w.Caps.MaxAppend:
+		return backends.ErrTooLarge
+	case !w.StoreVerifies && backends.Checksum(p) != crc:
+		return backends.ErrChecksum
+	default:
+		return ctx.Err()
+	}
 }
 
 // Close implements backends.Writer.
@@ -78,11 +90,12 @@ func DeleteEach(
 		}
 	}
 	var mu sync.Mutex
-	group, running := errgroup.WithContext(ctx)
+	// untilFailure is canceled by the first failure. The deletes use ctx instead, so that they run to their end.
+	group, untilFailure := errgroup.WithContext(ctx)
 	group.SetLimit(parallelDeletes)
 	for _, name := range names {
 		group.Go(func() error {
-			if err := running.Err(); err != nil {
+			if err := untilFailure.Err(); err != nil {
 				return wrap(name, err)
 			}
 			if err := remove(ctx, name); err != nil {
@@ -107,7 +120,8 @@ func DirPrefix(root, dir string) string {
 	return ""
 }
 
-// Name returns the name of a key relative to the directory root, and reports whether it is a valid name.
+// Name returns the name of the object with this key. It reports whether the key is below the directory root, and the name
+// is valid.
 func Name(root, key string) (string, bool) {
 	name, ok := strings.CutPrefix(key, DirPrefix(root, ""))
 	return name, ok && backends.CheckName(name) == nil

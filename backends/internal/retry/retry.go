@@ -15,11 +15,13 @@ import (
 const MaxDuration = time.Minute
 
 const (
-	minBackoff          = 10 * time.Millisecond
+	// minBackoff is the delay after the first failure. The delay doubles with each further failure, up to maxBackoff.
+	minBackoff = 10 * time.Millisecond
+	// minThrottledBackoff is the least delay after a throttled attempt.
 	minThrottledBackoff = 50 * time.Millisecond
 	maxBackoff          = time.Second
-	// maxRefreshes allows for a background renewal that was in flight during a revocation: its credentials are new to
-	// the client, but revoked too.
+	// maxRefreshes is how often an operation is retried with new credentials. Once is not enough if a background renewal
+	// was in flight during a revocation: the renewed credentials are then revoked too.
 	maxRefreshes = 2
 )
 
@@ -47,26 +49,36 @@ func Do(ctx context.Context, attempt func(context.Context) (Class, error)) error
 	ctx, cancel := context.WithTimeout(ctx, MaxDuration)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
-	attemptCtx, allowsRetries := ctx, backends.AllowsRetries(ctx)
+	allowsRetries := backends.AllowsRetries(ctx)
+	attemptCtx := ctx
 	if allowsRetries {
-		var cancelFirst context.CancelFunc
-		attemptCtx, cancelFirst = context.WithTimeout(ctx, time.Until(deadline)/2)
+		firstCtx, cancelFirst := context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancelFirst()
+		attemptCtx = firstCtx
 	}
 
-	for backoff, refreshes := minBackoff, 0; ; attemptCtx = ctx {
+	backoff := minBackoff
+	refreshes := 0
+	for {
 		class, err := attempt(attemptCtx)
-		switch {
-		case err == nil:
+		if err == nil {
 			return nil
-		case ctx.Err() != nil:
+		}
+		if ctx.Err() != nil {
 			return fmt.Errorf("%w; last attempt: %w", ctx.Err(), err)
-		case class == StaleCredentials && refreshes < maxRefreshes:
+		}
+		attemptCtx = ctx
+
+		if class == StaleCredentials && refreshes < maxRefreshes {
 			refreshes++
 			continue
-		case class == Permanent || class == StaleCredentials || !allowsRetries:
+		}
+		isRetryable := class == Transient || class == Throttled
+		if !isRetryable || !allowsRetries {
 			return err
-		case class == Throttled:
+		}
+
+		if class == Throttled {
 			backoff = max(backoff, minThrottledBackoff)
 		}
 		delay := Jitter(backoff)
