@@ -15,8 +15,9 @@ import (
 // maxReportAge is the age at which an agent's report is stale. Agents report every 10 seconds.
 const maxReportAge = time.Minute
 
-// checkBroker checks the local broker's last report. An agent that is connected only for the relay sends no reports.
-func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
+// checkBroker checks what the daemon knows about the local broker's agent. isRelayConnected reports whether the agent has a
+// session for the relay.
+func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, isRelayConnected bool) {
 	if s.GetIdentityMismatch() != "" {
 		ck.fail("broker", "correct the daemon's configuration and restart it, or point the broker at its own daemon "+
 			"with rwsm.config.target", "%s", s.GetIdentityMismatch())
@@ -33,14 +34,21 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 		ck.fail("broker", "run `walbridge status`; if it lists no blocked partition, check that the broker is running, "+
 			"and search its log for \"backup\"", "partitions with durable acks reject records")
 	}
+	ck.checkBackupReport(s, isRelayConnected)
+}
+
+// checkBackupReport checks the agent's last report. An agent sends reports only while its backup is active.
+func (ck *checker) checkBackupReport(s *walbridgev1.AgentStatus, isRelayConnected bool) {
 	report := s.GetReport()
 	age := time.Since(s.GetTime().AsTime()).Round(time.Second)
-	if connected && (report == nil || age > maxReportAge) {
+	hasRecentReport := report != nil && age <= maxReportAge
+	if isRelayConnected && !hasRecentReport {
 		ck.pass("broker", "agent connected for the relay; backup inactive")
 		return
 	}
 	if report == nil {
-		if s.GetIdentityMismatch() == "" && len(s.GetUnsupportedFeatures()) == 0 {
+		hasConnected := s.GetIdentityMismatch() != "" || len(s.GetUnsupportedFeatures()) > 0
+		if !hasConnected {
 			ck.warn("broker", "start the broker as socket.broker_user, with KAFKA_OPTS=-javaagent:"+ck.AgentJar,
 				"no agent has reported to the daemon")
 		}
@@ -52,9 +60,10 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 	} else {
 		ck.pass("broker", "agent connected; backup active")
 	}
-	if v, err := jarVersion(ck.AgentJar); err == nil && v != report.GetAgentVersion() {
+	installed, err := jarVersion(ck.AgentJar)
+	if err == nil && installed != report.GetAgentVersion() {
 		ck.fail("broker", "restart the broker", "running agent %s, but %s is %s",
-			report.GetAgentVersion(), ck.AgentJar, v)
+			report.GetAgentVersion(), ck.AgentJar, installed)
 	}
 }
 
@@ -62,9 +71,12 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 // is in another container, so it checks the running agent instead. status may be nil.
 func (ck *checker) checkAgentVersion(status *walbridgev1.GetStatusResponse) {
 	agent := ck.AgentJar
-	v, err := jarVersion(agent)
-	if report := status.GetAgent().GetReport(); errors.Is(err, fs.ErrNotExist) && report != nil {
-		agent, v, err = "the running agent", report.GetAgentVersion(), nil
+	version, err := jarVersion(agent)
+	report := status.GetAgent().GetReport()
+	if errors.Is(err, fs.ErrNotExist) && report != nil {
+		agent = "the running agent"
+		version = report.GetAgentVersion()
+		err = nil
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && status.GetRelay().GetAgentConnected():
@@ -74,12 +86,12 @@ func (ck *checker) checkAgentVersion(status *walbridgev1.GetStatusResponse) {
 	case err != nil:
 		ck.fail("agent", "install the jar of this release", "%s: %v", ck.AgentJar, err)
 	case strings.HasPrefix(ck.Version, "dev"):
-		ck.skip("agent", "%s is %s; this daemon is a development build, so versions are not compared", agent, v)
-	case v != ck.Version:
+		ck.skip("agent", "%s is %s; this daemon is a development build, so versions are not compared", agent, version)
+	case version != ck.Version:
 		ck.fail("agent", "install the same release of daemon and agent, and restart the broker",
-			"version mismatch: %s is %s, the daemon is %s", agent, v, ck.Version)
+			"version mismatch: %s is %s, the daemon is %s", agent, version, ck.Version)
 	default:
-		ck.pass("agent", "%s is %s, matching the daemon", agent, v)
+		ck.pass("agent", "%s is %s, matching the daemon", agent, version)
 	}
 }
 
@@ -95,9 +107,10 @@ func jarVersion(path string) (string, error) {
 		return "", fmt.Errorf("no manifest: %w", err)
 	}
 	defer manifest.Close()
-	for lines := bufio.NewScanner(manifest); lines.Scan(); {
-		if v, ok := strings.CutPrefix(lines.Text(), "Implementation-Version: "); ok {
-			return strings.TrimSpace(v), nil
+	lines := bufio.NewScanner(manifest)
+	for lines.Scan() {
+		if version, ok := strings.CutPrefix(lines.Text(), "Implementation-Version: "); ok {
+			return strings.TrimSpace(version), nil
 		}
 	}
 	return "", errors.New("its manifest has no Implementation-Version")

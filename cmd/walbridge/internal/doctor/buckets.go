@@ -22,25 +22,41 @@ import (
 // checkBuckets checks every bucket. status is nil if the daemon is unreachable.
 func (ck *checker) checkBuckets(ctx context.Context, status *walbridgev1.GetStatusResponse) {
 	waitForRoutes := ck.startRouteChecks(ctx)
-	buckets := ck.config.Buckets()
-	results, usable := make([]checker, len(buckets)), make([]bool, len(buckets))
-	var group sync.WaitGroup
-	for i, z := range buckets { // In parallel, so that the timeouts of failing buckets do not add up.
-		results[i] = checker{Options: ck.Options, config: ck.config}
-		group.Go(func() { usable[i] = results[i].checkBucket(ctx, z) })
-	}
-	group.Wait()
-	var last ownership
-	for i, z := range buckets {
-		ck.findings = append(ck.findings, results[i].findings...)
-		if usable[i] && ck.config.HasIdentity() {
-			last = mergeOwnership(last, ck.checkIdentity(ctx, z))
+	var latest ownership
+	for _, result := range ck.checkBucketsInParallel(ctx) {
+		ck.findings = append(ck.findings, result.findings...)
+		if result.isUsable && ck.config.HasIdentity() {
+			latest = mergeOwnership(latest, ck.checkIdentity(ctx, result.zone))
 		}
 	}
 	waitForRoutes()
 	ck.checkSharedDisks()
-	ck.checkDuplicateDaemon(status, last)
-	ck.checkRestored(last)
+	ck.checkDuplicateDaemon(status, latest)
+	ck.checkRestored(latest)
+}
+
+// bucketResult is the outcome of checkBucket for one zone.
+type bucketResult struct {
+	zone     config.Zone
+	findings []backends.Finding
+	isUsable bool
+}
+
+// checkBucketsInParallel returns a result for each bucket, in the order of the configuration. The checks run in parallel, so
+// that the timeouts of failing buckets do not add up.
+func (ck *checker) checkBucketsInParallel(ctx context.Context) []bucketResult {
+	buckets := ck.config.Buckets()
+	results := make([]bucketResult, len(buckets))
+	var checks sync.WaitGroup
+	for i, zone := range buckets {
+		checks.Go(func() {
+			own := checker{Options: ck.Options, config: ck.config}
+			isUsable := own.checkBucket(ctx, zone)
+			results[i] = bucketResult{zone: zone, findings: own.findings, isUsable: isUsable}
+		})
+	}
+	checks.Wait()
+	return results
 }
 
 // isOneRegionalBucket reports whether the only bucket is an S3 general purpose or regional GCS bucket, which tolerates
@@ -49,14 +65,15 @@ func isOneRegionalBucket(zones []config.Zone) bool {
 	if len(zones) != 1 {
 		return false
 	}
-	u, _ := url.Parse(zones[0].URL) // validated by config.Load
-	location, _ := registry.Parse(zones[0].URL)
-	return u.Scheme == "s3" && location.ZoneID == "" || u.Scheme == "gs" && u.Query().Get("mode") == string(gcs.Regional)
+	u, _ := url.Parse(zones[0].URL) // config.Load has validated it.
+	// An Azure container also spans a region, but it tolerates an AZ outage only with some kinds of redundancy.
+	isS3OrGCS := u.Scheme == "s3" || u.Scheme == "gs"
+	return isS3OrGCS && parseLocation(zones[0]).Regional
 }
 
-// checkBucket reports whether a bucket is usable.
+// checkBucket checks a bucket's settings and permissions, and reports whether the bucket is usable.
 func (ck *checker) checkBucket(ctx context.Context, z config.Zone) bool {
-	u, _ := url.Parse(z.URL) // validated by config.Load
+	u, _ := url.Parse(z.URL) // config.Load has validated it.
 	switch u.Scheme {
 	case "s3":
 		return ck.checkS3(ctx, z)
@@ -75,8 +92,9 @@ func (ck *checker) checkBucket(ctx context.Context, z config.Zone) bool {
 	case *gcs.Bucket:
 		ck.checkGCSRules(check, b.Rules())
 	case *azure.Bucket:
-		if account, err := b.Account(ctx); err != nil {
-			ck.skip(check, "storage account settings not checked: %v", err)
+		account, accountErr := b.Account(ctx)
+		if accountErr != nil {
+			ck.skip(check, "storage account settings not checked: %v", accountErr)
 		} else {
 			ck.checkAzureAccount(check, account)
 		}
@@ -84,6 +102,7 @@ func (ck *checker) checkBucket(ctx context.Context, z config.Zone) bool {
 	return ck.checkRoundTrip(ctx, check, b)
 }
 
+// checkAzureAccount checks the settings of a storage account that make it slow or expensive.
 func (ck *checker) checkAzureAccount(check string, a azure.Account) {
 	if !a.Premium {
 		ck.warn(check, "use a premium block blob account", "SKU %s has a latency of tens of milliseconds", a.SKU)
@@ -93,7 +112,7 @@ func (ck *checker) checkAzureAccount(check string, a azure.Account) {
 	}
 }
 
-// checkS3 runs the S3 backend's own diagnostics, which include a round trip.
+// checkS3 runs the S3 backend's own diagnostics, which include a round trip. It reports whether the bucket is usable.
 func (ck *checker) checkS3(ctx context.Context, z config.Zone) bool {
 	o, err := s3.ParseURL(z.URL)
 	if err != nil {
@@ -110,14 +129,16 @@ func (ck *checker) checkS3(ctx context.Context, z config.Zone) bool {
 
 // checkRoundTrip writes, reads, lists and deletes a small object, and reports whether all steps succeeded.
 func (ck *checker) checkRoundTrip(ctx context.Context, check string, b backends.Bucket) bool {
-	limit := time.Duration(ck.config.Timeouts.Write)
+	writeTimeout := time.Duration(ck.config.Timeouts.Write)
+	// A step may take longer than the daemon would wait, so that a slow bucket is not reported as a broken one.
+	stepLimit := 5 * writeTimeout
 	p := &probe{writer: b, reader: b, dir: testPrefix(ck.config) + "/doctor"}
 	name := p.newName()
-	var times []string
-	slow := false
+	var latencies []string
+	isSlow := false
 	for _, step := range p.roundTrip(name) {
 		start := time.Now()
-		stepCtx, cancel := context.WithTimeout(ctx, 5*limit)
+		stepCtx, cancel := context.WithTimeout(ctx, stepLimit)
 		err := step.run(stepCtx)
 		cancel()
 		elapsed := time.Since(start)
@@ -126,23 +147,26 @@ func (ck *checker) checkRoundTrip(ctx context.Context, check string, b backends.
 			ck.fail(check, remedyFor(err), "%s %s: %v", step.name, name, err)
 			return false
 		}
-		times = append(times, fmt.Sprintf("%s %v", step.name, elapsed.Round(10*time.Microsecond)))
-		slow = slow || elapsed > limit
+		latencies = append(latencies, fmt.Sprintf("%s %v", step.name, elapsed.Round(10*time.Microsecond)))
+		if elapsed > writeTimeout {
+			isSlow = true
+		}
 	}
-	if slow {
+	if isSlow {
 		ck.warn(check, "investigate the bucket's latency, or increase timeouts.write",
-			"works, but exceeds timeouts.write (%v): %s", limit, strings.Join(times, ", "))
-		return true
+			"works, but exceeds timeouts.write (%v): %s", writeTimeout, strings.Join(latencies, ", "))
+	} else {
+		ck.pass(check, "works: %s", strings.Join(latencies, ", "))
 	}
-	ck.pass(check, "works: %s", strings.Join(times, ", "))
 	return true
 }
 
 // checkGCSRules checks a GCS bucket's lifecycle, soft delete and versioning settings.
 func (ck *checker) checkGCSRules(check string, r gcs.Rules) {
 	const remove = "remove the lifecycle rule; the daemon deletes expired objects"
+	retention := time.Duration(ck.config.Retention)
 	for _, age := range r.Expirations {
-		if retention := time.Duration(ck.config.Retention); age < retention {
+		if age < retention {
 			ck.fail(check, remove, "risk of data loss: a lifecycle rule deletes objects after %v, but retention is %v",
 				age, retention)
 		} else {
@@ -157,31 +181,7 @@ func (ck *checker) checkGCSRules(check string, r gcs.Rules) {
 	}
 }
 
-type step struct {
-	name string
-	run  func(context.Context) error
-}
-
-func (p *probe) roundTrip(name string) []step {
-	content := []byte("walbridge doctor")
-	var w backends.Writer
-	return []step{
-		{"create", func(ctx context.Context) (err error) {
-			w, err = p.writer.Create(ctx, name)
-			return err
-		}},
-		{"append", func(ctx context.Context) error {
-			err := w.Append(ctx, content, backends.Checksum(content))
-			return errors.Join(err, w.Close(ctx))
-		}},
-		{"read", func(ctx context.Context) error {
-			return p.expectContent(ctx, name, content, 0)
-		}},
-		{"list", func(ctx context.Context) error { return p.expectListed(ctx, name, true) }},
-		{"delete", p.deleteAll},
-	}
-}
-
+// remedyFor returns the operator's next step after a bucket operation has failed with err.
 func remedyFor(err error) string {
 	switch {
 	case errors.Is(err, errViolation):

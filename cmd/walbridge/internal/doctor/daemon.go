@@ -9,59 +9,91 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
+const (
+	// startupTime is how long a new daemon may wait for its buckets before that counts as a problem.
+	startupTime = 5 * time.Second
+	// statusTimeout is the time that remains for a status request after startupTime.
+	statusTimeout = 5 * time.Second
+	// statusPollInterval is the time between two status requests to a daemon that is starting.
+	statusPollInterval = 100 * time.Millisecond
+)
+
 // checkDaemon checks the running daemon and returns its status, or nil if it is unreachable.
 func (ck *checker) checkDaemon(ctx context.Context) *walbridgev1.GetStatusResponse {
-	c := cmp.Or(ck.Daemon, daemonclient.Target(ck.config.Listen))
-	conn, err := c.Dial()
+	status := ck.queryDaemon(ctx)
+	if status == nil {
+		return nil
+	}
+	if status.GetVersion() != ck.Version {
+		ck.warn("daemon", "restart the daemon after an upgrade",
+			"running %s, but this binary is %s", status.GetVersion(), ck.Version)
+	}
+	if isWaitingForAgent(status) {
+		ck.checkBroker(status.GetAgent(), false)
+		return status
+	}
+
+	ck.checkDaemonIdentity(status)
+	const remedy = "no restart is needed"
+	if status.GetWaitingFor() != "" {
+		ck.fail("daemon", "see the zones' findings below; "+remedy, "waiting for %s", status.GetWaitingFor())
+	}
+	for _, zone := range status.GetZones() {
+		if zone.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
+			ck.fail("daemon", "see the zone's findings below; "+remedy, "zone %s is down: %s", zone.GetName(), zone.GetLastError())
+		}
+	}
+	ck.checkBroker(status.GetAgent(), status.GetRelay().GetAgentConnected())
+	ck.checkRelay(status.GetRelay())
+	return status
+}
+
+// queryDaemon adds a finding about whether the daemon responds, and returns its status or nil.
+func (ck *checker) queryDaemon(ctx context.Context) *walbridgev1.GetStatusResponse {
+	target := cmp.Or(ck.Daemon, daemonclient.Target(ck.config.Listen))
+	conn, err := target.Dial()
 	if err != nil {
 		ck.fail("daemon", "correct --target", "%v", err)
 		return nil
 	}
 	defer conn.Close()
-	s, latency, err := statusAfterStartup(ctx, walbridgev1.NewWalServiceClient(conn))
+	response, err := statusAfterStartup(ctx, walbridgev1.NewWalServiceClient(conn))
 	if err != nil {
-		ck.fail("daemon", "see systemctl status walbridge and journalctl -u walbridge", "%v", c.Explain(err))
+		ck.fail("daemon", "see systemctl status walbridge and journalctl -u walbridge", "%v", target.Explain(err))
 		return nil
 	}
-	ck.pass("daemon", "%s responded in %v, incarnation %d, up %v",
-		s.GetVersion(), latency.Round(100*time.Microsecond),
-		s.GetIncarnation(), s.GetUptime().AsDuration().Round(time.Second))
-	if s.GetVersion() != ck.Version {
-		ck.warn("daemon", "restart the daemon after an upgrade",
-			"running %s, but this binary is %s", s.GetVersion(), ck.Version)
-	}
-	if s.GetBrokerId() < 0 { // The daemon is waiting for the agent.
-		ck.checkBroker(s.GetAgent(), false)
-		return s
-	}
-	ck.checkDaemonIdentity(s)
-	if s.GetWaitingFor() != "" {
-		ck.fail("daemon", "see the zones' findings below; no restart is needed", "waiting for %s", s.GetWaitingFor())
-	}
-	for _, z := range s.GetZones() {
-		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
-			ck.fail("daemon", "see the zone's findings below; no restart is needed",
-				"zone %s is down: %s", z.GetName(), z.GetLastError())
-		}
-	}
-	ck.checkBroker(s.GetAgent(), s.GetRelay().GetAgentConnected())
-	ck.checkRelay(s.GetRelay())
-	return s
+	status := response.status
+	latency := response.latency.Round(100 * time.Microsecond)
+	uptime := status.GetUptime().AsDuration().Round(time.Second)
+	ck.pass("daemon", "%s responded in %v, incarnation %d, up %v", status.GetVersion(), latency, status.GetIncarnation(), uptime)
+	return status
 }
 
-// statusAfterStartup returns the daemon's status and the latency of that call. systemd reports a daemon as started before
-// it has opened its buckets, so the call is repeated while a new daemon waits for them.
-func statusAfterStartup(
-	ctx context.Context, client walbridgev1.WalServiceClient,
-) (s *walbridgev1.GetStatusResponse, latency time.Duration, err error) {
-	const startupTime, callTimeout = 5 * time.Second, 5 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, startupTime+callTimeout)
+// isWaitingForAgent reports whether the daemon has yet to learn its broker's identity.
+func isWaitingForAgent(status *walbridgev1.GetStatusResponse) bool { return status.GetBrokerId() < 0 }
+
+// timedStatus is a daemon's status, with the latency of the request for it.
+type timedStatus struct {
+	status  *walbridgev1.GetStatusResponse
+	latency time.Duration
+}
+
+// statusAfterStartup requests the daemon's status. systemd reports a daemon as started before it has opened its buckets, so
+// the request is repeated while a new daemon waits for them.
+func statusAfterStartup(ctx context.Context, client walbridgev1.WalServiceClient) (timedStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, startupTime+statusTimeout)
 	defer cancel()
-	for ; ; time.Sleep(100 * time.Millisecond) {
+	for {
 		start := time.Now()
-		s, err = client.GetStatus(ctx, &walbridgev1.GetStatusRequest{})
-		if s.GetWaitingFor() == "" || s.GetBrokerId() < 0 || s.GetUptime().AsDuration() >= startupTime {
-			return s, time.Since(start), err
+		status, err := client.GetStatus(ctx, &walbridgev1.GetStatusRequest{})
+		if err != nil {
+			return timedStatus{}, err
 		}
+		isWaitingForBuckets := status.GetWaitingFor() != "" && !isWaitingForAgent(status)
+		isNew := status.GetUptime().AsDuration() < startupTime
+		if !isWaitingForBuckets || !isNew {
+			return timedStatus{status: status, latency: time.Since(start)}, nil
+		}
+		time.Sleep(statusPollInterval)
 	}
 }

@@ -31,8 +31,9 @@ func (d startingDaemon) GetStatus(context.Context, *walbridgev1.GetStatusRequest
 func TestWaitsForANewDaemon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for openTime, wait := range map[time.Duration]time.Duration{0: 0, time.Second: time.Second, time.Hour: 5 * time.Second} {
-			s, _, err := statusAfterStartup(t.Context(), startingDaemon{started: time.Now(), openTime: openTime})
+			response, err := statusAfterStartup(t.Context(), startingDaemon{started: time.Now(), openTime: openTime})
 			require.NoError(t, err)
+			s := response.status
 			require.Equal(t, wait, s.GetUptime().AsDuration())
 			require.Equal(t, openTime > wait, s.GetWaitingFor() != "")
 		}

@@ -1,4 +1,8 @@
 // Package doctor diagnoses an installation: the host, the daemon, the agent and the buckets.
+//
+// Each check adds findings to a checker. A finding has a verdict, a description and usually a remedy. A check never returns
+// an error, so that one failure does not hide the others. [Run] performs all checks, and `walbridge trial` uses those in
+// contract.go.
 package doctor
 
 import (
@@ -26,14 +30,15 @@ type Options struct {
 // If c has no identity, it uses that of the daemon.
 // Failures, including the cancellation of ctx, are reported as findings.
 func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding {
-	ck := &checker{Options: opts, config: new(*c)}
+	configCopy := *c // checkDaemon adds the daemon's identity to it.
+	ck := &checker{Options: opts, config: &configCopy}
 	ck.pass("configuration", "%d zones, quorum %d", len(c.Zones), c.Quorum)
 	if len(c.Zones) == c.Quorum && !isOneRegionalBucket(c.Zones) {
 		ck.warn("configuration", "add a zone to tolerate an outage",
 			"the quorum requires all %d zones: writes fail if one is down", len(c.Zones))
 	}
 	ck.checkHost()
-	ck.checkAccess()
+	ck.checkSocket()
 	ck.progress("checking the daemon")
 	status := ck.checkDaemon(ctx)
 	ck.checkAgentVersion(status)
@@ -43,15 +48,20 @@ func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding
 }
 
 // CountProblems returns the number of findings with the verdict [backends.Problem].
-func CountProblems(findings []backends.Finding) (n int) {
-	for _, f := range findings {
-		if f.Verdict == backends.Problem {
-			n++
+func CountProblems(findings []backends.Finding) int {
+	problems := 0
+	for _, finding := range findings {
+		if finding.Verdict == backends.Problem {
+			problems++
 		}
 	}
-	return n
+	return problems
 }
 
+// checker runs checks and collects their findings. It is not safe for concurrent use.
+//
+// The methods pass, skip, warn and fail each add one finding. Their parameter check is the finding's subject, and the format
+// with its arguments is the finding's detail.
 type checker struct {
 	Options
 	config   *config.Config

@@ -17,8 +17,18 @@ import (
 // errViolation distinguishes a wrong response from a failed request.
 var errViolation = errors.New("unsupported storage semantics")
 
-// The semantic checks write up to checkAppends times checkBytes to an object.
-const checkAppends, checkBytes = 3, 16 << 10
+const (
+	// checkAppends is the maximum number of Appends to a test object.
+	checkAppends = 3
+	// checkBytes is the size of each of those Appends.
+	checkBytes = 16 << 10
+)
+
+// step is one named part of a bucket's check.
+type step struct {
+	name string
+	run  func(context.Context) error
+}
 
 // probe accesses one bucket through two clients, like a leader and a follower, so that no client cache hides a fault.
 type probe struct {
@@ -34,6 +44,25 @@ func newProbe(writer, reader backends.Bucket, dir string) *probe {
 	content := make([]byte, checkAppends*checkBytes)
 	_, _ = rand.Read(content) // It never fails.
 	return &probe{writer: writer, reader: reader, dir: dir, content: content}
+}
+
+// roundTrip returns the steps that write, read, list and delete one small object. They must run in order.
+func (p *probe) roundTrip(name string) []step {
+	content := []byte("walbridge doctor")
+	var w backends.Writer
+	return []step{
+		{"create", func(ctx context.Context) (err error) {
+			w, err = p.writer.Create(ctx, name)
+			return err
+		}},
+		{"append", func(ctx context.Context) error {
+			err := w.Append(ctx, content, backends.Checksum(content))
+			return errors.Join(err, w.Close(ctx))
+		}},
+		{"read", func(ctx context.Context) error { return p.expectContent(ctx, name, content, 0) }},
+		{"list", func(ctx context.Context) error { return p.expectListed(ctx, name, true) }},
+		{"delete", p.deleteAll},
+	}
 }
 
 // semantics returns the checks for the parts of the [backends.Bucket] contract that depend on the store. They must run
@@ -58,12 +87,14 @@ func (p *probe) semantics() []step {
 	}
 }
 
+// newName returns the name for a new test object, and remembers it for deleteAll.
 func (p *probe) newName() string {
 	name := p.dir + "/" + ulid.MustNew(ulid.Now(), rand.Reader).String()
 	p.names = append(p.names, name)
 	return name
 }
 
+// deleteAll deletes the test objects. After a failure, another call deletes those that remain.
 func (p *probe) deleteAll(ctx context.Context) error {
 	deleted, err := p.writer.Delete(ctx, p.names)
 	p.names = slices.DeleteFunc(slices.Clone(p.names), func(name string) bool { return slices.Contains(deleted, name) })
@@ -88,7 +119,8 @@ func (p *probe) expectContent(ctx context.Context, name string, want []byte, off
 
 // expectReadError checks that a read of n bytes fails with want.
 func (p *probe) expectReadError(ctx context.Context, name string, n int, want error) error {
-	switch err := p.reader.ReadAt(ctx, name, make([]byte, n), 0); {
+	err := p.reader.ReadAt(ctx, name, make([]byte, n), 0)
+	switch {
 	case err == nil:
 		return fmt.Errorf("%w: a read of %s succeeded instead of failing with %q", errViolation, name, want.Error())
 	case !errors.Is(err, want):
@@ -97,6 +129,7 @@ func (p *probe) expectReadError(ctx context.Context, name string, n int, want er
 	return nil
 }
 
+// expectListed checks whether a listing contains the object.
 func (p *probe) expectListed(ctx context.Context, name string, want bool) error {
 	listed := false
 	for o, err := range p.reader.List(ctx, p.dir) {
@@ -120,34 +153,56 @@ func (p *probe) checkReadAfterWrite(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	for i := 0; i < min(p.writer.Caps().Appends, checkAppends) && err == nil; i++ {
-		chunk := p.content[i*checkBytes:][:checkBytes]
-		if err = w.Append(ctx, chunk, backends.Checksum(chunk)); err == nil {
-			err = p.expectContent(ctx, name, chunk, i*checkBytes)
-		}
-	}
+	err = p.appendAndRead(ctx, w, name)
 	return errors.Join(err, w.Close(ctx))
 }
 
-func (p *probe) checkExclusiveCreate(ctx context.Context) error {
-	const rounds, writers = 5, 4
-	for range rounds {
-		name, errs := p.newName(), make([]error, writers)
-		var group sync.WaitGroup
-		for i := range errs {
-			group.Go(func() { errs[i] = backends.Write(ctx, p.writer, name, p.content[i:][:checkBytes]) })
+// appendAndRead appends to the object as often as the store allows, up to checkAppends times, and reads each Append back.
+func (p *probe) appendAndRead(ctx context.Context, w backends.Writer, name string) error {
+	appends := min(p.writer.Caps().Appends, checkAppends)
+	for i := range appends {
+		offset := i * checkBytes
+		chunk := p.content[offset : offset+checkBytes]
+		if err := w.Append(ctx, chunk, backends.Checksum(chunk)); err != nil {
+			return err
 		}
-		group.Wait()
-		winner := slices.Index(errs, nil)
-		if winner < 0 {
-			return errors.Join(errs...)
-		}
-		if slices.Contains(errs[winner+1:], nil) {
-			return fmt.Errorf("%w: several writers created %s", errViolation, name)
-		}
-		if err := p.expectContent(ctx, name, p.content[winner:][:checkBytes], 0); err != nil {
+		if err := p.expectContent(ctx, name, chunk, offset); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// checkExclusiveCreate runs several races, because the writers of one race may not overlap.
+func (p *probe) checkExclusiveCreate(ctx context.Context) error {
+	const races = 5
+	for range races {
+		if err := p.raceToCreate(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// raceToCreate lets several writers create the same object at once. Exactly one writer must succeed, and the object must
+// have that writer's content.
+func (p *probe) raceToCreate(ctx context.Context) error {
+	const writers = 4
+	name := p.newName()
+	contentOf := func(writer int) []byte { return p.content[writer : writer+checkBytes] }
+	errs := make([]error, writers)
+	var race sync.WaitGroup
+	for writer := range writers {
+		race.Go(func() { errs[writer] = backends.Write(ctx, p.writer, name, contentOf(writer)) })
+	}
+	race.Wait()
+
+	winner := slices.Index(errs, nil)
+	if winner < 0 {
+		return errors.Join(errs...)
+	}
+	if slices.Contains(errs[winner+1:], nil) {
+		return fmt.Errorf("%w: several writers created %s", errViolation, name)
+	}
+	return p.expectContent(ctx, name, contentOf(winner), 0)
 }

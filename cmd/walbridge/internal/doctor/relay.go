@@ -7,29 +7,41 @@ import (
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 
-// checkRelay reports the verdict and the problems that status shows.
-func (ck *checker) checkRelay(r *walbridgev1.RelayStatus) {
-	for _, p := range r.GetHealth().GetProblems() {
-		ck.fail("relay", p.GetCause().GetRemedy(), "%s", health.DescribeProblem(p))
+// checkRelay reports the relay's verdict and problems, as status does, and its forecast load.
+func (ck *checker) checkRelay(relay *walbridgev1.RelayStatus) {
+	problems := relay.GetHealth().GetProblems()
+	for _, problem := range problems {
+		ck.fail("relay", problem.GetCause().GetRemedy(), "%s", health.DescribeProblem(problem))
 	}
-	if len(r.GetHealth().GetProblems()) == 0 && r.GetAgentConnected() { // checkBroker reports a missing agent.
-		ck.pass("relay", "%s", health.Describe(r.GetHealth()))
+	if len(problems) == 0 && relay.GetAgentConnected() { // checkBroker reports a missing agent.
+		ck.pass("relay", "%s", health.Describe(relay.GetHealth()))
 	}
-	if s := r.GetSizing(); s != nil {
-		ck.pass("sizing", "if all brokers have this load, a zonal bucket, or a broker's prefix in a regional one, gets "+
-			"%.0f of %.0f reads and %.0f of %.0f writes per second, and a daemon needs about %.1f cores",
-			s.GetReads(), s.GetReadLimit(), s.GetWrites(), s.GetWriteLimit(), s.GetCores())
-		for _, warning := range s.GetWarnings() {
-			ck.warn("sizing", "see docs/guides/sizing.md", "%s", warning)
-		}
+	if relay.GetSizing() != nil {
+		ck.checkSizing(relay.GetSizing())
 	}
+	ck.checkRelayZones(relay.GetZones())
+}
+
+// checkSizing reports the daemon's forecast for a cluster in which all brokers have this broker's relayed traffic.
+func (ck *checker) checkSizing(s *walbridgev1.RelaySizing) {
+	ck.pass("sizing", "if all brokers have this load, a zonal bucket, or a broker's prefix in a regional one, gets "+
+		"%.0f of %.0f reads and %.0f of %.0f writes per second, and a daemon needs about %.1f cores",
+		s.GetReads(), s.GetReadLimit(), s.GetWrites(), s.GetWriteLimit(), s.GetCores())
+	for _, warning := range s.GetWarnings() {
+		ck.warn("sizing", "see docs/guides/sizing.md", "%s", warning)
+	}
+}
+
+// checkRelayZones warns about each bucket that the relay avoids because its writes have failed.
+func (ck *checker) checkRelayZones(zones []*walbridgev1.RelayZone) {
+	isHealthy := func(zone *walbridgev1.RelayZone) bool { return zone.GetError() == "" }
 	effect := "records cross AZs until a bucket recovers"
-	if slices.ContainsFunc(r.GetZones(), func(z *walbridgev1.RelayZone) bool { return z.GetError() == "" }) {
+	if slices.ContainsFunc(zones, isHealthy) {
 		effect = "the relay uses another bucket until it recovers"
 	}
-	for _, z := range r.GetZones() {
-		if z.GetError() != "" {
-			ck.warn("relay", "see the zone's findings below; "+effect, "zone %s is unhealthy: %s", z.GetName(), z.GetError())
+	for _, zone := range zones {
+		if !isHealthy(zone) {
+			ck.warn("relay", "see the zone's findings below; "+effect, "zone %s is unhealthy: %s", zone.GetName(), zone.GetError())
 		}
 	}
 }
