@@ -11,8 +11,8 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Remembers which consumers have recently been left to a leader although they could have read from a follower, and why. The status
- * shows these events. Thread-safe; times are values of System.nanoTime.
+ * Remembers which consumers were recently sent back to a leader or could not be redirected, and why. The status shows these
+ * events. Thread-safe; times are values of System.nanoTime.
  */
 final class ConsumerLog {
     /** Each reason has its own limit of clients, so that a frequent reason does not evict the others. */
