@@ -15,6 +15,7 @@
  * <ul>
  *   <li>{@code Router} decides which topics are relayed, with the rules of {@code LeaderRoutes}. It runs on the thread
  *       {@code walbridge-relay}.
+ *   <li>{@code RelayUpload} uploads the new batches of those topics on threads of its own, with the rules of {@code RelayPolicy}.
  *   <li>{@code UploadIndex} knows which batches are stored, with a {@code PartitionIndex} for each partition. The thread
  *       {@code walbridge-relay-index} applies upload results and timeouts to it.
  *   <li>{@code Followers} decides what each Fetch response contains, and keeps a {@code RemoteFetcher} for each replica fetcher of
