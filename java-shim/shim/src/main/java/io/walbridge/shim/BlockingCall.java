@@ -22,27 +22,37 @@ import java.util.concurrent.TimeUnit;
  * together at the half-close. That saves a thread wakeup and a system call per message.
  *
  * <p>Only {@link #close} is thread-safe.
+ *
+ * @param <Q> the type of the requests
+ * @param <R> the type of the responses
  */
 final class BlockingCall<Q, R> implements AutoCloseable {
 
-    /** One response being read and one in transit. */
-    static final int PREFETCH = 2;
+    /** The number of responses that the daemon may send ahead: one that is being read, and one in transit. */
+    private static final int PREFETCH = 2;
 
     private final ClientCall<Q, R> call;
-    private final boolean singleFlush;
+    private final boolean isSingleFlush;
+
+    // This object's lock guards the remaining fields, which gRPC's event loop changes.
     private final Deque<R> responses = new ArrayDeque<>(PREFETCH);
+    /** Null while the call is active. */
     private Status closeStatus;
     private Metadata trailers;
     /** Whether the caller waits only for the call to complete, and need not be woken for each response. */
     private boolean awaitsClose;
 
-    /** @param timeout null for no deadline */
+    /**
+     * Starts the call.
+     *
+     * @param timeout null for no deadline
+     */
     BlockingCall(Channel channel, MethodDescriptor<Q, R> method, Duration timeout, Trace trace) {
-        call = channel.newCall(method,
-                timeout == null ? CallOptions.DEFAULT : CallOptions.DEFAULT.withDeadlineAfter(timeout));
-        singleFlush = method.getType().clientSendsOneMessage();
+        CallOptions options = timeout == null ? CallOptions.DEFAULT : CallOptions.DEFAULT.withDeadlineAfter(timeout);
+        call = channel.newCall(method, options);
+        isSingleFlush = method.getType().clientSendsOneMessage();
         call.start(new ResponseListener(), trace.headers());
-        if (!singleFlush) {
+        if (!isSingleFlush) {
             call.request(PREFETCH);
         }
     }
@@ -59,7 +69,8 @@ final class BlockingCall<Q, R> implements AutoCloseable {
      */
     boolean send(Q message) throws InterruptedException {
         synchronized (this) {
-            while (closeStatus == null && !singleFlush && !call.isReady()) { // Single-flush calls get no onReady.
+            // A single-flush call must not wait, because gRPC never calls onReady for it.
+            while (closeStatus == null && !isSingleFlush && !call.isReady()) {
                 wait();
             }
             if (closeStatus != null) {
@@ -70,9 +81,10 @@ final class BlockingCall<Q, R> implements AutoCloseable {
         return true;
     }
 
+    /** Ends the request stream. */
     void halfClose() {
         call.halfClose();
-        if (singleFlush) {
+        if (isSingleFlush) {
             call.request(PREFETCH);
         }
     }
@@ -80,7 +92,7 @@ final class BlockingCall<Q, R> implements AutoCloseable {
     /** Returns the next response, or null after the last one. */
     R next() throws InterruptedException, StatusException {
         R response;
-        boolean open;
+        boolean isActive;
         synchronized (this) {
             while (closeStatus == null && responses.isEmpty()) {
                 wait();
@@ -90,9 +102,9 @@ final class BlockingCall<Q, R> implements AutoCloseable {
                 throwIfFailed();
                 return null;
             }
-            open = closeStatus == null;
+            isActive = closeStatus == null;
         }
-        if (open) {
+        if (isActive) {
             call.request(1);
         }
         return response;
@@ -103,17 +115,17 @@ final class BlockingCall<Q, R> implements AutoCloseable {
         long deadline = System.nanoTime() + idleTimeout.toNanos();
         synchronized (this) {
             while (closeStatus == null && responses.isEmpty()) {
-                long left = deadline - System.nanoTime();
-                if (left <= 0) {
+                long remainingNanos = deadline - System.nanoTime();
+                if (remainingNanos <= 0) {
                     throw Status.DEADLINE_EXCEEDED.withDescription("no response for " + idleTimeout).asException();
                 }
-                TimeUnit.NANOSECONDS.timedWait(this, left);
+                TimeUnit.NANOSECONDS.timedWait(this, remainingNanos);
             }
         }
         return next();
     }
 
-    /** Waits for the call to succeed and returns its only response, or null. */
+    /** Waits for the call to succeed and returns its only response, or null if it has none. */
     synchronized R awaitResponse() throws InterruptedException, StatusException {
         awaitsClose = true;
         while (closeStatus == null) {

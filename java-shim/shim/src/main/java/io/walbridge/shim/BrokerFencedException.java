@@ -7,7 +7,6 @@ import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 public final class BrokerFencedException extends RemoteStorageException {
     private static final long serialVersionUID = 1L;
 
-
     BrokerFencedException(String message, Throwable cause) {
         super(message, cause);
     }

@@ -9,8 +9,9 @@ import java.lang.invoke.MethodType;
 import java.nio.ByteBuffer;
 
 /**
- * Reads the running Kafka's {@code MemoryRecords} and {@code FileRecords}, which are {@code Object} here because their
- * package depends on Kafka's version: {@code org.apache.kafka.common.record}, since 4.3 with {@code .internal}.
+ * Reads the running Kafka's {@code MemoryRecords} and {@code FileRecords} by reflection, because Kafka 4.3 moved them from
+ * {@code org.apache.kafka.common.record} to its subpackage {@code internal}. The agent passes only MemoryRecords, but the
+ * KIP's interface allows both.
  */
 final class BrokerRecords {
 
@@ -30,7 +31,7 @@ final class BrokerRecords {
     /**
      * Wraps the current content of {@code records}, excluding later appends.
      *
-     * @throws IllegalArgumentException unless they are MemoryRecords or FileRecords
+     * @throws IllegalArgumentException unless the records are MemoryRecords or FileRecords
      */
     static Section section(Object records, FileReads reads) {
         try {
@@ -43,8 +44,8 @@ final class BrokerRecords {
         } catch (Throwable e) {
             throw unexpected(e);
         }
-        throw new IllegalArgumentException("cannot copy records of class "
-                + (records == null ? "null" : records.getClass().getName()));
+        String className = records == null ? "null" : records.getClass().getName();
+        throw new IllegalArgumentException("cannot copy records of class " + className);
     }
 
     private record FileSection(Object records, int sizeInBytes, FileReads reads) implements Section {
@@ -74,7 +75,7 @@ final class BrokerRecords {
         ClassLoader loader = BrokerRecords.class.getClassLoader();
         try {
             return Class.forName("org.apache.kafka.common.record." + name, false, loader);
-        } catch (ClassNotFoundException before43) {
+        } catch (ClassNotFoundException movedIn43) {
             try {
                 return Class.forName("org.apache.kafka.common.record.internal." + name, false, loader);
             } catch (ClassNotFoundException e) {
@@ -83,6 +84,7 @@ final class BrokerRecords {
         }
     }
 
+    /** Returns a handle of an instance method, whose receiver has the type Object. */
     private static MethodHandle method(Class<?> type, String name, MethodType signature) {
         try {
             return MethodHandles.publicLookup().findVirtual(type, name, signature)
@@ -92,6 +94,7 @@ final class BrokerRecords {
         }
     }
 
+    /** Converts an exception that a method handle declares, but its method does not throw. An Error is rethrown. */
     private static RuntimeException unexpected(Throwable e) {
         if (e instanceof Error error) {
             throw error;

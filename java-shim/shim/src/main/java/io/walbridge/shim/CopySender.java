@@ -15,25 +15,26 @@ import java.util.List;
 import java.util.zip.CRC32C;
 
 /**
- * Streams one upload request: the header, the bytes of the sections, and the trailer. Each byte is
- * read once, so checksums cover exactly the bytes sent. Small sections share chunks.
+ * Streams one upload request: the header, the bytes of the sections in chunks, and a trailer with each section's checksum.
+ * Each byte is read once, so the checksums cover exactly the bytes that were sent. Small sections share a chunk.
  */
 final class CopySender {
 
     private final BlockingCall<CopyLogSegmentDataRequest, CopyLogSegmentDataResponse> call;
-    private final int chunkBytes;
-    private final List<ByteString> chunk = new ArrayList<>();
-    private int pending;
+    private final int maxChunkBytes;
+    /** The parts of the chunk that has not been sent yet. */
+    private final List<ByteString> chunkParts = new ArrayList<>();
+    private int chunkBytes;
 
-    CopySender(BlockingCall<CopyLogSegmentDataRequest, CopyLogSegmentDataResponse> call, int chunkBytes) {
+    CopySender(BlockingCall<CopyLogSegmentDataRequest, CopyLogSegmentDataResponse> call, int maxChunkBytes) {
         this.call = call;
-        this.chunkBytes = chunkBytes;
+        this.maxChunkBytes = maxChunkBytes;
     }
 
     /**
-     * Returns false if the call ended early.
+     * Sends the whole request. Returns false if the call ended before that.
      *
-     * @throws IOException if a section cannot be read; without the trailer, the daemon discards the request
+     * @throws IOException if a section cannot be read. The daemon then gets no trailer, and discards the request.
      */
     boolean send(CopyHeader header, List<? extends Section> sections) throws IOException, InterruptedException {
         if (!call.send(CopyLogSegmentDataRequest.newBuilder().setHeader(header).build())) {
@@ -42,33 +43,43 @@ final class CopySender {
         CopyTrailer.Builder trailer = CopyTrailer.newBuilder();
         for (Section section : sections) {
             CRC32C crc = new CRC32C();
-            int size = section.sizeInBytes();
-            for (int position = 0; position < size; ) {
-                ByteBuffer bytes = section.read(position, Math.min(chunkBytes - pending, size - position));
-                position += bytes.remaining();
-                crc.update(bytes.duplicate());
-                if (!add(bytes)) {
-                    return false;
-                }
+            if (!sendSection(section, crc)) {
+                return false;
             }
             trailer.addCrc32C((int) crc.getValue());
         }
-        return flush() && call.send(CopyLogSegmentDataRequest.newBuilder().setTrailer(trailer).build());
+        if (!sendChunk()) {
+            return false;
+        }
+        return call.send(CopyLogSegmentDataRequest.newBuilder().setTrailer(trailer).build());
     }
 
-    private boolean add(ByteBuffer bytes) throws InterruptedException {
-        pending += bytes.remaining();
-        chunk.add(UnsafeByteOperations.unsafeWrap(bytes));
-        return pending < chunkBytes || flush();
+    /** Adds a section's bytes to the checksum and to the chunks, and sends each full chunk. Returns false if the call ended. */
+    private boolean sendSection(Section section, CRC32C crc) throws IOException, InterruptedException {
+        int size = section.sizeInBytes();
+        int position = 0;
+        while (position < size) {
+            int length = Math.min(maxChunkBytes - chunkBytes, size - position);
+            ByteBuffer bytes = section.read(position, length);
+            position += bytes.remaining();
+            chunkBytes += bytes.remaining();
+            crc.update(bytes.duplicate());
+            chunkParts.add(UnsafeByteOperations.unsafeWrap(bytes));
+            if (chunkBytes >= maxChunkBytes && !sendChunk()) {
+                return false;
+            }
+        }
+        return true;
     }
 
-    private boolean flush() throws InterruptedException {
-        if (pending == 0) {
+    /** Sends the current chunk, unless it is empty. Returns false if the call has ended. */
+    private boolean sendChunk() throws InterruptedException {
+        if (chunkBytes == 0) {
             return true;
         }
-        ByteString bytes = ByteString.copyFrom(chunk);
-        chunk.clear();
-        pending = 0;
-        return call.send(CopyLogSegmentDataRequest.newBuilder().setChunk(bytes).build());
+        ByteString chunk = ByteString.copyFrom(chunkParts);
+        chunkParts.clear();
+        chunkBytes = 0;
+        return call.send(CopyLogSegmentDataRequest.newBuilder().setChunk(chunk).build());
     }
 }

@@ -20,8 +20,13 @@ import java.nio.file.attribute.UserPrincipal;
 import java.nio.file.attribute.UserPrincipalNotFoundException;
 import java.util.function.Predicate;
 
-/** Fails a connection to a Unix socket, before anything is sent, unless SO_PEERCRED shows a trusted user. */
+/**
+ * Fails a connection to a Unix socket, before anything is sent, unless SO_PEERCRED shows that a trusted user serves it. Any
+ * other process could otherwise read the uploaded records, and return records that the broker would append.
+ */
 final class DaemonUserCheck extends ChannelOutboundHandlerAdapter {
+    private static final String ROOT_UID = "0";
+
     private final SocketChannel socket;
     private final Predicate<UserPrincipal> trusted;
 
@@ -43,16 +48,21 @@ final class DaemonUserCheck extends ChannelOutboundHandlerAdapter {
     }
 
     /**
-     * Whether the peer is the given user, this process's user, or root. With socket activation, the peer is systemd.
+     * Whether the peer is the given user, this process's user, or root. With socket activation, the peer is systemd, which
+     * runs as root.
      *
      * @param user a name or a uid
      */
     static boolean isTrusted(UserPrincipal peer, String user) {
         try {
-            return matches(peer, "0") || peer.equals(Files.getOwner(Path.of("/proc/self"))) || matches(peer, user);
+            return matches(peer, ROOT_UID) || peer.equals(ownUser()) || matches(peer, user);
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }
+    }
+
+    private static UserPrincipal ownUser() throws IOException {
+        return Files.getOwner(Path.of("/proc/self"));
     }
 
     private static boolean matches(UserPrincipal peer, String user) throws IOException {
@@ -68,7 +78,7 @@ final class DaemonUserCheck extends ChannelOutboundHandlerAdapter {
             ChannelPromise promise) {
         // Netty calls the listener before it reports the channel as active, which makes gRPC write.
         context.connect(remote, local, context.newPromise().addListener(connected -> {
-            Throwable failure = connected.isSuccess() ? verify() : connected.cause();
+            Throwable failure = connected.isSuccess() ? findRejection() : connected.cause();
             if (failure == null) {
                 promise.trySuccess();
                 return;
@@ -78,12 +88,15 @@ final class DaemonUserCheck extends ChannelOutboundHandlerAdapter {
         }));
     }
 
-    /** Returns the reason for a rejection, or null. */
-    private Throwable verify() {
+    /** Returns the reason to reject the connected peer, or null if it is trusted. */
+    private Throwable findRejection() {
         try {
             UserPrincipal peer = socket.getOption(ExtendedSocketOptions.SO_PEERCRED).user();
-            return trusted.test(peer) ? null : new IOException("the socket is served by the untrusted user "
-                    + peer.getName() + "; if that is the daemon's, set " + RelayClient.DAEMON_USER);
+            if (trusted.test(peer)) {
+                return null;
+            }
+            return new IOException("the socket is served by the untrusted user " + peer.getName()
+                    + "; if that is the daemon's, set " + RelayClient.DAEMON_USER);
         } catch (IOException | RuntimeException | LinkageError e) {
             return e;
         }

@@ -22,21 +22,27 @@ final class FetchStream extends InputStream {
 
     private final BlockingCall<FetchLogSegmentRequest, FetchLogSegmentResponse> call;
     private final String operation;
-    private long missing;
+    /** The bytes of the requested range that have not been received. */
+    private long missingBytes;
     private ByteBuffer chunk = EMPTY;
-    private boolean ended;
-    private boolean closed;
+    private boolean hasEnded;
+    private boolean isClosed;
+    /** The first error. Every later read throws it again, so that no read can mistake it for the end of the stream. */
     private RemoteStorageException failure;
 
+    /** @param operation describes the fetch in error messages */
     FetchStream(BlockingCall<FetchLogSegmentRequest, FetchLogSegmentResponse> call, String operation, long length) {
         this.call = call;
         this.operation = operation;
-        this.missing = length;
+        this.missingBytes = length;
     }
 
     @Override
     public int read() throws IOException {
-        return fill() ? chunk.get() & 0xff : -1;
+        if (!fill()) {
+            return -1;
+        }
+        return Byte.toUnsignedInt(chunk.get());
     }
 
     @Override
@@ -48,9 +54,9 @@ final class FetchStream extends InputStream {
         if (!fill()) {
             return -1;
         }
-        int n = Math.min(length, chunk.remaining());
-        chunk.get(target, offset, n);
-        return n;
+        int count = Math.min(length, chunk.remaining());
+        chunk.get(target, offset, count);
+        return count;
     }
 
     @Override
@@ -60,22 +66,25 @@ final class FetchStream extends InputStream {
 
     @Override
     public void close() {
-        closed = true;
+        isClosed = true;
         chunk = EMPTY;
         call.close();
     }
 
+    /** Waits until the current chunk has unread bytes. Returns false at the end of the stream. */
     private boolean fill() throws IOException {
-        if (closed) {
+        if (isClosed) {
             throw new IOException(operation + ": the stream is closed");
         }
         try {
-            while (!ended && !chunk.hasRemaining()) {
+            while (!hasEnded && !chunk.hasRemaining()) {
                 nextChunk();
             }
         } catch (RemoteStorageException e) {
             if (e.getCause() instanceof InterruptedException) {
-                throw (IOException) new InterruptedIOException(e.getMessage()).initCause(e);
+                InterruptedIOException interrupted = new InterruptedIOException(e.getMessage());
+                interrupted.initCause(e);
+                throw interrupted;
             }
             throw new IOException(e.getMessage(), e);
         }
@@ -88,7 +97,6 @@ final class FetchStream extends InputStream {
             failure = receive();
         }
         if (failure != null) {
-            // The failure is sticky, so that a later read cannot mistake it for EOF.
             chunk = EMPTY;
             call.close();
             throw failure;
@@ -97,25 +105,27 @@ final class FetchStream extends InputStream {
 
     /** Receives the next chunk or EOF. Returns the error, or null. */
     private RemoteStorageException receive() {
-        FetchLogSegmentResponse reply;
+        FetchLogSegmentResponse response;
         try {
-            reply = call.next();
+            response = call.next();
         } catch (StatusException e) {
             return StatusMapping.exception(operation, e);
         } catch (InterruptedException e) {
             return StatusMapping.interrupted(operation, e);
         }
-        if (reply == null) {
-            ended = missing == 0;
-            return ended ? null
-                    : new RemoteStorageException(operation + ": the response is " + missing + " bytes short");
+        if (response == null) {
+            if (missingBytes != 0) {
+                return new RemoteStorageException(operation + ": the response is " + missingBytes + " bytes short");
+            }
+            hasEnded = true;
+            return null;
         }
-        chunk = reply.getChunk().asReadOnlyByteBuffer();
-        missing -= chunk.remaining();
-        if (missing < 0) {
+        chunk = response.getChunk().asReadOnlyByteBuffer();
+        missingBytes -= chunk.remaining();
+        if (missingBytes < 0) {
             return new RemoteStorageException(operation + ": the response is longer than the requested range");
         }
-        if (Checksum.of(reply.getChunk()) != reply.getCrc32C()) {
+        if (Checksum.of(response.getChunk()) != response.getCrc32C()) {
             return new RemoteStorageException(operation + ": CRC-32C mismatch in the daemon's response");
         }
         return null;

@@ -40,9 +40,10 @@ import java.util.function.Consumer;
  */
 public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManager {
 
+    /** Caps {@link #waitedMs}. It exceeds any linger of the daemon. */
     private static final long MAX_WAITED_MS = 60_000;
     private static final Duration REPORT_TIMEOUT = Duration.ofSeconds(5);
-    /** Long enough for older daemons, which send no keepalives. */
+    /** It is long enough for older daemons, which send no keepalives during their scan. */
     private static final Duration TAILS_IDLE_TIMEOUT = Duration.ofMinutes(10);
 
     private GrpcRemoteWalStorageManagerConfig config;
@@ -98,19 +99,23 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
             throws RemoteStorageException {
         EntryRange range = ProtoMapping.range(segment, startPosition, endPosition);
         if (!ProtoMapping.isRelayed(segment)) {
-            return client.fetch(ByteString.copyFrom(segment.customMetadata().orElseThrow().value()), range);
+            ByteString extent = ByteString.copyFrom(segment.customMetadata().orElseThrow().value());
+            return client.fetch(extent, range);
         }
+        // A section of the relay is authenticated as a whole, and is shorter once it is decrypted.
         int length = ProtoMapping.length(range);
         ByteBuffer whole = fetchLogSegments(List.of(segment));
-        return new ByteArrayInputStream(whole.array(), whole.arrayOffset() + startPosition,
-                Math.max(0, Math.min(length, whole.remaining() - startPosition)));
+        int available = Math.max(0, whole.remaining() - startPosition);
+        return new ByteArrayInputStream(whole.array(), whole.arrayOffset() + startPosition, Math.min(length, available));
     }
 
     /** Reads the relay's copies with one call, in which the daemon combines and hedges the bucket reads. */
     @Override
     public ByteBuffer fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
-        return segments.stream().allMatch(ProtoMapping::isRelayed) ? relay.fetch(ProtoMapping.fetchRequest(segments))
-                : RemoteWalStorageManager.super.fetchLogSegments(segments);
+        if (segments.stream().allMatch(ProtoMapping::isRelayed)) {
+            return relay.fetch(ProtoMapping.fetchRequest(segments));
+        }
+        return RemoteWalStorageManager.super.fetchLogSegments(segments);
     }
 
     /**
@@ -144,13 +149,16 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         }
     }
 
-    /** The time already spent lingering, clamped in case the clock has changed. */
+    /** Returns how long the records have already lingered in the broker. It is clamped in case the clock has changed. */
     private static int waitedMs(RemoteWalCombinedLogSegmentMetadata combined) {
         long waited = System.currentTimeMillis() - combined.eventTimestampMs();
-        return (int) Math.max(0, Math.min(waited, MAX_WAITED_MS));
+        if (waited < 0) {
+            return 0;
+        }
+        return (int) Math.min(waited, MAX_WAITED_MS);
     }
 
-    // Not a List<Records>: iterating over one would name a class that Kafka 4.3 does not have.
+    /** @param recordsList not a {@code List<Records>}, because iterating over that would name a class that Kafka 4.3 lacks */
     private List<Section> sections(RemoteWalCombinedLogSegmentMetadata combined, List<?> recordsList) {
         if (recordsList.size() != combined.remoteLogSegmentMetadataEntries().size()) {
             throw new IllegalArgumentException("copy of " + combined.combinedSegmentId() + ": "
@@ -165,8 +173,8 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
     }
 
     private RemoteWalCombinedLogSegmentMetadataUpdate copy(RemoteWalCombinedLogSegmentMetadata combined,
-                                                           List<Entry> entries, List<Section> sections)
-            throws RemoteStorageException {
+            List<Entry> entries, List<Section> sections) throws RemoteStorageException {
+        List<Readers> readers = combined.readers().stream().map(ids -> Readers.newBuilder().addAllIds(ids).build()).toList();
         CopyHeader header = CopyHeader.newBuilder()
                 .setClusterId(config.clusterId())
                 .setBrokerId(config.brokerId())
@@ -174,8 +182,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 .setDurability(ProtoMapping.durability(combined))
                 .addAllEntries(entries)
                 .setWaitedMs(waitedMs(combined))
-                .addAllReaders(combined.readers().stream().map(ids -> Readers.newBuilder().addAllIds(ids).build())
-                        .toList())
+                .addAllReaders(readers)
                 .build();
         CopyLogSegmentDataResponse response = client.copy(header, sections);
         if (!response.getInlineReason().isEmpty()) {

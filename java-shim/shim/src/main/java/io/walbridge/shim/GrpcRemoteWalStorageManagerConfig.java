@@ -31,6 +31,8 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
     public static final String BROKER_ID = "broker.id";
     public static final String BROKER_RACK = "broker.rack";
 
+    /** The preferred size of a chunk of records. It bounds the memory of a copy that reads FileRecords. */
+    private static final int MAX_CHUNK_BYTES = 256 << 10;
     /** An upper bound of the bytes that a message adds to its chunk. */
     private static final int CHUNK_OVERHEAD = 1024;
 
@@ -74,7 +76,7 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
             throw new ConfigException("Unknown settings " + unknown + "; valid settings are "
                     + new TreeSet<>(DEFINITION.names()));
         }
-        if (getDouble(TRACE_SAMPLE).isNaN()) { // Kafka's range check accepts it.
+        if (getDouble(TRACE_SAMPLE).isNaN()) { // Kafka's range check accepts NaN.
             throw new ConfigException(TRACE_SAMPLE, Double.NaN, "Value must be between 0 and 1");
         }
     }
@@ -98,7 +100,7 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
 
     /** The maximum number of record bytes in one message to the daemon. */
     int chunkBytes() {
-        return Math.min(256 << 10, maxMessageBytes() - CHUNK_OVERHEAD);
+        return Math.min(MAX_CHUNK_BYTES, maxMessageBytes() - CHUNK_OVERHEAD);
     }
 
     int maxMessageBytes() {
@@ -117,6 +119,7 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
         return getInt(BROKER_ID);
     }
 
+    /** Returns the identity that every call presents to the daemon. */
     BrokerIdentity broker() {
         return BrokerIdentity.newBuilder().setClusterId(clusterId()).setBrokerId(brokerId())
                 .setRack(getString(BROKER_RACK)).build();

@@ -30,11 +30,14 @@ import java.util.Optional;
 /** Converts between the KIP's metadata classes and protobuf messages. */
 public final class ProtoMapping {
 
-    /** The maximum extent size in bytes; see docs/reference/format.md. */
-    private static final int MAX_EXTENT = 64;
+    /** The maximum size of an extent of the backup; see docs/reference/format.md. */
+    private static final int MAX_EXTENT_BYTES = 64;
 
-    /** Precedes a RelayObject in custom metadata. An extent starts with its version instead, which is positive. */
-    private static final ByteString RELAYED = ByteString.copyFrom(new byte[] {0});
+    /**
+     * Starts the custom metadata of a copy for the relay, and is followed by a RelayObject. The custom metadata of the backup
+     * is an extent, which starts with its version instead. That version is never 0.
+     */
+    private static final ByteString RELAY_PREFIX = ByteString.copyFrom(new byte[] {0});
 
     private ProtoMapping() {
     }
@@ -68,6 +71,11 @@ public final class ProtoMapping {
         return entry.build();
     }
 
+    /**
+     * Describes a part of a stored segment. Both positions are relative to the segment, and inclusive.
+     *
+     * @throws RemoteStorageException if the metadata is not that of a completed copy
+     */
     static EntryRange range(RemoteWalLogSegmentMetadata segment, int startPosition, int endPosition)
             throws RemoteStorageException {
         TopicIdPartition partition = segment.topicIdPartition();
@@ -78,8 +86,8 @@ public final class ProtoMapping {
         }
         return EntryRange.newBuilder()
                 .setEntry(EntryLocation.newBuilder()
-                        .setPosition(unsigned(start, segment))
-                        .setLength(unsigned(length, segment)))
+                        .setPosition(toUint32(start, segment))
+                        .setLength(toUint32(length, segment)))
                 .setTopicId(bytes(partition.topicId()))
                 .setPartition(partition.partition())
                 .setStartPosition(startPosition)
@@ -95,12 +103,12 @@ public final class ProtoMapping {
      * @throws IllegalArgumentException if the range is negative, inverted or starts beyond the entry
      */
     static int length(EntryRange range) {
-        long entry = Integer.toUnsignedLong(range.getEntry().getLength());
+        long entryBytes = Integer.toUnsignedLong(range.getEntry().getLength());
         long start = range.getStartPosition();
-        long end = Math.min(range.getEndPosition(), entry - 1);
+        long end = Math.min(range.getEndPosition(), entryBytes - 1);
         if (start < 0 || end < start) {
             throw new IllegalArgumentException("invalid range " + start + " to " + range.getEndPosition()
-                    + " in an entry of " + entry + " bytes");
+                    + " in an entry of " + entryBytes + " bytes");
         }
         return Math.toIntExact(end - start + 1);
     }
@@ -112,56 +120,80 @@ public final class ProtoMapping {
         };
     }
 
-    /** Validates and converts a response. The extent becomes the custom metadata. */
+    /** Validates and converts the response to a copy. The extent becomes the custom metadata. */
     static RemoteWalCombinedLogSegmentMetadataUpdate update(RemoteWalCombinedLogSegmentMetadata copied,
-                                                            List<Entry> entries, CopyLogSegmentDataResponse response,
-                                                            long eventTimestampMs) throws RemoteStorageException {
-        String operation = "copy of " + copied.combinedSegmentId();
-        int extent = response.getExtent().size();
-        boolean isRelayed = durability(copied) == Durability.DURABILITY_RELAY;
-        if (!response.getCombinedSegmentId().equals(bytes(copied.combinedSegmentId()))
-                || response.getEntriesCount() != entries.size() || extent == 0
-                || extent > MAX_EXTENT && !isRelayed) {
-            throw new RemoteStorageException(operation + ": the response does not match the request: it has "
-                    + response.getEntriesCount()
-                    + " entries and an extent of " + extent + " bytes");
-        }
+            List<Entry> entries, CopyLogSegmentDataResponse response, long eventTimestampMs) throws RemoteStorageException {
+        validate(copied, entries, response);
         List<RemoteLogSegmentMetadataEntry> locations = new ArrayList<>(entries.size());
         for (int i = 0; i < entries.size(); i++) {
+            RemoteLogSegmentId id = copied.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId();
             EntryLocation location = response.getEntries(i);
-            int overhead = location.getLength() - entries.get(i).getLength(); // Of encryption.
-            if (isRelayed ? overhead < 0 : overhead != 0) {
-                throw new RemoteStorageException(operation + ": the daemon stored "
-                        + Integer.toUnsignedLong(location.getLength()) + " bytes of section " + i + ", not "
-                        + entries.get(i).getLength());
-            }
             long start = Integer.toUnsignedLong(location.getPosition());
-            locations.add(new RemoteLogSegmentMetadataEntry(
-                    copied.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId(),
-                    start, start + location.getLength() - 1));
+            long inclusiveEnd = start + location.getLength() - 1;
+            locations.add(new RemoteLogSegmentMetadataEntry(id, start, inclusiveEnd));
         }
-        ByteString custom = isRelayed ? RELAYED.concat(response.getExtent()) : response.getExtent();
+        ByteString custom = isForRelay(copied) ? RELAY_PREFIX.concat(response.getExtent()) : response.getExtent();
         return new RemoteWalCombinedLogSegmentMetadataUpdate(copied.combinedSegmentId(), locations,
                 Optional.of(new CustomMetadata(custom.toByteArray())),
                 RemoteLogSegmentState.COPY_SEGMENT_FINISHED, copied.brokerId(), eventTimestampMs);
     }
 
-    /** Whether the segment was copied for the relay. */
-    static boolean isRelayed(RemoteWalLogSegmentMetadata segment) {
-        return segment.customMetadata().map(CustomMetadata::value)
-                .filter(custom -> custom.length > 0 && custom[0] == RELAYED.byteAt(0)).isPresent();
+    /** Checks that a response has the id of the request, a valid extent, and the length of each of its sections. */
+    private static void validate(RemoteWalCombinedLogSegmentMetadata copied, List<Entry> entries,
+            CopyLogSegmentDataResponse response) throws RemoteStorageException {
+        String operation = "copy of " + copied.combinedSegmentId();
+        boolean isForRelay = isForRelay(copied);
+        int extentBytes = response.getExtent().size();
+        boolean hasValidExtent = extentBytes > 0 && (isForRelay || extentBytes <= MAX_EXTENT_BYTES);
+        boolean hasSameId = response.getCombinedSegmentId().equals(bytes(copied.combinedSegmentId()));
+        if (!hasSameId || response.getEntriesCount() != entries.size() || !hasValidExtent) {
+            throw new RemoteStorageException(operation + ": the response does not match the request: it has "
+                    + response.getEntriesCount() + " entries and an extent of " + extentBytes + " bytes");
+        }
+        for (int i = 0; i < entries.size(); i++) {
+            int storedBytes = response.getEntries(i).getLength();
+            int sentBytes = entries.get(i).getLength();
+            // The relay's encryption lengthens each section.
+            int addedBytes = storedBytes - sentBytes;
+            boolean hasValidLength = isForRelay ? addedBytes >= 0 : addedBytes == 0;
+            if (!hasValidLength) {
+                throw new RemoteStorageException(operation + ": the daemon stored " + Integer.toUnsignedLong(storedBytes)
+                        + " bytes of section " + i + ", not " + sentBytes);
+            }
+        }
     }
 
-    /** Builds the request for segments that are all {@link #isRelayed}. */
+    private static boolean isForRelay(RemoteWalCombinedLogSegmentMetadata combined) {
+        return durability(combined) == Durability.DURABILITY_RELAY;
+    }
+
+    /** Whether the segment was copied for the relay. */
+    static boolean isRelayed(RemoteWalLogSegmentMetadata segment) {
+        if (segment.customMetadata().isEmpty()) {
+            return false;
+        }
+        byte[] custom = segment.customMetadata().get().value();
+        return custom != null && custom.length > 0 && custom[0] == RELAY_PREFIX.byteAt(0);
+    }
+
+    /** Builds the request for segments that are all {@link #isRelayed}. It lists each object once, for all of its segments. */
     static FetchLogSegmentsRequest fetchRequest(List<RemoteWalLogSegmentMetadata> segments)
             throws RemoteStorageException {
         FetchLogSegmentsRequest.Builder request = FetchLogSegmentsRequest.newBuilder();
-        Map<CustomMetadata, Integer> objects = new HashMap<>();
+        Map<CustomMetadata, Integer> objectIndexes = new HashMap<>();
         for (RemoteWalLogSegmentMetadata segment : segments) {
-            int object = objects.computeIfAbsent(segment.customMetadata().orElseThrow(), custom -> request
-                    .addObjects(ByteString.copyFrom(custom.value()).substring(RELAYED.size())).getObjectsCount() - 1);
-            request.addEntriesBuilder().setObject(object).setPosition(unsigned(segment.startFilePosition(), segment))
-                    .setLength(unsigned(segment.endFilePosition() - segment.startFilePosition() + 1, segment));
+            CustomMetadata custom = segment.customMetadata().orElseThrow();
+            Integer objectIndex = objectIndexes.get(custom);
+            if (objectIndex == null) {
+                objectIndex = request.getObjectsCount();
+                objectIndexes.put(custom, objectIndex);
+                request.addObjects(ByteString.copyFrom(custom.value()).substring(RELAY_PREFIX.size()));
+            }
+            long length = segment.endFilePosition() - segment.startFilePosition() + 1;
+            request.addEntriesBuilder()
+                    .setObject(objectIndex)
+                    .setPosition(toUint32(segment.startFilePosition(), segment))
+                    .setLength(toUint32(length, segment));
         }
         return request.build();
     }
@@ -174,7 +206,7 @@ public final class ProtoMapping {
                 .flip());
     }
 
-    /** The id in {@code bytes}, or Uuid.ZERO_UUID if there is none. */
+    /** Decodes an id. Returns Uuid.ZERO_UUID unless there are exactly 16 bytes. */
     public static Uuid uuid(ByteString bytes) {
         if (bytes.size() != 2 * Long.BYTES) {
             return Uuid.ZERO_UUID;
@@ -183,11 +215,11 @@ public final class ProtoMapping {
         return new Uuid(buffer.getLong(), buffer.getLong());
     }
 
-    private static int unsigned(long value, RemoteWalLogSegmentMetadata segment) throws RemoteStorageException {
+    /** Converts a position or a length to a protobuf uint32, which Java represents as an int. */
+    private static int toUint32(long value, RemoteWalLogSegmentMetadata segment) throws RemoteStorageException {
         if (value > 0xffff_ffffL) {
             throw new RemoteStorageException("fetch of " + segment.remoteLogSegmentId()
-                    + ": position or length exceeds the frame size limit: " + value
-                    + " bytes");
+                    + ": position or length exceeds the frame size limit: " + value + " bytes");
         }
         return (int) value;
     }

@@ -24,17 +24,16 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
-/**
- * A client for the daemon's RelayService. Connects lazily. Thread-safe.
- */
+/** A client for the daemon's RelayService. It connects at its first call. Thread-safe. */
 public final class RelayClient implements AutoCloseable {
 
-    /** The broker property with the daemon's user. */
+    /** The broker property that names the daemon's user, whom the broker trusts to serve the socket. */
     public static final String DAEMON_USER = "walbridge.daemon.user";
     public static final String DEFAULT_DAEMON_USER = "walbridge";
 
-    /** The limit of FetchLogSegmentsResponse, with its header. */
+    /** A FetchLogSegmentsResponse has at most 256 MiB of records. The rest is room for its encoding. */
     private static final int MAX_MESSAGE_BYTES = 257 << 20;
+    /** FetchLogSegments, with a response that is parsed by {@link RecordsParser}. */
     private static final MethodDescriptor<FetchLogSegmentsRequest, ByteBuffer> FETCH =
             RelayServiceGrpc.getFetchLogSegmentsMethod()
                     .toBuilder(RelayServiceGrpc.getFetchLogSegmentsMethod().getRequestMarshaller(), new RecordsParser())
@@ -42,6 +41,7 @@ public final class RelayClient implements AutoCloseable {
 
     private final GrpcRemoteWalStorageManagerConfig config;
     private final Target target;
+    /** Null until the first call, so that a relay without a daemon has no thread. */
     private volatile WalChannel channel;
 
     public RelayClient(GrpcRemoteWalStorageManagerConfig config) {
@@ -91,11 +91,14 @@ public final class RelayClient implements AutoCloseable {
         return result;
     }
 
-    /** Disconnects until the next call. Lock-free, because {@link #close} may be waiting for the calling callback. */
+    /**
+     * Disconnects until the next call. It takes no lock, because a gRPC callback may call it while {@link #close} holds the
+     * lock and waits for that callback.
+     */
     public void disconnect() {
-        WalChannel now = channel;
-        if (now != null) {
-            now.disconnect();
+        WalChannel current = channel;
+        if (current != null) {
+            current.disconnect();
         }
     }
 
@@ -125,9 +128,12 @@ public final class RelayClient implements AutoCloseable {
         public ByteBuffer parse(InputStream message) {
             try {
                 byte[] bytes = new byte[message.available()]; // gRPC's streams report their whole length.
-                CodedInputStream fields = CodedInputStream.newInstance(bytes, 0, message.readNBytes(bytes, 0, bytes.length));
-                int length = fields.readTag() == 0 ? 0 : fields.readRawVarint32();
-                return ByteBuffer.wrap(bytes, fields.getTotalBytesRead(), length).slice();
+                int messageBytes = message.readNBytes(bytes, 0, bytes.length);
+                CodedInputStream fields = CodedInputStream.newInstance(bytes, 0, messageBytes);
+                // The field is encoded as its tag, its length and its bytes. An empty field is omitted.
+                boolean hasField = fields.readTag() != 0;
+                int recordBytes = hasField ? fields.readRawVarint32() : 0;
+                return ByteBuffer.wrap(bytes, fields.getTotalBytesRead(), recordBytes).slice();
             } catch (IOException e) {
                 throw new UncheckedIOException(e);
             }

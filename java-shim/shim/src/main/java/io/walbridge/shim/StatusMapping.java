@@ -16,17 +16,18 @@ import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
  */
 final class StatusMapping {
 
-    /** The broker was restored on another host. */
+    /** The reason with which the daemon rejects a broker that has been restored on another host. */
     private static final String FENCED = "FENCED";
 
     private StatusMapping() {
     }
 
+    /** Returns the exception to throw for a failed call. */
     static RemoteStorageException exception(String operation, StatusException e) {
         Status status = e.getStatus();
         String reason = reason(e);
-        String message = operation + ": " + status.getCode() + (reason.isEmpty() ? "" : " (" + reason + ")") + ": "
-                + description(status);
+        String reasonSuffix = reason.isEmpty() ? "" : " (" + reason + ")";
+        String message = operation + ": " + status.getCode() + reasonSuffix + ": " + description(status);
         if (reason.equals(FENCED)) {
             return new BrokerFencedException(message, e);
         }
@@ -50,6 +51,7 @@ final class StatusMapping {
         return cause == null ? description : description + ": " + cause;
     }
 
+    /** Returns the reason in the ErrorInfo of a status, or "" if it has none. */
     private static String reason(StatusException e) {
         com.google.rpc.Status details = StatusProto.fromThrowable(e);
         if (details == null) {
@@ -70,10 +72,10 @@ final class StatusMapping {
     /** Returns a RetriableRemoteStorageException, or its superclass before Kafka 4.2. */
     private static RemoteStorageException retriable(String message, Throwable cause) {
         try {
-            return Class.forName(RemoteStorageException.class.getPackageName() + ".RetriableRemoteStorageException")
-                    .asSubclass(RemoteStorageException.class).getConstructor(String.class, Throwable.class)
-                    .newInstance(message, cause);
-        } catch (ReflectiveOperationException before42) {
+            String name = RemoteStorageException.class.getPackageName() + ".RetriableRemoteStorageException";
+            Class<? extends RemoteStorageException> type = Class.forName(name).asSubclass(RemoteStorageException.class);
+            return type.getConstructor(String.class, Throwable.class).newInstance(message, cause);
+        } catch (ReflectiveOperationException missingBefore42) {
             return new RemoteStorageException(message, cause);
         }
     }

@@ -10,11 +10,14 @@ import java.nio.charset.StandardCharsets;
  */
 record Target(String path) {
 
+    /** The syntax, as documentation and error messages show it. */
     static final String FORM = "unix:///path/to/socket";
 
     private static final String SCHEME = "unix:";
+    /** gRPC accepts both unix:/path and unix:///path. */
+    private static final String EMPTY_AUTHORITY = "//";
     /** Longer paths do not fit into Linux's sockaddr_un. */
-    private static final int MAX_PATH = 107;
+    private static final int MAX_PATH_BYTES = 107;
 
     /** @throws IllegalArgumentException if {@code target} does not have the {@link #FORM} */
     static Target parse(String target) {
@@ -22,12 +25,14 @@ record Target(String path) {
             throw new IllegalArgumentException("expected " + FORM);
         }
         String path = target.substring(SCHEME.length());
-        path = path.startsWith("//") ? path.substring(2) : path;
+        if (path.startsWith(EMPTY_AUTHORITY)) {
+            path = path.substring(EMPTY_AUTHORITY.length());
+        }
         if (!path.startsWith("/") || path.startsWith("//") || path.endsWith("/")) {
             throw new IllegalArgumentException("the socket's path must be absolute: " + FORM);
         }
-        if (path.getBytes(StandardCharsets.UTF_8).length > MAX_PATH) {
-            throw new IllegalArgumentException("the socket path must be at most " + MAX_PATH + " bytes");
+        if (path.getBytes(StandardCharsets.UTF_8).length > MAX_PATH_BYTES) {
+            throw new IllegalArgumentException("the socket path must be at most " + MAX_PATH_BYTES + " bytes");
         }
         return new Target(path);
     }

@@ -6,31 +6,37 @@ import io.grpc.Metadata;
 import java.util.concurrent.ThreadLocalRandom;
 
 /**
- * The W3C Trace Context of one call. Only the daemon records spans; the shim includes the trace id in errors.
+ * The W3C Trace Context of one call. Only the daemon records spans. The shim includes the trace id in its errors.
  *
- * @param parent the traceparent header, or null if the call is not sampled
+ * @param traceId 32 hexadecimal digits, or null if the call is not sampled
+ * @param spanId 16 hexadecimal digits, or null if the call is not sampled
  */
-record Trace(String parent) {
+record Trace(String traceId, String spanId) {
 
     static final Metadata.Key<String> PARENT = Metadata.Key.of("traceparent", Metadata.ASCII_STRING_MARSHALLER);
 
-    static final Trace NONE = new Trace(null);
+    static final Trace NONE = new Trace(null, null);
 
-    /** Starts a trace with the given probability, from 0 to 1. */
-    static Trace begin(double ratio) {
+    private static final String VERSION = "00";
+    private static final String SAMPLED_FLAG = "01";
+
+    /** Starts a trace with the given probability, from 0 to 1. Otherwise it returns {@link #NONE}. */
+    static Trace begin(double probability) {
         ThreadLocalRandom random = ThreadLocalRandom.current();
-        if (random.nextDouble() >= ratio) {
+        if (random.nextDouble() >= probability) {
             return NONE;
         }
-        // Neither id may be zero. The trailing 01 is the sampled flag.
-        return new Trace(String.format("00-%016x%016x-%016x-01", random.nextLong(), random.nextLong() | 1,
-                random.nextLong() | 1));
+        // Neither id may be zero, so each has its lowest bit set.
+        String traceId = String.format("%016x%016x", random.nextLong(), random.nextLong() | 1);
+        String spanId = String.format("%016x", random.nextLong() | 1);
+        return new Trace(traceId, spanId);
     }
 
+    /** Returns the gRPC headers that pass the trace to the daemon. */
     Metadata headers() {
         Metadata headers = new Metadata();
-        if (parent != null) {
-            headers.put(PARENT, parent);
+        if (traceId != null) {
+            headers.put(PARENT, String.join("-", VERSION, traceId, spanId, SAMPLED_FLAG));
         }
         return headers;
     }
@@ -38,6 +44,6 @@ record Trace(String parent) {
     /** Returns the suffix for error messages. */
     @Override
     public String toString() {
-        return parent == null ? "" : " (trace " + parent.substring(3, 35) + ")";
+        return traceId == null ? "" : " (trace " + traceId + ")";
     }
 }

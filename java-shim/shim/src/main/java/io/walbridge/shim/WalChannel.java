@@ -30,26 +30,29 @@ import java.util.concurrent.atomic.AtomicLong;
  */
 final class WalChannel extends Channel implements AutoCloseable {
 
-    /** See BrokerIdentity in wal.proto. */
+    /** The header that identifies the broker; see BrokerIdentity in wal.proto. */
     static final Metadata.Key<byte[]> BROKER = Metadata.Key.of("walbridge-broker-bin", Metadata.BINARY_BYTE_MARSHALLER);
 
+    /** The minimum time between two reconnects that calls trigger. */
     private static final long RECONNECT_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
     private static final int SEND_BUFFER_BYTES = 1 << 20;
+    /** How long {@link #close} waits for active calls. */
     private static final long CLOSE_SECONDS = 5;
+    /** How long {@link #close} then waits for the event loop to end. */
     private static final long THREAD_CLOSE_SECONDS = 1;
 
-    private final EventLoopGroup thread;
+    private final EventLoopGroup eventLoop;
     private final ManagedChannel channel;
-    private final AtomicLong lastReconnect = new AtomicLong(System.nanoTime() - RECONNECT_NANOS);
+    private final AtomicLong lastReconnectNanos = new AtomicLong(System.nanoTime() - RECONNECT_NANOS);
 
     static {
-        // At DEBUG level, Netty would write the start of each message, which may have a key, to the broker's log.
+        // At DEBUG level, Netty would write the start of each message, which may contain an encryption key, to the broker's log.
         InternalLoggerFactory.setDefaultFactory(JdkLoggerFactory.INSTANCE);
     }
 
     /** Every call identifies the broker in the configuration, and fails unless a trusted user serves the socket. */
     WalChannel(GrpcRemoteWalStorageManagerConfig config, int maxMessageBytes, String threadName) {
-        thread = new MultiThreadIoEventLoopGroup(1, new DefaultThreadFactory(threadName, true),
+        eventLoop = new MultiThreadIoEventLoopGroup(1, new DefaultThreadFactory(threadName, true),
                 NioIoHandler.newFactory());
         Metadata headers = new Metadata();
         headers.put(BROKER, config.broker().toByteArray());
@@ -62,13 +65,13 @@ final class WalChannel extends Channel implements AutoCloseable {
                 // A path is not a valid :authority.
                 .overrideAuthority("localhost")
                 .intercept(MetadataUtils.newAttachHeadersInterceptor(headers))
-                .eventLoopGroup(thread)
+                .eventLoopGroup(eventLoop)
                 .usePlaintext()
                 // The callbacks never block.
                 .directExecutor()
                 // Callers retry. Retrying here too would multiply the attempts and buffer every chunk.
                 .disableRetry()
-                // A fixed window. Tuning it would add a ping to most calls.
+                // Setting the window disables its automatic tuning, which would add a ping to most calls.
                 .flowControlWindow(NettyChannelBuilder.DEFAULT_FLOW_CONTROL_WINDOW)
                 .maxInboundMessageSize(maxMessageBytes)
                 .build();
@@ -76,7 +79,7 @@ final class WalChannel extends Channel implements AutoCloseable {
 
     @Override
     public <Q, R> ClientCall<Q, R> newCall(MethodDescriptor<Q, R> method, CallOptions options) {
-        reconnect();
+        reconnectIfFailed();
         return channel.newCall(method, options);
     }
 
@@ -86,13 +89,13 @@ final class WalChannel extends Channel implements AutoCloseable {
     }
 
     /** Resets gRPC's backoff, which grows to two minutes, because a local daemon restarts within seconds. */
-    private void reconnect() {
+    private void reconnectIfFailed() {
         if (channel.getState(false) != ConnectivityState.TRANSIENT_FAILURE) {
             return;
         }
         long now = System.nanoTime();
-        long last = lastReconnect.get();
-        if (now - last >= RECONNECT_NANOS && lastReconnect.compareAndSet(last, now)) {
+        long last = lastReconnectNanos.get();
+        if (now - last >= RECONNECT_NANOS && lastReconnectNanos.compareAndSet(last, now)) {
             channel.resetConnectBackoff();
         }
     }
@@ -112,7 +115,7 @@ final class WalChannel extends Channel implements AutoCloseable {
             Thread.currentThread().interrupt();
         }
         channel.shutdownNow();
-        thread.shutdownGracefully(0, THREAD_CLOSE_SECONDS, TimeUnit.SECONDS)
+        eventLoop.shutdownGracefully(0, THREAD_CLOSE_SECONDS, TimeUnit.SECONDS)
                 .awaitUninterruptibly(THREAD_CLOSE_SECONDS, TimeUnit.SECONDS);
     }
 }

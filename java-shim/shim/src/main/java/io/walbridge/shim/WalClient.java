@@ -39,17 +39,21 @@ public final class WalClient implements AutoCloseable {
 
     private static final MethodDescriptor<CopyLogSegmentDataRequest, CopyLogSegmentDataResponse> COPY =
             WalServiceGrpc.getCopyLogSegmentDataMethod();
-    /** Declared as unary, so that gRPC sends requests of up to SHORT_BYTES in a single flush. */
+    /** The same method, declared as unary so that gRPC sends a whole request in a single flush; see {@link BlockingCall}. */
     private static final MethodDescriptor<CopyLogSegmentDataRequest, CopyLogSegmentDataResponse> SHORT_COPY =
             COPY.toBuilder().setType(MethodDescriptor.MethodType.UNARY).build();
 
-    private static final long SHORT_BYTES = 1 << 20;
+    /** The largest request that uses {@link #SHORT_COPY}, which buffers the request without flow control. */
+    private static final long MAX_SHORT_COPY_BYTES = 1 << 20;
+    /** An upper bound of the bytes that a message adds to its header. */
+    private static final int HEADER_OVERHEAD = 8;
 
+    /** Names the daemon in error messages. */
     private final String daemon;
     private final WalChannel channel;
     private final GrpcRemoteWalStorageManagerConfig config;
 
-    /** Connects lazily. Every call identifies the broker in {@code config} to the daemon. */
+    /** Creates a client that connects at its first call. Every call identifies the broker in {@code config} to the daemon. */
     public WalClient(GrpcRemoteWalStorageManagerConfig config) {
         this(config, "walbridge-io");
     }
@@ -70,7 +74,7 @@ public final class WalClient implements AutoCloseable {
      */
     public CopyLogSegmentDataResponse copy(CopyHeader header, List<? extends Section> sections)
             throws RemoteStorageException {
-        check(header, sections);
+        validate(header, sections);
         Trace trace = Trace.begin(config.traceSample());
         try {
             return send(header, sections, trace);
@@ -90,16 +94,16 @@ public final class WalClient implements AutoCloseable {
         for (Section section : sections) {
             bytes += section.sizeInBytes();
         }
-        var method = bytes > SHORT_BYTES ? COPY : SHORT_COPY;
+        var method = bytes > MAX_SHORT_COPY_BYTES ? COPY : SHORT_COPY;
         try (var call = new BlockingCall<>(channel, method, config.copyTimeout(), trace)) {
-            boolean sent = new CopySender(call, config.chunkBytes()).send(header, sections);
-            if (sent) {
+            boolean isComplete = new CopySender(call, config.chunkBytes()).send(header, sections);
+            if (isComplete) {
                 call.halfClose();
             }
             CopyLogSegmentDataResponse response = call.awaitResponse();
-            if (!sent || response == null) {
-                throw new RemoteStorageException(describeCopy(header, trace) + ": the daemon closed the call "
-                        + (sent ? "without a response" : "before the request was complete"));
+            if (!isComplete || response == null) {
+                String when = isComplete ? "without a response" : "before the request was complete";
+                throw new RemoteStorageException(describeCopy(header, trace) + ": the daemon closed the call " + when);
             }
             return response;
         }
@@ -124,7 +128,7 @@ public final class WalClient implements AutoCloseable {
         var request = FetchLogSegmentRequest.newBuilder().setExtent(extent).setRange(range).build();
         var call = start(WalServiceGrpc.getFetchLogSegmentMethod(), request, config.fetchTimeout(), trace);
         FetchStream stream = new FetchStream(call, operation, length);
-        stream.nextChunk(); // Throws early errors before the stream is returned.
+        stream.nextChunk(); // This lets the caller see an early error as a RemoteStorageException.
         return stream;
     }
 
@@ -135,7 +139,10 @@ public final class WalClient implements AutoCloseable {
                 idleTimeout, handler::accept);
     }
 
-    /** Passes the missing log tails to the handler, on the calling thread. Verifies checksums and drops keepalives. */
+    /**
+     * Passes the records that the WAL has beyond the ends of the logs to the handler, on the calling thread. It verifies their
+     * checksums, and drops keepalives.
+     */
     public void tails(ReadTailsRequest request, Duration idleTimeout, Consumer<ReadTailsResponse> handler)
             throws RemoteStorageException {
         String operation = daemon + ": read of the tails of " + request.getLogsCount() + " logs";
@@ -153,6 +160,7 @@ public final class WalClient implements AutoCloseable {
         void accept(R response) throws RemoteStorageException;
     }
 
+    /** Passes each response to the handler. The call has no deadline, but fails if the daemon is silent for the timeout. */
     private <Q, R> void streamingCall(String operation, MethodDescriptor<Q, R> method, Q request, Duration idleTimeout,
             Handler<R> handler) throws RemoteStorageException {
         try (var call = start(method, request, null, Trace.NONE)) {
@@ -168,8 +176,7 @@ public final class WalClient implements AutoCloseable {
 
     public GetStatusResponse status(Duration timeout) throws RemoteStorageException {
         return unaryCall("status of the daemon", WalServiceGrpc.getGetStatusMethod(),
-                GetStatusRequest.getDefaultInstance(),
-                timeout);
+                GetStatusRequest.getDefaultInstance(), timeout);
     }
 
     public void report(ReportAgentRequest request, Duration timeout) throws RemoteStorageException {
@@ -198,13 +205,14 @@ public final class WalClient implements AutoCloseable {
         }
     }
 
+    /** Starts a call that has a single request. */
     private <Q, R> BlockingCall<Q, R> start(MethodDescriptor<Q, R> method, Q request, Duration timeout, Trace trace) {
         BlockingCall<Q, R> call = new BlockingCall<>(channel, method, timeout, trace);
         call.sendAndHalfClose(request);
         return call;
     }
 
-    private void check(CopyHeader header, List<? extends Section> sections) {
+    private void validate(CopyHeader header, List<? extends Section> sections) {
         if (sections.isEmpty() || header.getEntriesCount() != sections.size()) {
             throw new IllegalArgumentException(header.getEntriesCount() + " entries describe " + sections.size()
                     + " sections");
@@ -216,7 +224,7 @@ public final class WalClient implements AutoCloseable {
                         + Integer.toUnsignedLong(header.getEntries(i).getLength()));
             }
         }
-        if (header.getSerializedSize() > config.maxMessageBytes() - Long.BYTES) {
+        if (header.getSerializedSize() > config.maxMessageBytes() - HEADER_OVERHEAD) {
             throw new IllegalArgumentException("the header of " + sections.size() + " sections has "
                     + header.getSerializedSize() + " bytes, more than max.message.bytes = " + config.maxMessageBytes());
         }
