@@ -21,12 +21,15 @@ import java.util.NavigableMap;
 import java.util.Optional;
 import java.util.TreeMap;
 
-/** The upload checkpoint in one log directory. Not thread-safe. */
+/**
+ * The upload checkpoint in one log directory. It contains a version, the number of positions, and the positions, in the
+ * encoding of DataOutputStream. Not thread-safe.
+ */
 final class CheckpointFile {
     static final String NAME = "walbridge-checkpoint";
 
     private static final int VERSION = 2;
-    /** Older leader epochs are dropped, which at worst causes a re-upload. */
+    /** The number of leader epochs that a position keeps. Dropping older epochs causes at worst a duplicate upload. */
     private static final int MAX_EPOCHS = 64;
 
     private final ChecksummedFile file;
@@ -47,7 +50,8 @@ final class CheckpointFile {
                 throw new IOException(file + " has unsupported version " + version + ", expected " + VERSION);
             }
             List<UploadPosition> positions = new ArrayList<>();
-            for (int left = in.readInt(); left > 0; left--) {
+            int count = in.readInt();
+            for (int i = 0; i < count; i++) {
                 positions.add(readPosition(in));
             }
             return positions;
@@ -84,19 +88,11 @@ final class CheckpointFile {
         out.writeLong(section.brokerEpoch());
         out.writeLong(section.eventTimestampMs());
         out.writeInt(section.leaderEpoch());
-        List<Integer> epochs = List.copyOf(section.segmentLeaderEpochs().keySet());
-        epochs = epochs.subList(Math.max(0, epochs.size() - MAX_EPOCHS), epochs.size());
-        out.writeInt(epochs.size());
-        for (int epoch : epochs) {
-            out.writeInt(epoch);
-            out.writeLong(section.segmentLeaderEpochs().get(epoch));
-        }
+        writeEpochHistory(out, section.segmentLeaderEpochs());
         out.writeLong(section.logStartOffset());
         writeUuid(out, section.logDirId());
         out.writeInt(section.segmentBytes());
-        byte[] custom = section.customMetadata().map(CustomMetadata::value).orElse(new byte[0]);
-        out.writeInt(custom.length);
-        out.write(custom);
+        writeCustomMetadata(out, section.customMetadata());
         writeUuid(out, section.combinedSegmentId().orElse(Uuid.ZERO_UUID));
         out.writeLong(section.startFilePosition());
         out.writeLong(section.endFilePosition());
@@ -105,28 +101,65 @@ final class CheckpointFile {
     private static UploadPosition readPosition(DataInputStream in) throws IOException {
         String topic = in.readUTF();
         Uuid topicId = readUuid(in);
-        TopicIdPartition id = new TopicIdPartition(topicId, in.readInt(), topic);
+        int partition = in.readInt();
         long offset = in.readLong();
         boolean replicated = in.readBoolean();
-        RemoteWalLogSegmentMetadata section = new RemoteWalLogSegmentMetadata(
-                new RemoteLogSegmentId(id, readUuid(in)), in.readLong(), in.readLong(), in.readLong(), in.readInt(),
-                in.readLong(), in.readLong(), in.readInt(), readEpochHistory(in), in.readLong(), readUuid(in),
-                in.readInt(),
-                readCustomMetadata(in), RemoteLogSegmentState.COPY_SEGMENT_FINISHED, Optional.of(readUuid(in)),
-                in.readLong(), in.readLong());
+        Uuid sectionId = readUuid(in);
+        long startOffset = in.readLong();
+        long endOffset = in.readLong();
+        long maxTimestampMs = in.readLong();
+        int brokerId = in.readInt();
+        long brokerEpoch = in.readLong();
+        long eventTimestampMs = in.readLong();
+        int leaderEpoch = in.readInt();
+        NavigableMap<Integer, Long> epochHistory = readEpochHistory(in);
+        long logStartOffset = in.readLong();
+        Uuid logDirId = readUuid(in);
+        int segmentBytes = in.readInt();
+        Optional<CustomMetadata> customMetadata = readCustomMetadata(in);
+        Uuid combinedSegmentId = readUuid(in);
+        long startFilePosition = in.readLong();
+        long endFilePosition = in.readLong();
+
+        RemoteLogSegmentId id = new RemoteLogSegmentId(new TopicIdPartition(topicId, partition, topic), sectionId);
+        RemoteWalLogSegmentMetadata section = new RemoteWalLogSegmentMetadata(id, startOffset, endOffset, maxTimestampMs,
+                brokerId, brokerEpoch, eventTimestampMs, leaderEpoch, epochHistory, logStartOffset, logDirId, segmentBytes,
+                customMetadata, RemoteLogSegmentState.COPY_SEGMENT_FINISHED, Optional.of(combinedSegmentId),
+                startFilePosition, endFilePosition);
         return new UploadPosition(section, offset, replicated);
+    }
+
+    private static void writeEpochHistory(DataOutputStream out, NavigableMap<Integer, Long> epochHistory) throws IOException {
+        List<Integer> epochs = List.copyOf(epochHistory.keySet());
+        int dropped = Math.max(0, epochs.size() - MAX_EPOCHS);
+        List<Integer> latestEpochs = epochs.subList(dropped, epochs.size());
+        out.writeInt(latestEpochs.size());
+        for (int epoch : latestEpochs) {
+            out.writeInt(epoch);
+            out.writeLong(epochHistory.get(epoch));
+        }
     }
 
     private static NavigableMap<Integer, Long> readEpochHistory(DataInputStream in) throws IOException {
         NavigableMap<Integer, Long> epochHistory = new TreeMap<>();
-        for (int left = in.readInt(); left > 0; left--) {
-            epochHistory.put(in.readInt(), in.readLong());
+        int count = in.readInt();
+        for (int i = 0; i < count; i++) {
+            int epoch = in.readInt();
+            long startOffset = in.readLong();
+            epochHistory.put(epoch, startOffset);
         }
         return epochHistory;
     }
 
+    private static void writeCustomMetadata(DataOutputStream out, Optional<CustomMetadata> metadata) throws IOException {
+        byte[] custom = metadata.map(CustomMetadata::value).orElse(new byte[0]);
+        out.writeInt(custom.length);
+        out.write(custom);
+    }
+
     private static Optional<CustomMetadata> readCustomMetadata(DataInputStream in) throws IOException {
-        byte[] custom = in.readNBytes(in.readInt());
+        int length = in.readInt();
+        byte[] custom = in.readNBytes(length);
         return custom.length == 0 ? Optional.empty() : Optional.of(new CustomMetadata(custom));
     }
 
@@ -136,6 +169,8 @@ final class CheckpointFile {
     }
 
     private static Uuid readUuid(DataInputStream in) throws IOException {
-        return new Uuid(in.readLong(), in.readLong());
+        long mostSignificantBits = in.readLong();
+        long leastSignificantBits = in.readLong();
+        return new Uuid(mostSignificantBits, leastSignificantBits);
     }
 }

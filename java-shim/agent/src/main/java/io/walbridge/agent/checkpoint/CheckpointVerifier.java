@@ -24,8 +24,9 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Verifies checkpointed upload positions. A position is valid if its section can be read from the WAL and matches the
- * local log, if that still contains it. It stays unverified while storage is unavailable. Thread-safe.
+ * Keeps the positions that were loaded from checkpoints, and verifies them. A position is valid if its section can be read
+ * from the WAL, and matches the local log if the log still contains it. A position stays unverified while the storage is
+ * unavailable. Thread-safe.
  */
 public final class CheckpointVerifier {
     private static final Logger LOG = LoggerFactory.getLogger(CheckpointVerifier.class);
@@ -35,10 +36,13 @@ public final class CheckpointVerifier {
     private final LogThrottle throttle;
     private final Map<TopicIdPartition, ResumePoint> resumePoints = new ConcurrentHashMap<>();
     private final AtomicLong invalidCount = new AtomicLong();
-    /** The last RF=1 section of each checkpoint. */
+    /** The most recently uploaded RF=1 section among the positions of each origin. */
     private final Map<Origin, RemoteWalLogSegmentMetadata> newestSections = new ConcurrentHashMap<>();
 
-    /** Positions with the same origin were all current when their checkpoint was written. */
+    /**
+     * The broker process that uploaded a section, and the directory of its log. Positions with the same origin were all
+     * current when their checkpoint was written.
+     */
     private record Origin(long brokerEpoch, Uuid logDirId) {
         Origin(RemoteWalLogSegmentMetadata section) {
             this(section.brokerEpoch(), section.logDirId());
@@ -52,36 +56,40 @@ public final class CheckpointVerifier {
         this.throttle = throttle;
     }
 
-    /** Adds a checkpointed position. The latest one of each partition wins. */
+    /** Adds a position from a checkpoint. If a partition has positions in several log directories, the latest one is kept. */
     public void add(UploadPosition position) {
         resumePoints.merge(position.id(), new ResumePoint(position),
-                (one, other) -> isLater(other.position(), one.position()) ? other : one);
+                (known, added) -> isLater(added.position(), known.position()) ? added : known);
         if (!position.replicated()) {
             newestSections.merge(new Origin(position.section()), position.section(),
-                    (one, other) -> other.eventTimestampMs() > one.eventTimestampMs() ? other : one);
+                    (known, added) -> added.eventTimestampMs() > known.eventTimestampMs() ? added : known);
         }
     }
 
+    private static boolean isLater(UploadPosition position, UploadPosition other) {
+        int epoch = position.section().leaderEpoch();
+        int otherEpoch = other.section().leaderEpoch();
+        if (epoch != otherEpoch) {
+            return epoch > otherEpoch;
+        }
+        return position.offset() > other.offset();
+    }
+
     /**
-     * Returns an extent that was written before any record beyond the position was acknowledged. For an idle partition
-     * it is much newer than the position's own, which shortens the recovery.
+     * Returns an extent, which is a location in the WAL, that was written before any record beyond the position was
+     * acknowledged. A recovery can skip the objects before it. It is the newest extent of the position's origin, which for an
+     * idle partition is much newer than the position's own extent.
      */
     public byte[] extentBefore(UploadPosition position) {
-        return newestSections.getOrDefault(new Origin(position.section()), position.section()).customMetadata()
-                .map(custom -> custom.value()).orElse(new byte[0]);
+        RemoteWalLogSegmentMetadata newest = newestSections.getOrDefault(new Origin(position.section()), position.section());
+        return newest.customMetadata().map(custom -> custom.value()).orElse(new byte[0]);
     }
 
     public void remove(TopicIdPartition id) {
         resumePoints.remove(id);
     }
 
-    private static boolean isLater(UploadPosition position, UploadPosition than) {
-        int epoch = position.section().leaderEpoch();
-        int other = than.section().leaderEpoch();
-        return epoch > other || epoch == other && position.offset() > than.offset();
-    }
-
-    /** Returns the partition's resume point, or null if it has none or it was invalid. */
+    /** Returns the partition's resume point, or null if it has none, or it has proved invalid. */
     public ResumePoint get(TopicIdPartition id) {
         return resumePoints.get(id);
     }
@@ -91,34 +99,40 @@ public final class CheckpointVerifier {
         return resumePoints.values().stream().map(ResumePoint::position).toList();
     }
 
+    /** Returns how many positions have proved invalid. When this increases, an upload has to restart. */
     public long invalidCount() {
         return invalidCount.get();
     }
 
-    /** Verifies a resume point asynchronously, unless that is done or in progress. */
+    /**
+     * Verifies a resume point asynchronously, unless that is done or in progress.
+     *
+     * @param replicated whether the partition is now being uploaded as replicated
+     */
     public void check(LeaderPartition leader, boolean replicated, ResumePoint resumePoint) {
-        if (resumePoint.beginCheck()) {
-            try {
-                executor.execute(() -> verify(leader, replicated, resumePoint));
-            } catch (RuntimeException | Error e) {
-                resumePoint.abortCheck();
-                throw e;
-            }
+        if (!resumePoint.tryBeginCheck()) {
+            return;
+        }
+        try {
+            executor.execute(() -> verify(leader, replicated, resumePoint));
+        } catch (RuntimeException | Error e) {
+            resumePoint.abortCheck(); // The thread could not be created.
+            throw e;
         }
     }
 
     private void verify(LeaderPartition leader, boolean replicated, ResumePoint resumePoint) {
         try {
-            boolean valid = isValid(leader, replicated, resumePoint.position());
+            boolean isValid = isValid(leader, replicated, resumePoint.position());
             if (!leader.isStillLeader()) {
-                resumePoint.abortCheck();
-            } else if (valid) {
-                resumePoint.completeCheck(true);
+                resumePoint.abortCheck(); // The log may have been truncated during the comparison.
+            } else if (isValid) {
+                resumePoint.markValid();
             } else {
                 LOG.warn("The last uploaded section of {} is missing from the WAL or differs from the log; "
                         + "re-uploading the log from its start", leader);
                 resumePoints.remove(leader.id(), resumePoint);
-                resumePoint.completeCheck(false);
+                resumePoint.markInvalid();
                 invalidCount.incrementAndGet();
             }
         } catch (IOException | RemoteStorageException | RuntimeException | Error e) {
@@ -137,19 +151,37 @@ public final class CheckpointVerifier {
         try (InputStream in = storage.fetchLogSegment(section, 0, Integer.MAX_VALUE)) {
             stored = ByteBuffer.wrap(in.readAllBytes());
         } catch (RemoteResourceNotFoundException e) {
-            // Replicated sections expire. RF=1 sections are pinned while the log requires them.
+            // Replicated sections expire. An RF=1 section may only be gone once the log no longer requires it.
             return replicated || position.offset() <= leader.firstRequiredOffset();
         }
-        List<RecordBatches.Run> runs = RecordBatches.split(stored);
-        if (runs.size() != 1 || !runs.get(0).bytes().equals(stored)
-                || runs.get(0).baseOffset() != section.startOffset()
-                || runs.get(0).lastOffset() != section.endOffset()) {
+        if (!matchesMetadata(stored, section)) {
             return false;
         }
+        if (!isInLocalLog(position, leader)) {
+            return true;
+        }
+        // After a power failure, the log's tail can be rewritten in the same leader epoch. Only the bytes reveal that.
+        return leader.read(section.startOffset(), stored.remaining()).equals(stored);
+    }
+
+    /** Whether the bytes are complete batches of one leader epoch, with exactly the section's offsets. */
+    private static boolean matchesMetadata(ByteBuffer stored, RemoteWalLogSegmentMetadata section) {
+        List<RecordBatches.Run> runs = RecordBatches.split(stored);
+        if (runs.size() != 1) {
+            return false;
+        }
+        RecordBatches.Run run = runs.get(0);
+        return run.bytes().equals(stored) && run.baseOffset() == section.startOffset() && run.lastOffset() == section.endOffset();
+    }
+
+    /** Whether the log should still have the position's section, because neither retention nor truncation has removed it. */
+    private static boolean isInLocalLog(UploadPosition position, LeaderPartition leader) {
+        RemoteWalLogSegmentMetadata section = position.section();
         long logStart = leader.firstRequiredOffset();
         NavigableMap<Integer, Long> epochHistory = leader.epochHistory().headMap(leader.leaderEpoch(), true);
-        boolean inLocalLog = section.startOffset() >= logStart
-                && section.endOffset() < position.resumeOffset(epochHistory, logStart, leader.logEndOffset());
-        return !inLocalLog || leader.read(section.startOffset(), stored.remaining()).equals(stored);
+        if (section.startOffset() < logStart) {
+            return false;
+        }
+        return section.endOffset() < position.resumeOffset(epochHistory, logStart, leader.logEndOffset());
     }
 }

@@ -21,11 +21,9 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 
-/**
- * Writes upload positions to the log directories, periodically and at shutdown, so that uploads resume after a restart.
- * A lost or stale checkpoint only causes duplicate uploads.
- */
+/** Writes the upload positions to the log directories, periodically and at shutdown. It runs on its own thread. */
 public final class Checkpointer implements Runnable {
+    /** The time between two checkpoints. After a crash, about this much is uploaded a second time. */
     private static final Duration PERIOD = Duration.ofSeconds(5);
 
     private static final Logger LOG = LoggerFactory.getLogger(Checkpointer.class);
@@ -33,13 +31,13 @@ public final class Checkpointer implements Runnable {
     private final Map<Uuid, Path> directories;
     private final Supplier<List<UploadPosition>> positions;
     private final LogThrottle throttle;
-    private final CountDownLatch stopped = new CountDownLatch(1);
-    /** The last content read from or written to each directory. */
-    private final Map<Path, Set<UploadPosition>> written = new HashMap<>();
+    private final CountDownLatch stopSignal = new CountDownLatch(1);
+    /** The content of each directory's file, as last read or written. An unchanged file is not written again. */
+    private final Map<Path, Set<UploadPosition>> fileContents = new HashMap<>();
 
     /**
-     * @param directories the log directories by directory id
-     * @param positions the positions to write; the last one of each partition wins
+     * @param directories the log directories, by their ids
+     * @param positions supplies the positions to write. If a partition has several, the last one is written.
      */
     public Checkpointer(Map<Uuid, Path> directories, Supplier<List<UploadPosition>> positions, LogThrottle throttle) {
         this.directories = new LinkedHashMap<>(directories);
@@ -47,75 +45,89 @@ public final class Checkpointer implements Runnable {
         this.throttle = throttle;
     }
 
-    /** Loads the checkpoints of partitions that still have a local log. Must be called before {@link #run}. */
+    /** Passes the positions of the partitions that still have a local log to the verifier. Call it before {@link #run}. */
     public void load(CheckpointVerifier verifier) {
         for (Path directory : directories.values()) {
             try {
-                List<UploadPosition> read = new CheckpointFile(directory).read();
-                written.put(directory, Set.copyOf(read));
-                read.stream().filter(this::hasLog).forEach(verifier::add);
+                List<UploadPosition> loaded = new CheckpointFile(directory).read();
+                fileContents.put(directory, Set.copyOf(loaded));
+                loaded.stream().filter(this::hasLocalLog).forEach(verifier::add);
             } catch (IOException | RuntimeException e) {
                 LOG.warn("Ignoring an invalid upload checkpoint; uploading logs from their start: {}", e.toString());
             }
         }
     }
 
+    private boolean hasLocalLog(UploadPosition position) {
+        String name = position.id().topicPartition().toString();
+        return directories.values().stream().anyMatch(directory -> Files.isDirectory(directory.resolve(name)));
+    }
+
     /** Makes {@link #run} write a final checkpoint and return. */
     public void stop() {
-        stopped.countDown();
+        stopSignal.countDown();
     }
 
     @Override
     public void run() {
         try {
-            boolean last;
-            do {
-                last = stopped.await(PERIOD.toNanos(), TimeUnit.NANOSECONDS);
-                try {
-                    write();
-                } catch (RuntimeException | Error e) {
-                    if (throttle.allows(Checkpointer.class)) {
-                        LOG.warn("Cannot write the upload checkpoints; retrying", e);
-                    }
-                }
-            } while (!last);
+            boolean isStopped = false;
+            while (!isStopped) {
+                isStopped = stopSignal.await(PERIOD.toNanos(), TimeUnit.NANOSECONDS);
+                writeAll();
+            }
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
     }
 
-    private void write() {
+    /** Writes the checkpoints that have changed. A failure is logged, and the next period retries. */
+    private void writeAll() {
         if (directories.isEmpty()) {
             return;
         }
-        Map<TopicPartition, UploadPosition> latest = new HashMap<>();
-        positions.get().forEach(position -> latest.put(position.id().topicPartition(), position));
-        Map<Path, Set<UploadPosition>> all = new HashMap<>();
-        latest.values()
-                .forEach(position -> all.computeIfAbsent(directory(position), path -> new HashSet<>()).add(position));
-        for (Path directory : directories.values()) {
-            Set<UploadPosition> current = all.getOrDefault(directory, Set.of());
-            if (current.equals(written.getOrDefault(directory, Set.of()))) {
-                continue;
+        try {
+            Map<Path, Set<UploadPosition>> byDirectory = latestPositionsByDirectory();
+            for (Path directory : directories.values()) {
+                writeIfChanged(directory, byDirectory.getOrDefault(directory, Set.of()));
             }
-            try {
-                new CheckpointFile(directory).write(current);
-                written.put(directory, current);
-            } catch (IOException | RuntimeException e) {
-                if (throttle.allows(directory)) {
-                    LOG.warn("Cannot write an upload checkpoint to {}; retrying: {}", directory, e.toString());
-                }
+        } catch (RuntimeException | Error e) {
+            if (throttle.allows(Checkpointer.class)) {
+                LOG.warn("Cannot write the upload checkpoints; retrying", e);
             }
         }
     }
 
-    /** Prefers the log's own directory. Any other works too, because all are loaded. */
-    private Path directory(UploadPosition position) {
-        return directories.getOrDefault(position.section().logDirId(), directories.values().iterator().next());
+    private Map<Path, Set<UploadPosition>> latestPositionsByDirectory() {
+        Map<TopicPartition, UploadPosition> latest = new HashMap<>();
+        for (UploadPosition position : positions.get()) {
+            latest.put(position.id().topicPartition(), position);
+        }
+        Map<Path, Set<UploadPosition>> byDirectory = new HashMap<>();
+        for (UploadPosition position : latest.values()) {
+            byDirectory.computeIfAbsent(directoryFor(position), directory -> new HashSet<>()).add(position);
+        }
+        return byDirectory;
     }
 
-    private boolean hasLog(UploadPosition position) {
-        String name = position.id().topicPartition().toString();
-        return directories.values().stream().anyMatch(directory -> Files.isDirectory(directory.resolve(name)));
+    /** Returns the log's own directory if it is known. Any other directory works too, because all checkpoints are loaded. */
+    private Path directoryFor(UploadPosition position) {
+        Path anyDirectory = directories.values().iterator().next();
+        return directories.getOrDefault(position.section().logDirId(), anyDirectory);
+    }
+
+    /** A failure does not affect the other directories. */
+    private void writeIfChanged(Path directory, Set<UploadPosition> content) {
+        if (content.equals(fileContents.getOrDefault(directory, Set.of()))) {
+            return;
+        }
+        try {
+            new CheckpointFile(directory).write(content);
+            fileContents.put(directory, content);
+        } catch (IOException | RuntimeException e) {
+            if (throttle.allows(directory)) {
+                LOG.warn("Cannot write an upload checkpoint to {}; retrying: {}", directory, e.toString());
+            }
+        }
     }
 }

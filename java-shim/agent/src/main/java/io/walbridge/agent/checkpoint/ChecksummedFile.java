@@ -13,20 +13,20 @@ import java.util.Arrays;
 import java.util.zip.CRC32C;
 
 /** A file with a trailing CRC-32C that is replaced atomically. Not thread-safe. */
-public final class ChecksummedFile {
-    /** A checkpoint of a hundred thousand partitions takes about 25 MB. */
+final class ChecksummedFile {
+    /** Bounds the memory for reading a corrupt file. A checkpoint of a hundred thousand partitions takes about 25 MB. */
     private static final long MAX_BYTES = 128L * 1024 * 1024;
 
     private final Path path;
     private final Path temporary;
 
-    public ChecksummedFile(Path path) {
+    ChecksummedFile(Path path) {
         this.path = path;
         temporary = path.resolveSibling(path.getFileName() + ".tmp");
     }
 
     /** Returns the content, or null if the file is missing. Throws IOException if it is corrupt. */
-    public byte[] read() throws IOException {
+    byte[] read() throws IOException {
         byte[] bytes;
         try {
             long size = Files.size(path);
@@ -45,8 +45,8 @@ public final class ChecksummedFile {
         return Arrays.copyOf(bytes, length);
     }
 
-    /** Writes and syncs a temporary file, then renames it. */
-    public void write(byte[] content) throws IOException {
+    /** Writes and syncs a temporary file, and then renames it. */
+    void write(byte[] content) throws IOException {
         ByteBuffer buffer = ByteBuffer.allocate(content.length + Integer.BYTES);
         buffer.put(content).putInt(crc(content, content.length)).flip();
         try (FileChannel channel = FileChannel.open(temporary, StandardOpenOption.CREATE, StandardOpenOption.WRITE,
@@ -64,6 +64,7 @@ public final class ChecksummedFile {
         return path.toString();
     }
 
+    /** Returns the CRC-32C of the leading bytes. */
     private static int crc(byte[] bytes, int length) {
         CRC32C crc = new CRC32C();
         crc.update(bytes, 0, length);

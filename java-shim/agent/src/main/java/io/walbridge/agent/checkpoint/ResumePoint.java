@@ -13,6 +13,7 @@ public final class ResumePoint {
     private final UploadPosition position;
     private final AtomicReference<State> state;
 
+    /** Wraps a position from a checkpoint, which is not verified yet. */
     ResumePoint(UploadPosition position) {
         this(position, State.UNVERIFIED);
     }
@@ -31,6 +32,7 @@ public final class ResumePoint {
         return position;
     }
 
+    /** Until the position has been verified, both this and {@link #isInvalid} are false. */
     public boolean isValid() {
         return state.get() == State.VALID;
     }
@@ -39,15 +41,20 @@ public final class ResumePoint {
         return state.get() == State.INVALID;
     }
 
-    /** If this returns true, the caller must verify the position and call completeCheck or abortCheck. */
-    boolean beginCheck() {
+    /** If this returns true, the caller must verify the position, and then call markValid, markInvalid or abortCheck. */
+    boolean tryBeginCheck() {
         return state.compareAndSet(State.UNVERIFIED, State.VERIFYING);
     }
 
-    void completeCheck(boolean valid) {
-        state.set(valid ? State.VALID : State.INVALID);
+    void markValid() {
+        state.set(State.VALID);
     }
 
+    void markInvalid() {
+        state.set(State.INVALID);
+    }
+
+    /** Ends a check without a result, so that a later check can begin. */
     void abortCheck() {
         state.set(State.UNVERIFIED);
     }

@@ -11,8 +11,8 @@ import java.util.NavigableMap;
  * The progress of a partition's upload. The local log may have been truncated since.
  *
  * @param section an uploaded section, which carries the log's leader epoch history at that time
- * @param offset the exclusive end offset of the uploaded records; there may be skipped ranges below it
- * @param replicated whether they were uploaded as replicated records, which expire regardless of retention pins
+ * @param offset the offset after the uploaded records. There may be skipped ranges below it.
+ * @param replicated whether the records were uploaded as replicated, so that they expire regardless of retention pins
  */
 public record UploadPosition(RemoteWalLogSegmentMetadata section, long offset, boolean replicated) {
     public TopicIdPartition id() {
@@ -20,22 +20,28 @@ public record UploadPosition(RemoteWalLogSegmentMetadata section, long offset, b
     }
 
     /**
-     * Returns the offset up to which the current log is uploaded. As in follower truncation (KIP-279), two logs match
-     * up to the smaller end offset of their last common leader epoch.
+     * Returns the offset up to which the current log is uploaded, and at least its start offset. As in the truncation of a
+     * follower (KIP-279), two logs match up to the smaller of the end offsets of their last common leader epoch.
+     *
+     * @param currentHistory the start offset of each leader epoch of the current log
      */
     public long resumeOffset(NavigableMap<Integer, Long> currentHistory, long logStartOffset, long logEndOffset) {
-        NavigableMap<Integer, Long> epochHistory = section.segmentLeaderEpochs();
-        for (int epoch : epochHistory.descendingKeySet()) {
+        NavigableMap<Integer, Long> uploadedHistory = section.segmentLeaderEpochs();
+        for (int epoch : uploadedHistory.descendingKeySet()) {
             if (currentHistory.containsKey(epoch)) {
-                long common = Math.min(endOf(epoch, epochHistory, offset), endOf(epoch, currentHistory, logEndOffset));
-                return Math.max(logStartOffset, Math.min(offset, common));
+                // The history can have later epochs whose records were not uploaded yet.
+                long uploadedEnd = Math.min(offset, epochEnd(epoch, uploadedHistory, offset));
+                long currentEnd = epochEnd(epoch, currentHistory, logEndOffset);
+                long commonEnd = Math.min(uploadedEnd, currentEnd);
+                return Math.max(logStartOffset, commonEnd);
             }
         }
         return logStartOffset;
     }
 
-    private static long endOf(int epoch, NavigableMap<Integer, Long> epochHistory, long logEnd) {
-        Map.Entry<Integer, Long> next = epochHistory.higherEntry(epoch);
+    /** Returns the start of the next epoch, or the log end for the last epoch. */
+    private static long epochEnd(int epoch, NavigableMap<Integer, Long> history, long logEnd) {
+        Map.Entry<Integer, Long> next = history.higherEntry(epoch);
         return next == null ? logEnd : next.getValue();
     }
 }

@@ -45,8 +45,8 @@ public final class AckEvents {
         if (current == null) {
             return null;
         }
-        AppendGuard.Origin writer = origin.name().equals("CLIENT") ? AppendGuard.Origin.CLIENT : AppendGuard.Origin.BROKER;
-        return current.appendGuard().appendError(partition, writer, requiredAcks);
+        boolean isFromClient = origin.name().equals("CLIENT");
+        return current.appendGuard().appendError(partition, isFromClient, requiredAcks);
     }
 
     /** Returns the error to report for an append that Kafka has rejected. */

@@ -27,7 +27,7 @@ final class AppendGuard {
     private static final long SAME_REQUEST_NANOS = TimeUnit.MILLISECONDS.toNanos(1);
     private static final long LOG_PERIOD_NANOS = TimeUnit.SECONDS.toNanos(30);
 
-    /** Operators configure one logger for the Kafka side of durable acks. */
+    /** The Kafka side of durable acks has one logger. */
     private static final Logger LOG = LoggerFactory.getLogger(DurableAcks.class);
 
     private final DurableAcks acks;
@@ -35,29 +35,26 @@ final class AppendGuard {
     private final AtomicLong pauseEndNanos = new AtomicLong(System.nanoTime());
     private volatile long nextLogNanos = System.nanoTime();
 
-    /** Who has written the records of an append. */
-    enum Origin {
-        CLIENT,
-        /** A coordinator, whose markers end transactions. */
-        BROKER
-    }
-
     AppendGuard(DurableAcks acks, MetadataFreshness freshness) {
         this.acks = acks;
         this.freshness = freshness;
     }
 
-    /** Returns the error with which to reject an append to a Partition, or null to let Kafka proceed. It never throws. */
-    RuntimeException appendError(Object partition, Origin origin, int requiredAcks) {
+    /**
+     * Returns the error with which to reject an append to a Partition, or null to let Kafka proceed. It never throws.
+     *
+     * @param isFromClient false for the markers that end transactions
+     */
+    RuntimeException appendError(Object partition, boolean isFromClient, int requiredAcks) {
         try {
-            return findError(partition, origin, requiredAcks);
+            return findError(partition, isFromClient, requiredAcks);
         } catch (Throwable e) {
             // If this method threw, the advice would suppress the exception, and Kafka would append.
             return new NotEnoughReplicasException("Cannot determine whether durable acks apply", e);
         }
     }
 
-    private RuntimeException findError(Object partition, Origin origin, int requiredAcks) throws Throwable {
+    private RuntimeException findError(Object partition, boolean isFromClient, int requiredAcks) throws Throwable {
         Object log = acks.leaderLog(partition);
         if (log == null) {
             // This is not left to Kafka, which would append if the broker became the leader after this check.
@@ -68,12 +65,12 @@ final class AppendGuard {
             return null;
         }
         if (phase == Phase.RECOVERING || !acks.isAvailable()) {
-            if (origin == Origin.BROKER) {
+            if (!isFromClient) {
                 throttleMarkers();
             }
             return blockedError(acks.nameOf(log));
         }
-        if (origin == Origin.BROKER) {
+        if (!isFromClient) {
             return null; // The remaining checks apply only to clients, so that open transactions can end.
         }
         if (acks.isRefused(log)) {

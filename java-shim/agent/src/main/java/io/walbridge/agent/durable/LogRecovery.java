@@ -37,7 +37,7 @@ final class LogRecovery {
     /** An offset that precedes every segment. */
     private static final long WHOLE_LOG = -1;
 
-    /** Operators configure one logger for the whole recovery. */
+    /** The whole recovery has one logger. */
     private static final Logger LOG = LoggerFactory.getLogger(Recovery.class);
 
     private final RecoveryRequest request;

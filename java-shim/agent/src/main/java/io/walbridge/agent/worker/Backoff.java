@@ -10,6 +10,8 @@ import java.time.Duration;
 public record Backoff(Duration initial, Duration max) {
     /** Returns the delay after the given number of consecutive failures, counted from 1. */
     public Duration delay(int failures) {
-        return Duration.ofMillis((long) Math.min(initial.toMillis() * Math.pow(2, failures - 1), max.toMillis()));
+        // A double becomes infinite instead of overflowing, however many failures there are.
+        double unlimitedMs = initial.toMillis() * Math.pow(2, failures - 1);
+        return Duration.ofMillis((long) Math.min(unlimitedMs, max.toMillis()));
     }
 }

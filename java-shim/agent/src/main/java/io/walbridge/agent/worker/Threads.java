@@ -10,6 +10,9 @@ import java.util.concurrent.atomic.AtomicInteger;
 
 /** Creates and joins the agent's threads. */
 public final class Threads {
+    /** How long a thread of an {@link #onDemand} pool stays idle before it exits. */
+    private static final long KEEP_ALIVE_SECONDS = 1;
+
     private Threads() {}
 
     /** Returns a factory of daemon threads, whose names are the prefix and a number. */
@@ -23,9 +26,9 @@ public final class Threads {
         };
     }
 
-    /** Returns a pool whose idle threads exit. */
+    /** Returns a pool that has no threads while it is idle. Its queue is unbounded, so callers must limit their tasks. */
     public static ExecutorService onDemand(int maxThreads, ThreadFactory factory) {
-        ThreadPoolExecutor executor = new ThreadPoolExecutor(maxThreads, maxThreads, 1, TimeUnit.SECONDS,
+        ThreadPoolExecutor executor = new ThreadPoolExecutor(maxThreads, maxThreads, KEEP_ALIVE_SECONDS, TimeUnit.SECONDS,
                 new LinkedBlockingQueue<>(), factory);
         executor.allowCoreThreadTimeOut(true);
         return executor;
@@ -33,6 +36,7 @@ public final class Threads {
 
     /** Waits for a thread until a deadline in {@link System#nanoTime} units. */
     public static void join(Thread thread, long deadlineNanos) throws InterruptedException {
-        thread.join(Math.max(1, TimeUnit.NANOSECONDS.toMillis(deadlineNanos - System.nanoTime())));
+        long remainingMs = TimeUnit.NANOSECONDS.toMillis(deadlineNanos - System.nanoTime());
+        thread.join(Math.max(1, remainingMs)); // A timeout of 0 would wait forever.
     }
 }

@@ -7,9 +7,7 @@ import org.slf4j.LoggerFactory;
 import java.time.Duration;
 import java.util.concurrent.locks.LockSupport;
 
-/**
- * Runs a step in a loop until stopped. If the step throws, the exception is logged and the loop continues.
- */
+/** Repeats a step until it is stopped. If the step throws, the exception is logged, and the loop continues after a pause. */
 public final class WorkerLoop implements Runnable {
     /** Prevents a busy loop if the step keeps throwing. */
     private static final Duration PAUSE = Duration.ofMillis(500);
@@ -18,8 +16,9 @@ public final class WorkerLoop implements Runnable {
 
     private final Step step;
     private final LogThrottle throttle;
-    private volatile boolean stopped;
+    private volatile boolean isStopped;
 
+    /** One iteration of a loop. It must wait for its own work, because the loop does not pause after a success. */
     public interface Step {
         void runOnce() throws InterruptedException;
     }
@@ -29,30 +28,30 @@ public final class WorkerLoop implements Runnable {
         this.throttle = throttle;
     }
 
-    /** Makes {@link #run} return after the current step. Does not interrupt it. */
+    /** Makes {@link #run} return after the current step. It does not interrupt that step. */
     public void stop() {
-        stopped = true;
+        isStopped = true;
     }
 
     @Override
     public void run() {
-        while (!stopped) {
+        while (!isStopped) {
             try {
                 step.runOnce();
             } catch (InterruptedException e) {
                 LOG.debug("{} was interrupted", Thread.currentThread().getName());
             } catch (Throwable e) {
-                report(e);
+                logAndPause(e);
             }
         }
     }
 
-    private void report(Throwable thrown) {
+    private void logAndPause(Throwable thrown) {
         try {
             if (throttle.allows(step.getClass())) {
                 LOG.error("Unexpected error in thread {}; continuing", Thread.currentThread().getName(), thrown);
             }
-        } catch (Throwable again) {
+        } catch (Throwable loggingFailure) {
             // Logging failed too, probably with an OutOfMemoryError.
         }
         LockSupport.parkNanos(PAUSE.toNanos());

@@ -11,7 +11,6 @@ import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.BrokerAdvice;
 import io.walbridge.agent.broker.KafkaLeaderPartition;
 import io.walbridge.agent.broker.LogHooks;
-import io.walbridge.agent.durable.AppendGuard.Origin;
 import io.walbridge.agent.durable.DurableLog.RecoveryGoal;
 import io.walbridge.agent.hook.StockKafka;
 import io.walbridge.agent.hook.Stubs;
@@ -244,8 +243,8 @@ class HighWatermarkTest {
     void refusesTieredStorage() throws Throwable {
         acknowledge();
         logResults.put("remoteLogEnabled", true);
-        assertTrue(acks.appendGuard().appendError(partition, Origin.CLIENT, 1).getMessage().contains(DurableAcks.TIERED_STORAGE_ERROR));
-        assertNull(acks.appendGuard().appendError(partition, Origin.BROKER, -1), "open transactions can end");
+        assertTrue(acks.appendGuard().appendError(partition, true, 1).getMessage().contains(DurableAcks.TIERED_STORAGE_ERROR));
+        assertNull(acks.appendGuard().appendError(partition, false, -1), "open transactions can end");
     }
 
     @Test
@@ -323,7 +322,7 @@ class HighWatermarkTest {
 
     private void assertBlocked() {
         for (int requiredAcks : List.of(-1, 1)) {
-            RuntimeException error = acks.appendGuard().appendError(partition, Origin.CLIENT, requiredAcks);
+            RuntimeException error = acks.appendGuard().appendError(partition, true, requiredAcks);
             assertEquals(NotEnoughReplicasException.class, error.getClass());
             assertNull(error.getCause());
         }
@@ -331,7 +330,7 @@ class HighWatermarkTest {
     }
 
     private void assertAccepts(Object limit) {
-        assertNull(acks.appendGuard().appendError(partition, Origin.CLIENT, -1));
+        assertNull(acks.appendGuard().appendError(partition, true, -1));
         assertSame(limit, acks.capHighWatermark(log, logEnd));
     }
 
