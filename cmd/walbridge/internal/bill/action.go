@@ -1,7 +1,6 @@
 package bill
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -10,24 +9,37 @@ import (
 	"github.com/walbridge/walbridge/internal/topiclist"
 )
 
-// Action is one way to reduce the bill.
+// These are the values of [Action.Kind].
+const (
+	kindSelector    = "selector"
+	kindCompression = "compression"
+	kindLinger      = "linger"
+	kindRackAware   = "rack_aware"
+	kindLeaders     = "leaders"
+	kindRelay       = "relay"
+)
+
+// Action is one way to reduce the bill, with the instructions for an operator.
 type Action struct {
-	// Kind is selector, compression, linger, rack_aware, leaders or relay.
-	Kind  string `json:"kind"`
+	// Kind identifies the action for scripts: selector, compression, linger, rack_aware, leaders or relay.
+	Kind string `json:"kind"`
+	// Title is an instruction in one sentence, without a final period.
 	Title string `json:"title"`
-	// Saved is the net saving in all three directions. It is positive.
+	// Saved is the net saving in all three directions together. It is positive.
 	Saved float64 `json:"month_usd_saved"`
 	// IsUpperBound is set if a step may be impossible for some producers, in which case the saving is smaller.
 	IsUpperBound bool `json:"is_upper_bound,omitempty"`
-	// Caveat is what the action costs, or what its saving depends on.
+	// Caveat explains the disadvantages of the action, and what its saving depends on.
 	Caveat string `json:"caveat"`
-	// Affected lists the applications that notice the action, among those that were active during the measurement.
+	// Affected lists the applications that would notice the action, among those that ran during the measurement.
 	Affected []Party `json:"affected"`
-	Steps    []Step  `json:"steps"`
-	Undo     []Step  `json:"undo"`
+	// Steps take the action, in this order.
+	Steps []Step `json:"steps"`
+	// Undo reverts the action, in this order.
+	Undo []Step `json:"undo"`
 }
 
-// Party is an application in one role.
+// Party is a client in one role, as an action names it.
 type Party struct {
 	// Role is producer or consumer.
 	Role string `json:"role"`
@@ -35,126 +47,129 @@ type Party struct {
 	Library library.Library `json:"library"`
 }
 
-func producerParty(c ledger.Client) Party { return Party{"producer", c.Application, c.Library} }
-func consumerParty(c ledger.Client) Party { return Party{"consumer", c.Application, c.Library} }
+func asProducer(client ledger.Client) Party {
+	return Party{Role: "producer", Application: client.Application, Library: client.Library}
+}
+
+func asConsumer(client ledger.Client) Party {
+	return Party{Role: "consumer", Application: client.Application, Library: client.Library}
+}
 
 // String returns the role, the application and its library.
 func (p Party) String() string { return fmt.Sprintf("%s %v (%v)", p.Role, p.Application, p.Library) }
 
-func parties(producers, consumers clientSet) (all []Party) {
-	for _, c := range producers.sorted() {
-		all = append(all, producerParty(c))
+// listParties returns the producers in sorted order, followed by the consumers. Either set may be nil.
+func listParties(producers, consumers clientSet) []Party {
+	var parties []Party
+	for _, client := range producers.sorted() {
+		parties = append(parties, asProducer(client))
 	}
-	for _, c := range consumers.sorted() {
-		all = append(all, consumerParty(c))
+	for _, client := range consumers.sorted() {
+		parties = append(parties, asConsumer(client))
 	}
-	return all
+	return parties
 }
 
-// Step is an instruction, a shell command, or a change of a client's configuration.
+// Step is one instruction for an operator. It has exactly one of Text, Command and Settings.
 type Step struct {
-	Text    string `json:"text,omitempty"`
+	// Text is an instruction in words.
+	Text string `json:"text,omitempty"`
+	// Command is a line for a POSIX shell.
 	Command string `json:"command,omitempty"`
-	// Client is the application to which Text or Settings apply. If Zone is set, they apply to its instances in that zone.
+	// Client is the client to which Text or Settings apply. It is nil if the step is not about a particular client.
 	Client *Party `json:"client,omitempty"`
-	Zone   string `json:"zone,omitempty"`
-	// Settings are in the syntax of the client's library.
+	// Zone limits the step to the client's instances in that zone. It is empty if the step applies to all instances.
+	Zone string `json:"zone,omitempty"`
+	// Settings are changes to the client's configuration, in the syntax of its library.
 	Settings []string `json:"settings,omitempty"`
-	// Condition must hold for the client. Otherwise the step must be skipped.
+	// Condition must hold for the client. If it does not, the operator must skip the step.
 	Condition string `json:"condition,omitempty"`
 }
 
 // String returns the step in one line.
 func (s Step) String() string {
-	if s.Client == nil {
-		return cmp.Or(s.Command, s.Text)
+	if s.Command != "" {
+		return s.Command
 	}
-	who := s.Client.String()
+	if s.Client == nil {
+		return s.Text
+	}
+	subject := s.Client.String()
 	if s.Zone != "" {
-		who += " in " + s.Zone
+		subject += " in " + s.Zone
 	}
 	if s.Condition != "" {
-		who += ", only if " + s.Condition
+		subject += ", only if " + s.Condition
 	}
-	return who + ": " + cmp.Or(s.Text, strings.Join(s.Settings, " "))
+	if s.Text != "" {
+		return subject + ": " + s.Text
+	}
+	return subject + ": " + strings.Join(s.Settings, " ")
 }
 
-// configure adds a step that changes a producer's settings, and the step that undoes it. The step's text is used only if
-// it has no settings, as for an unknown library.
-func (a *Action) configure(c ledger.Client, step Step) {
-	step.Client = new(producerParty(c))
-	undo := Step{Client: step.Client, Zone: step.Zone, Text: "restore its previous settings"}
-	prefix := connectPrefix(c, step.Zone)
-	if step.Settings == nil && prefix != "" {
-		step.Text += "; prefix each setting with " + prefix
-	}
-	if step.Settings != nil {
-		step.Text = ""
-		for i := range step.Settings {
-			step.Settings[i] = prefix + step.Settings[i]
-		}
-		undo.Text = "revert " + strings.Join(step.Settings, " ")
-	}
+// addStep appends a step, and the step that undoes it.
+func (a *Action) addStep(step, undo Step) {
 	a.Steps = append(a.Steps, step)
 	a.Undo = append(a.Undo, undo)
 }
 
-// connectPrefix returns the prefix of a setting for the producer of a Kafka Connect task, or "" for other clients. A
-// setting for one zone belongs in the configuration of that zone's workers, and any other in that of the connector.
-func connectPrefix(c ledger.Client, zone string) string {
+// configureProducer appends a step that changes a producer's settings, and the step that undoes it. The given step may have
+// both Settings and Text. The text is used only if the settings are nil, as they are for an unknown library.
+func (a *Action) configureProducer(client ledger.Client, step Step) {
+	step.Client = new(asProducer(client))
+	undo := Step{Client: step.Client, Zone: step.Zone}
+	prefix := connectPrefix(client, step.Zone)
+
+	if step.Settings == nil {
+		if prefix != "" {
+			step.Text += "; prefix each setting with " + prefix
+		}
+		undo.Text = "restore its previous settings"
+	} else {
+		step.Text = ""
+		for i, setting := range step.Settings {
+			step.Settings[i] = prefix + setting
+		}
+		undo.Text = "revert " + strings.Join(step.Settings, " ")
+	}
+	a.addStep(step, undo)
+}
+
+// connectPrefix returns the prefix that a producer's settings need in Kafka Connect, or "" if the client is not the producer
+// of a Connect task. A setting for a single zone belongs in the configuration of that zone's workers. A setting for all zones,
+// for which zone is empty, belongs in the configuration of the connector.
+func connectPrefix(client ledger.Client, zone string) string {
+	isConnectTask := client.Library.IsJava() && strings.HasPrefix(client.Name, "connector-producer-")
 	switch {
-	case !c.Library.IsJava() || !strings.HasPrefix(c.Name, "connector-producer-"):
+	case !isConnectTask:
 		return ""
 	case zone != "":
 		return "producer."
-	}
-	return "producer.override."
-}
-
-// extendList adds a step that appends regular expressions to a broker property, and the step that undoes it.
-func (a *Action) extendList(in *Input, key string, patterns []string) {
-	current, isUniform := in.Agents.Setting(key)
-	list := topiclist.AppendPatterns(current, patterns...)
-	switch {
-	case !isUniform || list == "": // No command can change such a list.
-		entries := strings.Join(patterns, ",")
-		a.Steps = append(a.Steps, Step{Text: fmt.Sprintf("Add these entries to %s on every broker: %s", key, entries)})
-		a.Undo = append(a.Undo, Step{Text: fmt.Sprintf("Remove these entries from %s: %s", key, entries)})
-	case current == "":
-		a.Steps = append(a.Steps, in.Tools.Set(key, list))
-		a.Undo = append(a.Undo, in.Tools.Unset(key))
 	default:
-		a.Steps = append(a.Steps, in.Tools.Set(key, list))
-		a.Undo = append(a.Undo, in.Tools.Set(key, topiclist.Append(current)))
+		return "producer.override."
 	}
 }
 
-// ToolOptions are the values of --bootstrap-server and --command-config. Either may be empty.
-type ToolOptions struct{ Bootstrap, Properties string }
+// extendBrokerList appends a step that adds regular expressions to a list in a broker property, and the step that undoes it.
+func (a *Action) extendBrokerList(in *Input, key string, patterns []string) {
+	current, isUniform := in.Agents.Setting(key)
+	extended := topiclist.AppendPatterns(current, patterns...)
 
-// shellQuote returns s as one word of a shell command.
-func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-
-// command returns a call of one of Kafka's tools, given its flag for the properties.
-func (o ToolOptions) command(tool, propertiesFlag, args string) Step {
-	servers := `"$BOOTSTRAP_SERVER"`
-	if o.Bootstrap != "" {
-		servers = shellQuote(o.Bootstrap)
+	// One command cannot extend lists that differ between the brokers. Nor can it set a list with a character class, because
+	// kafka-configs.sh removes all brackets; AppendPatterns returns "" for such a list.
+	if !isUniform || extended == "" {
+		entries := strings.Join(patterns, ",")
+		a.addStep(
+			Step{Text: fmt.Sprintf("Add these entries to %s on every broker: %s", key, entries)},
+			Step{Text: fmt.Sprintf("Remove these entries from %s: %s", key, entries)},
+		)
+		return
 	}
-	if o.Properties != "" {
-		args = propertiesFlag + " " + shellQuote(o.Properties) + " " + args
+
+	undo := in.Tools.Unset(key)
+	if current != "" {
+		inBrackets := topiclist.Append(current)
+		undo = in.Tools.Set(key, inBrackets)
 	}
-	return Step{Command: tool + " --bootstrap-server " + servers + " " + args}
+	a.addStep(in.Tools.Set(key, extended), undo)
 }
-
-func (o ToolOptions) alterBrokers(change string) Step {
-	return o.command("kafka-configs.sh", "--command-config", "--alter --entity-type brokers --entity-default "+change)
-}
-
-// Set returns the command that sets a broker property for the whole cluster.
-func (o ToolOptions) Set(key, value string) Step {
-	return o.alterBrokers("--add-config " + shellQuote(key+"="+value))
-}
-
-// Unset returns the command that removes the cluster-wide value of a broker property.
-func (o ToolOptions) Unset(key string) Step { return o.alterBrokers("--delete-config " + key) }

@@ -44,8 +44,11 @@ func TestBatchSizeIsBounded(t *testing.T) {
 	require.Contains(t, limited, "give t at least 11 partitions, or do not select that topic")
 	require.Contains(t, limited, "Saves up to $405")
 
-	wide := producer{bytesPerSecond: 60e6, partitions: 120, allPartitions: 120, isTransactional: true, batchSizeLimit: maxBatchSize}
-	require.Contains(t, wide.tuning(0.196), fmt.Sprint("buffer.memory=", 2*120*maxBatchSize))
+	wide := producerLoad{
+		latencySeconds: 0.196, bytesPerSecond: 60e6, partitions: 120, partitionsOfAllTopics: 120, isTransactional: true,
+		batchSizeLimit: maxBatchSize,
+	}
+	require.Contains(t, wide.javaInstruction(), fmt.Sprint("buffer.memory=", 2*120*maxBatchSize))
 }
 
 func TestZstdRequirementsComeFirst(t *testing.T) {
@@ -67,7 +70,7 @@ func TestLingerIsConditional(t *testing.T) {
 	require.Contains(t, textOf(t, b), "only if it does not wait for each record: linger.ms=100")
 	require.Contains(t, textOf(t, b), "The actions below save up to $")
 	var page strings.Builder
-	require.NoError(t, b.HTML(&page, Context{}))
+	require.NoError(t, b.HTML(&page, PageContext{}))
 	require.Contains(t, page.String(), "Saving, at most")
 }
 

@@ -116,7 +116,7 @@ func (e example) bill() *Bill {
 	agents.Add(second)
 	c.SetZones(agents.BrokerZones())
 	return New(Input{
-		Cluster: c, Agents: &agents, PerGB: 1, Tools: ToolOptions{"k:9092", "it's"},
+		Cluster: c, Agents: &agents, DollarsPerGB: 1, Tools: ToolOptions{"k:9092", "it's"},
 		Network: ledger.Network{MTU: 1e18}, // Without writes, there is then no overhead.
 		Relay:   fakeRelay{agents.IsEnabled(model.RelayKey)},
 	})
@@ -192,7 +192,7 @@ func TestActions(t *testing.T) {
 		"a consumer that may lack zstd": {
 			example{produced: both(compressible(60), software("sarama v1.62.0")), consumed: software("kafka-python 2.2.0")},
 			"compression $630 selector $270 relay $202",
-			[]string{"Producer.Compression=sarama.CompressionGZIP", `consumer "reader" (kafka-python 2.2.0): only if you prefer zstd, first install`},
+			[]string{"Producer.Compression=sarama.CompressionGZIP", `consumer "reader" (kafka-python 2.2.0): if you prefer zstd to gzip, first install`},
 		},
 		"an unknown library": {
 			example{produced: both(compressible(60), software("unknown unknown"))}, "compression $630 selector $270 relay $202",
@@ -248,7 +248,7 @@ func TestActions(t *testing.T) {
 			for _, want := range tc.text {
 				require.Contains(t, text.String()+strings.Join(b.Notes, "\n"), want)
 			}
-			require.NoError(t, b.HTML(&text, Context{Baseline: Compare(b, b)}))
+			require.NoError(t, b.HTML(&text, PageContext{Baseline: Compare(b, b)}))
 			require.NotRegexp(t, "\x1b|NaN", text.String())
 		})
 	}
@@ -272,11 +272,11 @@ func TestProducerTuning(t *testing.T) {
 		lines = append(lines, step.Client.Name+": "+text)
 	}
 	require.Equal(t, []string{
-		"fast: for its 250 requests per second to t, it must keep 8 more in flight, over all its instances and threads",
-		"fast: set batch.size=131072 (at most 524288), with linger.ms=10",
-		"native: for its 250 requests per second to t, it must keep 8 more in flight, over all its instances and threads",
+		"fast: to keep sending 250 requests per second to t, its instances and threads together must keep 8 more in flight",
+		"fast: set batch.size=131072 (never more than 524288), with linger.ms=10",
+		"native: to keep sending 250 requests per second to t, its instances and threads together must keep 8 more in flight",
 		"native: enable.idempotence=true linger.ms=10",
-		"slow: for its 20 requests per second to t, it must keep 1 more in flight, over all its instances and threads",
+		"slow: to keep sending 20 requests per second to t, its instances and threads together must keep 1 more in flight",
 	}, lines)
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // actionFeatures has the feature of the agent that an action needs, by the action's kind. The other actions need none.
-var actionFeatures = map[string]string{"selector": ledger.SelectorFeature, "relay": ledger.RelayFeature}
+var actionFeatures = map[string]string{kindSelector: ledger.SelectorFeature, kindRelay: ledger.RelayFeature}
 
 // isPossible reports whether every agent can run the feature that an action needs.
 func (in *Input) isPossible(action Action) bool {

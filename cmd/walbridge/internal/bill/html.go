@@ -13,87 +13,127 @@ import (
 )
 
 //go:embed report.html
-var page string
+var pageTemplate string
 
-// Context is what a page says about the measurement.
-type Context struct {
-	// Subtitle names the cluster and the measured time.
+// These constants describe the bar chart. Its size is in pixels.
+const (
+	chartWidth  = 520
+	chartHeight = 280
+	nowColor    = "#0969da" // blue
+	afterColor  = "#2da44e" // green
+)
+
+// PageContext is the part of the HTML page that describes the measurement, which a [Bill] does not know about.
+type PageContext struct {
+	// Subtitle names the cluster and the duration of the measurement.
 	Subtitle string
-	// Warnings precede the figures, and Assumptions follow them.
-	Warnings, Assumptions []string
-	// Baseline may be nil.
+	// Warnings are shown above the figures. The page adds a period to each.
+	Warnings []string
+	// Assumptions are shown at the end. The page adds a period to each.
+	Assumptions []string
+	// Baseline is nil if there is no earlier bill to compare with.
 	Baseline *Comparison
 }
 
-// HTML writes one page that needs no other file and runs no script.
-func (b *Bill) HTML(w io.Writer, c Context) error {
-	chart, err := b.chart()
+// page is the data of report.html.
+type page struct {
+	Bill    *Bill
+	Context PageContext
+	// Outcomes has the rows of the comparison with the baseline, if there is one.
+	Outcomes []outcomeRow
+	// Chart is inserted without escaping. That is safe, because it has no text from the cluster.
+	Chart      template.HTML
+	ZoneMatrix zoneMatrix
+	Tables     []costTable
+	// Directions has the columns of each table.
+	Directions []ledger.Direction
+}
+
+// costTable is the table of topics or of applications.
+type costTable struct {
+	Title string
+	Rows  []costRow
+}
+
+// HTML writes the bill as one page, which needs no other file and runs no script.
+func (b *Bill) HTML(w io.Writer, context PageContext) error {
+	chart, err := b.drawChart()
 	if err != nil {
 		return fmt.Errorf("draw the chart: %w", err)
 	}
-	t, err := template.New("").Funcs(template.FuncMap{
-		"dollars": Dollars, "percent": func(part, whole float64) float64 { return 100 * part / max(whole, 1e-9) },
-	}).Parse(page)
+	functions := template.FuncMap{"dollars": Dollars, "percent": percentOf}
+	parsed, err := template.New("").Funcs(functions).Parse(pageTemplate)
 	if err != nil {
 		return err
 	}
-	type table struct {
-		Title      string
-		Rows       []row
-		Directions []ledger.Direction
-	}
-	var outcomes []outcomeRow
-	if c.Baseline != nil {
-		outcomes = c.Baseline.rows()
-	}
-	return t.Execute(w, map[string]any{
-		"Outcomes": outcomes,
-		"Bill":     b, "Context": c, "Flows": b.matrix(), "Chart": template.HTML(chart), // It has no untrusted text.
-		"Tables": []table{
-			{"Largest topics", b.topicRows(), ledger.Directions},
-			{"Largest applications", b.applicationRows(), ledger.Directions},
+	data := page{
+		Bill:       b,
+		Context:    context,
+		Chart:      template.HTML(chart),
+		ZoneMatrix: b.zoneMatrix(),
+		Tables: []costTable{
+			{Title: "Largest topics", Rows: b.topicRows()},
+			{Title: "Largest applications", Rows: b.applicationRows()},
 		},
-	})
+		Directions: ledger.Directions,
+	}
+	if context.Baseline != nil {
+		data.Outcomes = context.Baseline.rows()
+	}
+	return parsed.Execute(w, data)
 }
 
-// chart returns the cost of each direction, now and after the actions, as SVG.
-func (b *Bill) chart() ([]byte, error) {
-	var names []string
-	values := make([][]float64, 2)
-	for _, d := range ledger.Directions {
-		names = append(names, string(d))
-		values[0], values[1] = append(values[0], b.Directions[d].Now), append(values[1], b.Directions[d].After)
+// drawChart returns an SVG image with two bars for each direction: its cost now, and its cost after the actions.
+func (b *Bill) drawChart() ([]byte, error) {
+	var labels []string
+	var costsNow, costsAfter []float64
+	for _, direction := range ledger.Directions {
+		labels = append(labels, string(direction))
+		costsNow = append(costsNow, b.Directions[direction].Now)
+		costsAfter = append(costsAfter, b.Directions[direction].After)
 	}
-	o := charts.NewBarChartOptionWithData(values)
-	o.Theme = o.Theme.WithSeriesColors([]charts.Color{charts.ColorFromHex("#0969da"), charts.ColorFromHex("#2da44e")})
-	o.CategoryAxis.Labels, o.Legend.SeriesNames, o.ValueFormatter = names, []string{"now", "after the actions"}, Dollars
-	o.ValueAxis[0].Min, o.ValueAxis[0].Show = new(0.0), new(false)
-	for i := range o.SeriesList {
-		o.SeriesList[i].Label = charts.SeriesLabel{Show: new(true), ValueFormatter: Dollars}
+
+	options := charts.NewBarChartOptionWithData([][]float64{costsNow, costsAfter})
+	options.Theme = options.Theme.WithSeriesColors([]charts.Color{charts.ColorFromHex(nowColor), charts.ColorFromHex(afterColor)})
+	options.CategoryAxis.Labels = labels
+	options.Legend.SeriesNames = []string{"now", "after the actions"}
+	options.ValueFormatter = Dollars
+	// Each bar is labeled with its amount, so the chart needs no visible axis for the values.
+	options.ValueAxis[0].Min = new(0.0)
+	options.ValueAxis[0].Show = new(false)
+	for i := range options.SeriesList {
+		options.SeriesList[i].Label = charts.SeriesLabel{Show: new(true), ValueFormatter: Dollars}
 	}
-	p := charts.NewPainter(charts.PainterOptions{OutputFormat: charts.ChartOutputSVG, Width: 520, Height: 280})
-	if err := p.BarChart(o); err != nil {
+
+	painter := charts.NewPainter(charts.PainterOptions{OutputFormat: charts.ChartOutputSVG, Width: chartWidth, Height: chartHeight})
+	err := painter.BarChart(options)
+	if err != nil {
 		return nil, err
 	}
-	return p.Bytes()
+	return painter.Bytes()
 }
 
-// matrix has the cost of each flow by its source and destination.
-type matrix struct {
-	Zones   []string
+// zoneMatrix is the table of the costs between each pair of zones.
+type zoneMatrix struct {
+	// Zones has the sorted names of the rows, which are also the names of the columns.
+	Zones []string
+	// Dollars has the costs by the zone that sends the records, and then by the zone that receives them.
 	Dollars map[string]map[string]float64
-	Max     float64
+	// Max is the highest cost. Its cell gets the darkest color.
+	Max float64
 }
 
-func (b *Bill) matrix() matrix {
-	m := matrix{Dollars: map[string]map[string]float64{}}
-	for _, f := range b.Flows {
-		if m.Dollars[f.From] == nil {
-			m.Dollars[f.From] = map[string]float64{}
+func (b *Bill) zoneMatrix() zoneMatrix {
+	matrix := zoneMatrix{Dollars: map[string]map[string]float64{}}
+	for _, pair := range b.ZonePairs {
+		if matrix.Dollars[pair.From] == nil {
+			matrix.Dollars[pair.From] = map[string]float64{}
 		}
-		m.Zones, m.Dollars[f.From][f.To], m.Max = append(m.Zones, f.From, f.To), f.Dollars, max(m.Max, f.Dollars)
+		matrix.Dollars[pair.From][pair.To] = pair.Dollars
+		matrix.Zones = append(matrix.Zones, pair.From, pair.To)
+		matrix.Max = max(matrix.Max, pair.Dollars)
 	}
-	slices.Sort(m.Zones)
-	m.Zones = slices.Compact(m.Zones)
-	return m
+	slices.Sort(matrix.Zones)
+	matrix.Zones = slices.Compact(matrix.Zones)
+	return matrix
 }

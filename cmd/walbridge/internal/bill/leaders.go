@@ -1,7 +1,6 @@
 package bill
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
 
@@ -9,109 +8,134 @@ import (
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 )
 
-// moveLeaders proposes to lead a topic in the zone that feeds it, if every partition already has a replica there.
-func moveLeaders(s *state, minItem float64) (Action, *state) {
-	zones := s.sources()
-	maps.DeleteFunc(zones, func(topic, zone string) bool { return !s.canLead(topic, zone) })
-	before := s.topicCosts()
-	after := s.withLeaders(zones).topicCosts()
-	maps.DeleteFunc(zones, func(topic, _ string) bool { return before[topic]-after[topic] <= minItem })
-	next := s.withLeaders(zones)
+// proposeLeaderMoves is the [proposer] that moves a topic's leaders to the zone that produces nearly all of its records. It
+// does so only if every partition already has a replica in that zone, so that no data has to move.
+func proposeLeaderMoves(s *state, minItemSaving float64) (Action, *state) {
+	targetZones := s.chooseLeaderZones(minItemSaving)
+	next := s.withLeadersIn(targetZones)
 
-	var moved, original []model.Partition
-	topics := map[string]bool{}
-	for i, p := range next.cluster.Partitions {
-		was := s.cluster.Partitions[i]
-		if p.Leader != was.Leader || !slices.Equal(p.Replicas, was.Replicas) {
-			topics[p.Topic] = true
-			moved = append(moved, p)
-			original = append(original, was)
+	var reordered, original []model.Partition
+	reorderedTopics := topicSet{}
+	for i, after := range next.cluster.Partitions {
+		before := s.cluster.Partitions[i]
+		if after.Leader != before.Leader || !slices.Equal(after.Replicas, before.Replicas) {
+			reorderedTopics[after.Topic] = true
+			reordered = append(reordered, after)
+			original = append(original, before)
 		}
 	}
-	return Action{
-		Kind:  "leaders",
-		Title: "Move the leaders of " + listOf(zones) + " to the producers' zone",
-		Caveat: "The brokers of that zone get more load. The commands only reorder the measured replicas; after or during another " +
-			"reassignment, they would move data, so measure again.",
-		Affected: parties(s.clientsOf(topics, ledger.Produce), s.clientsOf(topics, ledger.Consume)),
-		Steps:    s.in.Tools.reassign("leaders.json", moved),
-		Undo:     s.in.Tools.reassign("leaders-undo.json", original),
-	}, next
+	topicNames := slices.Sorted(maps.Keys(targetZones))
+	action := Action{
+		Kind:  kindLeaders,
+		Title: "Move the leaders of " + List(topicNames) + " to the producers' zone",
+		Caveat: "The brokers of that zone get more load. The commands only reorder the replicas that the partitions had during the " +
+			"measurement. If a reassignment has started since then, they would move data, so measure again first.",
+		Affected: listParties(s.clientsOf(reorderedTopics, ledger.Produce), s.clientsOf(reorderedTopics, ledger.Consume)),
+		Steps:    s.in.Tools.reorderReplicas("leaders.json", reordered),
+		Undo:     s.in.Tools.reorderReplicas("leaders-undo.json", original),
+	}
+	return action, next
 }
 
-// canLead reports whether every partition of a topic has a replica in the zone, and none is being reassigned. Such a
-// partition lists its old and its new replicas, and the command would keep them all.
-func (s *state) canLead(topic, zone string) bool {
-	indexes := s.byTopic[topic]
-	return len(indexes) > 0 && !slices.ContainsFunc(indexes, func(index int) bool {
+// chooseLeaderZones maps each topic whose leaders should move to their new zone. A move must save more than minSaving.
+func (s *state) chooseLeaderZones(minSaving float64) map[string]string {
+	possible := map[string]string{}
+	for topic, zone := range s.sourceZones() {
+		if s.canLeadIn(topic, zone) {
+			possible[topic] = zone
+		}
+	}
+	costsBefore := s.topicCosts()
+	costsAfter := s.withLeadersIn(possible).topicCosts()
+	worthwhile := map[string]string{}
+	for topic, zone := range possible {
+		if costsBefore[topic]-costsAfter[topic] > minSaving {
+			worthwhile[topic] = zone
+		}
+	}
+	return worthwhile
+}
+
+// canLeadIn reports whether every partition of a topic has a replica in the zone, and none is being reassigned.
+//
+// During a reassignment, a partition lists both its old and its new replicas, and the action's command would keep them all.
+// Such a partition is recognized by having another number of replicas than the rest of its topic.
+func (s *state) canLeadIn(topic, zone string) bool {
+	indexes := s.placementsByTopic[topic]
+	if len(indexes) == 0 {
+		return false
+	}
+	followerCount := len(s.placements[indexes[0]].followerZones)
+	for _, index := range indexes {
 		p := s.placements[index]
-		return !p.hasReplicaIn(zone) || len(p.followers) != len(s.placements[indexes[0]].followers)
-	})
-}
-
-// withLeaders returns the state in which the topics are led in the given zones. The old leader and the new one swap roles.
-func (s *state) withLeaders(zones map[string]string) *state {
-	next := s.clone()
-	for i, p := range next.cluster.Partitions {
-		if zone := zones[p.Topic]; zone != "" {
-			next.cluster.Partitions[i] = s.preferZone(p, zone)
+		if !p.hasReplicaIn(zone) || len(p.followerZones) != followerCount {
+			return false
 		}
 	}
-	isMoved := map[int]bool{}
-	for topic, zone := range zones {
-		for _, index := range s.byTopic[topic] {
+	return true
+}
+
+// withLeadersIn returns the state in which some topics are led in other zones. targetZones maps each of those topics to a zone
+// for which [state.canLeadIn] holds. In each partition, the old leader and a follower in that zone swap their roles.
+func (s *state) withLeadersIn(targetZones map[string]string) *state {
+	next := s.clone()
+	for i, partition := range next.cluster.Partitions {
+		zone := targetZones[partition.Topic]
+		if zone != "" {
+			next.cluster.Partitions[i] = s.withPreferredLeaderIn(partition, zone)
+		}
+	}
+
+	movedPlacements := map[int]bool{}
+	for topic, zone := range targetZones {
+		for _, index := range s.placementsByTopic[topic] {
 			p := &next.placements[index]
-			if p.leader == zone {
+			if p.leaderZone == zone {
 				continue
 			}
-			isMoved[index] = true
-			p.followers = slices.Clone(p.followers)
-			p.followers[slices.Index(p.followers, zone)] = p.leader
-			p.leader = zone
+			movedPlacements[index] = true
+			promoted := slices.Index(p.followerZones, zone)
+			p.followerZones = slices.Clone(p.followerZones) // The original is shared with s.
+			p.followerZones[promoted] = p.leaderZone
+			p.leaderZone = zone
 		}
 	}
-	isSwapped := map[int]bool{}
-	for i := range next.flows {
-		f := &next.flows[i]
-		if !isMoved[f.placement] || f.usesFollowers && f.BrokerZone == f.PeerZone {
-			continue
-		}
-		zone := zones[f.Topic]
-		if f.Direction == ledger.Replicate && f.PeerZone == zone && !isSwapped[f.placement] {
-			isSwapped[f.placement] = true
-			f.PeerZone = f.BrokerZone
-		}
-		f.BrokerZone = zone
-	}
-	next.priceRelay(s.in.Relay.Running(next.cluster))
+
+	next.redirectFlowsToLeaders(movedPlacements)
+	next.updateRelayUse(s.in.Relay.Running(next.cluster))
 	return next
 }
 
-// preferZone returns the partition with its first replica in the zone as the preferred leader.
-func (s *state) preferZone(p model.Partition, zone string) model.Partition {
-	i := slices.IndexFunc(p.Replicas, func(id int32) bool { return s.cluster.Brokers[id].Zone == zone })
-	if i >= 0 {
-		p.Leader = p.Replicas[i]
-		p.Replicas = slices.Concat(p.Replicas[i:i+1], p.Replicas[:i], p.Replicas[i+1:])
+// redirectFlowsToLeaders updates the zones in the flows of the placements whose leaders have just moved.
+func (s *state) redirectFlowsToLeaders(movedPlacements map[int]bool) {
+	// A placement can have several followers in the new leader's zone, but only one of them has become the leader.
+	hasPromotedFollower := map[int]bool{}
+	for i := range s.flows {
+		f := &s.flows[i]
+		staysOnLocalReplica := f.usesFollowers && f.BrokerZone == f.PeerZone
+		if !movedPlacements[f.placement] || staysOnLocalReplica {
+			continue
+		}
+		newLeaderZone := s.placements[f.placement].leaderZone
+		if f.Direction == ledger.Replicate && f.PeerZone == newLeaderZone && !hasPromotedFollower[f.placement] {
+			// This flow went from the old leader to the new leader. It now goes the other way.
+			hasPromotedFollower[f.placement] = true
+			f.PeerZone = f.BrokerZone
+		}
+		f.BrokerZone = newLeaderZone
 	}
-	return p
 }
 
-// reassign returns the commands that set the order of the partitions' replicas, and elect the first ones.
-func (o ToolOptions) reassign(file string, partitions []model.Partition) []Step {
-	type assignment struct {
-		Topic     string  `json:"topic"`
-		Partition int32   `json:"partition"`
-		Replicas  []int32 `json:"replicas"`
+// withPreferredLeaderIn returns the partition with its first replica in the zone as the leader. That replica also moves to the
+// front of the list, which makes it the preferred leader. The other replicas keep their order.
+func (s *state) withPreferredLeaderIn(partition model.Partition, zone string) model.Partition {
+	replicas := partition.Replicas
+	for i, broker := range replicas {
+		if s.cluster.Brokers[broker].Zone == zone {
+			partition.Leader = broker
+			partition.Replicas = slices.Concat([]int32{broker}, replicas[:i], replicas[i+1:])
+			break
+		}
 	}
-	var all []assignment
-	for _, p := range partitions {
-		all = append(all, assignment{p.Topic, p.Number, p.Replicas})
-	}
-	content, _ := json.Marshal(map[string]any{"version": 1, "partitions": all}) // It cannot fail.
-	return []Step{
-		{Command: "echo " + shellQuote(string(content)) + " >" + file},
-		o.command("kafka-reassign-partitions.sh", "--command-config", "--execute --reassignment-json-file "+file),
-		o.command("kafka-leader-election.sh", "--admin.config", "--election-type preferred --path-to-json-file "+file),
-	}
+	return partition
 }

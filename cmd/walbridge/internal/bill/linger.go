@@ -7,67 +7,72 @@ import (
 )
 
 const (
-	// lingerMS is the setting for which the agents count mergeable batches.
+	// lingerMS is the recommended linger.ms. It must equal the value for which the agents count mergeable batches.
 	lingerMS = 100
-	// batchHeaderBytes is the size of a record batch without records.
+	// batchHeaderBytes is the size of a record batch without any records.
 	batchHeaderBytes = 61
-	// minMergeable is the fraction of a producer's batches that must disappear. Jitter makes up to half of the batches
-	// look mergeable if a producer already lingers that long.
-	minMergeable = 0.5
+	// minMergeableShare is the fraction of a producer's batches that must be mergeable for linger.ms to be recommended. If a
+	// producer already lingers that long, jitter still makes up to half of its batches look mergeable.
+	minMergeableShare = 0.5
 )
 
-// linger proposes linger.ms for producers whose batches are so small that their headers and requests are the cost.
-func linger(s *state, minItem float64) (Action, *state) {
-	totals := s.producerTotals()
-	hasSmallBatches := func(c ledger.Client) bool {
-		return totals[c].Share(ledger.MergeableBatches, ledger.Batches) > minMergeable
+// proposeLinger is the [proposer] that raises linger.ms. It helps the producers whose batches are so small that batch headers
+// and requests cause most of their traffic.
+func proposeLinger(s *state, minItemSaving float64) (Action, *state) {
+	produced := s.producedByClient()
+	hasSmallBatches := func(client ledger.Client) bool {
+		return produced[client].Share(ledger.MergeableBatches, ledger.Batches) > minMergeableShare
 	}
-	chosen := s.worthChanging(minItem, func(f flow) float64 {
+	removedRate := func(f flow) float64 {
 		if !hasSmallBatches(f.Client) {
 			return 0
 		}
-		return s.in.Network.WireBytes(f.rates) - s.in.Network.WireBytes(f.merged().rates)
-	})
+		return s.in.Network.WireBytes(f.rates) - s.in.Network.WireBytes(f.withMergedBatches().rates)
+	}
+	worthChanging := s.applicationsWorthChanging(minItemSaving, removedRate)
 
 	next := s.clone()
 	producers := clientSet{}
-	topics := map[string]bool{}
+	topics := topicSet{}
 	for i, f := range next.flows {
-		if f.isListedProducer() && chosen[f.Client.Application] && hasSmallBatches(f.Client) {
+		if f.isListedProducer() && worthChanging[f.Client.Application] && hasSmallBatches(f.Client) {
 			producers[f.Client] = true
 			topics[f.Topic] = true
-			next.flows[i] = f.merged()
+			next.flows[i] = f.withMergedBatches()
 		}
 	}
 	next.lingering = producers
-	next.propagate(s)
+	next.propagateProducerChanges(s)
 
-	a := Action{
-		Kind:  "linger",
-		Title: "Send larger batches to " + listOf(topics),
-		Caveat: fmt.Sprintf("It delays records by up to %d ms. Do not apply it to a producer whose threads wait for each record: "+
-			"each would send at most %d records per second. The brokers cannot detect such producers, so the saving includes them. "+
-			"Larger batches also compress better, which is not counted.",
-			lingerMS, 1000/lingerMS),
+	const synchronousRecordsPerSecond = 1000 / lingerMS // Each record would wait for the whole linger.ms.
+	action := Action{
+		Kind:  kindLinger,
+		Title: "Send larger batches to " + topics.String(),
+		Caveat: fmt.Sprintf("Records are delayed by up to %d ms. Do not change a producer whose threads wait for each record, "+
+			"because each thread would send at most %d records per second. The brokers cannot detect such producers, so the saving "+
+			"includes them. Larger batches also compress better, which the saving does not include.",
+			lingerMS, synchronousRecordsPerSecond),
 		IsUpperBound: true,
-		Affected:     parties(producers, s.clientsOf(topics, ledger.Consume)),
+		Affected:     listParties(producers, s.clientsOf(topics, ledger.Consume)),
 	}
-	for _, c := range producers.sorted() {
-		a.configure(c, Step{
+	for _, client := range producers.sorted() {
+		action.configureProducer(client, Step{
 			Condition: "it does not wait for each record",
-			Settings:  c.Library.LingerSettings(lingerMS),
+			Settings:  client.Library.LingerSettings(lingerMS),
 			Text:      fmt.Sprintf("collect records for %d ms before sending a batch", lingerMS),
 		})
 	}
-	return a, next
+	return action, next
 }
 
-// merged returns a producer's flow without the headers and the requests of its mergeable batches.
-func (f flow) merged() flow {
-	remaining := 1 - f.rates.Share(ledger.MergeableBatches, ledger.Batches)
-	f.shrink(f.rates[ledger.MergeableBatches] * batchHeaderBytes)
-	for _, c := range []ledger.Counter{ledger.Batches, ledger.ProtocolBytes, ledger.Writes, ledger.EncryptedWrites} {
-		f.rates[c] *= remaining
+// withMergedBatches returns a producer's flow as it would be with the recommended linger.ms. The records of each mergeable
+// batch join the previous batch, which saves one batch header. The requests are assumed to fall by the same fraction as the
+// batches.
+func (f flow) withMergedBatches() flow {
+	remainingShare := 1 - f.rates.Share(ledger.MergeableBatches, ledger.Batches)
+	f.removeRecordBytes(f.rates[ledger.MergeableBatches] * batchHeaderBytes)
+	for _, counter := range []ledger.Counter{ledger.Batches, ledger.ProtocolBytes, ledger.Writes, ledger.EncryptedWrites} {
+		f.rates[counter] *= remainingShare
 	}
 	f.rates[ledger.MergeableBatches] = 0
 	return f

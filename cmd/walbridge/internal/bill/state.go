@@ -1,7 +1,6 @@
 package bill
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -9,273 +8,183 @@ import (
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
 )
 
-// state is a cluster with its traffic, either as measured or after some actions.
+// state is a model of a cluster and its traffic, either as measured or as it would be after some actions.
 //
-// The agents count by topic, but the effect of an action depends on where each partition's replicas are. So the state
-// sorts a topic's partitions into placements, and divides the topic's traffic among them by the growth of their logs.
+// The agents count traffic by topic, but the effect of an action depends on where each partition has its replicas. For
+// example, a consumer can fetch from its own zone only if the partition has a replica there. So the state sorts the
+// partitions of each topic into groups called placements, and divides the topic's traffic among those placements. Each
+// resulting part of the traffic is called a flow.
 type state struct {
-	in         *Input
+	in *Input
+	// cluster starts as in.Cluster. Actions change the leaders and the rates of its partitions.
 	cluster    model.Cluster
 	placements []placement
-	// byTopic has the indexes of each topic's placements. The empty topic has placements of all partitions.
-	byTopic map[string][]int
-	flows   []flow
+	// placementsByTopic has the indexes of each topic's placements. Traffic that the agents do not list could belong to any
+	// topic, so the key unlistedTopic has a second set of placements, which covers the partitions of all topics.
+	placementsByTopic map[string][]int
+	flows             []flow
 	// lingering has the producers whose linger.ms an action has raised.
 	lingering clientSet
 }
 
-// placement is the partitions of a topic whose leaders are in one zone, and whose followers are in the same zones.
+// unlistedTopic is the topic of the traffic that the agents do not list; see [ledger.Key.IsListed].
+const unlistedTopic = ""
+
+// placement is a group of one topic's partitions whose replicas are in the same zones.
 type placement struct {
-	leader string
-	// followers has the zone of each follower, so a zone can repeat.
-	followers []string
-	// partitions has indexes into the cluster's partitions. It is empty for traffic that matches no known partition.
+	leaderZone string
+	// followerZones has the zone of each follower, so a zone can occur several times.
+	followerZones []string
+	// partitions has indexes into the cluster's partitions. It is empty in a placement that was created for traffic that
+	// matches no known partition.
 	partitions []int
 	relay      relayUse
 }
 
 func (p placement) hasReplicaIn(zone string) bool {
-	return p.leader == zone || slices.Contains(p.followers, zone)
+	return p.leaderZone == zone || slices.Contains(p.followerZones, zone)
 }
 
-// flow is a part of one ledger key's traffic. A flow of replication belongs to one follower.
+// flow is the part of one ledger key's traffic that belongs to one placement. A flow of replication belongs to a single
+// follower of that placement.
 type flow struct {
 	ledger.Key
+	// placement is an index into the state's placements.
 	placement int
-	// rates are per second. Unlike in the ledger, RecordBytes includes records that a follower reads from a bucket, and the
-	// sampled counters are extrapolated to all records.
+	// rates has the traffic per second. It differs from the ledger in two ways. RecordBytes includes the records that a
+	// follower reads from a bucket. The counters that come from samples are extrapolated to all records.
 	rates ledger.Counters
-	// isRedirectable is set for consumers that the selector can redirect, and usesFollowers for those that already fetch
-	// from a replica in their zone.
-	isRedirectable, usesFollowers bool
+	// isRedirectable is set for a consumer that the replica selector can redirect to a follower.
+	isRedirectable bool
+	// usesFollowers is set for a consumer that fetches from a replica in its own zone whenever there is one.
+	usesFollowers bool
 }
 
+// topicClient identifies one client's use of one topic.
+type topicClient struct {
+	topic  string
+	client ledger.Client
+}
+
+func topicClientOf(key ledger.Key) topicClient {
+	return topicClient{topic: key.Topic, client: key.Client}
+}
+
+// newState returns the measured state. rates has the traffic of the whole cluster, per second.
 func newState(in *Input, rates ledger.Traffic) *state {
-	s := &state{in: in, cluster: in.Cluster, byTopic: map[string][]int{}}
+	s := &state{in: in, cluster: in.Cluster, placementsByTopic: map[string][]int{}}
 	s.addPlacements()
-	producers := map[topicClient]ledger.Counters{}
-	usesFollowers := map[zonedClient]bool{}
-	keys := slices.SortedFunc(maps.Keys(rates), ledger.Key.Compare)
-	for _, key := range keys {
-		if key.Direction == ledger.Produce {
-			producers[topicClientOf(key)] = producers[topicClientOf(key)].Plus(rates[key])
-		}
-		if key.Direction == ledger.Consume && rates[key][ledger.AvoidedBytes] > 0 {
-			usesFollowers[zonedClient{topicClientOf(key), key.PeerZone}] = true
-		}
-	}
-	isSelectorEnabled := in.Agents.IsEnabled(model.SelectorKey)
-	for _, key := range keys {
-		f := flow{Key: key, rates: rates[key]}
-		switch key.Direction {
-		case ledger.Produce:
-			f.rates = extrapolateSamples(f.rates, producers[topicClientOf(key)])
-			s.divide(f, ledIn(key.BrokerZone))
-		case ledger.Replicate:
-			s.addReplication(f)
-		case ledger.Consume:
-			f.usesFollowers = isSelectorEnabled || usesFollowers[zonedClient{topicClientOf(key), key.PeerZone}]
-			s.addConsumption(f)
-		}
-	}
-	s.measureRelay()
+	s.addFlows(rates)
+	s.measureRelayUse()
 	return s
 }
 
-// topicClient is one client's use of one topic, and zonedClient that of its instances in one zone.
-type (
-	topicClient struct {
-		topic  string
-		client ledger.Client
-	}
-	zonedClient struct {
-		topicClient
-		zone string
-	}
-)
-
-func topicClientOf(key ledger.Key) topicClient { return topicClient{key.Topic, key.Client} }
-
-// extrapolateSamples applies the samples of a producer in all zones to all of its records.
-func extrapolateSamples(rates, producer ledger.Counters) ledger.Counters {
-	for _, counter := range []ledger.Counter{ledger.UnkeyedBytes, ledger.ZstdSavedBytes, ledger.GzipSavedBytes} {
-		rates[counter] = rates[ledger.RecordBytes] * producer.Share(counter, ledger.SampledBytes)
-	}
-	rates[ledger.SampledBytes] = rates[ledger.RecordBytes]
-	return rates
-}
-
+// addPlacements puts each partition into two placements: one of its own topic, and one of unlistedTopic.
 func (s *state) addPlacements() {
-	type identity struct{ topic, leader, followers string }
-	indexes := map[identity]int{}
-	for i, partition := range s.cluster.Partitions {
-		leader := s.cluster.Brokers[partition.Leader].Zone
-		var followers []string
-		for _, id := range partition.Replicas {
-			if id != partition.Leader {
-				followers = append(followers, s.cluster.Brokers[id].Zone)
-			}
+	type placementKey struct {
+		topic      string
+		leaderZone string
+		// followerZones has the sorted zones in one string, because a map key cannot contain a slice.
+		followerZones string
+	}
+	indexByKey := map[placementKey]int{}
+	for partitionIndex, partition := range s.cluster.Partitions {
+		leaderZone := s.cluster.Brokers[partition.Leader].Zone
+		var followerZones []string
+		for _, follower := range partition.Followers() {
+			followerZones = append(followerZones, s.cluster.Brokers[follower].Zone)
 		}
-		slices.Sort(followers)
-		for _, topic := range []string{partition.Topic, ""} {
-			id := identity{topic, leader, strings.Join(followers, "\x00")}
-			index, exists := indexes[id]
+		slices.Sort(followerZones)
+
+		for _, topic := range []string{partition.Topic, unlistedTopic} {
+			key := placementKey{topic: topic, leaderZone: leaderZone, followerZones: strings.Join(followerZones, "\x00")}
+			index, exists := indexByKey[key]
 			if !exists {
-				index = s.addPlacement(topic, placement{leader: leader, followers: followers})
-				indexes[id] = index
+				index = len(s.placements)
+				indexByKey[key] = index
+				s.placements = append(s.placements, placement{leaderZone: leaderZone, followerZones: followerZones})
+				s.placementsByTopic[topic] = append(s.placementsByTopic[topic], index)
 			}
-			s.placements[index].partitions = append(s.placements[index].partitions, i)
+			s.placements[index].partitions = append(s.placements[index].partitions, partitionIndex)
 		}
 	}
 }
 
-func (s *state) addPlacement(topic string, p placement) (index int) {
-	index = len(s.placements)
-	s.placements = append(s.placements, p)
-	s.byTopic[topic] = append(s.byTopic[topic], index)
-	return index
-}
-
-// rate returns the growth of a placement's logs in bytes per second.
-func (s *state) rate(p placement) (sum float64) {
-	for _, i := range p.partitions {
-		sum += s.cluster.Partitions[i].Rate
-	}
-	return sum
-}
-
-// A matcher returns how many flows a placement has for some traffic.
-type matcher func(placement) int
-
-func matchIf(matches func(placement) bool) matcher {
-	return func(p placement) int {
-		if matches(p) {
-			return 1
-		}
-		return 0
-	}
-}
-
-func ledIn(zone string) matcher {
-	return matchIf(func(p placement) bool { return p.leader == zone })
-}
-
-// divide adds a flow for each match of the first matcher that has any. They share the traffic in proportion to their
-// logs' growth, or to their partitions if no log has grown. Traffic without a match, as after a leader change during the
-// measurement, gets a placement that no action moves.
-func (s *state) divide(f flow, matchers ...matcher) {
-	if f.rates == (ledger.Counters{}) {
-		return
-	}
-	for _, match := range matchers {
-		var matches []int
-		var rate, partitions float64
-		for _, index := range s.byTopic[f.Topic] {
-			p := s.placements[index]
-			for range match(p) {
-				matches = append(matches, index)
-				rate += s.rate(p)
-				partitions += float64(len(p.partitions))
-			}
-		}
-		for _, index := range matches {
-			share := float64(len(s.placements[index].partitions)) / partitions
-			if rate > 0 {
-				share = s.rate(s.placements[index]) / rate
-			}
-			part := f
-			part.placement = index
-			part.rates = f.rates.Times(share)
-			s.flows = append(s.flows, part)
-		}
-		if len(matches) > 0 {
-			return
-		}
-	}
-	f.placement = len(s.placements)
-	s.placements = append(s.placements, placement{leader: f.BrokerZone})
-	s.flows = append(s.flows, f)
-}
-
-func (s *state) addReplication(f flow) {
-	f.rates[ledger.RecordBytes] += f.rates[ledger.ConfirmedBytes]
-	s.divide(f, func(p placement) (followers int) {
-		for _, zone := range p.followers {
-			if p.leader == f.BrokerZone && zone == f.PeerZone {
-				followers++
-			}
-		}
-		return followers
-	})
-}
-
-func (s *state) addConsumption(f flow) {
-	pinned := f
-	pinned.usesFollowers = false
-	pinned.rates = f.rates.Times(f.rates.Share(ledger.LeaderOnlyBytes, ledger.RecordBytes))
-	s.divide(pinned, ledIn(f.BrokerZone))
-
-	f.isRedirectable = true
-	fromFollowers := f
-	fromFollowers.rates = f.rates.Times(f.rates.Share(ledger.AvoidedBytes, ledger.RecordBytes))
-	s.divide(fromFollowers, matchIf(func(p placement) bool { return p.leader != f.PeerZone && p.hasReplicaIn(f.PeerZone) }))
-
-	fromLeadersShare := 1 - f.rates.Share(ledger.LeaderOnlyBytes, ledger.RecordBytes) - f.rates.Share(ledger.AvoidedBytes, ledger.RecordBytes)
-	f.rates = f.rates.Times(max(0, fromLeadersShare))
-	// A consumer that uses followers leaves its zone only for the partitions that have no replica there.
-	withoutLocalReplica := matchIf(func(p placement) bool {
-		return f.usesFollowers && p.leader == f.BrokerZone && !p.hasReplicaIn(f.PeerZone)
-	})
-	s.divide(f, withoutLocalReplica, ledIn(f.BrokerZone))
-}
-
-// clone returns a state that can be changed independently. The slices within partitions and placements must be replaced
-// instead of changed.
+// clone returns a state whose partitions, placements and flows can be changed without affecting s. The slices and maps
+// inside of them are still shared, so the caller must replace those instead of changing their elements.
 func (s *state) clone() *state {
-	c := *s
-	c.cluster.Partitions = slices.Clone(s.cluster.Partitions)
-	c.placements = slices.Clone(s.placements)
-	c.flows = slices.Clone(s.flows)
-	return &c
+	next := *s
+	next.cluster.Partitions = slices.Clone(s.cluster.Partitions)
+	next.placements = slices.Clone(s.placements)
+	next.flows = slices.Clone(s.flows)
+	return &next
 }
 
-// traffic returns the flows by key.
-func (s *state) traffic() ledger.Traffic {
-	t := ledger.Traffic{}
-	for _, f := range s.flows {
-		t.Add(f.Key, f.rates)
+// logRate returns the growth of the logs of a placement's partitions, in bytes per second.
+func (s *state) logRate(p placement) float64 {
+	var rate float64
+	for _, index := range p.partitions {
+		rate += s.cluster.Partitions[index].Rate
 	}
-	return t
+	return rate
 }
 
-// stored returns the record bytes per second that a flow moves through a bucket.
-func (s *state) stored(f flow) float64 {
+// partitionCount returns the number of a topic's partitions.
+func (s *state) partitionCount(topic string) int {
+	count := 0
+	for _, index := range s.placementsByTopic[topic] {
+		count += len(s.placements[index].partitions)
+	}
+	return count
+}
+
+// traffic returns the rates of the flows, summed by key.
+func (s *state) traffic() ledger.Traffic {
+	traffic := ledger.Traffic{}
+	for _, f := range s.flows {
+		traffic.Add(f.Key, f.rates)
+	}
+	return traffic
+}
+
+// storedRate returns the record bytes per second that a flow moves through a bucket.
+func (s *state) storedRate(f flow) float64 {
 	if f.Direction != ledger.Replicate || !f.IsCrossAZ() {
 		return 0
 	}
 	return f.rates[ledger.RecordBytes] * s.placements[f.placement].relay.storedShare
 }
 
-// crossing returns the billed bytes per second of a flow.
-func (s *state) crossing(f flow) float64 {
+// crossAZRate returns the bytes per second that a flow sends across zones, including all headers. Records that go through a
+// bucket do not count, but the requests and responses that carry their pointers do.
+func (s *state) crossAZRate(f flow) float64 {
 	if !f.IsCrossAZ() {
 		return 0
 	}
-	f.rates[ledger.RecordBytes] -= s.stored(f)
-	return s.in.Network.WireBytes(f.rates)
+	sent := f.rates
+	sent[ledger.RecordBytes] -= s.storedRate(f)
+	return s.in.Network.WireBytes(sent)
 }
 
+// flowCost returns the monthly cost of a flow, including its use of the buckets. A stored byte costs costRatio times as much
+// as a byte that crosses zones, so both can be priced as one rate:
+//
+//	cost = price of (cross-AZ bytes/s + stored bytes/s × costRatio)
 func (s *state) flowCost(f flow) float64 {
-	return s.in.price(s.crossing(f) + s.stored(f)*s.placements[f.placement].relay.costRatio)
+	costRatio := s.placements[f.placement].relay.costRatio
+	return s.in.monthlyCost(s.crossAZRate(f) + s.storedRate(f)*costRatio)
 }
 
-func (s *state) cost() (sum float64) {
+// totalCost returns the monthly cost of all flows.
+func (s *state) totalCost() float64 {
+	var dollars float64
 	for _, f := range s.flows {
-		sum += s.flowCost(f)
+		dollars += s.flowCost(f)
 	}
-	return sum
+	return dollars
 }
 
+// topicCosts returns the monthly cost of each topic, in all three directions together.
 func (s *state) topicCosts() map[string]float64 {
 	costs := map[string]float64{}
 	for _, f := range s.flows {
@@ -284,65 +193,97 @@ func (s *state) topicCosts() map[string]float64 {
 	return costs
 }
 
-// produced returns what each placement receives from producers, by index.
-func (s *state) produced() []ledger.Counters {
-	sums := make([]ledger.Counters, len(s.placements))
+// producedByPlacement returns the rates that each placement receives from producers. The result has the same indexes as
+// s.placements.
+func (s *state) producedByPlacement() []ledger.Counters {
+	produced := make([]ledger.Counters, len(s.placements))
 	for _, f := range s.flows {
 		if f.Direction == ledger.Produce {
-			sums[f.placement] = sums[f.placement].Plus(f.rates)
+			produced[f.placement] = produced[f.placement].Plus(f.rates)
 		}
 	}
-	return sums
+	return produced
 }
 
-// propagate applies the changes to the producers since an earlier state to the logs, the followers and the consumers.
-func (s *state) propagate(earlier *state) {
-	before := earlier.produced()
-	after := s.produced()
-	growth := func(placement int, c ledger.Counter) float64 { return ratio(after[placement][c], before[placement][c]) }
+// propagateProducerChanges completes an action that has changed the flows of producers. Whatever producers send is also
+// appended to the logs, replicated and consumed. So each of those is scaled by the factor by which the traffic of its
+// placement's producers has changed since the earlier state.
+func (s *state) propagateProducerChanges(earlier *state) {
+	before := earlier.producedByPlacement()
+	after := s.producedByPlacement()
 
-	var totalBefore, totalAfter ledger.Counters
 	for index, p := range s.placements {
-		totalBefore = totalBefore.Plus(before[index])
-		totalAfter = totalAfter.Plus(after[index])
-		for _, i := range p.partitions {
-			s.cluster.Partitions[i].Rate *= growth(index, ledger.RecordBytes)
+		bytesFactor := ratio(after[index][ledger.RecordBytes], before[index][ledger.RecordBytes])
+		for _, partitionIndex := range p.partitions {
+			s.cluster.Partitions[partitionIndex].Rate *= bytesFactor
 		}
 	}
-	batchGrowth := ratio(totalAfter[ledger.RecordBytes], totalBefore[ledger.RecordBytes]) /
-		ratio(totalAfter[ledger.Batches], totalBefore[ledger.Batches])
-	s.cluster.Assumptions.BatchSize = max(1, int(float64(s.cluster.Assumptions.WithDefaults().BatchSize)*batchGrowth))
 
 	for i := range s.flows {
 		f := &s.flows[i]
 		if f.Direction == ledger.Produce {
 			continue
 		}
-		records := f.rates[ledger.RecordBytes]
-		f.rates = f.rates.Times(fetchGrowth(f.rates, before[f.placement], growth(f.placement, ledger.Batches)))
-		f.rates[ledger.RecordBytes] = records * growth(f.placement, ledger.RecordBytes)
+		producedBefore := before[f.placement]
+		producedAfter := after[f.placement]
+		bytesFactor := ratio(producedAfter[ledger.RecordBytes], producedBefore[ledger.RecordBytes])
+		batchesFactor := ratio(producedAfter[ledger.Batches], producedBefore[ledger.Batches])
+
+		// The records follow the produced bytes. All other counters follow the number of fetches.
+		recordBytes := f.rates[ledger.RecordBytes] * bytesFactor
+		f.rates = f.rates.Times(fetchesFactor(f.rates, producedBefore, batchesFactor))
+		f.rates[ledger.RecordBytes] = recordBytes
 	}
-	s.priceRelay(s.in.Relay.Running(s.cluster))
+
+	s.scaleBatchSize(sumOf(before), sumOf(after))
+	s.updateRelayUse(s.in.Relay.Running(s.cluster))
 }
 
-// fetchGrowth returns the factor by which a reader's fetches, and so its overhead, change with the number of produced
-// batches. A reader that already gets several batches with each fetch makes fewer fetches only once the batches are
-// fewer than its fetches.
-func fetchGrowth(reader, produced ledger.Counters, batchGrowth float64) float64 {
-	if batchGrowth >= 1 {
-		return batchGrowth
+// scaleBatchSize updates the mean batch size that the relay's estimate assumes, given the traffic of all producers before
+// and after a change. The size is bytes / batches, so it changes by the factor of the bytes, divided by that of the batches.
+func (s *state) scaleBatchSize(before, after ledger.Counters) {
+	bytesFactor := ratio(after[ledger.RecordBytes], before[ledger.RecordBytes])
+	batchesFactor := ratio(after[ledger.Batches], before[ledger.Batches])
+	sizeFactor := bytesFactor / batchesFactor
+	oldSize := float64(s.cluster.Assumptions.WithDefaults().BatchSize)
+	s.cluster.Assumptions.BatchSize = max(1, int(oldSize*sizeFactor)) // Zero would select the default.
+}
+
+// fetchesFactor returns the factor by which a reader's number of fetches changes if the number of produced batches changes
+// by batchesFactor. A reader is a follower or a consumer. reader has its rates, and produced has the rates of its
+// placement's producers, both from before the change.
+//
+// More batches are assumed to cause proportionally more fetches. Fewer batches do not always cause fewer fetches: a reader
+// that gets five batches with each fetch keeps its pace until only a fifth of the batches is left. From there on, it makes
+// one fetch per batch.
+func fetchesFactor(reader, produced ledger.Counters, batchesFactor float64) float64 {
+	if batchesFactor >= 1 {
+		return batchesFactor
 	}
-	if reader[ledger.Batches] == 0 {
+	// For a reader, this counter is the number of times that a partition had records in a Fetch response.
+	fetches := reader[ledger.Batches]
+	if fetches == 0 {
 		return 1
 	}
+	// The reader gets the same fraction of the produced batches as of the produced bytes.
 	batchesRead := produced[ledger.Batches] * reader[ledger.RecordBytes] / produced[ledger.RecordBytes]
-	return min(1, batchGrowth*max(1, batchesRead/reader[ledger.Batches]))
+	batchesPerFetch := max(1, batchesRead/fetches)
+	return min(1, batchesFactor*batchesPerFetch)
 }
 
-// ratio returns after/before, or 1 if there was nothing before.
-func ratio(after, before float64) float64 {
-	if before <= 0 {
+func sumOf(all []ledger.Counters) ledger.Counters {
+	var sum ledger.Counters
+	for _, counters := range all {
+		sum = sum.Plus(counters)
+	}
+	return sum
+}
+
+// ratio returns numerator / denominator. It returns 1 if the denominator is not positive, so that scaling by the result
+// changes nothing.
+func ratio(numerator, denominator float64) float64 {
+	if denominator <= 0 {
 		return 1
 	}
-	return after / before
+	return numerator / denominator
 }

@@ -4,127 +4,145 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"math"
 	"slices"
-	"text/tabwriter"
-
-	"golang.org/x/text/language"
-	"golang.org/x/text/message"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/ledger"
 )
 
-// maxRows limits the topics and the applications in text and HTML output.
-const maxRows = 10
+const (
+	// maxRows is the number of topics, and of applications, that the text and the HTML show individually.
+	maxRows = 10
+	// megabyte is the number of bytes in the MB of a rate.
+	megabyte = 1e6
+)
 
-// Dollars formats an amount, with cents only if it is below $10.
-func Dollars(amount float64) string {
-	if amount != 0 && math.Abs(amount) < 10 {
-		return fmt.Sprintf("$%.2f", amount)
-	}
-	return message.NewPrinter(language.English).Sprintf("$%.0f", amount)
-}
-
-// IsUpperBound reports whether the saving of any action is an upper bound.
+// IsUpperBound reports whether the total saving is an upper bound, because the saving of some action is.
 func (b *Bill) IsUpperBound() bool {
-	return slices.ContainsFunc(b.Actions, func(a Action) bool { return a.IsUpperBound })
+	return slices.ContainsFunc(b.Actions, func(action Action) bool { return action.IsUpperBound })
 }
 
-// upTo returns the words that precede a saving.
-func upTo(isUpperBound bool) string {
-	if isUpperBound {
-		return "up to "
-	}
-	return ""
-}
-
-// row is a line of a table.
-type row struct {
+// costRow is a row in the table of topics or of applications.
+type costRow struct {
 	Name string
 	Costs
 }
 
-func (b *Bill) topicRows() (rows []row) {
-	for _, t := range b.Topics {
-		rows = append(rows, row{cmp.Or(t.Name, "(other topics)"), t.Costs})
+func (b *Bill) topicRows() []costRow {
+	var rows []costRow
+	for _, topic := range b.Topics {
+		name := cmp.Or(topic.Name, "(other topics)")
+		rows = append(rows, costRow{Name: name, Costs: topic.Costs})
 	}
-	return largest(rows)
+	return shortenRows(rows)
 }
 
-func (b *Bill) applicationRows() (rows []row) {
-	for _, a := range b.Applications {
-		rows = append(rows, row{a.String(), a.Costs})
+func (b *Bill) applicationRows() []costRow {
+	var rows []costRow
+	for _, application := range b.Applications {
+		rows = append(rows, costRow{Name: application.String(), Costs: application.Costs})
 	}
-	return largest(rows)
+	return shortenRows(rows)
 }
 
-// largest returns the first rows that cost something, followed by the sum of the rest.
-func largest(rows []row) []row {
-	rows = slices.DeleteFunc(rows, func(r row) bool { return r.Now == 0 && r.After == 0 })
+// shortenRows removes the rows that cost nothing, and replaces the rows after the first maxRows with their sum.
+func shortenRows(rows []costRow) []costRow {
+	rows = slices.DeleteFunc(rows, func(row costRow) bool { return row.Now == 0 && row.After == 0 })
 	if len(rows) <= maxRows {
 		return rows
 	}
-	rest := row{Name: fmt.Sprintf("(%d more)", len(rows)-maxRows), Costs: newCosts(nil, nil)}
-	for _, r := range rows[maxRows:] {
-		rest.Now += r.Now
-		rest.After += r.After
-		for direction, dollars := range r.Directions {
-			rest.Directions[direction] += dollars
+	sum := costRow{Name: fmt.Sprintf("(%d more)", len(rows)-maxRows)}
+	sum.Directions = map[ledger.Direction]float64{}
+	for _, row := range rows[maxRows:] {
+		sum.Now += row.Now
+		sum.After += row.After
+		for direction, dollars := range row.Directions {
+			sum.Directions[direction] += dollars
 		}
 	}
-	return append(rows[:maxRows], rest)
+	return append(rows[:maxRows], sum)
 }
 
-// Text writes the tables and the actions, without the notes.
+// Text writes the summary, the tables and the actions. It does not write the notes.
 func (b *Bill) Text(w io.Writer) error {
-	fmt.Fprintf(w, "Cross-AZ traffic costs %s a month. The actions below save %s%s (%.0f %%).\n",
-		Dollars(b.Total.Now), upTo(b.IsUpperBound()), Dollars(b.Total.Saved()), b.Total.Percent())
-	if b.Doubtful.Now > 0 {
-		fmt.Fprintf(w, "Clients whose zone is doubtful likely cost another %s.\n", Dollars(b.Doubtful.Now))
+	b.writeSummary(w)
+
+	table := NewTable(w)
+	table.AddEmptyLine()
+	table.AddRow("direction", "MB/s", "now", "after")
+	for _, direction := range ledger.Directions {
+		line := b.Directions[direction]
+		rate := fmt.Sprintf("%.2f", line.BytesPerSecond/megabyte)
+		table.AddRow(string(direction), rate, Dollars(line.Now), Dollars(line.After))
 	}
-	if b.Avoided[ledger.Replicate] > 0 {
-		fmt.Fprintf(w, "The relay already avoids %s of traffic. The cost of replication includes an estimate for its buckets.\n",
-			Dollars(b.Avoided[ledger.Replicate]))
-	}
-	if b.Avoided[ledger.Consume] > 0 {
-		fmt.Fprintf(w, "Fetching from followers already avoids %s.\n", Dollars(b.Avoided[ledger.Consume]))
-	}
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprint(t, "\nMB/s\tnow\tafter\t  direction\n")
-	for _, d := range ledger.Directions {
-		l := b.Directions[d]
-		fmt.Fprintf(t, "%.2f\t%s\t%s\t  %s\n", l.BytesPerSecond/1e6, Dollars(l.Now), Dollars(l.After), d)
-	}
-	items := func(title string, rows []row) {
-		if len(rows) > 0 {
-			fmt.Fprintf(t, "\nproduce\treplicate\tconsume\tnow\tafter\t  %s\n", title)
-		}
-		for _, i := range rows {
-			for _, d := range ledger.Directions {
-				fmt.Fprintf(t, "%s\t", Dollars(i.Directions[d]))
-			}
-			fmt.Fprintf(t, "%s\t%s\t  %s\n", Dollars(i.Now), Dollars(i.After), i.Name)
-		}
-	}
-	items("topic", b.topicRows())
-	items("application", b.applicationRows())
-	if err := t.Flush(); err != nil {
+	addCostRows(table, "topic", b.topicRows())
+	addCostRows(table, "application", b.applicationRows())
+	err := table.Flush()
+	if err != nil {
 		return err
 	}
-	for i, a := range b.Actions {
-		fmt.Fprintf(w, "\n%d. %s. Saves %s%s a month.\n   %s\n", i+1, a.Title, upTo(a.IsUpperBound), Dollars(a.Saved), a.Caveat)
-		printList(w, "Affects", a.Affected)
-		printList(w, "Steps", a.Steps)
-		printList(w, "Undo", a.Undo)
+
+	for i, action := range b.Actions {
+		writeAction(w, i+1, action)
 	}
-	_, err := fmt.Fprintln(w)
+	_, err = fmt.Fprintln(w)
 	return err
 }
 
-func printList[T fmt.Stringer](w io.Writer, title string, items []T) {
-	if len(items) > 0 {
-		fmt.Fprintf(w, "   %s:\n", title)
+func (b *Bill) writeSummary(w io.Writer) {
+	saving := Dollars(b.Total.Saved())
+	if b.IsUpperBound() {
+		saving = "up to " + saving
 	}
+	fmt.Fprintf(w, "Cross-AZ traffic costs %s a month. The actions below save %s (%.0f %%).\n",
+		Dollars(b.Total.Now), saving, b.Total.SavedPercent())
+	if b.Doubtful.Now > 0 {
+		fmt.Fprintf(w, "Clients whose zone is doubtful likely cost another %s a month.\n", Dollars(b.Doubtful.Now))
+	}
+	if b.Avoided[ledger.Replicate] > 0 {
+		fmt.Fprintf(w, "The relay already avoids %s of traffic a month. The estimated cost of its buckets is included under "+
+			"\"replicate\".\n", Dollars(b.Avoided[ledger.Replicate]))
+	}
+	if b.Avoided[ledger.Consume] > 0 {
+		fmt.Fprintf(w, "Fetching from followers already avoids %s of traffic a month.\n", Dollars(b.Avoided[ledger.Consume]))
+	}
+	fmt.Fprintln(w, `The tables show the monthly cost as measured ("now"), and as predicted after all actions ("after").`)
+}
+
+// addCostRows adds a heading and the rows to a table. It adds nothing if there are no rows.
+func addCostRows(table Table, heading string, rows []costRow) {
+	if len(rows) == 0 {
+		return
+	}
+	table.AddEmptyLine()
+	table.AddRow(heading, "produce", "replicate", "consume", "now", "after")
+	for _, row := range rows {
+		var cells []string
+		for _, direction := range ledger.Directions {
+			cells = append(cells, Dollars(row.Directions[direction]))
+		}
+		cells = append(cells, Dollars(row.Now), Dollars(row.After))
+		table.AddRow(row.Name, cells...)
+	}
+}
+
+func writeAction(w io.Writer, number int, action Action) {
+	saving := Dollars(action.Saved)
+	if action.IsUpperBound {
+		saving = "up to " + saving
+	}
+	fmt.Fprintf(w, "\n%d. %s. Saves %s a month.\n", number, action.Title, saving)
+	fmt.Fprintf(w, "   %s\n", action.Caveat)
+	writeList(w, "Affects", action.Affected)
+	writeList(w, "Steps", action.Steps)
+	writeList(w, "Undo", action.Undo)
+}
+
+// writeList writes a heading, and then one item per line. It writes nothing if there are no items.
+func writeList[T fmt.Stringer](w io.Writer, heading string, items []T) {
+	if len(items) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "   %s:\n", heading)
 	for _, item := range items {
 		fmt.Fprintf(w, "     %v\n", item)
 	}

@@ -63,6 +63,17 @@ type Partition struct {
 	Rate float64
 }
 
+// Followers returns the ids of the brokers that have a replica of the partition, but do not lead it.
+func (p Partition) Followers() []int32 {
+	var followers []int32
+	for _, id := range p.Replicas {
+		if id != p.Leader {
+			followers = append(followers, id)
+		}
+	}
+	return followers
+}
+
 // Zones returns the zones of the brokers, sorted and without duplicates.
 func (c Cluster) Zones() []string {
 	var zones []string

@@ -18,12 +18,12 @@ import (
 // AddBill sets Bill, from what the agents have counted. l must be the load that was passed to [New].
 func (r *Report) AddBill(l Load, agents *ledger.Measurement, tools bill.ToolOptions) {
 	r.Bill = bill.New(bill.Input{
-		Cluster: r.cluster,
-		Agents:  agents,
-		Network: ledger.NetworkOf(r.Cloud),
-		PerGB:   r.crossAZPrice().USD,
-		Relay:   newRelay(r.cluster, r.storages, agents.IsEnabled(model.RelayKey)),
-		Tools:   tools,
+		Cluster:      r.cluster,
+		Agents:       agents,
+		Network:      ledger.NetworkOf(r.Cloud),
+		DollarsPerGB: r.crossAZPrice().USD,
+		Relay:        newRelay(r.cluster, r.storages, agents.IsEnabled(model.RelayKey)),
+		Tools:        tools,
 	})
 	if r.hasAgents() {
 		for _, id := range r.Bill.MissingAgents {
@@ -82,7 +82,7 @@ func (r *Report) AllNotes() []string {
 
 // HTML writes the bill as one self-contained page.
 func (r *Report) HTML(w io.Writer) error {
-	page := bill.Context{Subtitle: "Cluster " + r.Cluster, Baseline: r.Baseline}
+	page := bill.PageContext{Subtitle: "Cluster " + r.Cluster, Baseline: r.Baseline}
 	for _, gap := range r.Gaps {
 		page.Warnings = append(page.Warnings, "The report is partial: "+gap)
 	}
