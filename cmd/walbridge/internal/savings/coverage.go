@@ -13,82 +13,96 @@ import (
 
 // Coverage states which part of the cluster a report is based on.
 type Coverage struct {
-	// Partial reports whether there are Gaps. Each describes missing data and its cause.
-	Partial bool     `json:"partial"`
-	Gaps    []string `json:"gaps,omitempty"`
-	// The counts include offline brokers, and idle, internal and hidden topics. The measured ones are those with
-	// complete samples; there are none if the report needed no measurement.
-	BrokerCount     int `json:"broker_count"`
+	// Partial reports whether there are any Gaps.
+	Partial bool `json:"partial"`
+	// Gaps has a description of each part of the cluster that could not be measured, with the cause.
+	Gaps []string `json:"gaps,omitempty"`
+	// BrokerCount is the number of all brokers, including those that are offline.
+	BrokerCount int `json:"broker_count"`
+	// MeasuredBrokers is the number of brokers with complete data. It is 0 if the cluster needed no measurement.
 	MeasuredBrokers int `json:"measured_broker_count"`
-	TopicCount      int `json:"topic_count"`
-	MeasuredTopics  int `json:"measured_topic_count"`
+	// TopicCount is the number of all topics, including idle and internal topics, and those that the user may not describe.
+	TopicCount int `json:"topic_count"`
+	// MeasuredTopics is the number of topics with complete data. It is 0 if the cluster needed no measurement.
+	MeasuredTopics int `json:"measured_topic_count"`
 }
 
-// NewUnmeasured returns the report for a cluster that has a [NoSavingsReason].
-func NewUnmeasured(c model.Cluster, reason, cloud string) *Report {
-	r := &Report{Cluster: c.ID, Reason: reason, Cloud: cloud}
-	r.Coverage = Coverage{BrokerCount: len(c.Brokers) + len(c.Offline), TopicCount: len(c.Routing)}
-	r.addOffline(c.Offline) // They may be in other AZs.
-	return r
+// newCoverage returns the coverage of the samples of the logs. [Report.AddBill] adds the gaps of the agents.
+func newCoverage(cluster model.Cluster, load Load) Coverage {
+	var coverage Coverage
+	coverage.countBrokers(cluster, load)
+	coverage.countTopics(cluster, load)
+	return coverage
 }
 
-func newCoverage(c model.Cluster, l Load) (v Coverage) {
-	offline, topics := slices.Clone(c.Offline), map[string]bool{}
-	for _, f := range l.Flows {
-		offline, topics[f.Topic] = append(offline, c.UnknownBrokers(f.Replicas)...), true
+// countBrokers sets the numbers of brokers, and adds a gap for each broker that was not fully measured.
+func (c *Coverage) countBrokers(cluster model.Cluster, load Load) {
+	offline := slices.Clone(cluster.Offline)
+	for _, flow := range load.Flows {
+		offline = append(offline, cluster.UnknownBrokers(flow.Replicas)...)
 	}
 	offline = sortedSet(offline)
-	v.addOffline(offline)
-	v.BrokerCount, v.MeasuredBrokers = len(c.Brokers)+len(offline), len(c.Brokers)
-	for _, id := range slices.Sorted(maps.Keys(l.FailedBrokers)) {
-		if b, ok := c.Brokers[id]; ok {
-			v.MeasuredBrokers--
-			v.addGap("broker %d (%s) did not return its log sizes and offsets: %v", id, b.Host, l.FailedBrokers[id])
+	c.addOfflineGaps(offline)
+
+	c.BrokerCount = len(cluster.Brokers) + len(offline)
+	c.MeasuredBrokers = len(cluster.Brokers)
+	for _, id := range slices.Sorted(maps.Keys(load.FailedBrokers)) {
+		broker, wasOnlineAtStart := cluster.Brokers[id]
+		if wasOnlineAtStart {
+			c.MeasuredBrokers--
+			c.addGap("broker %d (%s) did not return its log sizes and offsets: %v", id, broker.Host, load.FailedBrokers[id])
 		}
 	}
-	for _, topic := range slices.Concat(l.Incomplete, l.Hidden) {
-		topics[topic] = true
-	}
-	v.TopicCount, v.MeasuredTopics = len(topics), len(topics)-len(l.Incomplete)-len(l.Hidden)
-	if len(l.Incomplete) > 0 {
-		v.addGap("topics with partitions whose leader was missing or did not respond: %s", bill.List(l.Incomplete))
-	}
-	if len(l.Hidden) > 0 {
-		v.addGap("topics left out for lack of the Describe permission: %s", bill.List(l.Hidden))
-	}
-	if len(c.DeniedConfigs) > 0 {
-		v.addGap("topics with unknown routing for lack of the DescribeConfigs permission: %s",
-			bill.List(c.DeniedConfigs))
-	}
-	return v
 }
 
-func (v *Coverage) addOffline(brokers []int32) {
+// countTopics sets the numbers of topics, and adds a gap for each reason why topics were not fully measured.
+func (c *Coverage) countTopics(cluster model.Cluster, load Load) {
+	topics := slices.Concat(load.Incomplete, load.Hidden)
+	for _, flow := range load.Flows {
+		topics = append(topics, flow.Topic)
+	}
+	c.TopicCount = len(sortedSet(topics))
+	c.MeasuredTopics = c.TopicCount - len(load.Incomplete) - len(load.Hidden)
+
+	if len(load.Incomplete) > 0 {
+		c.addGap("these topics have partitions whose leader was missing or did not respond: %s", bill.List(load.Incomplete))
+	}
+	if len(load.Hidden) > 0 {
+		c.addGap("these topics are left out, because the user lacks the Describe permission: %s", bill.List(load.Hidden))
+	}
+	if len(cluster.DeniedConfigs) > 0 {
+		c.addGap("the settings of these topics are unknown, because the user lacks the DescribeConfigs permission: %s",
+			bill.List(cluster.DeniedConfigs))
+	}
+}
+
+func (c *Coverage) addOfflineGaps(brokers []int32) {
 	for _, id := range brokers {
-		v.addGap("broker %d has replicas but was offline at the start, so its rack and traffic are unknown", id)
+		c.addGap("broker %d has replicas but was offline at the start, so its rack and traffic are unknown", id)
 	}
 }
 
-func (v *Coverage) addGap(format string, args ...any) {
-	v.Partial, v.Gaps = true, append(v.Gaps, fmt.Sprintf(format, args...))
+func (c *Coverage) addGap(format string, args ...any) {
+	c.Partial = true
+	c.Gaps = append(c.Gaps, fmt.Sprintf(format, args...))
 }
 
 // Err returns an error that lists the gaps, or nil if there are none.
-func (v Coverage) Err() error {
-	if !v.Partial {
+func (c Coverage) Err() error {
+	if !c.Partial {
 		return nil
 	}
-	return fmt.Errorf("the report is partial: %s", strings.Join(v.Gaps, "; "))
+	return fmt.Errorf("the report is partial: %s", strings.Join(c.Gaps, "; "))
 }
 
-// print writes the lines that precede the text report.
-func (v Coverage) print(w io.Writer, isMeasured bool) {
-	if v.Partial {
-		fmt.Fprintf(w, "PARTIAL REPORT. The figures and the verdict may not hold for the whole cluster:\n  - %s\n\n",
-			strings.Join(v.Gaps, "\n  - "))
+// writeGaps writes the warning with which a partial report begins. It writes nothing for a complete report.
+func (c Coverage) writeGaps(w io.Writer) {
+	if !c.Partial {
+		return
 	}
-	if isMeasured {
-		fmt.Fprintf(w, "Fully measured: %d of %d brokers and %d of %d topics.\n",
-			v.MeasuredBrokers, v.BrokerCount, v.MeasuredTopics, v.TopicCount)
+	fmt.Fprintln(w, "PARTIAL REPORT. The figures and the advice may not hold for the whole cluster:")
+	for _, gap := range c.Gaps {
+		fmt.Fprintf(w, "  - %s\n", gap)
 	}
+	fmt.Fprintln(w)
 }

@@ -6,117 +6,193 @@ import (
 	"slices"
 	"time"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/internal/model"
+	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
-// leader is the load of one broker: of all topics that are selected or worth selecting, and of the selected ones.
-type leader struct {
-	rack               string
-	eligible, selected inlinepolicy.Load
+const (
+	// objectLifetime is how long the relay's objects stay in a bucket with the daemon's defaults.
+	objectLifetime = 5 * time.Minute
+	// goodEnoughShare is the fraction of the largest saving that an option must achieve to be recommended.
+	goodEnoughShare = 0.75
+	// defaultTarget makes the daemon's policy use the default relay.latency_target of its storage class.
+	defaultTarget time.Duration = 0
+)
+
+// storageClass describes a kind of bucket that the report evaluates.
+type storageClass struct {
+	name cost.Class
+	// s3Latency is the latency of such a bucket on AWS.
+	s3Latency latency.Profile
+	// targets has the values of relay.latency_target to compare, in rising order.
+	targets []time.Duration
+	// buckets tells an operator which buckets to create.
+	buckets string
 }
 
-// groupByLeader returns the brokers that lead a partition that may be relayed.
-func groupByLeader(c model.Cluster, flows []flow) map[int32]leader {
-	a := c.Assumptions.WithDefaults()
-	eligible, selected := map[int32][]inlinepolicy.Flow{}, map[int32][]inlinepolicy.Flow{}
-	for _, f := range flows {
-		modeled := inlinepolicy.Flow{
-			Rate: f.rate, Batches: f.rate / float64(a.BatchSize), Partitions: 1, Followers: map[int32]int{},
-		}
-		for _, id := range f.followers {
-			modeled.Followers[id] = 1
-		}
-		if f.isEligible {
-			eligible[f.leader] = append(eligible[f.leader], modeled)
-		}
-		if f.routing.IsSelected() {
-			selected[f.leader] = append(selected[f.leader], modeled)
-		}
-	}
-	leaders := map[int32]leader{}
-	for id := range eligible {
-		leaders[id] = leader{
-			c.Brokers[id].Zone, inlinepolicy.NewLoad(eligible[id], a.Fetchers), inlinepolicy.NewLoad(selected[id], a.Fetchers),
-		}
-	}
-	return leaders
+// storageClasses is ordered by rising latency.
+var storageClasses = []storageClass{
+	{
+		name:      cost.Zonal,
+		s3Latency: latency.Express,
+		targets:   []time.Duration{defaultTarget, 100 * time.Millisecond},
+		buckets:   "one zonal bucket per AZ (S3 Express One Zone, or GCS Rapid)",
+	},
+	{
+		name:      cost.Regional,
+		s3Latency: latency.Standard,
+		targets:   []time.Duration{defaultTarget, 500 * time.Millisecond},
+		buckets:   "one regional bucket (S3 Standard, or GCS with mode=regional)",
+	},
 }
 
-// storage applies the daemon's policy to a steady load on a storage class.
-type storage struct {
-	class  storageClass
-	policy inlinepolicy.Policy
-	// measured replaces the latency of the class, unless it is nil.
-	measured    *Latencies
+// latencyOn returns the latency to assume for the class on a cloud, given the name of the cloud's price list.
+func (c storageClass) latencyOn(cloud string) latency.Profile {
+	if cloud == "gcp" && c.name == cost.Zonal {
+		return latency.Rapid
+	}
+	return c.s3Latency
+}
+
+// relaySetup is one way to run the relay: a storage class and a latency target. It has the inputs from which an [Option] is
+// estimated.
+type relaySetup struct {
+	class storageClass
+	// policy has the latency target and the prices. The daemon makes its decisions with the same code.
+	policy         inlinepolicy.Policy
+	assumedLatency latency.Profile
+	// measuredLatency replaces assumedLatency, unless it is nil.
+	measuredLatency *Latencies
+	// burstFactor is the rate during short bursts, divided by the mean rate.
 	burstFactor float64
 }
 
-// plan describes how a leader stores a load. It is zero if the records are sent inline.
-type plan struct {
-	inlinepolicy.Plan
-	added time.Duration
-	// saved is the monthly saving in USD, on a load with this cross-AZ rate in bytes per second.
-	saved, crossAZRate float64
-	// hasRecommended reports whether the load includes the recommended topics, besides the selected ones.
-	hasRecommended bool
-}
-
-func (m storage) plan(load inlinepolicy.Load) (p plan) {
-	p.Plan, p.added = m.policy.Forecast(load, m.burstFactor, m.medians)
-	p.saved, p.crossAZRate = m.policy.Saved(p.Second)*month.Seconds(), load.Rate*load.Followers
-	return p
-}
-
-func (m storage) medians(bytes int) (write, read time.Duration) {
-	if m.measured != nil {
-		return m.measured.medians(bytes)
+// medianLatencies returns the median time that a bucket takes to write, and to read, an object of the given size.
+func (s relaySetup) medianLatencies(bytes int) (write, read time.Duration) {
+	if s.measuredLatency != nil {
+		return s.measuredLatency.medians(bytes)
 	}
-	return m.class.latency.Medians(bytes)
+	return s.assumedLatency.Medians(bytes)
 }
 
-// estimate is an Option with the plan of each leader.
+// leaderForecast is the predicted effect of the relay on one leader. If the leader would send its records inline, because the
+// buckets would save nothing, the plan, the latency and the saving are zero.
+type leaderForecast struct {
+	// plan describes the leader's uploads.
+	plan inlinepolicy.Plan
+	// addedLatency is the median latency that the relay adds.
+	addedLatency time.Duration
+	// saved is the monthly saving.
+	saved float64
+	// crossAZRate is the bytes per second that direct replication of the same load would send across zones.
+	crossAZRate float64
+	// includesUnselected is set if the load has all eligible topics, and not only the topics that are selected already.
+	includesUnselected bool
+}
+
+// forecast predicts the relay on one leader. It recommends further topics only if they bring the leader to its minimum rate.
+// Below that rate, it covers just the topics that the operator has already selected.
+func (s relaySetup) forecast(leader leaderLoad) leaderForecast {
+	load := leader.selected
+	reachesMinRate := leader.eligible.Rate >= s.policy.MinRate(leader.eligible)
+	if reachesMinRate {
+		load = leader.eligible
+	}
+	plan, addedLatency := s.policy.Forecast(load, s.burstFactor, s.medianLatencies)
+	dollarsPerSecond := s.policy.Saved(plan.Second)
+	return leaderForecast{
+		plan:               plan,
+		addedLatency:       addedLatency,
+		saved:              dollarsPerSecond * cost.Month.Seconds(),
+		crossAZRate:        load.Rate * load.Followers,
+		includesUnselected: reachesMinRate,
+	}
+}
+
+// estimate is an [Option] together with the details from which it was computed.
 type estimate struct {
 	Option
-	storage
-	plans map[int32]plan
+	setup relaySetup
+	// forecasts has the forecast for each leader, by broker id.
+	forecasts map[int32]leaderForecast
 }
 
-func (m storage) estimate(leaders map[int32]leader) estimate {
-	e := estimate{
-		Option:  Option{Class: m.class.name, Buckets: m.class.buckets, TargetMS: m.policy.Target.Milliseconds()},
-		storage: m, plans: map[int32]plan{},
+// estimateAll returns an estimate for each setup, in the same order.
+func estimateAll(setups []relaySetup, leaders map[int32]leaderLoad) []estimate {
+	var estimates []estimate
+	for _, setup := range setups {
+		estimates = append(estimates, setup.estimate(leaders))
 	}
-	e.BucketLatency = "assumed"
-	if m.measured != nil {
-		e.BucketLatency = "measured"
-	}
-	var written, writes float64
-	byRack := map[string][]inlinepolicy.Plan{}
-	for id, l := range leaders {
-		p := m.plan(l.selected)
-		if l.eligible.Rate >= m.policy.MinRate(l.eligible) {
-			p = m.plan(l.eligible)
-			p.hasRecommended = true
-		}
-		e.plans[id], byRack[l.rack] = p, append(byRack[l.rack], p.Plan)
-		e.Saved, e.AddedMS = e.Saved+p.saved, max(e.AddedMS, p.added.Seconds()*1000)
-		written, writes = written+p.Second.Bytes*p.Second.Attempts, writes+p.Second.Writes
-	}
-	if writes > 0 {
-		e.ObjectBytes = int64(math.Round(written / writes))
-	}
-	s := m.policy.Sizing(slices.Collect(maps.Values(byRack)), inlinepolicy.DefaultBufferSize)
-	e.Reads, e.Writes, e.ReadLimit, e.WriteLimit, e.Cores = s.Reads, s.Writes, s.ReadLimit, s.WriteLimit, s.Cores
-	e.FetcherFactor, e.BufferSize, e.Warnings = s.FetcherFactor, s.BufferSize, s.Warnings
-	return e
+	return estimates
 }
 
-// saved returns a flow's share of its leader's monthly saving, in USD.
-func (e estimate) saved(f flow) float64 {
-	p := e.plans[f.leader]
-	if p.saved == 0 || !f.isEligible || !f.routing.IsSelected() && !p.hasRecommended {
+// estimate predicts the relay on each leader, and combines the results for the whole cluster.
+func (s relaySetup) estimate(leaders map[int32]leaderLoad) estimate {
+	option := Option{
+		Class:         s.class.name,
+		Buckets:       s.class.buckets,
+		TargetMS:      s.policy.Target.Milliseconds(),
+		BucketLatency: "assumed",
+	}
+	if s.measuredLatency != nil {
+		option.BucketLatency = "measured"
+	}
+
+	forecasts := map[int32]leaderForecast{}
+	plansByZone := map[string][]inlinepolicy.Plan{}
+	var writtenBytesPerSecond, writesPerSecond float64
+	for id, leader := range leaders {
+		forecast := s.forecast(leader)
+		forecasts[id] = forecast
+		plansByZone[leader.zone] = append(plansByZone[leader.zone], forecast.plan)
+		option.Saved += forecast.saved
+		option.AddedMS = max(option.AddedMS, forecast.addedLatency.Seconds()*1000)
+
+		// The writes include the hedged requests, so the bytes must include their repeated attempts too.
+		perSecond := forecast.plan.Second
+		writtenBytesPerSecond += perSecond.Bytes * perSecond.Attempts
+		writesPerSecond += perSecond.Writes
+	}
+	if writesPerSecond > 0 {
+		option.ObjectBytes = int64(math.Round(writtenBytesPerSecond / writesPerSecond))
+	}
+
+	sizing := s.policy.Sizing(slices.Collect(maps.Values(plansByZone)), inlinepolicy.DefaultBufferSize)
+	option.Reads = sizing.Reads
+	option.Writes = sizing.Writes
+	option.ReadLimit = sizing.ReadLimit
+	option.WriteLimit = sizing.WriteLimit
+	option.Cores = sizing.Cores
+	option.FetcherFactor = sizing.FetcherFactor
+	option.BufferSize = sizing.BufferSize
+	option.Warnings = sizing.Warnings
+	return estimate{Option: option, setup: s, forecasts: forecasts}
+}
+
+// savedBy returns a partition's part of its leader's monthly saving. The saving is divided among the relayed partitions in
+// proportion to their cross-AZ traffic.
+func (e estimate) savedBy(partition crossAZPartition) float64 {
+	forecast := e.forecasts[partition.Leader]
+	isRelayed := partition.routing.IsSelected() || (partition.isEligible && forecast.includesUnselected)
+	if !isRelayed || forecast.saved == 0 {
 		return 0
 	}
-	return p.saved * f.crossAZRate() / p.crossAZRate
+	return forecast.saved * partition.crossAZRate() / forecast.crossAZRate
+}
+
+// largestSaving returns the largest monthly saving of any estimate, and at least 0.
+func largestSaving(estimates []estimate) float64 {
+	var largest float64
+	for _, e := range estimates {
+		largest = max(largest, e.Saved)
+	}
+	return largest
+}
+
+// bestOption returns the index of the first estimate that achieves goodEnoughShare of the largest saving. The estimates must be
+// ordered by rising latency, so that the result is the fastest option whose saving is good enough.
+func bestOption(estimates []estimate) int {
+	goodEnough := goodEnoughShare * largestSaving(estimates)
+	return slices.IndexFunc(estimates, func(e estimate) bool { return e.Saved >= goodEnough })
 }

@@ -5,29 +5,34 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// Latencies is the part of the JSON output of `walbridge trial` that savings reads.
-// JSON fields may be added, but not changed.
+// maxValidLatencyMS is the highest median latency that a file may have.
+const maxValidLatencyMS = 60_000
+
+// Latencies has the measured latencies of real buckets, for objects of several sizes. It is the part of the JSON output of
+// `walbridge trial` that the report reads. JSON fields may be added, but not changed.
 type Latencies struct {
+	// Class is the storage class of the buckets.
 	Class cost.Class `json:"storage_class"`
 	// Passed reports whether every bucket passed the checks and was measured.
-	Passed       bool                  `json:"passed"`
+	Passed bool `json:"passed"`
+	// Measurements can have several elements with the same object size, for different buckets.
 	Measurements []latency.Measurement `json:"latencies"`
 }
 
 // Load reads and validates a file. Its errors include the path.
 func (l *Latencies) Load(path string) error {
-	b, err := os.ReadFile(path)
+	content, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	if err = json.Unmarshal(b, l); err == nil {
+	err = json.Unmarshal(content, l)
+	if err == nil {
 		err = l.validate()
 	}
 	if err != nil {
@@ -37,11 +42,11 @@ func (l *Latencies) Load(path string) error {
 }
 
 func (l *Latencies) validate() error {
-	isValid := func(ms float64) bool { return ms > 0 && ms <= 60_000 }
-	for i, m := range l.Measurements {
-		if m.Bytes <= 0 || !isValid(m.Append.P50) || !isValid(m.Read.P50) {
-			return fmt.Errorf("latencies[%d]: object_bytes must be positive, "+
-				"and append_ms.p50 and read_ms.p50 above 0 and at most 60000", i)
+	isValid := func(milliseconds float64) bool { return milliseconds > 0 && milliseconds <= maxValidLatencyMS }
+	for i, measurement := range l.Measurements {
+		if measurement.Bytes <= 0 || !isValid(measurement.Append.P50) || !isValid(measurement.Read.P50) {
+			return fmt.Errorf("latencies[%d]: object_bytes must be positive, and append_ms.p50 and read_ms.p50 must be above 0 "+
+				"and at most %d", i, maxValidLatencyMS)
 		}
 	}
 	switch {
@@ -49,33 +54,65 @@ func (l *Latencies) validate() error {
 		return fmt.Errorf("storage_class %q: must be zonal or regional", l.Class)
 	case !l.Passed:
 		return errors.New("passed: must be true, but the measurement failed or was interrupted")
-	case len(l.sizes()) < 2:
+	case len(l.objectSizes()) < 2:
 		return errors.New("latencies: must have at least two object sizes")
 	}
 	return nil
 }
 
-func (l *Latencies) sizes() (sizes []int) {
-	for _, m := range l.Measurements {
-		sizes = append(sizes, m.Bytes)
+// objectSizes returns the measured sizes in bytes, sorted and without duplicates.
+func (l *Latencies) objectSizes() []int {
+	var sizes []int
+	for _, measurement := range l.Measurements {
+		sizes = append(sizes, measurement.Bytes)
 	}
-	return slices.Compact(slices.Sorted(slices.Values(sizes)))
+	return sortedSet(sizes)
 }
 
-// medians interpolates between the two nearest object sizes, or extrapolates from the two largest. For each size, it
-// uses the slowest bucket. l must be valid.
-func (l *Latencies) medians(bytes int) (write, read time.Duration) {
-	sizes := l.sizes()
-	i, _ := slices.BinarySearch(sizes[1:len(sizes)-1], bytes)
-	share := max(0, float64(bytes-sizes[i])/float64(sizes[i+1]-sizes[i]))
-	interpolate := func(median func(latency.Measurement) float64) time.Duration {
-		slowest := map[int]float64{}
-		for _, m := range l.Measurements {
-			slowest[m.Bytes] = max(slowest[m.Bytes], median(m))
+// medianLatencies has the median latencies for objects of one size.
+type medianLatencies struct {
+	writeMS float64
+	readMS  float64
+}
+
+// slowestAt returns the highest medians that any bucket had for a measured size.
+func (l *Latencies) slowestAt(bytes int) medianLatencies {
+	var slowest medianLatencies
+	for _, measurement := range l.Measurements {
+		if measurement.Bytes == bytes {
+			slowest.writeMS = max(slowest.writeMS, measurement.Append.P50)
+			slowest.readMS = max(slowest.readMS, measurement.Read.P50)
 		}
-		lower, upper := slowest[sizes[i]], slowest[sizes[i+1]]
-		return time.Duration((lower + share*max(0, upper-lower)) * float64(time.Millisecond))
 	}
-	return interpolate(func(m latency.Measurement) float64 { return m.Append.P50 }),
-		interpolate(func(m latency.Measurement) float64 { return m.Read.P50 })
+	return slowest
+}
+
+// medians returns the median time to write, and to read, an object of any size. The latencies must be valid.
+//
+// It interpolates linearly between the two measured sizes around the given size. Above the largest measured size, it continues
+// the line through the two largest sizes. Below the smallest measured size, it returns the latencies of that size.
+func (l *Latencies) medians(bytes int) (write, read time.Duration) {
+	sizes := l.objectSizes()
+	upper := 1
+	for upper < len(sizes)-1 && sizes[upper] < bytes {
+		upper++
+	}
+	smallerSize := sizes[upper-1]
+	largerSize := sizes[upper]
+
+	// position is 0 at the smaller size, and 1 at the larger size.
+	position := max(0, float64(bytes-smallerSize)/float64(largerSize-smallerSize))
+	smaller := l.slowestAt(smallerSize)
+	larger := l.slowestAt(largerSize)
+	write = interpolate(smaller.writeMS, larger.writeMS, position)
+	read = interpolate(smaller.readMS, larger.readMS, position)
+	return write, read
+}
+
+// interpolate returns the latency at a position on the line from smallerMS, at 0, to largerMS, at 1. If the larger object was
+// measured as faster, the line is flat instead of falling.
+func interpolate(smallerMS, largerMS, position float64) time.Duration {
+	increaseMS := max(0, largerMS-smallerMS)
+	milliseconds := smallerMS + position*increaseMS
+	return time.Duration(milliseconds * float64(time.Millisecond))
 }

@@ -176,7 +176,7 @@ func TestCoverage(t *testing.T) {
 				for i, gap := range tc.gaps {
 					require.Contains(t, r.Gaps[i], gap)
 				}
-				require.InEpsilon(t, tc.share*12e6, float64(r.Total.CrossZone)/r.Seconds, 0.02)
+				require.InEpsilon(t, tc.share*12e6, float64(r.Total.CrossAZBytes)/r.Seconds, 0.02)
 			})
 		})
 	}

@@ -29,19 +29,19 @@ func TestMeter(t *testing.T) {
 		{"topic recreated", []log{{End: 10, Size: 1000}, {End: 2, Size: 200}, {End: 4, Size: 400}}, 200, false},
 		{"only shrinks", []log{{End: 10, Size: 1000}, {End: 20, Size: 200}}, 0, true},
 	} {
-		var m savings.Meter
+		var m savings.LogMeter
 		now := time.Unix(1, 0)
 		for _, l := range tc.logs {
 			now = now.Add(10 * time.Second)
-			logs := map[savings.Partition]log{}
+			logs := map[savings.PartitionID]log{}
 			if l.Leader >= 0 {
-				logs[savings.Partition{Topic: "t"}] = l
+				logs[savings.PartitionID{Topic: "t"}] = l
 			}
 			m.Add(now, logs)
 		}
 		l := m.Load()
 		require.Equal(t, tc.want, l.Flows[0].Bytes, tc.name)
-		require.Equal(t, tc.unknown, slices.Contains(l.Unknown, "t"), tc.name)
+		require.Equal(t, tc.unknown, slices.Contains(l.Unsized, "t"), tc.name)
 		require.Equal(t, time.Duration(len(tc.logs)-1)*10*time.Second, l.Duration, tc.name)
 	}
 }

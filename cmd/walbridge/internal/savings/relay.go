@@ -3,7 +3,6 @@ package savings
 import (
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/bill"
@@ -11,89 +10,80 @@ import (
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// relay implements [bill.Relay].
-type relay struct {
+// relayEstimator implements [bill.RelayEstimator].
+type relayEstimator struct {
+	// isEnabled is set if the relay was enabled on all brokers during the measurement.
 	isEnabled bool
-	// storages has the options to choose from. An enabled relay has only one.
-	storages []storage
+	// setups has the setups to choose from. If the relay is enabled, the choice has been made, and there is only one.
+	setups []relaySetup
 }
 
-// newRelay returns the estimator for a measured cluster. The agents do not know the daemons' buckets and latency target,
-// so an enabled relay is assumed to use the option that would be recommended for its topics.
-func newRelay(c model.Cluster, storages []storage, isEnabled bool) relay {
-	r := relay{isEnabled: isEnabled, storages: storages}
+// newRelayEstimator returns the estimator for a measured cluster.
+//
+// The agents know neither the daemons' buckets nor their latency target. So a relay that is enabled is assumed to use the setup
+// that would be recommended for its selected topics, or for all topics if none is selected.
+func newRelayEstimator(cluster model.Cluster, setups []relaySetup, isEnabled bool) relayEstimator {
 	if !isEnabled {
-		return r
+		return relayEstimator{setups: setups}
 	}
-	flows := selectedFlows(c)
-	if len(flows) == 0 {
-		flows = crossAZFlows(c)
+	partitions := selectedPartitions(cluster)
+	if len(partitions) == 0 {
+		partitions = crossAZPartitions(cluster)
 	}
-	r.storages = []storage{r.best(c, flows).storage}
-	return r
+	best := bestEstimate(setups, cluster, partitions)
+	return relayEstimator{isEnabled: true, setups: []relaySetup{best.setup}}
 }
 
-// selectedFlows returns the flows of the selected topics.
-func selectedFlows(c model.Cluster) []flow {
-	return slices.DeleteFunc(crossAZFlows(c), func(f flow) bool { return !f.routing.IsSelected() })
-}
-
-func (r relay) best(c model.Cluster, flows []flow) estimate {
-	leaders := groupByLeader(c, flows)
-	var estimates []estimate
-	for _, s := range r.storages {
-		estimates = append(estimates, s.estimate(leaders))
-	}
+// bestEstimate returns the estimate of the setup that [bestOption] recommends for some partitions.
+func bestEstimate(setups []relaySetup, cluster model.Cluster, partitions []crossAZPartition) estimate {
+	estimates := estimateAll(setups, groupByLeader(cluster, partitions))
 	return estimates[bestOption(estimates)]
 }
 
-// bestOption returns the index of the first estimate whose saving is good enough.
-func bestOption(estimates []estimate) int {
-	var maxSaved float64
-	for _, e := range estimates {
-		maxSaved = max(maxSaved, e.Saved)
-	}
-	return slices.IndexFunc(estimates, func(e estimate) bool { return e.Saved >= goodEnough*maxSaved })
-}
-
-func (r relay) Running(c model.Cluster) bill.RelayEstimate {
+// Running implements [bill.RelayEstimator].
+func (r relayEstimator) Running(cluster model.Cluster) bill.RelayEstimate {
 	if !r.isEnabled {
 		return bill.RelayEstimate{}
 	}
-	return r.storages[0].relaySelected(c)
+	return r.setups[0].estimateSelectedTopics(cluster)
 }
 
-// Recommended selects a topic if one of its leaders saves money with it. That selects it on all other leaders too, so the
-// result is estimated again.
-func (r relay) Recommended(c model.Cluster) bill.RelayEstimate {
-	flows := crossAZFlows(c)
-	e := r.best(c, flows)
-	routing := map[string]model.Routing{}
-	maps.Copy(routing, c.Routing)
-	for _, f := range flows {
-		if e.saved(f) > 0 {
-			routing[f.topic] = model.RoutingListed
+// Recommended implements [bill.RelayEstimator]. It recommends a topic if any of the topic's leaders would save money with it.
+// But selecting a topic selects it on all other leaders too, so the result comes from a second estimate with that selection.
+func (r relayEstimator) Recommended(cluster model.Cluster) bill.RelayEstimate {
+	partitions := crossAZPartitions(cluster)
+	best := bestEstimate(r.setups, cluster, partitions)
+
+	routing := map[string]model.Routing{} // The cluster's own map belongs to the caller.
+	maps.Copy(routing, cluster.Routing)
+	for _, partition := range partitions {
+		if best.savedBy(partition) > 0 {
+			routing[partition.Topic] = model.RoutingListed
 		}
 	}
-	c.Routing = routing
-	return e.relaySelected(c)
+	cluster.Routing = routing
+	return best.setup.estimateSelectedTopics(cluster)
 }
 
-// relaySelected estimates the relay for the selected topics, and no others.
-func (m storage) relaySelected(c model.Cluster) bill.RelayEstimate {
-	flows := selectedFlows(c)
-	e := m.estimate(groupByLeader(c, flows))
-	result := bill.RelayEstimate{
-		SavedShare:   map[bill.TopicLeader]float64{},
-		Setup:        fmt.Sprintf("Create %s. Run the daemon on every broker host, with relay: {latency_target: %v}.", e.Buckets, e.target()),
+// estimateSelectedTopics estimates the relay for exactly the topics that are selected in the cluster.
+func (s relaySetup) estimateSelectedTopics(cluster model.Cluster) bill.RelayEstimate {
+	partitions := selectedPartitions(cluster)
+	e := s.estimate(groupByLeader(cluster, partitions))
+
+	dollarsPerGB := s.policy.Prices[cost.CrossZone].USD
+	savedShare := map[bill.TopicLeader]float64{}
+	for _, partition := range partitions {
+		saved := e.savedBy(partition)
+		if saved > 0 { // All relayed partitions of one leader save the same fraction.
+			directCost := bill.MonthlyGB(partition.crossAZRate()) * dollarsPerGB
+			savedShare[partition.topicLeader()] = saved / directCost
+		}
+	}
+	return bill.RelayEstimate{
+		SavedShare: savedShare,
+		Setup: fmt.Sprintf("Create %s. Run the daemon on every broker host, with relay: {latency_target: %v} in its configuration.",
+			e.Buckets, e.target()),
 		Warnings:     e.Warnings,
 		AddedLatency: time.Duration(e.AddedMS * float64(time.Millisecond)),
 	}
-	for _, f := range flows {
-		if saved := e.saved(f); saved > 0 {
-			direct := m.policy.Prices.Dollars(cost.Usage{cost.CrossZone: f.crossAZRate() * month.Seconds()})
-			result.SavedShare[bill.TopicLeader{Topic: f.topic, Leader: f.leader}] = saved / direct
-		}
-	}
-	return result
 }

@@ -28,13 +28,13 @@ func TestStockCost(t *testing.T) {
 	r := savings.New(c, l, aws(t), nil)
 	want := 180e6 / (1 << 30) * 730 * 3600 * 0.02
 	require.InDelta(t, want, r.Total.Stock, 0.01)
-	require.EqualValues(t, 180e6*600, r.Total.CrossZone)
+	require.EqualValues(t, 180e6*600, r.Total.CrossAZBytes)
 	a, b := r.Topics[0], r.Topics[1]
 	require.Equal(t, "a", a.Name)
 	require.InDelta(t, 2*b.Stock, a.Stock, 0.01)
 	require.InDelta(t, want, a.Stock+b.Stock, 0.01)
 	for i, o := range r.Options {
-		require.InDelta(t, r.Total.Stock-a.Walbridge[i]-b.Walbridge[i], o.Saved, 0.01, "%d ms", o.TargetMS)
+		require.InDelta(t, r.Total.Stock-a.WithRelay[i]-b.WithRelay[i], o.Saved, 0.01, "%d ms", o.TargetMS)
 	}
 }
 
@@ -53,7 +53,7 @@ func TestOptions(t *testing.T) {
 	} {
 		require.InEpsilon(t, want.objectBytes, r.Options[i].ObjectBytes, 0.001, names[i])
 		require.InEpsilon(t, want.addedMS, r.Options[i].AddedMS, 0.002, names[i])
-		require.InEpsilon(t, want.costRatio, r.Total.Walbridge[i]/r.Total.Stock, 0.002, names[i])
+		require.InEpsilon(t, want.costRatio, r.Total.WithRelay[i]/r.Total.Stock, 0.002, names[i])
 	}
 }
 
@@ -110,12 +110,12 @@ func TestRecommendedTopics(t *testing.T) {
 			r := savings.New(c, l, aws(t), nil)
 			var saving []string
 			for _, topic := range r.Topics {
-				if topic.Walbridge[0] < topic.Stock {
+				if topic.WithRelay[0] < topic.Stock {
 					saving = append(saving, topic.Name)
 				}
 			}
 			require.Equal(t, tc.saving, saving)
-			require.InDelta(t, r.Total.Stock-r.Total.Walbridge[0], r.Options[0].Saved, 0.01)
+			require.InDelta(t, r.Total.Stock-r.Total.WithRelay[0], r.Options[0].Saved, 0.01)
 			require.NotContains(t, r.TopicsToSelect, "on")
 		})
 	}
@@ -140,7 +140,7 @@ func TestClassWithUnknownPricesIsLeftOut(t *testing.T) {
 	r := savings.New(c, l, cloud, nil)
 	var report strings.Builder
 	require.NoError(t, r.Text(&report))
-	require.Contains(t, report.String(), "GCS with mode=regional), and set:\n  relay: {latency_target: 250ms}")
+	require.Contains(t, report.String(), "GCS with mode=regional), and set this in the daemon's configuration:\n  relay: {latency_target: 250ms}")
 	require.Contains(t, report.String(), "Note: zonal buckets are left out because the prices [write_1000] ")
 	require.NotContains(t, report.String(), "zonal 25ms")
 }
@@ -179,9 +179,9 @@ func TestOnlyCrossAZReplicasCount(t *testing.T) {
 		{Topic: "local", Leader: 0, Replicas: []int32{0, 1}, Bytes: 1000},
 	}}
 	r := savings.New(c, l, aws(t), nil)
-	require.EqualValues(t, 1000, r.Total.CrossZone)
+	require.EqualValues(t, 1000, r.Total.CrossAZBytes)
 	require.Len(t, r.Topics, 1)
-	require.Equal(t, []string{"excluded brokers without broker.rack: 3"}, r.Notes)
+	require.Equal(t, []string{"these brokers are left out because they have no broker.rack: 3"}, r.Notes)
 }
 
 // Direct topics cost the same with Walbridge, and their volume does not help other topics to fill objects.
@@ -198,7 +198,7 @@ func TestDirectTopicsSaveNothing(t *testing.T) {
 		for i, o := range got.Options {
 			require.InDelta(t, want.Options[i].Saved, o.Saved, 0.01, "%g B/s, %d ms", rate, o.TargetMS)
 		}
-		require.Contains(t, text(t, c, l), "orders (direct: disabled)")
+		require.Contains(t, text(t, c, l), "orders (not relayed: remote.wal.storage.enable=false)")
 	}
 }
 

@@ -1,7 +1,6 @@
 package savings
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,245 +14,268 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// minSampled is the fraction of a partition's lifetime in the measurement that its samples must span. It tolerates a
-// leader election during the first or last sample of a long measurement.
-const minSampled = 0.95
-
-// hedgeDelay is the time after which a request for any broker is also sent to the next one.
-const hedgeDelay = 2 * time.Second
+const (
+	// hedgeDelay is the time after which a request that any broker can serve is also sent to the next broker.
+	hedgeDelay = 2 * time.Second
+	// metadataLog is the name of KRaft's log. A broker lists it among its logs, but it is not a topic.
+	metadataLog = "__cluster_metadata"
+)
 
 // sample is the state of the cluster's logs at one time.
 type sample struct {
 	at time.Time
-	// leaders has all partitions in the metadata, and logs has those whose leader responded.
-	leaders map[Partition]int32
-	logs    map[Partition]Log
-	// failures has the error of each broker that failed a request.
+	// partitions has all partitions in the metadata.
+	partitions map[PartitionID]partitionMetadata
+	// visibleTopics has all topics in the metadata.
+	visibleTopics map[string]bool
+	// logs has the partitions whose leader has responded.
+	logs map[PartitionID]Log
+	// failures has the error of each broker whose request has failed, by broker id.
 	failures map[int32]error
-	// hidden has the topics with logs that are not in the metadata.
-	hidden map[string]bool
+	// hiddenTopics has the topics that have a log on some broker, but are not in the metadata.
+	hiddenTopics map[string]bool
 }
 
-// takeSample returns an error if no log could be sampled, or if ctx is done.
-func takeSample(ctx context.Context, client *kgo.Client) (sample, error) {
-	response, err := requestAny(ctx, client, func() kmsg.Request { return kmsg.NewPtrMetadataRequest() })
+// partitionMetadata has the ids of the brokers that the metadata names for a partition.
+type partitionMetadata struct {
+	leader   int32
+	replicas []int32
+}
+
+// partitionNumbers lists some partitions by topic.
+type partitionNumbers map[string][]int32
+
+// takeSample queries all brokers in parallel. Some of them may fail. It returns an error only if it could not sample any log,
+// or if ctx is done.
+func takeSample(ctx context.Context, client *kgo.Client) (*sample, error) {
+	response, err := requestFromAnyBroker(ctx, client, func() kmsg.Request { return kmsg.NewPtrMetadataRequest() })
 	if err != nil {
-		return sample{}, fmt.Errorf("fetch metadata: %w", err)
+		return nil, fmt.Errorf("fetch metadata: %w", err)
 	}
 	metadata := response.(*kmsg.MetadataResponse)
 	if len(metadata.Topics) == 0 {
-		return sample{}, errors.New("no topic is visible: either the cluster has none, or the user lacks the " +
-			"permission to Describe topics. It needs Describe on the cluster, and Describe and DescribeConfigs on " +
-			"all topics")
-	}
-	s := sample{
-		at: time.Now(), leaders: map[Partition]int32{}, logs: map[Partition]Log{}, failures: map[int32]error{},
-		hidden: map[string]bool{},
-	}
-	isVisible, replicas := map[string]bool{}, map[Partition][]int32{}
-	led := map[int32]map[string][]int32{} // partition numbers by leader and topic
-	for _, b := range metadata.Brokers {
-		led[b.NodeID] = map[string][]int32{}
-	}
-	for _, t := range metadata.Topics {
-		if t.Topic == nil {
-			continue
-		}
-		isVisible[*t.Topic] = true
-		for _, p := range t.Partitions {
-			id := Partition{*t.Topic, p.Partition}
-			s.leaders[id], replicas[id] = p.Leader, p.Replicas
-			if topics, ok := led[p.Leader]; ok {
-				topics[id.Topic] = append(topics[id.Topic], id.Number)
-			}
-		}
+		return nil, errors.New("no topic is visible: either the cluster has none, or the user lacks the permission to Describe " +
+			"topics. The user needs Describe on the cluster, and Describe and DescribeConfigs on all topics")
 	}
 
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for broker, topics := range led {
-		wg.Go(func() {
-			sizes, ends, brokerErr := sampleBroker(ctx, client.Broker(int(broker)), topics)
+	s := newSample(metadata)
+	partitionsByLeader := s.partitionsByLeader()
+	var mu sync.Mutex // It guards the maps that the goroutines change.
+	var group sync.WaitGroup
+	for _, broker := range metadata.Brokers {
+		id := broker.NodeID
+		group.Go(func() {
+			logs, brokerErr := sampleBroker(ctx, client.Broker(int(id)), partitionsByLeader[id])
 			mu.Lock()
 			defer mu.Unlock()
 			if brokerErr != nil {
-				s.failures[broker] = brokerErr
+				s.failures[id] = brokerErr
+				return
 			}
-			for p, size := range sizes {
-				if end, ok := ends[p]; ok {
-					s.logs[p] = Log{Leader: broker, Replicas: replicas[p], End: end, Size: size}
-				} else if !isVisible[p.Topic] && p.Topic != "__cluster_metadata" { // The KRaft log is not a topic.
-					s.hidden[p.Topic] = true
-				}
-			}
+			s.addLogs(id, logs)
 		})
 	}
-	wg.Wait()
+	group.Wait()
+
 	switch {
 	case ctx.Err() != nil:
-		return sample{}, ctx.Err()
+		return nil, ctx.Err()
 	case len(s.logs) > 0:
 		return s, nil
 	case len(s.failures) == 0:
-		return sample{}, errors.New("no partition has an available leader")
+		return nil, errors.New("no partition has an available leader")
 	}
-	first := slices.Min(slices.Collect(maps.Keys(s.failures)))
-	return sample{}, fmt.Errorf("no log could be sampled; broker %d: %w", first, s.failures[first])
+	failedBrokers := slices.Sorted(maps.Keys(s.failures))
+	first := failedBrokers[0]
+	return nil, fmt.Errorf("no log could be sampled; broker %d: %w", first, s.failures[first])
 }
 
-// sampleBroker returns the sizes in bytes of all logs on a broker, and the end offsets of the given partitions.
-func sampleBroker(
-	ctx context.Context, broker *kgo.Broker, topics map[string][]int32,
-) (sizes, ends map[Partition]int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+// newSample returns a sample that has the metadata, but no logs yet.
+func newSample(metadata *kmsg.MetadataResponse) *sample {
+	s := &sample{
+		at:            time.Now(),
+		partitions:    map[PartitionID]partitionMetadata{},
+		visibleTopics: map[string]bool{},
+		logs:          map[PartitionID]Log{},
+		failures:      map[int32]error{},
+		hiddenTopics:  map[string]bool{},
+	}
+	for _, topic := range metadata.Topics {
+		if topic.Topic == nil {
+			continue
+		}
+		s.visibleTopics[*topic.Topic] = true
+		for _, partition := range topic.Partitions {
+			id := PartitionID{Topic: *topic.Topic, Number: partition.Partition}
+			s.partitions[id] = partitionMetadata{leader: partition.Leader, replicas: partition.Replicas}
+		}
+	}
+	return s
+}
+
+// partitionsByLeader returns the partitions that each broker leads, by broker id.
+func (s *sample) partitionsByLeader() map[int32]partitionNumbers {
+	byLeader := map[int32]partitionNumbers{}
+	for id, partition := range s.partitions {
+		if byLeader[partition.leader] == nil {
+			byLeader[partition.leader] = partitionNumbers{}
+		}
+		led := byLeader[partition.leader]
+		led[id.Topic] = append(led[id.Topic], id.Number)
+	}
+	return byLeader
+}
+
+// addLogs records the logs of the partitions that a broker leads, and the topics that only its logs reveal.
+func (s *sample) addLogs(broker int32, logs brokerLogs) {
+	for id, size := range logs.sizes {
+		end, isLeader := logs.endOffsets[id]
+		if isLeader {
+			s.logs[id] = Log{Leader: broker, Replicas: s.partitions[id].replicas, End: end, Size: size}
+		} else if !s.visibleTopics[id.Topic] && id.Topic != metadataLog {
+			s.hiddenTopics[id.Topic] = true
+		}
+	}
+}
+
+// brokerLogs is what one broker has returned about its logs.
+type brokerLogs struct {
+	// sizes has the size in bytes of every log on the broker, including those of followers and of hidden topics.
+	sizes map[PartitionID]int64
+	// endOffsets has the offset of the next record, for the partitions that the broker leads.
+	endOffsets map[PartitionID]int64
+}
+
+// sampleBroker queries one broker. led has the partitions that the broker leads according to the metadata.
+func sampleBroker(ctx context.Context, broker *kgo.Broker, led partitionNumbers) (brokerLogs, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	// The client's own retries would spend the whole timeout on a broker that refuses connections.
+	sizes, err := readLogSizes(ctx, broker)
+	if err != nil {
+		return brokerLogs{}, err
+	}
+	endOffsets, err := readEndOffsets(ctx, broker, led)
+	if err != nil {
+		return brokerLogs{}, err
+	}
+	return brokerLogs{sizes: sizes, endOffsets: endOffsets}, nil
+}
+
+// readLogSizes returns the size of every log on a broker, in bytes.
+func readLogSizes(ctx context.Context, broker *kgo.Broker) (map[PartitionID]int64, error) {
+	// The client's own retries would spend the whole timeout on a broker that refuses connections. So this retries just once,
+	// in case the connection has been closed since the previous sample.
 	response, err := broker.Request(ctx, kmsg.NewPtrDescribeLogDirsRequest())
-	if err != nil { // The connection may have been closed since the last sample.
+	if err != nil {
 		response, err = broker.Request(ctx, kmsg.NewPtrDescribeLogDirsRequest())
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	dirs := response.(*kmsg.DescribeLogDirsResponse)
-	if err = kerr.ErrorForCode(dirs.ErrorCode); err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		return nil, nil, err
+	logDirs := response.(*kmsg.DescribeLogDirsResponse)
+
+	// An unauthorized request returns no directories. It also returns an error code, but only from version 3 of the response.
+	err = kerr.ErrorForCode(logDirs.ErrorCode)
+	if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return nil, err
 	}
-	if len(dirs.Dirs) == 0 { // Before version 3, an authorization failure has no error code.
-		return nil, nil, errors.New("cannot read log sizes without the permission to Describe the cluster")
+	if len(logDirs.Dirs) == 0 {
+		return nil, errors.New("cannot read log sizes without the permission to Describe the cluster")
 	}
-	sizes, ends = map[Partition]int64{}, map[Partition]int64{}
-	for _, dir := range dirs.Dirs {
-		for _, t := range dir.Topics {
-			for _, p := range t.Partitions {
-				if !p.IsFuture { // The target of a move between log directories.
-					sizes[Partition{t.Topic, p.Partition}] = p.Size
+
+	sizes := map[PartitionID]int64{}
+	for _, dir := range logDirs.Dirs {
+		for _, topic := range dir.Topics {
+			for _, partition := range topic.Partitions {
+				if partition.IsFuture { // This is the incomplete copy of a log that is moving to another directory.
+					continue
 				}
+				sizes[PartitionID{Topic: topic.Topic, Number: partition.Partition}] = partition.Size
 			}
 		}
 	}
-	if response, err = broker.RetriableRequest(ctx, endOffsetsRequest(topics)); err != nil {
-		return nil, nil, err
-	}
-	for _, t := range response.(*kmsg.ListOffsetsResponse).Topics {
-		for _, p := range t.Partitions {
-			if p.ErrorCode == 0 {
-				ends[Partition{t.Topic, p.Partition}] = p.Offset
-			}
-		}
-	}
-	return sizes, ends, nil
+	return sizes, nil
 }
 
-func endOffsetsRequest(topics map[string][]int32) *kmsg.ListOffsetsRequest {
-	const latest = -1
-	request := kmsg.NewPtrListOffsetsRequest()
-	for name, numbers := range topics {
-		t := kmsg.NewListOffsetsRequestTopic()
-		t.Topic = name
-		for _, number := range numbers {
-			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Partition, p.Timestamp = number, latest
-			t.Partitions = append(t.Partitions, p)
+// readEndOffsets returns the offset of the next record in each of the given partitions. It leaves out a partition for which the
+// broker returns an error, for example because it is no longer the leader.
+func readEndOffsets(ctx context.Context, broker *kgo.Broker, partitions partitionNumbers) (map[PartitionID]int64, error) {
+	response, err := broker.RetriableRequest(ctx, newEndOffsetsRequest(partitions))
+	if err != nil {
+		return nil, err
+	}
+	endOffsets := map[PartitionID]int64{}
+	for _, topic := range response.(*kmsg.ListOffsetsResponse).Topics {
+		for _, partition := range topic.Partitions {
+			if partition.ErrorCode == 0 {
+				endOffsets[PartitionID{Topic: topic.Topic, Number: partition.Partition}] = partition.Offset
+			}
 		}
-		request.Topics = append(request.Topics, t)
+	}
+	return endOffsets, nil
+}
+
+func newEndOffsetsRequest(partitions partitionNumbers) *kmsg.ListOffsetsRequest {
+	const latestTimestamp = -1 // In ListOffsets, this timestamp selects the end of the log.
+	request := kmsg.NewPtrListOffsetsRequest()
+	for name, numbers := range partitions {
+		topic := kmsg.NewListOffsetsRequestTopic()
+		topic.Topic = name
+		for _, number := range numbers {
+			partition := kmsg.NewListOffsetsRequestTopicPartition()
+			partition.Partition = number
+			partition.Timestamp = latestTimestamp
+			topic.Partitions = append(topic.Partitions, partition)
+		}
+		request.Topics = append(request.Topics, topic)
 	}
 	return request
 }
 
-// requestAny returns the first response of any broker. It tries the next broker after a failure or after hedgeDelay.
-// The client's own routing can spend the whole timeout on one unreachable broker.
-func requestAny(ctx context.Context, client *kgo.Client, newRequest func() kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+// requestFromAnyBroker returns the first response from any broker. It sends the request to one broker after another, and moves
+// on after a failure or after hedgeDelay, without canceling the earlier requests. If no broker responds within requestTimeout,
+// it returns the first error. The client's own routing is not used, because it can spend the whole timeout on one unreachable
+// broker.
+//
+// newRequest must return a new value each time, because several requests can be in flight at once.
+func requestFromAnyBroker(ctx context.Context, client *kgo.Client, newRequest func() kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	type result struct {
 		response kmsg.Response
 		err      error
 	}
 	brokers := slices.Concat(client.SeedBrokers(), client.DiscoveredBrokers())
-	results := make(chan result, len(brokers))
+	results := make(chan result, len(brokers)) // No goroutine blocks, even after this function has returned.
+
 	var firstErr error
-	for started, failed := 0, 0; failed < len(brokers); {
+	started := 0
+	failed := 0
+	for failed < len(brokers) {
 		if started < len(brokers) {
 			broker := brokers[started]
 			started++
 			go func() {
 				response, err := broker.RetriableRequest(ctx, newRequest())
-				results <- result{response, err}
+				results <- result{response: response, err: err}
 			}()
 		}
 		select {
-		case r := <-results:
-			if r.err == nil {
-				return r.response, nil
+		case finished := <-results:
+			if finished.err == nil {
+				return finished.response, nil
 			}
-			firstErr, failed = cmp.Or(firstErr, r.err), failed+1
+			failed++
+			if firstErr == nil {
+				firstErr = finished.err
+			}
 		case <-time.After(hedgeDelay):
 		case <-ctx.Done():
-			return nil, cmp.Or(firstErr, ctx.Err())
+			if firstErr != nil {
+				return nil, firstErr
+			}
+			return nil, ctx.Err()
 		}
 	}
 	return nil, firstErr
-}
-
-// span is the time from the first to the last observation.
-type span struct{ first, last time.Time }
-
-func (s *span) extend(to time.Time) { s.first, s.last = cmp.Or(s.first, to), to }
-func (s *span) seconds() float64    { return s.last.Sub(s.first).Seconds() }
-
-// gapTracker finds the data that is missing from a series of samples. Missing samples between two good ones are no gap,
-// because [Meter] uses differences.
-type gapTracker struct {
-	partitions map[Partition]*history
-	// hidden counts the samples in which a topic was hidden.
-	hidden map[string]int
-}
-
-type history struct {
-	listed, sampled span
-	// leader and err describe the last failed request.
-	leader int32
-	err    error
-}
-
-func (g *gapTracker) add(s sample) {
-	if g.partitions == nil {
-		g.partitions, g.hidden = map[Partition]*history{}, map[string]int{}
-	}
-	for topic := range s.hidden {
-		g.hidden[topic]++
-	}
-	for p, leader := range s.leaders {
-		if g.partitions[p] == nil {
-			g.partitions[p] = &history{}
-		}
-		h := g.partitions[p]
-		h.listed.extend(s.at)
-		if _, ok := s.logs[p]; ok {
-			h.sampled.extend(s.at)
-		} else if err := s.failures[leader]; err != nil {
-			h.leader, h.err = leader, err
-		}
-	}
-}
-
-// annotate returns the load with its gaps.
-func (g *gapTracker) annotate(l Load) Load {
-	// The metadata lags behind the creation and deletion of logs, so one sample does not prove that a topic is hidden.
-	hidden := maps.Clone(g.hidden)
-	maps.DeleteFunc(hidden, func(_ string, samples int) bool { return samples < 2 })
-	l.FailedBrokers = map[int32]error{}
-	for p, h := range g.partitions {
-		delete(hidden, p.Topic)
-		if h.sampled.seconds() >= minSampled*h.listed.seconds() {
-			continue
-		}
-		l.Incomplete = append(l.Incomplete, p.Topic)
-		if h.err != nil {
-			l.FailedBrokers[h.leader] = h.err
-		}
-	}
-	l.Incomplete, l.Hidden = sortedSet(l.Incomplete), slices.Sorted(maps.Keys(hidden))
-	return l
 }

@@ -295,7 +295,7 @@ func (w *world) dollars() (sum float64) {
 		option := slices.IndexFunc(r.Options, func(o savings.Option) bool { return o.TargetMS == w.target.Milliseconds() })
 		if r.Options[option].Saved > 0 {
 			isStoring[id] = true
-			sum += r.Total.Walbridge[option]
+			sum += r.Total.WithRelay[option]
 		}
 	}
 	var crossing float64
