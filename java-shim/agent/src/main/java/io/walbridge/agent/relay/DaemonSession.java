@@ -130,7 +130,7 @@ final class DaemonSession implements Storage {
     }
 
     /** Returns why the daemon has suspended the relay, or null if it has not. See ADR 38. */
-    private static String describeSuspension(SessionResponse response) {
+    static String describeSuspension(SessionResponse response) {
         return switch (response.getInlineReason()) {
             case Reasons.NAT_ROUTE -> NAT_ROUTE_FAILURE;
             case Reasons.ROUTE_CHECK -> "the daemon is checking its route to the buckets";

@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.SessionRequest;
+import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import io.walbridge.shim.RelayClient;
 import org.junit.jupiter.api.Test;
@@ -15,6 +19,19 @@ import java.nio.file.Path;
 import java.util.Map;
 
 class DaemonSessionTest {
+    /** A daemon that declines copies for another reason can still read, so the broker must keep using it as a follower. */
+    @Test
+    void onlyTheRouteToTheBucketsSuspendsTheRelay() {
+        assertEquals(DaemonSession.NAT_ROUTE_FAILURE, suspensionFor("nat_route"));
+        assertNotNull(suspensionFor("route_check"));
+        assertNull(suspensionFor("store_unavailable"));
+        assertNull(suspensionFor(""));
+    }
+
+    private static String suspensionFor(String inlineReason) {
+        return DaemonSession.describeSuspension(SessionResponse.newBuilder().setInlineReason(inlineReason).build());
+    }
+
     @Test
     void answersAStatusRequestAtOnceWithoutADaemon(@TempDir Path dir) {
         var config = new GrpcRemoteWalStorageManagerConfig(
