@@ -15,31 +15,40 @@ import (
 const (
 	// maxIneligible limits the ineligible partitions kept from a report, so that the status fits in one message.
 	maxIneligible = 1000
-	// maxReportAge is how long an agent with durable acks may not report before the daemon counts as unhealthy.
+	// maxReportAge is the longest gap between the reports of an agent with durable acks. After a longer gap, the daemon
+	// counts as unhealthy.
 	maxReportAge = time.Minute
 	// mismatchTTL is how long the status shows an identity mismatch. Agents report every 10 seconds.
 	mismatchTTL = time.Minute
-	// unsupportedTTL is how long the status shows unsupported features. An agent that has none does not report that.
+	// unsupportedTTL is how long the status shows unsupported features. They must expire, because the agent never sends
+	// an empty list.
 	unsupportedTTL = 30 * time.Second
 )
 
 // agentState holds the latest report of the broker's agent.
 type agentState struct {
-	mu         sync.Mutex
+	mu sync.Mutex
+	// report is the latest report, without its pins. It is nil until the agent has reported.
 	report     *walbridgev1.AgentReport
-	reported   time.Time
-	ineligible int
-	pins       *walbridgev1.RetentionPins
-	// unsupported was reported at unsupportedAt.
+	reportedAt time.Time
+	// ineligibleCount is the number of ineligible partitions in the report, before it was cut to maxIneligible.
+	ineligibleCount int
+	// pins are those of the latest report that had any.
+	pins *walbridgev1.RetentionPins
+	// unsupported lists the features that the agent cannot provide on this broker.
 	unsupported   []*walbridgev1.UnsupportedFeature
 	unsupportedAt time.Time
 	// mismatch describes the last rejection of another broker.
 	mismatch string
-	// rejectedAt has the time of the last rejection by kind.
+	// rejectedAt has the time of the last rejection of each kind.
 	rejectedAt map[mismatchKind]time.Time
 }
 
+// mismatchKind records which parts of a caller's identity differ from the daemon's.
 type mismatchKind struct{ cluster, broker bool }
+
+// isMatch reports whether no part differs.
+func (k mismatchKind) isMatch() bool { return !k.cluster && !k.broker }
 
 // ReportAgent records the unsupported features or the report for GetStatus and metrics, and retention pins for GC.
 func (s *Service) ReportAgent(
@@ -66,23 +75,31 @@ func (s *Service) RetentionPins() *walbridgev1.RetentionPins {
 	return s.agent.pins
 }
 
+// recordReport stores a report. It takes ownership of r, and removes the parts that the status does not show.
 func (a *agentState) recordReport(r *walbridgev1.AgentReport) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if r.RetentionPins != nil {
-		a.pins, r.RetentionPins = r.RetentionPins, nil
+		a.pins = r.RetentionPins
+		r.RetentionPins = nil
 	}
-	a.report, a.reported, a.ineligible = r, time.Now(), len(r.GetIneligiblePartitions())
-	r.IneligiblePartitions = r.IneligiblePartitions[:min(len(r.IneligiblePartitions), maxIneligible)]
+	a.ineligibleCount = len(r.IneligiblePartitions)
+	if a.ineligibleCount > maxIneligible {
+		r.IneligiblePartitions = r.IneligiblePartitions[:maxIneligible]
+	}
+	a.report = r
+	a.reportedAt = time.Now()
 }
 
 func (a *agentState) recordUnsupported(features []*walbridgev1.UnsupportedFeature) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.unsupported, a.unsupportedAt = features, time.Now()
+	a.unsupported = features
+	a.unsupportedAt = time.Now()
 }
 
-// recordMismatch reports whether this is the first mismatch of its kind within mismatchTTL.
+// recordMismatch records that another broker was rejected. It reports whether this is the first mismatch of its kind
+// within mismatchTTL.
 func (a *agentState) recordMismatch(kind mismatchKind, reason string) (first bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -90,7 +107,8 @@ func (a *agentState) recordMismatch(kind mismatchKind, reason string) (first boo
 	if a.rejectedAt == nil {
 		a.rejectedAt = map[mismatchKind]time.Time{}
 	}
-	a.mismatch, a.rejectedAt[kind] = reason, time.Now()
+	a.mismatch = reason
+	a.rejectedAt[kind] = time.Now()
 	return first
 }
 
@@ -108,16 +126,17 @@ func (a *agentState) status() *walbridgev1.AgentStatus {
 		st.UnsupportedFeatures = a.unsupported
 	}
 	if a.report != nil {
-		st.Time = timestamppb.New(a.reported)
-		st.Blocked = len(a.report.GetBlockedPartitions()) > 0 ||
-			a.report.GetDurableAcks() && time.Since(a.reported) > maxReportAge
+		st.Time = timestamppb.New(a.reportedAt)
+		hasBlockedPartitions := len(a.report.GetBlockedPartitions()) > 0
+		isReportOverdue := a.report.GetDurableAcks() && time.Since(a.reportedAt) > maxReportAge
+		st.Blocked = hasBlockedPartitions || isReportOverdue
 	} else if st.IdentityMismatch == "" && len(st.UnsupportedFeatures) == 0 {
 		return nil
 	}
 	return st
 }
 
-// registerMetrics registers the metrics. None has a topic label.
+// registerMetrics registers the gauges that expose the latest report. No gauge has a topic label.
 func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 	gauge := func(name, help string, value func() float64) {
 		opts := prometheus.GaugeOpts{Name: "walbridge_agent_" + name, Help: help}
@@ -133,7 +152,7 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 	gauge("lag_records", "Records of the selected partitions that are not uploaded yet.",
 		locked(func() float64 { return float64(a.report.GetLagRecords()) }))
 	gauge("ineligible_partitions", "Selected topics and partitions that the agent cannot upload.",
-		locked(func() float64 { return float64(a.ineligible) }))
+		locked(func() float64 { return float64(a.ineligibleCount) }))
 	gauge("unrestorable_partitions", "RF=1 partitions whose logs are not fully uploaded yet.",
 		locked(func() float64 { return float64(len(a.report.GetUnrestorable())) }))
 	gauge("blocked_partitions", "Partitions with durable acks that reject clients until they are recovered.",
@@ -150,6 +169,6 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 		if a.report == nil {
 			return 0
 		}
-		return float64(a.reported.UnixMilli()) / 1000
+		return float64(a.reportedAt.UnixMilli()) / 1000
 	}))
 }

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -20,7 +21,8 @@ type rawRequest struct {
 	data mem.BufferSlice
 }
 
-// codec is gRPC's protobuf codec, except that it passes a *rawRequest and the records of a relayed fetch through.
+// codec is gRPC's protobuf codec, except that it avoids copying the two messages that carry records: it leaves a
+// *rawRequest undecoded, and sends the records of a FetchLogSegmentsResponse from their own buffer.
 type codec struct {
 	encoding.CodecV2
 }
@@ -33,8 +35,9 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	if !ok || len(r.Records) == 0 {
 		return c.CodecV2.Marshal(v)
 	}
-	head := protowire.AppendVarint(protowire.AppendTag(nil, recordsNumber, protowire.BytesType), uint64(len(r.Records)))
-	return mem.BufferSlice{mem.SliceBuffer(head), mem.NewBuffer(&r.Records, recycler{})}, nil
+	prefix := protowire.AppendTag(nil, recordsNumber, protowire.BytesType)
+	prefix = protowire.AppendVarint(prefix, uint64(len(r.Records)))
+	return mem.BufferSlice{mem.SliceBuffer(prefix), mem.NewBuffer(&r.Records, recycler{})}, nil
 }
 
 // recordsNumber is the field number of `records`, the only field of its message.
@@ -47,44 +50,55 @@ func (recycler) Put(records *[]byte) { buffer.Recycle(*records) }
 
 // Unmarshal implements encoding.CodecV2.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
-	w, ok := v.(*rawRequest)
+	request, ok := v.(*rawRequest)
 	if !ok {
 		return c.CodecV2.Unmarshal(data, v)
 	}
-	// Freed by handleUpload.
+	// gRPC frees data when Unmarshal returns. The upload frees this additional reference.
 	data.Ref()
-	w.data = slices.Clone(data)
+	request.data = slices.Clone(data)
 	return nil
 }
 
-// maxCopiedPiece is the size in bytes up to which a piece is copied, so that it does not keep a much larger buffer in
-// memory.
+// maxCopiedPiece is the size in bytes up to which a piece of a chunk is copied, so that the piece does not keep a much
+// larger buffer in memory.
 const maxCopiedPiece = 4 << 10
 
 // chunkNumber is the field number of `chunk`.
 var chunkNumber = (&walbridgev1.CopyLogSegmentDataRequest{}).ProtoReflect().Descriptor().Fields().ByName("chunk").Number()
 
-// chunk returns the pieces of a chunk's bytes, or false if the request is not a chunk. Afterwards data holds only the
-// buffers of the pieces; the others are freed.
-func (r *rawRequest) chunk() (pieces [][]byte, ok bool) {
-	const maxPrefix = 1 + 10 // the tag and a varint
-	head := make([]byte, min(maxPrefix, r.data.Len()))
-	r.data.CopyTo(head)
-	number, kind, tag := protowire.ConsumeTag(head)
-	if tag < 0 || number != chunkNumber || kind != protowire.BytesType {
-		return nil, false
+// chunkPrefixLength returns the number of bytes before a chunk's content: the field's tag and length. It returns false
+// unless the request consists of exactly one chunk that is not empty.
+func (r *rawRequest) chunkPrefixLength() (int, bool) {
+	const maxPrefix = 1 + binary.MaxVarintLen64 // The tag takes one byte.
+	prefix := make([]byte, min(maxPrefix, r.data.Len()))
+	r.data.CopyTo(prefix)
+	number, wireType, tagSize := protowire.ConsumeTag(prefix)
+	if tagSize < 0 || number != chunkNumber || wireType != protowire.BytesType {
+		return 0, false
 	}
-	length, n := protowire.ConsumeVarint(head[tag:])
+	length, lengthSize := protowire.ConsumeVarint(prefix[tagSize:])
 	// Reject empty chunks: a client could send them forever, limited only by the upload's timeout.
-	if n < 0 || length == 0 || uint64(tag+n)+length != uint64(r.data.Len()) {
+	if lengthSize < 0 || length == 0 {
+		return 0, false
+	}
+	prefixLength := tagSize + lengthSize
+	return prefixLength, uint64(prefixLength)+length == uint64(r.data.Len())
+}
+
+// chunk returns a chunk's content, with one piece for each buffer in which it arrived, or false if the request is not
+// a chunk. Afterwards, data holds only the buffers that the pieces refer to; the other buffers are freed.
+func (r *rawRequest) chunk() (pieces [][]byte, ok bool) {
+	toSkip, ok := r.chunkPrefixLength()
+	if !ok {
 		return nil, false
 	}
-	skip := tag + n
 	var held mem.BufferSlice
 	for _, b := range r.data {
 		p := b.ReadOnlyData()
-		k := min(skip, len(p))
-		p, skip = p[k:], skip-k
+		skipped := min(toSkip, len(p))
+		p = p[skipped:]
+		toSkip -= skipped
 		if len(p) <= maxCopiedPiece {
 			p = slices.Clone(p)
 			b.Free()
@@ -97,7 +111,7 @@ func (r *rawRequest) chunk() (pieces [][]byte, ok bool) {
 	return pieces, true
 }
 
-// message decodes a request that is not a chunk.
+// message decodes a request that is not a chunk, and frees its buffers.
 func (r *rawRequest) message() (*walbridgev1.CopyLogSegmentDataRequest, error) {
 	m := &walbridgev1.CopyLogSegmentDataRequest{}
 	b := r.data.Materialize()

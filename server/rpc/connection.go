@@ -20,10 +20,13 @@ import (
 // Per-connection limits. gRPC buffers a whole message before the handler can validate it, so these bound the memory of
 // a client that sends incomplete messages.
 const (
+	// maxMessageBytes limits one received message.
 	maxMessageBytes = 4 << 20
-	maxHeaderBytes  = 16 << 10
+	// maxHeaderBytes limits the metadata of one call.
+	maxHeaderBytes = 16 << 10
 	// maxStreams allows the replica fetchers of a large cluster's follower to read at once. The client queues further calls.
-	maxStreams  = 256
+	maxStreams = 256
+	// windowBytes is the flow control window of one stream.
 	windowBytes = 512 << 10
 	// writeBufferBytes lets most fetches leave in one system call.
 	writeBufferBytes = 256 << 10
@@ -35,17 +38,24 @@ const (
 	maxReads = 4
 	// readTimeout bounds a fetch regardless of the client's deadline, because an abandoned stream holds memory.
 	readTimeout = time.Minute
+	// idleTimeout is how long a connection without calls stays open.
 	idleTimeout = 5 * time.Minute
 )
 
 // connection holds the per-connection limits, which keep one client from monopolizing the daemon. Listeners limit the
 // number of connections.
 type connection struct {
-	peer             socketauth.Peer
-	receiving, reads chan struct{}
-	unary            atomic.Int32
-	// incoming has the uploads that are still arriving, oldest first, and their total size; guarded by inflight's lock.
-	incoming      []*reservation
+	// peer identifies the client's user.
+	peer socketauth.Peer
+	// receiving is a semaphore with maxReceiving slots.
+	receiving chan struct{}
+	// reads is a semaphore with maxReads slots.
+	reads chan struct{}
+	// unary counts the calls in progress that maxUnary limits.
+	unary atomic.Int32
+	// incoming has the uploads that are still arriving, oldest first. It is guarded by inflight.mu.
+	incoming []*reservation
+	// incomingBytes is the total size of incoming. It is guarded by inflight.mu.
 	incomingBytes int64
 }
 
@@ -53,6 +63,7 @@ func newConnection() *connection {
 	return &connection{receiving: make(chan struct{}, maxReceiving), reads: make(chan struct{}, maxReads)}
 }
 
+// connectionKey is the context key of a request's *connection.
 type connectionKey struct{}
 
 // connectionOf returns the connection of a request.
@@ -76,22 +87,29 @@ func (connectionTagger) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context
 func (connectionTagger) HandleRPC(context.Context, stats.RPCStats)                       {}
 func (connectionTagger) HandleConn(context.Context, stats.ConnStats)                     {}
 
-// isReadOnly reports whether a call neither changes anything nor returns records. A broker's identity is a change.
+// isReadOnly reports whether a call neither changes anything nor returns records.
 func isReadOnly(info *tap.Info) bool {
+	if len(info.Header.Get(BrokerKey)) > 0 {
+		return false // The daemon may adopt the identity that the call carries.
+	}
 	method := info.FullMethodName
-	return len(info.Header.Get(BrokerKey)) == 0 && (method == walbridgev1.WalService_GetStatus_FullMethodName ||
-		strings.HasPrefix(method, "/grpc.health.") || strings.HasPrefix(method, "/grpc.reflection."))
+	return method == walbridgev1.WalService_GetStatus_FullMethodName ||
+		strings.HasPrefix(method, "/grpc.health.") ||
+		strings.HasPrefix(method, "/grpc.reflection.")
 }
 
-// admit rejects a call before its message is received: if its user is not authorized, or if it is unary and its
-// connection has too many.
+// admit rejects a call before its message is received, if its user is not authorized, or if it is a unary call on a
+// connection that already has maxUnary of them.
 func admit(ctx context.Context, info *tap.Info) (context.Context, error) {
 	c := connectionOf(ctx)
 	if c.peer.IsReadOnly && !isReadOnly(info) {
 		return nil, status.Errorf(codes.PermissionDenied,
 			"%v may only read the status; run as root, or set the daemon's socket.broker_user if this is the broker", c.peer)
 	}
-	if isStreaming(info.FullMethodName) || info.FullMethodName == walbridgev1.RelayService_FetchLogSegments_FullMethodName {
+	if isStreaming(info.FullMethodName) {
+		return ctx, nil // boundStream limits streams.
+	}
+	if info.FullMethodName == walbridgev1.RelayService_FetchLogSegments_FullMethodName {
 		return ctx, nil // All fetchers of a broker read at once, within the relay's own memory limit.
 	}
 	if c.unary.Add(1) > maxUnary {
@@ -103,6 +121,7 @@ func admit(ctx context.Context, info *tap.Info) (context.Context, error) {
 	return ctx, nil
 }
 
+// streamingMethods has the full names of WalService's streaming methods.
 var streamingMethods = func() map[string]bool {
 	m := map[string]bool{}
 	for _, s := range walbridgev1.WalService_ServiceDesc.Streams {
@@ -125,12 +144,12 @@ var errStalled = fmt.Errorf("the client read no message for %v: %w", readTimeout
 func (s *Service) boundStream(
 	srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
 ) error {
-	bound := &boundedStream{ServerStream: stream, connection: connectionOf(stream.Context())}
+	bounded := &boundedStream{ServerStream: stream, connection: connectionOf(stream.Context())}
 	if info.IsClientStream {
-		return handler(srv, bound)
+		return handler(srv, bounded)
 	}
-	// A handler that is blocked on a client that does not read cannot return; its stream ends when this function
-	// returns.
+	// The handler runs on its own goroutine, because it cannot return while it is blocked on a client that does not
+	// read. Returning from this function ends the stream, which unblocks the handler.
 	ctx, end := context.WithCancelCause(stream.Context())
 	defer end(nil)
 	isFetch := info.FullMethod == walbridgev1.WalService_FetchLogSegment_FullMethodName
@@ -139,18 +158,19 @@ func (s *Service) boundStream(
 		ctx, cancel = context.WithTimeout(ctx, readTimeout)
 		defer cancel()
 	} else {
-		defer context.AfterFunc(s.stopping, func() { end(errStopping) })()
+		unregister := context.AfterFunc(s.stopping, func() { end(errStopping) })
+		defer unregister()
 	}
 	done := make(chan error, 1)
 	go func() {
 		if isFetch {
-			if err := acquire(ctx, bound.connection.reads); err != nil {
+			if err := acquire(ctx, bounded.connection.reads); err != nil {
 				done <- err
 				return
 			}
-			defer func() { <-bound.connection.reads }()
+			defer func() { <-bounded.connection.reads }()
 		}
-		done <- handler(srv, &responseStream{bound, end})
+		done <- handler(srv, &responseStream{boundedStream: bounded, end: end})
 	}()
 	select {
 	case err := <-done:
@@ -172,6 +192,7 @@ func (s *responseStream) SendMsg(m any) error {
 	return s.boundedStream.SendMsg(m)
 }
 
+// boundedStream is a stream that holds one of its connection's maxReceiving slots while it receives a message.
 type boundedStream struct {
 	grpc.ServerStream
 	connection *connection

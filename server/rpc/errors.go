@@ -28,13 +28,16 @@ var (
 	errNotReady = errors.New("not ready: the daemon is waiting")
 )
 
-// statusMappings is the only mapping from errors to gRPC codes; its counterpart is StatusMapping in java-shim. The
-// first match wins. Other errors become UNAVAILABLE, meaning that the outcome is unknown.
-var statusMappings = []struct {
-	is     error
+// statusMapping assigns a gRPC code and an ErrorInfo reason to the errors that match target.
+type statusMapping struct {
+	target error
 	code   codes.Code
 	reason string
-}{
+}
+
+// statusMappings is the only mapping from errors to gRPC codes; its counterpart is StatusMapping in java-shim. The
+// first match wins.
+var statusMappings = []statusMapping{
 	{errInvalid, codes.InvalidArgument, "INVALID"},
 	{wal.ErrFenced, codes.FailedPrecondition, "FENCED"},
 	{wal.ErrStaleLeader, codes.Aborted, "STALE_LEADER"},
@@ -58,7 +61,22 @@ var statusMappings = []struct {
 	{backends.ErrTooLarge, codes.InvalidArgument, "INVALID"},
 }
 
-// toStatus converts err for the client: code, full message and reason.
+// classify returns the gRPC code and the ErrorInfo reason of err. An error without a mapping is UNAVAILABLE, which
+// means that the outcome is unknown.
+func classify(err error) (code codes.Code, reason string) {
+	if _, isCorrupt := errors.AsType[*frame.CorruptError](err); isCorrupt {
+		return codes.DataLoss, "CHECKSUM"
+	}
+	for _, m := range statusMappings {
+		if errors.Is(err, m.target) {
+			return m.code, m.reason
+		}
+	}
+	return codes.Unavailable, "UNAVAILABLE"
+}
+
+// toStatus converts err into a gRPC status with a code, the full message and a reason. It returns nil, or an error that
+// already has a status, unchanged.
 func toStatus(err error) error {
 	if err == nil {
 		return nil
@@ -66,18 +84,7 @@ func toStatus(err error) error {
 	if _, ok := status.FromError(err); ok {
 		return err
 	}
-	code, reason := codes.Unavailable, "UNAVAILABLE"
-	var corrupt *frame.CorruptError
-	if errors.As(err, &corrupt) {
-		code, reason = codes.DataLoss, "CHECKSUM"
-	} else {
-		for _, m := range statusMappings {
-			if errors.Is(err, m.is) {
-				code, reason = m.code, m.reason
-				break
-			}
-		}
-	}
+	code, reason := classify(err)
 	st, detailsErr := status.New(code, err.Error()).WithDetails(&errdetails.ErrorInfo{Domain: Domain, Reason: reason})
 	if detailsErr != nil {
 		return status.Error(code, err.Error())

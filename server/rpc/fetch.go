@@ -23,17 +23,21 @@ const chunkBytes = 256 << 10
 func (s *Service) FetchLogSegment(r *walbridgev1.FetchLogSegmentRequest,
 	stream grpc.ServerStreamingServer[walbridgev1.FetchLogSegmentResponse],
 ) error {
-	return toStatus(s.fetchSection(stream.Context(), r.GetExtent(), r.GetRange(), func(section []byte) error {
+	send := func(chunk []byte) error {
+		return stream.Send(&walbridgev1.FetchLogSegmentResponse{Chunk: chunk, Crc32C: backends.Checksum(chunk)})
+	}
+	sendRange := func(section []byte) error {
 		off, n, err := clampRange(int64(len(section)), r.GetRange().GetStartPosition(), r.GetRange().GetEndPosition())
 		if err != nil {
 			return err
 		}
-		return sendChunks(section[off:off+n], func(chunk []byte) error {
-			return stream.Send(&walbridgev1.FetchLogSegmentResponse{Chunk: chunk, Crc32C: backends.Checksum(chunk)})
-		})
-	}))
+		return sendChunks(section[off:off+n], send)
+	}
+	return toStatus(s.fetchSection(stream.Context(), r.GetExtent(), r.GetRange(), sendRange))
 }
 
+// fetchSection calls use with the section that r identifies in the frame at extent. If the frame's object no longer
+// exists and r has a topic id, fetchSection searches for the same batches by their offsets.
 func (s *Service) fetchSection(
 	ctx context.Context, extent []byte, r *walbridgev1.EntryRange, use func([]byte) error,
 ) error {
@@ -58,8 +62,9 @@ func (s *Service) fetchSection(
 	}
 	defer func() { <-s.archiveSlots }()
 	object := x.Object.Name(s.Identity().ClusterID)
-	batches, err := catalog.FindBatches(ctx, s.broker.Bucket, object, catalog.TopicID(ref.TopicID),
-		ref.Partition, storedlog.Range{First: r.GetBaseOffset(), Last: r.GetLastOffset()}, int64(ref.Length))
+	topicID := catalog.TopicID(ref.TopicID)
+	offsets := storedlog.Range{First: r.GetBaseOffset(), Last: r.GetLastOffset()}
+	batches, err := catalog.FindBatches(ctx, s.broker.Bucket, object, topicID, ref.Partition, offsets, int64(ref.Length))
 	if err != nil {
 		return err
 	}
@@ -77,7 +82,8 @@ func clampRange(length, start, end int64) (off, n int64, err error) {
 	case start >= length:
 		return 0, 0, fmt.Errorf("%w: start position is %d, but the entry has %d bytes", backends.ErrRange, start, length)
 	}
-	return start, min(end, length-1) - start + 1, nil
+	last := min(end, length-1)
+	return start, last - start + 1, nil
 }
 
 func sendChunks(data []byte, send func(chunk []byte) error) error {

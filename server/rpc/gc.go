@@ -15,18 +15,22 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 	if store == nil {
 		return toStatus(errNotReady)
 	}
-	do := store.GC.Collect
+	run := store.GC.Collect
 	if r.GetDryRun() {
-		do = store.GC.Plan
+		run = store.GC.Plan
 	}
-	plan, gcErr := do(stream.Context())
+	plan, gcErr := run(stream.Context())
 	if plan == nil {
 		return toStatus(gcErr)
 	}
-	for _, m := range plan.Windows {
+	for _, window := range plan.Windows {
 		err := stream.Send(&walbridgev1.RunGCResponse{
-			Incarnation: m.Incarnation, Window: timestamppb.New(m.Time), Kind: m.Kind.Label(), Expired: m.Expired,
-			Reason: m.Reason, BrokerId: m.Broker,
+			BrokerId:    window.Broker,
+			Incarnation: window.Incarnation,
+			Window:      timestamppb.New(window.Time),
+			Kind:        window.Kind.Label(),
+			Expired:     window.Expired,
+			Reason:      window.Reason,
 		})
 		if err != nil {
 			return err
@@ -35,6 +39,7 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 	return toStatus(gcErr)
 }
 
+// gcStatus converts the collector's status for GetStatus.
 func gcStatus(s gc.Status) *walbridgev1.GCStatus {
 	st := &walbridgev1.GCStatus{Retention: durationpb.New(s.Retention)}
 	st.Archive = &walbridgev1.ArchiveStatus{PendingWindows: uint32(s.PendingWindows)}

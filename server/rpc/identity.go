@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -21,7 +20,7 @@ import (
 // BrokerKey is the metadata key in which the agent sends a walbridge.v1.BrokerIdentity with every call.
 const BrokerKey = "walbridge-broker-bin"
 
-// waitingForAgent completes "waiting for".
+// waitingForAgent is the wait reason of a daemon without an identity. Messages print it after "waiting for".
 const waitingForAgent = "the broker's agent to report the cluster id, node id and rack; " +
 	"start the broker with -javaagent, as socket.broker_user and a member of the socket's group"
 
@@ -47,14 +46,19 @@ type Broker struct {
 
 // identityState tracks the identity, which never changes once it is known.
 type identityState struct {
+	// current is the configured identity, until the first agent completes it.
 	current atomic.Pointer[Identity]
-	// known is closed when current is complete, and bound by Service.Bind.
-	known, bound chan struct{}
-	// accepted is the last value of BrokerKey that passed all checks.
+	// known is closed when current is complete.
+	known chan struct{}
+	// bound is closed by Service.Bind.
+	bound chan struct{}
+	// accepted is the last value of BrokerKey that passed all checks. Calls with the same value skip the checks.
 	accepted atomic.Pointer[string]
 
-	mu      sync.Mutex
-	rack    string
+	mu sync.Mutex
+	// rack is the last rack that the agent reported.
+	rack string
+	// rackErr is the result of Broker.CheckRack for rack.
 	rackErr error
 }
 
@@ -76,15 +80,20 @@ func (s *identityState) isBound() bool {
 	}
 }
 
-// addRack adds the rack and the local zone to a status, and their mismatch unless it already has another.
+// addRack adds the rack and the local zone to a status. If they contradict each other, it reports an identity mismatch,
+// unless the status already has a mismatch.
 func (s *Service) addRack(r *walbridgev1.GetStatusResponse) {
 	s.identity.mu.Lock()
 	defer s.identity.mu.Unlock()
-	r.Rack, r.LocalZone = s.identity.rack, s.broker.LocalZone
-	if err := s.identity.rackErr; err != nil && r.GetAgent().GetIdentityMismatch() == "" {
-		r.Agent = cmp.Or(r.Agent, &walbridgev1.AgentStatus{})
-		r.Agent.IdentityMismatch = err.Error()
+	r.Rack = s.identity.rack
+	r.LocalZone = s.broker.LocalZone
+	if s.identity.rackErr == nil || r.GetAgent().GetIdentityMismatch() != "" {
+		return
 	}
+	if r.Agent == nil {
+		r.Agent = &walbridgev1.AgentStatus{}
+	}
+	r.Agent.IdentityMismatch = s.identity.rackErr.Error()
 }
 
 // Identified returns a channel that is closed when the identity is known. From then on, calls wait for Bind or Stop.
@@ -101,6 +110,7 @@ func (s *Service) Bind(b Broker) {
 	close(s.identity.bound)
 }
 
+// identifyUnary is the interceptor that applies identify to unary calls.
 func (s *Service) identifyUnary(
 	ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
 ) (any, error) {
@@ -110,6 +120,7 @@ func (s *Service) identifyUnary(
 	return handler(ctx, request)
 }
 
+// identifyStream is the interceptor that applies identify to streams.
 func (s *Service) identifyStream(
 	srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
 ) error {
@@ -119,7 +130,8 @@ func (s *Service) identifyStream(
 	return handler(srv, stream)
 }
 
-// identify checks the caller's identity, if it sent one. It lets no Walbridge call except GetStatus pass before Bind.
+// identify checks the caller's identity, if the call carries one. Before Bind, calls of Walbridge's own services wait
+// if the daemon's identity is known. Otherwise they fail, except for GetStatus.
 func (s *Service) identify(ctx context.Context, method string) error {
 	if !strings.HasPrefix(method, "/walbridge.") {
 		return nil
@@ -153,11 +165,7 @@ func (s *Service) acceptBroker(ctx context.Context, value string) error {
 	if caller.BrokerID < 0 {
 		return fmt.Errorf("%w: broker id %d: must be 0 or more", errInvalid, caller.BrokerID)
 	}
-	if current := s.identity.current.Load(); !current.isKnown() && current.compare(caller) == (mismatchKind{}) {
-		if s.identity.current.CompareAndSwap(current, caller) {
-			close(s.identity.known)
-		}
-	}
+	s.identity.adopt(caller)
 	if err := s.checkIdentity("call", caller.ClusterID, caller.BrokerID); err != nil {
 		return err
 	}
@@ -176,6 +184,19 @@ func (s *Service) acceptBroker(ctx context.Context, value string) error {
 	return nil
 }
 
+// adopt makes caller the daemon's identity, if the identity is still incomplete and its configured parts match. Of
+// several concurrent callers, only the first is adopted.
+func (s *identityState) adopt(caller *Identity) {
+	current := s.current.Load()
+	if current.isKnown() || !current.compare(caller).isMatch() {
+		return
+	}
+	if s.current.CompareAndSwap(current, caller) {
+		close(s.known)
+	}
+}
+
+// awaitBind waits until Bind has been called. It fails if the service stops or ctx is done first.
 func (s *Service) awaitBind(ctx context.Context) error {
 	if s.identity.isBound() {
 		return nil
@@ -201,16 +222,18 @@ func (id *Identity) compare(other *Identity) mismatchKind {
 // checkIdentity rejects requests from another broker or cluster. The mismatch is logged and shown in the status, since
 // both sides would otherwise appear healthy while no data is uploaded or relayed.
 func (s *Service) checkIdentity(operation, cluster string, broker int32) error {
-	caller, current := &Identity{ClusterID: cluster, BrokerID: broker}, s.identity.current.Load()
+	caller := &Identity{ClusterID: cluster, BrokerID: broker}
+	current := s.identity.current.Load()
 	kind := current.compare(caller)
-	if kind == (mismatchKind{}) {
+	if kind.isMatch() {
 		return nil
 	}
 	var reason string
-	switch configured := s.opts.Identity.compare(caller); {
-	case configured.cluster:
+	configMismatch := s.opts.Identity.compare(caller)
+	switch {
+	case configMismatch.cluster:
 		reason = fmt.Sprintf("the daemon's cluster_id is %q; correct or remove it", current.ClusterID)
-	case configured.broker:
+	case configMismatch.broker:
 		reason = fmt.Sprintf("the daemon's broker_id is %d; correct or remove it", current.BrokerID)
 	default:
 		reason = fmt.Sprintf("the daemon serves broker %d of cluster %q, which connected first; "+

@@ -9,12 +9,15 @@ import (
 // inflight is the memory budget for uploads in progress. It never blocks: at the limit an upload is rejected, and the
 // client retries.
 //
-// For fairness, a new upload may evict an incomplete one from the connection with the most incomplete bytes, if that
-// exceeds its own connection's share. A client that announces large uploads and stalls cannot block the others.
+// An upload reserves its whole size when its header arrives, so a client could announce large uploads and then stall.
+// To keep that client from blocking others, a new upload may evict uploads that are still arriving. The victim is the
+// connection with the most bytes in such uploads, if it has more than the new upload's connection would have.
 type inflight struct {
+	// max is the budget in bytes.
 	max int64
 
-	mu    sync.Mutex
+	mu sync.Mutex
+	// bytes is the total size of the reservations.
 	bytes int64
 	// incoming has the connections with uploads that are still arriving.
 	incoming map[*connection]struct{}
@@ -26,15 +29,17 @@ type reservation struct {
 	from  *connection
 	// evict cancels the upload when another one takes its place.
 	evict func(error)
-	// An upload that has been received completely can no longer be evicted.
-	released, received bool
+	// received is set once the upload is no longer arriving. It then cannot be evicted.
+	received bool
+	// released is set once the bytes have been returned to the budget.
+	released bool
 }
 
 func newInflight(limit int64) *inflight {
 	return &inflight{max: limit, incoming: map[*connection]struct{}{}}
 }
 
-// reserve reserves n bytes for an upload on the connection from, or returns nil.
+// reserve reserves n bytes for an upload on the connection from. It returns nil if they do not fit.
 func (f *inflight) reserve(from *connection, n int64, evict func(error)) *reservation {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -55,6 +60,8 @@ func (f *inflight) reserve(from *connection, n int64, evict func(error)) *reserv
 	return r
 }
 
+// largestConnection returns the connection with the most bytes in uploads that are still arriving, or nil if there are
+// no such uploads. The caller holds mu.
 func (f *inflight) largestConnection() (largest *connection) {
 	for c := range f.incoming {
 		if largest == nil || c.incomingBytes > largest.incomingBytes {
@@ -97,7 +104,8 @@ func (f *inflight) markReceivedLocked(r *reservation) {
 	r.received = true
 	c := r.from
 	c.incoming = slices.DeleteFunc(c.incoming, func(o *reservation) bool { return o == r })
-	if c.incomingBytes -= r.bytes; len(c.incoming) == 0 {
+	c.incomingBytes -= r.bytes
+	if len(c.incoming) == 0 {
 		delete(f.incoming, c)
 	}
 }

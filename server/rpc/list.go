@@ -22,15 +22,22 @@ type listStream = grpc.ServerStreamingServer[walbridgev1.ListCombinedSegmentsRes
 // which bounds memory and lets a client resume with start_at.
 func (s *Service) ListCombinedSegments(r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
 	root := catalog.Root(s.Identity().ClusterID, r.BrokerId)
-	return toStatus(catalog.Walk(stream.Context(), s.broker.Bucket, root, func(dir catalog.Dir) error {
-		switch prefix := dir.Path + "/"; {
-		case prefix < r.GetStartAt() && !strings.HasPrefix(r.GetStartAt(), prefix):
+	visit := func(dir catalog.Dir) error {
+		if isEntirelyBefore(dir.Path, r.GetStartAt()) {
 			return fs.SkipDir
-		case dir.Level == catalog.WindowLevel:
+		}
+		if dir.Level == catalog.WindowLevel {
 			return s.listWindow(dir.Path, r, stream)
 		}
 		return nil
-	}))
+	}
+	return toStatus(catalog.Walk(stream.Context(), s.broker.Bucket, root, visit))
+}
+
+// isEntirelyBefore reports whether every name in the directory dir sorts before name.
+func isEntirelyBefore(dir, name string) bool {
+	prefix := dir + "/"
+	return prefix < name && !strings.HasPrefix(name, prefix)
 }
 
 // listWindow streams one window. Listings are serialized across all clients so that they do not slow down uploads.
@@ -55,6 +62,8 @@ func (s *Service) listWindow(dir string, r *walbridgev1.ListCombinedSegmentsRequ
 	return nil
 }
 
+// listObject streams the indexes of an object's frames. If topic is not empty, it skips frames without that topic. A
+// corrupt object is reported in a response, and does not end the listing.
 func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic string, stream listStream) error {
 	for f, err := range catalog.Frames(stream.Context(), s.broker.Bucket, object, frame.IndexOnly) {
 		switch {

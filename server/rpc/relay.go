@@ -9,18 +9,20 @@ import (
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
-// maxFetchBytes bounds the entries of one FetchLogSegments request.
+// maxFetchBytes limits the total length of the entries in one FetchLogSegments request.
 const maxFetchBytes = 256 << 20
 
 // Session serves the agent until it disconnects or the daemon stops. The agent then falls back to direct fetches.
 func (s *Service) Session(stream walbridgev1.RelayService_SessionServer) error {
 	ctx, end := context.WithCancelCause(stream.Context())
 	defer end(nil)
-	defer context.AfterFunc(s.stopping, func() { end(errStopping) })()
+	unregister := context.AfterFunc(s.stopping, func() { end(errStopping) })
+	defer unregister()
 	return toStatus(s.broker.Relay.Session(ctx, stream))
 }
 
-// writeRelayed stores an upload in the relay's durability class.
+// writeRelayed stores an upload with DURABILITY_RELAY. If the relay declines to store it, the call still succeeds: the
+// response has the reason, and the agent sends the records inline.
 func (s *Service) writeRelayed(u upload) (*walbridgev1.CopyLogSegmentDataResponse, error) {
 	sections := make([]batchstore.Section, len(u.sections))
 	for i, section := range u.sections {
@@ -59,16 +61,21 @@ func (s *Service) FetchLogSegments(
 	return &walbridgev1.FetchLogSegmentsResponse{Records: records.Bytes}, nil
 }
 
-func parsePointers(r *walbridgev1.FetchLogSegmentsRequest) (_ []pointer.Pointer, err error) {
+// parsePointers validates a request, and returns one pointer for each of its entries.
+func parsePointers(r *walbridgev1.FetchLogSegmentsRequest) ([]pointer.Pointer, error) {
 	objects := make([]*pointer.Object, len(r.GetObjects()))
 	for i, encoded := range r.GetObjects() {
-		if objects[i], err = pointer.ParseObject(encoded); err != nil {
+		object, err := pointer.ParseObject(encoded)
+		if err != nil {
 			return nil, fmt.Errorf("objects[%d]: %w", i, err)
 		}
+		objects[i] = object
 	}
-	pointers, total := make([]pointer.Pointer, len(r.GetEntries())), 0
+	pointers := make([]pointer.Pointer, len(r.GetEntries()))
+	totalBytes := 0
 	for i, e := range r.GetEntries() {
-		if total += int(e.GetLength()); int(e.GetObject()) >= len(objects) || e.GetLength() == 0 || total > maxFetchBytes {
+		totalBytes += int(e.GetLength())
+		if int(e.GetObject()) >= len(objects) || e.GetLength() == 0 || totalBytes > maxFetchBytes {
 			return nil, fmt.Errorf("entries[%d] needs an object below %d and a positive length; the total may be %d bytes",
 				i, len(objects), maxFetchBytes)
 		}

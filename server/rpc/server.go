@@ -1,5 +1,9 @@
-// Package rpc implements the daemon's gRPC service. It validates requests, bounds their memory and maps errors to
-// status codes. Package combine writes the data, and package catalog reads it.
+// Package rpc implements the daemon's gRPC services, WalService and RelayService. It validates requests, bounds their
+// memory and maps errors to status codes. Package combine writes the backup's data, package catalog reads it, and
+// package relay handles relayed records.
+//
+// A [Service] starts in three steps. After [New] it serves only the status, until the configuration or the first agent
+// identifies the broker (ADR 8). [Service.Bind] then enables reads, and [Service.Open] enables uploads.
 package rpc
 
 import (
@@ -33,6 +37,16 @@ import (
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
+const (
+	// maxListings limits the windows that are being listed, over all clients, so that listings do not slow down uploads.
+	maxListings = 1
+	// maxArchiveReads limits the concurrent reads of compacted sections, which are large.
+	maxArchiveReads = 4
+	// streamWorkers is the number of goroutines that gRPC reuses for calls. Growing a new stack for each call took a
+	// fifth of a follower's CPU time.
+	streamWorkers = 4
+)
+
 // Copier stores sections durably. It is implemented by *combine.Combiner.
 type Copier interface {
 	Copy(ctx context.Context, sections []frame.Section, waited time.Duration) (combine.Result, error)
@@ -59,8 +73,10 @@ type Options struct {
 	URLs map[string]string
 	// Proxies maps zones to their HTTP proxies. Default: none.
 	Proxies map[string]string
-	// MaxInflightBytes limits the total size of uploads in progress, and MaxCopyBytes the size of each.
-	MaxInflightBytes, MaxCopyBytes int64
+	// MaxInflightBytes limits the total size of the uploads in progress.
+	MaxInflightBytes int64
+	// MaxCopyBytes limits the size of one upload.
+	MaxCopyBytes int64
 	// CopyTimeout limits an upload, from its header to its response.
 	CopyTimeout time.Duration
 	// GRPC holds additional server options, such as credentials and tracing.
@@ -88,10 +104,12 @@ type Store struct {
 type Service struct {
 	walbridgev1.UnimplementedWalServiceServer
 	walbridgev1.UnimplementedRelayServiceServer
-	opts       Options
-	started    time.Time
-	store      atomic.Pointer[Store]
-	waitingFor atomic.Pointer[string] // used while there is no store
+	opts    Options
+	started time.Time
+	// store is nil until Open is called.
+	store atomic.Pointer[Store]
+	// waitingFor is the reason why store is still nil.
+	waitingFor atomic.Pointer[string]
 	agent      agentState
 	identity   *identityState
 
@@ -101,8 +119,10 @@ type Service struct {
 
 	inflight      *inflight
 	uploadsFailed atomic.Uint64
-	listSlots     chan struct{}
-	archiveSlots  chan struct{}
+	// listSlots is a semaphore with maxListings slots.
+	listSlots chan struct{}
+	// archiveSlots is a semaphore with maxArchiveReads slots.
+	archiveSlots chan struct{}
 	// stopping is canceled by Stop.
 	stopping context.Context
 	stop     context.CancelFunc
@@ -111,8 +131,11 @@ type Service struct {
 // New returns a Service and registers its metrics.
 func New(opts Options) *Service {
 	s := &Service{
-		opts: opts, started: time.Now(), inflight: newInflight(opts.MaxInflightBytes), listSlots: make(chan struct{}, 1),
-		archiveSlots: make(chan struct{}, 4),
+		opts:         opts,
+		started:      time.Now(),
+		inflight:     newInflight(opts.MaxInflightBytes),
+		listSlots:    make(chan struct{}, maxListings),
+		archiveSlots: make(chan struct{}, maxArchiveReads),
 		identity:     newIdentityState(opts.Identity),
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
@@ -135,20 +158,21 @@ func (s *Service) Open(store Store) { s.store.Store(&store) }
 // Stop ends listings and similar streams, which could otherwise run for hours. Uploads and fetches finish.
 func (s *Service) Stop() { s.stop() }
 
-// GRPC returns a gRPC server with s, health and reflection, and the health service to update.
+// GRPC returns a gRPC server that serves s, health checks and reflection. It also returns the health service, whose
+// status the caller must update.
 func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 	metrics := grpcprom.NewServerMetrics(grpcprom.WithServerHandlingTimeHistogram())
 	s.opts.Registerer.MustRegister(metrics)
-	panicked := grpcrecovery.WithRecoveryHandlerContext(func(ctx context.Context, p any) error {
+	recoverPanic := grpcrecovery.WithRecoveryHandlerContext(func(ctx context.Context, p any) error {
 		s.opts.Logger.ErrorContext(ctx, "panic in a request", "err", fmt.Sprint(p))
 		return status.Errorf(codes.Internal, "internal error: %v", p)
 	})
 	log := logging.LoggerFunc(func(ctx context.Context, _ logging.Level, msg string, fields ...any) {
 		s.opts.Logger.DebugContext(ctx, msg, fields...)
 	})
-	finished := logging.WithLogOnEvents(logging.FinishCall)
-	// The interceptor builds its fields even if the log level drops them.
-	debug := selector.MatchFunc(func(ctx context.Context, _ interceptors.CallMeta) bool {
+	onlyWhenFinished := logging.WithLogOnEvents(logging.FinishCall)
+	// The logging interceptor builds its fields even if the log level drops them, so it runs only at the debug level.
+	isDebug := selector.MatchFunc(func(ctx context.Context, _ interceptors.CallMeta) bool {
 		return s.opts.Logger.Enabled(ctx, slog.LevelDebug)
 	})
 	options := append(slices.Clone(s.opts.GRPC),
@@ -161,7 +185,7 @@ func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.InitialWindowSize(windowBytes),
 		grpc.InitialConnWindowSize(4*windowBytes),
-		grpc.NumStreamWorkers(4), // Growing a new stack for each call took a fifth of a follower's CPU time.
+		grpc.NumStreamWorkers(streamWorkers),
 		grpc.WriteBufferSize(writeBufferBytes),
 		grpc.ConnectionTimeout(5*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
@@ -169,11 +193,11 @@ func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 		}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.ChainUnaryInterceptor(metrics.UnaryServerInterceptor(),
-			selector.UnaryServerInterceptor(logging.UnaryServerInterceptor(log, finished), debug),
-			grpcrecovery.UnaryServerInterceptor(panicked), s.identifyUnary),
+			selector.UnaryServerInterceptor(logging.UnaryServerInterceptor(log, onlyWhenFinished), isDebug),
+			grpcrecovery.UnaryServerInterceptor(recoverPanic), s.identifyUnary),
 		grpc.ChainStreamInterceptor(metrics.StreamServerInterceptor(),
-			selector.StreamServerInterceptor(logging.StreamServerInterceptor(log, finished), debug),
-			s.boundStream, grpcrecovery.StreamServerInterceptor(panicked), s.identifyStream),
+			selector.StreamServerInterceptor(logging.StreamServerInterceptor(log, onlyWhenFinished), isDebug),
+			s.boundStream, grpcrecovery.StreamServerInterceptor(recoverPanic), s.identifyStream),
 	)
 	g := grpc.NewServer(options...)
 	walbridgev1.RegisterWalServiceServer(g, s)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/walbridge/walbridge/backends/quorum"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -37,41 +38,65 @@ func (s *Service) GetStatus(
 	}
 	s.addRack(r)
 	r.Relay = s.broker.Relay.Status()
-	r.Healthy = r.Relay.GetHealth().GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING
 	if request.GetTopics() {
 		r.Relay.Topics = s.broker.Relay.Topics()
 	}
-	if r.GetAgent().GetIdentityMismatch() != "" || r.GetAgent().GetBlocked() ||
-		slices.ContainsFunc(r.GetAgent().GetUnsupportedFeatures(), (*walbridgev1.UnsupportedFeature).GetEnabled) {
-		r.Healthy = false
-	}
-	missing := map[string]int{}
-	if store := s.store.Load(); store != nil {
-		missing = store.Missing()
-		stats := store.Copier.Stats()
-		r.Incarnation, r.Pool = store.Incarnation, store.PoolStatus()
-		r.FramesWritten, r.BytesWritten = stats.Frames, stats.Bytes
-		r.Writers = &walbridgev1.WriterStatus{
-			Writers: uint32(stats.Writers), Busy: uint32(stats.Busy), Queued: uint32(stats.Queued),
-		}
-		r.Gc = gcStatus(store.GC.Status())
-		r.Healthy = r.Healthy && r.Gc.HaltReason == ""
+	var missing map[string]int
+	store := s.store.Load()
+	if store == nil {
+		r.WaitingFor = *s.waitingFor.Load()
 	} else {
-		r.WaitingFor, r.Healthy = *s.waitingFor.Load(), false
+		missing = store.Missing()
+		addStoreStatus(r, store)
 	}
 	for _, z := range zones.Zones {
-		zone := &walbridgev1.ZoneStatus{
-			Name: z.Name, Url: s.opts.URLs[z.Name], State: walbridgev1.ZoneState_ZONE_STATE_HEALTHY,
-			MissingObjects: uint64(missing[z.Name]), Proxy: s.opts.Proxies[z.Name],
-		}
-		if z.Down {
-			zone.State, r.Healthy = walbridgev1.ZoneState_ZONE_STATE_DOWN, false
-			zone.DownSince = timestamppb.New(z.DownSince)
-		}
-		if z.LastError != nil {
-			zone.LastError, zone.LastErrorTime = z.LastError.Error(), timestamppb.New(z.LastErrorTime)
-		}
-		r.Zones = append(r.Zones, zone)
+		r.Zones = append(r.Zones, s.zoneStatus(z, missing[z.Name]))
 	}
+	r.Healthy = store != nil && !hasProblem(r)
 	return r, nil
+}
+
+// addStoreStatus adds the parts of a status that exist only once the daemon has claimed an incarnation.
+func addStoreStatus(r *walbridgev1.GetStatusResponse, store *Store) {
+	stats := store.Copier.Stats()
+	r.Incarnation = store.Incarnation
+	r.Pool = store.PoolStatus()
+	r.FramesWritten = stats.Frames
+	r.BytesWritten = stats.Bytes
+	r.Writers = &walbridgev1.WriterStatus{
+		Writers: uint32(stats.Writers), Busy: uint32(stats.Busy), Queued: uint32(stats.Queued),
+	}
+	r.Gc = gcStatus(store.GC.Status())
+}
+
+// zoneStatus describes one zone's bucket, which lacks missingObjects RF=1 objects.
+func (s *Service) zoneStatus(z quorum.ZoneStatus, missingObjects int) *walbridgev1.ZoneStatus {
+	zone := &walbridgev1.ZoneStatus{
+		Name:           z.Name,
+		Url:            s.opts.URLs[z.Name],
+		Proxy:          s.opts.Proxies[z.Name],
+		State:          walbridgev1.ZoneState_ZONE_STATE_HEALTHY,
+		MissingObjects: uint64(missingObjects),
+	}
+	if z.Down {
+		zone.State = walbridgev1.ZoneState_ZONE_STATE_DOWN
+		zone.DownSince = timestamppb.New(z.DownSince)
+	}
+	if z.LastError != nil {
+		zone.LastError = z.LastError.Error()
+		zone.LastErrorTime = timestamppb.New(z.LastErrorTime)
+	}
+	return zone
+}
+
+// hasProblem reports whether a status shows any condition that makes the daemon unhealthy.
+func hasProblem(r *walbridgev1.GetStatusResponse) bool {
+	isDown := func(z *walbridgev1.ZoneStatus) bool { return z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN }
+	agent := r.GetAgent()
+	return r.GetRelay().GetHealth().GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING ||
+		agent.GetIdentityMismatch() != "" ||
+		agent.GetBlocked() ||
+		slices.ContainsFunc(agent.GetUnsupportedFeatures(), (*walbridgev1.UnsupportedFeature).GetEnabled) ||
+		r.GetGc().GetHaltReason() != "" ||
+		slices.ContainsFunc(r.GetZones(), isDown)
 }

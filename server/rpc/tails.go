@@ -14,6 +14,8 @@ import (
 	"github.com/walbridge/walbridge/server/wal/catalog"
 )
 
+// keepaliveInterval is the time between keepalives. Without them, the agent would time out during a long scan of the
+// buckets.
 const keepaliveInterval = 10 * time.Second
 
 // ReadTails fences the earlier leaders of the broker's logs, and streams the records that the logs lack.
@@ -37,14 +39,17 @@ func (s *Service) ReadTails(
 	defer stop()
 	err := store.Recoverer.Recover(stream.Context(), r.GetLogs(), send)
 	if errors.Is(err, wal.ErrFenced) {
-		context.AfterFunc(stream.Context(), func() { store.OnFenced(err) }) // Stopping now could replace the error.
+		// OnFenced stops the daemon. It must wait for the end of the call, or the client could receive errStopping
+		// instead of this error.
+		context.AfterFunc(stream.Context(), func() { store.OnFenced(err) })
 	}
 	return toStatus(err)
 }
 
 type sendFunc func(*walbridgev1.ReadTailsResponse) error
 
-// withKeepalive interleaves keepalives with the responses until stop is called.
+// withKeepalive sends keepalives until stop is called. It returns a version of send that is safe for concurrent use,
+// which the caller must use for its own responses.
 func withKeepalive(ctx context.Context, send sendFunc) (_ sendFunc, stop func()) {
 	var mu sync.Mutex
 	locked := func(m *walbridgev1.ReadTailsResponse) error {

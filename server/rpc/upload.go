@@ -42,46 +42,56 @@ func (s *Service) withUploadTimeout(ctx context.Context) (context.Context, conte
 	if deadline, ok := ctx.Deadline(); ok {
 		const maxMargin = 500 * time.Millisecond
 		remaining := time.Until(deadline)
-		timeout = min(timeout, remaining-min(remaining/10, maxMargin))
+		margin := min(remaining/10, maxMargin)
+		timeout = min(timeout, remaining-margin)
 	}
 	return context.WithTimeout(ctx, timeout)
 }
 
+// handleUpload receives an upload and stores it. evict cancels ctx; it is called if another upload takes this upload's
+// place in the memory budget.
 func (s *Service) handleUpload(
 	ctx context.Context, stream copyStream, evict func(error),
 ) (*walbridgev1.CopyLogSegmentDataResponse, error) {
-	in := make(chan upload, 1)
+	received := make(chan upload, 1)
 	// Recv honors only the client's deadline, so it runs on a goroutine that ends with the stream.
-	go func() { in <- s.receive(stream, evict) }()
-	var r upload
+	go func() {
+		var u upload
+		u.err = s.receive(stream, &u, evict)
+		received <- u
+	}()
+	var u upload
 	select {
-	case r = <-in:
+	case u = <-received:
 	case <-ctx.Done():
-		go func() { s.inflight.release((<-in).reserved) }()
+		go func() {
+			abandoned := <-received
+			s.inflight.release(abandoned.reserved)
+		}()
 		return nil, fmt.Errorf("receive upload: %w", context.Cause(ctx))
 	}
-	defer s.inflight.release(r.reserved)
-	if r.err != nil {
-		return nil, r.err
+	defer s.inflight.release(u.reserved)
+	if u.err != nil {
+		return nil, u.err
 	}
-	s.inflight.markReceived(r.reserved)
-	if r.durability == walbridgev1.Durability_DURABILITY_RELAY {
-		defer r.free()
-		return s.writeRelayed(r)
+	s.inflight.markReceived(u.reserved)
+	if u.durability == walbridgev1.Durability_DURABILITY_RELAY {
+		defer u.free()
+		return s.writeRelayed(u)
 	}
-	result, err := r.store.Copier.Copy(ctx, r.sections, r.waited)
+	result, err := u.store.Copier.Copy(ctx, u.sections, u.waited)
 	if err != nil {
 		return nil, err
 	}
 	// The frame has its own copy of the bytes. After an error a writer may still read them, so then they are left to
 	// the garbage collector.
-	r.free()
+	u.free()
 	extent, err := result.Extent.AppendBinary(nil)
 	if err != nil {
 		return nil, err
 	}
-	s.trace(ctx, result.Extent, len(r.sections))
-	response := &walbridgev1.CopyLogSegmentDataResponse{CombinedSegmentId: r.id, Extent: extent}
+	s.trace(ctx, result.Extent, len(u.sections))
+	response := &walbridgev1.CopyLogSegmentDataResponse{CombinedSegmentId: u.id, Extent: extent}
 	for _, l := range result.Entries {
 		response.Entries = append(response.Entries, &walbridgev1.EntryLocation{Position: l.Position, Length: l.Length})
 	}
@@ -89,109 +99,122 @@ func (s *Service) handleUpload(
 }
 
 // trace adds the upload's object and position to its span and to its line of the debug log.
-func (s *Service) trace(ctx context.Context, x frame.Extent, entries int) {
+func (s *Service) trace(ctx context.Context, extent frame.Extent, entries int) {
 	span := trace.SpanFromContext(ctx)
 	debug := s.opts.Logger.Enabled(ctx, slog.LevelDebug)
 	if !span.IsRecording() && !debug {
 		return
 	}
-	object := x.Object.Name(s.Identity().ClusterID)
-	span.SetAttributes(attribute.String("walbridge.object", object), attribute.Int64("walbridge.position", x.Position),
+	object := extent.Object.Name(s.Identity().ClusterID)
+	span.SetAttributes(attribute.String("walbridge.object", object), attribute.Int64("walbridge.position", extent.Position),
 		attribute.Int("walbridge.entries", entries))
 	if debug {
-		logging.AddFields(ctx, logging.Fields{"object", object, "position", x.Position, "entries", entries})
+		logging.AddFields(ctx, logging.Fields{"object", object, "position", extent.Position, "entries", entries})
 	}
 }
 
 // upload is a received request or a receive error. The reservation must be released in both cases.
 type upload struct {
-	store      *Store
+	store *Store
+	// id is the header's combined_segment_id, which the response repeats.
 	id         []byte
 	durability walbridgev1.Durability
 	readers    []*walbridgev1.Readers
 	sections   []frame.Section
-	waited     time.Duration   // time spent at the broker
-	chunks     mem.BufferSlice // buffers of the sections
-	reserved   *reservation
-	err        error
+	// waited is how long the oldest byte was queued in the broker.
+	waited time.Duration
+	// chunks are gRPC's buffers that the sections refer to.
+	chunks mem.BufferSlice
+	// reserved is nil if the upload failed before it reserved memory.
+	reserved *reservation
+	err      error
 }
 
 // free recycles the buffers of the sections.
-func (u upload) free() {
+func (u *upload) free() {
 	u.chunks.Free()
 }
 
-func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
-	w, err := receiveNext(stream)
+// receive reads a whole upload into u: its header, chunks and trailer. Even if it fails, u may hold a reservation.
+func (s *Service) receive(stream copyStream, u *upload, evict func(error)) error {
+	request, err := receiveNext(stream)
 	if err != nil {
-		r.err = err
-		return r
+		return err
 	}
-	first, err := w.message()
+	first, err := request.message()
 	if err != nil {
-		r.err = err
-		return r
+		return err
 	}
 	header := first.GetHeader()
 	size, err := s.checkHeader(header)
 	if err != nil {
-		r.err = err
-		return r
+		return err
 	}
-	if r.store = s.store.Load(); r.store == nil {
-		r.err = fmt.Errorf("%w for %s", errNotReady, *s.waitingFor.Load())
-		return r
+	u.store = s.store.Load()
+	if u.store == nil {
+		return fmt.Errorf("%w for %s", errNotReady, *s.waitingFor.Load())
 	}
-	r.reserved = s.inflight.reserve(connectionOf(stream.Context()), size, evict)
-	if r.reserved == nil {
-		r.err = fmt.Errorf("%w: %d of %d bytes in use, the upload has %d",
+	u.reserved = s.inflight.reserve(connectionOf(stream.Context()), size, evict)
+	if u.reserved == nil {
+		return fmt.Errorf("%w: %d of %d bytes in use, the upload has %d",
 			errFull, s.inflight.used(), s.inflight.max, size)
-		return r
 	}
-	r.id = header.GetCombinedSegmentId()
-	r.durability = header.GetDurability()
-	r.readers = header.GetReaders()
-	r.waited = time.Duration(header.GetWaitedMs()) * time.Millisecond
+	u.id = header.GetCombinedSegmentId()
+	u.durability = header.GetDurability()
+	u.readers = header.GetReaders()
+	u.waited = time.Duration(header.GetWaitedMs()) * time.Millisecond
+
 	a := newAssembler(header.GetEntries())
+	trailer, err := u.receiveChunks(stream, a)
+	if err != nil {
+		return err
+	}
+	u.sections, err = a.finish(trailer.GetCrc32C())
+	return err
+}
+
+// receiveChunks adds the stream's chunks to a, and returns the trailer that follows them.
+func (u *upload) receiveChunks(stream copyStream, a *assembler) (*walbridgev1.CopyTrailer, error) {
 	for {
-		w, err := receiveNext(stream)
+		request, err := receiveNext(stream)
 		if err != nil {
-			r.err = err
-			return r
+			return nil, err
 		}
-		if pieces, ok := w.chunk(); ok {
-			r.chunks = append(r.chunks, w.data...)
-			for _, p := range pieces {
-				if r.err = a.add(p); r.err != nil {
-					return r
-				}
+		pieces, isChunk := request.chunk()
+		if !isChunk {
+			return decodeTrailer(request)
+		}
+		u.chunks = append(u.chunks, request.data...)
+		for _, piece := range pieces {
+			if err := a.add(piece); err != nil {
+				return nil, err
 			}
-			continue
 		}
-		m, err := w.message()
-		if err != nil {
-			r.err = err
-			return r
-		}
-		if m.GetTrailer() == nil {
-			r.err = fmt.Errorf("%w: expected a chunk or the trailer", errInvalid)
-			return r
-		}
-		r.sections, r.err = a.finish(m.GetTrailer().GetCrc32C())
-		return r
 	}
 }
 
-// receiveNext returns the next request.
+// decodeTrailer decodes the request after an upload's last chunk, which must be the trailer.
+func decodeTrailer(request *rawRequest) (*walbridgev1.CopyTrailer, error) {
+	m, err := request.message()
+	if err != nil {
+		return nil, err
+	}
+	if m.GetTrailer() == nil {
+		return nil, fmt.Errorf("%w: expected a chunk or the trailer", errInvalid)
+	}
+	return m.GetTrailer(), nil
+}
+
+// receiveNext returns the next request. The end of the stream is an error, because an upload ends with its trailer.
 func receiveNext(stream copyStream) (*rawRequest, error) {
-	var w rawRequest
-	if err := stream.RecvMsg(&w); err != nil {
+	var request rawRequest
+	if err := stream.RecvMsg(&request); err != nil {
 		if errors.Is(err, io.EOF) {
 			return nil, fmt.Errorf("%w: the stream ended before its trailer", errInvalid)
 		}
 		return nil, err
 	}
-	return &w, nil
+	return &request, nil
 }
 
 // checkHeader validates the header and returns the size of the upload.
