@@ -67,7 +67,8 @@ type Limits struct {
 	Connections   int   `yaml:"connections"`
 }
 
-// StragglerBytes returns the memory limit, per bucket, for writes that outlast the quorum. It fits the largest upload.
+// StragglerBytes returns the memory limit, per bucket, for writes that are still in progress after a quorum of other
+// buckets has completed them. The limit is at least as large as the largest upload.
 func (l Limits) StragglerBytes() Bytes { return max(32<<20, l.CopyBytes) }
 
 // Combine configures how uploads are batched into frames, and frames into objects.

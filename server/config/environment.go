@@ -12,8 +12,10 @@ const (
 	envLocalZone = "WALBRIDGE_LOCAL_ZONE"
 	envHeaders   = "WALBRIDGE_TRACING_HEADERS"
 	envArchive   = "WALBRIDGE_ARCHIVE_URL"
-	envZone      = "WALBRIDGE_ZONE_"
-	envURL       = "_URL"
+
+	// The variable for a zone's URL is WALBRIDGE_ZONE_<NAME>_URL.
+	envZonePrefix = "WALBRIDGE_ZONE_"
+	envZoneSuffix = "_URL"
 )
 
 // applyEnvironment applies secrets and per-broker overrides, so that all brokers can share one file. Empty variables
@@ -21,8 +23,10 @@ const (
 func (c *Config) applyEnvironment(environ []string) error {
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
+		if value == "" {
+			continue
+		}
 		switch {
-		case value == "":
 		case name == envClusterID:
 			c.ClusterID = value
 		case name == envBrokerID:
@@ -37,7 +41,7 @@ func (c *Config) applyEnvironment(environ []string) error {
 			c.Tracing.Headers = value
 		case name == envArchive:
 			c.Archive = value
-		case strings.HasPrefix(name, envZone) && strings.HasSuffix(name, envURL):
+		case strings.HasPrefix(name, envZonePrefix) && strings.HasSuffix(name, envZoneSuffix):
 			if err := c.setZoneURL(name, value); err != nil {
 				return err
 			}
@@ -46,9 +50,10 @@ func (c *Config) applyEnvironment(environ []string) error {
 	return nil
 }
 
+// setZoneURL sets the URL of the zone that an environment variable names. It fails if there is no such zone.
 func (c *Config) setZoneURL(variable, value string) error {
 	for i := range c.Zones {
-		if variable == envZone+envName(c.Zones[i].Name)+envURL {
+		if variable == envZonePrefix+envName(c.Zones[i].Name)+envZoneSuffix {
 			c.Zones[i].URL = value
 			return nil
 		}
@@ -56,6 +61,7 @@ func (c *Config) setZoneURL(variable, value string) error {
 	return fmt.Errorf("environment variable %s: matches no configured zone", variable)
 }
 
+// envName returns a zone's name as it appears in an environment variable: use1-az4 becomes USE1_AZ4.
 func envName(name string) string {
 	return strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name))
 }

@@ -13,52 +13,57 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// explain adds position, key and valid values to an error of the YAML library. It omits source lines, because
-// they may contain secrets.
+// explain adds the position, the key and its valid values to an error of the YAML library. It omits source lines,
+// because they may contain secrets. file is nil if the file at path could not be parsed.
 func explain(path string, file *ast.File, err error) keyError {
-	var found yaml.Error
-	if !errors.As(err, &found) || found.GetToken() == nil {
+	var yamlErr yaml.Error
+	if !errors.As(err, &yamlErr) || yamlErr.GetToken() == nil {
 		return keyError{error: fmt.Errorf("%s: %w", path, err)}
 	}
-	pos := found.GetToken().Position
-	m := keyError{line: pos.Line, column: pos.Column}
-	text := found.GetMessage()
+	pos := yamlErr.GetToken().Position
+	explained := keyError{line: pos.Line, column: pos.Column}
+	text := yamlErr.GetMessage()
 	if file == nil {
 		text += ": must be YAML, indented with spaces; put the keys of a section such as combine: on the lines below it"
-	} else if m.node = find(file, pos); m.node != nil {
-		m.at = m.node.GetPath()
-		text = describeError(m.node, found)
+	} else if node := findKeyAt(file, pos); node != nil {
+		explained.node = node
+		explained.at = node.GetPath()
+		text = describeError(node, yamlErr)
 	}
-	m.error = fmt.Errorf("%s:%d:%d: %s", path, pos.Line, pos.Column, text)
-	return m
+	explained.error = fmt.Errorf("%s:%d:%d: %s", path, pos.Line, pos.Column, text)
+	return explained
 }
 
-func describeError(at *ast.MappingValueNode, found yaml.Error) string {
-	_, isSyntax := errors.AsType[*yaml.SyntaxError](found)
-	name := strings.TrimPrefix(at.GetPath(), "$.")
-	if _, ok := errors.AsType[*yaml.UnknownFieldError](found); ok {
-		i := strings.LastIndexByte(name, '.')
-		return fmt.Sprintf("%s: %q: unknown key; valid keys are %s", name, displayValue(at),
-			strings.Join(keysIn(name[:i+1]), ", "))
+// describeError returns the message for a key that the YAML library could not decode.
+func describeError(node *ast.MappingValueNode, yamlErr yaml.Error) string {
+	name := strings.TrimPrefix(node.GetPath(), "$.")
+	if _, isUnknown := errors.AsType[*yaml.UnknownFieldError](yamlErr); isUnknown {
+		sectionPrefix := name[:strings.LastIndexByte(name, '.')+1]
+		return fmt.Sprintf("%s: %q: unknown key; valid keys are %s", name, displayValue(node),
+			strings.Join(keysIn(sectionPrefix), ", "))
 	}
-	k, ok := key(at.GetPath())
-	switch {
-	case !ok:
-		return fmt.Sprintf("%s: %q: must be a section with the keys %s", name, displayValue(at),
+	k, isKey := lookupKey(node.GetPath())
+	if !isKey {
+		return fmt.Sprintf("%s: %q: must be a section with the keys %s", name, displayValue(node),
 			strings.Join(keysIn(name+"."), ", "))
-	case isSyntax: // The message already has the value.
-		return fmt.Sprintf("%s: %s; must be %s", name, found.GetMessage(), k.Valid)
 	}
-	return fmt.Sprintf("%s: %q: must be %s", name, displayValue(at), k.Valid)
+	if _, isSyntax := errors.AsType[*yaml.SyntaxError](yamlErr); isSyntax {
+		// The message of a syntax error already contains the value.
+		return fmt.Sprintf("%s: %s; must be %s", name, yamlErr.GetMessage(), k.Valid)
+	}
+	return fmt.Sprintf("%s: %q: must be %s", name, displayValue(node), k.Valid)
 }
 
-// displayValue returns a key's value, with secrets masked. The name of an unknown key can mark it as a secret.
-func displayValue(at *ast.MappingValueNode) string {
-	if k, ok := key(at.GetPath()); ok && k.Secret {
+// displayValue returns the first line of a key's value, with secrets masked.
+func displayValue(node *ast.MappingValueNode) string {
+	if k, ok := lookupKey(node.GetPath()); ok && k.Secret {
 		return "(secret)"
 	}
-	value, _, _ := strings.Cut(at.Value.String(), "\n")
-	_, value, _ = strings.Cut(backends.Redact(at.Key.String()+"="+strings.Trim(value, `"'`)), "=")
+	firstLine, _, _ := strings.Cut(node.Value.String(), "\n")
+	unquoted := strings.Trim(firstLine, `"'`)
+	// Redact gets the key too, because the name of an unknown key can show that its value is a secret.
+	redacted := backends.Redact(node.Key.String() + "=" + unquoted)
+	_, value, _ := strings.Cut(redacted, "=")
 	return value
 }
 
@@ -66,11 +71,14 @@ func displayValue(at *ast.MappingValueNode) string {
 func keysIn(prefix string) (names []string) {
 	prefix = listIndex.ReplaceAllString(prefix, "[]")
 	for _, k := range Keys {
-		if rest, ok := strings.CutPrefix(k.Path, prefix); ok {
-			name, _, _ := strings.Cut(rest, ".")
-			if name = strings.TrimSuffix(name, "[]"); !slices.Contains(names, name) {
-				names = append(names, name)
-			}
+		rest, isBelow := strings.CutPrefix(k.Path, prefix)
+		if !isBelow {
+			continue
+		}
+		name, _, _ := strings.Cut(rest, ".")
+		name = strings.TrimSuffix(name, "[]")
+		if !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
 	return names
@@ -88,23 +96,24 @@ func nodes[N ast.Node](file *ast.File, kind ast.NodeType) (found []N) {
 	return found
 }
 
-// find returns the innermost key at pos, or the one whose value or list item starts there.
-func find(file *ast.File, pos *token.Position) (found *ast.MappingValueNode) {
+// findKeyAt returns the innermost key whose name, value or list item starts at pos, or nil.
+func findKeyAt(file *ast.File, pos *token.Position) (found *ast.MappingValueNode) {
 	isAtPos := func(n ast.Node) bool {
 		t := n.GetToken()
 		return t != nil && t.Position.Line == pos.Line && t.Position.Column == pos.Column
 	}
 	for _, m := range nodes[*ast.MappingValueNode](file, ast.MappingValueType) {
-		list, _ := m.Value.(*ast.SequenceNode)
-		if isAtPos(m.Key) || isAtPos(m.Value) || list != nil && slices.ContainsFunc(list.Values, isAtPos) {
+		list, isList := m.Value.(*ast.SequenceNode)
+		hasItemAtPos := isList && slices.ContainsFunc(list.Values, isAtPos)
+		if isAtPos(m.Key) || isAtPos(m.Value) || hasItemAtPos {
 			found = m
 		}
 	}
 	return found
 }
 
-// remove removes a key and its value from the file, and reports whether it was there.
-func remove(file *ast.File, key *ast.MappingValueNode) bool {
+// removeKey removes a key and its value from the file, and reports whether it was there.
+func removeKey(file *ast.File, key *ast.MappingValueNode) bool {
 	for _, m := range nodes[*ast.MappingNode](file, ast.MappingType) {
 		if i := slices.Index(m.Values, key); i >= 0 {
 			m.Values = slices.Delete(m.Values, i, i+1)

@@ -5,14 +5,14 @@ import (
 	"regexp"
 )
 
-var clusterIDs = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
+var clusterIDPattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
 // HasIdentity reports whether both ClusterID and BrokerID are set.
 func (c *Config) HasIdentity() bool { return c.ClusterID != "" && c.BrokerID >= 0 }
 
 // CheckClusterID returns an error unless id is valid. Object names start with it.
 func CheckClusterID(id string) error {
-	if !clusterIDs.MatchString(id) {
+	if !clusterIDPattern.MatchString(id) {
 		return fmt.Errorf("cluster id %.100q: must be 1 to 64 letters, digits, _ and -", id)
 	}
 	return nil
@@ -26,7 +26,7 @@ func (c *Config) ZoneOf(rack string) (name string) {
 			return z.Name
 		}
 		if rack != "" && s3Name(z.URL).ZoneID == rack {
-			name = z.Name
+			name = z.Name // The search continues, because a matching name takes precedence.
 		}
 	}
 	return name

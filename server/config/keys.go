@@ -9,11 +9,11 @@ import (
 
 // Key describes a configuration key.
 type Key struct {
-	// Path is the key's full path, such as combine.linger. The items of a list are [].
+	// Path is the key's full path, such as combine.linger. [] stands for any item of a list, as in zones[].url.
 	Path string `json:"key"`
 	// Default is the default value as YAML; empty if there is none.
 	Default string `json:"default,omitempty"`
-	// Valid completes "must be …".
+	// Valid describes the valid values. Error messages print it after "must be".
 	Valid string `json:"valid_values"`
 	// Doc explains the key.
 	Doc string `json:"description"`
@@ -25,6 +25,7 @@ type Key struct {
 	Secret bool `json:"secret"`
 }
 
+// bucketURL describes the valid values of the keys that hold a bucket's URL.
 const bucketURL = "file:///path, s3://bucket/prefix?region=…, gs://bucket/prefix or azblob://account/container/prefix"
 
 // Keys lists all keys in the order of the reference.
@@ -129,8 +130,8 @@ var Keys = []Key{
 		Doc: "The log format. Logs are written to standard error."},
 }
 
-// key returns the key of a YAML path such as $.zones[2].url.
-func key(at string) (Key, bool) {
+// lookupKey returns the entry of Keys for a YAML path such as $.zones[2].url.
+func lookupKey(at string) (Key, bool) {
 	path := listIndex.ReplaceAllString(strings.TrimPrefix(at, "$."), "[]")
 	for _, k := range Keys {
 		if k.Path == path {
@@ -149,11 +150,12 @@ func defaults() string {
 			continue
 		}
 		name := k.Path
-		if s, rest, ok := strings.Cut(k.Path, "."); ok {
-			if s != section {
-				fmt.Fprintf(&b, "%s:\n", s)
+		if parent, child, isNested := strings.Cut(k.Path, "."); isNested {
+			if parent != section {
+				section = parent
+				fmt.Fprintf(&b, "%s:\n", section)
 			}
-			section, name = s, "  "+rest
+			name = "  " + child
 		}
 		fmt.Fprintf(&b, "%s: %s\n", name, k.Default)
 	}

@@ -35,7 +35,7 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	file.Docs = slices.DeleteFunc(file.Docs, func(d *ast.DocumentNode) bool {
 		return d.Body != nil && d.Body.Type() == ast.DirectiveType
 	})
-	v := validator{path: path, file: file, zone: checkZone}
+	v := validator{path: path, file: file, checkURL: checkZone}
 	c, err := v.decode()
 	if err != nil {
 		return nil, err
@@ -56,7 +56,9 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 // extraDocumentLine returns the first line with content after the first YAML document, or 0. It uses the lexer, because
 // the parser drops everything after an empty document.
 func extraDocumentLine(b []byte) int {
-	started, ended, directiveLine := false, false, 0
+	started := false // The first document has started.
+	ended := false   // The first document has ended.
+	directiveLine := 0
 	for _, t := range lexer.Tokenize(string(b)) {
 		switch {
 		case t.Type == token.DirectiveType:
@@ -65,7 +67,7 @@ func extraDocumentLine(b []byte) int {
 		case t.Type == token.CommentType || t.Position.Line == directiveLine:
 			continue
 		case t.Type == token.DocumentHeaderType || t.Type == token.DocumentEndType:
-			ended = started
+			ended = started // A --- before any content starts the first document.
 		case ended:
 			return t.Position.Line
 		}
@@ -95,9 +97,9 @@ func (v *validator) decode() (*Config, error) {
 		if err == nil {
 			return c, nil
 		}
-		m := explain(v.path, v.file, err)
-		v.errs = append(v.errs, m)
-		if m.node == nil || !remove(v.file, m.node) {
+		keyErr := explain(v.path, v.file, err)
+		v.errs = append(v.errs, keyErr)
+		if keyErr.node == nil || !removeKey(v.file, keyErr.node) {
 			return nil, v.err()
 		}
 	}

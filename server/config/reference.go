@@ -19,12 +19,9 @@ To validate a file without starting the daemon, run ` + "`walbridge config check
 SIGHUP (` + "`systemctl reload walbridge`" + `) applies the keys marked *Reloadable*. Other
 changes are logged and require a restart. If the file is invalid, the daemon keeps its current configuration.
 `)
-	section := "-"
+	section := "-" // No key is in this section, so the first key gets a heading.
 	for _, k := range Keys {
-		name, _, nested := strings.Cut(k.Path, ".")
-		if !nested || strings.HasSuffix(name, "[]") {
-			name = ""
-		}
+		name := k.section()
 		if name != section {
 			section = name
 			title := "General"
@@ -38,6 +35,16 @@ changes are logged and require a restart. If the file is invalid, the daemon kee
 	return b.String()
 }
 
+// section returns the YAML section under which the reference lists the key, or "" for top-level keys and their items.
+func (k Key) section() string {
+	name, _, isNested := strings.Cut(k.Path, ".")
+	if !isNested || strings.HasSuffix(name, "[]") {
+		return ""
+	}
+	return name
+}
+
+// displayDefault returns the key's cell in the reference's column of defaults.
 func (k Key) displayDefault() string {
 	switch {
 	case strings.HasPrefix(k.Path, "zones"):
@@ -48,6 +55,7 @@ func (k Key) displayDefault() string {
 	return "`" + strings.Trim(k.Default, `"`) + "`"
 }
 
+// description returns the key's cell in the reference's column of descriptions.
 func (k Key) description() string {
 	doc := k.Doc
 	if k.Reload {

@@ -30,6 +30,7 @@ func (d Duration) String() string { return time.Duration(d).String() }
 // Bytes is a size: a number with the unit B, KiB, MiB or GiB.
 type Bytes int64
 
+// byteUnits lists the units, largest first. B must be last, because it is a suffix of the other names.
 var byteUnits = []struct {
 	name string
 	size int64
@@ -63,9 +64,10 @@ func (b *Bytes) Set(text string) error {
 // Type is the type's name in --help.
 func (*Bytes) Type() string { return "size" }
 
+// String formats the size in the largest unit that divides it.
 func (b Bytes) String() string {
 	for _, u := range byteUnits {
-		if int64(b)%u.size == 0 && (b != 0 || u.size == 1) {
+		if b != 0 && int64(b)%u.size == 0 {
 			return strconv.FormatInt(int64(b)/u.size, 10) + u.name
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/token"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -22,16 +23,19 @@ import (
 type validator struct {
 	path string
 	file *ast.File
-	zone func(zoneURL string) error
-	errs []keyError
+	// checkURL validates a bucket's URL without I/O.
+	checkURL func(zoneURL string) error
+	errs     []keyError
 }
 
 // keyError is an error with its position in the file, if it has one.
 type keyError struct {
 	error
 	line, column int
-	at           string                // the YAML path, such as $.zones[2].url
-	node         *ast.MappingValueNode // nil unless the YAML library could not read it
+	// at is the key's YAML path, such as $.zones[2].url.
+	at string
+	// node is the key and its value, if the YAML library could not decode them. Otherwise it is nil.
+	node *ast.MappingValueNode
 }
 
 // err returns all errors in file order, or nil.
@@ -40,20 +44,21 @@ func (v *validator) err() error {
 		return cmp.Or(cmp.Compare(a.line, b.line), cmp.Compare(a.column, b.column))
 	})
 	var all []error
-	for _, m := range v.errs {
-		all = append(all, m.error)
+	for _, keyErr := range v.errs {
+		all = append(all, keyErr.error)
 	}
 	return errors.Join(all...)
 }
 
 var (
-	zoneNames = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.-]{0,62}$`)
-	listIndex = regexp.MustCompile(`\[\d+\]`)
-	headers   = regexp.MustCompile(`^([A-Za-z0-9-]+=[^,]*(,|$))*$`)
+	zoneNamePattern = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.-]{0,62}$`)
+	listIndex       = regexp.MustCompile(`\[\d+\]`)
+	headersPattern  = regexp.MustCompile(`^([A-Za-z0-9-]+=[^,]*(,|$))*$`)
 )
 
+// checkConfig records an error for every invalid value in c. The limits here must agree with Key.Valid in Keys.
 func (v *validator) checkConfig(c *Config) {
-	v.require(c.ClusterID == "" || clusterIDs.MatchString(c.ClusterID), "$.cluster_id", c.ClusterID)
+	v.require(c.ClusterID == "" || clusterIDPattern.MatchString(c.ClusterID), "$.cluster_id", c.ClusterID)
 	v.require(c.BrokerID >= -1, "$.broker_id", c.BrokerID)
 	v.checkZones(c)
 	v.require(c.Quorum > len(c.Zones)/2 && c.Quorum <= len(c.Zones), "$.quorum", c.Quorum)
@@ -74,10 +79,10 @@ func (v *validator) checkConfig(c *Config) {
 func (v *validator) checkZones(c *Config) {
 	v.require(len(c.Zones) > 0, "$.zones", "")
 	names := map[string]bool{}
-	var buckets []string
+	var buckets []string // the failure domains of the zones so far
 	for i, z := range c.Zones {
 		at := fmt.Sprintf("$.zones[%d]", i)
-		v.require(zoneNames.MatchString(z.Name), at+".name", z.Name)
+		v.require(zoneNamePattern.MatchString(z.Name), at+".name", z.Name)
 		v.require(!names[envName(z.Name)], at+".name", z.Name, "unique, ignoring case and treating - and . as _")
 		v.require(z.Name != ArchiveName, at+".name", z.Name, "a different name: it is reserved for the archive")
 		buckets = v.checkBucket(at+".url", z.URL, buckets,
@@ -90,28 +95,33 @@ func (v *validator) checkZones(c *Config) {
 		v.require(s3Name(c.Archive).ZoneID == "", "$.archive", backends.RedactURL(c.Archive),
 			"a regional bucket: the archive has the only copy, and a directory bucket does not survive the loss of its AZ")
 	}
-	local := func(z Zone) bool { return z.Name == c.LocalZone }
-	v.require(c.LocalZone == "" || len(c.Zones) == 0 || slices.ContainsFunc(c.Zones, local), "$.local_zone", c.LocalZone)
+	if c.LocalZone != "" && len(c.Zones) > 0 {
+		isLocal := func(z Zone) bool { return z.Name == c.LocalZone }
+		v.require(slices.ContainsFunc(c.Zones, isLocal), "$.local_zone", c.LocalZone)
+	}
 }
 
 // checkPlacement compares the AZ and the region in each bucket's name with its zone's name and the other buckets.
 func (v *validator) checkPlacement(zones []Zone) {
 	for i, z := range zones {
 		name := s3Name(z.URL)
-		at, shown := fmt.Sprintf("$.zones[%d].url", i), backends.RedactURL(z.URL)
+		at := fmt.Sprintf("$.zones[%d].url", i)
+		shown := backends.RedactURL(z.URL)
 		v.require(!name.Contradicts(z.Name), at, shown,
 			fmt.Sprintf("a bucket in %s, but its name says %s", z.Name, cmp.Or(name.ZoneID, name.RegionCode)))
 		for _, earlier := range zones[:i] {
 			other := s3Name(earlier.URL)
-			v.require(name.ZoneID == "" || name.ZoneID != other.ZoneID, at, shown, fmt.Sprintf(
+			sharesAZ := name.ZoneID != "" && name.ZoneID == other.ZoneID
+			v.require(!sharesAZ, at, shown, fmt.Sprintf(
 				"in another AZ than the bucket of %s, so that zones fail independently; both are in %s", earlier.Name, name.ZoneID))
-			v.require(name.RegionCode == "" || other.RegionCode == "" || name.RegionCode == other.RegionCode, at, shown,
+			crossesRegions := name.RegionCode != "" && other.RegionCode != "" && name.RegionCode != other.RegionCode
+			v.require(!crossesRegions, at, shown,
 				fmt.Sprintf("in the same region as the bucket of %s: traffic between regions is charged", earlier.Name))
 		}
 	}
 }
 
-// s3Name returns the facts in the name of an S3 bucket, and none for any other URL.
+// s3Name returns the AZ and the region that the name of an S3 bucket reveals. It returns the zero value for other URLs.
 func s3Name(bucketURL string) (name backends.S3Name) {
 	if u, err := url.Parse(bucketURL); err == nil && u.Scheme == "s3" {
 		name, _ = backends.ParseS3Name(u.Host) // checkBucket reports the error.
@@ -119,26 +129,28 @@ func s3Name(bucketURL string) (name backends.S3Name) {
 	return name
 }
 
-// checkBucket validates a bucket URL and appends its failure domain to used.
+// checkBucket validates the bucket URL at a YAML path, and returns used with the bucket's failure domain added. If that
+// domain overlaps any in used, it records an error with uniqueHint as the valid values.
 func (v *validator) checkBucket(at, storeURL string, used []string, uniqueHint string) []string {
 	u, err := url.Parse(storeURL)
 	shown := backends.RedactURL(storeURL)
-	v.require(!strings.HasPrefix(strings.TrimPrefix(storeURL, "s3://"), "arn:"), at, shown,
+	isARN := strings.HasPrefix(strings.TrimPrefix(storeURL, "s3://"), "arn:")
+	v.require(!isARN, at, shown,
 		"s3:// and the name or alias of a bucket or access point, not its ARN")
 	v.require(err == nil && u.Scheme != "", at, shown)
 	if err != nil {
 		return used
 	}
-	b := failureDomain(u)
-	shared := slices.ContainsFunc(used, func(other string) bool { return overlap(b, other) })
+	domain := failureDomain(u)
+	shared := slices.ContainsFunc(used, func(other string) bool { return overlap(domain, other) })
 	v.require(!shared, at, shown, uniqueHint)
-	if err := v.zone(storeURL); err != nil {
+	if err := v.checkURL(storeURL); err != nil {
 		v.require(false, at, shown, fmt.Sprintf("a valid bucket URL: %v", backends.RedactError(err, storeURL)))
 	}
 	if shared {
 		return used
 	}
-	return append(used, b)
+	return append(used, domain)
 }
 
 // failureDomain identifies the directory or the bucket of a URL, ignoring any key prefix.
@@ -158,7 +170,9 @@ func overlap(a, b string) bool {
 func (v *validator) checkListeners(c *Config) {
 	v.require(isUnixSocket(c.Listen), "$.listen", c.Listen)
 	v.checkSocketPath("$.listen", c.Listen)
-	v.require(c.Socket.Mode&^0o770 == 0 && c.Socket.Mode&0o600 == 0o600, "$.socket.mode", c.Socket.Mode)
+	isOwnerAndGroupOnly := c.Socket.Mode&^0o770 == 0
+	ownerCanReadAndWrite := c.Socket.Mode&0o600 == 0o600
+	v.require(isOwnerAndGroupOnly && ownerCanReadAndWrite, "$.socket.mode", c.Socket.Mode)
 	v.require(c.MetricsListen == "" || hasPort(c.MetricsListen), "$.metrics_listen", c.MetricsListen)
 	v.require(c.AdminListen == "" || isUnixSocket(c.AdminListen), "$.admin_listen", c.AdminListen)
 	v.checkSocketPath("$.admin_listen", c.AdminListen)
@@ -186,17 +200,25 @@ func (v *validator) checkCombine(c *Config) {
 func (v *validator) checkRelay(c *Config) {
 	r := c.Relay
 	target := time.Duration(r.LatencyTarget)
-	v.require(target == 0 || target >= 10*time.Millisecond && target <= 500*time.Millisecond,
-		"$.relay.latency_target", r.LatencyTarget)
+	isInRange := target >= 10*time.Millisecond && target <= 500*time.Millisecond
+	v.require(target == 0 || isInRange, "$.relay.latency_target", r.LatencyTarget)
 	v.require(r.BufferSize >= 16<<20, "$.relay.buffer_size", r.BufferSize)
 }
 
 func (v *validator) checkTracing(t Tracing) {
-	u, err := url.Parse(t.Endpoint)
-	v.require(t.Endpoint == "" || err == nil && (u.Scheme == "http" || u.Scheme == "https") && hasPort(u.Host) &&
-		strings.Trim(u.Path, "/") == "", "$.tracing.endpoint", t.Endpoint)
+	v.require(t.Endpoint == "" || isHTTPAddress(t.Endpoint), "$.tracing.endpoint", t.Endpoint)
 	v.require(t.SampleRatio >= 0 && t.SampleRatio <= 1, "$.tracing.sample_ratio", t.SampleRatio)
-	v.require(headers.MatchString(t.Headers), "$.tracing.headers", "(secret)")
+	v.require(headersPattern.MatchString(t.Headers), "$.tracing.headers", "(secret)")
+}
+
+// isHTTPAddress reports whether addr is http://host:port or https://host:port, without a path.
+func isHTTPAddress(addr string) bool {
+	u, err := url.Parse(addr)
+	if err != nil {
+		return false
+	}
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	return isHTTP && hasPort(u.Host) && strings.Trim(u.Path, "/") == ""
 }
 
 // isUnixSocket reports whether addr is unix:///absolute/path.
@@ -219,68 +241,87 @@ func hasPort(addr string) bool {
 	return err == nil && p != ""
 }
 
-// require records an error for the key at the YAML path unless ok. valid overrides the key's Valid hint. Errors that
-// may be caused by an earlier one are suppressed.
+// require records an error for the key at the YAML path at, unless ok is true. The message shows value and the valid
+// values: those in valid if it is given, and otherwise Key.Valid. An error that may be a consequence of an earlier
+// error is suppressed.
 func (v *validator) require(ok bool, at string, value any, valid ...string) {
 	if ok {
 		return
 	}
-	must := strings.Join(valid, "")
-	if k, found := key(at); must == "" && found {
-		must = k.Valid
+	validValues := strings.Join(valid, "")
+	if validValues == "" {
+		k, _ := lookupKey(at)
+		validValues = k.Valid
 	}
-	if v.isCascading(at, must) {
+	if v.isCascading(at, validValues) {
 		return
 	}
 	name := strings.TrimPrefix(at, "$.")
-	line, col, found := v.position(at)
 	shown := backends.Redact(fmt.Sprint(value))
-	text := fmt.Sprintf("%s: %q: must be %s", name, shown, must)
-	if !found {
-		line, col = v.parent(at)
-		if shown != "" && shown != "-1" {
-			text = fmt.Sprintf("%s: %q (not in the file): must be %s", name, shown, must)
-		} else {
-			text = fmt.Sprintf("%s is missing: must be %s", name, must)
-		}
+	pos, isInFile := v.position(at)
+	if !isInFile {
+		pos = v.sectionPosition(at)
+	}
+	var text string
+	switch {
+	case isInFile:
+		text = fmt.Sprintf("%s: %q: must be %s", name, shown, validValues)
+	case shown == "" || shown == "-1": // These values mean that a key is unset.
+		text = fmt.Sprintf("%s is missing: must be %s", name, validValues)
+	default: // The value is a default, or comes from the environment.
+		text = fmt.Sprintf("%s: %q (not in the file): must be %s", name, shown, validValues)
 	}
 	v.errs = append(v.errs, keyError{
-		error: fmt.Errorf("%s:%d:%d: %s", v.path, line, col, text), line: line, column: col, at: at,
+		error:  fmt.Errorf("%s:%d:%d: %s", v.path, pos.Line, pos.Column, text),
+		line:   pos.Line,
+		column: pos.Column,
+		at:     at,
 	})
 }
 
-// isCascading reports whether an error was already recorded for the key, its section, or a key mentioned in must.
-func (v *validator) isCascading(at, must string) bool {
-	return slices.ContainsFunc(v.errs, func(m keyError) bool {
-		if m.at == "" {
-			return false
+// isCascading reports whether an error was already recorded for the key at a YAML path, for its section or list, or for
+// a key that validValues mentions.
+func (v *validator) isCascading(at, validValues string) bool {
+	for _, earlier := range v.errs {
+		if earlier.at == "" {
+			continue
 		}
-		named := regexp.MustCompile(`\b` + regexp.QuoteMeta(strings.TrimPrefix(m.at, "$.")) + `\b`)
-		return at == m.at || strings.HasPrefix(at, m.at+".") || strings.HasPrefix(at, m.at+"[") ||
-			named.MatchString(must)
-	})
-}
-
-// parent returns the position of the section that a missing key belongs to.
-func (v *validator) parent(at string) (line, col int) {
-	for i := strings.LastIndexAny(at, ".["); i > 0; i = strings.LastIndexAny(at, ".[") {
-		at = at[:i]
-		if line, col, found := v.position(at); found && at != "$" {
-			return line, col
+		if at == earlier.at || strings.HasPrefix(at, earlier.at+".") || strings.HasPrefix(at, earlier.at+"[") {
+			return true
+		}
+		earlierName := strings.TrimPrefix(earlier.at, "$.")
+		mention := regexp.MustCompile(`\b` + regexp.QuoteMeta(earlierName) + `\b`)
+		if mention.MatchString(validValues) {
+			return true
 		}
 	}
-	return 1, 1
+	return false
 }
 
-func (v *validator) position(at string) (line, col int, found bool) {
+// sectionPosition returns the position of the innermost section or list item in the file that a missing key belongs
+// to. Without one, it returns the start of the file.
+func (v *validator) sectionPosition(at string) token.Position {
+	for {
+		end := strings.LastIndexAny(at, ".[")
+		if end <= 0 {
+			return token.Position{Line: 1, Column: 1}
+		}
+		at = at[:end]
+		if pos, found := v.position(at); found && at != "$" {
+			return pos
+		}
+	}
+}
+
+// position returns the position of the value at a YAML path, or false if the file has no such value.
+func (v *validator) position(at string) (token.Position, bool) {
 	p, err := yaml.PathString(at)
 	if err != nil {
-		return 0, 0, false
+		return token.Position{}, false
 	}
 	node, err := p.FilterFile(v.file)
 	if err != nil || node == nil || node.GetToken() == nil {
-		return 0, 0, false
+		return token.Position{}, false
 	}
-	pos := node.GetToken().Position
-	return pos.Line, pos.Column, true
+	return *node.GetToken().Position, true
 }
