@@ -18,7 +18,8 @@ func Decode(b []byte) (*Frame, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch size := f.Size(); {
+	size := f.Size()
+	switch {
 	case int64(len(b)) < size:
 		return nil, truncated(int64(len(b)), "got %d bytes, the frame size is %d", len(b), size)
 	case int64(len(b)) > size:
@@ -58,7 +59,8 @@ func DecodeIndex(b []byte) (*Frame, error) {
 	if err := unmarshalIndex(h, b[HeaderSize:], index); err != nil {
 		return nil, corrupt(HeaderSize, "index: %v", err)
 	}
-	return &Frame{Header: h, Index: index, CRC32C: checksum(backends.Checksum(b), index)}, nil
+	headCRC := backends.Checksum(b)
+	return &Frame{Header: h, Index: index, CRC32C: checksum(headCRC, index)}, nil
 }
 
 // verifyIndex checks index against the CRC-32C in the header.
@@ -92,7 +94,8 @@ func unmarshalIndex(h Header, b []byte, index *framev1.FrameIndex) error {
 		if int64(e.Position) != position {
 			return fmt.Errorf("entry %d: position %d, expected %d", i, e.Position, position)
 		}
-		if position += int64(e.Length); position > h.Size() {
+		position += int64(e.Length)
+		if position > h.Size() {
 			return fmt.Errorf("entry %d: ends at %d, but the frame ends at %d", i, position, h.Size())
 		}
 	}

@@ -25,13 +25,14 @@ type Section struct {
 // version does not define. Size is additive: adding sections to any frame increases its size by
 // Size(id, sections) - Size(id, nil). It fails with ErrTooLarge, and checks nothing else.
 func Size(id Identity, sections []Section) (int64, error) {
-	n := proto.Size(&framev1.FrameIndex{ClusterId: id.ClusterID, BrokerId: id.BrokerID, Incarnation: id.Incarnation})
-	data := uint64(0)
+	emptyIndex := &framev1.FrameIndex{ClusterId: id.ClusterID, BrokerId: id.BrokerID, Incarnation: id.Incarnation}
+	indexBytes := proto.Size(emptyIndex)
+	var dataBytes uint64
 	for _, s := range sections {
-		n += entryTagSize + protowire.SizeBytes(indexedSize(s.Entry))
-		data += uint64(s.Entry.GetLength())
+		indexBytes += entryTagSize + protowire.SizeBytes(indexedSize(s.Entry))
+		dataBytes += uint64(s.Entry.GetLength())
 	}
-	h, err := newHeader(len(sections), n, data)
+	h, err := newHeader(len(sections), indexBytes, dataBytes)
 	return h.Size(), err
 }
 
@@ -41,7 +42,7 @@ var entryTagSize = protowire.SizeTag((&framev1.FrameIndex{}).ProtoReflect().Desc
 // positionSize is the size of an entry's position, which is never 0 in an index.
 var positionSize = proto.Size(&framev1.Entry{Position: 1})
 
-// indexedSize returns the size of an entry in an index.
+// indexedSize returns the encoded size that an entry will have in an index, once it has a position.
 func indexedSize(e *framev1.Entry) int {
 	n := proto.Size(e)
 	if e.GetPosition() == 0 {
@@ -51,11 +52,11 @@ func indexedSize(e *framev1.Entry) int {
 }
 
 // Encode returns one frame with the sections, in order. It copies their bytes once, into one buffer of exactly the
-// frame's size, and does not hash them again: the frame's checksum is computed from theirs. So if bytes have changed
-// since they were received, the first store to verify the frame finds a wrong checksum.
+// frame's size. It does not hash them again, but computes the frame's checksum from the entries' checksums. So if bytes
+// have changed in memory since they were received, the first store that verifies the frame finds a wrong checksum.
 //
-// The sections' messages are not changed, but the returned index shares their IDs and leader epoch histories. Encode fails with
-// ErrTooLarge, or with an *InvalidError if the identity, an entry, or the length of its chunks is invalid.
+// Encode does not change the sections' entries, but the returned index shares their IDs and leader epoch histories. It
+// fails with ErrTooLarge, or with an *InvalidError if the identity, an entry, or the length of its chunks is invalid.
 func Encode(id Identity, sections []Section) (*Frame, error) {
 	f, head, err := encodeHead(id, sections)
 	if err != nil {
@@ -65,7 +66,7 @@ func Encode(id Identity, sections []Section) (*Frame, error) {
 	return f, nil
 }
 
-// encodeHead returns a frame without its Bytes, and its encoded header and index.
+// encodeHead returns a frame without its Bytes, and the frame's head: the encoded header and index.
 func encodeHead(id Identity, sections []Section) (*Frame, []byte, error) {
 	if err := cmp.Or(id.Validate(), ValidateSections(sections)); err != nil {
 		return nil, nil, fmt.Errorf("encode frame: %w", err)
@@ -83,7 +84,7 @@ func encodeHead(id Identity, sections []Section) (*Frame, []byte, error) {
 		return nil, nil, fmt.Errorf("encode frame: marshal index: %w", err)
 	}
 	h.IndexCRC32C = backends.Checksum(head[HeaderSize:])
-	h.append(head[:0])
+	h.append(head[:0]) // This fills the space that was left for the header.
 	return &Frame{Header: h, Index: index, CRC32C: checksum(backends.Checksum(head), index)}, head, nil
 }
 
@@ -160,13 +161,13 @@ func newIndex(id Identity, sections []Section) *framev1.FrameIndex {
 	}
 }
 
-// newHeader returns a frame's header without its checksum.
-func newHeader(entries, index int, data uint64) (Header, error) {
-	if index > MaxIndex {
+// newHeader returns a frame's header without the index's checksum, or ErrTooLarge. entries is used only in the error.
+func newHeader(entries, indexBytes int, dataBytes uint64) (Header, error) {
+	if indexBytes > MaxIndex {
 		return Header{}, fmt.Errorf("index of %d entries and %d bytes, at most %d: %w",
-			entries, index, MaxIndex, ErrTooLarge)
+			entries, indexBytes, MaxIndex, ErrTooLarge)
 	}
-	h := Header{IndexLength: uint32(index), DataLength: data}
+	h := Header{IndexLength: uint32(indexBytes), DataLength: dataBytes}
 	if size := h.Size(); size > MaxSize {
 		return Header{}, fmt.Errorf("frame of %d entries and %d bytes, at most %d: %w",
 			entries, size, MaxSize, ErrTooLarge)
@@ -191,7 +192,7 @@ func assignPositions(index *framev1.FrameIndex, position int64) {
 	}
 }
 
-// checksum returns the frame's CRC-32C, given that of its header and index.
+// checksum returns the frame's CRC-32C, given crc, the CRC-32C of its header and index.
 func checksum(crc uint32, index *framev1.FrameIndex) uint32 {
 	for _, e := range index.Entries {
 		crc = CombineChecksums(crc, e.Crc32C, int64(e.Length))

@@ -13,8 +13,11 @@ import (
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 )
 
+// An encrypted batch consists of the batch's length, its ciphertext, and the tag that authenticates it (ADR 26).
 const (
-	lengthSize, nonceSize, tagSize = 4, 12, 16
+	lengthSize = 4
+	tagSize    = 16
+	nonceSize  = 12
 	// EncryptionOverhead is the number of bytes that encryption adds to each record batch: its length and its tag.
 	EncryptionOverhead = lengthSize + tagSize
 )
@@ -32,6 +35,7 @@ func NewKey() (key Key) {
 	return key
 }
 
+// aead returns the AES-GCM cipher for the key.
 func (k *Key) aead() cipher.AEAD {
 	block, err := aes.NewCipher(k[:])
 	if err != nil {
@@ -44,36 +48,50 @@ func (k *Key) aead() cipher.AEAD {
 	return aead
 }
 
+// setNonce writes the nonce of the encrypted batch at position in the frame's data: the position as a big-endian
+// integer. The first four bytes of nonce must be zero.
+func setNonce(nonce []byte, position int64) {
+	binary.BigEndian.PutUint64(nonce[nonceSize-8:], uint64(position))
+}
+
 // EncodeEncrypted is like Encode for relayed sections, but encrypts each record batch separately with AES-GCM, so that
 // any run of batches can be read and authenticated alone. Each chunk must consist of whole batches. It sets length,
-// crc32c and encrypted in the sections' entries. Encryption is the only copy of the bytes.
+// crc32c and encrypted in the sections' entries. It encrypts directly into the frame, and makes no other copy.
 //
 // Every call generates its own key, and a batch's nonce is its position in the frame's data. A nonce therefore never
 // repeats under a key, however often the frame is written or the same batches are encoded.
 func EncodeEncrypted(id Identity, sections []Section) (*Frame, Key, error) {
-	data := 0
+	dataBytes := 0
 	for i, s := range sections {
 		length, err := encryptedLength(s.Chunks)
 		if err != nil {
 			return nil, Key{}, fmt.Errorf("encode frame: section %d: %w", i, err)
 		}
-		// An index omits a checksum of zero, so the placeholder makes Size an upper bound.
-		s.Entry.Encrypted, s.Entry.Length, s.Entry.Crc32C = true, uint32(length), math.MaxUint32
-		data += length
+		s.Entry.Encrypted = true
+		s.Entry.Length = uint32(length)
+		// The checksum is not known yet. An index omits a checksum of zero, so this placeholder makes Size an upper bound.
+		s.Entry.Crc32C = math.MaxUint32
+		dataBytes += length
 	}
 	size, err := Size(id, sections)
 	if err != nil {
 		return nil, Key{}, fmt.Errorf("encode frame: %w", err)
 	}
-	key, dataStart := NewKey(), int(size)-data
-	aead, nonce := key.aead(), make([]byte, nonceSize)
-	b, encrypted := make([]byte, dataStart, size), make([]Section, len(sections))
+	key := NewKey()
+	aead := key.aead()
+	nonce := make([]byte, nonceSize)
+
+	// The index contains the checksums of the ciphertext, so the data is written first, after room for header and index.
+	dataStart := int(size) - dataBytes
+	b := make([]byte, dataStart, size)
+	encrypted := make([]Section, len(sections))
 	for i, s := range sections {
 		start := len(b)
 		for _, chunk := range s.Chunks {
 			for batch := range recordbatch.All(chunk) {
-				binary.BigEndian.PutUint64(nonce[nonceSize-8:], uint64(len(b)-dataStart))
-				b = aead.Seal(binary.BigEndian.AppendUint32(b, uint32(len(batch))), nonce, batch, nil)
+				setNonce(nonce, int64(len(b)-dataStart))
+				b = binary.BigEndian.AppendUint32(b, uint32(len(batch)))
+				b = aead.Seal(b, nonce, batch, nil)
 			}
 		}
 		s.Entry.Crc32C = backends.Checksum(b[start:])
@@ -83,16 +101,20 @@ func EncodeEncrypted(id Identity, sections []Section) (*Frame, Key, error) {
 	if err != nil {
 		return nil, Key{}, err
 	}
+	// Header and index may be shorter than the room that was left for them. They must end where the data starts.
 	f.Bytes = b[dataStart-len(head):]
 	copy(f.Bytes, head)
 	return f, key, nil
 }
 
+// encryptedLength returns the length of a section after encryption. It fails if a chunk does not consist of whole
+// record batches, or if the section does not fit into a frame.
 func encryptedLength(chunks [][]byte) (length int, err error) {
 	for _, chunk := range chunks {
 		rest := len(chunk)
 		for batch := range recordbatch.All(chunk) {
-			length, rest = length+len(batch)+EncryptionOverhead, rest-len(batch)
+			length += len(batch) + EncryptionOverhead
+			rest -= len(batch)
 		}
 		if rest > 0 {
 			return 0, invalid("length after the last whole record batch", "%d", rest, "0")
@@ -147,14 +169,16 @@ func (d *Decrypter) Decrypt(dst, src []byte, position int64) ([]byte, error) {
 			return nil, fmt.Errorf("%w: the batch at byte %d of the frame's data has an invalid length",
 				ErrAuthentication, position)
 		}
-		binary.BigEndian.PutUint64(d.nonce[nonceSize-8:], uint64(position))
+		setNonce(d.nonce[:], position)
 		batch, err := d.aead.Open(sealed[:0], d.nonce[:], sealed, nil)
 		if err != nil {
 			return nil, fmt.Errorf("%w: the batch at byte %d of the frame's data does not match its tag",
 				ErrAuthentication, position)
 		}
-		n := lengthSize + len(sealed)
-		dst, src, position = append(dst, batch...), src[n:], position+int64(n)
+		dst = append(dst, batch...)
+		consumed := lengthSize + len(sealed)
+		src = src[consumed:]
+		position += int64(consumed)
 	}
 	return dst, nil
 }

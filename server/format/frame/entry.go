@@ -7,12 +7,14 @@ import (
 )
 
 const (
-	idSize   = 16  // of Kafka's UUIDs
-	maxTopic = 249 // Kafka's limit, since a partition's directory is a file name
+	// idSize is the length of Kafka's UUIDs in bytes.
+	idSize = 16
+	// maxTopic is Kafka's limit for the length of a topic's name, which becomes part of a directory's name.
+	maxTopic = 249
 )
 
 // Validate returns an *InvalidError if an entry is not valid in a frame. It ignores position and crc32c, which are set
-// last, and the fields marked (R) if restorable is not set.
+// last. Unless restorable is set, it also ignores the fields that frame.proto marks with (R).
 //
 // It accepts everything that Kafka may do: the log start offset may lie within or after the batches (DeleteRecords),
 // and the epoch history may end before leader_epoch, or start after batches from before message format 2.
@@ -38,6 +40,7 @@ func Validate(e *framev1.Entry) error {
 	return nil
 }
 
+// validateRestorable checks the fields that only a restorable entry has.
 func validateRestorable(e *framev1.Entry) error {
 	switch {
 	case e.GetBrokerEpoch() < 0:
@@ -60,15 +63,18 @@ func validateRestorable(e *framev1.Entry) error {
 	return validateLineage(e)
 }
 
-// validateLineage checks what Kafka's LeaderEpochFileCache guarantees: entries ascend in both epoch and start offset
-// (one without records is replaced by the next), and a leader has at least one. All batches of a section have the same
-// leader epoch, so no epoch starts among them.
+// validateLineage checks an entry's leader epoch history against the guarantees of Kafka's LeaderEpochFileCache. A
+// leader's history is never empty. Epochs and start offsets both ascend strictly, because an epoch without records is
+// replaced by the next epoch. In addition, no epoch may start within the section, whose batches all have the same
+// leader epoch.
 func validateLineage(e *framev1.Entry) error {
 	lineage := e.GetLineage()
 	if len(lineage) == 0 {
 		return invalid("lineage", "%s", "empty", "at least one leader epoch")
 	}
-	epoch, offset := int32(-1), int64(-1)
+	// epoch and offset are those of the last element that was checked.
+	epoch := int32(-1)
+	offset := int64(-1)
 	for i, l := range lineage {
 		if l.GetEpoch() <= epoch {
 			return invalid(fmt.Sprintf("lineage[%d].epoch", i), "%d", l.GetEpoch(), fmt.Sprintf("more than %d", epoch))
@@ -77,7 +83,8 @@ func validateLineage(e *framev1.Entry) error {
 			return invalid(fmt.Sprintf("lineage[%d].start_offset", i), "%d", l.GetStartOffset(),
 				fmt.Sprintf("more than %d", offset))
 		}
-		epoch, offset = l.GetEpoch(), l.GetStartOffset()
+		epoch = l.GetEpoch()
+		offset = l.GetStartOffset()
 		if offset > e.GetBaseOffset() && offset <= e.GetLastOffset() {
 			return invalid(fmt.Sprintf("lineage[%d].start_offset", i), "%d", offset,
 				fmt.Sprintf("none within the entry, after %d and up to %d", e.GetBaseOffset(), e.GetLastOffset()))
@@ -90,8 +97,8 @@ func validateLineage(e *framev1.Entry) error {
 	return nil
 }
 
-// BatchEpoch returns the leader epoch in which a restorable entry's batches were written. It may be older than that of
-// the leader that stored them. It is -1 if they lie before the epoch history.
+// BatchEpoch returns the leader epoch in which a restorable entry's batches were written. It may be older than the
+// epoch of the leader that stored them. It is -1 if the batches lie before the epoch history.
 func BatchEpoch(e *framev1.Entry) int32 {
 	epoch := int32(-1)
 	for _, l := range e.GetLineage() {
@@ -102,13 +109,16 @@ func BatchEpoch(e *framev1.Entry) int32 {
 	return epoch
 }
 
+// isLegalTopic reports whether Kafka allows a topic name.
 func isLegalTopic(topic string) bool {
 	if topic == "" || len(topic) > maxTopic || topic == "." || topic == ".." {
 		return false
 	}
 	for i := range len(topic) {
 		c := topic[i]
-		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '.' || c == '_' || c == '-') {
+		isLetter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
+		isDigit := '0' <= c && c <= '9'
+		if !isLetter && !isDigit && c != '.' && c != '_' && c != '-' {
 			return false
 		}
 	}

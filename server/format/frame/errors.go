@@ -56,7 +56,8 @@ func (e *InvalidError) Error() string {
 	return fmt.Sprintf("%s is %s, want %s", e.Field, e.Value, e.Want)
 }
 
-// invalid formats value with verb, whose precision should bound the length of untrusted input.
+// invalid returns an *InvalidError whose value is formatted with verb. For untrusted input, verb should have a
+// precision that limits the length, such as %.300q.
 func invalid(field, verb string, value any, want string) error {
 	return &InvalidError{Field: field, Value: fmt.Sprintf(verb, value), Want: want}
 }

@@ -3,27 +3,34 @@ package frame
 import (
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"math"
 
 	"github.com/walbridge/walbridge/backends"
 )
 
-// ExtentSize is the length of an extent of version 1. Extents of any version have at most MaxExtent bytes: Kafka keeps
-// them in a customMetadata of at most 128 bytes.
 const (
+	// ExtentSize is the length in bytes of an extent of version 1. docs/reference/format.md specifies its layout.
 	ExtentSize = 48
-	MaxExtent  = 64
+	// MaxExtent is the maximum length in bytes of an extent of any version. Kafka keeps an extent in a customMetadata of
+	// at most 128 bytes.
+	MaxExtent = 64
+	// minExtent is the minimum length in bytes of an extent of any version: the version and the checksum.
+	minExtent = 1 + crc32.Size
+
+	extentVersion = 1
 )
 
-const extentVersion = 1
-
-// Extent identifies a frame by its position and checksum. It does not list buckets, since stragglers may store the
-// frame later.
+// Extent identifies a frame by its position and checksum. It does not list the buckets that have the frame, because a
+// slow bucket may store the frame after the extent has been returned.
 type Extent struct {
-	Object   ObjectID
-	Position int64  // of the frame's first byte in the object
-	Length   uint32 // of the frame, in bytes
-	CRC32C   uint32 // of the frame's bytes
+	Object ObjectID
+	// Position is the offset of the frame's first byte in the object.
+	Position int64
+	// Length is the frame's size in bytes.
+	Length uint32
+	// CRC32C is the checksum of the whole frame.
+	CRC32C uint32
 }
 
 // AppendBinary appends the binary form of the extent, ExtentSize bytes, to b. It implements encoding.BinaryAppender and
@@ -33,7 +40,7 @@ func (e Extent) AppendBinary(b []byte) ([]byte, error) {
 		return b, fmt.Errorf("extent: %w", err)
 	}
 	start := len(b)
-	b = append(b, extentVersion, 0, 0, 0)
+	b = append(b, extentVersion, 0, 0, 0) // Three bytes are reserved.
 	b = binary.BigEndian.AppendUint32(b, uint32(e.Object.Broker))
 	b = binary.BigEndian.AppendUint32(b, e.Object.Incarnation)
 	b = append(b, e.Object.ULID[:]...)
@@ -48,10 +55,11 @@ func (e Extent) AppendBinary(b []byte) ([]byte, error) {
 func ParseExtent(b []byte) (Extent, error) {
 	// An extent of any version ends with its checksum, so that a corrupt version byte does not look like a newer
 	// format.
-	if len(b) < 5 || len(b) > MaxExtent {
+	if len(b) < minExtent || len(b) > MaxExtent {
 		return Extent{}, fmt.Errorf("extent: %d bytes, want %d", len(b), ExtentSize)
 	}
-	body, sum := b[:len(b)-4], binary.BigEndian.Uint32(b[len(b)-4:])
+	body := b[:len(b)-crc32.Size]
+	sum := binary.BigEndian.Uint32(b[len(body):])
 	if got := backends.Checksum(body); got != sum {
 		return Extent{}, fmt.Errorf("extent %x: crc32c %08x, computed %08x", b, sum, got)
 	}

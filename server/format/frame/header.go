@@ -15,6 +15,17 @@ const (
 	version = 1
 )
 
+// Positions of the header's fields, in bytes. docs/reference/format.md specifies the layout.
+const (
+	versionAt     = 4
+	flagsAt       = 5 // Two reserved bytes follow.
+	indexLengthAt = 8
+	indexCRCAt    = 12
+	dataLengthAt  = 16
+	reservedAt    = 24
+	headerCRCAt   = 28
+)
+
 // Header is the fixed-size start of a frame.
 type Header struct {
 	IndexLength uint32
@@ -28,6 +39,7 @@ func (h Header) IndexEnd() int64 { return HeaderSize + int64(h.IndexLength) }
 // Size is the length of the whole frame.
 func (h Header) Size() int64 { return h.IndexEnd() + int64(h.DataLength) }
 
+// append appends the encoded header, HeaderSize bytes, to b.
 func (h Header) append(b []byte) []byte {
 	start := len(b)
 	b = append(b, magic...)
@@ -46,29 +58,34 @@ func DecodeHeader(b []byte) (Header, error) {
 		return Header{}, truncated(int64(len(b)), "%d bytes of a header of %d", len(b), HeaderSize)
 	}
 	b = b[:HeaderSize]
-	if string(b[:4]) != magic {
-		return Header{}, corrupt(0, "no frame starts here: magic %x, want %x (%q)", b[:4], magic, magic)
+	if string(b[:versionAt]) != magic {
+		return Header{}, corrupt(0, "no frame starts here: magic %x, want %x (%q)", b[:versionAt], magic, magic)
 	}
 	// Verify the checksum before the version: a changed version byte is corruption, not a newer format.
-	if sum, got := binary.BigEndian.Uint32(b[28:]), backends.Checksum(b[:28]); sum != got {
-		return Header{}, corrupt(0, "header crc32c %08x, computed %08x", sum, got)
+	storedCRC := binary.BigEndian.Uint32(b[headerCRCAt:])
+	computedCRC := backends.Checksum(b[:headerCRCAt])
+	if storedCRC != computedCRC {
+		return Header{}, corrupt(0, "header crc32c %08x, computed %08x", storedCRC, computedCRC)
 	}
-	if b[4] != version {
-		return Header{}, fmt.Errorf("frame: version %d: %w", b[4], ErrVersion)
+	if b[versionAt] != version {
+		return Header{}, fmt.Errorf("frame: version %d: %w", b[versionAt], ErrVersion)
 	}
-	if b[5]|b[6]|b[7] != 0 || binary.BigEndian.Uint32(b[24:]) != 0 {
-		return Header{}, fmt.Errorf("frame: flags %02x, reserved %x %x: %w", b[5], b[6:8], b[24:28], ErrVersion)
+	flags := b[flagsAt]
+	firstReserved := b[flagsAt+1 : indexLengthAt]
+	secondReserved := b[reservedAt:headerCRCAt]
+	if flags != 0 || binary.BigEndian.Uint16(firstReserved) != 0 || binary.BigEndian.Uint32(secondReserved) != 0 {
+		return Header{}, fmt.Errorf("frame: flags %02x, reserved %x %x: %w", flags, firstReserved, secondReserved, ErrVersion)
 	}
 	h := Header{
-		IndexLength: binary.BigEndian.Uint32(b[8:]),
-		IndexCRC32C: binary.BigEndian.Uint32(b[12:]),
-		DataLength:  binary.BigEndian.Uint64(b[16:]),
+		IndexLength: binary.BigEndian.Uint32(b[indexLengthAt:]),
+		IndexCRC32C: binary.BigEndian.Uint32(b[indexCRCAt:]),
+		DataLength:  binary.BigEndian.Uint64(b[dataLengthAt:]),
 	}
 	if h.IndexLength > MaxIndex {
-		return Header{}, corrupt(8, "index of %d bytes, at most %d", h.IndexLength, MaxIndex)
+		return Header{}, corrupt(indexLengthAt, "index of %d bytes, at most %d", h.IndexLength, MaxIndex)
 	}
 	if h.DataLength > uint64(MaxSize-h.IndexEnd()) {
-		return Header{}, corrupt(16, "index of %d and data of %d bytes, a frame has at most %d",
+		return Header{}, corrupt(dataLengthAt, "index of %d and data of %d bytes, a frame has at most %d",
 			h.IndexLength, h.DataLength, MaxSize)
 	}
 	return h, nil

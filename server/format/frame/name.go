@@ -12,11 +12,12 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// maxCluster leaves room in backends.MaxName for the rest of a name and for a prefix, and is the limit of file systems.
+// maxCluster is the maximum length of a cluster id. File systems allow no longer directory name, and it leaves room in
+// backends.MaxName for a prefix and the rest of an object's name.
 const maxCluster = 255
 
-// windowLayout names the directory of a one-minute window. Windows allow incremental listing on backends whose listings
-// are unordered.
+// windowLayout is the time layout that names the directory of a window: the objects that one incarnation opened in one
+// minute. Windows allow incremental listing on backends whose listings are unordered.
 const windowLayout = "20060102T1504"
 
 // maxTime is the first millisecond that does not fit windowLayout: the year 10000.
@@ -24,15 +25,19 @@ var maxTime = uint64(time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
 
 // ObjectID names an object within a cluster. It takes 24 bytes of an extent.
 type ObjectID struct {
-	Broker      int32     // the broker whose daemon writes the object
-	Incarnation uint32    // that daemon's incarnation
-	ULID        ulid.ULID // unique; its time is when the object was opened
+	// Broker is the id of the broker whose daemon writes the object.
+	Broker int32
+	// Incarnation is the number that the daemon claimed at startup.
+	Incarnation uint32
+	// ULID makes the name unique. Its time is when the object was opened.
+	ULID ulid.ULID
 }
 
-// Name returns the object's name within a bucket: <cluster>/<broker>/<incarnation, 10 digits>/<yyyymmddThhmm, UTC, of
-// the ULID>/<ulid>. It is valid if CheckCluster accepts cluster and the id comes from ParseName or ParseExtent.
+// Name returns the object's name within a bucket: <cluster>/<broker>/<incarnation>/<minute>/<ulid>. The name is valid
+// if CheckCluster accepts cluster and the id comes from ParseName or ParseExtent.
 func (id ObjectID) Name(cluster string) string {
-	return WindowDir(cluster, id.Broker, id.Incarnation, ulid.Time(id.ULID.Time())) + "/" + id.ULID.String()
+	opened := ulid.Time(id.ULID.Time())
+	return WindowDir(cluster, id.Broker, id.Incarnation, opened) + "/" + id.ULID.String()
 }
 
 // Validate returns nil or an *InvalidError.
@@ -81,7 +86,8 @@ func parseName(name string) (string, ObjectID, error) {
 	if len(parts) != 5 {
 		return "", ObjectID{}, errors.New("want <cluster>/<broker>/<incarnation>/<yyyymmddThhmm>/<ulid>")
 	}
-	if err := CheckCluster(parts[0]); err != nil {
+	cluster := parts[0]
+	if err := CheckCluster(cluster); err != nil {
 		return "", ObjectID{}, err
 	}
 	broker, err := strconv.ParseInt(parts[1], 10, 32)
@@ -100,10 +106,11 @@ func parseName(name string) (string, ObjectID, error) {
 	if err := id.Validate(); err != nil {
 		return "", ObjectID{}, err
 	}
-	if canonical := id.Name(parts[0]); canonical != name {
+	// This comparison also checks the minute, parts[3].
+	if canonical := id.Name(cluster); canonical != name {
 		return "", ObjectID{}, fmt.Errorf("want %q", canonical)
 	}
-	return parts[0], id, nil
+	return cluster, id, nil
 }
 
 // CheckCluster returns an *InvalidError if a cluster id cannot be the first directory of a name.

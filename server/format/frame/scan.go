@@ -31,16 +31,17 @@ type Scanned struct {
 	*Frame
 }
 
-// Scan yields the frames of one object in order. An object of length 0 has none: it was pre-warmed and never used. Scan
-// ends at the first error: that of read, a *CorruptError with the object's name, or ErrVersion. Frames before it are
-// valid; there is no way to find the next one.
+// Scan yields the frames of one object in order. An object of length 0 has no frames: it was pre-warmed and never used.
+// Scan ends at the first error, which is an error of read, a *CorruptError with the object's name, or ErrVersion. The
+// frames before the error are valid, but there is no way to find the frames after it.
 //
-// It reads each frame with three calls, and finds the end with two more. If each call is a request, read should use a
-// buffer. Scan allocates no memory for bytes that do not exist.
+// Scan reads each frame with three calls, and finds the end of the object with two more. If each call is a request,
+// read should use a buffer. Scan allocates no memory for bytes that do not exist.
 func Scan(object string, read ReadFunc, depth Depth) iter.Seq2[Scanned, error] {
 	return func(yield func(Scanned, error) bool) {
 		s := scanner{object: object, read: read, depth: depth, head: make([]byte, HeaderSize)}
-		for position := int64(0); ; {
+		var position int64
+		for {
 			f, err := s.frame(position)
 			if err != nil {
 				yield(Scanned{}, s.locate(err, position))
@@ -54,11 +55,13 @@ func Scan(object string, read ReadFunc, depth Depth) iter.Seq2[Scanned, error] {
 	}
 }
 
+// scanner reads the frames of one object for Scan.
 type scanner struct {
 	object string
 	read   ReadFunc
 	depth  Depth
-	head   []byte // space for a header
+	// head holds the encoded header of the current frame.
+	head []byte
 }
 
 // frame returns the frame at position, or nil if the object ends there.
@@ -68,21 +71,26 @@ func (s *scanner) frame(position int64) (*Frame, error) {
 		return nil, err
 	}
 	// Check that the frame exists before allocating memory for it.
-	switch err := s.read(make([]byte, 1), position+h.Size()-1, nil); {
+	lastByte := position + h.Size() - 1
+	err = s.read(make([]byte, 1), lastByte, nil)
+	switch {
 	case errors.Is(err, backends.ErrRange):
 		return nil, truncated(HeaderSize, "the object ends before the frame of %d bytes does", h.Size())
 	case err != nil:
 		return nil, err
 	}
-	n, decode, valid := h.IndexEnd(), DecodeIndex, h.verifyIndex
+	length := h.IndexEnd()
+	decode := DecodeIndex
+	valid := h.verifyIndex
 	if s.depth == Whole {
-		n, decode = h.Size(), Decode
+		length = h.Size()
+		decode = Decode
 		valid = func(rest []byte) error {
 			_, err := Decode(append(bytes.Clone(s.head), rest...))
 			return err
 		}
 	}
-	b := make([]byte, n)
+	b := make([]byte, length)
 	copy(b, s.head)
 	if err := s.read(b[HeaderSize:], position+HeaderSize, valid); err != nil {
 		return nil, err
@@ -98,7 +106,8 @@ func (s *scanner) header(position int64) (*Header, error) {
 	})
 	if errors.Is(err, backends.ErrRange) {
 		// Distinguish the end of the object from a partial header.
-		if err = s.read(s.head[:1], position, nil); errors.Is(err, backends.ErrRange) {
+		err = s.read(s.head[:1], position, nil)
+		if errors.Is(err, backends.ErrRange) {
 			return nil, nil
 		}
 		if err == nil {

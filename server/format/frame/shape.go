@@ -12,15 +12,19 @@ const (
 	fieldLineage = 8
 )
 
-// Minimum sizes of valid messages. A relayed entry is the smallest: topic id, relayed flag, and the fixed-size fields
-// position and length. Leader epochs after the first of the epoch history have two fields that are not 0.
+// The minimum encoded sizes of valid messages, in bytes.
 const (
-	minEntry      = (2 + idSize) + 5 + 6 + 3
+	// minEntry is the size of the smallest entry, a relayed one. Including their tags, its fields are the topic id, the
+	// position (5 bytes), the length (6 bytes) and the relayed flag (3 bytes).
+	minEntry = (2 + idSize) + 5 + 6 + 3
+	// minEpochStart applies to every element of a lineage except the first. Their epochs and start offsets are not 0, so
+	// each takes at least two bytes.
 	minEpochStart = 2 + 2
 )
 
-// checkShape rejects an index with messages that are too short to be valid, before it is unmarshaled. An empty message
-// takes two bytes here and a hundred times as much memory, and a hostile index may have millions of them.
+// checkShape rejects an encoded index with messages that are too short to be valid, before it is unmarshaled. An empty
+// message takes two bytes in the index but a hundred times as much memory, and a hostile index may have millions of
+// them.
 func checkShape(b []byte) error {
 	return forEachMessage(b, fieldEntries, func(i int, entry []byte) error {
 		if len(entry) < minEntry {
@@ -35,16 +39,18 @@ func checkShape(b []byte) error {
 	})
 }
 
-// forEachMessage calls visit for every message in field want of the message b.
+// forEachMessage calls visit for each element of the repeated field want in the encoded message b.
 func forEachMessage(b []byte, want protowire.Number, visit func(i int, message []byte) error) error {
-	for i := 0; len(b) > 0; {
-		field, kind, n := protowire.ConsumeTag(b)
-		if n < 0 {
-			return protowire.ParseError(n)
+	i := 0
+	for len(b) > 0 {
+		field, kind, tagLength := protowire.ConsumeTag(b)
+		if tagLength < 0 {
+			return protowire.ParseError(tagLength)
 		}
-		b = b[n:]
-		if n = protowire.ConsumeFieldValue(field, kind, b); n < 0 {
-			return protowire.ParseError(n)
+		b = b[tagLength:]
+		valueLength := protowire.ConsumeFieldValue(field, kind, b)
+		if valueLength < 0 {
+			return protowire.ParseError(valueLength)
 		}
 		if field == want && kind == protowire.BytesType {
 			message, _ := protowire.ConsumeBytes(b)
@@ -53,7 +59,7 @@ func forEachMessage(b []byte, want protowire.Number, visit func(i int, message [
 			}
 			i++
 		}
-		b = b[n:]
+		b = b[valueLength:]
 	}
 	return nil
 }
