@@ -25,13 +25,14 @@ func (b *Bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 		return nil, fmt.Errorf("quorum: %s: %w", operation, err)
 	}
 	var group sync.WaitGroup
-	deleted, errs := make([][]string, len(b.zones)), make([]error, len(b.zones))
+	deleted := make([][]string, len(b.zones))
+	errs := make([]error, len(b.zones))
 	for i := range b.zones {
 		group.Go(func() { deleted[i], errs[i] = b.deleteIn(ctx, i, operation, names) })
 	}
 	group.Wait() // All of them end with ctx.
 	confirmed := inAll(names, deleted)
-	if len(b.zones) > count(errs, nil) {
+	if succeeded := count(errs, nil); succeeded < len(b.zones) {
 		return confirmed, &failure{operation: operation, is: bulkSentinels(ctx, errs), zones: errs}
 	}
 	return confirmed, nil
@@ -69,17 +70,18 @@ func (b *Bucket) deleteIn(ctx context.Context, i int, operation string, names []
 
 // inAll returns the names that are in every list.
 func inAll(names []string, lists [][]string) []string {
-	in := make(map[string]int, len(names)) // name -> number of lists with the name, counted without a gap from the first list
+	// streak[name] is n if the name is in each of the first n lists. A name that occurs twice in a list counts once.
+	streak := make(map[string]int, len(names))
 	for i, list := range lists {
 		for _, name := range list {
-			if in[name] == i {
-				in[name] = i + 1
+			if streak[name] == i {
+				streak[name] = i + 1
 			}
 		}
 	}
 	var all []string
 	for _, name := range names {
-		if in[name] == len(lists) {
+		if streak[name] == len(lists) {
 			all = append(all, name)
 		}
 	}

@@ -23,22 +23,21 @@ func (f *failure) Error() string {
 	if len(f.is) == 0 {
 		b.WriteString(": unavailable")
 	}
-	sep := " ("
+	var zoneErrors []string
 	for _, err := range f.zones {
 		if err != nil {
-			b.WriteString(sep + err.Error())
-			sep = "; "
+			zoneErrors = append(zoneErrors, err.Error())
 		}
 	}
-	if sep != " (" {
-		b.WriteString(")")
+	if len(zoneErrors) > 0 {
+		b.WriteString(" (" + strings.Join(zoneErrors, "; ") + ")")
 	}
 	return b.String()
 }
 
 func (f *failure) Unwrap() []error { return f.is }
 
-// count returns how many of errs match target.
+// count returns how many of errs match target. With a nil target, it counts the successes.
 func count(errs []error, target error) int {
 	n := 0
 	for _, err := range errs {
@@ -49,10 +48,12 @@ func count(errs []error, target error) int {
 	return n
 }
 
-// unanimous returns the sentinels that all of errs match. It ignores nil errors, and needs at least one other.
+// unanimous returns each sentinel that matches all failures in errs. It ignores nil errors, and returns nothing if
+// there is no failure.
 func unanimous(errs []error, sentinels ...error) (is []error) {
+	failures := len(errs) - count(errs, nil)
 	for _, sentinel := range sentinels {
-		if n := count(errs, sentinel); n > 0 && n+count(errs, nil) == len(errs) {
+		if failures > 0 && count(errs, sentinel) == failures {
 			is = append(is, sentinel)
 		}
 	}

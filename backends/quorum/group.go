@@ -29,7 +29,8 @@ func (g *group) run(f func()) {
 func (g *group) done() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.n--; g.n == 0 {
+	g.n--
+	if g.n == 0 {
 		close(g.idle)
 	}
 }
@@ -37,7 +38,8 @@ func (g *group) done() {
 // wait waits until no goroutine runs or ctx is done, and returns how many still run.
 func (g *group) wait(ctx context.Context) int {
 	g.mu.Lock()
-	n, idle := g.n, g.idle
+	n := g.n
+	idle := g.idle
 	g.mu.Unlock()
 	if n == 0 {
 		return 0

@@ -32,10 +32,11 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 		sizes, err := b.union(ctx, "list "+dir, func(ctx context.Context, zone backends.Bucket) iter.Seq2[backends.Object, error] {
 			return zone.List(ctx, dir)
 		})
-		for name, in := range sizes {
-			o := backends.Object{Name: name, Size: in[0]}
-			if len(in) >= b.opts.Quorum {
-				o.DurableSize = in[b.opts.Quorum-1]
+		for name, descending := range sizes {
+			o := backends.Object{Name: name, Size: descending[0]}
+			if len(descending) >= b.opts.Quorum {
+				// A quorum of W zones has at least as many bytes as the W-th largest replica.
+				o.DurableSize = descending[b.opts.Quorum-1]
 			}
 			if !yield(o, nil) {
 				return
@@ -80,7 +81,8 @@ func (b *Bucket) listTimeout() time.Duration {
 	return min(b.opts.ZoneTimeout, 2*time.Second)
 }
 
-// union runs a listing in all zones and merges the results.
+// union runs a listing in all zones and merges the results. For each name, it returns the sizes of the replicas in
+// descending order.
 func (b *Bucket) union(ctx context.Context, operation string,
 	list func(context.Context, backends.Bucket) iter.Seq2[backends.Object, error],
 ) (sizes map[string][]int64, err error) {
@@ -95,22 +97,25 @@ func (b *Bucket) union(ctx context.Context, operation string,
 func (b *Bucket) listZones(ctx context.Context, operation string, awaitAll bool,
 	list func(context.Context, backends.Bucket) iter.Seq2[backends.Object, error],
 ) (map[string][]int64, []*zone, error) {
-	sweep, cancel := context.WithCancel(ctx)
-	defer cancel()
-	bad, drop := context.WithCancel(sweep)
-	defer drop()
+	// allCtx ends the listings of all zones, and unreachableCtx only those of zones that are known to be unreachable.
+	allCtx, cancelAll := context.WithCancel(ctx)
+	defer cancelAll()
+	unreachableCtx, cancelUnreachable := context.WithCancel(allCtx)
+	defer cancelUnreachable()
 	u := &union{sizes: make(map[string][]int64)}
 	responses := make(chan reply, len(b.zones))
 	for i, z := range b.zones {
-		wait, until := !z.isUnreachable(), sweep
-		if !wait {
-			until = bad
+		isReachable := !z.isUnreachable()
+		zoneCtx := allCtx
+		if !isReachable {
+			zoneCtx = unreachableCtx
 		}
 		go func() {
-			err := z.call(until, opBulk, operation, b.opts.BulkTimeout, func(ctx context.Context) error {
+			err := z.call(zoneCtx, opBulk, operation, b.opts.BulkTimeout, func(ctx context.Context) error {
 				return u.add(list(ctx, z.bucket))
 			})
-			if ctx.Err() == nil && (wait || err == nil) {
+			// A failure does not count if the caller canceled, or if the zone may have been canceled as unreachable.
+			if ctx.Err() == nil && (isReachable || err == nil) {
 				z.listed(err)
 			}
 			responses <- reply{i, err}
@@ -119,16 +124,22 @@ func (b *Bucket) listZones(ctx context.Context, operation string, awaitAll bool,
 	f := &failure{operation: operation}
 	var listed []*zone
 	for range b.zones {
-		if r := <-responses; r.err != nil {
+		r := <-responses
+		if r.err != nil {
 			f.zones = append(f.zones, r.err)
-		} else if listed = append(listed, b.zones[r.i]); len(listed) == b.readQuorum() && !awaitAll {
-			drop()
-			defer time.AfterFunc(b.listTimeout(), cancel).Stop()
+			continue
+		}
+		listed = append(listed, b.zones[r.i])
+		if len(listed) == b.readQuorum() && !awaitAll {
+			// Every acknowledged object is listed now, so the remaining zones get only a limited time.
+			cancelUnreachable()
+			timer := time.AfterFunc(b.listTimeout(), cancelAll)
+			defer timer.Stop()
 		}
 	}
-	sizes, whole := u.take()
+	sizes, isComplete := u.take()
 	switch {
-	case !whole:
+	case !isComplete:
 		return sizes, nil, fmt.Errorf("quorum: %s: more than %d objects", operation, maxListed)
 	case len(listed) < b.readQuorum():
 		f.is = bulkSentinels(ctx, f.zones)
@@ -139,9 +150,11 @@ func (b *Bucket) listZones(ctx context.Context, operation string, awaitAll bool,
 
 // union merges the zones' listings.
 type union struct {
-	mu    sync.Mutex
-	sizes map[string][]int64 // in each zone that has the object, descending; nil once taken
-	full  bool
+	mu sync.Mutex
+	// sizes has, for each name, the sizes of the replicas in descending order. It is nil after take.
+	sizes map[string][]int64
+	// full is set if there were more than maxListed names.
+	full bool
 }
 
 // add merges a zone's listing until it ends or the result has been taken.
@@ -157,6 +170,7 @@ func (u *union) add(objects iter.Seq2[backends.Object, error]) error {
 	return nil
 }
 
+// put adds one replica, and reports whether the listing should continue.
 func (u *union) put(o backends.Object) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -19,20 +19,20 @@ func (b *Bucket) Mark(ctx context.Context, name string, p []byte) error {
 	if err := b.check(ctx, name); err != nil {
 		return fmt.Errorf("quorum: %s: %w", operation, err)
 	}
-	there := b.dispatch(ctx, opWrite, operation, b.zones, func(ctx context.Context, zone backends.Bucket) error {
+	zonePoll := b.dispatch(ctx, opWrite, operation, b.zones, func(ctx context.Context, zone backends.Bucket) error {
 		return backends.Write(ctx, zone, name, p)
 	})
-	defer there.detach()
+	defer zonePoll.detach()
 	tally := NewTally(len(b.zones), b.opts.Quorum)
 	for tally.Verdict() == Possible {
-		i, err := there.next(ctx)
+		i, err := zonePoll.next(ctx)
 		if ctx.Err() != nil {
-			return there.failure(ctx.Err())
+			return zonePoll.failure(ctx.Err())
 		}
 		tally.Vote(i, err == nil || errors.Is(err, backends.ErrExists))
 	}
 	if tally.Verdict() == Lost {
-		return there.failure()
+		return zonePoll.failure()
 	}
 	return nil
 }
@@ -59,18 +59,20 @@ func (b *Bucket) findMarker(ctx context.Context, operation, name string, awaitAl
 	if len(zones) < b.readQuorum() || awaitAll {
 		zones = b.zones
 	}
-	there := b.dispatch(ctx, opRead, operation, zones, func(ctx context.Context, zone backends.Bucket) error {
+	zonePoll := b.dispatch(ctx, opRead, operation, zones, func(ctx context.Context, zone backends.Bucket) error {
 		return zone.ReadAt(ctx, name, make([]byte, 1), 0)
 	})
-	defer there.detach()
+	defer zonePoll.detach()
 	wait, stop := context.WithCancel(ctx)
 	defer stop()
 	var without []*zone
-	for tally := NewTally(len(zones), b.readQuorum()); !tally.Complete(); {
-		i, err := there.next(wait)
+	// A zone votes yes if it lacks the marker, so Committed means that no write quorum has the marker.
+	tally := NewTally(len(zones), b.readQuorum())
+	for !tally.Complete() {
+		i, err := zonePoll.next(wait)
 		switch {
 		case ctx.Err() != nil:
-			return false, nil, there.failure(ctx.Err())
+			return false, nil, zonePoll.failure(ctx.Err())
 		case err == nil || errors.Is(err, backends.ErrRange): // It is empty: its writer was interrupted, or is not done.
 			return true, nil, nil
 		case wait.Err() != nil:
@@ -82,12 +84,14 @@ func (b *Bucket) findMarker(ctx context.Context, operation, name string, awaitAl
 		tally.Vote(i, errors.Is(err, backends.ErrNotFound))
 		switch {
 		case tally.Verdict() == Lost:
-			return false, nil, there.failure()
+			return false, nil, zonePoll.failure()
 		case tally.Verdict() == before || awaitAll:
-		case b.cluster == "":
+			continue
+		case b.cluster == "": // This is not a Strict view.
 			return false, without, nil
 		default: // If the remaining zones respond soon, a Strict view needs no further reads.
-			defer time.AfterFunc(b.opts.HedgeDelay, stop).Stop()
+			timer := time.AfterFunc(b.opts.HedgeDelay, stop)
+			defer timer.Stop()
 		}
 	}
 	return false, without, nil
@@ -140,6 +144,7 @@ func (p *poll) next(ctx context.Context) (int, error) {
 	}
 }
 
+// detach lets the operations that are still running continue as stragglers.
 func (p *poll) detach() {
 	for _, o := range p.ops {
 		o.detach()

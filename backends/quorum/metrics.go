@@ -9,9 +9,9 @@ import (
 
 // metrics are the metrics of a Bucket.
 type metrics struct {
-	copies     *prometheus.CounterVec
-	closes     *prometheus.CounterVec
-	collectors []prometheus.Collector
+	abandonedReplicas *prometheus.CounterVec
+	closes            *prometheus.CounterVec
+	collectors        []prometheus.Collector
 }
 
 func newMetrics(b *Bucket) *metrics {
@@ -19,11 +19,11 @@ func newMetrics(b *Bucket) *metrics {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "walbridge_quorum_" + name, Help: help}, labels)
 	}
 	m := &metrics{
-		copies: counter("abandoned_replicas_total", "Object replicas left missing or incomplete.", "zone", "reason"),
-		closes: counter("closes_total", "Object writers closed in the background.", "zone", "result"),
+		abandonedReplicas: counter("abandoned_replicas_total", "Object replicas left missing or incomplete.", "zone", "reason"),
+		closes:            counter("closes_total", "Object writers closed in the background.", "zone", "result"),
 	}
 	m.collectors = []prometheus.Collector{
-		m.copies, m.closes,
+		m.abandonedReplicas, m.closes,
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "walbridge_quorum_under_replicated_frames_total",
 			Help: "Acknowledged frames that are missing from at least one bucket.",
@@ -47,8 +47,8 @@ func (m *metrics) register(r prometheus.Registerer) error {
 
 // zoneMetrics are the metrics of one zone.
 type zoneMetrics struct {
-	copies map[string]prometheus.Counter // by reason
-	closes map[string]prometheus.Counter // by result
+	abandonedReplicas map[string]prometheus.Counter // by reason
+	closes            map[string]prometheus.Counter // by result
 }
 
 // The results of closes.
@@ -64,7 +64,7 @@ var results = []string{resultOK, resultError, resultTimeout, resultCanceled, res
 
 // ofZone returns the zone's metrics, all exposed from the start.
 func (m *metrics) ofZone(z *zone) *zoneMetrics {
-	curry := func(vec *prometheus.CounterVec, values ...string) map[string]prometheus.Counter {
+	byLabel := func(vec *prometheus.CounterVec, values ...string) map[string]prometheus.Counter {
 		counters := make(map[string]prometheus.Counter, len(values))
 		for _, value := range values {
 			counters[value] = vec.WithLabelValues(z.name, value)
@@ -81,13 +81,13 @@ func (m *metrics) ofZone(z *zone) *zoneMetrics {
 		return 0
 	}))
 	return &zoneMetrics{
-		copies: curry(m.copies, reasons...),
-		closes: curry(m.closes, results...),
+		abandonedReplicas: byLabel(m.abandonedReplicas, reasons...),
+		closes:            byLabel(m.closes, results...),
 	}
 }
 
 // abandoned counts an object that is missing or incomplete in the zone.
-func (m *zoneMetrics) abandoned(reason string) { m.copies[reason].Inc() }
+func (m *zoneMetrics) abandoned(reason string) { m.abandonedReplicas[reason].Inc() }
 
 // closed counts the closing of a zone writer by its result.
 func (m *zoneMetrics) closed(err error) { m.closes[resultOf(err)].Inc() }

@@ -13,10 +13,11 @@ import (
 type opKind int
 
 const (
-	// opBulk is a listing or a deletion. It does not count, because stores throttle these separately.
+	// opBulk is a listing or a deletion. Its result does not affect the zone's health, because stores throttle these
+	// requests separately.
 	opBulk opKind = iota
-	// opRead counts as a failure unless it was throttled. Its success closes the breaker only of a zone that is never
-	// written.
+	// opRead is a read. Its failure counts against the zone unless it was throttled. Its success closes the breaker
+	// only if the zone has never been written to.
 	opRead
 	// opOpen is a Create or Close. Only its failure counts, because some backends do not contact the service for it.
 	opOpen
@@ -52,8 +53,16 @@ type op struct {
 	cancel   context.CancelFunc
 	watchdog *time.Timer
 
-	// Guarded by zone.mu.
-	reported, ended, late, aborted bool
+	// The remaining fields are guarded by zone.mu.
+
+	// reported is set if the watchdog has reported a timeout.
+	reported bool
+	// ended is set once the backend call has returned.
+	ended bool
+	// isStraggler is set if the caller returned before the backend call did.
+	isStraggler bool
+	// aborted is set if the op was canceled on purpose, so that its failure does not count against the zone.
+	aborted bool
 }
 
 // begin starts an op. It fails if the zone has MaxOps operations in progress.
@@ -66,7 +75,9 @@ func (z *zone) begin(ctx context.Context, kind opKind, operation string, bytes i
 		return nil, fmt.Errorf("zone %s: %s: %w (%d)", z.name, operation, errBusy, z.load.ops)
 	}
 	z.load.ops++
-	z.written = z.written || kind == opOpen || kind == opWrite
+	if kind == opOpen || kind == opWrite {
+		z.written = true
+	}
 	o := &op{zone: z, kind: kind, operation: operation, bytes: bytes, timeout: timeout, report: report}
 	o.ctx, o.cancel = context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	o.watchdog = time.AfterFunc(timeout+z.opts.Grace, o.abandon)
@@ -101,12 +112,11 @@ func (o *op) end(err error) {
 	o.zone.mu.Lock()
 	o.ended = true
 	reported := o.reported
-	// If write probes are free, reads do not postpone them.
-	if !o.aborted && (o.kind == opWrite || o.kind != opOpen && !o.zone.bucket.Caps().FreeRequests) {
+	if !o.aborted && o.postponesProbe() {
 		o.zone.lastActivity = time.Now()
 	}
 	o.zone.load.ops--
-	if o.late {
+	if o.isStraggler {
 		o.zone.load.stragglers--
 		o.zone.load.stragglerBytes -= o.bytes
 	}
@@ -117,7 +127,7 @@ func (o *op) end(err error) {
 		if !o.aborted && o.kind.countsAsFailure(err) {
 			o.zone.failed(err)
 		}
-	case o.kind == opWrite, o.kind == opRead && !o.zone.written:
+	case o.kind == opWrite || (o.kind == opRead && !o.zone.written):
 		o.zone.succeeded()
 	}
 	o.zone.mu.Unlock()
@@ -126,15 +136,27 @@ func (o *op) end(err error) {
 	}
 }
 
+// postponesProbe reports whether the op counts as activity, which postpones the zone's next probe.
+func (o *op) postponesProbe() bool {
+	switch o.kind {
+	case opWrite:
+		return true
+	case opOpen:
+		return false // Some backends do not contact the service for it.
+	}
+	// If requests are free, idle zones are probed with writes, and a read or a listing cannot replace those.
+	return !o.zone.bucket.Caps().FreeRequests
+}
+
 // detach marks the op as a straggler: its caller has returned. If the zone would then exceed MaxStragglerBytes, detach cancels
 // the op and returns false. It is a no-op after end.
 func (o *op) detach() bool {
 	o.zone.mu.Lock()
 	defer o.zone.mu.Unlock()
-	if o.ended || o.late {
+	if o.ended || o.isStraggler {
 		return true
 	}
-	o.late = true
+	o.isStraggler = true
 	o.zone.load.stragglers++
 	o.zone.load.stragglerBytes += o.bytes
 	fits := o.zone.load.stragglerBytes <= o.zone.opts.MaxStragglerBytes

@@ -86,8 +86,13 @@ func (o Options) check(zones []backends.Zone) error {
 	if n == 0 || n > MaxZones {
 		return fmt.Errorf("quorum: %d zones, want 1 to %d", n, MaxZones)
 	}
-	if least := n/2 + 1; o.Quorum < least && !o.ReadOnly || o.Quorum < 1 || o.Quorum > n {
-		return fmt.Errorf("quorum: a quorum of %d of %d zones, want %d to %d", o.Quorum, n, n/2+1, n)
+	majority := n/2 + 1
+	minQuorum := majority
+	if o.ReadOnly {
+		minQuorum = 1
+	}
+	if o.Quorum < minQuorum || o.Quorum > n {
+		return fmt.Errorf("quorum: a quorum of %d of %d zones, want %d to %d", o.Quorum, n, majority, n)
 	}
 	names := make(map[string]bool, n)
 	for _, z := range zones {

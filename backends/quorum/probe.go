@@ -63,7 +63,8 @@ const (
 func (z *zone) nextProbe() (time.Duration, probeKind) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	now, rule := time.Now(), z.opts.breakerRule()
+	now := time.Now()
+	rule := z.opts.breakerRule()
 	switch {
 	case z.breaker.state(now, rule) != closed:
 		return z.breaker.remainingCooldown(now, rule), writeProbe
@@ -95,23 +96,32 @@ func (p *prober) probe(ctx context.Context, kind probeKind) {
 			return p.bucket.ReadAt(ctx, name, make([]byte, 1), 0)
 		})
 	} else {
-		p.restartCooldown(time.Now().Add(p.opts.ZoneTimeout + p.opts.Grace))
-		leftovers := append(slices.Clone(p.leftovers[max(0, len(p.leftovers)-maxLeftovers):]), name)
-		p.leftovers = leftovers
-		deleted := make(chan struct{}, 1)
-		_ = p.call(ctx, opWrite, "probe "+name, p.opts.ZoneTimeout, func(ctx context.Context) error { // It may outlive this call.
-			return writeAndDelete(ctx, p.bucket, name, leftovers, deleted)
-		})
-		select {
-		case <-deleted:
-			p.leftovers = nil
-		default:
-		}
-		p.restartCooldown(time.Now())
+		p.probeWithWrite(ctx, name)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lastActivity = time.Now() // Even if it was at its MaxOps limit.
+	p.lastActivity = time.Now() // Even if the probe could not start because the zone was at its MaxOps limit.
+}
+
+// probeWithWrite writes the object name, and then deletes it together with the leftovers of earlier probes.
+func (p *prober) probeWithWrite(ctx context.Context, name string) {
+	latestEnd := time.Now().Add(p.opts.ZoneTimeout + p.opts.Grace)
+	p.restartCooldown(latestEnd)
+
+	// The backend call may outlive this function, so it gets its own slice, and reports through a channel.
+	oldestKept := max(0, len(p.leftovers)-maxLeftovers)
+	leftovers := append(slices.Clone(p.leftovers[oldestKept:]), name)
+	p.leftovers = leftovers
+	deleted := make(chan struct{}, 1)
+	_ = p.call(ctx, opWrite, "probe "+name, p.opts.ZoneTimeout, func(ctx context.Context) error {
+		return writeAndDelete(ctx, p.bucket, name, leftovers, deleted)
+	})
+	select {
+	case <-deleted:
+		p.leftovers = nil
+	default:
+	}
+	p.restartCooldown(time.Now())
 }
 
 // restartCooldown keeps real writes away from a zone that is down for an interval from t, because a probe is in

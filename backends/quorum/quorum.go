@@ -120,7 +120,8 @@ func (b *Bucket) Caps() backends.Caps {
 	all := backends.Caps{Appends: math.MaxInt, MaxAppend: math.MaxInt64}
 	for _, z := range b.zones {
 		caps := z.bucket.Caps()
-		all.Appends, all.MaxAppend = min(all.Appends, caps.Appends), min(all.MaxAppend, caps.MaxAppend)
+		all.Appends = min(all.Appends, caps.Appends)
+		all.MaxAppend = min(all.MaxAppend, caps.MaxAppend)
 		all.Provisional = all.Provisional || caps.Provisional
 	}
 	return all
@@ -151,8 +152,8 @@ func (b *Bucket) Close() error {
 		}
 	}
 	for _, z := range b.zones {
-		close := func(context.Context) error { return z.bucket.Close() }
-		errs = append(errs, z.call(context.Background(), opOpen, "close", b.opts.ZoneTimeout, close))
+		closeBucket := func(context.Context) error { return z.bucket.Close() }
+		errs = append(errs, z.call(context.Background(), opOpen, "close", b.opts.ZoneTimeout, closeBucket))
 	}
 	return errors.Join(errs...)
 }

@@ -41,7 +41,8 @@ func (b *Bucket) ReadValid(ctx context.Context, name string, length int, off int
 			bucket: b, operation: operation, name: name, n: length, off: off, check: valid, awaitAll: awaitAll,
 			order: b.readOrder(), responses: make(chan response, len(b.zones)), isBulk: ctx.Value(bulkKey{}) != nil,
 		}
-		if p, err = r.run(ctx); !isMissing(err) {
+		p, err = r.run(ctx)
+		if !isMissing(err) {
 			return nil
 		}
 		return r.without
@@ -53,9 +54,14 @@ func isMissing(err error) bool {
 	return errors.Is(err, backends.ErrNotFound) || errors.Is(err, backends.ErrRange)
 }
 
-// The minimum hedge delay and timeout of the reads of a Bulk context.
-const bulkHedgeDelay, bulkReadTimeout = time.Second, 5 * time.Second
+const (
+	// bulkHedgeDelay is the minimum hedge delay of a read with a Bulk context.
+	bulkHedgeDelay = time.Second
+	// bulkReadTimeout is the minimum timeout of a read with a Bulk context.
+	bulkReadTimeout = 5 * time.Second
+)
 
+// bulkKey is the context key that Bulk sets.
 type bulkKey struct{}
 
 // Bulk returns a context for reads that need throughput rather than latency. Concurrent reads that saturate the
@@ -64,15 +70,15 @@ func Bulk(ctx context.Context) context.Context { return context.WithValue(ctx, b
 
 // readOrder returns the zones in the order in which to read them.
 func (b *Bucket) readOrder() []*zone {
-	var well, isUnreachable []*zone
+	var reachable, unreachable []*zone
 	for _, z := range b.zones {
 		if z.isUnreachable() {
-			isUnreachable = append(isUnreachable, z)
+			unreachable = append(unreachable, z)
 		} else {
-			well = append(well, z)
+			reachable = append(reachable, z)
 		}
 	}
-	return append(well, isUnreachable...)
+	return append(reachable, unreachable...)
 }
 
 // read reads one range, trying the zones in order. It is not safe for concurrent use.
@@ -102,13 +108,15 @@ type response struct {
 }
 
 // addFailure records a response without the bytes.
-func (r *read) addFailure(a response) {
-	r.errs = append(r.errs, a.err)
-	if isMissing(a.err) {
-		r.without = append(r.without, a.zone)
+func (r *read) addFailure(resp response) {
+	r.errs = append(r.errs, resp.err)
+	if isMissing(resp.err) {
+		r.without = append(r.without, resp.zone)
 	}
 }
 
+// run returns the bytes of the first zone that has them intact. It starts a read from one more zone whenever a zone
+// fails or the hedge delay passes.
 func (r *read) run(ctx context.Context) ([]byte, error) {
 	// Let the other reads finish: they show whether their zones are healthy, and have been paid for.
 	defer func() {
@@ -118,18 +126,19 @@ func (r *read) run(ctx context.Context) ([]byte, error) {
 	}()
 	hedge := time.NewTimer(r.hedgeDelay())
 	defer hedge.Stop()
-	for r.next(ctx); r.outcome() == nil && len(r.errs) < r.contacted; {
+	r.startNext(ctx)
+	for r.outcome() == nil && r.hasPendingReads() {
 		select {
-		case a := <-r.responses:
-			if a.err == nil {
-				return a.p, nil
+		case resp := <-r.responses:
+			if resp.err == nil {
+				return resp.p, nil
 			}
-			r.addFailure(a)
-			if r.outcome() != nil || !r.next(ctx) {
+			r.addFailure(resp)
+			if r.outcome() != nil || !r.startNext(ctx) {
 				continue
 			}
 		case <-hedge.C:
-			if !r.next(ctx) {
+			if !r.startNext(ctx) {
 				continue
 			}
 		case <-ctx.Done():
@@ -143,25 +152,32 @@ func (r *read) run(ctx context.Context) ([]byte, error) {
 	return r.tryRemaining(ctx)
 }
 
-// tryRemaining tries the remaining zones although no quorum can have the bytes: one may still have a replica if another zone lost
-// its own and was replaced. That is rare and the zones may be down, so it waits at most for HedgeDelay.
+// hasPendingReads reports whether a zone that was contacted has not responded yet.
+func (r *read) hasPendingReads() bool { return len(r.errs) < r.contacted }
+
+// tryRemaining tries the remaining zones although no quorum can have the bytes. A zone may still have a replica, if
+// another bucket of the write quorum was lost and replaced. That is rare and the zones may be down, so it waits at most
+// for HedgeDelay, unless awaitAll is set.
 func (r *read) tryRemaining(ctx context.Context) ([]byte, error) {
-	r.order = slices.DeleteFunc(r.order, func(z *zone) bool { return !r.awaitAll && !z.try() })
-	for r.next(ctx) {
+	if !r.awaitAll {
+		r.order = slices.DeleteFunc(r.order, func(z *zone) bool { return !z.try() })
 	}
-	returned := time.NewTimer(r.hedgeDelay())
-	defer returned.Stop()
+	for len(r.order) > 0 {
+		r.startNext(ctx)
+	}
+	deadline := time.NewTimer(r.hedgeDelay())
+	defer deadline.Stop()
 	if r.awaitAll {
-		returned.Stop() // Every zone responds or times out.
+		deadline.Stop() // Every zone responds or times out.
 	}
-	for len(r.errs) < r.contacted {
+	for r.hasPendingReads() {
 		select {
-		case a := <-r.responses:
-			if a.err == nil {
-				return a.p, nil
+		case resp := <-r.responses:
+			if resp.err == nil {
+				return resp.p, nil
 			}
-			r.addFailure(a)
-		case <-returned.C:
+			r.addFailure(resp)
+		case <-deadline.C:
 			return nil, r.failure()
 		case <-ctx.Done():
 			return nil, r.failure()
@@ -182,7 +198,8 @@ const minThroughput = 32 << 20
 
 // withTransferTime adds the transfer time to the time to first byte d.
 func (r *read) withTransferTime(d time.Duration) time.Duration {
-	return d + (time.Duration(r.n) * time.Second / minThroughput).Truncate(time.Millisecond)
+	transferTime := time.Duration(r.n) * time.Second / minThroughput
+	return d + transferTime.Truncate(time.Millisecond)
 }
 
 func (r *read) timeout() time.Duration {
@@ -202,9 +219,9 @@ func (r *read) hedgeDelay() time.Duration {
 	return r.timeout() + r.bucket.opts.Grace // By then the zone has failed.
 }
 
-// next starts a read from the next zone, if there is one. Each zone reads into its own buffer: a slow one must not write into the
-// caller's after the read has returned.
-func (r *read) next(ctx context.Context) bool {
+// startNext starts a read from the next zone, and reports whether there was such a zone. Each zone reads into its own
+// buffer, because a slow zone must not write into the caller's buffer after the read has returned.
+func (r *read) startNext(ctx context.Context) bool {
 	if len(r.order) == 0 {
 		return false
 	}
@@ -247,14 +264,17 @@ func readFailure(operation string, errs []error, zones, quorum int) error {
 // readOutcome returns the outcome that the remaining zones cannot change: no quorum has the range (ErrNotFound,
 // ErrRange), or every replica is corrupt (ErrChecksum). It returns nil while the outcome is open.
 func readOutcome(errs []error, zones, quorum int) error {
-	missing, short, corrupt := count(errs, backends.ErrNotFound), count(errs, backends.ErrRange),
-		count(errs, backends.ErrChecksum)
-	answered := missing + short + corrupt
+	missing := count(errs, backends.ErrNotFound)
+	short := count(errs, backends.ErrRange)
+	corrupt := count(errs, backends.ErrChecksum)
+	responded := missing + short + corrupt
 	switch {
-	case corrupt > 0 && answered == zones:
+	case corrupt > 0 && responded == zones:
 		return backends.ErrChecksum
-	case corrupt > 0 || answered <= zones-quorum:
-		return nil
+	case corrupt > 0:
+		return nil // Another zone may have an intact replica.
+	case responded <= zones-quorum:
+		return nil // The other zones could still form a quorum that has the range.
 	case short > 0:
 		return backends.ErrRange
 	}

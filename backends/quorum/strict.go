@@ -40,7 +40,10 @@ func (b *Bucket) withReadQuorum(ctx context.Context, operation string, read func
 		read(false)
 		return nil
 	}
-	for attempt, awaitAll := 1, false; ; attempt++ {
+	const maxAttempts = 3
+	awaitAll := false
+	for attempt := 1; ; attempt++ {
+		// A response counts only if its bucket had the same verified ID before and after the read.
 		known := make(map[*zone]*string, len(b.zones))
 		for _, z := range b.zones {
 			known[z] = z.completeID.Load()
@@ -60,8 +63,10 @@ func (b *Bucket) withReadQuorum(ctx context.Context, operation string, read func
 		if complete >= b.readQuorum() {
 			return nil
 		}
+		// The zones that were verified just now count in the next attempt. If even they do not suffice, only responses
+		// from all zones can be conclusive.
 		needsAll := complete+count(errs, errUnverified) < b.readQuorum()
-		if ctx.Err() != nil || awaitAll && needsAll || attempt == 3 {
+		if ctx.Err() != nil || (awaitAll && needsAll) || attempt == maxAttempts {
 			return &failure{operation: operation, is: bulkSentinels(ctx, nil), zones: errs}
 		}
 		awaitAll = needsAll

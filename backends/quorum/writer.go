@@ -35,7 +35,8 @@ func (b *Bucket) create(ctx context.Context, name string) (backends.Writer, erro
 	r := newRound(ctx, opOpen, "create "+name, len(b.zones), b.opts.Quorum)
 	w.mu.Lock()
 	for i := range w.zones {
-		w.zones[i].w, w.zones[i].zone = w, b.zones[i]
+		w.zones[i].w = w
+		w.zones[i].zone = b.zones[i]
 		w.dispatch(r, i)
 	}
 	w.useReserves(r)
@@ -56,7 +57,8 @@ func (b *Bucket) create(ctx context.Context, name string) (backends.Writer, erro
 // Append implements backends.Writer.
 func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 	r := newRound(ctx, opWrite, "append "+w.name, len(w.zones), w.bucket.opts.Quorum)
-	r.p, r.crc = p, crc
+	r.p = p
+	r.crc = crc
 	w.awaitStragglers(ctx)
 	err := w.start(ctx, r)
 	if err != nil {
@@ -124,7 +126,8 @@ func (w *writer) start(ctx context.Context, r *round) error {
 
 // dispatch sends r to zone i, or holds the zone in reserve if it is down or overloaded. The caller holds mu.
 func (w *writer) dispatch(r *round, i int) {
-	if r.reserveReasons[i] = w.zones[i].zone.skipReason(int64(len(r.p))); r.reserveReasons[i] == "" {
+	r.reserveReasons[i] = w.zones[i].zone.skipReason(int64(len(r.p)))
+	if r.reserveReasons[i] == "" {
 		w.put(r, i)
 	}
 }

@@ -120,7 +120,8 @@ func (z *zone) isDown() bool {
 	return z.breaker.state(time.Now(), z.opts.breakerRule()) != closed
 }
 
-// try reports whether the zone may be contacted: it is up, or its cooldown has elapsed.
+// try reports whether the zone may be contacted: it is up, or its cooldown has elapsed. In the second case, try
+// restarts the cooldown, so that only one caller contacts the zone.
 func (z *zone) try() bool {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -135,12 +136,15 @@ func (z *zone) try() bool {
 // listingRule limits how often listings wait for a zone whose previous listings failed or timed out.
 var listingRule = breakerRule{failures: 3, interval: 10 * time.Second}
 
-// isUnreachable reports whether the zone is down or failed its recent listings, the only signal for read-only commands.
+// isUnreachable reports whether the zone is down or, without Options.AwaitAll, has failed its recent listings. A
+// read-only command has no other sign of an outage than failed listings.
 func (z *zone) isUnreachable() bool {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	return z.breaker.state(time.Now(), z.opts.breakerRule()) != closed ||
-		!z.opts.AwaitAll && z.listings.state(time.Now(), listingRule) == open
+	if z.breaker.state(time.Now(), z.opts.breakerRule()) != closed {
+		return true
+	}
+	return !z.opts.AwaitAll && z.listings.state(time.Now(), listingRule) == open
 }
 
 // listed records the result of a listing for which others waited.
@@ -156,10 +160,12 @@ func (z *zone) listed(err error) {
 
 // failed records a failure. The caller holds mu.
 func (z *zone) failed(err error) {
-	now, rule := time.Now(), z.opts.breakerRule()
+	now := time.Now()
+	rule := z.opts.breakerRule()
 	before := z.breaker.state(now, rule)
 	z.breaker = z.breaker.failed(now, rule)
-	z.lastErr, z.lastErrTime = err, now
+	z.lastErr = err
+	z.lastErrTime = now
 	if before == closed && z.breaker.state(now, rule) != closed {
 		z.downSince = now
 		z.opts.Logger.Warn("bucket is down; circuit breaker open until a probe succeeds", "zone", z.name, "err", err,
@@ -175,7 +181,9 @@ func (z *zone) failed(err error) {
 func (z *zone) succeeded() {
 	if z.breaker.state(time.Now(), z.opts.breakerRule()) != closed {
 		z.opts.Logger.Info("bucket recovered", "zone", z.name, "down", time.Since(z.downSince).Round(time.Millisecond))
-		z.lastErr, z.lastErrTime, z.downSince = nil, time.Time{}, time.Time{}
+		z.lastErr = nil
+		z.lastErrTime = time.Time{}
+		z.downSince = time.Time{}
 	}
 	z.breaker = z.breaker.succeeded()
 }

@@ -53,6 +53,8 @@ func (zw *zoneWriter) do(t task) {
 	zw.zone.running.run(func() { zw.run(t, zw.tasks) })
 }
 
+// run is the zone's goroutine. It opens the object, appends the frames of tasks until that channel is closed, and
+// closes the object.
 func (zw *zoneWriter) run(open task, tasks <-chan task) {
 	defer zw.exit()
 	store, err := zw.zone.bucket.Create(open.op.ctx, zw.w.name)
@@ -84,7 +86,8 @@ func (zw *zoneWriter) exit() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	zw.running = false
-	if w.running--; w.running == 0 {
+	w.running--
+	if w.running == 0 {
 		w.bucket.writers.CompareAndDelete(w.name, w)
 	}
 	w.wake()
@@ -101,7 +104,8 @@ func (zw *zoneWriter) done() {
 // drop drops the zone from the object. The caller holds mu.
 func (zw *zoneWriter) drop(reason string, err error) {
 	if zw.dropErr == nil {
-		zw.dropErr, zw.reason = err, reason
+		zw.dropErr = err
+		zw.reason = reason
 		if zw.w.opened {
 			zw.count()
 		}
