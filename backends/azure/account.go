@@ -9,9 +9,10 @@ import (
 
 // Account holds the storage account settings that affect latency and cost.
 type Account struct {
-	// Premium reports whether it is a premium block blob account. SKU is its kind of redundancy, such as Premium_ZRS.
+	// Premium reports whether it is a premium block blob account.
 	Premium bool
-	SKU     string
+	// SKU is the account's kind of redundancy, such as Premium_ZRS.
+	SKU string
 	// SoftDeleteRetention is how long deleted blobs are retained and billed.
 	SoftDeleteRetention time.Duration
 }
@@ -31,8 +32,10 @@ func (b *Bucket) Account(ctx context.Context) (a Account, err error) {
 		if getErr != nil {
 			return getErr
 		}
-		if p := settings.DeleteRetentionPolicy; p != nil && p.Days != nil && p.Enabled != nil && *p.Enabled {
-			a.SoftDeleteRetention = time.Duration(*p.Days) * 24 * time.Hour
+		policy := settings.DeleteRetentionPolicy
+		isEnabled := policy != nil && policy.Enabled != nil && *policy.Enabled
+		if isEnabled && policy.Days != nil {
+			a.SoftDeleteRetention = time.Duration(*policy.Days) * 24 * time.Hour
 		}
 		return nil
 	})

@@ -31,8 +31,10 @@ var Caps = backends.Caps{Appends: 50_000, MaxAppend: 100_000_000}
 
 // Options configure a Bucket. Account and Container are required.
 type Options struct {
-	// Account is the storage account, and Container the container in it.
-	Account, Container string
+	// Account is the name of the storage account.
+	Account string
+	// Container is the name of the container in the account.
+	Container string
 	// Prefix is the directory in the container for all objects; "" is the container itself.
 	Prefix string
 	// Endpoint is the URL of the account's blob service. Default: https://<account>.blob.core.windows.net.
@@ -57,20 +59,24 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	defer cancel()
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	b := &Bucket{options: o, http: newHTTPClient()}
-	err := o.validate()
-	if err == nil {
-		err = b.connect(ctx)
-	}
-	if err == nil {
-		err = do(ctx, func(ctx context.Context) error {
-			_, getErr := b.client.GetProperties(ctx, nil)
-			return getErr
-		})
-	}
-	if err != nil {
+	if err := b.open(ctx); err != nil {
 		return nil, errors.Join(b.wrapError("open", "", err), b.Close())
 	}
 	return b, nil
+}
+
+// open validates the options, creates the clients, and reads the container's properties to test them.
+func (b *Bucket) open(ctx context.Context) error {
+	if err := b.options.validate(); err != nil {
+		return err
+	}
+	if err := b.connect(ctx); err != nil {
+		return err
+	}
+	return do(ctx, func(ctx context.Context) error {
+		_, err := b.client.GetProperties(ctx, nil)
+		return err
+	})
 }
 
 // Caps implements backends.Bucket.

@@ -11,8 +11,8 @@ import (
 	"github.com/walbridge/walbridge/backends/internal/credfile"
 )
 
-// certificateVariable names a service principal's certificate file, which the SDK reads only once. It rereads the token
-// file of a workload identity by itself.
+// certificateVariable is the environment variable with the path of a service principal's certificate. The SDK reads
+// that file only once, so this package watches it. The SDK does reread the token file of a workload identity.
 const certificateVariable = "AZURE_CLIENT_CERTIFICATE_PATH"
 
 // startDefaultChain returns a tokenRefresher for the default credential chain, which it recreates when the certificate
@@ -30,7 +30,8 @@ func startDefaultChain(ctx context.Context, o azcore.ClientOptions, log *slog.Lo
 		return t, err
 	}
 	reload := func(ctx context.Context) error {
-		// The chain would skip an invalid certificate, and continue to the managed identity.
+		// Validate the certificate first, because the chain would skip an invalid certificate and use the managed
+		// identity.
 		if _, err := azidentity.NewEnvironmentCredential(nil); err != nil {
 			return err
 		}

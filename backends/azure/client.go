@@ -46,7 +46,8 @@ func newHTTPClient() *http.Client {
 	return &http.Client{Transport: t}
 }
 
-// connect resolves the credentials and logs the identity that they belong to.
+// connect creates the SDK's clients, and logs the identity that they use. It uses the account key if one is set, and
+// otherwise the SDK's default credential chain.
 func (b *Bucket) connect(ctx context.Context) error {
 	o := b.options
 	options := &service.ClientOptions{
@@ -59,24 +60,30 @@ func (b *Bucket) connect(ctx context.Context) error {
 		ExpectContinueBehavior: service.ExpectContinueOptions{Mode: service.ExpectContinueModeOff},
 	}
 	log := o.Logger.With("account", o.Account, "container", o.Container)
-	identity, source := "account key", keyVariable
+	var identity, source string
 	if key := os.Getenv(keyVariable); key != "" {
 		credential, err := service.NewSharedKeyCredential(o.Account, key)
 		if err != nil {
 			return fmt.Errorf("%s: %w", keyVariable, err)
 		}
-		if b.service, err = service.NewClientWithSharedKeyCredential(o.ServiceURL(), credential, options); err != nil {
+		b.service, err = service.NewClientWithSharedKeyCredential(o.ServiceURL(), credential, options)
+		if err != nil {
 			return err
 		}
+		identity = "account key"
+		source = keyVariable
 	} else {
-		var err error
-		if b.tokens, err = startDefaultChain(ctx, azcore.ClientOptions{}, log); err != nil {
+		tokens, err := startDefaultChain(ctx, azcore.ClientOptions{}, log)
+		if err != nil {
 			return fmt.Errorf("%s is not set, and DefaultAzureCredential failed: %w", keyVariable, err)
 		}
-		if b.service, err = service.NewClient(o.ServiceURL(), b.tokens, options); err != nil {
+		b.tokens = tokens
+		b.service, err = service.NewClient(o.ServiceURL(), tokens, options)
+		if err != nil {
 			return err
 		}
-		identity, source = b.tokens.principal(), "DefaultAzureCredential"
+		identity = tokens.principal()
+		source = "DefaultAzureCredential"
 	}
 	b.client = b.service.NewContainerClient(o.Container)
 	log.Info("bucket credentials resolved", "identity", identity, "source", source)

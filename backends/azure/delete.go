@@ -16,6 +16,7 @@ func (b *Bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	return objstore.DeleteEach(ctx, names, b.delete, wrap)
 }
 
+// delete deletes one blob. A missing blob counts as deleted, but a missing container is an error.
 func (b *Bucket) delete(ctx context.Context, name string) error {
 	return do(ctx, func(ctx context.Context) error {
 		_, err := b.client.NewBlobClient(b.blob(name)).Delete(ctx, nil)

@@ -21,7 +21,8 @@ func do(ctx context.Context, op func(context.Context) error) error {
 	})
 }
 
-var statuses = map[int]retry.Class{
+// retriableStatuses has the HTTP statuses after which a request is retried.
+var retriableStatuses = map[int]retry.Class{
 	http.StatusRequestTimeout:      retry.Transient,
 	http.StatusTooManyRequests:     retry.Throttled,
 	http.StatusInternalServerError: retry.Transient,
@@ -30,15 +31,19 @@ var statuses = map[int]retry.Class{
 	http.StatusGatewayTimeout:      retry.Transient,
 }
 
+// nonRetriable is implemented by the errors that the SDK and its credential types mark as permanent.
+type nonRetriable interface {
+	error
+	NonRetriable()
+}
+
+// retryClass returns whether and how a request that failed with err is retried.
 func retryClass(err error) retry.Class {
 	if s := status(err); s != 0 {
-		return statuses[s] // retry.Permanent if the status is not in the map
+		return retriableStatuses[s] // retry.Permanent if the status is not in the map
 	}
-	// The SDK and its credential types mark non-retriable errors.
-	if _, isPermanent := errors.AsType[interface {
-		error
-		NonRetriable()
-	}](err); isPermanent || errors.Is(err, backends.ErrRange) {
+	_, isPermanent := errors.AsType[nonRetriable](err)
+	if isPermanent || errors.Is(err, backends.ErrRange) {
 		return retry.Permanent
 	}
 	return retry.Transient // The response is missing or truncated.
@@ -47,7 +52,7 @@ func retryClass(err error) retry.Class {
 // errNoContainer is not ErrNotFound, which is about objects.
 var errNoContainer = errors.New("the account has no such container")
 
-// The sentinels of package backends for Azure's errors, by code, otherwise by status.
+// The sentinels of package backends for Azure's errors, by error code and by HTTP status. The code takes precedence.
 var (
 	sentinelCodes = map[bloberror.Code]error{
 		bloberror.BlobAlreadyExists:      backends.ErrExists,

@@ -21,11 +21,11 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 			return
 		}
 		prefix := objstore.DirPrefix(b.options.Prefix, dir)
-		from := func(marker *string) *runtime.Pager[container.ListBlobsFlatResponse] {
+		newPager := func(marker *string) *runtime.Pager[container.ListBlobsFlatResponse] {
 			return b.client.NewListBlobsFlatPager(&container.ListBlobsFlatOptions{Prefix: &prefix, Marker: marker})
 		}
-		next := func(page container.ListBlobsFlatResponse) *string { return page.NextMarker }
-		for page, err := range pages(ctx, from, next) {
+		nextMarker := func(page container.ListBlobsFlatResponse) *string { return page.NextMarker }
+		for page, err := range pages(ctx, newPager, nextMarker) {
 			if err != nil {
 				yield(backends.Object{}, b.wrapError("list", dir, err))
 				return
@@ -46,11 +46,11 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error
 		return nil, b.wrapError("list directories of", dir, err)
 	}
 	prefix := objstore.DirPrefix(b.options.Prefix, dir)
-	from := func(marker *string) *runtime.Pager[container.ListBlobsHierarchyResponse] {
+	newPager := func(marker *string) *runtime.Pager[container.ListBlobsHierarchyResponse] {
 		return b.client.NewListBlobsHierarchyPager("/", &container.ListBlobsHierarchyOptions{Prefix: &prefix, Marker: marker})
 	}
-	next := func(page container.ListBlobsHierarchyResponse) *string { return page.NextMarker }
-	for page, err := range pages(ctx, from, next) {
+	nextMarker := func(page container.ListBlobsHierarchyResponse) *string { return page.NextMarker }
+	for page, err := range pages(ctx, newPager, nextMarker) {
 		if err != nil {
 			return nil, b.wrapError("list directories of", dir, err)
 		}
@@ -64,22 +64,27 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error
 	return dirs, nil
 }
 
-// pages yields every page and stops at the first error. A failed pager cannot be resumed, so each attempt creates a new
-// one by calling from with the continuation marker. The next function returns a page's continuation marker.
+// pages yields every page of a listing, and stops at the first error. A failed pager cannot be resumed, so each attempt
+// calls newPager with the continuation marker, which is nil for the first page. nextMarker returns the marker that
+// continues after a page.
 func pages[T any](
-	ctx context.Context, from func(marker *string) *runtime.Pager[T], next func(T) *string,
+	ctx context.Context, newPager func(marker *string) *runtime.Pager[T], nextMarker func(T) *string,
 ) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		for marker, more := (*string)(nil), true; more; more = marker != nil && *marker != "" {
+		var marker *string
+		for {
 			var page T
 			err := do(ctx, func(ctx context.Context) (err error) {
-				page, err = from(marker).NextPage(ctx)
+				page, err = newPager(marker).NextPage(ctx)
 				return err
 			})
 			if !yield(page, err) || err != nil {
 				return
 			}
-			marker = next(page)
+			marker = nextMarker(page)
+			if marker == nil || *marker == "" {
+				return
+			}
 		}
 	}
 }

@@ -14,23 +14,28 @@ import (
 
 // ReadAt implements backends.Bucket. It does not verify a checksum: the daemon's frames have one.
 func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
-	err := backends.CheckName(name)
-	switch {
-	case err != nil:
-	case ctx.Err() != nil:
-		err = ctx.Err()
-	case off < 0 || off > math.MaxInt64-int64(len(p)):
-		err = backends.ErrRange
-	default:
-		object := b.client.NewBlobClient(b.blob(name))
-		err = do(ctx, func(ctx context.Context) error { return read(ctx, object, p, off) })
-	}
-	if err != nil {
+	if err := b.readAt(ctx, name, p, off); err != nil {
 		return b.wrapError(fmt.Sprintf("read %d bytes at %d of", len(p), off), name, err)
 	}
 	return nil
 }
 
+// readAt validates the arguments of ReadAt, and reads with retries.
+func (b *Bucket) readAt(ctx context.Context, name string, p []byte, off int64) error {
+	if err := backends.CheckName(name); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if off < 0 || off > math.MaxInt64-int64(len(p)) {
+		return backends.ErrRange
+	}
+	object := b.client.NewBlobClient(b.blob(name))
+	return do(ctx, func(ctx context.Context) error { return read(ctx, object, p, off) })
+}
+
+// read makes one attempt to fill p with the blob's bytes at off.
 func read(ctx context.Context, object *blob.Client, p []byte, off int64) error {
 	if len(p) == 0 { // HTTP cannot request an empty range.
 		properties, err := object.GetProperties(ctx, nil)
@@ -47,11 +52,12 @@ func read(ctx context.Context, object *blob.Client, p []byte, off int64) error {
 	}
 	// If the service sends more than requested, closing early drops the connection.
 	defer out.Body.Close()
-	var first, last, size int64
 	if out.ContentRange == nil {
 		return errors.New("the response has no range")
 	}
-	if n, _ := fmt.Sscanf(*out.ContentRange, "bytes %d-%d/%d", &first, &last, &size); n != 3 || first != off {
+	var first, last, size int64
+	parsed, _ := fmt.Sscanf(*out.ContentRange, "bytes %d-%d/%d", &first, &last, &size)
+	if parsed != 3 || first != off {
 		return fmt.Errorf("the response has the range %q, requested %d+%d", *out.ContentRange, off, len(p))
 	}
 	if size < off+int64(len(p)) {

@@ -16,9 +16,11 @@ import (
 )
 
 const (
-	// The credentials have a cache: they fetch a new token only if the last one is old.
+	// tokenInterval is how often the credential is called. Most calls are cheap, because the credential has a cache and
+	// fetches a new token only if its last token is old.
 	tokenInterval = time.Minute
-	tokenTimeout  = 30 * time.Second
+	// tokenTimeout limits one such call.
+	tokenTimeout = 30 * time.Second
 )
 
 // storageScope requests a token for any storage account.
@@ -35,7 +37,7 @@ type tokenRefresher struct {
 	background sync.WaitGroup
 }
 
-// startTokenRefresher waits for the first token.
+// startTokenRefresher waits for the first token, and then refreshes it in the background until close is called.
 func startTokenRefresher(ctx context.Context, source azcore.TokenCredential, log *slog.Logger) (*tokenRefresher, error) {
 	t := new(tokenRefresher)
 	if err := t.setSource(ctx, source); err != nil {
@@ -56,10 +58,13 @@ func (t *tokenRefresher) setSource(ctx context.Context, source azcore.TokenCrede
 	return err
 }
 
+// renew refreshes the token every tokenInterval until ctx is done. It logs failures, and the first success after a
+// failure.
 func (t *tokenRefresher) renew(ctx context.Context, log *slog.Logger) {
 	tick := time.NewTicker(tokenInterval)
 	defer tick.Stop()
-	for failed := false; ; {
+	failed := false // whether the previous attempt failed
+	for {
 		select {
 		case <-ctx.Done():
 			return
@@ -80,6 +85,7 @@ func (t *tokenRefresher) renew(ctx context.Context, log *slog.Logger) {
 	}
 }
 
+// fetch gets a token from the source, and caches it.
 func (t *tokenRefresher) fetch(ctx context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
 	token, err := (*t.source.Load()).GetToken(ctx, o)
 	if err == nil {
@@ -110,9 +116,14 @@ func (t *tokenRefresher) principal() string {
 		Application string `json:"appid"`
 		Object      string `json:"oid"`
 	}
+	// The token is a JWT: header.payload.signature.
 	_, rest, _ := strings.Cut(t.last.Load().Token, ".")
 	payload, _, _ := strings.Cut(rest, ".")
-	if text, err := base64.RawURLEncoding.DecodeString(payload); err != nil || json.Unmarshal(text, &claims) != nil {
+	text, err := base64.RawURLEncoding.DecodeString(payload)
+	if err != nil {
+		return "unknown"
+	}
+	if err := json.Unmarshal(text, &claims); err != nil {
 		return "unknown"
 	}
 	return cmp.Or(claims.Resource, claims.User, claims.Application, claims.Object, "unknown")

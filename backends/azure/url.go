@@ -15,8 +15,8 @@ import (
 const maxPrefix = 1024 - backends.MaxName - 1
 
 var (
-	accounts   = regexp.MustCompile(`^[a-z0-9]{3,24}$`)
-	containers = regexp.MustCompile(`^[a-z0-9](-?[a-z0-9]){2,62}$`)
+	accountPattern   = regexp.MustCompile(`^[a-z0-9]{3,24}$`)
+	containerPattern = regexp.MustCompile(`^[a-z0-9](-?[a-z0-9]){2,62}$`)
 )
 
 // ParseURL parses a zone's URL, azblob://account/container/prefix?endpoint=…. Prefix and endpoint are optional.
@@ -48,9 +48,9 @@ func ParseURL(zone string) (Options, error) {
 
 func (o Options) validate() error {
 	switch {
-	case !accounts.MatchString(o.Account):
+	case !accountPattern.MatchString(o.Account):
 		return fmt.Errorf("account %q: must be 3 to 24 lower-case letters and digits", o.Account)
-	case !containers.MatchString(o.Container) || len(o.Container) > 63:
+	case !containerPattern.MatchString(o.Container) || len(o.Container) > 63:
 		return fmt.Errorf("container %q: must be 3 to 63 lower-case letters, digits and single hyphens", o.Container)
 	case len(o.Prefix) > maxPrefix:
 		return fmt.Errorf("prefix: %d bytes, at most %d", len(o.Prefix), maxPrefix)
@@ -58,14 +58,20 @@ func (o Options) validate() error {
 	if err := backends.CheckDir(o.Prefix); err != nil {
 		return fmt.Errorf("prefix: %w", err)
 	}
-	if o.Endpoint == "" {
-		return nil
-	}
-	u, err := url.Parse(o.Endpoint)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" {
+	if o.Endpoint != "" && !isServiceURL(o.Endpoint) {
 		return errors.New("endpoint: must be the URL of the account's blob service, https://host or http://host:port/account")
 	}
 	return nil
+}
+
+// isServiceURL reports whether endpoint is an HTTP or HTTPS URL with a host, and without a user or a query.
+func isServiceURL(endpoint string) bool {
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return false
+	}
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	return isHTTP && u.Host != "" && u.User == nil && u.RawQuery == ""
 }
 
 // ServiceURL returns the URL of the account's blob service.

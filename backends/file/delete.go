@@ -22,16 +22,17 @@ func (b *Bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	}
 	var deleted []string
 	for len(deleted) < len(names) {
-		some := sameDir(names[len(deleted):])
-		if err := detachErr(ctx, b.otherSlots, func() error { return b.deleteIn(path.Dir(some[0]), some) }); err != nil {
-			return deleted, b.wrapError("delete", some[0], err)
+		batch := sameDir(names[len(deleted):])
+		deleteBatch := func() error { return b.deleteIn(path.Dir(batch[0]), batch) }
+		if err := detachErr(ctx, b.otherSlots, deleteBatch); err != nil {
+			return deleted, b.wrapError("delete", batch[0], err)
 		}
-		deleted = append(deleted, some...)
+		deleted = append(deleted, batch...)
 	}
 	return deleted, nil
 }
 
-// sameDir returns the first names that are in the same directory.
+// sameDir returns the longest prefix of names in which all names have the same directory.
 func sameDir(names []string) []string {
 	for i, name := range names {
 		if path.Dir(name) != path.Dir(names[0]) {
@@ -41,6 +42,7 @@ func sameDir(names []string) []string {
 	return names
 }
 
+// deleteIn durably deletes names, which are all in the directory dir. Names that are not objects count as deleted.
 func (b *Bucket) deleteIn(dir string, names []string) error {
 	root, err := b.rootDir.current()
 	if err != nil {
@@ -54,16 +56,20 @@ func (b *Bucket) deleteIn(dir string, names []string) error {
 		return err
 	}
 	defer d.Close()
-	if info, err := d.Stat(); err != nil || !info.IsDir() {
-		return err // an object has no children
+	dirInfo, err := d.Stat()
+	if err != nil {
+		return err
+	}
+	if !dirInfo.IsDir() {
+		return nil // dir is an object, so no objects exist below it.
 	}
 	for _, name := range names {
 		err := unlinkat(d, name, 0) // never removes a directory
 		if err == nil || isNotExist(err) {
 			continue
 		}
-		if info, err2 := root.Lstat(name); err2 == nil && info.IsDir() {
-			continue // not an object
+		if info, statErr := root.Lstat(name); statErr == nil && info.IsDir() {
+			continue // A directory is not an object.
 		}
 		return err
 	}
@@ -74,15 +80,17 @@ func (b *Bucket) deleteIn(dir string, names []string) error {
 	return nil
 }
 
-// prune removes dir and its parents while they are empty. A concurrent Create makes them again, or keeps them if it
-// already has its file there.
+// prune removes dir and its parents while they are empty. It is safe during a concurrent Create: either the new file
+// already keeps its directory from being removed, or Create makes the directory again.
 func prune(root *os.Root, dir string) {
 	for ; dir != "."; dir = path.Dir(dir) {
 		parent, err := root.Open(path.Dir(dir))
 		if err != nil {
 			return
 		}
-		if cmp.Or(unlinkat(parent, dir, unix.AT_REMOVEDIR), parent.Close()) != nil {
+		removeErr := unlinkat(parent, dir, unix.AT_REMOVEDIR)
+		closeErr := parent.Close()
+		if removeErr != nil || closeErr != nil {
 			return
 		}
 	}
@@ -99,8 +107,9 @@ func control(f *os.File, call func(fd int) error) error {
 	if err != nil {
 		return err
 	}
-	var callErr error = unix.EINTR
+	var callErr error
 	err = conn.Control(func(fd uintptr) {
+		callErr = call(int(fd))
 		for errors.Is(callErr, unix.EINTR) {
 			callErr = call(int(fd))
 		}

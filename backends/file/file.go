@@ -60,10 +60,15 @@ const (
 type Bucket struct {
 	rootDir *rootDir
 
-	appends, otherSlots *semaphore.Weighted
+	// appends limits the Appends in progress to maxCalls.
+	appends *semaphore.Weighted
+	// otherSlots limits all other operations in progress to maxCalls.
+	otherSlots *semaphore.Weighted
 
-	// How to sync a file or directory, and only a file's content and length. Tests replace these.
-	sync, datasync func(*os.File) error
+	// sync makes a file or a directory durable. Tests replace it.
+	sync func(*os.File) error
+	// datasync makes only a file's content and length durable. Tests replace it.
+	datasync func(*os.File) error
 }
 
 // Open opens the directory dir, which must contain the marker that [Init] creates. Otherwise a missing mount would put
@@ -71,14 +76,15 @@ type Bucket struct {
 // leads to a directory with a marker again.
 func Open(ctx context.Context, dir string) (*Bucket, error) {
 	// Allow one call per path, because each call into a hung file system blocks a thread.
-	alone, _ := opening.LoadOrStore(dir, semaphore.NewWeighted(1))
+	slot, _ := opening.LoadOrStore(dir, semaphore.NewWeighted(1))
 	load := func() (*rootDir, error) { return openRootDir(dir) }
-	p, err := detach(ctx, alone.(*semaphore.Weighted), load, func(p *rootDir) { _ = p.close() })
+	drop := func(root *rootDir) { _ = root.close() }
+	root, err := detach(ctx, slot.(*semaphore.Weighted), load, drop)
 	if err != nil {
 		return nil, fmt.Errorf("file: open bucket: %w", err)
 	}
 	return &Bucket{
-		rootDir:    p,
+		rootDir:    root,
 		appends:    semaphore.NewWeighted(maxCalls),
 		otherSlots: semaphore.NewWeighted(maxCalls),
 		sync:       (*os.File).Sync,
@@ -114,7 +120,8 @@ func (b *Bucket) create(name string) (*writer, error) {
 	}
 	inheritOwner(root, name)
 	w := &writer{bucket: b, root: root, name: name, file: f}
-	if w.info, err = f.Stat(); err == nil {
+	w.info, err = f.Stat()
+	if err == nil {
 		err = b.syncNew(root, f, name)
 	}
 	if err != nil {
@@ -144,8 +151,9 @@ func createFile(root *os.Root, name string) (*os.File, error) {
 	return nil, fmt.Errorf("its directory was deleted %d times, last error: %v", createAttempts, err) //nolint:errorlint // Must not match ErrNotFound.
 }
 
-// inheritOwner gives a file that root has created, and its directories, to the bucket's owner. Otherwise a command that
-// is run with sudo would leave files that the daemon cannot access. It is best effort: root may lack CAP_CHOWN.
+// inheritOwner gives a new file and its directories to the bucket's owner, if this process runs as the root user.
+// Otherwise a command that is run with sudo would leave files that the daemon cannot access. It ignores errors, because
+// the process may lack CAP_CHOWN.
 func inheritOwner(root *os.Root, name string) {
 	if os.Geteuid() != 0 {
 		return

@@ -13,8 +13,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// page is the number of directory entries read at once.
-const page = 256
+// pageSize is the number of directory entries read at once.
+const pageSize = 256
 
 // List implements backends.Bucket. It returns current sizes.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
@@ -85,9 +85,12 @@ type walk struct {
 	root    *os.Root
 	pending []string // directories still to be read
 
+	// name is the path of the current directory within the bucket.
 	name string
-	dir  *os.Root // nil between two directories
-	file *os.File // dir's entries
+	// dir is the current directory, or nil between two directories.
+	dir *os.Root
+	// file is dir, opened for reading its entries.
+	file *os.File
 }
 
 // next returns the objects of one page, or io.EOF.
@@ -96,7 +99,7 @@ func (w *walk) next() ([]backends.Object, error) {
 		if err := w.open(); err != nil {
 			return nil, err
 		}
-		entries, err := w.file.ReadDir(page)
+		entries, err := w.file.ReadDir(pageSize)
 		if errors.Is(err, io.EOF) || isNotExist(err) {
 			w.close()
 			continue
@@ -117,26 +120,38 @@ func (w *walk) next() ([]backends.Object, error) {
 
 // open opens the next directory, unless one is open. A directory that was deleted meanwhile, or is an object, counts as
 // empty.
-func (w *walk) open() (err error) {
+func (w *walk) open() error {
 	for w.dir == nil {
 		if len(w.pending) == 0 {
 			return io.EOF
 		}
 		last := len(w.pending) - 1
-		w.name, w.pending = w.pending[last], w.pending[:last]
-		if w.dir, err = w.root.OpenRoot(w.name); err != nil {
-			w.dir = nil
-			if info, err2 := w.root.Lstat(w.name); !isNotExist(err2) && (err2 != nil || info.IsDir()) {
-				return err
+		w.name = w.pending[last]
+		w.pending = w.pending[:last]
+		dir, err := w.root.OpenRoot(w.name)
+		if err != nil {
+			if w.isMissingOrObject(w.name) {
+				continue
 			}
-			continue
+			return err
 		}
-		if w.file, err = w.dir.Open("."); err != nil {
+		w.dir = dir
+		w.file, err = dir.Open(".")
+		if err != nil {
 			w.close()
 			return err
 		}
 	}
 	return nil
+}
+
+// isMissingOrObject reports whether name is known not to be a directory.
+func (w *walk) isMissingOrObject(name string) bool {
+	info, err := w.root.Lstat(name)
+	if err != nil {
+		return isNotExist(err)
+	}
+	return !info.IsDir()
 }
 
 // objects returns the objects among the entries of a directory, and queues the directories.
@@ -146,6 +161,7 @@ func (w *walk) objects(entries []fs.DirEntry) ([]backends.Object, error) {
 		name := path.Join(w.name, e.Name())
 		switch {
 		case backends.CheckName(name) != nil:
+			continue // It cannot be an object or contain objects.
 		case e.IsDir():
 			w.pending = append(w.pending, name)
 		case e.Type().IsRegular():
@@ -166,6 +182,7 @@ func (w *walk) close() {
 	if w.dir != nil {
 		_ = w.file.Close()
 		_ = w.dir.Close()
-		w.dir, w.file = nil, nil
+		w.dir = nil
+		w.file = nil
 	}
 }

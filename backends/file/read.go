@@ -33,6 +33,7 @@ func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) e
 	return nil
 }
 
+// read copies n bytes at off from an object into dst. It may outlive the ReadAt that started it.
 func (b *Bucket) read(name string, off, n int64, dst *target) error {
 	root, err := b.rootDir.current()
 	if err != nil {
@@ -82,6 +83,7 @@ type target struct {
 	p  []byte // nil once revoked
 }
 
+// put copies part into the buffer at the position at, unless the buffer has been revoked.
 func (t *target) put(part []byte, at int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,6 +92,7 @@ func (t *target) put(part []byte, at int64) {
 	}
 }
 
+// revoke returns the buffer to the caller of ReadAt: later calls of put do nothing.
 func (t *target) revoke() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

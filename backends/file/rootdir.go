@@ -31,6 +31,7 @@ type rootDir struct {
 	info os.FileInfo // of root
 }
 
+// openRootDir opens the directory at path. It fails if the directory has no marker.
 func openRootDir(path string) (*rootDir, error) {
 	root, err := os.OpenRoot(path)
 	if err != nil {
@@ -38,7 +39,9 @@ func openRootDir(path string) (*rootDir, error) {
 	}
 	info, err := root.Stat(".")
 	if err == nil {
-		if _, err = root.Lstat(marker); errors.Is(err, fs.ErrNotExist) { // Must not match ErrNotFound.
+		_, err = root.Lstat(marker)
+		if errors.Is(err, fs.ErrNotExist) {
+			// The new error does not wrap err, because a missing bucket must not look like a missing object.
 			err = fmt.Errorf("%s is not mounted, or is not a bucket: mount its file system or, for a new bucket, run mkdir %s",
 				path, filepath.Join(path, marker))
 		}
@@ -65,7 +68,8 @@ func (d *rootDir) current() (*os.Root, error) {
 		return nil, rootDirError(err)
 	}
 	_ = d.root.Close() // Calls in progress continue.
-	d.root, d.info = next.root, next.info
+	d.root = next.root
+	d.info = next.info
 	return d.root, nil
 }
 

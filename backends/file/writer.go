@@ -20,6 +20,7 @@ func (w *writer) append(ctx context.Context, p []byte, _ uint32, off int64) erro
 	return detachErr(ctx, w.bucket.appends, func() error { return w.store(p, off) })
 }
 
+// store writes p at off and makes it durable. It fails if readers can no longer find the file under its name.
 func (w *writer) store(p []byte, off int64) error {
 	if _, err := w.file.WriteAt(p, off); err != nil {
 		return err
@@ -27,7 +28,7 @@ func (w *writer) store(p []byte, off int64) error {
 	if err := w.bucket.datasync(w.file); err != nil {
 		return err
 	}
-	// The file or its directory was deleted: do not acknowledge unreadable data.
+	// Writes to an open file still succeed after it has been deleted or replaced. Do not acknowledge unreadable data.
 	root, err := w.bucket.rootDir.current()
 	if err != nil {
 		return err

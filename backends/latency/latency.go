@@ -12,16 +12,23 @@ import (
 
 // Model is the latency of one request type. The zero value adds no latency.
 type Model struct {
-	// Base and P99 are the median and the 99th percentile for an empty object. The distribution is log-normal, or
-	// constant if P99 does not exceed Base.
-	Base, P99 time.Duration
+	// Base is the median latency for an empty object.
+	Base time.Duration
+	// P99 is the 99th percentile for an empty object. The distribution is log-normal, or constant if P99 does not exceed
+	// Base.
+	P99 time.Duration
 	// PerMB is added for each 10^6 bytes.
 	PerMB time.Duration
 }
 
 // Median returns the median latency of a request that transfers the given number of bytes.
 func (m Model) Median(bytes int) time.Duration {
-	return m.Base + time.Duration(float64(m.PerMB)*float64(bytes)/1e6)
+	return m.Base + m.transferTime(bytes)
+}
+
+// transferTime returns the part of the latency that depends on the number of bytes.
+func (m Model) transferTime(bytes int) time.Duration {
+	return time.Duration(float64(m.PerMB) * float64(bytes) / 1e6)
 }
 
 // Sample returns a random latency. If r is nil, it uses the global source and is safe for concurrent use.
@@ -34,8 +41,10 @@ func (m Model) Sample(r *rand.Rand, bytes int) time.Duration {
 		normal = r.NormFloat64
 	}
 	const z99 = 2.3263478740408408 // 99th percentile of the standard normal distribution
-	m.Base = time.Duration(float64(m.Base) * math.Pow(float64(m.P99)/float64(m.Base), normal()/z99))
-	return m.Median(bytes)
+	// A log-normal sample is Base * (P99/Base)^(z/z99) for a standard normal z: z = 0 gives Base, and z = z99 gives P99.
+	tailRatio := float64(m.P99) / float64(m.Base)
+	factor := math.Pow(tailRatio, normal()/z99)
+	return time.Duration(float64(m.Base)*factor) + m.transferTime(bytes)
 }
 
 // Profile is the latency of a storage class.
@@ -52,21 +61,33 @@ func (p Profile) Medians(bytes int) (put, get time.Duration) {
 // Scaled returns the profile with all latencies multiplied by a factor, for a time-scaled benchmark.
 func (p Profile) Scaled(factor int) Profile {
 	n := time.Duration(factor)
-	scale := func(m Model) Model { return Model{n * m.Base, n * m.P99, n * m.PerMB} }
-	return Profile{p.Name, scale(p.Put), scale(p.Get)}
+	scale := func(m Model) Model { return Model{Base: n * m.Base, P99: n * m.P99, PerMB: n * m.PerMB} }
+	return Profile{Name: p.Name, Put: scale(p.Put), Get: scale(p.Get)}
 }
 
 const ms = time.Millisecond
 
 var (
 	// Express is S3 Express One Zone.
-	Express = Profile{"express", Model{5 * ms, 15 * ms, 10 * ms}, Model{4 * ms, 12 * ms, 10 * ms}}
+	Express = Profile{
+		Name: "express",
+		Put:  Model{Base: 5 * ms, P99: 15 * ms, PerMB: 10 * ms},
+		Get:  Model{Base: 4 * ms, P99: 12 * ms, PerMB: 10 * ms},
+	}
 	// Rapid is a GCS Rapid bucket. Its reads are slower than those of S3 Express: napkin-math measured a median of 12 to
 	// 13 ms, and https://github.com/GoogleCloudPlatform/gcsfuse/pull/4086 a mean of 15 ms to open a reader with a read
 	// handle. Its writes are assumed to be as fast as those of S3 Express.
-	Rapid = Profile{"rapid", Express.Put, Model{13 * ms, 27 * ms, 10 * ms}}
+	Rapid = Profile{
+		Name: "rapid",
+		Put:  Express.Put,
+		Get:  Model{Base: 13 * ms, P99: 27 * ms, PerMB: 10 * ms},
+	}
 	// Standard is S3 Standard, or a regional GCS bucket.
-	Standard = Profile{"standard", Model{30 * ms, 200 * ms, 10 * ms}, Model{26 * ms, 200 * ms, 10 * ms}}
+	Standard = Profile{
+		Name: "standard",
+		Put:  Model{Base: 30 * ms, P99: 200 * ms, PerMB: 10 * ms},
+		Get:  Model{Base: 26 * ms, P99: 200 * ms, PerMB: 10 * ms},
+	}
 )
 
 // Measurement holds the measured latencies of one bucket for one object size.

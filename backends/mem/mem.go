@@ -82,11 +82,12 @@ func (w *writer) store(_ context.Context, p []byte, _ uint32, _ int64) (err erro
 	w.bucket.mu.Lock()
 	defer w.bucket.mu.Unlock()
 	if w.object == nil {
-		if w.object, err = w.bucket.add(w.name); err != nil {
+		w.object, err = w.bucket.add(w.name)
+		if err != nil {
 			return err
 		}
 	}
-	// The object was deleted: do not acknowledge unreadable data.
+	// If the object was deleted or replaced, do not acknowledge unreadable data.
 	if w.bucket.objects[w.name] != w.object {
 		return backends.ErrNotFound
 	}
@@ -122,7 +123,8 @@ func (b *Bucket) copyAt(ctx context.Context, name string, p []byte, off int64) e
 	if o == nil {
 		return backends.ErrNotFound
 	}
-	if size := int64(len(o.data)); off < 0 || off > size || int64(len(p)) > size-off {
+	size := int64(len(o.data))
+	if off < 0 || off > size || int64(len(p)) > size-off {
 		return backends.ErrRange
 	}
 	copy(p, o.data[off:])
@@ -134,7 +136,8 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 	return func(yield func(backends.Object, error) bool) {
 		objects, err := b.snapshot(ctx, dir)
 		for _, o := range objects {
-			if err = ctx.Err(); err != nil {
+			err = ctx.Err()
+			if err != nil {
 				break
 			}
 			if !yield(o, nil) {
@@ -147,7 +150,7 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 	}
 }
 
-// snapshot returns a copy, so that mu is not held while the caller iterates.
+// snapshot returns the objects below dir. It returns a copy, so that mu is not held while the caller iterates.
 func (b *Bucket) snapshot(ctx context.Context, dir string) ([]backends.Object, error) {
 	if err := cmp.Or(backends.CheckDir(dir), ctx.Err()); err != nil {
 		return nil, err
@@ -170,11 +173,12 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mem: list directories of %q: %w", dir, err)
 	}
-	prefix := len(objstore.DirPrefix("", dir))
+	prefix := objstore.DirPrefix("", dir)
 	dirs := map[string]bool{}
 	for _, o := range objects {
-		if part, _, deeper := strings.Cut(o.Name[prefix:], "/"); deeper {
-			dirs[o.Name[:prefix+len(part)]] = true
+		relative := strings.TrimPrefix(o.Name, prefix)
+		if child, _, isDir := strings.Cut(relative, "/"); isDir {
+			dirs[prefix+child] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(dirs)), nil

@@ -50,15 +50,15 @@ func (b *bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) e
 // List does not count the time that the caller spends between two objects.
 func (b *bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
-		var failed error
-		var outside time.Duration
-		done := b.zone.startWithout("list", &outside)
-		defer func() { done(failed) }()
+		var listErr error
+		var callerTime time.Duration
+		done := b.zone.startExcluding("list", &callerTime)
+		defer func() { done(listErr) }()
 		for o, err := range b.inner.List(ctx, dir) {
-			failed = err
-			left := time.Now()
+			listErr = err
+			yielded := time.Now()
 			more := yield(o, err)
-			outside += time.Since(left)
+			callerTime += time.Since(yielded)
 			if !more {
 				return
 			}

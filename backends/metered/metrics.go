@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// buckets, in seconds, range from an append to a local disk to a store that is almost down. Servers with native
-// histograms do not use these; they get buckets 10 % apart.
+// buckets are the histogram's upper bounds in seconds. They range from an append to a local disk to a store that is
+// almost down. Servers with native histograms do not use them; they get bounds that are 10 % apart.
 var buckets = []float64{.0005, .001, .002, .003, .005, .0075, .01, .015, .02, .03, .05, .1, .2, .5, 1, 2, 5, 10}
 
 // metrics are shared by all zones of a registry.
@@ -49,7 +49,8 @@ func newMetrics(reg prometheus.Registerer) metrics {
 // register registers c, or returns the existing collector if another zone has registered it.
 func register[C prometheus.Collector](reg prometheus.Registerer, c C) C {
 	err := reg.Register(c)
-	if already := (prometheus.AlreadyRegisteredError{}); errors.As(err, &already) {
+	var already prometheus.AlreadyRegisteredError
+	if errors.As(err, &already) {
 		return already.ExistingCollector.(C)
 	}
 	if err != nil {
@@ -73,15 +74,17 @@ func (m metrics) of(name string) zone {
 }
 
 // start counts an operation as in flight; call the returned function when it ends.
-func (z zone) start(op string) func(error) { return z.startWithout(op, new(time.Duration)) }
+func (z zone) start(op string) func(error) { return z.startExcluding(op, new(time.Duration)) }
 
-// startWithout is start for an operation that spends some time outside the store.
-func (z zone) startWithout(op string, outside *time.Duration) func(error) {
+// startExcluding is like start, but subtracts *excluded from the operation's duration. It reads that value when the
+// operation ends.
+func (z zone) startExcluding(op string, excluded *time.Duration) func(error) {
 	inFlight := z.inFlight.WithLabelValues(op)
 	inFlight.Inc()
 	started := time.Now()
 	return func(err error) {
 		inFlight.Dec()
-		z.seconds.WithLabelValues(op, result(err)).Observe((time.Since(started) - *outside).Seconds())
+		elapsed := time.Since(started) - *excluded
+		z.seconds.WithLabelValues(op, result(err)).Observe(elapsed.Seconds())
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
+// results maps errors to values of the label result. The first match wins.
 var results = []struct {
 	err    error
 	result string
@@ -30,7 +31,8 @@ func result(err error) string {
 			return r.result
 		}
 	}
-	if timeout := (interface{ Timeout() bool })(nil); errors.As(err, &timeout) && timeout.Timeout() {
+	var timeout interface{ Timeout() bool }
+	if errors.As(err, &timeout) && timeout.Timeout() {
 		return "timeout" // of a context, a socket, or a client's own deadline
 	}
 	return "error"
