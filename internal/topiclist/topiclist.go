@@ -9,18 +9,24 @@ import (
 )
 
 var (
+	// inBrackets matches a whole list in brackets, and captures its content. The content may have character classes. A
+	// list such as [ab],[cd] does not match, because its first and last bracket are not a pair.
 	inBrackets = regexp.MustCompile(`^\[((?:[^\[\]]|\[[^\]]*\])*)\]$`)
 	separator  = regexp.MustCompile(`\s*,\s*`)
 )
 
+// stripBrackets returns a list without its surrounding brackets and white space.
 func stripBrackets(list string) string {
-	return strings.TrimSpace(inBrackets.ReplaceAllString(strings.TrimSpace(list), "$1"))
+	content := inBrackets.ReplaceAllString(strings.TrimSpace(list), "$1")
+	return strings.TrimSpace(content)
 }
 
 // Compile returns an expression that matches the whole names of the listed topics. It fails for Java syntax that RE2
 // lacks, such as lookahead.
 func Compile(list string) (*regexp.Regexp, error) {
-	return regexp.Compile("^(?:(?:" + separator.ReplaceAllString(stripBrackets(list), ")|(?:") + "))$")
+	patterns := separator.Split(stripBrackets(list), -1)
+	alternatives := "(?:" + strings.Join(patterns, ")|(?:") + ")"
+	return regexp.Compile("^(?:" + alternatives + ")$")
 }
 
 // Append adds topics to a list, and returns it in the brackets that kafka-configs.sh needs. It returns "" if the list
@@ -35,7 +41,8 @@ func Append(list string, topics ...string) string {
 
 // AppendPatterns is like [Append] for regular expressions, which must contain neither commas nor brackets.
 func AppendPatterns(list string, patterns ...string) string {
-	if list = stripBrackets(list); strings.ContainsAny(list, "[]") {
+	list = stripBrackets(list)
+	if strings.ContainsAny(list, "[]") {
 		return ""
 	}
 	for _, pattern := range patterns {
