@@ -23,6 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// RelayVerdict summarizes the relay's health.
 type RelayVerdict int32
 
 const (
@@ -31,7 +32,7 @@ const (
 	RelayVerdict_RELAY_VERDICT_DISABLED    RelayVerdict = 1
 	// No records cross AZs.
 	RelayVerdict_RELAY_VERDICT_IDLE RelayVerdict = 2
-	// No records go through a bucket, and none should.
+	// No records go through a bucket, and that is as intended.
 	RelayVerdict_RELAY_VERDICT_DIRECT  RelayVerdict = 3
 	RelayVerdict_RELAY_VERDICT_WORKING RelayVerdict = 4
 	// There is at least one problem.
@@ -98,7 +99,8 @@ const (
 	BucketRouteState_BUCKET_ROUTE_STATE_UNVERIFIED BucketRouteState = 3
 	// The route leads through a NAT gateway or a transit gateway. The relay is suspended.
 	BucketRouteState_BUCKET_ROUTE_STATE_NAT BucketRouteState = 4
-	// The same, but the relay runs because relay.allow_nat_route is true.
+	// The route leads through a NAT gateway or a transit gateway, but the relay runs because relay.allow_nat_route is
+	// true.
 	BucketRouteState_BUCKET_ROUTE_STATE_NAT_ALLOWED BucketRouteState = 5
 )
 
@@ -149,13 +151,16 @@ func (BucketRouteState) EnumDescriptor() ([]byte, []int) {
 	return file_walbridge_v1_health_proto_rawDescGZIP(), []int{1}
 }
 
+// RelayHealth describes the replication of the partitions that one broker leads or, with `status --cluster`, that all
+// brokers lead.
 type RelayHealth struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Verdict  RelayVerdict           `protobuf:"varint,1,opt,name=verdict,proto3,enum=walbridge.v1.RelayVerdict" json:"verdict,omitempty"`
 	Problems []*RelayProblem        `protobuf:"bytes,2,rep,name=problems,proto3" json:"problems,omitempty"`
 	// The sum of `flows`.
 	Traffic *RelayTraffic `protobuf:"bytes,3,opt,name=traffic,proto3" json:"traffic,omitempty"`
-	// The sum of RelaySavings.dollars_per_hour over all daemons that reported. Unset if one of them is.
+	// The sum of RelaySavings.dollars_per_hour over all daemons that reported. It is unset if any daemon's value is
+	// unset.
 	DollarsPerHour *float64 `protobuf:"fixed64,4,opt,name=dollars_per_hour,json=dollarsPerHour,proto3,oneof" json:"dollars_per_hour,omitempty"`
 	// Ordered by leader and follower. Pairs in the same rack are omitted.
 	Flows []*RelayFlow `protobuf:"bytes,5,rep,name=flows,proto3" json:"flows,omitempty"`
@@ -165,7 +170,7 @@ type RelayHealth struct {
 	Missing map[int32]string `protobuf:"bytes,7,rep,name=missing,proto3" json:"missing,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The price of cross-AZ traffic, in dollars per GiB. Unset if no daemon knows it.
 	CrossAzPrice *float64 `protobuf:"fixed64,9,opt,name=cross_az_price,json=crossAzPrice,proto3,oneof" json:"cross_az_price,omitempty"`
-	// By broker id. A broker whose buckets are not in AWS is omitted.
+	// Each daemon's route to its buckets, by broker id. A broker whose buckets are not in AWS is omitted.
 	BucketRoutes  map[int32]*BucketRoute `protobuf:"bytes,10,rep,name=bucket_routes,json=bucketRoutes,proto3" json:"bucket_routes,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -333,10 +338,12 @@ type RelayTraffic struct {
 	ReplicatedBytes uint64 `protobuf:"varint,1,opt,name=replicated_bytes,json=replicatedBytes,proto3" json:"replicated_bytes,omitempty"`
 	// The record bytes that were sent directly or inline, plus the pointers.
 	CrossAzBytes uint64 `protobuf:"varint,2,opt,name=cross_az_bytes,json=crossAzBytes,proto3" json:"cross_az_bytes,omitempty"`
-	// The same, over the last ten seconds.
+	// The rate of replicated_bytes over the last ten seconds.
 	ReplicatedBytesPerSecond float64 `protobuf:"fixed64,3,opt,name=replicated_bytes_per_second,json=replicatedBytesPerSecond,proto3" json:"replicated_bytes_per_second,omitempty"`
-	CrossAzBytesPerSecond    float64 `protobuf:"fixed64,4,opt,name=cross_az_bytes_per_second,json=crossAzBytesPerSecond,proto3" json:"cross_az_bytes_per_second,omitempty"`
-	// 1 - cross_az_bytes_per_second / replicated_bytes_per_second, and at least 0.
+	// The rate of cross_az_bytes over the last ten seconds.
+	CrossAzBytesPerSecond float64 `protobuf:"fixed64,4,opt,name=cross_az_bytes_per_second,json=crossAzBytesPerSecond,proto3" json:"cross_az_bytes_per_second,omitempty"`
+	// The fraction of the replicated bytes that did not cross AZs: 1 - cross_az_bytes_per_second /
+	// replicated_bytes_per_second, and at least 0.
 	AvoidedRatio  float64 `protobuf:"fixed64,5,opt,name=avoided_ratio,json=avoidedRatio,proto3" json:"avoided_ratio,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -485,6 +492,7 @@ func (x *RelayFlow) GetCause() *RelayCause {
 	return nil
 }
 
+// RelayCause explains why records cross AZs instead of going through a bucket.
 type RelayCause struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A stable identifier, as in the metrics' `reason` label.
@@ -556,11 +564,13 @@ func (x *RelayCause) GetBytesPerSecond() float64 {
 	return 0
 }
 
+// RelayProblem is a cause that makes the relay's verdict FAILING.
 type RelayProblem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Cause *RelayCause            `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
-	// The brokers that it affects, by role. One of the lists may be empty.
-	Leaders       []int32 `protobuf:"varint,2,rep,packed,name=leaders,proto3" json:"leaders,omitempty"`
+	// The brokers that the problem affects as leaders. It may be empty.
+	Leaders []int32 `protobuf:"varint,2,rep,packed,name=leaders,proto3" json:"leaders,omitempty"`
+	// The brokers that the problem affects as followers. It may be empty.
 	Followers     []int32 `protobuf:"varint,3,rep,packed,name=followers,proto3" json:"followers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -622,9 +632,10 @@ type DirectTopic struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Topic          string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	BytesPerSecond float64                `protobuf:"fixed64,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	// The cause on the leader that sends most of it.
-	Cause  *RelayCause `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
-	Leader int32       `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
+	// Why the topic is direct on `leader`.
+	Cause *RelayCause `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The leader that sends most of this traffic.
+	Leader int32 `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
 	// The price of this traffic. Unset if it is unknown.
 	DollarsPerMonth *float64 `protobuf:"fixed64,5,opt,name=dollars_per_month,json=dollarsPerMonth,proto3,oneof" json:"dollars_per_month,omitempty"`
 	// The value of walbridge.relay.topics that also selects this topic. Empty if that would not relay it, or if

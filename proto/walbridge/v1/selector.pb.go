@@ -23,6 +23,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// SelectorReason is why a consumer reads from a leader. "Sent the consumer back" means that a broker made the consumer
+// return to the partition's leader.
 type SelectorReason int32
 
 const (
@@ -107,7 +109,7 @@ type SelectorStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The latest event of each client and reason in the last ten minutes, for at most 32 clients per reason.
 	Events []*SelectorEvent `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	// The replica fetches that only asked for the high watermark, since the broker started.
+	// The number of replica fetches that were sent only to get the high watermark, since the broker started.
 	ExtraFetches  uint64 `protobuf:"varint,2,opt,name=extra_fetches,json=extraFetches,proto3" json:"extra_fetches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

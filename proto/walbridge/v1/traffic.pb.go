@@ -23,12 +23,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Direction is the kind of a broker's traffic.
 type Direction int32
 
 const (
 	Direction_DIRECTION_UNSPECIFIED Direction = 0
 	Direction_DIRECTION_PRODUCE     Direction = 1
-	// Counted by the leader.
+	// Replication, as counted by the leader.
 	Direction_DIRECTION_REPLICATE Direction = 2
 	Direction_DIRECTION_CONSUME   Direction = 3
 )
@@ -135,16 +136,18 @@ func (ReplicationPath) EnumDescriptor() ([]byte, []int) {
 // TrafficAccount is a snapshot of one broker's counters. The difference between two is the traffic in between.
 type TrafficAccount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Random, and different after a restart.
+	// A random number that changes when the broker restarts. Only snapshots of the same instance can be subtracted.
 	Instance uint64 `protobuf:"fixed64,1,opt,name=instance,proto3" json:"instance,omitempty"`
 	// The time since counting began.
 	Seconds float64 `protobuf:"fixed64,2,opt,name=seconds,proto3" json:"seconds,omitempty"`
-	// One for each direction and zone, and for each follower, path and reason. They have no topic or client, and are exact.
+	// The exact totals, without topics or clients. There is a total for each direction and zone and, for replication, for
+	// each follower, path and reason.
 	Totals []*TrafficEntry `protobuf:"bytes,3,rep,name=totals,proto3" json:"totals,omitempty"`
 	// The largest contributors to the totals, at most 8,192.
 	Entries []*TrafficEntry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
-	// Those of these broker properties that are set: remote.log.wal.storage.system.enable, walbridge.relay.topics,
-	// walbridge.selector.enable, walbridge.selector.exclude.clients, walbridge.subnets and num.replica.fetchers.
+	// The values of these broker properties, if they are set: remote.log.wal.storage.system.enable,
+	// walbridge.relay.topics, walbridge.selector.enable, walbridge.selector.exclude.clients, walbridge.subnets and
+	// num.replica.fetchers.
 	Settings map[string]string `protobuf:"bytes,5,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The zone of each registered broker: its broker.rack, translated by walbridge.racks.
 	BrokerZones map[int32]string `protobuf:"bytes,6,rep,name=broker_zones,json=brokerZones,proto3" json:"broker_zones,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -242,6 +245,7 @@ func (x *TrafficAccount) GetDisabledFeatures() map[string]string {
 	return nil
 }
 
+// TrafficEntry has the counters of one kind of traffic, and the attributes that identify it.
 type TrafficEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unique within an instance. An entry that was evicted restarts from zero, with a new id.
@@ -257,15 +261,18 @@ type TrafficEntry struct {
 	Counters *TrafficCounters `protobuf:"bytes,7,opt,name=counters,proto3" json:"counters,omitempty"`
 	// The name of the client's principal, truncated to 128 characters.
 	Principal string `protobuf:"bytes,8,opt,name=principal,proto3" json:"principal,omitempty"`
-	// The source address of the client's latest request, and the zone that walbridge.subnets assigns to it.
-	Address     string `protobuf:"bytes,9,opt,name=address,proto3" json:"address,omitempty"`
+	// The source address of the client's latest request.
+	Address string `protobuf:"bytes,9,opt,name=address,proto3" json:"address,omitempty"`
+	// The zone that walbridge.subnets assigns to that address.
 	AddressZone string `protobuf:"bytes,10,opt,name=address_zone,json=addressZone,proto3" json:"address_zone,omitempty"`
 	// Whether that request named `zone` in client.rack.
 	HasRack bool `protobuf:"varint,11,opt,name=has_rack,json=hasRack,proto3" json:"has_rack,omitempty"`
-	// The next fields are set only for replication. `reason` is the RelayCause.reason of the inline path.
-	FollowerId    int32           `protobuf:"varint,12,opt,name=follower_id,json=followerId,proto3" json:"follower_id,omitempty"`
-	Path          ReplicationPath `protobuf:"varint,13,opt,name=path,proto3,enum=walbridge.v1.ReplicationPath" json:"path,omitempty"`
-	Reason        string          `protobuf:"bytes,14,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The follower's broker id. It is set only for replication.
+	FollowerId int32 `protobuf:"varint,12,opt,name=follower_id,json=followerId,proto3" json:"follower_id,omitempty"`
+	// How the records reached the follower. It is set only for replication.
+	Path ReplicationPath `protobuf:"varint,13,opt,name=path,proto3,enum=walbridge.v1.ReplicationPath" json:"path,omitempty"`
+	// Why the records were sent inline, as a RelayCause.reason. It is set only for REPLICATION_PATH_INLINE.
+	Reason        string `protobuf:"bytes,14,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -403,33 +410,36 @@ type TrafficCounters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The record batches that were sent or received over the network.
 	Bytes uint64 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Did not cross zones, although stock Kafka would have sent them from a leader in another zone: records that pointers
-	// replaced, or that a consumer fetched from a follower in its own zone.
+	// The bytes that did not cross zones, although stock Kafka would have sent them from a leader in another zone. These
+	// are records that pointers replaced, or that a consumer fetched from a follower in its own zone.
 	AvoidedBytes uint64 `protobuf:"varint,2,opt,name=avoided_bytes,json=avoidedBytes,proto3" json:"avoided_bytes,omitempty"`
-	// Consumed by clients that the replica selector cannot redirect.
+	// The bytes that were consumed by clients that the replica selector cannot redirect.
 	LeaderOnlyBytes uint64 `protobuf:"varint,3,opt,name=leader_only_bytes,json=leaderOnlyBytes,proto3" json:"leader_only_bytes,omitempty"`
 	// The produced batches, or the partitions with records in Fetch responses.
 	Batches uint64 `protobuf:"varint,4,opt,name=batches,proto3" json:"batches,omitempty"`
-	// The next five count only produced records.
-	AcksAllBytes       uint64 `protobuf:"varint,5,opt,name=acks_all_bytes,json=acksAllBytes,proto3" json:"acks_all_bytes,omitempty"`
+	// The bytes that were produced with acks=all.
+	AcksAllBytes uint64 `protobuf:"varint,5,opt,name=acks_all_bytes,json=acksAllBytes,proto3" json:"acks_all_bytes,omitempty"`
+	// The bytes that were produced in transactions.
 	TransactionalBytes uint64 `protobuf:"varint,6,opt,name=transactional_bytes,json=transactionalBytes,proto3" json:"transactional_bytes,omitempty"`
-	// Batches are sampled only for a minute after a request for the account. The next counters are parts of this one.
+	// The produced bytes that were sampled. Batches are sampled only for a minute after a request for the account.
 	SampledBytes uint64 `protobuf:"varint,7,opt,name=sampled_bytes,json=sampledBytes,proto3" json:"sampled_bytes,omitempty"`
+	// The part of sampled_bytes that is estimated to be in records without a key.
 	UnkeyedBytes uint64 `protobuf:"varint,8,opt,name=unkeyed_bytes,json=unkeyedBytes,proto3" json:"unkeyed_bytes,omitempty"`
-	// What zstd would save on the uncompressed ones.
+	// The part of sampled_bytes that zstd would save by compressing the uncompressed batches.
 	CompressibleBytes uint64 `protobuf:"varint,9,opt,name=compressible_bytes,json=compressibleBytes,proto3" json:"compressible_bytes,omitempty"`
 	// The requests and responses without their record batches. On the store path, these are the pointers.
 	ProtocolBytes uint64 `protobuf:"varint,10,opt,name=protocol_bytes,json=protocolBytes,proto3" json:"protocol_bytes,omitempty"`
-	// The socket writes of both peers, and those of them that use TLS. Each write takes at least one packet.
-	Writes          uint64 `protobuf:"varint,11,opt,name=writes,proto3" json:"writes,omitempty"`
+	// The number of socket writes of both peers. Each write takes at least one packet.
+	Writes uint64 `protobuf:"varint,11,opt,name=writes,proto3" json:"writes,omitempty"`
+	// The part of `writes` that used TLS.
 	EncryptedWrites uint64 `protobuf:"varint,12,opt,name=encrypted_writes,json=encryptedWrites,proto3" json:"encrypted_writes,omitempty"`
 	// The part of avoided_bytes that a follower has confirmed reading from the bucket.
 	ConfirmedBytes uint64 `protobuf:"varint,13,opt,name=confirmed_bytes,json=confirmedBytes,proto3" json:"confirmed_bytes,omitempty"`
-	// The others count only produced records.
+	// The number of produced records.
 	Records uint64 `protobuf:"varint,14,opt,name=records,proto3" json:"records,omitempty"`
-	// The batches that linger.ms=100 would have appended to their predecessors.
+	// The produced batches that linger.ms=100 would have appended to their predecessors.
 	MergeableBatches uint64 `protobuf:"varint,15,opt,name=mergeable_batches,json=mergeableBatches,proto3" json:"mergeable_batches,omitempty"`
-	// Like compressible_bytes, for gzip.
+	// The part of sampled_bytes that gzip would save by compressing the uncompressed batches.
 	GzipCompressibleBytes uint64 `protobuf:"varint,16,opt,name=gzip_compressible_bytes,json=gzipCompressibleBytes,proto3" json:"gzip_compressible_bytes,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
@@ -641,6 +651,7 @@ func (x *ClientTraffic) GetPerSecond() *ClientBytes {
 	return nil
 }
 
+// ClientBytes is client traffic in bytes or, in ClientTraffic.per_second, in bytes per second.
 type ClientBytes struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	ProducedCrossAz float64                `protobuf:"fixed64,1,opt,name=produced_cross_az,json=producedCrossAz,proto3" json:"produced_cross_az,omitempty"`

@@ -195,6 +195,7 @@ func (x *BrokerIdentity) GetRack() string {
 	return ""
 }
 
+// CopyLogSegmentDataRequest is one message of an upload, which KIP-1176 calls a copy.
 type CopyLogSegmentDataRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Payload:
@@ -294,9 +295,10 @@ func (*CopyLogSegmentDataRequest_Chunk) isCopyLogSegmentDataRequest_Payload() {}
 
 func (*CopyLogSegmentDataRequest_Trailer) isCopyLogSegmentDataRequest_Payload() {}
 
+// CopyHeader is the first message of an upload. It describes the sections whose bytes follow.
 type CopyHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Both must match the daemon's identity; otherwise FAILED_PRECONDITION.
+	// cluster_id and broker_id must match the daemon's identity. Otherwise the call fails with FAILED_PRECONDITION.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId  int32  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	// The KIP's combinedSegmentId, 16 bytes; echoed in the response.
@@ -313,7 +315,7 @@ type CopyHeader struct {
 	WaitedMs uint32 `protobuf:"varint,5,opt,name=waited_ms,json=waitedMs,proto3" json:"waited_ms,omitempty"`
 	// One list per entry with DURABILITY_RELAY, and none with DURABILITY_BACKUP.
 	Readers []*Readers `protobuf:"bytes,7,rep,name=readers,proto3" json:"readers,omitempty"`
-	// Required.
+	// How the sections are stored. It is required.
 	Durability    Durability `protobuf:"varint,8,opt,name=durability,proto3,enum=walbridge.v1.Durability" json:"durability,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -489,15 +491,17 @@ func (x *CopyTrailer) GetCrc32C() []uint32 {
 	return nil
 }
 
+// CopyLogSegmentDataResponse locates the stored sections.
 type CopyLogSegmentDataResponse struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	CombinedSegmentId []byte                 `protobuf:"bytes,1,opt,name=combined_segment_id,json=combinedSegmentId,proto3" json:"combined_segment_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id from the CopyHeader.
+	CombinedSegmentId []byte `protobuf:"bytes,1,opt,name=combined_segment_id,json=combinedSegmentId,proto3" json:"combined_segment_id,omitempty"`
 	// The location of the frame with these sections: at most 64 bytes, see docs/reference/format.md. The agent decodes it only to
 	// order objects. With DURABILITY_RELAY, it is a RelayObject instead, which contains a key.
 	Extent []byte `protobuf:"bytes,2,opt,name=extent,proto3" json:"extent,omitempty"`
 	// One for each section, in the header's order.
 	Entries []*EntryLocation `protobuf:"bytes,3,rep,name=entries,proto3" json:"entries,omitempty"`
-	// Set instead of extent and entries if a copy with DURABILITY_RELAY was not stored: a RelayCause.reason.
+	// Why a copy with DURABILITY_RELAY was not stored, as a RelayCause.reason. If it is set, extent and entries are not.
 	InlineReason  string `protobuf:"bytes,4,opt,name=inline_reason,json=inlineReason,proto3" json:"inline_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -619,15 +623,18 @@ type EntryRange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As returned by CopyLogSegmentData.
 	Entry *EntryLocation `protobuf:"bytes,1,opt,name=entry,proto3" json:"entry,omitempty"`
-	// The expected topic id (16 bytes) and partition. If topic_id is set, a mismatch fails with INVALID_ARGUMENT.
+	// The expected topic id, 16 bytes. If it is set, the call fails with INVALID_ARGUMENT unless the entry has this topic
+	// id and `partition`.
 	TopicId   []byte `protobuf:"bytes,2,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	Partition int32  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	// The first byte, inclusive.
 	StartPosition int64 `protobuf:"varint,4,opt,name=start_position,json=startPosition,proto3" json:"start_position,omitempty"`
 	// The last byte, inclusive. It is clamped to the end of the entry.
 	EndPosition int64 `protobuf:"varint,5,opt,name=end_position,json=endPosition,proto3" json:"end_position,omitempty"`
-	// The entry's offsets, used to find its batches once they have been archived and the extent is stale.
-	BaseOffset    int64 `protobuf:"varint,6,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
+	// The entry's first offset. If the extent is stale because the batches have been archived, the daemon finds them by
+	// base_offset and last_offset.
+	BaseOffset int64 `protobuf:"varint,6,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
+	// The entry's last offset, inclusive.
 	LastOffset    int64 `protobuf:"varint,7,opt,name=last_offset,json=lastOffset,proto3" json:"last_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -713,9 +720,10 @@ func (x *EntryRange) GetLastOffset() int64 {
 }
 
 type FetchLogSegmentRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Extent        []byte                 `protobuf:"bytes,1,opt,name=extent,proto3" json:"extent,omitempty"`
-	Range         *EntryRange            `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The frame's extent, as returned by CopyLogSegmentData.
+	Extent        []byte      `protobuf:"bytes,1,opt,name=extent,proto3" json:"extent,omitempty"`
+	Range         *EntryRange `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -766,7 +774,8 @@ func (x *FetchLogSegmentRequest) GetRange() *EntryRange {
 
 type FetchLogSegmentResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Chunk []byte                 `protobuf:"bytes,1,opt,name=chunk,proto3" json:"chunk,omitempty"`
+	// The next bytes of the range.
+	Chunk []byte `protobuf:"bytes,1,opt,name=chunk,proto3" json:"chunk,omitempty"`
 	// CRC-32C of chunk.
 	Crc32C        uint32 `protobuf:"fixed32,2,opt,name=crc32c,proto3" json:"crc32c,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -955,11 +964,13 @@ func (x *ListCombinedSegmentsResponse) GetError() string {
 
 type ReportAgentRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Both must match the daemon's identity; otherwise FAILED_PRECONDITION, and status shows the mismatch.
+	// cluster_id and broker_id must match the daemon's identity. Otherwise the call fails with FAILED_PRECONDITION, and
+	// the status shows the mismatch.
 	ClusterId string       `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId  int32        `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	Report    *AgentReport `protobuf:"bytes,3,opt,name=report,proto3" json:"report,omitempty"`
-	// Sent instead of a report every 10 seconds, if there are any.
+	// The features that the agent cannot provide. If there are any, the agent sends them every 10 seconds, in a request
+	// without a report.
 	UnsupportedFeatures []*UnsupportedFeature `protobuf:"bytes,4,rep,name=unsupported_features,json=unsupportedFeatures,proto3" json:"unsupported_features,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -1128,8 +1139,9 @@ type AgentReport struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	AgentVersion string                 `protobuf:"bytes,1,opt,name=agent_version,json=agentVersion,proto3" json:"agent_version,omitempty"`
 	KafkaVersion string                 `protobuf:"bytes,2,opt,name=kafka_version,json=kafkaVersion,proto3" json:"kafka_version,omitempty"`
-	// The number of leader partitions selected for upload, and of their records that are not stored yet.
+	// The number of partitions that the broker leads and that are selected for upload.
 	Partitions uint32 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	// The number of records in those partitions that are not stored yet.
 	LagRecords uint64 `protobuf:"varint,5,opt,name=lag_records,json=lagRecords,proto3" json:"lag_records,omitempty"`
 	// Selected topics and partitions that cannot be uploaded. The daemon keeps the first 1,000.
 	IneligiblePartitions []*IneligiblePartition `protobuf:"bytes,6,rep,name=ineligible_partitions,json=ineligiblePartitions,proto3" json:"ineligible_partitions,omitempty"`
@@ -1142,7 +1154,8 @@ type AgentReport struct {
 	DurableAcks bool `protobuf:"varint,50,opt,name=durable_acks,json=durableAcks,proto3" json:"durable_acks,omitempty"`
 	// The leader partitions that reject clients until they are recovered. At most 1,000.
 	BlockedPartitions []*BlockedPartition `protobuf:"bytes,51,rep,name=blocked_partitions,json=blockedPartitions,proto3" json:"blocked_partitions,omitempty"`
-	// The unfenced brokers that lack the agent or walbridge.durable.acks.enable, ascending. Empty if all of them do.
+	// The unfenced brokers that lack the agent or walbridge.durable.acks.enable, ascending. It is also empty if no broker
+	// has durable acks.
 	BrokersWithoutDurableAcks []int32 `protobuf:"varint,60,rep,packed,name=brokers_without_durable_acks,json=brokersWithoutDurableAcks,proto3" json:"brokers_without_durable_acks,omitempty"`
 	unknownFields             protoimpl.UnknownFields
 	sizeCache                 protoimpl.SizeCache
@@ -1254,7 +1267,7 @@ type BlockedPartition struct {
 	Topic       string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Partition   int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	LeaderEpoch int32                  `protobuf:"varint,3,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
-	// The progress of the recovery.
+	// The local log's end offset, which shows the progress of the recovery.
 	LogEndOffset int64 `protobuf:"varint,4,opt,name=log_end_offset,json=logEndOffset,proto3" json:"log_end_offset,omitempty"`
 	// The failure of the last attempt, if any.
 	Error string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
@@ -1465,14 +1478,15 @@ func (x *IneligiblePartition) GetReason() string {
 type AgentStatus struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Report *AgentReport           `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
-	Time   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
+	// When the daemon received the report.
+	Time *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
 	// Set if the daemon rejected a broker with a different cluster id or broker id in the last minute, or if the broker's
 	// rack contradicts the daemon's local zone.
 	IdentityMismatch string `protobuf:"bytes,3,opt,name=identity_mismatch,json=identityMismatch,proto3" json:"identity_mismatch,omitempty"`
-	// Whether partitions with durable acks reject records: the report lists some, or the agent has stopped reporting,
-	// as it does when its upload is disabled.
+	// Whether partitions with durable acks reject records. It is true if the report lists blocked partitions, or if an
+	// agent with durable acks has not reported for a minute. An agent stops reporting when its upload is disabled.
 	Blocked bool `protobuf:"varint,50,opt,name=blocked,proto3" json:"blocked,omitempty"`
-	// As reported in the last 30 seconds.
+	// The unsupported features, if the agent has reported them in the last 30 seconds.
 	UnsupportedFeatures []*UnsupportedFeature `protobuf:"bytes,70,rep,name=unsupported_features,json=unsupportedFeatures,proto3" json:"unsupported_features,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -1591,13 +1605,15 @@ func (x *RunGCRequest) GetDryRun() bool {
 // RunGCResponse is the retention decision for one time window.
 type RunGCResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The daemon incarnation that wrote the objects, and the start of the one-minute window in which it opened them.
-	Incarnation uint32                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Window      *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=window,proto3" json:"window,omitempty"`
+	// The incarnation of the daemon that wrote the objects.
+	Incarnation uint32 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// The start of the minute in which the daemon opened the objects.
+	Window *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=window,proto3" json:"window,omitempty"`
 	// "relayed", "replicated", or "unreplicated" for RF=1 data. Empty if unknown.
 	Kind    string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
 	Expired bool   `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
-	Reason  string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Why the window has expired or is retained.
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The broker that stored the objects. A daemon may also collect the data of brokers that are gone.
 	BrokerId      int32 `protobuf:"varint,65,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1678,7 +1694,7 @@ func (x *RunGCResponse) GetBrokerId() int32 {
 
 type ReadTailsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Both must match the daemon's identity; otherwise FAILED_PRECONDITION.
+	// cluster_id and broker_id must match the daemon's identity. Otherwise the call fails with FAILED_PRECONDITION.
 	ClusterId     string      `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId      int32       `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	Logs          []*LocalLog `protobuf:"bytes,4,rep,name=logs,proto3" json:"logs,omitempty"`
@@ -1740,7 +1756,7 @@ func (x *ReadTailsRequest) GetLogs() []*LocalLog {
 // LocalLog describes a partition's log on the broker's disk.
 type LocalLog struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 16 bytes.
+	// Kafka's topic id, 16 bytes.
 	TopicId   []byte `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	Partition int32  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	// The leader epoch history, ascending.
@@ -1749,8 +1765,9 @@ type LocalLog struct {
 	EndOffset int64 `protobuf:"varint,4,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
 	// The first offset that must be in object storage.
 	StartOffset int64 `protobuf:"varint,5,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
-	// The epochs in which the broker leads the partition and is registered.
-	LeaderEpoch   int32 `protobuf:"varint,50,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	// The leader epoch in which the broker leads the partition.
+	LeaderEpoch int32 `protobuf:"varint,50,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	// The epoch of the broker's current registration.
 	BrokerEpoch   int64 `protobuf:"varint,51,opt,name=broker_epoch,json=brokerEpoch,proto3" json:"broker_epoch,omitempty"`
 	HighWatermark int64 `protobuf:"varint,52,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	// The offsets that are missing between the log's segments, ascending.
@@ -1761,9 +1778,10 @@ type LocalLog struct {
 	AcceptLoss bool `protobuf:"varint,55,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
 	// Whether an earlier leader may still be assigned and is not in the ISR, as during a failover.
 	HasStaleReplica bool `protobuf:"varint,56,opt,name=has_stale_replica,json=hasStaleReplica,proto3" json:"has_stale_replica,omitempty"`
-	// Whether such a broker last registered without durable acks, or is not registered.
+	// Whether that earlier leader last registered without durable acks, or is not registered.
 	StaleReplicaLacksDurableAcks bool `protobuf:"varint,57,opt,name=stale_replica_lacks_durable_acks,json=staleReplicaLacksDurableAcks,proto3" json:"stale_replica_lacks_durable_acks,omitempty"`
-	// Whether durable acks end with this recovery. The buckets record that before it is done.
+	// Whether durable acks end with this recovery. The daemon records the release in the buckets before it responds with
+	// `done`.
 	Release bool `protobuf:"varint,58,opt,name=release,proto3" json:"release,omitempty"`
 	// With release: skip the recovery unless the buckets show that the partition still has durable acks.
 	OnlyIfClaimed bool `protobuf:"varint,59,opt,name=only_if_claimed,json=onlyIfClaimed,proto3" json:"only_if_claimed,omitempty"`
@@ -1962,12 +1980,13 @@ func (x *OffsetRange) GetLast() int64 {
 // UploadCheckpoint is the last known progress of this broker's RF=1 upload of a partition.
 type UploadCheckpoint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The epochs of that upload.
+	// The leader epoch of that upload.
 	LeaderEpoch int32 `protobuf:"varint,1,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	// The broker epoch of that upload.
 	BrokerEpoch int64 `protobuf:"varint,2,opt,name=broker_epoch,json=brokerEpoch,proto3" json:"broker_epoch,omitempty"`
 	// The log was durable from its start up to this offset, exclusive.
 	EndOffset int64 `protobuf:"varint,3,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
-	// The local log still matches it up to this offset, exclusive.
+	// The local log still matches the uploaded log up to this offset, exclusive.
 	MatchingEndOffset int64 `protobuf:"varint,4,opt,name=matching_end_offset,json=matchingEndOffset,proto3" json:"matching_end_offset,omitempty"`
 	// An extent that was written before the checkpoint.
 	Extent        []byte `protobuf:"bytes,5,opt,name=extent,proto3" json:"extent,omitempty"`
@@ -2040,6 +2059,7 @@ func (x *UploadCheckpoint) GetExtent() []byte {
 	return nil
 }
 
+// ReadTailsResponse is a keepalive, or one step in the recovery of one log.
 type ReadTailsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An index into ReadTailsRequest.logs.
@@ -2052,7 +2072,7 @@ type ReadTailsResponse struct {
 	Chunk []byte `protobuf:"bytes,3,opt,name=chunk,proto3" json:"chunk,omitempty"`
 	// CRC-32C of chunk.
 	Crc32C uint32 `protobuf:"fixed32,4,opt,name=crc32c,proto3" json:"crc32c,omitempty"`
-	// Sent every ten seconds, with no other field. A scan of the buckets can take hours.
+	// Set in a message without other fields, every ten seconds, because a scan of the buckets can take hours.
 	Keepalive bool `protobuf:"varint,6,opt,name=keepalive,proto3" json:"keepalive,omitempty"`
 	// The log cannot be recovered now. Other logs are unaffected.
 	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
@@ -2168,7 +2188,7 @@ func (x *ReadTailsResponse) GetDurable() []*OffsetRange {
 
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Also list the topics in relay.topics.
+	// Whether the response should include RelayStatus.topics.
 	Topics        bool `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2215,8 +2235,9 @@ type GetStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The daemon's version.
 	Version string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
-	// Empty and -1 until the daemon has an identity. Until then, zones and relay are unset as well.
-	ClusterId   string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The cluster's id. It is empty until the daemon has an identity. Until then, zones and relay are unset as well.
+	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The broker's node.id, or -1 until the daemon has an identity.
 	BrokerId    int32                  `protobuf:"varint,3,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	Incarnation uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Started     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=started,proto3" json:"started,omitempty"`
@@ -2227,10 +2248,11 @@ type GetStatusResponse struct {
 	Zones   []*ZoneStatus `protobuf:"bytes,8,rep,name=zones,proto3" json:"zones,omitempty"`
 	// The number of buckets that must store a frame before it is acknowledged.
 	Quorum uint32 `protobuf:"varint,9,opt,name=quorum,proto3" json:"quorum,omitempty"`
-	// The size of the upload requests in progress, and its limit.
-	InflightBytes    uint64 `protobuf:"varint,10,opt,name=inflight_bytes,json=inflightBytes,proto3" json:"inflight_bytes,omitempty"`
+	// The total size of the upload requests in progress.
+	InflightBytes uint64 `protobuf:"varint,10,opt,name=inflight_bytes,json=inflightBytes,proto3" json:"inflight_bytes,omitempty"`
+	// The limit for inflight_bytes.
 	MaxInflightBytes uint64 `protobuf:"varint,11,opt,name=max_inflight_bytes,json=maxInflightBytes,proto3" json:"max_inflight_bytes,omitempty"`
-	// Counted since startup.
+	// frames_written, bytes_written and uploads_failed count from the daemon's startup.
 	FramesWritten uint64 `protobuf:"varint,12,opt,name=frames_written,json=framesWritten,proto3" json:"frames_written,omitempty"`
 	BytesWritten  uint64 `protobuf:"varint,13,opt,name=bytes_written,json=bytesWritten,proto3" json:"bytes_written,omitempty"`
 	UploadsFailed uint64 `protobuf:"varint,14,opt,name=uploads_failed,json=uploadsFailed,proto3" json:"uploads_failed,omitempty"`
@@ -2245,9 +2267,9 @@ type GetStatusResponse struct {
 	Relay      *RelayStatus `protobuf:"bytes,20,opt,name=relay,proto3" json:"relay,omitempty"`
 	// Unset until the daemon has an incarnation.
 	Gc *GCStatus `protobuf:"bytes,21,opt,name=gc,proto3" json:"gc,omitempty"`
-	// The broker's rack as last reported by its agent, and the zone whose bucket is local. Without a local zone, the
-	// first bucket is preferred.
-	Rack          string `protobuf:"bytes,35,opt,name=rack,proto3" json:"rack,omitempty"`
+	// The broker's rack, as last reported by its agent.
+	Rack string `protobuf:"bytes,35,opt,name=rack,proto3" json:"rack,omitempty"`
+	// The zone whose bucket is local. If it is empty, the first bucket is preferred.
 	LocalZone     string `protobuf:"bytes,36,opt,name=local_zone,json=localZone,proto3" json:"local_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2450,7 +2472,7 @@ type GCStatus struct {
 	Retention *durationpb.Duration   `protobuf:"bytes,1,opt,name=retention,proto3" json:"retention,omitempty"`
 	// Set if GC is halted in all buckets, for example because a newer incarnation exists for this broker.
 	HaltReason string `protobuf:"bytes,2,opt,name=halt_reason,json=haltReason,proto3" json:"halt_reason,omitempty"`
-	// The archive, if configured, is last.
+	// The state of each bucket. The archive, if configured, is last.
 	Zones         []*GCZoneStatus `protobuf:"bytes,3,rep,name=zones,proto3" json:"zones,omitempty"`
 	Archive       *ArchiveStatus  `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2570,6 +2592,7 @@ func (x *ArchiveStatus) GetLastError() string {
 	return ""
 }
 
+// GCZoneStatus describes the deletion of expired objects in one bucket.
 type GCZoneStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2644,12 +2667,13 @@ func (x *GCZoneStatus) GetLastError() string {
 // PoolStatus describes the pool of pre-warmed object writers.
 type PoolStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The number of idle writers, and the pool's target size.
-	Ready  uint32 `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`
+	// The number of idle writers.
+	Ready uint32 `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`
+	// The pool's target size.
 	Target uint32 `protobuf:"varint,2,opt,name=target,proto3" json:"target,omitempty"`
 	// Writers being opened.
 	Loading uint32 `protobuf:"varint,3,opt,name=loading,proto3" json:"loading,omitempty"`
-	// Counted since startup.
+	// The remaining fields count writers since the daemon's startup.
 	Created       uint64 `protobuf:"varint,4,opt,name=created,proto3" json:"created,omitempty"`
 	Acquired      uint64 `protobuf:"varint,5,opt,name=acquired,proto3" json:"acquired,omitempty"`
 	Discarded     uint64 `protobuf:"varint,6,opt,name=discarded,proto3" json:"discarded,omitempty"`
@@ -2799,6 +2823,7 @@ func (x *WriterStatus) GetQueued() uint32 {
 	return 0
 }
 
+// ZoneStatus describes the health of one zone's bucket.
 type ZoneStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`

@@ -63,9 +63,9 @@ type WalServiceClient interface {
 	// Records the agent's state for status, doctor and the metrics. The agent calls it at startup, after a change, and
 	// every 10 seconds.
 	ReportAgent(ctx context.Context, in *ReportAgentRequest, opts ...grpc.CallOption) (*ReportAgentResponse, error)
-	// Claims partitions with durable acks for their new leader, fences their earlier leaders, and returns what makes each
-	// local log match the stored one (ADR 31). The agent calls it before these partitions serve clients. The responses
-	// for each log end with `done` or `error`.
+	// Recovers partitions with durable acks (ADR 31). It claims them for their new leader, fences their earlier leaders,
+	// and returns the truncation and the record batches that make each local log match the stored log. The agent calls it
+	// before these partitions serve clients. The responses for each log end with `done` or `error`.
 	ReadTails(ctx context.Context, in *ReadTailsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadTailsResponse], error)
 	// Runs a GC pass now, in addition to the one every minute, and returns the decision for each time window. Fails with
 	// UNAVAILABLE if some expired objects could not be deleted.
@@ -222,9 +222,9 @@ type WalServiceServer interface {
 	// Records the agent's state for status, doctor and the metrics. The agent calls it at startup, after a change, and
 	// every 10 seconds.
 	ReportAgent(context.Context, *ReportAgentRequest) (*ReportAgentResponse, error)
-	// Claims partitions with durable acks for their new leader, fences their earlier leaders, and returns what makes each
-	// local log match the stored one (ADR 31). The agent calls it before these partitions serve clients. The responses
-	// for each log end with `done` or `error`.
+	// Recovers partitions with durable acks (ADR 31). It claims them for their new leader, fences their earlier leaders,
+	// and returns the truncation and the record batches that make each local log match the stored log. The agent calls it
+	// before these partitions serve clients. The responses for each log end with `done` or `error`.
 	ReadTails(*ReadTailsRequest, grpc.ServerStreamingServer[ReadTailsResponse]) error
 	// Runs a GC pass now, in addition to the one every minute, and returns the decision for each time window. Fails with
 	// UNAVAILABLE if some expired objects could not be deleted.

@@ -107,8 +107,8 @@ type Entry struct {
 	Partition int32  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	// The section's id, chosen by the broker (the KIP's RemoteLogSegmentId.id), 16 bytes.
 	SegmentId []byte `protobuf:"bytes,4,opt,name=segment_id,json=segmentId,proto3" json:"segment_id,omitempty"`
-	// Whether the fields marked (R), which a restore requires, are set. False for entries uploaded through the KIP's
-	// original method signature, which passes neither offsets nor epochs.
+	// Whether the fields marked (R), which a restore requires, are set. It is false for entries that were uploaded
+	// through KIP-1176's original method signature, which passes neither offsets nor epochs.
 	Restorable bool `protobuf:"varint,5,opt,name=restorable,proto3" json:"restorable,omitempty"`
 	// (R) The KRaft broker epoch at the time of the upload.
 	BrokerEpoch int64 `protobuf:"varint,6,opt,name=broker_epoch,json=brokerEpoch,proto3" json:"broker_epoch,omitempty"`
@@ -116,8 +116,9 @@ type Entry struct {
 	LeaderEpoch int32 `protobuf:"varint,7,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	// (R) The leader epoch history up to leader_epoch, ascending, as in the leader-epoch-checkpoint file.
 	Lineage []*EpochStart `protobuf:"bytes,8,rep,name=lineage,proto3" json:"lineage,omitempty"`
-	// (R) The first and the last offset of the batches, both inclusive.
+	// (R) The base offset of the first batch.
 	BaseOffset int64 `protobuf:"varint,9,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
+	// (R) The last offset of the last batch, inclusive.
 	LastOffset int64 `protobuf:"varint,10,opt,name=last_offset,json=lastOffset,proto3" json:"last_offset,omitempty"`
 	// (R) The largest record timestamp in Unix milliseconds, or -1 if the batches have none.
 	MaxTimestampMs int64 `protobuf:"varint,11,opt,name=max_timestamp_ms,json=maxTimestampMs,proto3" json:"max_timestamp_ms,omitempty"`
@@ -316,7 +317,8 @@ func (x *Entry) GetEncrypted() bool {
 	return false
 }
 
-// EpochStart is one line of a leader-epoch-checkpoint.
+// EpochStart is one element of a leader epoch history: a leader epoch and its first offset. It corresponds to one line
+// of Kafka's leader-epoch-checkpoint file.
 type EpochStart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         int32                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -369,7 +371,8 @@ func (x *EpochStart) GetStartOffset() int64 {
 	return 0
 }
 
-// WindowSummary describes all sections of a closed time window, so that readers need not read each frame's index.
+// WindowSummary describes all sections of a closed time window, so that readers need not read each frame's index. A
+// time window consists of the objects that one incarnation of a daemon opened in one minute.
 type WindowSummary struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Groups        []*SectionGroup        `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
@@ -426,8 +429,9 @@ type SectionGroup struct {
 	OffsetRuns []int64 `protobuf:"varint,3,rep,packed,name=offset_runs,json=offsetRuns,proto3" json:"offset_runs,omitempty"`
 	// Whether a quorum of buckets had the sections.
 	Durable bool `protobuf:"varint,4,opt,name=durable,proto3" json:"durable,omitempty"`
-	// The number and the total length of the sections, including duplicates.
-	Sections      int64 `protobuf:"varint,5,opt,name=sections,proto3" json:"sections,omitempty"`
+	// The number of sections, including duplicates.
+	Sections int64 `protobuf:"varint,5,opt,name=sections,proto3" json:"sections,omitempty"`
+	// The total length of the sections, including duplicates.
 	Bytes         int64 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -505,7 +509,7 @@ func (x *SectionGroup) GetBytes() int64 {
 	return 0
 }
 
-// PinSet is the content of a broker's pins object.
+// PinSet is the content of the object in which a broker stores its retention pins.
 type PinSet struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Partitions []*Pin                 `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
