@@ -29,7 +29,8 @@ const (
 type Header struct {
 	BaseOffset, LastOffset int64
 	LeaderEpoch            int32
-	Size                   int
+	// Size is the length of the whole batch in bytes.
+	Size int
 	// CRC is the batch's CRC-32C. It covers everything except base offset, length, leader epoch and format.
 	CRC uint32
 }
@@ -48,23 +49,46 @@ func Parse(b []byte) (Header, bool) {
 	}
 	delta := int32(binary.BigEndian.Uint32(b[LastOffsetDeltaAt:]))
 	h.LastOffset = h.BaseOffset + int64(delta)
-	return h, h.Size >= HeaderSize && h.BaseOffset >= 0 && delta >= 0 && h.LastOffset >= h.BaseOffset
+	// The last comparison detects an overflow of LastOffset.
+	hasValidOffsets := h.BaseOffset >= 0 && delta >= 0 && h.LastOffset >= h.BaseOffset
+	return h, h.Size >= HeaderSize && hasValidOffsets
 }
 
-// Transaction returns a batch's producer ID, whether it is a control batch (a commit or abort marker), and whether it
-// is transactional. It reads only the header.
-func Transaction(batch []byte) (producer int64, isControl, isTransactional bool) {
-	const transactional, control = 1 << 4, 1 << 5
+// Bits of a batch's attributes.
+const (
+	transactionalBit = 1 << 4
+	controlBit       = 1 << 5
+)
+
+// Transaction describes a batch's part in a transaction.
+type Transaction struct {
+	ProducerID int64
+	// IsTransactional reports whether the batch belongs to a transaction.
+	IsTransactional bool
+	// IsControl reports whether it is a control batch, such as a commit or abort marker.
+	IsControl bool
+}
+
+// ParseTransaction returns a batch's part in a transaction. It reads only the header, which must be complete.
+func ParseTransaction(batch []byte) Transaction {
 	attributes := binary.BigEndian.Uint16(batch[AttributesAt:])
-	return int64(binary.BigEndian.Uint64(batch[ProducerIDAt:])), attributes&control != 0, attributes&transactional != 0
+	return Transaction{
+		ProducerID:      int64(binary.BigEndian.Uint64(batch[ProducerIDAt:])),
+		IsTransactional: attributes&transactionalBit != 0,
+		IsControl:       attributes&controlBit != 0,
+	}
 }
 
-// All yields the complete batches at the start of b.
+// All yields each record batch in b with its header. It stops without an error at the first batch that is incomplete or
+// has an invalid header.
 func All(b []byte) iter.Seq2[[]byte, Header] {
 	return func(yield func([]byte, Header) bool) {
 		for {
 			h, ok := Parse(b)
-			if !ok || h.Size > len(b) || !yield(b[:h.Size], h) {
+			if !ok || h.Size > len(b) {
+				return
+			}
+			if !yield(b[:h.Size], h) {
 				return
 			}
 			b = b[h.Size:]

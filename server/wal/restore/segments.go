@@ -92,13 +92,13 @@ func (s *segmentWriter) track(batch []byte, h recordbatch.Header) {
 	if n := len(s.epochs); n == 0 || s.epochs[n-1].Epoch != h.LeaderEpoch {
 		s.epochs = append(s.epochs, storedlog.Epoch{Epoch: h.LeaderEpoch, Start: h.BaseOffset})
 	}
-	producer, isMarker, ok := recordbatch.Transaction(batch)
-	_, isOpen := s.openTransactions[producer]
+	txn := recordbatch.ParseTransaction(batch)
+	_, isOpen := s.openTransactions[txn.ProducerID]
 	switch {
-	case ok && isMarker:
-		delete(s.openTransactions, producer)
-	case ok && !isOpen:
-		s.openTransactions[producer] = h.BaseOffset
+	case txn.IsTransactional && txn.IsControl:
+		delete(s.openTransactions, txn.ProducerID)
+	case txn.IsTransactional && !isOpen:
+		s.openTransactions[txn.ProducerID] = h.BaseOffset
 	}
 }
 
