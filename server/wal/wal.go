@@ -1,4 +1,12 @@
-// Package wal defines the errors that the RF=1 features, in the rf1 subtree, share with the rest of the server.
+// Package wal is the root of the packages that manage data after it was stored:
+//
+//   - catalog finds and reads stored records.
+//   - gc deletes expired objects.
+//   - restore writes stored records as Kafka log directories.
+//   - verify audits the stored objects.
+//   - The packages in rf1 protect data that may be the only copy, because its partition has RF=1.
+//
+// This package itself defines only the errors that the rf1 packages share with the rest of the server.
 package wal
 
 import "errors"

@@ -1,5 +1,16 @@
-// Package catalog reads stored data. [Walk] traverses the directory tree, [Frames] scans one object, [Catalog] indexes
-// the stored offsets by partition, and [ReadBatches] reads their record batches. It never writes or deletes.
+// Package catalog finds and reads stored data. It never writes or deletes.
+//
+// Objects are named <cluster>/<broker>/<incarnation>/<window>/<ULID>. An incarnation is a number that a daemon claims
+// when it starts, and a window is the directory of the objects that were opened within one minute. An object is a run
+// of frames. Each frame has an index with one entry per section, and a section holds record batches of one partition.
+// docs/reference/format.md has the details.
+//
+// The entry points are:
+//
+//   - [Walk] traverses the directories, [ListWindow] lists a window, and [Frames] scans an object.
+//   - [Catalog] indexes the stored offsets by partition, and [ReadBatches] then reads their record batches.
+//   - [Fetcher] reads a single section whose location is known.
+//   - [ReadPins] reads the retention pins, which state the offsets that GC must keep.
 package catalog
 
 import (
@@ -23,7 +34,7 @@ import (
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
-// TopicID is Kafka's topic UUID. A recreated topic has a new one.
+// TopicID is Kafka's topic UUID. A recreated topic has a new ID.
 type TopicID [16]byte
 
 // String returns the ID as Kafka's tools print it.
@@ -58,17 +69,17 @@ type Problem struct {
 const (
 	// maxProblems bounds a report, since a failed disk can corrupt every object.
 	maxProblems = 1000
-	// Limits on the time windows that are read concurrently, and on the concurrent object reads in each.
-	concurrency, objectConcurrency = 8, 16
-	// Read-ahead in bytes for frame.IndexOnly and frame.Whole scans.
-	indexScanReadAhead, fullScanReadAhead = 64 << 10, 16 << 20
+	// windowConcurrency limits the windows that are read concurrently.
+	windowConcurrency = 8
+	// objectConcurrency limits the objects that are read concurrently in each window.
+	objectConcurrency = 16
 )
 
-// Store is a *quorum.Bucket or an *archive.TieredBucket.
+// Store reads several buckets as one. It is implemented by *quorum.Bucket and *archive.TieredBucket.
 type Store interface {
 	backends.Bucket
-	// ReadValid is ReadAt with a check: valid returns an error that wraps backends.ErrChecksum if the bytes are
-	// corrupt.
+	// ReadValid is like ReadAt, but tries another bucket if valid rejects the bytes with an error that wraps
+	// backends.ErrChecksum. A nil valid accepts all bytes.
 	ReadValid(ctx context.Context, name string, length int, off int64, valid func([]byte) error) ([]byte, error)
 }
 
@@ -85,14 +96,17 @@ type Catalog struct {
 	partitions map[Partition]*partitionIndex
 	// Pins are the retention pins of all brokers.
 	Pins *Pins
-	// Corrupt counts objects that cannot be read to the end. Problems describes the first 1,000.
-	Corrupt  int
+	// Corrupt counts the objects that cannot be read to the end.
+	Corrupt int
+	// Problems describes the first 1,000 corrupt objects.
 	Problems []Problem
 }
 
-// New returns an empty Catalog that indexes the restorable entries accepted by filter. Calls to filter are serialized.
-// It must not depend on offsets, because one entry represents all sections of a partition and leader state in a window.
-// If unreplicatedOnly is set, only RF=1 data is indexed.
+// New returns an empty Catalog that indexes the restorable entries that filter accepts. If unreplicatedOnly is set,
+// only RF=1 data is indexed.
+//
+// Calls to filter are serialized. The filter must not depend on offsets, because it sees only one entry for all
+// sections of a window that have the same partition and leader state.
 func New(cluster string, store Store, unreplicatedOnly bool, filter func(*framev1.Entry) bool) *Catalog {
 	return &Catalog{
 		cluster: cluster, store: store, unreplicatedOnly: unreplicatedOnly, filter: filter,
@@ -109,20 +123,25 @@ func (c *Catalog) Read(ctx context.Context) error { return c.walk(ctx, Root(c.cl
 // minOpenTime is a lower bound for maxOpenTime, in case an earlier daemon was configured differently.
 const minOpenTime = 5 * time.Minute
 
-// ReadSince is like Read for one broker's objects that may contain frames written since oldest was opened. maxOpenTime
-// is how long an object accepts frames. If oldest is nil, all of the broker's objects are read.
+// ReadSince is like Read, but indexes only those objects of one broker that may contain frames written since the object
+// oldest was opened. maxOpenTime is how long an object accepts frames. If oldest is nil, ReadSince indexes all of the
+// broker's objects.
 func (c *Catalog) ReadSince(
 	ctx context.Context, broker int32, oldest *frame.ObjectID, maxOpenTime time.Duration,
 ) error {
-	since := ""
-	if oldest != nil {
-		first := *oldest
-		if err := first.ULID.SetTime(oldest.ULID.Time() - uint64(max(maxOpenTime, minOpenTime).Milliseconds())); err != nil {
-			return err
-		}
-		since = path.Dir(first.Name(c.cluster))
+	root := Root(c.cluster, &broker)
+	if oldest == nil {
+		return c.walk(ctx, root, "")
 	}
-	return c.walk(ctx, Root(c.cluster, &broker), since)
+	// Objects that were opened up to openTime earlier were still accepting frames when oldest was opened.
+	openTime := max(maxOpenTime, minOpenTime)
+	earliest := *oldest
+	earliestMillis := oldest.ULID.Time() - uint64(openTime.Milliseconds())
+	if err := earliest.ULID.SetTime(earliestMillis); err != nil {
+		return err
+	}
+	firstWindow := path.Dir(earliest.Name(c.cluster))
+	return c.walk(ctx, root, firstWindow)
 }
 
 // errReplicated stops the scan of an incarnation that contains no RF=1 data.
@@ -132,8 +151,10 @@ var errReplicated = errors.New("the incarnation contains only replicated data")
 // [incarnation.Claim]) is not sufficient, because a failed daemon start may have left a claim with the same number, so
 // an object must confirm the kind.
 type incarnationKind struct {
-	isClaimReplicated bool // the claim's kind is Replicated or Relayed
-	isConfirmed       atomic.Bool
+	// isClaimReplicated is set if the claim's kind is Replicated or Relayed.
+	isClaimReplicated bool
+	// isConfirmed is set once an entry of the incarnation has confirmed such a claim.
+	isConfirmed atomic.Bool
 }
 
 // check returns errReplicated if the entry confirms the claim.
@@ -145,42 +166,59 @@ func (k *incarnationKind) check(e *framev1.Entry) error {
 	return nil
 }
 
-// walk indexes the time windows below root, skipping those whose path sorts before since.
-func (c *Catalog) walk(parent context.Context, root Dir, since string) error {
+// walk indexes the windows below root, and then reads the pins. It skips the windows whose path sorts before
+// firstWindow, which may be empty.
+func (c *Catalog) walk(parent context.Context, root Dir, firstWindow string) error {
 	group, ctx := errgroup.WithContext(parent)
-	group.SetLimit(concurrency)
-	var claims map[uint32]int64
-	var current *incarnationKind
-	err := Walk(ctx, c.store, root, func(dir Dir) (err error) {
+	group.SetLimit(windowConcurrency)
+	// Walk is depth first, so these variables describe the broker and the incarnation of the current directory.
+	var claimLengths map[uint32]int64
+	var currentKind *incarnationKind
+	walkErr := Walk(ctx, c.store, root, func(dir Dir) error {
 		switch dir.Level {
 		case BrokerLevel:
-			claims, err = incarnation.Claims(ctx, c.store, c.cluster, dir.Broker)
+			var err error
+			claimLengths, err = incarnation.Claims(ctx, c.store, c.cluster, dir.Broker)
 			return err
 		case IncarnationLevel:
-			if since != "" && dir.Path < path.Dir(since) {
+			if firstWindow != "" && dir.Path < path.Dir(firstWindow) {
 				return fs.SkipDir
 			}
-			current = &incarnationKind{}
-			if length := claims[dir.Incarnation]; c.unreplicatedOnly && length > 0 {
-				owner, err := incarnation.Read(ctx, c.store, c.cluster, dir.Broker, dir.Incarnation, length)
-				current.isClaimReplicated = err == nil &&
-					(owner.Kind == incarnation.Replicated || owner.Kind == incarnation.Relayed)
+			currentKind = &incarnationKind{}
+			if c.unreplicatedOnly {
+				currentKind.isClaimReplicated = c.isClaimReplicated(ctx, dir, claimLengths[dir.Incarnation])
 			}
 		case WindowLevel:
-			if kind := current; dir.Path >= since {
+			if dir.Path >= firstWindow {
+				kind := currentKind
 				group.Go(func() error { return c.readWindow(ctx, kind, dir.Path) })
 			}
 		}
 		return nil
 	})
-	if err = errors.Join(group.Wait(), err); err != nil {
+	readErr := group.Wait()
+	if err := errors.Join(readErr, walkErr); err != nil {
 		return err
 	}
 	// Pins are stored before GC acts on them, so reading them last accounts for all deleted data.
+	var err error
 	c.Pins, err = ReadPins(parent, c.store, c.cluster)
 	return err
 }
 
+// isClaimReplicated reports whether an incarnation's claim rules out RF=1 data. A missing or unreadable claim does not.
+func (c *Catalog) isClaimReplicated(ctx context.Context, dir Dir, claimLength int64) bool {
+	if claimLength <= 0 {
+		return false
+	}
+	owner, err := incarnation.Read(ctx, c.store, c.cluster, dir.Broker, dir.Incarnation, claimLength)
+	if err != nil {
+		return false
+	}
+	return owner.Kind == incarnation.Replicated || owner.Kind == incarnation.Relayed
+}
+
+// readWindow indexes one window, unless its incarnation turns out to contain no RF=1 data and can be skipped.
 func (c *Catalog) readWindow(ctx context.Context, kind *incarnationKind, dir string) error {
 	if kind.isConfirmed.Load() {
 		return nil
@@ -197,20 +235,39 @@ func (c *Catalog) readWindow(ctx context.Context, kind *incarnationKind, dir str
 		return err
 	}
 	c.objects.Add(int64(len(w.Objects)))
+	c.addSummary(dir, summary)
+	return nil
+}
+
+// addSummary adds the sections and problems of a window to the index.
+func (c *Catalog) addSummary(window string, summary *Summary) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.Corrupt += len(summary.Problems)
-	c.Problems = append(c.Problems, summary.Problems[:min(len(summary.Problems), maxProblems-len(c.Problems))]...)
-	for _, g := range summary.Groups {
-		e := g.GetLastEntry()
-		if !e.GetRestorable() || c.unreplicatedOnly && e.GetReplicated() || !c.filter(e) {
+	for _, problem := range summary.Problems {
+		if len(c.Problems) < maxProblems {
+			c.Problems = append(c.Problems, problem)
+		}
+	}
+	for _, group := range summary.Groups {
+		entry := group.GetLastEntry()
+		if !c.shouldIndex(entry) {
 			continue
 		}
-		p := PartitionOf(e)
-		if c.partitions[p] == nil {
-			c.partitions[p] = &partitionIndex{groups: map[groupKey]*offsetGroup{}}
+		partition := PartitionOf(entry)
+		if c.partitions[partition] == nil {
+			c.partitions[partition] = &partitionIndex{groups: map[groupKey]*offsetGroup{}}
 		}
-		c.partitions[p].add(dir, g)
+		c.partitions[partition].add(window, group)
 	}
-	return nil
+}
+
+func (c *Catalog) shouldIndex(e *framev1.Entry) bool {
+	if !e.GetRestorable() {
+		return false
+	}
+	if c.unreplicatedOnly && e.GetReplicated() {
+		return false
+	}
+	return c.filter(e)
 }

@@ -16,9 +16,11 @@ const (
 	maxReadBytes = 4 << 20
 	// maxGap is the number of unneeded bytes that are worth reading to save a request. They take less time and CPU.
 	maxGap = 256 << 10
-	// Limits on the read-ahead. More would saturate a slow network and trigger hedged reads. A larger section is read
-	// alone.
-	maxReads, maxReadAheadBytes = 64, 32 << 20
+	// maxReads limits the reads that are started ahead of their use.
+	maxReads = 64
+	// maxReadAheadBytes limits the bytes of those reads. More would saturate a slow network and trigger hedged reads.
+	// A larger section is read alone.
+	maxReadAheadBytes = 32 << 20
 )
 
 // coalescedRead is one ranged read that covers several sections.
@@ -30,10 +32,12 @@ type coalescedRead struct {
 	done chan struct{}
 }
 
-// partData is a part of the log with the given index, with the bytes of its whole section or a read error.
+// partData is the result of reading a part.
 type partData struct {
 	storedlog.Part
-	log   int
+	// log is the index of the part's log in the argument of readParts.
+	log int
+	// bytes holds the whole section that contains the part, unless err is set.
 	bytes []byte
 	err   error
 }
@@ -43,10 +47,19 @@ type partData struct {
 func readParts(ctx context.Context, store Store, logs [][]storedlog.Part, use func(partData) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	memory, queue := semaphore.NewWeighted(maxReadAheadBytes), make(chan *coalescedRead, maxReads)
+	memory := semaphore.NewWeighted(maxReadAheadBytes)
+	// The reads run concurrently, and queue keeps them in the order in which they were planned.
+	queue := make(chan *coalescedRead, maxReads)
 	go func() {
 		defer close(queue)
-		for r := nextRead(logs); r != nil && memory.Acquire(ctx, r.weight()) == nil; r = nextRead(logs) {
+		for {
+			r := nextRead(logs)
+			if r == nil {
+				return
+			}
+			if err := memory.Acquire(ctx, r.weight()); err != nil {
+				return
+			}
 			select {
 			case queue <- r:
 				go r.run(ctx, store)
@@ -66,22 +79,32 @@ func readParts(ctx context.Context, store Store, logs [][]storedlog.Part, use fu
 	return ctx.Err()
 }
 
+// weight returns the bytes that the read takes from the read-ahead budget.
 func (r *coalescedRead) weight() int64 { return min(r.end-r.start, maxReadAheadBytes) }
 
 // run reads the parts. If the coalesced read fails or is corrupt, it rereads single sections from any bucket.
 func (r *coalescedRead) run(ctx context.Context, store Store) {
 	defer close(r.done)
-	bytes, err := store.ReadValid(ctx, r.object, int(r.end-r.start), r.start, nil)
-	var outage error // Retrying each remaining section would take minutes.
+	data, readErr := store.ReadValid(ctx, r.object, int(r.end-r.start), r.start, nil)
+	// outageErr is the first reread error that is not permanent. It fails the remaining parts at once, because retrying
+	// each of them would take minutes.
+	var outageErr error
 	for i := range r.parts {
-		p := &r.parts[i]
-		if err == nil {
-			p.bytes = bytes[p.Section.Position-r.start:][:p.Section.Length]
+		part := &r.parts[i]
+		if outageErr != nil {
+			part.err = outageErr
+			continue
 		}
-		if p.err = outage; outage == nil && (err != nil || verifySection(p.Section, p.bytes) != nil) {
-			if p.bytes, p.err = readSection(ctx, store, p.Section); !IsLost(p.err) {
-				outage = p.err
+		if readErr == nil {
+			start := part.Section.Position - r.start
+			part.bytes = data[start : start+int64(part.Section.Length)]
+			if verifySection(part.Section, part.bytes) == nil {
+				continue
 			}
+		}
+		part.bytes, part.err = readSection(ctx, store, part.Section)
+		if part.err != nil && !IsLost(part.err) {
+			outageErr = part.err
 		}
 	}
 }
@@ -89,44 +112,63 @@ func (r *coalescedRead) run(ctx context.Context, store Store) {
 // nextRead plans the next read and removes its parts from logs. It returns nil if none are left. A broker's partitions
 // share objects, so reading in storage order advances all logs at a similar pace.
 func nextRead(logs [][]storedlog.Part) *coalescedRead {
-	var first *storedlog.Section
-	for _, parts := range logs {
-		if len(parts) > 0 && (first == nil || isStoredBefore(parts[0].Section, first)) {
-			first = parts[0].Section
-		}
-	}
+	first := firstInStorageOrder(logs)
 	if first == nil {
 		return nil
 	}
-	s := &coalescedRead{
-		object: first.Object, start: first.Position, end: first.Position + int64(first.Length),
-		done: make(chan struct{}),
-	}
-	within := func(p storedlog.Part, end int64) bool {
-		return p.Section.Object == s.object && p.Section.Position >= s.start &&
-			p.Section.Position+int64(p.Section.Length) <= end
-	}
-	var near []*storedlog.Section
-	for _, parts := range logs {
-		for i := 0; i < len(parts) && within(parts[i], s.start+maxReadBytes); i++ {
-			near = append(near, parts[i].Section)
-		}
-	}
-	slices.SortFunc(near, func(a, b *storedlog.Section) int { return cmp.Compare(a.Position, b.Position) })
-	for _, n := range near {
-		if n.Position > s.end+maxGap {
-			break
-		}
-		s.end = max(s.end, n.Position+int64(n.Length))
-	}
+	r := &coalescedRead{object: first.Object, start: first.Position, end: endPosition(first), done: make(chan struct{})}
+	r.extend(logs)
 	for i := range logs {
-		for len(logs[i]) > 0 && within(logs[i][0], s.end) {
-			s.parts = append(s.parts, partData{Part: logs[i][0], log: i})
+		for len(logs[i]) > 0 && r.wouldCover(logs[i][0].Section, r.end) {
+			r.parts = append(r.parts, partData{Part: logs[i][0], log: i})
 			logs[i] = logs[i][1:]
 		}
 	}
-	return s
+	return r
 }
+
+// firstInStorageOrder compares the next section of each log, and returns the first by object name and position. It
+// returns nil if all logs are empty.
+func firstInStorageOrder(logs [][]storedlog.Part) *storedlog.Section {
+	var first *storedlog.Section
+	for _, parts := range logs {
+		if len(parts) == 0 {
+			continue
+		}
+		if first == nil || isStoredBefore(parts[0].Section, first) {
+			first = parts[0].Section
+		}
+	}
+	return first
+}
+
+// extend moves the end of the read past the following sections of all logs, within maxReadBytes and maxGap.
+func (r *coalescedRead) extend(logs [][]storedlog.Part) {
+	var nearby []*storedlog.Section
+	for _, parts := range logs {
+		for _, part := range parts {
+			if !r.wouldCover(part.Section, r.start+maxReadBytes) {
+				break
+			}
+			nearby = append(nearby, part.Section)
+		}
+	}
+	slices.SortFunc(nearby, func(a, b *storedlog.Section) int { return cmp.Compare(a.Position, b.Position) })
+	for _, section := range nearby {
+		if section.Position > r.end+maxGap {
+			break
+		}
+		r.end = max(r.end, endPosition(section))
+	}
+}
+
+// wouldCover reports whether the read would contain a section if it ended at the given position.
+func (r *coalescedRead) wouldCover(s *storedlog.Section, end int64) bool {
+	return s.Object == r.object && s.Position >= r.start && endPosition(s) <= end
+}
+
+// endPosition returns the position in the object after the last byte of a section.
+func endPosition(s *storedlog.Section) int64 { return s.Position + int64(s.Length) }
 
 func isStoredBefore(a, b *storedlog.Section) bool {
 	return cmp.Or(strings.Compare(a.Object, b.Object), cmp.Compare(a.Position, b.Position)) < 0

@@ -18,8 +18,10 @@ import (
 
 const (
 	// FetchMemory is the memory budget of a Fetcher in bytes. A larger section is read alone.
-	FetchMemory   = maxFetchBytes + maxIndexBytes
+	FetchMemory = maxFetchBytes + maxIndexBytes
+	// maxFetchBytes bounds the bytes that are being read or used.
 	maxFetchBytes = 48 << 20
+	// maxIndexBytes bounds the cached indexes.
 	maxIndexBytes = 16 << 20
 	// indexReadAhead covers the header and index of a frame with up to about 100 sections in one request.
 	indexReadAhead = 16 << 10
@@ -36,6 +38,7 @@ var (
 
 // SectionRef identifies a section within a frame.
 type SectionRef struct {
+	// Position and Length are in bytes. Position counts from the first byte of the frame.
 	Position, Length uint32
 	// TopicID and Partition must match the index, unless TopicID is empty.
 	TopicID   []byte
@@ -71,113 +74,153 @@ func NewFetcher(cluster string, store Store) *Fetcher {
 	}
 }
 
-// Fetch reads a section of the frame at x and passes it to use. The bytes count against the memory budget until use
-// returns. They are verified against the index, and the index against x; after a mismatch the next bucket is tried.
+// Fetch reads a section of the frame that extent identifies, and passes it to use. The bytes count against the memory
+// budget until use returns. Fetch verifies the bytes against the frame's index, and the index against the extent. After
+// a mismatch, it tries the next bucket.
 //
 // Fetch fails with ErrNoSection, ErrFull, the error of use, or an error of the store that names object and offset.
-func (f *Fetcher) Fetch(ctx context.Context, x frame.Extent, ref SectionRef, use func([]byte) error) error {
-	index, err := f.index(ctx, x)
+func (f *Fetcher) Fetch(ctx context.Context, extent frame.Extent, ref SectionRef, use func([]byte) error) error {
+	index, err := f.index(ctx, extent)
 	if err != nil {
 		return err
 	}
+	entry, err := findEntry(index, ref)
+	if err != nil {
+		return err
+	}
+	return f.read(ctx, extent, int64(entry.position), int64(entry.length), entry.verify, use)
+}
+
+// findEntry returns the entry that ref identifies, or an error that wraps ErrNoSection.
+func findEntry(index []indexEntry, ref SectionRef) (indexEntry, error) {
 	i, found := slices.BinarySearchFunc(index, ref.Position, func(e indexEntry, position uint32) int {
 		return cmp.Compare(e.position, position)
 	})
 	if !found || index[i].length != ref.Length {
-		return fmt.Errorf("%w: no entry of %d bytes at position %d", ErrNoSection, ref.Length, ref.Position)
+		return indexEntry{}, fmt.Errorf("%w: no entry of %d bytes at position %d", ErrNoSection, ref.Length, ref.Position)
 	}
-	e := index[i]
-	if len(ref.TopicID) > 0 && (!bytes.Equal(ref.TopicID, e.topicID[:]) || ref.Partition != e.partition) {
-		return fmt.Errorf("%w: the entry at position %d belongs to partition %d of topic %x, not partition %d of %.32x",
-			ErrNoSection, ref.Position, e.partition, e.topicID[:], ref.Partition, ref.TopicID)
+	entry := index[i]
+	isSamePartition := bytes.Equal(ref.TopicID, entry.topicID[:]) && ref.Partition == entry.partition
+	if len(ref.TopicID) > 0 && !isSamePartition {
+		return indexEntry{}, fmt.Errorf(
+			"%w: the entry at position %d belongs to partition %d of topic %x, not partition %d of %.32x",
+			ErrNoSection, ref.Position, entry.partition, entry.topicID[:], ref.Partition, ref.TopicID)
 	}
-	return f.read(ctx, x, int64(e.position), int64(e.length), func(b []byte) error {
-		if crc := backends.Checksum(b); crc != e.crc32c {
-			return fmt.Errorf("%w: CRC-32C %08x, want %08x", backends.ErrChecksum, crc, e.crc32c)
-		}
-		return nil
-	}, use)
+	return entry, nil
 }
 
-// read passes n bytes at position off of the frame to use, from the first bucket whose bytes pass valid.
-func (f *Fetcher) read(ctx context.Context, x frame.Extent, off, n int64, valid, use func([]byte) error) error {
+// verify returns an error that wraps backends.ErrChecksum unless section has the entry's checksum.
+func (e indexEntry) verify(section []byte) error {
+	crc := backends.Checksum(section)
+	if crc != e.crc32c {
+		return fmt.Errorf("%w: CRC-32C %08x, want %08x", backends.ErrChecksum, crc, e.crc32c)
+	}
+	return nil
+}
+
+// read passes length bytes at a position in the frame to use. It takes them from the first bucket whose bytes pass
+// valid.
+func (f *Fetcher) read(
+	ctx context.Context, extent frame.Extent, position, length int64, valid, use func([]byte) error,
+) error {
 	waitCtx, cancel := context.WithTimeoutCause(ctx, memoryTimeout, ErrFull)
 	defer cancel()
-	if f.memory.Acquire(waitCtx, min(n, maxFetchBytes)) != nil {
+	reserved := min(length, maxFetchBytes)
+	if err := f.memory.Acquire(waitCtx, reserved); err != nil {
 		return context.Cause(waitCtx)
 	}
-	defer f.memory.Release(min(n, maxFetchBytes))
-	b, err := f.store.ReadValid(ctx, x.Object.Name(f.cluster), int(n), x.Position+off, valid)
+	defer f.memory.Release(reserved)
+
+	data, err := f.store.ReadValid(ctx, extent.Object.Name(f.cluster), int(length), extent.Position+position, valid)
 	if err != nil {
 		return err
 	}
-	return use(b)
+	return use(data)
 }
 
-// index returns the verified index of the frame at x. On a cache miss it makes one read, or two for a long index.
-func (f *Fetcher) index(ctx context.Context, x frame.Extent) ([]indexEntry, error) {
+// index returns the verified index of a frame. On a cache miss it makes one read, or two for a long index.
+func (f *Fetcher) index(ctx context.Context, extent frame.Extent) ([]indexEntry, error) {
 	f.mu.Lock()
-	index := f.indexes[x]
+	index := f.indexes[extent]
 	f.mu.Unlock()
-	valid := func(b []byte) error {
-		if _, _, err := decodeIndex(x, b); !errors.Is(err, frame.ErrVersion) { // A newer format is no bucket failure.
-			return err
+
+	valid := func(prefix []byte) error {
+		_, _, err := decodeIndex(extent, prefix)
+		if errors.Is(err, frame.ErrVersion) {
+			return nil // A newer format is not a failure of the bucket. It is reported when the prefix is used.
 		}
-		return nil
+		return err
 	}
-	for n := min(int64(x.Length), indexReadAhead); index == nil; {
-		err := f.read(ctx, x, 0, n, valid, func(b []byte) (err error) {
-			index, n, err = decodeIndex(x, b)
+	prefixLength := min(int64(extent.Length), indexReadAhead)
+	for index == nil {
+		err := f.read(ctx, extent, 0, prefixLength, valid, func(prefix []byte) (err error) {
+			index, prefixLength, err = decodeIndex(extent, prefix)
 			return err
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	f.cacheIndex(x, index)
+	f.cacheIndex(extent, index)
 	return index, nil
 }
 
-// decodeIndex decodes a prefix of the frame at x. If the prefix is too short, it returns only the required length.
-func decodeIndex(x frame.Extent, prefix []byte) (index []indexEntry, required int64, err error) {
-	h, err := frame.DecodeHeader(prefix)
+// decodeIndex decodes the index from a prefix of a frame, and verifies it against the frame's extent. If the prefix is
+// too short, decodeIndex returns a nil index and the required length of the prefix.
+func decodeIndex(extent frame.Extent, prefix []byte) (index []indexEntry, required int64, err error) {
+	header, err := frame.DecodeHeader(prefix)
 	switch {
 	case err != nil:
 		return nil, 0, err
-	case h.Size() != int64(x.Length):
-		return nil, 0, fmt.Errorf("%w: frame has %d bytes, want %d", backends.ErrChecksum, h.Size(), x.Length)
-	case h.IndexEnd() > int64(len(prefix)):
-		return nil, h.IndexEnd(), nil
+	case header.Size() != int64(extent.Length):
+		return nil, 0, fmt.Errorf("%w: frame has %d bytes, want %d", backends.ErrChecksum, header.Size(), extent.Length)
+	case header.IndexEnd() > int64(len(prefix)):
+		return nil, header.IndexEnd(), nil
 	}
 	decoded, err := frame.DecodeIndex(prefix)
 	if err != nil {
 		return nil, 0, err
 	}
-	if decoded.CRC32C != x.CRC32C { // Combined from the checksums of the header, the index and all sections.
-		return nil, 0, fmt.Errorf("%w: frame has CRC-32C %08x, want %08x", backends.ErrChecksum, decoded.CRC32C, x.CRC32C)
+	if decoded.CRC32C != extent.CRC32C { // Combined from the checksums of the header, the index and all sections.
+		return nil, 0, fmt.Errorf("%w: frame has CRC-32C %08x, want %08x",
+			backends.ErrChecksum, decoded.CRC32C, extent.CRC32C)
 	}
 	index = make([]indexEntry, len(decoded.Index.GetEntries()))
 	for i, e := range decoded.Index.GetEntries() {
-		index[i] = indexEntry{TopicID(e.GetTopicId()), e.GetPartition(), e.GetPosition(), e.GetLength(), e.GetCrc32C()}
+		index[i] = indexEntry{
+			topicID:   TopicID(e.GetTopicId()),
+			partition: e.GetPartition(),
+			position:  e.GetPosition(),
+			length:    e.GetLength(),
+			crc32c:    e.GetCrc32C(),
+		}
 	}
 	return index, 0, nil
 }
 
-// cacheIndex adds an index if it is absent, and evicts arbitrary ones to stay within maxIndexBytes.
-func (f *Fetcher) cacheIndex(x frame.Extent, index []indexEntry) {
-	const bytesPerIndex, bytesPerEntry = 128, 32
+// cacheIndex adds an index if it is absent, and evicts arbitrary indexes to stay within maxIndexBytes.
+func (f *Fetcher) cacheIndex(extent frame.Extent, index []indexEntry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.indexes[x] != nil {
+	if f.indexes[extent] != nil {
 		return
 	}
-	f.indexBytes += bytesPerIndex + bytesPerEntry*len(index)
-	for victim, entries := range f.indexes {
+	f.indexBytes += indexMemory(index)
+	for victimExtent, victim := range f.indexes {
 		if f.indexBytes <= maxIndexBytes {
 			break
 		}
-		delete(f.indexes, victim)
-		f.indexBytes -= bytesPerIndex + bytesPerEntry*len(entries)
+		delete(f.indexes, victimExtent)
+		f.indexBytes -= indexMemory(victim)
 	}
-	f.indexes[x] = index
+	f.indexes[extent] = index
+}
+
+// indexMemory estimates the memory of a cached index in bytes.
+func indexMemory(index []indexEntry) int {
+	const (
+		bytesPerIndex = 128
+		bytesPerEntry = 32
+	)
+	return bytesPerIndex + bytesPerEntry*len(index)
 }

@@ -6,7 +6,11 @@ import (
 	"time"
 )
 
-const maxCachedIndexBytes, indexCacheTTL = 16 << 20, time.Minute
+const (
+	maxCachedIndexBytes = 16 << 20
+	// indexCacheTTL is the time from the first insertion until the whole cache is dropped.
+	indexCacheTTL = time.Minute
+)
 
 // indexCache is a Store that remembers the header and index at the start of objects, which never change. Every scan
 // verifies them again. Listings and record batches are not cached. The methods of a nil *indexCache do nothing.
@@ -30,7 +34,8 @@ func (c *indexCache) get(object string) []byte {
 	return c.prefixes[object]
 }
 
-// put evicts nothing, because every scan reads the objects in the same order.
+// put caches the prefix of an object, unless the cache is full. It evicts nothing: every scan reads the objects in the
+// same order, so an eviction would remove the prefixes that the next scan needs first.
 func (c *indexCache) put(object string, prefix []byte) {
 	if c == nil {
 		return
@@ -39,13 +44,18 @@ func (c *indexCache) put(object string, prefix []byte) {
 	defer c.mu.Unlock()
 	if c.prefixes == nil {
 		c.prefixes = map[string][]byte{}
-		time.AfterFunc(indexCacheTTL, func() {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.prefixes, c.bytes = nil, 0
-		})
+		time.AfterFunc(indexCacheTTL, c.clear)
 	}
-	if size := len(object) + len(prefix); c.prefixes[object] == nil && c.bytes+size <= maxCachedIndexBytes {
-		c.prefixes[object], c.bytes = bytes.Clone(prefix), c.bytes+size
+	size := len(object) + len(prefix)
+	if c.prefixes[object] == nil && c.bytes+size <= maxCachedIndexBytes {
+		c.prefixes[object] = bytes.Clone(prefix)
+		c.bytes += size
 	}
+}
+
+func (c *indexCache) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.prefixes = nil
+	c.bytes = 0
 }

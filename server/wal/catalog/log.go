@@ -17,12 +17,14 @@ import (
 type Log struct {
 	Partition
 	storedlog.Log
-	// Sections lists all stored offsets, including duplicates and truncated ones. Each element stands for consecutive
-	// sections, and its Object contains the last section of its leader state. Use ReadBatches to read them.
+	// Sections lists all stored offsets, including duplicates and truncated records. An element stands for several
+	// consecutive sections and does not locate them: its Object is the object with the last section of the same leader
+	// state. Use ReadBatches to read the records.
 	Sections []storedlog.Section
 	// Released is the first offset that the leader's pin retains, or 0. GC may have deleted earlier records.
 	Released int64
 
+	// spans locates the offsets for ReadBatches. It is sorted by first offset.
 	spans []span
 }
 
@@ -40,15 +42,17 @@ type partitionIndex struct {
 
 // offsetGroup merges the section groups with the same key from all windows.
 type offsetGroup struct {
+	// last describes the section with the highest offset. Its leader state has the highest log start offset.
 	last    storedlog.Section
 	offsets storedlog.Ranges
 }
 
-// span locates offsets: the window contains some of those in the range. Objects of adjacent windows are written
-// concurrently, so their spans overlap.
+// span records that a window contains offsets of a range, although not necessarily all of them. The objects of adjacent
+// windows are written concurrently, so their spans overlap.
 type span struct {
 	storedlog.Range
-	window          string
+	window string
+	// sections and bytes estimate how much of the window's data belongs to the range.
 	sections, bytes int64
 }
 
@@ -56,28 +60,51 @@ type span struct {
 // between a backfill and the end of the log, would make ReadBatches buffer the sections of many windows.
 const maxSpanGap = 16
 
+// add indexes one group of a window's summary.
 func (x *partitionIndex) add(window string, g *framev1.SectionGroup) {
-	e, offsets := g.GetLastEntry(), offsetsOf(g)
-	key := keyOf(e, g.GetDurable())
-	group := x.groups[key]
-	if group == nil {
-		group = &offsetGroup{last: storedlog.Section{Last: -1, Leader: storedlog.LeaderOf(e), Durable: g.GetDurable()}}
-		x.groups[key] = group
+	entry := g.GetLastEntry()
+	key := keyOf(entry, g.GetDurable())
+	merged := x.groups[key]
+	if merged == nil {
+		merged = &offsetGroup{
+			last: storedlog.Section{Last: -1, Leader: storedlog.LeaderOf(entry), Durable: g.GetDurable()},
+		}
+		x.groups[key] = merged
 	}
-	group.last.Leader.LogStart = max(group.last.Leader.LogStart, e.GetLogStartOffset())
-	if e.GetLastOffset() > group.last.Last {
-		group.last.Last, group.last.Object = e.GetLastOffset(), window+"/"+ulid.ULID(g.GetLastObject()).String()
+	merged.last.Leader.LogStart = max(merged.last.Leader.LogStart, entry.GetLogStartOffset())
+	if entry.GetLastOffset() > merged.last.Last {
+		merged.last.Last = entry.GetLastOffset()
+		merged.last.Object = window + "/" + ulid.ULID(g.GetLastObject()).String()
 	}
-	total := int64(0)
+	offsets := offsetsOf(g)
 	for _, r := range offsets {
-		group.offsets, total = group.offsets.Add(r), total+r.Last-r.First+1
+		merged.offsets = merged.offsets.Add(r)
+	}
+	x.addSpans(window, g, offsets)
+}
+
+// addSpans covers the offsets of a group with spans, starting a new span after each large gap. The group's sections and
+// bytes are divided among the spans in proportion to their offsets.
+func (x *partitionIndex) addSpans(window string, g *framev1.SectionGroup, offsets storedlog.Ranges) {
+	var offsetsInGroup int64
+	for _, r := range offsets {
+		offsetsInGroup += r.Len()
 	}
 	for len(offsets) > 0 {
-		s, stored := span{Range: offsets[0], window: window}, int64(0)
-		for ; len(offsets) > 0 && (offsets[0].First-s.Last)/maxSpanGap <= total; offsets = offsets[1:] {
-			s.Last, stored = offsets[0].Last, stored+offsets[0].Last-offsets[0].First+1
+		s := span{Range: offsets[0], window: window}
+		var offsetsInSpan int64
+		for len(offsets) > 0 {
+			next := offsets[0]
+			gap := next.First - s.Last
+			if gap/maxSpanGap > offsetsInGroup {
+				break
+			}
+			s.Last = next.Last
+			offsetsInSpan += next.Len()
+			offsets = offsets[1:]
 		}
-		s.sections, s.bytes = scale(g.GetSections(), stored, total), scale(g.GetBytes(), stored, total)
+		s.sections = scale(g.GetSections(), offsetsInSpan, offsetsInGroup)
+		s.bytes = scale(g.GetBytes(), offsetsInSpan, offsetsInGroup)
 		x.spans = append(x.spans, s)
 	}
 }
@@ -86,37 +113,56 @@ func (x *partitionIndex) add(window string, g *framev1.SectionGroup) {
 func scale(n, part, whole int64) int64 { return int64(float64(n) * (float64(part) / float64(whole))) }
 
 // Logs reconstructs the log of each partition. The result is sorted by partition.
-func (c *Catalog) Logs() (logs []Log) {
-	for _, p := range slices.SortedFunc(maps.Keys(c.partitions), Partition.Compare) {
-		l := Log{Partition: p, spans: c.partitions[p].spans}
-		slices.SortFunc(l.spans, func(a, b span) int { return cmp.Compare(a.First, b.First) })
-		for _, group := range c.partitions[p].groups {
-			for _, r := range group.offsets {
-				s := group.last
-				s.First, s.Last = r.First, r.Last
-				l.Sections = append(l.Sections, s)
-			}
+func (c *Catalog) Logs() []Log {
+	var logs []Log
+	for _, partition := range slices.SortedFunc(maps.Keys(c.partitions), Partition.Compare) {
+		index := c.partitions[partition]
+		log := Log{Partition: partition, Sections: index.sections(), spans: index.spans}
+		slices.SortFunc(log.spans, func(a, b span) int { return cmp.Compare(a.First, b.First) })
+		log.Log = storedlog.Build(log.Sections)
+
+		// The pin of an earlier leader does not apply, because a later leader may have restarted the log.
+		pin := c.Pins.Of(partition.TopicID, partition.ID)
+		if pin.GetLeaderEpoch() >= log.Newest.Leader.Epoch {
+			log.Start = max(log.Start, pin.GetLogStartOffset())
+			log.Released = pin.GetFirstRequiredOffset()
 		}
-		l.Log = storedlog.Build(l.Sections)
-		if pin := c.Pins.Of(p.TopicID, p.ID); pin.GetLeaderEpoch() >= l.Newest.Leader.Epoch {
-			l.Start, l.Released = max(l.Start, pin.GetLogStartOffset()), pin.GetFirstRequiredOffset()
-		}
-		logs = append(logs, l)
+		logs = append(logs, log)
 	}
 	return logs
 }
 
+// sections returns one Section for each range of consecutive offsets in each group.
+func (x *partitionIndex) sections() []storedlog.Section {
+	var sections []storedlog.Section
+	for _, group := range x.groups {
+		for _, offsets := range group.offsets {
+			section := group.last
+			section.First = offsets.First
+			section.Last = offsets.Last
+			sections = append(sections, section)
+		}
+	}
+	return sections
+}
+
 // Durable returns the offsets that are in a quorum of buckets.
 func (l *Log) Durable() storedlog.Ranges {
-	durable := l.With(slices.DeleteFunc(slices.Clone(l.Sections), func(s storedlog.Section) bool { return !s.Durable }))
-	return durable.Stored()
+	var sections []storedlog.Section
+	for _, s := range l.Sections {
+		if s.Durable {
+			sections = append(sections, s)
+		}
+	}
+	durableLog := l.With(sections)
+	return durableLog.Stored()
 }
 
 // Bytes estimates the size of the stored record batches with the given offsets.
 func (l *Log) Bytes(offsets storedlog.Range) (bytes int64) {
 	for _, s := range l.spans {
 		if both, ok := s.Intersect(offsets); ok {
-			bytes += scale(s.bytes, both.Last-both.First+1, s.Last-s.First+1)
+			bytes += scale(s.bytes, both.Len(), s.Len())
 		}
 	}
 	return bytes

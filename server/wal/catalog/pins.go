@@ -15,17 +15,24 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
-// maxDeletedTopics bounds the deleted topics that a broker remembers. GC needs one only until its data has expired.
+// maxDeletedTopics bounds the deleted topics that a broker remembers. GC needs a topic's ID only until the topic's data
+// has expired.
 const maxDeletedTopics = 10_000
 
-// Pins holds the retention pins that the cluster's brokers have stored (ADR 33). The zero value releases no section.
+// Pins holds the retention pins that the cluster's brokers have stored (ADR 33). A pin is a leader's statement of the
+// first offset that its partition still requires. Each broker stores its pins in one object, and writes every change
+// as a new object with the next sequence number.
+//
+// The zero value has no pins, and so retains all RF=1 sections.
 type Pins struct {
 	cluster string
 	// latest has each partition's pin with the highest leader epoch.
-	latest  map[partitionKey]*framev1.Pin
+	latest map[partitionKey]*framev1.Pin
+	// deleted is the set of topics that any broker lists as deleted.
 	deleted map[TopicID]bool
-	sets    map[int32]*framev1.PinSet
-	// sequences has the numbers of each broker's pins objects, descending.
+	// sets has the content of each broker's latest intact pins object.
+	sets map[int32]*framev1.PinSet
+	// sequences has the sequence numbers of each broker's pins objects, descending.
 	sequences map[int32][]int64
 }
 
@@ -38,6 +45,7 @@ func keyOfPin(p *framev1.Pin) partitionKey {
 	return partitionKey{TopicID(p.GetTopicId()), p.GetPartition()}
 }
 
+// name returns the name of a pins object.
 func (p *Pins) name(broker int32, sequence int64) string {
 	return fmt.Sprintf("%s/pins/%d-%d", p.cluster, broker, sequence)
 }
@@ -60,42 +68,76 @@ func CheckPins(set *framev1.PinSet) error {
 // ReadPins reads the latest intact pins object of every broker.
 func ReadPins(ctx context.Context, store Store, cluster string) (*Pins, error) {
 	p := &Pins{
-		cluster: cluster, latest: map[partitionKey]*framev1.Pin{}, deleted: map[TopicID]bool{},
-		sets: map[int32]*framev1.PinSet{}, sequences: map[int32][]int64{},
+		cluster:   cluster,
+		latest:    map[partitionKey]*framev1.Pin{},
+		deleted:   map[TopicID]bool{},
+		sets:      map[int32]*framev1.PinSet{},
+		sequences: map[int32][]int64{},
 	}
-	objects := map[string]backends.Object{}
-	for o, err := range store.List(ctx, cluster+"/pins") {
-		if err != nil {
-			return nil, fmt.Errorf("list retention pins: %w", err)
-		}
-		broker, sequence := int32(0), int64(0)
-		if _, err := fmt.Sscanf(path.Base(o.Name), "%d-%d", &broker, &sequence); err == nil &&
-			o.Name == p.name(broker, sequence) && objects[o.Name].Name == "" {
-			objects[o.Name], p.sequences[broker] = o, append(p.sequences[broker], sequence)
-		}
+	objects, err := p.list(ctx, store)
+	if err != nil {
+		return nil, fmt.Errorf("list retention pins: %w", err)
 	}
-	for broker, sequences := range p.sequences {
-		slices.SortFunc(sequences, func(a, b int64) int { return cmp.Compare(b, a) })
-		for _, sequence := range sequences {
-			set := &framev1.PinSet{}
-			err := readMessage(ctx, store, objects[p.name(broker, sequence)], set)
-			if err != nil && !IsLost(err) {
-				return nil, fmt.Errorf("read retention pins: %w", err)
-			}
-			if err == nil && CheckPins(set) == nil {
-				p.add(broker, set)
-				break
-			}
+	for broker := range p.sequences {
+		if err := p.readLatest(ctx, store, broker, objects); err != nil {
+			return nil, fmt.Errorf("read retention pins: %w", err)
 		}
 	}
 	return p, nil
 }
 
+// list fills p.sequences, and returns the pins objects by name. It ignores objects whose name is not canonical.
+func (p *Pins) list(ctx context.Context, store Store) (map[string]backends.Object, error) {
+	objects := map[string]backends.Object{}
+	for o, err := range store.List(ctx, p.cluster+"/pins") {
+		if err != nil {
+			return nil, err
+		}
+		var broker int32
+		var sequence int64
+		_, parseErr := fmt.Sscanf(path.Base(o.Name), "%d-%d", &broker, &sequence)
+		if parseErr != nil || o.Name != p.name(broker, sequence) {
+			continue
+		}
+		if _, isDuplicate := objects[o.Name]; isDuplicate {
+			continue
+		}
+		objects[o.Name] = o
+		p.sequences[broker] = append(p.sequences[broker], sequence)
+	}
+	for _, sequences := range p.sequences {
+		slices.Sort(sequences)
+		slices.Reverse(sequences)
+	}
+	return objects, nil
+}
+
+// readLatest adds the pins from a broker's intact object with the highest sequence number, if there is such an object.
+func (p *Pins) readLatest(ctx context.Context, store Store, broker int32, objects map[string]backends.Object) error {
+	for _, sequence := range p.sequences[broker] {
+		set := &framev1.PinSet{}
+		err := readMessage(ctx, store, objects[p.name(broker, sequence)], set)
+		if IsLost(err) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if CheckPins(set) == nil {
+			p.add(broker, set)
+			break
+		}
+	}
+	return nil
+}
+
 func (p *Pins) add(broker int32, set *framev1.PinSet) {
 	p.sets[broker] = set
 	for _, pin := range set.GetPartitions() {
-		if other := p.latest[keyOfPin(pin)]; other == nil || pin.GetLeaderEpoch() > other.GetLeaderEpoch() {
-			p.latest[keyOfPin(pin)] = pin
+		key := keyOfPin(pin)
+		other := p.latest[key]
+		if other == nil || pin.GetLeaderEpoch() > other.GetLeaderEpoch() {
+			p.latest[key] = pin
 		}
 	}
 	for _, id := range set.GetDeletedTopicIds() {
@@ -108,49 +150,81 @@ func (p *Pins) Of(topic TopicID, partition int32) *framev1.Pin {
 	return p.latest[partitionKey{topic, partition}]
 }
 
-// Retains reports whether a section that is past the retention period must be kept. If in doubt, it must.
+// Retains reports whether a section that is past the retention period must be kept. An RF=1 section is kept unless its
+// topic was deleted, or a pin proves that its offsets are no longer required.
 func (p *Pins) Retains(e *framev1.Entry) bool {
 	topic := TopicID(e.GetTopicId())
 	if e.GetReplicated() || e.GetRelayed() || p.deleted[topic] {
 		return false
 	}
 	pin := p.Of(topic, e.GetPartition())
-	return pin == nil || !e.GetRestorable() || e.GetLeaderEpoch() > pin.GetLeaderEpoch() ||
-		e.GetLastOffset() >= pin.GetFirstRequiredOffset()
+	if pin == nil {
+		return true
+	}
+	if !e.GetRestorable() {
+		return true // The entry has no offsets to compare.
+	}
+	if e.GetLeaderEpoch() > pin.GetLeaderEpoch() {
+		return true // A later leader may have restarted the log at a lower offset.
+	}
+	return e.GetLastOffset() >= pin.GetFirstRequiredOffset()
 }
 
-// Update merges a broker's valid report into its stored pins. If they change, it returns the object to write, and the
-// objects to delete afterwards. These exclude the previous one, so that a concurrent listing cannot miss both.
-//
-// A pin that is not reported again is kept until a later leader replaces it: if all records have expired, it is the
-// only evidence of the log end offset.
-func (p *Pins) Update(broker int32, report *framev1.PinSet) (name string, content []byte, obsolete []string) {
-	before, after := p.sets[broker], &framev1.PinSet{}
-	deleted := map[TopicID]bool{}
-	for _, id := range slices.Concat(before.GetDeletedTopicIds(), report.GetDeletedTopicIds()) {
-		if !deleted[TopicID(id)] {
-			deleted[TopicID(id)], after.DeletedTopicIds = true, append(after.DeletedTopicIds, id)
-		}
+// PinsUpdate is the change to the buckets that stores a broker's new pins.
+type PinsUpdate struct {
+	// Name and Content describe the object to write.
+	Name    string
+	Content []byte
+	// Obsolete lists the objects to delete after the write. It excludes the broker's previous object, so that a
+	// concurrent listing cannot miss both the previous and the new object.
+	Obsolete []string
+}
+
+// Update merges a broker's valid report with the broker's stored pins, and returns the change that stores the result.
+// It returns nil if the stored pins are up to date. It does not modify p.
+func (p *Pins) Update(broker int32, report *framev1.PinSet) *PinsUpdate {
+	stored := p.sets[broker]
+	merged := p.merge(stored, report)
+	if stored != nil && proto.Equal(stored, merged) {
+		return nil
 	}
-	after.DeletedTopicIds = after.DeletedTopicIds[max(0, len(after.DeletedTopicIds)-maxDeletedTopics):]
-	pins := map[partitionKey]*framev1.Pin{}
-	for _, pin := range slices.Concat(before.GetPartitions(), report.GetPartitions()) {
-		key := keyOfPin(pin)
-		if !deleted[key.topic] && !p.deleted[key.topic] && pin.GetLeaderEpoch() >= p.latest[key].GetLeaderEpoch() {
-			pins[key] = pin
-		}
-	}
-	after.Partitions = slices.SortedFunc(maps.Values(pins), func(a, b *framev1.Pin) int {
-		return cmp.Or(bytes.Compare(a.GetTopicId(), b.GetTopicId()), cmp.Compare(a.GetPartition(), b.GetPartition()))
-	})
-	if before != nil && proto.Equal(before, after) {
-		return "", nil, nil
-	}
-	next := int64(0)
+	var nextSequence int64
+	var obsolete []string
 	for i, sequence := range p.sequences[broker] {
-		if next = max(next, sequence+1); i > 0 {
+		nextSequence = max(nextSequence, sequence+1)
+		if i > 0 {
 			obsolete = append(obsolete, p.name(broker, sequence))
 		}
 	}
-	return p.name(broker, next), Seal(after), obsolete
+	return &PinsUpdate{Name: p.name(broker, nextSequence), Content: Seal(merged), Obsolete: obsolete}
+}
+
+// merge combines a broker's stored pins with its report. A pin that is not reported again is kept until a later leader
+// replaces it: if all records have expired, the pin is the only evidence of the log end offset.
+func (p *Pins) merge(stored, report *framev1.PinSet) *framev1.PinSet {
+	isDeleted := map[TopicID]bool{}
+	var deletedIDs [][]byte
+	for _, id := range slices.Concat(stored.GetDeletedTopicIds(), report.GetDeletedTopicIds()) {
+		if !isDeleted[TopicID(id)] {
+			isDeleted[TopicID(id)] = true
+			deletedIDs = append(deletedIDs, id)
+		}
+	}
+	if len(deletedIDs) > maxDeletedTopics {
+		deletedIDs = deletedIDs[len(deletedIDs)-maxDeletedTopics:]
+	}
+
+	pins := map[partitionKey]*framev1.Pin{}
+	for _, pin := range slices.Concat(stored.GetPartitions(), report.GetPartitions()) {
+		key := keyOfPin(pin)
+		isTopicDeleted := isDeleted[key.topic] || p.deleted[key.topic]
+		hasLaterLeader := pin.GetLeaderEpoch() < p.latest[key].GetLeaderEpoch()
+		if !isTopicDeleted && !hasLaterLeader {
+			pins[key] = pin
+		}
+	}
+	sortedPins := slices.SortedFunc(maps.Values(pins), func(a, b *framev1.Pin) int {
+		return cmp.Or(bytes.Compare(a.GetTopicId(), b.GetTopicId()), cmp.Compare(a.GetPartition(), b.GetPartition()))
+	})
+	return &framev1.PinSet{Partitions: sortedPins, DeletedTopicIds: deletedIDs}
 }

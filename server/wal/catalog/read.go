@@ -15,6 +15,12 @@ import (
 	"github.com/walbridge/walbridge/server/write/segment"
 )
 
+// The read-ahead in bytes of a scan with frame.IndexOnly, and of a scan with frame.Whole.
+const (
+	indexScanReadAhead = 64 << 10
+	fullScanReadAhead  = 16 << 20
+)
+
 // Frames yields the frames of an object from any bucket that has them. It stops without an error at a truncated frame,
 // which cannot have been acknowledged. Other errors are those of frame.Scan.
 func Frames(
@@ -24,23 +30,33 @@ func Frames(
 	if depth == frame.Whole {
 		r.readAhead = fullScanReadAhead
 	}
-	cache, _ := store.(*indexCache)
+	cache, _ := store.(*indexCache) // A nil cache does nothing.
 	r.buffers[0].bytes = cache.get(object.Name)
-	// Probing for the end of an object costs a request per bucket. Skip it if objects cannot grow.
-	immutable := store.Caps().IsSingleAppend()
+	isImmutable := store.Caps().IsSingleAppend()
+
 	return func(yield func(frame.Scanned, error) bool) {
 		for f, err := range frame.Scan(object.Name, r.read, depth) {
 			if err == nil && f.Position == 0 {
 				cache.put(object.Name, r.buffered(0, f.Header.IndexEnd()))
 			}
-			if corrupt, ok := errors.AsType[*frame.CorruptError](err); ok && corrupt.Truncated || !yield(f, err) {
+			if isTruncated(err) {
 				return
 			}
-			if err == nil && immutable && f.Position+f.Size() == object.Size {
+			if !yield(f, err) {
+				return
+			}
+			// Probing for the end of an object costs a request per bucket. Skip it if objects cannot grow.
+			if err == nil && isImmutable && f.Position+f.Size() == object.Size {
 				return
 			}
 		}
 	}
+}
+
+// isTruncated reports whether an error of frame.Scan means that the object ends within a frame.
+func isTruncated(err error) bool {
+	corrupt, ok := errors.AsType[*frame.CorruptError](err)
+	return ok && corrupt.Truncated
 }
 
 // objectReader implements frame.ReadFunc with read-ahead and retries.
@@ -53,55 +69,75 @@ type objectReader struct {
 	buffers [2]buffer
 }
 
+// buffer holds the bytes of an object from a position on.
 type buffer struct {
-	at    int64
-	bytes []byte
+	position int64
+	bytes    []byte
 }
 
 // buffered returns the bytes from off to end, or nil if they are not buffered.
 func (r *objectReader) buffered(off, end int64) []byte {
-	for _, p := range r.buffers {
-		if off >= p.at && end <= p.at+int64(len(p.bytes)) {
-			return p.bytes[off-p.at : end-p.at]
+	for _, b := range r.buffers {
+		if off >= b.position && end <= b.position+int64(len(b.bytes)) {
+			return b.bytes[off-b.position : end-b.position]
 		}
 	}
 	return nil
 }
 
+// read implements frame.ReadFunc. A nil valid means that the scan only probes whether the bytes exist.
 func (r *objectReader) read(p []byte, off int64, valid func([]byte) error) error {
 	end := off + int64(len(p))
-	if valid == nil && end <= r.DurableSize { // The listing shows that the bytes exist.
+	isProbe := valid == nil
+	if isProbe && end <= r.DurableSize { // The listing shows that the bytes exist.
 		return nil
 	}
-	if n := min(r.readAhead, r.Size-off); r.buffered(off, end) == nil && n > int64(len(p)) {
-		if b, err := r.store.ReadValid(r.ctx, r.Name, int(n), off, nil); err == nil {
-			r.buffers = [2]buffer{{off, b}, r.buffers[0]}
-		}
+	if r.buffered(off, end) == nil {
+		r.tryReadAhead(off, int64(len(p)))
 	}
-	if b := r.buffered(off, end); b != nil {
-		copy(p, b)
-		if valid == nil || valid(p) == nil {
+	if buffered := r.buffered(off, end); buffered != nil {
+		copy(p, buffered)
+		if isProbe || valid(p) == nil {
 			return nil
 		}
 	}
-	if valid == nil {
+	if isProbe {
 		return readWithRetry(r.ctx, func() error { return r.store.ReadAt(r.ctx, r.Name, p, off) })
 	}
-	return readWithRetry(r.ctx, func() error {
-		got, err := r.store.ReadValid(r.ctx, r.Name, len(p), off, func(p []byte) error {
-			err := valid(p)
-			if err != nil && bytes.Count(p, []byte{0}) == len(p) {
-				return backends.ErrRange // A power loss can leave a zero-filled append.
-			}
-			if errors.Is(err, frame.ErrVersion) {
-				return fmt.Errorf("%w: %w", backends.ErrChecksum, err) // Try another replica.
-			}
-			return err
-		})
-		copy(p, got)
+	return readWithRetry(r.ctx, func() error { return r.readValid(p, off, valid) })
+}
+
+// tryReadAhead buffers the bytes from off on, if the read-ahead covers more than the required length. It ignores
+// errors, because the caller then reads the required bytes itself.
+func (r *objectReader) tryReadAhead(off, required int64) {
+	length := min(r.readAhead, r.Size-off)
+	if length <= required {
+		return
+	}
+	data, err := r.store.ReadValid(r.ctx, r.Name, int(length), off, nil)
+	if err == nil {
+		r.buffers[1] = r.buffers[0]
+		r.buffers[0] = buffer{position: off, bytes: data}
+	}
+}
+
+// readValid fills p from the first bucket whose bytes pass valid.
+func (r *objectReader) readValid(p []byte, off int64, valid func([]byte) error) error {
+	got, err := r.store.ReadValid(r.ctx, r.Name, len(p), off, func(candidate []byte) error {
+		err := valid(candidate)
+		if err != nil && isAllZeros(candidate) {
+			return backends.ErrRange // A power loss can leave a zero-filled append.
+		}
+		if errors.Is(err, frame.ErrVersion) {
+			return fmt.Errorf("%w: %w", backends.ErrChecksum, err) // Try another replica.
+		}
 		return err
 	})
+	copy(p, got)
+	return err
 }
+
+func isAllZeros(p []byte) bool { return bytes.Count(p, []byte{0}) == len(p) }
 
 const (
 	maxAttempts  = 3

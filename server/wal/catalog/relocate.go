@@ -10,8 +10,9 @@ import (
 	"github.com/walbridge/walbridge/server/wal/catalog/storedlog"
 )
 
-// FindBatches returns record batches that were uploaded to object and may have been moved by compaction since. They are
-// identified by partition, offsets and length in bytes. It fails with backends.ErrNotFound if no section contains them.
+// FindBatches returns record batches that were uploaded to object, even if compaction has moved them since. Compaction
+// keeps data in its window, so FindBatches searches the object's window for batches with the given partition, offsets
+// and total length in bytes. It fails with backends.ErrNotFound if no section contains them.
 func FindBatches(
 	ctx context.Context, store Store, object string, topic TopicID, partition int32, offsets storedlog.Range,
 	length int64,
@@ -21,10 +22,11 @@ func FindBatches(
 		return nil, err
 	}
 	var candidates []storedlog.Section
-	_, _, err = w.scan(ctx, store, func(o backends.Object, f frame.Scanned) error {
+	_, err = w.scan(ctx, store, func(o backends.Object, f frame.Scanned) error {
 		for _, e := range f.Index.GetEntries() {
-			if e.GetRestorable() && TopicID(e.GetTopicId()) == topic && e.GetPartition() == partition &&
-				e.GetBaseOffset() <= offsets.First && e.GetLastOffset() >= offsets.Last {
+			isSamePartition := TopicID(e.GetTopicId()) == topic && e.GetPartition() == partition
+			containsOffsets := e.GetBaseOffset() <= offsets.First && e.GetLastOffset() >= offsets.Last
+			if e.GetRestorable() && isSamePartition && containsOffsets {
 				candidates = storedlog.Append(candidates, e, o.Name, f.Position)
 			}
 		}
@@ -33,13 +35,14 @@ func FindBatches(
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range candidates { // Several leaders may have written the offsets.
-		stored, err := readSection(ctx, store, &s)
+	for _, candidate := range candidates { // Several leaders may have written the offsets.
+		stored, err := readSection(ctx, store, &candidate)
 		if err != nil {
 			return nil, err
 		}
-		if found, _ := selectBatches(stored, offsets); int64(len(found)) == length {
-			return found, nil
+		batches, _ := selectBatches(stored, offsets)
+		if int64(len(batches)) == length {
+			return batches, nil
 		}
 	}
 	return nil, fmt.Errorf("offsets %d to %d of partition %d of topic id %s, stored in %s: %w",

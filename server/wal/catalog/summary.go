@@ -19,13 +19,19 @@ import (
 )
 
 const (
-	summaryPrefix = "summary-"
+	// summaryPrefix starts the name of a summary object. A hash of summaryHashBytes follows it.
+	summaryPrefix    = "summary-"
+	summaryHashBytes = 16
 	// maxMessageBytes bounds a summary or pins object.
 	maxMessageBytes = 64 << 20
+	// checksumBytes is the size of the CRC-32C at the end of a summary or pins object.
+	checksumBytes = 4
 )
 
-// Summary describes the sections of a window.
+// Summary describes the sections of a window. GC stores the summary of each closed RF=1 window, so that readers need
+// not read the index of every frame (ADR 33).
 type Summary struct {
+	// Groups has one element for each set of sections that share a partition and leader state.
 	Groups []*framev1.SectionGroup
 	// Problems lists the objects that Groups describes only partly.
 	Problems []Problem
@@ -41,11 +47,13 @@ func (w *Window) SummaryName() string {
 	hash := sha256.New()
 	var line []byte
 	for _, o := range w.Objects {
-		line = append(append(line[:0], path.Base(o.Name)...), ' ')
-		line = append(strconv.AppendInt(line, o.Size, 10), '\n')
+		line = append(line[:0], path.Base(o.Name)...)
+		line = append(line, ' ')
+		line = strconv.AppendInt(line, o.Size, 10)
+		line = append(line, '\n')
 		hash.Write(line)
 	}
-	return fmt.Sprintf("%s/%s%x", w.Dir, summaryPrefix, hash.Sum(nil)[:16])
+	return fmt.Sprintf("%s/%s%x", w.Dir, summaryPrefix, hash.Sum(nil)[:summaryHashBytes])
 }
 
 // Summarize returns the stored summary of the window. If that is missing, stale or unreadable, it reads the index of
@@ -54,67 +62,141 @@ func (w *Window) Summarize(ctx context.Context, store Store) (*Summary, error) {
 	return w.summarize(ctx, store, func(*framev1.Entry) error { return nil })
 }
 
-// summarize aborts a scan if check rejects the first entry of a frame.
+// summarize implements Summarize. If it must scan the window, it passes the first entry of each frame to check, and
+// aborts if check fails.
 func (w *Window) summarize(ctx context.Context, store Store, check func(*framev1.Entry) error) (*Summary, error) {
-	name := w.SummaryName()
-	for _, o := range w.Summaries {
-		var stored framev1.WindowSummary
-		if o.Name == name && readMessage(ctx, store, o, &stored) == nil &&
-			!slices.ContainsFunc(stored.GetGroups(), isInvalidGroup) {
-			return &Summary{Groups: stored.GetGroups(), IsStored: true, IsExact: true}, nil
-		}
+	if stored := w.readStoredSummary(ctx, store); stored != nil {
+		return stored, nil
 	}
-	summary := &Summary{}
-	groups, offsets := map[groupKey]*framev1.SectionGroup{}, map[*framev1.SectionGroup]storedlog.Ranges{}
-	problems, unchanged, err := w.scan(ctx, store, func(o backends.Object, f frame.Scanned) error {
-		durable, object := f.Position+f.Size() <= o.DurableSize, ulid.MustParse(path.Base(o.Name))
-		for _, e := range f.Index.GetEntries() {
-			key := keyOf(e, durable)
-			g := groups[key]
-			if g == nil {
-				g = &framev1.SectionGroup{Durable: durable}
-				groups[key], summary.Groups = g, append(summary.Groups, g)
-			}
-			logStart := max(e.GetLogStartOffset(), g.GetLastEntry().GetLogStartOffset())
-			if g.LastEntry == nil || e.GetLastOffset() > g.LastEntry.GetLastOffset() {
-				g.LastEntry, g.LastObject = e, object[:]
-			}
-			g.LastEntry.LogStartOffset, g.Sections, g.Bytes = logStart, g.Sections+1, g.Bytes+int64(e.GetLength())
-			if e.GetRestorable() {
-				offsets[g] = offsets[g].Add(storedlog.Range{First: e.GetBaseOffset(), Last: e.GetLastOffset()})
-			}
-		}
+	builder := summaryBuilder{
+		byKey:   map[groupKey]*framev1.SectionGroup{},
+		offsets: map[*framev1.SectionGroup]storedlog.Ranges{},
+	}
+	result, err := w.scan(ctx, store, func(o backends.Object, f frame.Scanned) error {
+		builder.addFrame(o, f)
 		return check(f.Index.GetEntries()[0])
 	})
-	for g, ranges := range offsets {
-		next := int64(0)
-		for _, r := range ranges {
-			g.OffsetRuns, next = append(g.OffsetRuns, r.First-next, r.Last-r.First+1), r.Last+1
-		}
+	summary := &Summary{
+		Groups:   builder.finish(),
+		Problems: result.problems,
+		IsExact:  result.isUnchanged && len(result.problems) == 0,
 	}
-	summary.Problems, summary.IsExact = problems, unchanged && len(problems) == 0
 	return summary, err
 }
 
-// offsetsOf decodes a valid group's offsets.
-func offsetsOf(g *framev1.SectionGroup) (offsets storedlog.Ranges) {
-	next := int64(0)
+// readStoredSummary returns the stored summary that matches the listing, or nil if it is absent or unusable.
+func (w *Window) readStoredSummary(ctx context.Context, store Store) *Summary {
+	name := w.SummaryName()
+	for _, o := range w.Summaries {
+		if o.Name != name {
+			continue
+		}
+		var stored framev1.WindowSummary
+		err := readMessage(ctx, store, o, &stored)
+		if err == nil && !slices.ContainsFunc(stored.GetGroups(), isInvalidGroup) {
+			return &Summary{Groups: stored.GetGroups(), IsStored: true, IsExact: true}
+		}
+	}
+	return nil
+}
+
+// summaryBuilder combines the entries of a window's frames into section groups.
+type summaryBuilder struct {
+	// groups is in the order of first appearance.
+	groups  []*framev1.SectionGroup
+	byKey   map[groupKey]*framev1.SectionGroup
+	offsets map[*framev1.SectionGroup]storedlog.Ranges
+}
+
+func (b *summaryBuilder) addFrame(o backends.Object, f frame.Scanned) {
+	isDurable := f.Position+f.Size() <= o.DurableSize
+	objectID := ulid.MustParse(path.Base(o.Name))
+	for _, e := range f.Index.GetEntries() {
+		key := keyOf(e, isDurable)
+		group := b.byKey[key]
+		if group == nil {
+			group = &framev1.SectionGroup{Durable: isDurable}
+			b.byKey[key] = group
+			b.groups = append(b.groups, group)
+		}
+		// LastEntry is the entry with the highest offset, but carries the highest log start offset of all entries.
+		logStart := max(e.GetLogStartOffset(), group.GetLastEntry().GetLogStartOffset())
+		if group.LastEntry == nil || e.GetLastOffset() > group.LastEntry.GetLastOffset() {
+			group.LastEntry = e
+			group.LastObject = objectID[:]
+		}
+		group.LastEntry.LogStartOffset = logStart
+		group.Sections++
+		group.Bytes += int64(e.GetLength())
+		if e.GetRestorable() {
+			b.offsets[group] = b.offsets[group].Add(storedlog.Range{First: e.GetBaseOffset(), Last: e.GetLastOffset()})
+		}
+	}
+}
+
+// finish encodes the offsets of each group, and returns the groups.
+func (b *summaryBuilder) finish() []*framev1.SectionGroup {
+	for group, offsets := range b.offsets {
+		group.OffsetRuns = encodeOffsetRuns(offsets)
+	}
+	return b.groups
+}
+
+// encodeOffsetRuns encodes each range as two numbers: the gap since the previous range or offset 0, and the length.
+func encodeOffsetRuns(offsets storedlog.Ranges) []int64 {
+	var runs []int64
+	var nextOffset int64
+	for _, r := range offsets {
+		runs = append(runs, r.First-nextOffset, r.Len())
+		nextOffset = r.Last + 1
+	}
+	return runs
+}
+
+// offsetsOf decodes the offsets of a valid group. It is the inverse of encodeOffsetRuns.
+func offsetsOf(g *framev1.SectionGroup) storedlog.Ranges {
+	var offsets storedlog.Ranges
+	var nextOffset int64
 	for run := range slices.Chunk(g.GetOffsetRuns(), 2) {
-		offsets = append(offsets, storedlog.Range{First: next + run[0], Last: next + run[0] + run[1] - 1})
-		next += run[0] + run[1]
+		first := nextOffset + run[0]
+		nextOffset = first + run[1]
+		offsets = append(offsets, storedlog.Range{First: first, Last: nextOffset - 1})
 	}
 	return offsets
 }
 
+// isInvalidGroup reports whether a stored group violates a rule under "Window summaries" in docs/reference/format.md.
 func isInvalidGroup(g *framev1.SectionGroup) bool {
-	e, end := g.GetLastEntry(), int64(0)
-	for i, n := range g.GetOffsetRuns() {
-		if end += n; n < int64(i%2) || end < 0 {
-			return true
+	endOffset, ok := endOfOffsetRuns(g.GetOffsetRuns())
+	if !ok {
+		return true
+	}
+	entry := g.GetLastEntry()
+	if frame.Validate(entry) != nil {
+		return true
+	}
+	if entry.GetRestorable() && endOffset != entry.GetLastOffset()+1 {
+		return true
+	}
+	return len(g.GetLastObject()) != len(ulid.ULID{}) || g.GetBytes() <= 0
+}
+
+// endOfOffsetRuns returns the offset after the last run, and whether the runs are well formed.
+func endOfOffsetRuns(runs []int64) (endOffset int64, ok bool) {
+	if len(runs)%2 != 0 {
+		return 0, false
+	}
+	for i, count := range runs {
+		isLength := i%2 == 1
+		if count < 0 || (isLength && count == 0) {
+			return 0, false
+		}
+		endOffset += count
+		if endOffset < 0 { // The sum has overflowed.
+			return 0, false
 		}
 	}
-	return frame.Validate(e) != nil || len(g.GetLastObject()) != len(ulid.ULID{}) || len(g.GetOffsetRuns())%2 != 0 ||
-		g.GetBytes() <= 0 || e.GetRestorable() && end != e.GetLastOffset()+1
+	return endOffset, true
 }
 
 // groupKey has the fields that the sections of a group share.
@@ -122,18 +204,25 @@ type groupKey struct {
 	Partition
 	restorable, replicated, durable       bool
 	leaderEpoch, batchEpoch, segmentBytes int32
-	lineage                               string
+	// lineage is the leader epoch history, encoded as a string so that the key is comparable.
+	lineage string
 }
 
-func keyOf(e *framev1.Entry, durable bool) groupKey {
+func keyOf(e *framev1.Entry, isDurable bool) groupKey {
 	var lineage []byte
-	for _, l := range e.GetLineage() {
-		lineage = binary.AppendVarint(binary.AppendVarint(lineage, int64(l.GetEpoch())), l.GetStartOffset())
+	for _, epoch := range e.GetLineage() {
+		lineage = binary.AppendVarint(lineage, int64(epoch.GetEpoch()))
+		lineage = binary.AppendVarint(lineage, epoch.GetStartOffset())
 	}
 	return groupKey{
-		Partition: PartitionOf(e), restorable: e.GetRestorable(), replicated: e.GetReplicated(), durable: durable,
-		leaderEpoch: e.GetLeaderEpoch(), batchEpoch: frame.BatchEpoch(e), segmentBytes: e.GetSegmentBytes(),
-		lineage: string(lineage),
+		Partition:    PartitionOf(e),
+		restorable:   e.GetRestorable(),
+		replicated:   e.GetReplicated(),
+		durable:      isDurable,
+		leaderEpoch:  e.GetLeaderEpoch(),
+		batchEpoch:   frame.BatchEpoch(e),
+		segmentBytes: e.GetSegmentBytes(),
+		lineage:      string(lineage),
 	}
 }
 
@@ -145,12 +234,12 @@ func Seal(m proto.Message) []byte {
 
 // readMessage reads an object whose content is from Seal. It fails with backends.ErrChecksum if it is corrupt.
 func readMessage(ctx context.Context, store Store, o backends.Object, m proto.Message) error {
-	n := o.Size - 4
-	if n < 0 || n > maxMessageBytes {
+	messageBytes := o.Size - checksumBytes
+	if messageBytes < 0 || messageBytes > maxMessageBytes {
 		return fmt.Errorf("%w: %s has %d bytes", backends.ErrChecksum, o.Name, o.Size)
 	}
 	b, err := store.ReadValid(ctx, o.Name, int(o.Size), 0, func(b []byte) error {
-		if backends.Checksum(b[:n]) != binary.BigEndian.Uint32(b[n:]) {
+		if backends.Checksum(b[:messageBytes]) != binary.BigEndian.Uint32(b[messageBytes:]) {
 			return backends.ErrChecksum
 		}
 		return nil
@@ -158,7 +247,7 @@ func readMessage(ctx context.Context, store Store, o backends.Object, m proto.Me
 	if err != nil {
 		return err
 	}
-	if err := proto.Unmarshal(b[:n], m); err != nil {
+	if err := proto.Unmarshal(b[:messageBytes], m); err != nil {
 		return fmt.Errorf("%w: %s: %w", backends.ErrChecksum, o.Name, err)
 	}
 	return nil

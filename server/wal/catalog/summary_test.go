@@ -133,9 +133,9 @@ func TestPins(t *testing.T) {
 	update := func(broker int32, report *framev1.PinSet) *Pins {
 		pins, err := ReadPins(t.Context(), f.Quorum(), catalogtest.Cluster)
 		require.NoError(t, err)
-		if name, content, obsolete := pins.Update(broker, report); name != "" {
-			f.Put(0, name, content)
-			deleteObjects(t, f, obsolete...)
+		if update := pins.Update(broker, report); update != nil {
+			f.Put(0, update.Name, update.Content)
+			deleteObjects(t, f, update.Obsolete...)
 		}
 		return pins
 	}
@@ -177,13 +177,13 @@ func TestGoldenVectors(t *testing.T) {
 	}
 	w, summary := summarize(t, f, window)
 	require.Equal(t, window+"/summary-72ce7cd9536d52e2c01350f6ddb417bb", w.SummaryName())
-	_, pins, _ := (&Pins{}).Update(1, &framev1.PinSet{
+	pins := (&Pins{}).Update(1, &framev1.PinSet{
 		Partitions: []*framev1.Pin{{
 			TopicId: catalogtest.TopicID[:], Partition: 3, LeaderEpoch: 5, LogStartOffset: 512, FirstRequiredOffset: 640,
 		}},
 		DeletedTopicIds: [][]byte{slices.Repeat([]byte{2}, 16)},
 	})
-	for name, content := range map[string][]byte{"summary.bin": summary, "pins.bin": pins} {
+	for name, content := range map[string][]byte{"summary.bin": summary, "pins.bin": pins.Content} {
 		if os.Getenv("WALBRIDGE_WRITE") != "" {
 			require.NoError(t, os.WriteFile(dir+name, content, 0o644))
 		}

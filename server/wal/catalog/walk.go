@@ -48,21 +48,27 @@ func Root(cluster string, broker *int32) Dir {
 // If visit returns fs.SkipDir, Walk does not descend into that directory. Any other error, and any listing error, stops
 // the walk and is returned: GC and restore must never mistake a partial listing for a complete one.
 func Walk(ctx context.Context, b backends.Bucket, dir Dir, visit func(Dir) error) error {
-	switch err := visit(dir); {
-	case errors.Is(err, fs.SkipDir):
+	err := visit(dir)
+	if errors.Is(err, fs.SkipDir) {
 		return nil
-	case err != nil || dir.Level == WindowLevel:
+	}
+	if err != nil {
 		return err
+	}
+	if dir.Level == WindowLevel {
+		return nil
 	}
 	names, err := b.Dirs(ctx, dir.Path)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		if child, ok := dir.child(name); ok {
-			if err := Walk(ctx, b, child, visit); err != nil {
-				return err
-			}
+		child, ok := dir.child(name)
+		if !ok {
+			continue
+		}
+		if err := Walk(ctx, b, child, visit); err != nil {
+			return err
 		}
 	}
 	return nil

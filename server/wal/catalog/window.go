@@ -15,12 +15,12 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-// Window is the listing of a time window. It omits foreign objects.
+// Window is the listing of a window's directory. It omits objects that are neither data objects nor summaries.
 type Window struct {
 	Dir string
 	// Objects are the data objects, sorted by name, that is, oldest first. frame.ParseName accepts every name.
 	Objects []backends.Object
-	// Summaries may include stale ones.
+	// Summaries are the summary objects, including those that describe an earlier content of the window.
 	Summaries []backends.Object
 }
 
@@ -38,6 +38,7 @@ func ListWindow(ctx context.Context, b backends.Bucket, dir string) (*Window, er
 		}
 	}
 	slices.SortFunc(w.Objects, func(x, y backends.Object) int { return strings.Compare(x.Name, y.Name) })
+	// A listing can return the same name more than once.
 	w.Objects = slices.CompactFunc(w.Objects, func(x, y backends.Object) bool { return x.Name == y.Name })
 	return w, nil
 }
@@ -66,35 +67,50 @@ func (w *Window) Bytes() (bytes int64) {
 	return bytes
 }
 
-// scan calls visit for the index of every frame; the calls are serialized. Corruption is reported in problems and is
-// not an error. unchanged reports whether exactly the objects in w were scanned.
+// scanResult is the outcome of a scan of a window.
+type scanResult struct {
+	// problems lists the corrupt objects.
+	problems []Problem
+	// isUnchanged reports whether the scan covered exactly the objects of the original listing.
+	isUnchanged bool
+}
+
+// scan calls visit with the index of every frame in the window. The calls are serialized. Corruption is reported in the
+// result, and is not an error.
 //
-// Compaction writes new objects and then deletes the old ones, so a concurrent listing can miss both. The window is
+// Compaction writes new objects and then deletes the old objects, so a concurrent listing can miss both. The window is
 // therefore listed again after the scan, and whenever a listed object turns out to be deleted.
 func (w *Window) scan(
 	ctx context.Context, store Store, visit func(backends.Object, frame.Scanned) error,
-) (problems []Problem, unchanged bool, err error) {
+) (scanResult, error) {
 	s := &windowScan{store: store, visit: visit, visited: map[string]bool{}}
 	if err := s.scanNew(ctx, w); err != nil {
-		return nil, false, err
+		return scanResult{}, err
 	}
-	var latest *Window
-	for deleted := -1; deleted < s.deleted; {
-		deleted = s.deleted
-		if latest, err = ListWindow(ctx, store, w.Dir); err == nil {
-			err = s.scanNew(ctx, latest)
-		}
+	for {
+		deletedBefore := s.deleted
+		latest, err := ListWindow(ctx, store, w.Dir)
 		if err != nil {
-			return nil, false, err
+			return scanResult{}, err
+		}
+		if err := s.scanNew(ctx, latest); err != nil {
+			return scanResult{}, err
+		}
+		if s.deleted == deletedBefore {
+			// Equal summary names mean that the listings have the same names and sizes.
+			isUnchanged := s.deleted == 0 && latest.SummaryName() == w.SummaryName()
+			return scanResult{problems: s.problems, isUnchanged: isUnchanged}, nil
 		}
 	}
-	return s.problems, s.deleted == 0 && latest.SummaryName() == w.SummaryName(), nil
 }
 
+// windowScan is the state of one call to Window.scan.
 type windowScan struct {
-	store   Store
+	store Store
+	// visited is the set of object names whose scan has started.
 	visited map[string]bool
 
+	// mu serializes the calls to visit, and guards the fields after it.
 	mu       sync.Mutex
 	visit    func(backends.Object, frame.Scanned) error
 	problems []Problem
@@ -129,16 +145,17 @@ func (s *windowScan) scanNew(ctx context.Context, w *Window) error {
 	return errors.Join(group.Wait(), ctx.Err())
 }
 
+// scanObject visits the frames of an object. A frame whose index contradicts the object's name counts as corrupt.
 func (s *windowScan) scanObject(ctx context.Context, o backends.Object) error {
 	cluster, id, _ := frame.ParseName(o.Name)
 	for f, err := range Frames(ctx, s.store, o, frame.IndexOnly) {
 		if err != nil {
 			return err
 		}
-		x := f.Index
-		if x.GetClusterId() != cluster || x.GetBrokerId() != id.Broker || x.GetIncarnation() != id.Incarnation {
+		index := f.Index
+		if index.GetClusterId() != cluster || index.GetBrokerId() != id.Broker || index.GetIncarnation() != id.Incarnation {
 			return fmt.Errorf("%w: frame at %d belongs to broker %d, incarnation %d, cluster %s", backends.ErrChecksum,
-				f.Position, x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId())
+				f.Position, index.GetBrokerId(), index.GetIncarnation(), index.GetClusterId())
 		}
 		s.mu.Lock()
 		err := s.visit(o, f)

@@ -12,7 +12,8 @@ import (
 // Window is the directory of the objects that one incarnation opened within one minute.
 type Window struct {
 	Incarnation uint32
-	Time        time.Time
+	// Time is the start of the minute, by the incarnation's clock.
+	Time time.Time
 }
 
 func (w Window) end() time.Time { return w.Time.Add(time.Minute) }
@@ -24,14 +25,17 @@ func (w Window) Compare(o Window) int {
 
 // State is the input of Decide.
 type State struct {
-	// Now and Started are the current time and the daemon's start time, by its incarnation.Clock.
-	Now, Started time.Time
-	// Incarnations are those of the running daemon. It is empty if the broker is gone; Started is then the time at which
-	// this daemon took over its data.
+	// Now is the current time by the daemon's incarnation.Clock.
+	Now time.Time
+	// Started is the daemon's start time by the same clock. For a broker that is not live, it is the time at which this
+	// daemon took over the broker's data.
+	Started time.Time
+	// Incarnations lists the incarnations of the running daemon. It is empty for a broker that is not live.
 	Incarnations []uint32
-	// Retention is the minimum lifetime of data that is not relayed. MaxOpenTime is how long an object accepts writes
-	// after it is opened.
-	Retention, MaxOpenTime time.Duration
+	// Retention is the minimum lifetime of data that is not relayed.
+	Retention time.Duration
+	// MaxOpenTime is how long an object accepts writes after it is opened.
+	MaxOpenTime time.Duration
 	// Kinds maps incarnations to their kind. Incarnations of unknown kind are retained.
 	Kinds map[uint32]incarnation.Kind
 	// PastRetention holds each incarnation's newest window that an earlier pass found to be past retention. The result
@@ -46,18 +50,26 @@ type Decision struct {
 	Broker int32
 	Dir    string
 	Kind   incarnation.Kind
-	// Age is a lower bound for the time since the end of the window. Closed means that it accepts no more writes.
-	Age    time.Duration
+	// Age is a lower bound for the time since the end of the window.
+	Age time.Duration
+	// Closed reports whether the window's objects accept no more writes.
 	Closed bool
-	// PastRetention depends only on age. Expired means that the window is also unpinned and may be deleted. Only an
-	// inspection of its content can expire an RF=1 window.
-	PastRetention, Expired bool
-	Reason                 string
+	// PastRetention reports whether all data in the window is older than its retention period.
+	PastRetention bool
+	// Expired reports whether the window may be deleted, because it is past retention and not pinned. Only an inspection
+	// of its content can expire an RF=1 window.
+	Expired bool
+	// Reason explains the decision to an operator.
+	Reason string
 }
+
+// dependsOnPins reports whether only the retention pins can keep the window from being deleted.
+func (d Decision) dependsOnPins() bool { return d.Kind == incarnation.Unreplicated && d.PastRetention }
 
 // Decide returns a Decision for each of a broker's windows, oldest first. It is a pure function.
 func Decide(s State, windows []Window) []Decision {
 	decisions := make([]Decision, len(windows))
+	// A daemon runs one incarnation of each kind at the same time. Only those of one kind follow each other.
 	estimators := map[incarnation.Kind]*ageEstimator{}
 	windows = slices.SortedFunc(slices.Values(windows), Window.Compare)
 	for i, w := range slices.Backward(windows) {
@@ -65,11 +77,13 @@ func Decide(s State, windows []Window) []Decision {
 		if estimators[kind] == nil {
 			estimators[kind] = &ageEstimator{}
 		}
-		decisions[i] = s.decide(w, kind, estimators[kind].age(s, w))
+		age := estimators[kind].age(s, w)
+		decisions[i] = s.decide(w, kind, age)
 	}
 	return decisions
 }
 
+// decide returns the Decision for one window. kind is "" if it is unknown.
 func (s State) decide(w Window, kind incarnation.Kind, age time.Duration) Decision {
 	d := Decision{Window: w, Kind: kind, Age: age}
 	if len(s.Incarnations) > 0 && w.Incarnation > slices.Max(s.Incarnations) {
@@ -80,15 +94,21 @@ func (s State) decide(w Window, kind incarnation.Kind, age time.Duration) Decisi
 	if kind == incarnation.Relayed {
 		retention = RelayedRetention
 	}
-	d.PastRetention = kind != "" && (age >= retention+s.MaxOpenTime || !w.Time.After(s.PastRetention[w.Incarnation]))
+	// An object that was opened at the end of the window accepts writes for another MaxOpenTime, so the window's newest
+	// data is that much younger than the window.
+	isOldEnough := age >= retention+s.MaxOpenTime
+	wasPastRetention := !w.Time.After(s.PastRetention[w.Incarnation])
+	d.PastRetention = kind != "" && (isOldEnough || wasPastRetention)
 	d.Closed = d.PastRetention || age >= s.MaxOpenTime
 	switch {
 	case kind == "":
 		d.Reason = "kind unknown: the incarnation's claim cannot be read"
 	case !d.PastRetention:
-		d.Reason = fmt.Sprintf("within retention: data may be only %v old", max(age-s.MaxOpenTime, 0).Round(time.Second))
+		newestDataAge := max(age-s.MaxOpenTime, 0)
+		d.Reason = fmt.Sprintf("within retention: data may be only %v old", newestDataAge.Round(time.Second))
 	case kind == incarnation.Replicated, kind == incarnation.Relayed:
-		d.Expired, d.Reason = true, "retention expired"
+		d.Expired = true
+		d.Reason = "retention expired"
 	default:
 		d.Reason = "RF=1 data, may be the only copy: not compared with the retention pins yet"
 	}
@@ -101,36 +121,52 @@ func (s State) decide(w Window, kind incarnation.Kind, age time.Duration) Decisi
 // step. These are indistinguishable, so gaps do not count: data is kept longer after an outage, but never deleted
 // early.
 type ageEstimator struct {
+	// incarnation is the incarnation of the previous window, or 0 before the first window of an earlier daemon.
 	incarnation uint32
-	// startTime is the incarnation's start by its own clock. clockBehind is set if that clock lagged an earlier one.
-	startTime   time.Time
-	clockBehind bool
-	// uncounted is the sum of the gaps since then.
+	// startTime is that incarnation's start by its own clock.
+	startTime time.Time
+	// isClockBehind is set if the incarnation has a window before the time that its number stands for. The number was
+	// then derived from an earlier claim, because the incarnation's clock lagged an earlier clock.
+	isClockBehind bool
+	// uncounted is the sum of the gaps between that incarnation and the running daemon.
 	uncounted time.Duration
 }
 
+// age returns a lower bound for the time since the end of a window.
 func (e *ageEstimator) age(s State, w Window) time.Duration {
 	if slices.Contains(s.Incarnations, w.Incarnation) {
 		return s.Now.Sub(w.end())
 	}
 	if e.incarnation != w.Incarnation {
-		next := e.startTime
-		if e.incarnation == 0 {
-			next = s.Started
-		}
-		switch {
-		case next.After(w.end()):
-			e.uncounted += next.Sub(w.end())
-		case e.clockBehind && next.Before(w.Time):
-			e.uncounted = max(e.uncounted-w.Time.Sub(next), 0)
-		}
-		e.incarnation, e.startTime, e.clockBehind = w.Incarnation, incarnation.Time(w.Incarnation), false
+		e.enterIncarnation(s, w)
 	}
 	if !w.end().After(e.startTime) {
-		e.startTime, e.clockBehind = w.Time, true
+		e.startTime = w.Time
+		e.isClockBehind = true
 	}
-	if w.Time.Sub(s.Now) > time.Minute { // Its clock was ahead, so the only lower bound is this daemon's uptime.
+	// A window in the future was named by a clock that was ahead, so the only lower bound is this daemon's uptime.
+	if w.Time.Sub(s.Now) > time.Minute {
 		return s.Now.Sub(s.Started)
 	}
 	return s.Now.Sub(w.end()) - e.uncounted
+}
+
+// enterIncarnation moves to the next older incarnation, and accounts for the gap between its newest window and the start
+// of its successor.
+func (e *ageEstimator) enterIncarnation(s State, newest Window) {
+	successorStart := e.startTime
+	if e.incarnation == 0 {
+		successorStart = s.Started
+	}
+	switch {
+	case successorStart.After(newest.end()):
+		e.uncounted += successorStart.Sub(newest.end())
+	case e.isClockBehind && successorStart.Before(newest.Time):
+		// The successor's clock had stepped back, which may have inflated the later gaps by the size of that step.
+		backwardStep := newest.Time.Sub(successorStart)
+		e.uncounted = max(e.uncounted-backwardStep, 0)
+	}
+	e.incarnation = newest.Incarnation
+	e.startTime = incarnation.Time(newest.Incarnation)
+	e.isClockBehind = false
 }

@@ -17,10 +17,13 @@ import (
 
 const (
 	// deleteBatchSize is the limit of S3's DeleteObjects.
-	deleteBatchSize   = 1000
+	deleteBatchSize = 1000
+	// deleteConcurrency limits the windows that are deleted concurrently in one bucket.
 	deleteConcurrency = 4
 	// passTimeout bounds a pass in one bucket. The next pass continues the work.
 	passTimeout = 10 * time.Minute
+	// maxSlowdown is the largest factor by which throttling reduces the delete rate.
+	maxSlowdown = 64
 )
 
 // zone is the GC state of one bucket.
@@ -28,6 +31,7 @@ type zone struct {
 	backends.Zone
 	busy    sync.Mutex // held during a pass
 	maxRate rate.Limit
+	// limiter counts deleted objects. Its rate is below maxRate after the bucket has throttled requests.
 	limiter *rate.Limiter
 
 	mu     sync.Mutex
@@ -36,12 +40,15 @@ type zone struct {
 
 func newZone(z backends.Zone, maxRate float64) *zone {
 	return &zone{
-		Zone: z, maxRate: rate.Limit(maxRate), limiter: rate.NewLimiter(rate.Limit(maxRate), deleteBatchSize),
-		status: ZoneStatus{Name: z.Name},
+		Zone:    z,
+		maxRate: rate.Limit(maxRate),
+		limiter: rate.NewLimiter(rate.Limit(maxRate), deleteBatchSize),
+		status:  ZoneStatus{Name: z.Name},
 	}
 }
 
-// collect executes a bucket's plan. Throttling aborts the pass and halves the delete rate.
+// collect executes a bucket's plan and records the result. Throttling aborts the pass and halves the delete rate. A
+// successful pass doubles the rate again.
 func (z *zone) collect(parent context.Context, plan bucketPlan) error {
 	if plan.err != nil {
 		z.recordPass(parent, plan.err)
@@ -49,13 +56,14 @@ func (z *zone) collect(parent context.Context, plan bucketPlan) error {
 	}
 	ctx, cancel := context.WithTimeout(parent, passTimeout)
 	defer cancel()
-	before := z.Status().Deleted
+	deletedBefore := z.Status().Deleted
 	err := z.execute(ctx, plan)
-	if parent.Err() == nil && ctx.Err() != nil && z.Status().Deleted > before {
+	hasTimedOut := parent.Err() == nil && ctx.Err() != nil
+	if hasTimedOut && z.Status().Deleted > deletedBefore {
 		return nil // The pass timed out but made progress.
 	}
 	if errors.Is(err, backends.ErrThrottled) {
-		z.limiter.SetLimit(max(z.limiter.Limit()/2, z.maxRate/64))
+		z.limiter.SetLimit(max(z.limiter.Limit()/2, z.maxRate/maxSlowdown))
 	} else if err == nil {
 		z.limiter.SetLimit(min(z.limiter.Limit()*2, z.maxRate))
 	}
@@ -86,7 +94,7 @@ func (z *zone) execute(ctx context.Context, plan bucketPlan) error {
 	running.SetLimit(deleteConcurrency)
 	for _, dir := range plan.windows {
 		running.Go(func() error {
-			err := z.deleteWindow(ctx, dir, func(string) bool { return false })
+			err := z.deleteWindow(ctx, dir, keepNothing)
 			if errors.Is(err, backends.ErrThrottled) {
 				stop(err)
 			}
@@ -94,13 +102,17 @@ func (z *zone) execute(ctx context.Context, plan bucketPlan) error {
 		})
 	}
 	err := running.Wait()
-	if cause := context.Cause(ctx); err != nil && cause != nil {
-		return cause
+	cause := context.Cause(ctx)
+	if err != nil && cause != nil {
+		return cause // err may be only the cancellation that the throttling of another window has caused.
 	}
-	return errors.Join(err, z.delete(ctx, plan.claims))
+	claimsErr := z.delete(ctx, plan.claims)
+	return errors.Join(err, claimsErr)
 }
 
-// deleteWindow deletes the data objects and summaries in a directory, unless keep accepts them.
+func keepNothing(string) bool { return false }
+
+// deleteWindow deletes the data objects and summaries in a directory, except those that keep accepts.
 func (z *zone) deleteWindow(ctx context.Context, dir string, keep func(name string) bool) error {
 	var names []string
 	for o, err := range z.Bucket.List(ctx, dir) {
@@ -120,13 +132,15 @@ func (z *zone) deleteWindow(ctx context.Context, dir string, keep func(name stri
 	return z.delete(ctx, names)
 }
 
+// delete deletes objects in batches, subject to the rate limit. It stops at the first error.
 func (z *zone) delete(ctx context.Context, names []string) error {
 	for batch := range slices.Chunk(names, deleteBatchSize) {
 		if err := z.limiter.WaitN(ctx, len(batch)); err != nil {
 			return err
 		}
 		deleted, err := z.Bucket.Delete(ctx, batch)
-		if z.recordDelete(len(deleted), err); err != nil {
+		z.recordDelete(len(deleted), err)
+		if err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package gc
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,42 +12,60 @@ import (
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
+// Timeouts per bucket. A bucket that times out is treated as unreachable for this pass.
 const (
-	// Listing timeouts per bucket. An RF=1 log that is retained for years has a million windows. A bucket that times
-	// out is treated as unreachable for this pass.
-	claimsTimeout  = 20 * time.Second
+	// claimsTimeout bounds the listing or reading of claims, and the update of the pins.
+	claimsTimeout = 20 * time.Second
+	// windowsTimeout bounds the listing of windows. An RF=1 log that is retained for years has a million of them.
 	windowsTimeout = 5 * time.Minute
+)
+
+// listScope selects the buckets that a pass lists.
+type listScope int
+
+const (
+	zonesOnly listScope = iota
+	zonesAndArchive
 )
 
 // ErrSuperseded indicates that a newer daemon serves the same broker. Only the newest daemon may delete.
 var ErrSuperseded = errors.New("superseded by a newer daemon for this broker")
 
-// listing holds the broker's claims and windows in one bucket.
+// listing holds a broker's claims and windows in one bucket. A claim is the object with which a daemon reserves an
+// incarnation number. Its content states the incarnation's kind.
 type listing struct {
-	claims  map[uint32]int64 // claim length by incarnation
+	// claims maps each incarnation to the length of its claim in bytes.
+	claims  map[uint32]int64
 	windows []Window
-	err     error
-	skipped bool // not listed in this pass
+	// err is set if the listing is incomplete. windows is then nil, but claims may be set.
+	err error
+	// skipped is set for the archive in a pass that does not list it.
+	skipped bool
 }
 
-// listBuckets lists a broker's data in all zonal buckets concurrently, and optionally in the archive.
-func (c *Collector) listBuckets(ctx context.Context, broker int32, archive bool) []listing {
+// listBuckets lists a broker's data in the buckets concurrently. The result is indexed like c.zones.
+func (c *Collector) listBuckets(ctx context.Context, broker int32, scope listScope) []listing {
 	listings := make([]listing, len(c.zones))
-	_ = c.forEachZone(func(i int, z *zone) error {
-		if i >= len(c.opts.Zones) && !archive {
+	_ = c.forEachZone(func(i int, z *zone) error { // Errors are recorded in the listings.
+		if c.isArchive(i) && scope == zonesOnly {
 			listings[i].skipped = true
-		} else if err := c.listBucket(ctx, z, broker, &listings[i]); err != nil {
-			listings[i].windows, listings[i].err = nil, fmt.Errorf("zone %s: %w", z.Name, err)
+			return nil
+		}
+		if err := c.listBucket(ctx, z, broker, &listings[i]); err != nil {
+			listings[i].windows = nil
+			listings[i].err = fmt.Errorf("zone %s: %w", z.Name, err)
 		}
 		return nil
 	})
 	return listings
 }
 
+// listBucket fills l with a broker's claims and then its windows.
 func (c *Collector) listBucket(ctx context.Context, z *zone, broker int32, l *listing) (err error) {
 	claimsCtx, cancelClaims := context.WithTimeout(ctx, claimsTimeout)
 	defer cancelClaims()
-	if l.claims, err = incarnation.Claims(claimsCtx, z.Bucket, c.opts.ClusterID, broker); err != nil {
+	l.claims, err = incarnation.Claims(claimsCtx, z.Bucket, c.opts.ClusterID, broker)
+	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, windowsTimeout)
@@ -61,8 +78,9 @@ func (c *Collector) listBucket(ctx context.Context, z *zone, broker int32, l *li
 	})
 }
 
-// adoptBrokers updates c.adopted to the brokers that have a directory but are not live, if this is the lowest live
-// broker. A wrong decision is harmless, since two daemons may collect the same broker.
+// adoptBrokers reports whether this daemon's broker is the live broker with the lowest ID. If so, it sets c.adopted to
+// the brokers that have a directory but are not live. A wrong decision is harmless, because two daemons may collect the
+// same broker.
 func (c *Collector) adoptBrokers(ctx context.Context, live []int32) (isLowest bool) {
 	if len(live) == 0 || slices.Min(live) != c.opts.BrokerID {
 		c.adopted = nil
@@ -74,7 +92,11 @@ func (c *Collector) adoptBrokers(ctx context.Context, live []int32) (isLowest bo
 			return nil
 		}
 		if !slices.Contains(live, dir.Broker) {
-			adopted[dir.Broker] = cmp.Or(c.adopted[dir.Broker], newBrokerState(dir.Broker, c.opts.Clock.Now(), nil))
+			state := c.adopted[dir.Broker]
+			if state == nil {
+				state = newBrokerState(dir.Broker, c.opts.Clock.Now(), nil)
+			}
+			adopted[dir.Broker] = state
 		}
 		return fs.SkipDir
 	})
@@ -88,14 +110,15 @@ func (c *Collector) adoptBrokers(ctx context.Context, live []int32) (isLowest bo
 // assumed to have the claim. A claim below quorum belongs to a failed daemon start.
 func checkNotSuperseded(listings []listing, own []uint32, quorum int) error {
 	var unreachable []error
-	newer := map[uint32]int{}
+	// newerClaims counts the buckets that have the claim of each newer incarnation.
+	newerClaims := map[uint32]int{}
 	for _, l := range listings {
 		if l.err != nil {
 			unreachable = append(unreachable, l.err)
 		}
-		for n := range l.claims {
-			if n > slices.Max(own) {
-				newer[n]++
+		for number := range l.claims {
+			if number > slices.Max(own) {
+				newerClaims[number]++
 			}
 		}
 	}
@@ -103,9 +126,9 @@ func checkNotSuperseded(listings []listing, own []uint32, quorum int) error {
 		return fmt.Errorf("too few reachable buckets to rule out a newer daemon for this broker: %w",
 			errors.Join(unreachable...))
 	}
-	for n, zones := range newer {
+	for number, zones := range newerClaims {
 		if zones+len(unreachable) >= quorum {
-			return fmt.Errorf("%w: found incarnation %d, running %d", ErrSuperseded, n, slices.Max(own))
+			return fmt.Errorf("%w: found incarnation %d, running %d", ErrSuperseded, number, slices.Max(own))
 		}
 	}
 	return nil
@@ -126,13 +149,16 @@ func (c *Collector) resolveKinds(ctx context.Context, b *brokerState, listings [
 	}
 }
 
-// readKind returns "" if the kind cannot be determined now. A failed daemon start may have left a claim with the same
-// number, so the kind with the longest retention wins. An incarnation without claims is treated as Unreplicated.
+// readKind returns the kind of an incarnation, or "" if it cannot be determined now. A failed daemon start may have left
+// a different claim with the same number in some bucket, so the kind with the longest retention wins: Unreplicated,
+// then Replicated, then Relayed. An incarnation without claims is treated as Unreplicated.
 func (c *Collector) readKind(ctx context.Context, listings []listing, broker int32, number uint32) incarnation.Kind {
 	var kind incarnation.Kind
-	unreachable, unreadable := false, false
+	var hasUnreachableBucket, hasUnreadableClaim bool
 	for i, l := range listings {
-		unreachable = unreachable || l.err != nil
+		if l.err != nil {
+			hasUnreachableBucket = true
+		}
 		length := l.claims[number]
 		if length == 0 {
 			continue
@@ -140,36 +166,44 @@ func (c *Collector) readKind(ctx context.Context, listings []listing, broker int
 		owner, err := incarnation.Read(ctx, c.zones[i].Bucket, c.opts.ClusterID, broker, number, length)
 		switch {
 		case err != nil:
-			unreadable = true
+			hasUnreadableClaim = true
 		case owner.Kind == incarnation.Relayed:
-			kind = cmp.Or(kind, incarnation.Relayed)
+			if kind == "" {
+				kind = incarnation.Relayed
+			}
 		case owner.Kind == incarnation.Replicated:
 			kind = incarnation.Replicated
 		default:
 			return incarnation.Unreplicated
 		}
 	}
-	if unreadable || unreachable && kind == "" {
+	switch {
+	case hasUnreadableClaim:
 		return ""
+	case kind != "":
+		return kind
+	case hasUnreachableBucket:
+		return ""
+	default:
+		return incarnation.Unreplicated
 	}
-	return cmp.Or(kind, incarnation.Unreplicated)
 }
 
-// unusedClaims returns a bucket's claims below first whose incarnations have no data in any bucket. It returns nil
-// unless all listings are complete.
-func unusedClaims(l listing, all []listing, first uint32) (claims []uint32) {
-	remaining := map[uint32]bool{}
+// unusedClaims returns the incarnations below firstRunning that have a claim in l, but no data in any bucket. It returns
+// nil unless all listings are complete.
+func unusedClaims(l listing, all []listing, firstRunning uint32) (claims []uint32) {
+	hasData := map[uint32]bool{}
 	for _, other := range all {
 		if other.err != nil || other.skipped {
 			return nil
 		}
 		for _, w := range other.windows {
-			remaining[w.Incarnation] = true
+			hasData[w.Incarnation] = true
 		}
 	}
-	for n := range l.claims {
-		if n < first && !remaining[n] {
-			claims = append(claims, n)
+	for number := range l.claims {
+		if number < firstRunning && !hasData[number] {
+			claims = append(claims, number)
 		}
 	}
 	return claims

@@ -44,7 +44,7 @@ func TestReadKind(t *testing.T) {
 				}
 			}
 			c := New(Options{ClusterID: cluster, BrokerID: broker, Zones: f.Zones()})
-			listings := c.listBuckets(t.Context(), broker, true)
+			listings := c.listBuckets(t.Context(), broker, zonesAndArchive)
 			if tc.unreachable {
 				listings[zoneCount-1] = listing{err: errDown}
 			}
@@ -83,7 +83,7 @@ func TestSlowWindowListing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := slowDirs{mem.New(mem.Options{})}
 		c := New(Options{ClusterID: cluster, BrokerID: broker, Zones: []backends.Zone{{Bucket: slow}}})
-		require.NoError(t, c.listBuckets(t.Context(), broker, true)[0].err)
+		require.NoError(t, c.listBuckets(t.Context(), broker, zonesAndArchive)[0].err)
 	})
 }
 

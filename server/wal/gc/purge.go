@@ -26,6 +26,7 @@ type Usage struct {
 // Purge is a planned deletion of a broker's data. It ignores retention and pins, and so can delete the only copy of
 // RF=1 data. It must run only on an operator's request.
 type Purge struct {
+	// Usage describes the data to delete, by ascending incarnation.
 	Usage     []Usage
 	collector *Collector
 	zones     []bucketPlan
@@ -36,14 +37,12 @@ type Purge struct {
 func PlanPurge(ctx context.Context, opts Options, before time.Time) (*Purge, error) {
 	c := New(opts)
 	p := &Purge{collector: c, zones: make([]bucketPlan, len(c.zones))}
-	listings := c.listBuckets(ctx, opts.BrokerID, true)
+	listings := c.listBuckets(ctx, opts.BrokerID, zonesAndArchive)
 	usage := map[uint32]*Usage{}
-	var last uint32 // Keep the highest claim, so that incarnations still increase if the broker returns.
 	for i, l := range listings {
 		if l.err != nil {
 			return nil, l.err
 		}
-		last = max(last, slices.Max(append(slices.Collect(maps.Keys(l.claims)), 0)))
 		for _, w := range l.windows {
 			if w.end().After(before) {
 				continue
@@ -59,20 +58,33 @@ func PlanPurge(ctx context.Context, opts Options, before time.Time) (*Purge, err
 		}
 	}
 	if before.After(time.Now()) { // Otherwise data may remain, and GC needs the claims to determine its kind.
-		for i, l := range listings {
-			for n := range l.claims {
-				if n < last {
-					p.zones[i].claims = append(p.zones[i].claims, incarnation.ClaimName(opts.ClusterID, opts.BrokerID, n))
-				}
+		p.planClaims(listings)
+	}
+	c.resolveKinds(ctx, c.own, listings)
+	for _, number := range slices.Sorted(maps.Keys(usage)) {
+		usage[number].Kind = c.own.kinds[number].Label()
+		p.Usage = append(p.Usage, *usage[number])
+	}
+	return p, nil
+}
+
+// planClaims plans the deletion of all claims except the highest, which keeps the incarnation numbers increasing if the
+// broker returns.
+func (p *Purge) planClaims(listings []listing) {
+	var highest uint32
+	for _, l := range listings {
+		for number := range l.claims {
+			highest = max(highest, number)
+		}
+	}
+	opts := &p.collector.opts
+	for i, l := range listings {
+		for number := range l.claims {
+			if number < highest {
+				p.zones[i].claims = append(p.zones[i].claims, incarnation.ClaimName(opts.ClusterID, opts.BrokerID, number))
 			}
 		}
 	}
-	c.resolveKinds(ctx, c.own, listings)
-	for _, n := range slices.Sorted(maps.Keys(usage)) {
-		usage[n].Kind = c.own.kinds[n].Label()
-		p.Usage = append(p.Usage, *usage[n])
-	}
-	return p, nil
 }
 
 // add counts a window's objects in one bucket.

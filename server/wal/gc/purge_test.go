@@ -35,7 +35,7 @@ func TestPurge(t *testing.T) {
 		found, err := PlanPurge(t.Context(), opts, test.before)
 		require.NoError(t, err)
 		require.NoError(t, found.Delete(t.Context()))
-		remaining := New(opts).listBuckets(t.Context(), broker, true)[0]
+		remaining := New(opts).listBuckets(t.Context(), broker, zonesAndArchive)[0]
 		require.NoError(t, remaining.err)
 		require.Len(t, remaining.windows, test.wantWindows)
 		require.Equal(t, test.wantClaims, slices.Sorted(maps.Keys(remaining.claims)))

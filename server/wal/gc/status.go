@@ -1,7 +1,6 @@
 package gc
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"time"
@@ -25,8 +24,10 @@ type Status struct {
 // ZoneStatus holds the GC results for one bucket.
 type ZoneStatus struct {
 	Name string
-	// Deleted and FailedDeletes count the deleted objects and failed requests since the daemon started.
-	Deleted, FailedDeletes uint64
+	// Deleted counts the objects that were deleted since the daemon started.
+	Deleted uint64
+	// FailedDeletes counts the delete requests that have failed since the daemon started.
+	FailedDeletes uint64
 	// LastSuccess is the time of the last complete pass, or zero.
 	LastSuccess time.Time
 	// Err is the error of the last pass.
@@ -37,17 +38,17 @@ type ZoneStatus struct {
 func (c *Collector) Status() Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	st := Status{Retention: c.opts.Retention, HaltErr: c.haltErr, WindowErr: c.windowErr}
+	status := Status{Retention: c.opts.Retention, HaltErr: c.haltErr, WindowErr: c.windowErr}
 	if c.opts.Archive != nil {
-		st.PendingWindows = c.inspector.totals().pending
+		status.PendingWindows = c.inspector.totals().pending
 	}
 	for _, z := range c.zones {
-		st.Zones = append(st.Zones, z.Status())
+		status.Zones = append(status.Zones, z.Status())
 	}
-	return st
+	return status
 }
 
-// totals aggregates the inspections.
+// totals aggregates the last inspections of all windows.
 type totals struct {
 	zonalBytes, archivedBytes int64
 	// pending counts the windows past retention that have zonal data.
@@ -56,33 +57,44 @@ type totals struct {
 	err error
 }
 
-func (n *inspector) totals() (t totals) {
+func (n *inspector) totals() totals {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	var sum totals
 	for _, w := range n.windows {
-		t.zonalBytes, t.archivedBytes = t.zonalBytes+w.zonalBytes, t.archivedBytes+w.archivedBytes
-		if t.err = cmp.Or(t.err, w.err); w.pastRetention && w.zonalBytes > 0 {
-			t.pending++
+		sum.zonalBytes += w.zonalBytes
+		sum.archivedBytes += w.archivedBytes
+		if sum.err == nil {
+			sum.err = w.err
+		}
+		if w.pastRetention && w.zonalBytes > 0 {
+			sum.pending++
 		}
 	}
-	return t
+	return sum
 }
 
 // recordPlan drops the inspections of windows that no longer exist, and records the oldest window.
 func (c *Collector) recordPlan(plan *Plan) {
-	listed, oldest := make(map[string]bool, len(plan.Windows)), time.Time{}
+	isListed := make(map[string]bool, len(plan.Windows))
+	var oldest time.Time
 	for _, d := range plan.Windows {
-		if listed[d.Dir] = true; oldest.IsZero() || d.Time.Before(oldest) {
+		isListed[d.Dir] = true
+		if oldest.IsZero() || d.Time.Before(oldest) {
 			oldest = d.Time
 		}
 	}
+	// Without a listing of the archive, the plan lacks the archived windows although they still exist.
 	archive := plan.zones[len(plan.zones)-1]
 	isArchiveUnknown := c.opts.Archive != nil && (archive.skipped || archive.err != nil)
+
 	c.inspector.mu.Lock()
 	maps.DeleteFunc(c.inspector.windows, func(dir string, w inspection) bool {
-		return !listed[dir] && (!isArchiveUnknown || w.archivedBytes == 0)
+		mayBeInArchive := isArchiveUnknown && w.archivedBytes != 0
+		return !isListed[dir] && !mayBeInArchive
 	})
 	c.inspector.mu.Unlock()
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !isArchiveUnknown || c.oldest.IsZero() {
@@ -96,10 +108,12 @@ func (z *zone) Status() ZoneStatus {
 	return z.status
 }
 
+// recordDelete counts the result of one delete request, which may have succeeded partly.
 func (z *zone) recordDelete(deleted int, err error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	if z.status.Deleted += uint64(deleted); err != nil {
+	z.status.Deleted += uint64(deleted)
+	if err != nil {
 		z.status.FailedDeletes++
 	}
 }
@@ -111,7 +125,8 @@ func (z *zone) recordPass(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	if z.status.Err = err; err == nil {
+	z.status.Err = err
+	if err == nil {
 		z.status.LastSuccess = time.Now()
 	}
 }
@@ -140,17 +155,22 @@ func (c *Collector) registerMetrics(r prometheus.Registerer) {
 	gauge("stored_bytes", storedHelp, prometheus.Labels{"tier": "archive"},
 		func() float64 { return float64(c.inspector.totals().archivedBytes) })
 	gauge("oldest_object_age_seconds", "Age of the oldest time window that this daemon collects, or 0.", nil,
-		func() float64 {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			now := c.opts.Clock.Now()
-			return now.Sub(cmp.Or(c.oldest, now)).Seconds()
-		})
+		func() float64 { return c.oldestAge().Seconds() })
 	for _, z := range c.zones {
 		labels := prometheus.Labels{"zone": z.Name}
 		counter("failed_deletes_total", "Delete requests of GC that the bucket failed.", labels,
 			func() uint64 { return z.Status().FailedDeletes })
 	}
+}
+
+// oldestAge returns the age of the oldest window, or 0 if there is none.
+func (c *Collector) oldestAge() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.oldest.IsZero() {
+		return 0
+	}
+	return c.opts.Clock.Now().Sub(c.oldest)
 }
 
 func oneIfFailed(err error) float64 {

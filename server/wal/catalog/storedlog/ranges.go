@@ -11,37 +11,55 @@ type Range struct {
 	Last  int64 `json:"last"`
 }
 
+// Len returns the number of offsets in a range that is not empty.
+func (r Range) Len() int64 { return r.Last - r.First + 1 }
+
 // Intersect returns the offsets that are in both ranges, and whether there are any.
-func (r Range) Intersect(o Range) (Range, bool) {
-	both := Range{max(r.First, o.First), min(r.Last, o.Last)}
+func (r Range) Intersect(other Range) (Range, bool) {
+	both := Range{First: max(r.First, other.First), Last: min(r.Last, other.Last)}
 	return both, both.First <= both.Last
+}
+
+// Overlaps reports whether any offset is in both ranges.
+func (r Range) Overlaps(other Range) bool {
+	_, overlaps := r.Intersect(other)
+	return overlaps
 }
 
 // Ranges is a set of offsets. Its ranges are ascending and neither overlap nor touch.
 type Ranges []Range
 
-// Add returns the union of r and a. It may modify r.
-func (r Ranges) Add(a Range) Ranges {
-	// Merge a with every range that overlaps or touches it.
-	from, _ := slices.BinarySearchFunc(r, a.First-1, func(b Range, at int64) int { return cmp.Compare(b.Last, at) })
+// Add returns the union of r and added. Like append, it may modify r.
+func (r Ranges) Add(added Range) Ranges {
+	// r[from:to] are the ranges that overlap or touch the added range. They are merged with it.
+	from, _ := slices.BinarySearchFunc(r, added.First-1, func(existing Range, offset int64) int {
+		return cmp.Compare(existing.Last, offset)
+	})
 	to := from
-	for ; to < len(r) && r[to].First <= a.Last+1; to++ {
-		a.First, a.Last = min(a.First, r[to].First), max(a.Last, r[to].Last)
+	for to < len(r) && r[to].First <= added.Last+1 {
+		added.First = min(added.First, r[to].First)
+		added.Last = max(added.Last, r[to].Last)
+		to++
 	}
-	return slices.Replace(r, from, to, a)
+	return slices.Replace(r, from, to, added)
+}
+
+// Overlaps reports whether r contains any offset of a range. The range must not be empty.
+func (r Ranges) Overlaps(offsets Range) bool {
+	return !slices.Equal(r.Gaps(offsets), Ranges{offsets})
 }
 
 // Gaps returns the offsets in within that are not in r.
 func (r Ranges) Gaps(within Range) (missing Ranges) {
 	next := within.First
-	for _, b := range r {
-		if b.First > within.Last {
+	for _, present := range r {
+		if present.First > within.Last {
 			break
 		}
-		if b.First > next {
-			missing = append(missing, Range{next, b.First - 1})
+		if present.First > next {
+			missing = append(missing, Range{next, present.First - 1})
 		}
-		next = max(next, b.Last+1)
+		next = max(next, present.Last+1)
 	}
 	if next <= within.Last {
 		missing = append(missing, Range{next, within.Last})

@@ -1,5 +1,9 @@
-// Package storedlog reconstructs a partition's log from its stored sections, following the rules under "Duplicates" in
-// docs/reference/format.md. It does no I/O.
+// Package storedlog reconstructs a partition's log from its stored sections. A section is a run of consecutive record
+// batches that a leader uploaded together.
+//
+// The buckets can hold several sections with the same offset: an upload with an unknown outcome is repeated, and a new
+// leader overwrites the offsets that it has truncated. [Build] selects the valid sections by the leader epoch history
+// of the latest leader, following the rules under "Duplicates" in docs/reference/format.md. The package does no I/O.
 package storedlog
 
 import (
@@ -20,7 +24,8 @@ type Epoch struct {
 type Leader struct {
 	Epoch int32
 	// Epochs is the leader epoch history, ascending and never empty.
-	Epochs   []Epoch
+	Epochs []Epoch
+	// LogStart is the log start offset.
 	LogStart int64
 	// SegmentBytes is the topic's segment.bytes.
 	SegmentBytes int32
@@ -35,34 +40,54 @@ func LeaderOf(e *framev1.Entry) *Leader {
 	return leader
 }
 
-// Section describes and locates a stored section. Without Length, CRC32C and Position, it stands for consecutive
-// sections of one leader state and batch epoch.
+// Section describes and locates a stored section.
+//
+// The catalog also uses a Section without Length, CRC32C and Position. Such a value stands for several consecutive
+// sections that have the same leader state and whose batches have the same leader epoch.
 type Section struct {
 	// First and Last are the offsets of its batches, both inclusive.
 	First, Last int64
 	Leader      *Leader
-	// Length and CRC32C describe the bytes that start at Position in Object.
-	Length, CRC32C uint32
-	Object         string
-	Position       int64
+	// Length is the size of the section in bytes.
+	Length uint32
+	CRC32C uint32
+	// Object is the name of the object that contains the section.
+	Object string
+	// Position is the position of the section's first byte in the object.
+	Position int64
 	// Durable reports whether the section is in a quorum of buckets.
 	Durable bool
 }
 
-// Append adds the section of a restorable entry; frame is the position of its frame in the object. Consecutive sections
-// share an unchanged Leader, so each costs about 60 bytes.
-func Append(sections []Section, e *framev1.Entry, object string, frame int64) []Section {
+// Offsets returns the offsets of the section's batches.
+func (s *Section) Offsets() Range { return Range{First: s.First, Last: s.Last} }
+
+// Append adds the section of a restorable entry to sections. framePosition is the position of the entry's frame in the
+// object. Consecutive sections share their Leader if it is unchanged, so that each takes only about 60 bytes of memory.
+func Append(sections []Section, e *framev1.Entry, object string, framePosition int64) []Section {
 	leader := LeaderOf(e)
-	if n := len(sections); n > 0 {
-		if last := sections[n-1].Leader; last.Epoch == leader.Epoch && last.LogStart == leader.LogStart &&
-			last.SegmentBytes == leader.SegmentBytes && slices.Equal(last.Epochs, leader.Epochs) {
-			leader = last
+	if len(sections) > 0 {
+		previous := sections[len(sections)-1].Leader
+		if previous.equals(leader) {
+			leader = previous
 		}
 	}
 	return append(sections, Section{
-		First: e.GetBaseOffset(), Last: e.GetLastOffset(), Leader: leader, Length: e.GetLength(), CRC32C: e.GetCrc32C(),
-		Object: object, Position: frame + int64(e.GetPosition()),
+		First:    e.GetBaseOffset(),
+		Last:     e.GetLastOffset(),
+		Leader:   leader,
+		Length:   e.GetLength(),
+		CRC32C:   e.GetCrc32C(),
+		Object:   object,
+		Position: framePosition + int64(e.GetPosition()),
 	})
+}
+
+func (l *Leader) equals(other *Leader) bool {
+	return l.Epoch == other.Epoch &&
+		l.LogStart == other.LogStart &&
+		l.SegmentBytes == other.SegmentBytes &&
+		slices.Equal(l.Epochs, other.Epochs)
 }
 
 // Without returns a copy of sections that omits the section stored at the same location as s.
@@ -112,72 +137,100 @@ func Build(sections []Section) Log {
 	return newLog(sections).With(sections)
 }
 
-// With rebuilds the log's parts from other sections, sorting them in place. Epoch history and log start offset are
-// kept.
+// With returns a copy of the log whose parts come from the given sections, which it sorts in place. The copy keeps the
+// leader epoch history and the log start offset.
 func (l Log) With(sections []Section) Log {
-	l.Parts, l.Conflicting = nil, nil
+	l.Parts = nil
+	l.Conflicting = nil
 	slices.SortFunc(sections, compare)
-	next := int64(0)
+	nextOffset := int64(0)
 	for len(sections) > 0 {
-		s, same := &sections[0], 1
-		for same < len(sections) && compare(*s, sections[same]) == 0 {
-			same++
-		}
-		duplicates := sections[:same]
-		sections = sections[same:]
-		part := l.clipToEpoch(s)
-		part.First = max(part.First, next)
+		duplicates := leadingDuplicates(sections)
+		sections = sections[len(duplicates):]
+
+		part := l.clipToEpoch(&duplicates[0])
+		part.First = max(part.First, nextOffset)
 		if part.First > part.Last {
-			continue
+			continue // The offsets were truncated, or an earlier part has them.
 		}
-		if slices.ContainsFunc(duplicates, func(c Section) bool { return c.Length != s.Length || c.CRC32C != s.CRC32C }) {
+		if haveDifferentBytes(duplicates) {
 			for i := range duplicates {
 				l.Conflicting = append(l.Conflicting, &duplicates[i])
 			}
 			continue
 		}
 		l.Parts = append(l.Parts, part)
-		next = part.Last + 1
+		nextOffset = part.Last + 1
 	}
 	return l
 }
 
+// leadingDuplicates returns the first of the sorted sections, with all sections that have the same offsets and epoch.
+func leadingDuplicates(sorted []Section) []Section {
+	count := 1
+	for count < len(sorted) && compare(sorted[0], sorted[count]) == 0 {
+		count++
+	}
+	return sorted[:count]
+}
+
+// haveDifferentBytes reports whether the sections differ in length or checksum.
+func haveDifferentBytes(sections []Section) bool {
+	first := &sections[0]
+	return slices.ContainsFunc(sections, func(s Section) bool {
+		return s.Length != first.Length || s.CRC32C != first.CRC32C
+	})
+}
+
 // newLog returns a log without parts, with the epoch history and log start offset of the latest leader.
 func newLog(sections []Section) Log {
-	log := Log{Newest: slices.MaxFunc(sections, func(a, b Section) int {
+	newest := slices.MaxFunc(sections, func(a, b Section) int {
 		return cmp.Or(cmp.Compare(a.Leader.Epoch, b.Leader.Epoch), cmp.Compare(a.Last, b.Last))
-	})}
-	last := log.Newest.Leader
+	})
+	log := Log{Newest: newest, Epochs: newest.Leader.Epochs}
 	for _, s := range sections {
-		if s.Leader.Epoch == last.Epoch {
+		if s.Leader.Epoch == newest.Leader.Epoch {
 			log.Start = max(log.Start, s.Leader.LogStart)
 		}
 	}
-	log.Epochs = last.Epochs
-	for longer := true; longer; {
-		log.Epochs, longer = extendEpochs(log.Epochs, sections)
+	// A prepended epoch may connect the history to that of another section, so repeat until nothing changes.
+	for {
+		epochs, isExtended := extendEpochs(log.Epochs, sections)
+		if !isExtended {
+			return log
+		}
+		log.Epochs = epochs
 	}
-	return log
 }
 
-// extendEpochs prepends the epochs that Kafka dropped when the log start offset advanced. Two histories that share an
-// epoch also share all earlier ones.
-func extendEpochs(epochs []Epoch, sections []Section) (_ []Epoch, longer bool) {
-	var seen *Leader
+// extendEpochs prepends the epochs that Kafka dropped from a history when the log start offset advanced. It takes them
+// from the histories of the sections, because two histories that share an epoch also share all earlier epochs.
+func extendEpochs(epochs []Epoch, sections []Section) (_ []Epoch, isExtended bool) {
+	var previous *Leader
 	for _, s := range sections {
-		if s.Leader == seen {
+		if s.Leader == previous {
 			continue
 		}
-		seen = s.Leader
-		i := slices.IndexFunc(seen.Epochs, func(e Epoch) bool { return e.Epoch == epochs[0].Epoch })
-		if i > 0 || i == 0 && seen.Epochs[0].Start < epochs[0].Start {
-			epochs, longer = slices.Concat(seen.Epochs[:i+1], epochs[1:]), true
+		previous = s.Leader
+
+		other := s.Leader.Epochs
+		shared := indexOfEpoch(other, epochs[0].Epoch)
+		hasEarlierEpochs := shared > 0
+		startsEarlier := shared == 0 && other[0].Start < epochs[0].Start
+		if hasEarlierEpochs || startsEarlier {
+			epochs = slices.Concat(other[:shared+1], epochs[1:])
+			isExtended = true
 		}
 	}
-	return epochs, longer
+	return epochs, isExtended
 }
 
-// End returns the first offset from start on that is not stored.
+// indexOfEpoch returns the index of a leader epoch in a history, or -1.
+func indexOfEpoch(epochs []Epoch, epoch int32) int {
+	return slices.IndexFunc(epochs, func(e Epoch) bool { return e.Epoch == epoch })
+}
+
+// End returns the lowest offset that is at least start and is not stored.
 func (l *Log) End(start int64) int64 {
 	for _, p := range l.Parts {
 		if p.First > start {
@@ -202,27 +255,22 @@ func compare(a, b Section) int {
 	return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last), cmp.Compare(a.epoch(), b.epoch()))
 }
 
-// clipToEpoch returns the part of a section that Kafka has not truncated. If there is none, First exceeds Last.
+// clipToEpoch returns the part of a section that Kafka has not truncated: the offsets that the log's history assigns to
+// the epoch of the section's batches. If there is no such offset, the result's First exceeds its Last.
 func (l *Log) clipToEpoch(s *Section) Part {
-	epoch := s.epoch()
-	for i, e := range l.Epochs {
-		if e.Epoch != epoch {
-			continue
-		}
-		end := int64(math.MaxInt64)
-		if i+1 < len(l.Epochs) {
-			end = l.Epochs[i+1].Start
-		}
-		return Part{s, max(s.First, e.Start), min(s.Last, end-1)}
+	i := indexOfEpoch(l.Epochs, s.epoch())
+	if i < 0 {
+		return Part{Section: s, First: 0, Last: -1}
 	}
-	return Part{s, 0, -1}
+	end := epochEnd(l.Epochs, i, math.MaxInt64)
+	return Part{Section: s, First: max(s.First, l.Epochs[i].Start), Last: min(s.Last, end-1)}
 }
 
 // Truncated reports whether a local log with this epoch history and end offset contains records that Kafka has
 // truncated.
 func (l *Log) Truncated(epochs []Epoch, end int64) bool {
 	for i, e := range epochs {
-		j := slices.IndexFunc(l.Epochs, func(o Epoch) bool { return o.Epoch == e.Epoch })
+		j := indexOfEpoch(l.Epochs, e.Epoch)
 		if j < 0 || epochEnd(epochs, i, end) > epochEnd(l.Epochs, j, math.MaxInt64) {
 			return true
 		}
