@@ -38,22 +38,25 @@ func (b *Broker) properties() string {
 
 // Check returns an error if the log directories cannot be restored into.
 func (b *Broker) Check() error {
-	unfinished := slices.ContainsFunc(b.Dirs, func(dir string) bool {
+	isInterrupted := slices.ContainsFunc(b.Dirs, func(dir string) bool {
 		return hasFile(dir, markerFile) && !hasFile(dir, metaFile)
 	})
 	for i, dir := range b.Dirs {
 		if slices.Contains(b.Dirs[:i], dir) {
 			return fmt.Errorf("duplicate log directory %s", dir)
 		}
-		if err := b.checkDir(dir, unfinished); err != nil {
+		if err := checkOwner(dir); err != nil {
+			return err
+		}
+		if err := b.checkContent(dir, isInterrupted); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkDir accepts a finished directory only if another is unfinished, which means the previous run was interrupted.
-func (b *Broker) checkDir(dir string, unfinished bool) error {
+// checkOwner returns an error unless dir exists, and this process runs as its owner or as root.
+func checkOwner(dir string) error {
 	info, err := os.Stat(dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%s does not exist: mount or create it, owned by the broker's user", dir)
@@ -61,26 +64,39 @@ func (b *Broker) checkDir(dir string, unfinished bool) error {
 	if err != nil {
 		return err
 	}
-	if owner, ok := info.Sys().(*syscall.Stat_t); ok && int(owner.Uid) != os.Geteuid() && os.Geteuid() != 0 {
+	owner, ok := info.Sys().(*syscall.Stat_t)
+	if ok && int(owner.Uid) != os.Geteuid() && !isRoot() {
 		return fmt.Errorf("%s is owned by uid %d: run the restore as that user or as root", dir, owner.Uid)
 	}
+	return nil
+}
+
+// checkContent returns an error unless dir is empty or belongs to an interrupted restore of this broker. A run can be
+// interrupted after it has finished some directories, so a finished directory is accepted if isInterrupted reports
+// that another directory is unfinished.
+func (b *Broker) checkContent(dir string, isInterrupted bool) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
-	file := markerFile
-	if hasFile(dir, metaFile) {
-		file = metaFile
+	isFinished := hasFile(dir, metaFile)
+	propertiesFile := markerFile
+	if isFinished {
+		propertiesFile = metaFile
 	}
-	content, err := os.ReadFile(filepath.Join(dir, file))
-	switch ours := string(content) == b.properties(); {
-	case err != nil && !errors.Is(err, os.ErrNotExist):
+	properties, err := os.ReadFile(filepath.Join(dir, propertiesFile))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
-	case ours && (file == markerFile || unfinished):
+	}
+	hasMarker := err == nil && !isFinished
+	isSameBroker := string(properties) == b.properties()
+	if isSameBroker && (hasMarker || isInterrupted) {
 		return nil
-	case err == nil && file == markerFile:
+	}
+	if hasMarker {
+		otherBroker := strings.Join(strings.Fields(string(properties)), ", ")
 		return fmt.Errorf("%s contains an unfinished restore of another broker (%s): finish it or empty the directory",
-			dir, strings.Join(strings.Fields(string(content)), ", "))
+			dir, otherBroker)
 	}
 	for _, f := range files {
 		if f.Name() != "lost+found" {
@@ -91,90 +107,108 @@ func (b *Broker) checkDir(dir string, unfinished bool) error {
 	return nil
 }
 
-// LastLedLogs returns the logs whose latest leader was this broker.
+// LastLedLogs returns the logs whose latest leader was this broker, sorted by partition. If a topic was recreated, only
+// the most recently stored topic ID is considered, because the others can no longer exist.
 func (b *Broker) LastLedLogs(logs []Log) []Log {
-	newest := map[string]Log{} // If a topic was recreated, only the newest can still exist.
+	newestByName := map[string]Log{}
 	for _, l := range logs {
-		if other, ok := newest[l.String()]; !ok || l.StoredAt().After(other.StoredAt()) {
-			newest[l.String()] = l
+		other, ok := newestByName[l.String()]
+		if !ok || l.StoredAt().After(other.StoredAt()) {
+			newestByName[l.String()] = l
 		}
 	}
-	var lost []Log
-	for _, l := range newest {
+	var lastLed []Log
+	for _, l := range newestByName {
 		if l.NewestObject().Broker == b.ID {
-			lost = append(lost, l)
+			lastLed = append(lastLed, l)
 		}
 	}
-	slices.SortFunc(lost, func(x, y Log) int { return x.Compare(y.Partition) })
-	return lost
+	slices.SortFunc(lastLed, func(x, y Log) int { return x.Compare(y.Partition) })
+	return lastLed
 }
 
-// AssignDirs sets each log's Dir, balancing bytes across directories. Partially restored logs keep their directory.
+// AssignDirs sets each log's Dir. It balances the bytes by assigning the logs, largest first, to the directory with the
+// fewest bytes so far. A log that an earlier run has begun to restore keeps its directory.
 func (b *Broker) AssignDirs(logs []Log) {
-	bytes := map[*Log]int64{}
+	logBytes := map[*Log]int64{}
 	for i := range logs {
-		bytes[&logs[i]] = logs[i].Plan().Bytes
+		logBytes[&logs[i]] = logs[i].Plan().Bytes
 	}
-	filled := make([]int64, len(b.Dirs))
-	for _, l := range slices.SortedFunc(maps.Keys(bytes), func(x, y *Log) int {
-		return cmp.Or(cmp.Compare(bytes[y], bytes[x]), strings.Compare(x.String(), y.String()))
-	}) {
-		to := slices.IndexFunc(b.Dirs, func(dir string) bool {
+	largestFirst := slices.SortedFunc(maps.Keys(logBytes), func(x, y *Log) int {
+		return cmp.Or(cmp.Compare(logBytes[y], logBytes[x]), strings.Compare(x.String(), y.String()))
+	})
+	dirBytes := make([]int64, len(b.Dirs))
+	for _, l := range largestFirst {
+		target := slices.IndexFunc(b.Dirs, func(dir string) bool {
 			path := filepath.Join(dir, l.String())
 			return exists(path) || exists(path+partialSuffix)
 		})
-		if to < 0 {
-			to = slices.Index(filled, slices.Min(filled))
+		if target < 0 {
+			target = slices.Index(dirBytes, slices.Min(dirBytes))
 		}
-		l.Dir = b.Dirs[to]
-		filled[to] += bytes[l]
+		l.Dir = b.Dirs[target]
+		dirBytes[target] += logBytes[l]
 	}
 }
 
 // Restore writes the logs, the offset checkpoints and finally meta.properties. After an error, call it again to resume.
 func (b *Broker) Restore(ctx context.Context, w *Writer, logs []Log) ([]Result, error) {
 	for _, dir := range b.Dirs {
-		err := os.Rename(filepath.Join(dir, metaFile), filepath.Join(dir, markerFile)) // Undo a previous run's commit.
-		if errors.Is(err, os.ErrNotExist) {
-			err = writeFile(filepath.Join(dir, markerFile), b.properties())
-		}
-		if err := errors.Join(err, syncDir(dir)); err != nil {
+		if err := b.markUnfinished(dir); err != nil {
 			return nil, err
 		}
 	}
 	w.resume = true
-	written, err := w.Write(ctx, logs)
+	results, err := w.Write(ctx, logs)
+	if err != nil {
+		return results, err
+	}
 	for _, dir := range b.Dirs {
-		if err == nil {
-			err = finishLogDir(dir, written)
+		if err := finishLogDir(dir, results); err != nil {
+			return results, err
 		}
 	}
 	for _, dir := range b.Dirs {
-		if err == nil {
-			err = errors.Join(os.Rename(filepath.Join(dir, markerFile), filepath.Join(dir, metaFile)), syncDir(dir))
+		if err := markFinished(dir); err != nil {
+			return results, err
 		}
 	}
-	return written, err
+	return results, nil
+}
+
+// markUnfinished creates the marker file. If an interrupted run has already finished the directory, markUnfinished turns
+// its meta.properties back into the marker.
+func (b *Broker) markUnfinished(dir string) error {
+	marker := filepath.Join(dir, markerFile)
+	err := os.Rename(filepath.Join(dir, metaFile), marker)
+	if errors.Is(err, os.ErrNotExist) {
+		err = writeFile(marker, b.properties())
+	}
+	return errors.Join(err, syncDir(dir))
+}
+
+// markFinished renames the marker file to meta.properties, which lets the broker use the directory.
+func markFinished(dir string) error {
+	err := os.Rename(filepath.Join(dir, markerFile), filepath.Join(dir, metaFile))
+	return errors.Join(err, syncDir(dir))
 }
 
 // finishLogDir writes a log directory's offset checkpoints and sets file ownership.
-func finishLogDir(dir string, written []Result) error {
-	var starts, highWatermarks strings.Builder
-	count := 0
-	for _, l := range written {
-		if filepath.Dir(l.Dir) == filepath.Clean(dir) {
-			count++
-			fmt.Fprintf(&starts, "%s %d %d\n", l.Topic, l.Partition, l.LogStart)
-			fmt.Fprintf(&highWatermarks, "%s %d %d\n", l.Topic, l.Partition, max(l.highWatermark, l.LogStart))
+func finishLogDir(dir string, results []Result) error {
+	var logStarts, highWatermarks []string
+	for _, r := range results {
+		if filepath.Dir(r.Dir) != filepath.Clean(dir) {
+			continue
 		}
+		highWatermark := max(r.highWatermark, r.LogStart)
+		logStarts = append(logStarts, fmt.Sprintf("%s %d %d", r.Topic, r.Partition, r.LogStart))
+		highWatermarks = append(highWatermarks, fmt.Sprintf("%s %d %d", r.Topic, r.Partition, highWatermark))
 	}
-	for file, offsets := range map[string]string{
-		"log-start-offset-checkpoint":   starts.String(),
-		"replication-offset-checkpoint": highWatermarks.String(),
-	} {
-		if err := writeFile(filepath.Join(dir, file), fmt.Sprintf("0\n%d\n%s", count, offsets)); err != nil {
-			return err
-		}
+	if err := writeCheckpoint(filepath.Join(dir, "log-start-offset-checkpoint"), logStarts); err != nil {
+		return err
+	}
+	if err := writeCheckpoint(filepath.Join(dir, "replication-offset-checkpoint"), highWatermarks); err != nil {
+		return err
 	}
 	if err := syncDir(dir); err != nil {
 		return err
@@ -182,11 +216,25 @@ func finishLogDir(dir string, written []Result) error {
 	return chownToDirOwner(dir)
 }
 
+// writeCheckpoint writes a file in Kafka's checkpoint format: the version 0, the number of entries, and the entries,
+// each on its own line.
+func writeCheckpoint(path string, entries []string) error {
+	var content strings.Builder
+	fmt.Fprintf(&content, "0\n%d\n", len(entries))
+	for _, entry := range entries {
+		fmt.Fprintln(&content, entry)
+	}
+	return writeFile(path, content.String())
+}
+
 // chownToDirOwner transfers all files to the directory's owner when running as root.
 func chownToDirOwner(dir string) error {
 	info, err := os.Stat(dir)
-	if err != nil || os.Geteuid() != 0 {
+	if err != nil {
 		return err
+	}
+	if !isRoot() {
+		return nil
 	}
 	owner, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -196,6 +244,8 @@ func chownToDirOwner(dir string) error {
 		return errors.Join(err, os.Lchown(path, int(owner.Uid), int(owner.Gid)))
 	})
 }
+
+func isRoot() bool { return os.Geteuid() == 0 }
 
 func hasFile(dir, file string) bool { return exists(filepath.Join(dir, file)) }
 

@@ -1,4 +1,8 @@
-// Package restore writes stored logs as Kafka segment files and rebuilds the log directories of a lost broker.
+// Package restore turns stored logs back into the files that a Kafka broker reads. It runs offline, without a broker.
+//
+// [Logs] selects the logs of a catalog, and a [Writer] writes each of them as a partition directory. A [Broker] builds
+// on the Writer to recreate all log directories of a broker that has lost its disks. Only the files that Kafka cannot
+// rebuild are written (ADR 31). Offsets that cannot be restored are reported in a [Result], and are not an error.
 package restore
 
 import (
@@ -42,11 +46,13 @@ func Logs(c *catalog.Catalog) (logs []Log) {
 // EmptyLog returns the log of a partition without stored records. It continues at the pin's log start offset.
 func EmptyLog(p catalog.Partition, pin *framev1.Pin) Log {
 	l := catalog.Log{Partition: p, Released: pin.GetFirstRequiredOffset()}
-	l.Start, l.Newest.Leader = pin.GetLogStartOffset(), &storedlog.Leader{}
+	l.Start = pin.GetLogStartOffset()
+	l.Newest.Leader = &storedlog.Leader{}
 	l.Epochs = []storedlog.Epoch{{Epoch: pin.GetLeaderEpoch(), Start: l.Start}}
 	return newLog(l, pin)
 }
 
+// newLog selects all records of a stored log. pin may be nil, and is ignored if a later leader has stored records.
 func newLog(stored catalog.Log, pin *framev1.Pin) Log {
 	l := Log{Log: stored, Offsets: storedlog.Range{First: stored.Start, Last: math.MaxInt64 - 1}}
 	if pin.GetLeaderEpoch() >= l.Newest.Leader.Epoch {
@@ -69,9 +75,10 @@ type Result struct {
 	// Dir is the partition directory.
 	Dir      string `json:"dir"`
 	LogStart int64  `json:"log_start"`
-	// First is the first offset, and Next the one after the last.
+	// First is the offset of the first record.
 	First int64 `json:"first_offset"`
-	Next  int64 `json:"next_offset"`
+	// Next is the offset after the last record.
+	Next int64 `json:"next_offset"`
 	// Bytes is the total size of the record batches.
 	Bytes int64 `json:"bytes"`
 	// Missing lists the offsets from the log start offset on that are known to have existed, but were not written.
@@ -87,7 +94,7 @@ type Result struct {
 // unless that leader had lost records.
 type Superseded struct {
 	storedlog.Range
-	// LeaderEpoch is that of the leader that stored them. A restore as of that epoch includes them.
+	// LeaderEpoch is the epoch of the leader that stored the records. A restore as of that epoch includes them.
 	LeaderEpoch int32 `json:"leader_epoch"`
 }
 
@@ -105,11 +112,14 @@ func (l *Log) selected() (ranges storedlog.Ranges) {
 func (l *Log) superseded() (all []Superseded) {
 	byEpoch := map[int32]storedlog.Ranges{}
 	for _, s := range l.Sections {
-		if selected, ok := l.Offsets.Intersect(storedlog.Range{First: s.First, Last: s.Last}); ok {
-			kept := l.With([]storedlog.Section{s})
-			for _, r := range kept.Stored().Gaps(selected) {
-				byEpoch[s.Leader.Epoch] = byEpoch[s.Leader.Epoch].Add(r)
-			}
+		selected, ok := l.Offsets.Intersect(s.Offsets())
+		if !ok {
+			continue
+		}
+		// A log of only this section contains those of its offsets that agree with the history.
+		kept := l.With([]storedlog.Section{s})
+		for _, truncated := range kept.Stored().Gaps(selected) {
+			byEpoch[s.Leader.Epoch] = byEpoch[s.Leader.Epoch].Add(truncated)
 		}
 	}
 	for _, epoch := range slices.Sorted(maps.Keys(byEpoch)) {
@@ -120,10 +130,11 @@ func (l *Log) superseded() (all []Superseded) {
 	return all
 }
 
-// known returns the selected offsets up to the highest one that any leader has stored, committed or moved to tiered
-// storage, or that precedes the last leader epoch.
-func (l *Log) known() storedlog.Range {
-	end := max(l.Committed, l.Released, l.Epochs[len(l.Epochs)-1].Start)
+// knownOffsets returns the selected offsets that are known to have existed. These are the offsets up to the highest
+// offset that any leader has stored, committed or moved to tiered storage, or that precedes the last leader epoch.
+func (l *Log) knownOffsets() storedlog.Range {
+	lastEpochStart := l.Epochs[len(l.Epochs)-1].Start
+	end := max(l.Committed, l.Released, lastEpochStart)
 	for _, s := range l.Sections {
 		end = max(end, s.Last+1)
 	}
@@ -132,36 +143,54 @@ func (l *Log) known() storedlog.Range {
 
 // Plan returns the expected result of Write if all sections are readable. Bytes is an estimate.
 func (l *Log) Plan() Result {
-	w := l.result(l.selected(), nil)
-	w.Bytes = l.Bytes(l.Offsets)
-	return w
+	result := l.result(l.selected(), nil)
+	result.Bytes = l.Bytes(l.Offsets)
+	return result
 }
 
-// result reports each selected offset that is known to have existed but is not in have, using lost to explain the gaps.
-func (l *Log) result(have storedlog.Ranges, lost []catalog.Gap) Result {
-	w := Result{
-		Topic: l.Topic, TopicID: l.TopicID.String(), Partition: l.ID, Dir: l.Path(), LogStart: l.Start,
-		First: l.Offsets.First, Next: l.Offsets.First, Missing: []catalog.Gap{}, Superseded: l.superseded(),
+// result describes a partition directory that holds the written offsets. Every known offset that it lacks is reported as
+// missing. unreadable provides the reasons for the sections that could not be read.
+func (l *Log) result(written storedlog.Ranges, unreadable []catalog.Gap) Result {
+	result := Result{
+		Topic:      l.Topic,
+		TopicID:    l.TopicID.String(),
+		Partition:  l.ID,
+		Dir:        l.Path(),
+		LogStart:   l.Start,
+		First:      l.Offsets.First,
+		Next:       l.Offsets.First,
+		Missing:    []catalog.Gap{},
+		Superseded: l.superseded(),
 	}
-	if len(have) > 0 {
-		w.First, w.Next = max(w.First, have[0].First), have[len(have)-1].Last+1
+	if len(written) > 0 {
+		result.First = max(result.First, written[0].First)
+		result.Next = written[len(written)-1].Last + 1
 	}
-	for _, s := range w.Superseded {
-		lost = slices.Insert(lost, 0, catalog.Gap{Range: s.Range, Reason: "truncated by a later leader"})
+	available := written
+	if l.Released > l.Start {
+		inTieredStorage := storedlog.Range{First: l.Start, Last: l.Released - 1}
+		available = slices.Clone(written).Add(inTieredStorage)
 	}
-	if l.Released > l.Start { // These offsets are in tiered storage.
-		have = slices.Clone(have).Add(storedlog.Range{First: l.Start, Last: l.Released - 1})
+	for _, gap := range available.Gaps(l.knownOffsets()) {
+		reason := explainGap(gap, unreadable, result.Superseded)
+		result.Missing = append(result.Missing, catalog.Gap{Range: gap, Reason: reason})
 	}
-	for _, gap := range have.Gaps(l.known()) {
-		m := catalog.Gap{Range: gap, Reason: "not found in any reachable bucket"}
-		for _, s := range lost {
-			if _, overlaps := s.Intersect(gap); overlaps {
-				m.Reason = s.Reason
-			}
+	return result
+}
+
+// explainGap returns the reason why offsets are missing. A read failure takes precedence over a truncation.
+func explainGap(gap storedlog.Range, unreadable []catalog.Gap, superseded []Superseded) string {
+	for _, failure := range slices.Backward(unreadable) {
+		if failure.Overlaps(gap) {
+			return failure.Reason
 		}
-		w.Missing = append(w.Missing, m)
 	}
-	return w
+	for _, s := range superseded {
+		if s.Overlaps(gap) {
+			return "truncated by a later leader"
+		}
+	}
+	return "not found in any reachable bucket"
 }
 
 // Writer writes partition directories in Kafka's on-disk format.
@@ -185,127 +214,181 @@ func (w *Writer) Bytes() int64 { return w.bytes.Load() }
 // groupSize is the number of partitions processed together. Larger groups coalesce more reads.
 const groupSize = 256
 
-// Write writes the logs. Lost sections are reported in Result.Missing, not as an error.
+// Write writes the logs, and returns a Result for each. Lost sections are reported in Result.Missing, not as an error.
 func (w *Writer) Write(ctx context.Context, logs []Log) ([]Result, error) {
-	written := make([]Result, len(logs))
+	results := make([]Result, len(logs))
 	var finishing errgroup.Group
 	finishing.SetLimit(concurrency)
-	var err error
-	for first := 0; first < len(logs) && err == nil; first += groupSize {
-		last := min(first+groupSize, len(logs))
-		err = w.writeGroup(ctx, &finishing, logs[first:last], written[first:last])
+	var writeErr error
+	for start := 0; start < len(logs); start += groupSize {
+		end := min(start+groupSize, len(logs))
+		writeErr = w.writeGroup(ctx, &finishing, logs[start:end], results[start:end])
+		if writeErr != nil {
+			break
+		}
 	}
-	return written, errors.Join(err, finishing.Wait())
+	finishErr := finishing.Wait()
+	return results, errors.Join(writeErr, finishErr)
 }
 
-// writeGroup does not wait for the last fsyncs, so that they overlap with the next group's reads.
-func (w *Writer) writeGroup(ctx context.Context, finishing *errgroup.Group, logs []Log, written []Result) error {
-	dirs, outs := make([]string, len(logs)), make([]*segmentWriter, len(logs))
-	selections, lost := make([]catalog.Selection, len(logs)), make([][]catalog.Gap, len(logs))
-	opening := errgroup.Group{}
-	opening.SetLimit(concurrency)
-	for i := range logs {
-		opening.Go(func() (err error) {
-			if dirs[i], outs[i], err = w.open(&logs[i]); err != nil {
-				return fmt.Errorf("%s: %w", logs[i], err)
-			}
-			selections[i] = catalog.Selection{Log: &logs[i].Log, Range: logs[i].Offsets}
-			selections[i].First = max(selections[i].First, outs[i].next)
-			if dirs[i] == logs[i].Path() {
-				selections[i].Last = -1 // It is complete.
-			}
-			return nil
-		})
+// partitionWriter is the state of writing one log.
+type partitionWriter struct {
+	log      *Log
+	segments *segmentWriter
+	// unreadable lists the stored offsets that could not be read.
+	unreadable []catalog.Gap
+}
+
+// isComplete reports whether an earlier run has finished the partition. Until then, the name of the partition directory
+// ends in partialSuffix.
+func (p *partitionWriter) isComplete() bool { return p.segments.dir == p.log.Path() }
+
+// unwritten selects the records that remain to be written.
+func (p *partitionWriter) unwritten() catalog.Selection {
+	selection := catalog.Selection{Log: &p.log.Log, Range: p.log.Offsets}
+	selection.First = max(selection.First, p.segments.next)
+	if p.isComplete() {
+		selection.Last = -1 // The selection is empty.
 	}
-	if err := opening.Wait(); err != nil {
+	return selection
+}
+
+// writeGroup writes logs whose records are read together. It leaves the last fsyncs and the results to goroutines in
+// finishing, so that they overlap with the next group's reads.
+func (w *Writer) writeGroup(ctx context.Context, finishing *errgroup.Group, logs []Log, results []Result) error {
+	partitions, err := w.openPartitions(logs)
+	if err != nil {
 		return err
 	}
-	err := catalog.ReadBatches(ctx, w.store, selections, func(i int, c catalog.Chunk) error {
+	selections := make([]catalog.Selection, len(partitions))
+	for i, p := range partitions {
+		selections[i] = p.unwritten()
+	}
+	readErr := catalog.ReadBatches(ctx, w.store, selections, func(i int, c catalog.Chunk) error {
+		p := partitions[i]
 		if c.Lost != nil {
-			lost[i] = append(lost[i], catalog.Gap{Range: c.Range, Reason: c.Lost.Error()})
-		} else if err := w.writeChunk(c, outs[i]); err != nil {
-			return fmt.Errorf("%s: %w", logs[i], err)
+			p.unreadable = append(p.unreadable, catalog.Gap{Range: c.Range, Reason: c.Lost.Error()})
+			return nil
+		}
+		if err := w.writeChunk(c, p.segments); err != nil {
+			return fmt.Errorf("%s: %w", p.log, err)
 		}
 		return nil
 	})
-	for i := range logs {
-		if err != nil {
-			outs[i].abort()
-			continue
+	if readErr != nil {
+		for _, p := range partitions {
+			p.segments.abort()
 		}
-		finishing.Go(func() (err error) {
-			defer outs[i].abort()
-			if written[i], err = logs[i].finish(dirs[i], outs[i], lost[i]); err != nil {
-				return fmt.Errorf("%s: %w", logs[i], err)
+		return readErr
+	}
+	for i, p := range partitions {
+		finishing.Go(func() error {
+			defer p.segments.abort()
+			if err := p.finish(); err != nil {
+				return fmt.Errorf("%s: %w", p.log, err)
 			}
+			results[i] = p.result()
 			return nil
 		})
 	}
-	return err
+	return nil
 }
 
-// open returns the partition directory and a writer positioned after its reusable segments. The directory name ends in
-// partialSuffix until the partition is complete.
-func (w *Writer) open(l *Log) (string, *segmentWriter, error) {
-	finalDir, size := l.Path(), int64(l.Newest.Leader.SegmentBytes)
-	dir := finalDir + partialSuffix
+// openPartitions opens the directories of the logs concurrently.
+func (w *Writer) openPartitions(logs []Log) ([]*partitionWriter, error) {
+	partitions := make([]*partitionWriter, len(logs))
+	var opening errgroup.Group
+	opening.SetLimit(concurrency)
+	for i := range logs {
+		opening.Go(func() error {
+			log := &logs[i]
+			segments, err := w.open(log)
+			if err != nil {
+				return fmt.Errorf("%s: %w", log, err)
+			}
+			partitions[i] = &partitionWriter{log: log, segments: segments}
+			return nil
+		})
+	}
+	return partitions, opening.Wait()
+}
+
+// open returns a writer for a partition directory. It is positioned after the segments of an interrupted run, if they
+// can be reused.
+func (w *Writer) open(l *Log) (*segmentWriter, error) {
+	segmentBytes := int64(l.Newest.Leader.SegmentBytes)
+	partialDir := l.Path() + partialSuffix
+	dir := partialDir
 	if w.resume && l.Exists() {
-		dir = finalDir
+		dir = l.Path()
 	}
 	if w.resume && exists(dir) {
-		out, err := openSegments(dir, size)
+		segments, err := openSegments(dir, segmentBytes)
 		if err != nil {
-			return "", nil, err
+			return nil, err
 		}
-		next := out.next
-		if dir == finalDir {
-			next = l.Plan().Next
-		}
-		if !l.hasGaps(out.written, next) && !l.Truncated(out.epochs, out.next) {
-			return dir, out, nil
+		if l.canReuse(segments) {
+			return segments, nil
 		}
 	}
-	// Start over. Previously missing sections may be readable now, and rereading them yields the reason if not. The old
-	// host may also have become leader again and truncated the log.
 	if err := os.RemoveAll(dir); err != nil {
-		return "", nil, err
+		return nil, err
 	}
-	out, err := openSegments(finalDir+partialSuffix, size)
-	return finalDir + partialSuffix, out, err
+	return openSegments(partialDir, segmentBytes)
 }
 
-// finish syncs the partition and renames its directory to the final name.
-func (l *Log) finish(dir string, out *segmentWriter, lost []catalog.Gap) (Result, error) {
-	if finalDir := l.Path(); dir != finalDir {
-		err := out.finish()
-		if err == nil {
-			err = l.writeMetadata(dir, out)
-		}
-		if err == nil {
-			err = os.Rename(dir, finalDir)
-		}
-		if err != nil {
-			return Result{}, err
-		}
+// canReuse reports whether the segments of an earlier run are still valid. They are not if they lack stored records:
+// those may be readable now, and otherwise rereading them yields the reason. Nor are they valid if they contain records
+// that were truncated since, because the old host has become the leader again.
+func (l *Log) canReuse(segments *segmentWriter) bool {
+	expectedEnd := segments.next
+	if segments.dir == l.Path() { // A finished directory must have all records.
+		expectedEnd = l.Plan().Next
 	}
-	result := l.result(out.written, lost)
-	result.Next, result.Bytes = max(out.next, l.Offsets.First), out.bytes
-	result.OpenTransactions = slices.Sorted(maps.Values(out.openTransactions))
-	for _, s := range l.Sections {
+	return !l.hasGaps(segments.written, expectedEnd) && !l.Truncated(segments.epochs, segments.next)
+}
+
+// finish syncs the partition, writes its metadata files and renames its directory to the final name.
+func (p *partitionWriter) finish() error {
+	if p.isComplete() {
+		return nil
+	}
+	if err := p.segments.finish(); err != nil {
+		return err
+	}
+	if err := p.log.writeMetadata(p.segments); err != nil {
+		return err
+	}
+	return os.Rename(p.segments.dir, p.log.Path())
+}
+
+// result describes the finished partition.
+func (p *partitionWriter) result() Result {
+	result := p.log.result(p.segments.written, p.unreadable)
+	result.Next = max(p.segments.next, p.log.Offsets.First)
+	result.Bytes = p.segments.bytes
+	result.OpenTransactions = slices.Sorted(maps.Values(p.segments.openTransactions))
+	for _, s := range p.log.Sections {
 		if s.Durable && s.First < result.Next {
-			result.highWatermark = max(result.highWatermark, min(s.Last+1, result.Next))
+			durableEnd := min(s.Last+1, result.Next)
+			result.highWatermark = max(result.highWatermark, durableEnd)
 		}
 	}
-	return result, nil
+	return result
 }
 
-// hasGaps reports whether selected offsets below next are stored but not in have.
-func (l *Log) hasGaps(have storedlog.Ranges, next int64) bool {
-	return slices.ContainsFunc(l.selected(), func(r storedlog.Range) bool {
-		return len(have.Gaps(storedlog.Range{First: r.First, Last: min(r.Last, next-1)})) > 0
-	})
+// hasGaps reports whether any selected offset below end is stored but not written.
+func (l *Log) hasGaps(written storedlog.Ranges, end int64) bool {
+	for _, stored := range l.selected() {
+		stored.Last = min(stored.Last, end-1)
+		if len(written.Gaps(stored)) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
+// writeChunk appends the batches of a chunk, except those that the segments already contain.
 func (w *Writer) writeChunk(c catalog.Chunk, out *segmentWriter) error {
 	for batch, h := range recordbatch.All(c.Batches) {
 		if h.BaseOffset < out.next {
@@ -316,28 +399,29 @@ func (w *Writer) writeChunk(c catalog.Chunk, out *segmentWriter) error {
 		}
 		w.bytes.Add(int64(len(batch)))
 	}
-	out.written = out.written.Add(c.Range) // Includes compaction gaps.
+	out.written = out.written.Add(c.Range) // The range includes the offsets that log compaction has removed.
 	return nil
 }
 
 // writeMetadata writes the partition's metadata files. Kafka rebuilds indexes and producer snapshots itself.
-func (l *Log) writeMetadata(dir string, out *segmentWriter) error {
+func (l *Log) writeMetadata(out *segmentWriter) error {
 	if len(out.written) == 0 {
 		// All records are deleted or lost. An empty segment prevents offset reuse.
-		if err := out.roll(max(l.Offsets.First, l.known().Last+1)); err != nil {
+		logEnd := max(l.Offsets.First, l.knownOffsets().Last+1)
+		if err := out.roll(logEnd); err != nil {
 			return err
 		}
 		if err := out.finish(); err != nil {
 			return err
 		}
 	}
-	epochs := fmt.Sprintf("0\n%d\n", len(l.Epochs))
+	var epochs []string
 	for _, e := range l.Epochs {
-		epochs += fmt.Sprintf("%d %d\n", e.Epoch, e.Start)
+		epochs = append(epochs, fmt.Sprintf("%d %d", e.Epoch, e.Start))
 	}
 	return errors.Join(
-		writeFile(filepath.Join(dir, "leader-epoch-checkpoint"), epochs),
-		writeFile(filepath.Join(dir, "partition.metadata"), fmt.Sprintf("version: 0\ntopic_id: %s", l.TopicID)),
-		syncDir(dir),
+		writeCheckpoint(filepath.Join(out.dir, "leader-epoch-checkpoint"), epochs),
+		writeFile(filepath.Join(out.dir, "partition.metadata"), fmt.Sprintf("version: 0\ntopic_id: %s", l.TopicID)),
+		syncDir(out.dir),
 	)
 }

@@ -19,23 +19,31 @@ type segmentWriter struct {
 	dir string
 	// segmentBytes is the topic's segment.bytes.
 	segmentBytes int64
-	// next is the log end offset. written and bytes cover all segments.
-	next    int64
+	// next is the log end offset.
+	next int64
+	// written holds the offsets that all segments cover.
 	written storedlog.Ranges
-	bytes   int64
+	// bytes is the size of all segments.
+	bytes int64
 	// epochs are the leader epochs of the batches, with their first offsets.
 	epochs []storedlog.Epoch
 	// openTransactions maps a producer ID to the first offset of its open transaction.
 	openTransactions map[int64]int64
 
+	// file is the active segment, or nil.
 	file *os.File
 	out  *bufio.Writer
-	base int64
+	// baseOffset is the first offset of the active segment.
+	baseOffset int64
+	// size is the size of the active segment in bytes.
 	size int64
 }
 
 // partialSuffix marks incomplete files and directories.
 const partialSuffix = ".partial"
+
+// writeBufferBytes is the size of the buffer of an active segment.
+const writeBufferBytes = 128 << 10
 
 // openSegments returns a writer that continues after the complete segments in dir.
 func openSegments(dir string, segmentBytes int64) (*segmentWriter, error) {
@@ -69,27 +77,31 @@ func (s *segmentWriter) load(path string) error {
 		return err
 	}
 	defer f.Close()
-	head := make([]byte, recordbatch.HeaderSize)
-	for at := int64(0); ; {
-		if _, err := f.ReadAt(head, at); errors.Is(err, io.EOF) {
+	headerBytes := make([]byte, recordbatch.HeaderSize)
+	var position int64
+	for {
+		_, err := f.ReadAt(headerBytes, position)
+		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
-		h, ok := recordbatch.Parse(head)
+		header, ok := recordbatch.Parse(headerBytes)
 		if !ok {
-			return fmt.Errorf("%s has no record batch at %d: delete the directory %s and retry", path, at, s.dir)
+			return fmt.Errorf("%s has no record batch at %d: delete the directory %s and retry", path, position, s.dir)
 		}
-		s.track(head, h)
-		at += int64(h.Size)
+		s.track(headerBytes, header)
+		position += int64(header.Size)
 	}
 }
 
-// track updates the state for a batch. It reads only the header.
+// track updates the writer's state for a batch. The slice batch needs to contain only the batch's header.
 func (s *segmentWriter) track(batch []byte, h recordbatch.Header) {
-	s.next, s.bytes = h.LastOffset+1, s.bytes+int64(h.Size)
+	s.next = h.LastOffset + 1
+	s.bytes += int64(h.Size)
 	s.written = s.written.Add(storedlog.Range{First: h.BaseOffset, Last: h.LastOffset})
-	if n := len(s.epochs); n == 0 || s.epochs[n-1].Epoch != h.LeaderEpoch {
+	if len(s.epochs) == 0 || s.epochs[len(s.epochs)-1].Epoch != h.LeaderEpoch {
 		s.epochs = append(s.epochs, storedlog.Epoch{Epoch: h.LeaderEpoch, Start: h.BaseOffset})
 	}
 	txn := recordbatch.ParseTransaction(batch)
@@ -102,9 +114,11 @@ func (s *segmentWriter) track(batch []byte, h recordbatch.Header) {
 	}
 }
 
+// append writes a batch, and starts a new segment first if the batch does not fit into the active segment.
 func (s *segmentWriter) append(batch []byte, h recordbatch.Header) error {
-	// Relative offsets within a segment must fit in an int32.
-	if s.file != nil && (s.size+int64(len(batch)) > s.segmentBytes || h.LastOffset-s.base > math.MaxInt32) {
+	exceedsSize := s.size+int64(len(batch)) > s.segmentBytes
+	exceedsOffsets := h.LastOffset-s.baseOffset > math.MaxInt32 // Kafka's relative offsets must fit in an int32.
+	if s.file != nil && (exceedsSize || exceedsOffsets) {
 		if err := s.finish(); err != nil {
 			return err
 		}
@@ -120,14 +134,22 @@ func (s *segmentWriter) append(batch []byte, h recordbatch.Header) error {
 	return err
 }
 
-func (s *segmentWriter) path() string { return filepath.Join(s.dir, fmt.Sprintf("%020d.log", s.base)) }
+// path returns the final name of the active segment.
+func (s *segmentWriter) path() string {
+	return filepath.Join(s.dir, fmt.Sprintf("%020d.log", s.baseOffset))
+}
 
-func (s *segmentWriter) roll(offset int64) (err error) {
-	s.base, s.size = offset, 0
-	if s.file, err = os.Create(s.path() + partialSuffix); err == nil {
-		s.out = bufio.NewWriterSize(s.file, 128<<10)
+// roll creates a new active segment. The previous segment must be finished.
+func (s *segmentWriter) roll(baseOffset int64) error {
+	s.baseOffset = baseOffset
+	s.size = 0
+	file, err := os.Create(s.path() + partialSuffix)
+	if err != nil {
+		return err
 	}
-	return err
+	s.file = file
+	s.out = bufio.NewWriterSize(file, writeBufferBytes)
+	return nil
 }
 
 // finish syncs and renames the active segment, if any.
