@@ -17,14 +17,16 @@ const readAhead = 1 << 20
 type reader struct {
 	zone *zone
 	name string
-	// size is the listed length. The object may have grown since, unless it is immutable.
-	size      int64
+	// size is the listed length in bytes, or 0 if the replica was not listed.
+	size int64
+	// immutable is set if the object cannot have grown since it was listed.
 	immutable bool
 
 	bufferStart int64 // position of buffer in the object
 	buffer      []byte
 }
 
+// reader returns a reader for the bucket's replica of an object.
 func (z *zone) reader(name string, size int64) *reader {
 	return &reader{zone: z, name: name, size: size, immutable: size > 0 && z.Bucket.Caps().IsSingleAppend()}
 }
@@ -35,9 +37,7 @@ func (r *reader) frame(ctx context.Context, position int64) (*frame.Frame, error
 	for f, err := range frame.Scan(r.name, read, frame.Whole) {
 		if corrupt, ok := errors.AsType[*frame.CorruptError](err); ok {
 			corrupt.Offset += position
-			head := make([]byte, frame.HeaderSize)
-			// A power loss can leave a zero-filled append.
-			if r.readAt(ctx, head, position) == nil && bytes.Equal(head, make([]byte, frame.HeaderSize)) {
+			if r.hasZeroHeader(ctx, position) {
 				corrupt.Truncated = true
 			}
 		}
@@ -46,19 +46,33 @@ func (r *reader) frame(ctx context.Context, position int64) (*frame.Frame, error
 	return nil, nil
 }
 
+// hasZeroHeader reports whether the frame header at position consists of zeros. A power loss can leave a zero-filled
+// append, which counts as a truncation.
+func (r *reader) hasZeroHeader(ctx context.Context, position int64) bool {
+	header := make([]byte, frame.HeaderSize)
+	err := r.readAt(ctx, header, position)
+	return err == nil && bytes.Equal(header, make([]byte, frame.HeaderSize))
+}
+
+// readAt fills p from position off. It reads ahead if the reads are sequential and within the listed size.
 func (r *reader) readAt(ctx context.Context, p []byte, off int64) error {
 	end := off + int64(len(p))
 	if end > r.size && r.immutable {
 		return backends.ErrRange
 	}
-	if bufferEnd := r.bufferStart + int64(len(r.buffer)); off < r.bufferStart || off > bufferEnd || end > r.size {
-		return r.readDirect(ctx, p, off) // Not sequential, such as the probe of a frame's last byte.
-	} else if end > bufferEnd {
-		next := make([]byte, min(max(int64(len(p)), readAhead), r.size-off))
+	bufferEnd := r.bufferStart + int64(len(r.buffer))
+	isSequential := off >= r.bufferStart && off <= bufferEnd // The probe of a frame's last byte may not be.
+	if !isSequential || end > r.size {
+		return r.readDirect(ctx, p, off)
+	}
+	if end > bufferEnd {
+		wanted := max(int64(len(p)), readAhead)
+		next := make([]byte, min(wanted, r.size-off))
 		if err := r.readDirect(ctx, next, off); err != nil {
 			return err
 		}
-		r.bufferStart, r.buffer = off, next
+		r.bufferStart = off
+		r.buffer = next
 	}
 	copy(p, r.buffer[off-r.bufferStart:])
 	return nil

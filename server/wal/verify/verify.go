@@ -1,9 +1,10 @@
-// Package verify audits stored objects. It reads every replica and checks bytes against checksums, record batches
-// against the index, and replicas against each other.
+// Package verify audits stored objects, and never modifies them. A replica is the copy of an object in one bucket.
+//
+// A [Verifier] reads all replicas of each object frame by frame. It checks the bytes against their checksums, the record
+// batches against the frame's index, and the replicas against each other.
 package verify
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ type Options struct {
 	// From and To select windows, inclusively. A zero Time is unbounded.
 	From, To time.Time
 	Zones    []backends.Zone
-	// Quorum is the number of replicas expected of an acknowledged frame. Relayed frames have only one.
+	// Quorum is the number of replicas expected of an acknowledged frame. Relayed frames have only one replica.
 	Quorum int
 	// BytesPerSecond limits the total read rate; 0 is unlimited.
 	BytesPerSecond int64
@@ -43,8 +44,9 @@ type Report struct {
 	BelowQuorum int `json:"frames_below_quorum"`
 	// Truncated counts replicas that end within a frame, as is normal after a daemon crash.
 	Truncated int `json:"truncated_replicas"`
-	// Corrupt counts integrity violations. Problems describes the first 1,000.
-	Corrupt  int       `json:"corrupt"`
+	// Corrupt counts integrity violations.
+	Corrupt int `json:"corrupt"`
+	// Problems describes the first 1,000 violations.
 	Problems []Problem `json:"problems"`
 }
 
@@ -71,6 +73,8 @@ const (
 	concurrency = 4
 	// timeout bounds a read or a listing, including backend retries.
 	timeout = time.Minute
+	// maxBurstBytes keeps the burst of the rate limiter within the range of an int.
+	maxBurstBytes = 1 << 30
 )
 
 // Progress holds the counters of a running verification.
@@ -82,8 +86,9 @@ type Progress struct {
 
 // Verifier performs a single verification run.
 type Verifier struct {
-	opts    Options
-	zones   []*zone
+	opts  Options
+	zones []*zone
+	// limiter counts the bytes that are read. It is nil if the rate is unlimited.
 	limiter *rate.Limiter
 
 	mu           sync.Mutex
@@ -95,7 +100,8 @@ type Verifier struct {
 func New(opts Options) *Verifier {
 	v := &Verifier{opts: opts, report: Report{Problems: []Problem{}}}
 	if opts.BytesPerSecond > 0 {
-		v.limiter = rate.NewLimiter(rate.Limit(opts.BytesPerSecond), int(min(opts.BytesPerSecond, 1<<30)))
+		burst := min(opts.BytesPerSecond, maxBurstBytes)
+		v.limiter = rate.NewLimiter(rate.Limit(opts.BytesPerSecond), int(burst))
 	}
 	for _, z := range opts.Zones {
 		v.zones = append(v.zones, &zone{Zone: z, verifier: v})
@@ -107,7 +113,12 @@ func New(opts Options) *Verifier {
 func (v *Verifier) Progress() Progress {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return Progress{int64(v.report.Windows), int64(v.totalWindows), v.report.Bytes, int64(v.report.Corrupt)}
+	return Progress{
+		Windows:      int64(v.report.Windows),
+		TotalWindows: int64(v.totalWindows),
+		Bytes:        v.report.Bytes,
+		Corrupt:      int64(v.report.Corrupt),
+	}
 }
 
 // Run verifies the windows, oldest first. Corruption is reported in the Report; an error means that the Report is
@@ -130,7 +141,9 @@ func (v *Verifier) Run(ctx context.Context) (Report, error) {
 
 func (v *Verifier) run(ctx context.Context) error {
 	windows := v.listWindows(ctx)
-	v.updateReport(func(*Report) { v.totalWindows = len(windows) })
+	v.mu.Lock()
+	v.totalWindows = len(windows)
+	v.mu.Unlock()
 	for _, dir := range windows {
 		if err := v.verifyWindow(ctx, dir); err != nil {
 			return err
@@ -149,7 +162,10 @@ func (v *Verifier) verifyWindow(ctx context.Context, dir string) error {
 		}
 		group.Go(func() error { return v.verifyObject(groupCtx, name, sizes) })
 	}
-	return cmp.Or(group.Wait(), ctx.Err())
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
 }
 
 func (v *Verifier) addProblem(p Problem) {
@@ -161,6 +177,7 @@ func (v *Verifier) addProblem(p Problem) {
 	}
 }
 
+// updateReport calls change with the report locked.
 func (v *Verifier) updateReport(change func(*Report)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

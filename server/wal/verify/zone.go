@@ -19,8 +19,10 @@ import (
 type zone struct {
 	backends.Zone
 	verifier *Verifier
-	objects  atomic.Int64
-	failed   atomic.Pointer[error]
+	// objects counts the objects that were listed in the bucket.
+	objects atomic.Int64
+	// failed holds the error that has excluded the bucket from the run, or nil.
+	failed atomic.Pointer[error]
 }
 
 // fail excludes the bucket from the rest of the run, unless the run itself was canceled.
@@ -45,12 +47,12 @@ func (v *Verifier) forEachZone(f func(i int, z *zone)) {
 func (v *Verifier) listWindows(ctx context.Context) []string {
 	var mu sync.Mutex
 	found := map[string]bool{}
-	from, to := v.opts.From.Truncate(time.Minute), v.opts.To
+
 	listCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	v.forEachZone(func(_ int, z *zone) {
 		err := catalog.Walk(listCtx, z.Bucket, catalog.Root(v.opts.Cluster, v.opts.Broker), func(dir catalog.Dir) error {
-			if dir.Level == catalog.WindowLevel && !dir.Window.Before(from) && (to.IsZero() || !dir.Window.After(to)) {
+			if dir.Level == catalog.WindowLevel && v.isSelected(dir.Window) {
 				mu.Lock()
 				defer mu.Unlock()
 				found[dir.Path] = true
@@ -61,9 +63,19 @@ func (v *Verifier) listWindows(ctx context.Context) []string {
 			z.fail(ctx, err)
 		}
 	})
+	// The last element of a window's path is its time, in a format that sorts chronologically.
 	return slices.SortedFunc(maps.Keys(found), func(a, b string) int {
 		return cmp.Or(strings.Compare(path.Base(a), path.Base(b)), strings.Compare(a, b))
 	})
+}
+
+// isSelected reports whether the window that starts at the given time overlaps the period from Options.From to
+// Options.To.
+func (v *Verifier) isSelected(windowStart time.Time) bool {
+	if windowStart.Before(v.opts.From.Truncate(time.Minute)) {
+		return false
+	}
+	return v.opts.To.IsZero() || !windowStart.After(v.opts.To)
 }
 
 // absent is the size of a replica that does not exist.
