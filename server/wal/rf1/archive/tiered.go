@@ -1,5 +1,5 @@
-// Package archive reads the zonal buckets together with the archive, a regional bucket for long-lived RF=1 data that
-// costs about a tenth. Package compact writes to it.
+// Package archive reads the zonal buckets together with the archive. The archive is a regional bucket for long-lived
+// RF=1 data, where storage costs about a tenth of that in a zonal bucket. Package compact writes to it.
 package archive
 
 import (
@@ -21,17 +21,19 @@ type TieredBucket struct {
 	Archive *quorum.Bucket
 }
 
-// Dirs implements backends.Bucket.
+// Dirs implements backends.Bucket. It returns the directories of both tiers.
 func (b *TieredBucket) Dirs(ctx context.Context, dir string) ([]string, error) {
-	zones, err := b.Bucket.Dirs(ctx, dir)
+	zonal, err := b.Bucket.Dirs(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
 	archived, err := b.Archive.Dirs(ctx, dir)
-	return slices.Compact(slices.Sorted(slices.Values(append(zones, archived...)))), err
+	dirs := slices.Concat(zonal, archived)
+	slices.Sort(dirs)
+	return slices.Compact(dirs), err
 }
 
-// List implements backends.Bucket.
+// List implements backends.Bucket. It lists the zonal buckets first, and then the archive.
 func (b *TieredBucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
 		for _, store := range []*quorum.Bucket{b.Bucket, b.Archive} {

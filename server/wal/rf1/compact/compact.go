@@ -7,7 +7,6 @@ package compact
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -33,33 +32,46 @@ const (
 	Memory = 4 * frameBytes
 	// readConcurrency limits parallel reads of objects.
 	readConcurrency = 8
-	// Reading is throttled to catchUpFactor times the window's write rate, but not below minBytesPerSecond. This clears
-	// a backlog while leaving most of the network to the broker.
-	catchUpFactor     = 3
+	// catchUpFactor limits the read rate to a multiple of the rate at which the window was written. This clears a backlog
+	// while leaving most of the network to the broker.
+	catchUpFactor = 3
+	// minBytesPerSecond is the lowest limit of the read rate.
 	minBytesPerSecond = 16 << 20
+	// windowSeconds is the duration of a window.
+	windowSeconds = 60
 )
 
 // Compactor rewrites windows.
 type Compactor struct {
-	source     catalog.Store
+	source catalog.Store
+	// targets are the buckets that each receive every new object.
 	targets    []backends.Zone
 	frameBytes int64
 }
 
-// New returns a Compactor that prefers the local zone's bucket for reads. It writes to the archive or, if that is nil,
-// to every zonal bucket.
-func New(zones []backends.Zone, local string, archived *backends.Zone) (*Compactor, error) {
+// New returns a Compactor that prefers the bucket of the zone localZone for reads. It writes to archiveZone or, if that
+// is nil, to every zonal bucket.
+func New(zones []backends.Zone, localZone string, archiveZone *backends.Zone) (*Compactor, error) {
 	opts := quorum.Relaxed
 	// The sources are deleted from every bucket, and any bucket may hold the last replica. With a write quorum of 1, an
 	// object ends only where it ends in all buckets.
-	opts.Quorum, opts.ReadOnly, opts.Local = 1, true, local
+	opts.Quorum = 1
+	opts.ReadOnly = true
+	opts.Local = localZone
 	zonal, err := quorum.New(zones, opts)
-	if err != nil || archived == nil {
-		return &Compactor{zonal, zones, frameBytes}, err
+	if err != nil {
+		return nil, err
 	}
-	targets := []backends.Zone{*archived}
+	if archiveZone == nil {
+		return &Compactor{source: zonal, targets: zones, frameBytes: frameBytes}, nil
+	}
+	targets := []backends.Zone{*archiveZone}
 	regional, err := quorum.New(targets, quorum.Relaxed)
-	return &Compactor{&archive.TieredBucket{Bucket: zonal, Archive: regional}, targets, frameBytes}, err
+	if err != nil {
+		return nil, err
+	}
+	source := &archive.TieredBucket{Bucket: zonal, Archive: regional}
+	return &Compactor{source: source, targets: targets, frameBytes: frameBytes}, nil
 }
 
 // Compact copies the sections that keep accepts into new objects, and verifies them. The window must be closed to
@@ -68,52 +80,72 @@ func (c *Compactor) Compact(
 	ctx context.Context, w *catalog.Window, keep func(*framev1.Entry) bool,
 ) (created []string, err error) {
 	out := &output{Compactor: c, keep: keep, inventory: inventory{}}
-	limiter := rate.NewLimiter(rate.Limit(max(minBytesPerSecond, w.Bytes()*catchUpFactor/60)), frameBytes)
+	if err := out.addWindow(ctx, w); err != nil {
+		return out.created, err
+	}
+	err = out.flush(ctx)
+	return out.created, err
+}
+
+// addWindow adds the sections of all objects in a window, which it reads concurrently.
+func (o *output) addWindow(ctx context.Context, w *catalog.Window) error {
+	catchUpBytesPerSecond := w.Bytes() * catchUpFactor / windowSeconds
+	limiter := rate.NewLimiter(rate.Limit(max(minBytesPerSecond, catchUpBytesPerSecond)), frameBytes)
 	memory := semaphore.NewWeighted(frameBytes)
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(readConcurrency)
-	for _, o := range w.Objects {
-		weight := min(o.Size, frameBytes)
-		if err = memory.Acquire(groupCtx, weight); err != nil {
+	var acquireErr error
+	for _, object := range w.Objects {
+		weight := min(object.Size, frameBytes)
+		acquireErr = memory.Acquire(groupCtx, weight)
+		if acquireErr != nil {
 			break
 		}
 		group.Go(func() error {
 			defer memory.Release(weight)
-			for f, err := range catalog.Frames(groupCtx, c.source, o, frame.Whole) {
-				if err == nil {
-					err = limiter.WaitN(groupCtx, int(min(f.Size(), frameBytes)))
-				}
-				if err == nil {
-					err = out.add(groupCtx, o.Name, f.Frame)
-				}
-				if err != nil {
-					return err
-				}
-			}
-			return nil
+			return o.addObject(groupCtx, object, limiter)
 		})
 	}
-	if err = cmp.Or(group.Wait(), err); err == nil {
-		err = out.flush(ctx)
+	if err := group.Wait(); err != nil {
+		return err // This error is the cause of any acquireErr.
 	}
-	return out.created, err
+	return acquireErr
 }
 
-// output collects sections and writes them as frames.
+// addObject adds the sections of all frames in an object.
+func (o *output) addObject(ctx context.Context, object backends.Object, limiter *rate.Limiter) error {
+	for f, err := range catalog.Frames(ctx, o.source, object, frame.Whole) {
+		if err != nil {
+			return err
+		}
+		if err := limiter.WaitN(ctx, int(min(f.Size(), frameBytes))); err != nil {
+			return err
+		}
+		if err := o.addFrame(ctx, object.Name, f.Frame); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// output is the state of one compaction. It collects the sections to keep, and writes them as objects of one frame each.
 type output struct {
 	*Compactor
 	keep func(*framev1.Entry) bool
 
-	mu           sync.Mutex
+	mu sync.Mutex
+	// pending holds the sections that have not been written yet.
 	pending      []frame.Section
 	pendingBytes int64
-	// newest is the last source object. New objects take its time, so they are in the same window.
+	// newest is the name of the newest source object so far. New objects take its time, so they are in the same window.
 	newest    string
 	inventory inventory
-	created   []string
+	// created lists the new objects, including any whose write has failed.
+	created []string
 }
 
-func (o *output) add(ctx context.Context, object string, f *frame.Frame) error {
+// addFrame adds the sections of a frame that o.keep accepts. It flushes first if the next frame would get too large.
+func (o *output) addFrame(ctx context.Context, object string, f *frame.Frame) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.newest = max(o.newest, object)
@@ -136,12 +168,16 @@ func (o *output) add(ctx context.Context, object string, f *frame.Frame) error {
 // entryBytes is the approximate memory use of a pending section, without its data.
 const entryBytes = 512
 
-// flush writes the pending sections as a new object.
+// flush writes the pending sections as a new object. The caller must hold o.mu, unless all reads have ended.
 func (o *output) flush(ctx context.Context) error {
 	sections, err := o.inventory.merge(o.pending)
-	o.pending, o.pendingBytes = nil, 0
-	if err != nil || len(sections) == 0 {
+	o.pending = nil
+	o.pendingBytes = 0
+	if err != nil {
 		return err
+	}
+	if len(sections) == 0 {
+		return nil
 	}
 	cluster, id, _ := frame.ParseName(o.newest) // Listings contain only valid names.
 	id.ULID = ulid.MustNew(id.ULID.Time(), ulid.DefaultEntropy())
@@ -152,17 +188,25 @@ func (o *output) flush(ctx context.Context) error {
 	}
 	name := id.Name(cluster)
 	o.created = append(o.created, name)
-	stored := make([]byte, len(f.Bytes))
+	readBuffer := make([]byte, len(f.Bytes))
 	for _, z := range o.targets {
-		if err = backends.Write(ctx, z.Bucket, name, f.Bytes); err == nil {
-			err = z.Bucket.ReadAt(ctx, name, stored, 0)
-		}
-		if err == nil && !bytes.Equal(stored, f.Bytes) {
-			err = fmt.Errorf("verify %s: %w", name, backends.ErrChecksum)
-		}
-		if err != nil {
+		if err := writeAndVerify(ctx, z.Bucket, name, f.Bytes, readBuffer); err != nil {
 			return fmt.Errorf("zone %s: %w", z.Name, err)
 		}
+	}
+	return nil
+}
+
+// writeAndVerify writes an object and reads it back into readBuffer, which must be as long as content.
+func writeAndVerify(ctx context.Context, bucket backends.Bucket, name string, content, readBuffer []byte) error {
+	if err := backends.Write(ctx, bucket, name, content); err != nil {
+		return err
+	}
+	if err := bucket.ReadAt(ctx, name, readBuffer, 0); err != nil {
+		return err
+	}
+	if !bytes.Equal(readBuffer, content) {
+		return fmt.Errorf("verify %s: %w", name, backends.ErrChecksum)
 	}
 	return nil
 }

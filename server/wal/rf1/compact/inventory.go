@@ -14,48 +14,68 @@ import (
 	"github.com/walbridge/walbridge/server/wal/catalog/storedlog"
 )
 
-// inventory records the copied offsets for each combination of partition and leader state.
+// inventory records the offsets that a compaction has copied, so that it can drop duplicates. Its keys are the results
+// of leaderKey.
 type inventory map[string]storedlog.Ranges
 
-// merge returns the sections that are not in the inventory, sorted by partition and offset, and adds them to it.
-// Consecutive sections are merged. It fails with backends.ErrChecksum if two sections conflict.
+// merge returns the sections that have offsets which are not in the inventory, and adds those offsets to it. The result
+// is sorted by partition and offset, and consecutive sections are merged. merge fails with backends.ErrChecksum if two
+// sections conflict.
 func (inv inventory) merge(sections []frame.Section) ([]frame.Section, error) {
-	sections = slices.SortedFunc(slices.Values(sections), func(a, b frame.Section) int {
-		return cmp.Or(bytes.Compare(a.Entry.GetTopicId(), b.Entry.GetTopicId()),
-			cmp.Compare(a.Entry.GetPartition(), b.Entry.GetPartition()),
-			cmp.Compare(a.Entry.GetBaseOffset(), b.Entry.GetBaseOffset()),
-			cmp.Compare(b.Entry.GetLastOffset(), a.Entry.GetLastOffset()))
-	})
+	sections = slices.SortedFunc(slices.Values(sections), compareSections)
 	var merged []frame.Section
-	last := ""
+	var lastMergedKey string
 	for i, s := range sections {
-		key := leaderKey(s.Entry)
 		if i > 0 && conflicts(sections[i-1], s) {
 			return nil, fmt.Errorf("%w: the offsets %d to %d of %s-%d are stored twice with different bytes",
 				backends.ErrChecksum,
 				s.Entry.GetBaseOffset(), s.Entry.GetLastOffset(), s.Entry.GetTopic(), s.Entry.GetPartition())
 		}
-		if len(inv[key].Gaps(offsets(s.Entry))) == 0 {
+		key := leaderKey(s.Entry)
+		isDuplicate := len(inv[key].Gaps(offsets(s.Entry))) == 0
+		if isDuplicate {
 			continue
 		}
 		inv[key] = inv[key].Add(offsets(s.Entry))
-		if n := len(merged) - 1; n >= 0 && key == last && canMerge(merged[n].Entry, s.Entry) {
-			appendSection(&merged[n], s)
-			continue
+
+		if len(merged) > 0 && key == lastMergedKey {
+			last := &merged[len(merged)-1]
+			if canMerge(last.Entry, s.Entry) {
+				appendSection(last, s)
+				continue
+			}
 		}
-		last = key
+		// The section is cloned, because appendSection may modify it.
 		merged = append(merged, frame.Section{Entry: proto.CloneOf(s.Entry), Chunks: slices.Clone(s.Chunks)})
+		lastMergedKey = key
 	}
 	return merged, nil
 }
 
-// leaderKey serializes the fields that are constant across a leader's consecutive uploads. An entry that is not
-// restorable has no offsets, so it gets a unique key.
+// compareSections orders sections by partition and first offset, and then longest first.
+func compareSections(a, b frame.Section) int {
+	return cmp.Or(
+		bytes.Compare(a.Entry.GetTopicId(), b.Entry.GetTopicId()),
+		cmp.Compare(a.Entry.GetPartition(), b.Entry.GetPartition()),
+		cmp.Compare(a.Entry.GetBaseOffset(), b.Entry.GetBaseOffset()),
+		cmp.Compare(b.Entry.GetLastOffset(), a.Entry.GetLastOffset()),
+	)
+}
+
+// leaderKey serializes the fields that are constant across a leader's consecutive uploads of a partition. An entry that
+// is not restorable has no offsets to identify it, so its key includes its segment ID.
 func leaderKey(e *framev1.Entry) string {
 	common := &framev1.Entry{
-		TopicId: e.GetTopicId(), Topic: e.GetTopic(), Partition: e.GetPartition(), Restorable: e.GetRestorable(),
-		BrokerEpoch: e.GetBrokerEpoch(), LeaderEpoch: e.GetLeaderEpoch(), Lineage: e.GetLineage(),
-		LogStartOffset: e.GetLogStartOffset(), LogDirId: e.GetLogDirId(), SegmentBytes: e.GetSegmentBytes(),
+		TopicId:        e.GetTopicId(),
+		Topic:          e.GetTopic(),
+		Partition:      e.GetPartition(),
+		Restorable:     e.GetRestorable(),
+		BrokerEpoch:    e.GetBrokerEpoch(),
+		LeaderEpoch:    e.GetLeaderEpoch(),
+		Lineage:        e.GetLineage(),
+		LogStartOffset: e.GetLogStartOffset(),
+		LogDirId:       e.GetLogDirId(),
+		SegmentBytes:   e.GetSegmentBytes(),
 	}
 	if !e.GetRestorable() {
 		common.SegmentId = e.GetSegmentId()
@@ -69,12 +89,20 @@ func offsets(e *framev1.Entry) storedlog.Range {
 }
 
 // conflicts reports whether two sections have the same offsets and epoch but different bytes.
-func conflicts(x, y frame.Section) bool {
-	a, b := x.Entry, y.Entry
-	return a.GetRestorable() && b.GetRestorable() && a.GetPartition() == b.GetPartition() &&
-		bytes.Equal(a.GetTopicId(), b.GetTopicId()) &&
-		offsets(a) == offsets(b) && frame.BatchEpoch(a) == frame.BatchEpoch(b) &&
-		!bytes.Equal(slices.Concat(x.Chunks...), slices.Concat(y.Chunks...))
+func conflicts(a, b frame.Section) bool {
+	if !haveSameBatches(a.Entry, b.Entry) {
+		return false
+	}
+	return !bytes.Equal(slices.Concat(a.Chunks...), slices.Concat(b.Chunks...))
+}
+
+// haveSameBatches reports whether two entries describe the same record batches of the same partition.
+func haveSameBatches(a, b *framev1.Entry) bool {
+	if !a.GetRestorable() || !b.GetRestorable() {
+		return false
+	}
+	isSamePartition := a.GetPartition() == b.GetPartition() && bytes.Equal(a.GetTopicId(), b.GetTopicId())
+	return isSamePartition && offsets(a) == offsets(b) && frame.BatchEpoch(a) == frame.BatchEpoch(b)
 }
 
 // canMerge reports whether b can be appended to a. A section must not span leader epochs.
@@ -82,10 +110,12 @@ func canMerge(a, b *framev1.Entry) bool {
 	return a.GetRestorable() && b.GetBaseOffset() == a.GetLastOffset()+1 && frame.BatchEpoch(a) == frame.BatchEpoch(b)
 }
 
-// appendSection extends a section. Combining the checksums instead of rehashing keeps them end to end.
+// appendSection appends s to a section. It combines the two checksums instead of hashing the bytes again, so that the
+// result still detects any corruption since the upload.
 func appendSection(to *frame.Section, s frame.Section) {
 	e := to.Entry
-	e.LastOffset, e.MaxTimestampMs = s.Entry.GetLastOffset(), max(e.GetMaxTimestampMs(), s.Entry.GetMaxTimestampMs())
+	e.LastOffset = s.Entry.GetLastOffset()
+	e.MaxTimestampMs = max(e.GetMaxTimestampMs(), s.Entry.GetMaxTimestampMs())
 	e.Crc32C = frame.CombineChecksums(e.GetCrc32C(), s.Entry.GetCrc32C(), int64(s.Entry.GetLength()))
 	e.Length += s.Entry.GetLength()
 	to.Chunks = append(to.Chunks, s.Chunks...)
