@@ -3,42 +3,56 @@ package repair
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/walbridge/walbridge/backends"
 )
 
-// maxMarkerBytes bounds the size of a marker. Larger objects are foreign.
+// maxMarkerBytes bounds the size of a marker. A larger object was not written by Walbridge, and is not copied.
 const maxMarkerBytes = 64 << 20
 
-// repairMarkers copies markers to the buckets that lack them. Otherwise replacing buckets would undo a fence.
+// repairMarkers copies markers to the reachable buckets that lack them. Otherwise replacing buckets would undo a fence.
+// After a failed copy, it skips that bucket and continues with the others.
 func (r *Repairer) repairMarkers(ctx context.Context, p Plan) error {
-	errs := make([]error, len(r.buckets))
+	copyErrs := make([]error, len(r.buckets))
 	for _, dir := range p.Markers {
-		all, zones := listing{}, make([]listing, len(r.buckets))
-		for i, zone := range r.buckets {
-			if p.Unreachable[i] {
+		listings, err := r.listMarkers(ctx, dir, p.Unreachable)
+		if err != nil {
+			return err
+		}
+		for name, size := range longestReplicas(listings) {
+			if size > maxMarkerBytes {
 				continue
 			}
-			zones[i] = listing{}
-			for o, err := range zone.List(ctx, dir) {
-				if err != nil {
-					return err
-				}
-				zones[i][o.Name], all[o.Name] = o.Size, max(all[o.Name], o.Size)
-			}
-		}
-		for name, size := range all {
-			for i, zone := range zones {
-				if _, exists := zone[name]; zone != nil && !exists && errs[i] == nil && size <= maxMarkerBytes {
-					errs[i] = r.copyMarker(ctx, name, size, i)
+			for i, markers := range listings {
+				_, exists := markers[name]
+				if !exists && !p.Unreachable[i] && copyErrs[i] == nil {
+					copyErrs[i] = r.copyMarker(ctx, name, size, i)
 				}
 			}
 		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(copyErrs...)
 }
 
+// listMarkers lists a directory in each bucket. Unreachable buckets get an empty listing.
+func (r *Repairer) listMarkers(ctx context.Context, dir string, unreachable []bool) ([]listing, error) {
+	listings := make([]listing, len(r.buckets))
+	for i, bucket := range r.buckets {
+		listings[i] = listing{}
+		if unreachable[i] {
+			continue
+		}
+		for o, err := range bucket.List(ctx, dir) {
+			if err != nil {
+				return nil, err
+			}
+			listings[i][o.Name] = max(listings[i][o.Name], o.Size)
+		}
+	}
+	return listings, nil
+}
+
+// copyMarker copies a marker of the given size in bytes from any bucket to the bucket with the index zone.
 func (r *Repairer) copyMarker(ctx context.Context, name string, size int64, zone int) (err error) {
 	content := []byte("\n") // An interrupted write leaves an empty marker, which counts too.
 	if size > 0 {
@@ -50,5 +64,5 @@ func (r *Repairer) copyMarker(ctx context.Context, name string, size int64, zone
 	if err == nil || errors.Is(err, backends.ErrExists) || errors.Is(err, backends.ErrNotFound) {
 		return nil // Its writer may have completed or deleted it meanwhile.
 	}
-	return fmt.Errorf("copy %s to zone %s: %w", name, r.names[zone], err)
+	return r.copyError(name, zone, err)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"slices"
@@ -27,13 +26,20 @@ const (
 	rebuildConcurrency = 8
 )
 
-// rebuild is the progress of making buckets complete (ADR 31). It is valid for as long as they keep their IDs.
-type rebuild struct {
-	// ids has the IDs of the incomplete buckets, by index.
-	ids                 map[int]string
-	started             time.Time
-	copied              map[string]bool // by window
-	isLogged, hasFailed bool
+// bucketIDs maps the index of a bucket to the random ID that is stored in the bucket.
+type bucketIDs map[int]string
+
+// rebuildState is the progress of a rebuild, which makes buckets complete (ADR 31). A bucket is complete if it has a
+// marker that contains its ID in the name. An emptied bucket gets a new ID, which invalidates the progress.
+type rebuildState struct {
+	// incomplete holds the buckets that are being rebuilt.
+	incomplete bucketIDs
+	// started is the time at which they were found to be incomplete.
+	started time.Time
+	// copied is the set of windows that are finished.
+	copied map[string]bool
+	// hasLoggedStart and hasLoggedFailure limit each warning to one per rebuild.
+	hasLoggedStart, hasLoggedFailure bool
 }
 
 // Bootstrap marks the buckets as complete if all are reachable and no daemon of the cluster has used them. Call it
@@ -44,92 +50,128 @@ func (r *Repairer) Bootstrap(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()
-	ids, err := r.findIncomplete(ctx)
-	if err != nil || len(ids) == 0 {
+	incomplete, err := r.findIncomplete(ctx)
+	if err != nil || len(incomplete) == 0 {
 		return
 	}
 	for _, bucket := range r.buckets {
-		err := catalog.Walk(ctx, bucket, catalog.Root(r.opts.ClusterID, nil), func(dir catalog.Dir) error {
-			if dir.Level == catalog.BrokerLevel {
-				return fs.ErrExist
-			}
-			return nil
-		})
-		if err != nil {
+		if !r.isUnused(ctx, bucket) {
 			return
 		}
 	}
-	_ = r.markComplete(ctx, ids)
+	_ = r.markComplete(ctx, incomplete)
+}
+
+// isUnused reports whether a bucket can be listed and has no broker's directory.
+func (r *Repairer) isUnused(ctx context.Context, bucket *quorum.Bucket) bool {
+	err := catalog.Walk(ctx, bucket, catalog.Root(r.opts.ClusterID, nil), func(dir catalog.Dir) error {
+		if dir.Level == catalog.BrokerLevel {
+			return fs.ErrExist
+		}
+		return nil
+	})
+	return err == nil
 }
 
 // RunRebuilds detects buckets that are new or were emptied, copies the RF=1 data and markers of all brokers to them, and
 // marks them as complete. It returns when ctx is canceled. Call it once.
 func (r *Repairer) RunRebuilds(ctx context.Context) {
-	for state := (&rebuild{}); len(r.buckets) > 1; {
+	if len(r.buckets) <= 1 {
+		return
+	}
+	state := &rebuildState{}
+	for {
 		select {
 		case <-time.After(checkInterval):
 		case <-ctx.Done():
 			return
 		}
-		ids, err := r.findIncomplete(ctx)
+		incomplete, err := r.findIncomplete(ctx)
 		if err != nil {
-			continue // A rebuild requires all buckets, and the write path reports unreachable ones.
+			continue // A rebuild requires all buckets, and the write path reports unreachable buckets.
 		}
-		for i, name := range r.names {
-			r.incomplete.WithLabelValues(name).Set(float64(min(len(ids[i]), 1)))
-		}
-		if !maps.Equal(ids, state.ids) {
-			state = &rebuild{ids: ids, started: time.Now(), copied: map[string]bool{}}
+		r.reportIncomplete(incomplete)
+		if !maps.Equal(incomplete, state.incomplete) {
+			state = &rebuildState{incomplete: incomplete, started: time.Now(), copied: map[string]bool{}}
 			r.mu.Lock()
 			clear(r.windows) // Every daemon repairs its own closed windows again.
 			r.mu.Unlock()
 		}
-		// A write that the bucket confirmed before it was emptied may still be on its way to the others.
-		settleTime := r.opts.MaxOpenTime
-		if r.all.Caps().IsSingleAppend() {
-			settleTime = r.opts.WriteTimeout
-		}
-		if len(ids) == 0 || time.Since(state.started) < settleTime || !r.opts.IsCoordinator() {
+		if len(incomplete) == 0 || time.Since(state.started) < r.settleTime() || !r.opts.IsCoordinator() {
 			continue
 		}
 		err = r.rebuild(ctx, state)
-		if err != nil && !errors.Is(err, backends.ErrExists) && ctx.Err() == nil && !state.hasFailed {
-			state.hasFailed = true
+		// ErrExists means that a concurrent repair is writing the same object.
+		hasFailed := err != nil && !errors.Is(err, backends.ErrExists) && ctx.Err() == nil
+		if hasFailed && !state.hasLoggedFailure {
+			state.hasLoggedFailure = true
 			r.logger.Warn("bucket rebuild failed; retrying", "err", err)
 		}
 	}
 }
 
-// findIncomplete returns the IDs of the buckets that are not marked as complete. It assigns missing IDs.
-func (r *Repairer) findIncomplete(ctx context.Context) (map[int]string, error) {
-	ids, name := map[int]string{}, quorum.IDName(r.opts.ClusterID)
-	for i, bucket := range r.buckets {
-		id := make([]byte, quorum.IDLength)
-		err := bucket.ReadAt(ctx, name, id, 0)
-		if catalog.IsLost(err) {
-			if !errors.Is(err, backends.ErrNotFound) { // An interrupted write.
-				_, _ = bucket.Delete(ctx, []string{name})
-			}
-			copy(id, rand.Text())
-			if err = backends.Write(ctx, bucket, name, slices.Clone(id)); errors.Is(err, backends.ErrExists) {
-				err = bucket.ReadAt(ctx, name, id, 0)
-			}
+// reportIncomplete updates the metric of each bucket.
+func (r *Repairer) reportIncomplete(incomplete bucketIDs) {
+	for i, name := range r.names {
+		value := 0.0
+		if _, isIncomplete := incomplete[i]; isIncomplete {
+			value = 1
 		}
+		r.incomplete.WithLabelValues(name).Set(value)
+	}
+}
+
+// settleTime returns how long a rebuild must wait before it starts. A write that the bucket confirmed before it was
+// emptied may still be on its way to the other buckets.
+func (r *Repairer) settleTime() time.Duration {
+	if r.all.Caps().IsSingleAppend() {
+		return r.opts.WriteTimeout
+	}
+	return r.opts.MaxOpenTime
+}
+
+// findIncomplete returns the buckets that are not marked as complete. It fails unless all buckets are reachable.
+func (r *Repairer) findIncomplete(ctx context.Context) (bucketIDs, error) {
+	incomplete := bucketIDs{}
+	for i, bucket := range r.buckets {
+		id, err := r.readOrAssignID(ctx, bucket)
 		if err != nil {
 			return nil, err
 		}
-		err = bucket.ReadAt(ctx, quorum.CompleteMarker(r.opts.ClusterID, string(id)), make([]byte, 1), 0)
-		if errors.Is(err, backends.ErrNotFound) {
-			ids[i] = string(id)
-		} else if err != nil && !errors.Is(err, backends.ErrRange) { // An empty marker counts.
+		err = bucket.ReadAt(ctx, quorum.CompleteMarker(r.opts.ClusterID, id), make([]byte, 1), 0)
+		switch {
+		case errors.Is(err, backends.ErrNotFound):
+			incomplete[i] = id
+		case errors.Is(err, backends.ErrRange):
+			// The marker is empty, which counts too.
+		case err != nil:
 			return nil, err
 		}
 	}
-	return ids, nil
+	return incomplete, nil
+}
+
+// readOrAssignID returns a bucket's ID. If the ID is missing or damaged, it stores a new one.
+func (r *Repairer) readOrAssignID(ctx context.Context, bucket *quorum.Bucket) (string, error) {
+	name := quorum.IDName(r.opts.ClusterID)
+	id := make([]byte, quorum.IDLength)
+	err := bucket.ReadAt(ctx, name, id, 0)
+	if !catalog.IsLost(err) {
+		return string(id), err
+	}
+	if !errors.Is(err, backends.ErrNotFound) { // An interrupted write has left a damaged object.
+		_, _ = bucket.Delete(ctx, []string{name})
+	}
+	copy(id, rand.Text())
+	err = backends.Write(ctx, bucket, name, slices.Clone(id))
+	if errors.Is(err, backends.ErrExists) { // Another daemon was faster.
+		err = bucket.ReadAt(ctx, name, id, 0)
+	}
+	return string(id), err
 }
 
 // markComplete writes the markers. If a bucket was emptied again meanwhile, its marker matches no ID and has no effect.
-func (r *Repairer) markComplete(ctx context.Context, ids map[int]string) error {
+func (r *Repairer) markComplete(ctx context.Context, ids bucketIDs) error {
 	for i, id := range ids {
 		err := backends.Write(ctx, r.buckets[i], quorum.CompleteMarker(r.opts.ClusterID, id), []byte("complete\n"))
 		if err != nil && !errors.Is(err, backends.ErrExists) {
@@ -140,43 +182,55 @@ func (r *Repairer) markComplete(ctx context.Context, ids map[int]string) error {
 }
 
 // rebuild continues a rebuild. Unlike a repair pass, it covers all brokers and open windows, and skips no bucket.
-func (r *Repairer) rebuild(ctx context.Context, state *rebuild) error {
+func (r *Repairer) rebuild(ctx context.Context, state *rebuildState) error {
 	p, err := r.planRebuild(ctx)
 	if err != nil {
 		return err
 	}
 	var zones []string
-	for _, i := range slices.Sorted(maps.Keys(state.ids)) {
+	for _, i := range slices.Sorted(maps.Keys(state.incomplete)) {
 		zones = append(zones, r.names[i])
 	}
-	if len(p.Windows) > 0 && !state.isLogged {
-		state.isLogged = true
+	if len(p.Windows) > 0 && !state.hasLoggedStart {
+		state.hasLoggedStart = true
 		r.logger.Warn("rebuilding a new or emptied bucket; until then, RF=1 partitions require all buckets", "zones", zones)
 	}
-	err = r.repairMarkers(ctx, p)
+	if err := r.copyAll(ctx, p, state); err != nil {
+		return err
+	}
+	// The first pass skips markers that a concurrent repair had begun, and may have failed, to write.
+	if err := r.repairMarkers(ctx, p); err != nil {
+		return err
+	}
+	if err := r.markComplete(ctx, state.incomplete); err != nil {
+		return err
+	}
+	r.logger.Info("bucket rebuild finished", "zones", zones)
+	return nil
+}
+
+// copyAll copies the plan's markers and its unfinished windows. It returns nil only if nothing is left to copy.
+func (r *Repairer) copyAll(ctx context.Context, p Plan, state *rebuildState) error {
+	firstErr := r.repairMarkers(ctx, p)
 	for _, dir := range p.Windows {
-		if !state.copied[dir] && ctx.Err() == nil {
-			windowErr := r.rebuildWindow(ctx, dir, state.ids)
-			state.copied[dir] = windowErr == nil
-			if err == nil {
-				err = windowErr
-			}
-			// A concurrent repair or deletion affects only this window.
-			if windowErr != nil && !errors.Is(windowErr, backends.ErrExists) && !catalog.IsLost(windowErr) {
-				return windowErr
-			}
+		if state.copied[dir] || ctx.Err() != nil {
+			continue
+		}
+		err := r.rebuildWindow(ctx, dir, state.incomplete)
+		if err == nil {
+			state.copied[dir] = true
+			continue
+		}
+		// A concurrent repair or deletion affects only this window.
+		affectsOnlyWindow := errors.Is(err, backends.ErrExists) || catalog.IsLost(err)
+		if !affectsOnlyWindow {
+			return err
+		}
+		if firstErr == nil {
+			firstErr = err
 		}
 	}
-	if err = errors.Join(err, ctx.Err()); err == nil {
-		err = r.repairMarkers(ctx, p) // The first pass skips markers that a concurrent repair may have failed to write.
-	}
-	if err == nil {
-		err = r.markComplete(ctx, state.ids)
-	}
-	if err == nil {
-		r.logger.Info("bucket rebuild finished", "zones", zones)
-	}
-	return err
+	return errors.Join(firstErr, ctx.Err())
 }
 
 // planRebuild lists the marker directories and RF=1 windows of all brokers in every bucket.
@@ -185,14 +239,12 @@ func (r *Repairer) planRebuild(ctx context.Context) (Plan, error) {
 	markers := map[string]bool{cluster + "/partitions": true, cluster + "/pins": true}
 	windows := map[string]bool{}
 	for _, bucket := range r.buckets {
-		claims := make([]map[uint32]int64, len(r.buckets))
+		var claims []claimLengths // of the broker that the walk is in
 		err := catalog.Walk(ctx, bucket, catalog.Root(cluster, nil), func(dir catalog.Dir) (err error) {
 			switch dir.Level {
 			case catalog.BrokerLevel:
 				markers[dir.Path+"/epochs"] = true
-				for i := 0; i < len(claims) && err == nil; i++ {
-					claims[i], err = incarnation.Claims(ctx, r.buckets[i], cluster, dir.Broker)
-				}
+				claims, err = r.listClaims(ctx, dir.Broker)
 			case catalog.IncarnationLevel:
 				if r.isReplicated(ctx, dir, claims) {
 					return fs.SkipDir
@@ -207,48 +259,73 @@ func (r *Repairer) planRebuild(ctx context.Context) (Plan, error) {
 		}
 	}
 	return Plan{
-		Windows: slices.Sorted(maps.Keys(windows)), Markers: slices.Sorted(maps.Keys(markers)),
+		Windows:     slices.Sorted(maps.Keys(windows)),
+		Markers:     slices.Sorted(maps.Keys(markers)),
 		Unreachable: make([]bool, len(r.buckets)),
 	}, nil
 }
 
-// isReplicated reports whether an incarnation certainly has no RF=1 data. A failed daemon start may have left another
-// claim with the same number, so all claims must agree.
-func (r *Repairer) isReplicated(ctx context.Context, dir catalog.Dir, claims []map[uint32]int64) (found bool) {
+// claimLengths maps the incarnations that a broker has claimed in one bucket to the lengths of the claims in bytes.
+type claimLengths map[uint32]int64
+
+// listClaims lists a broker's incarnation claims in each bucket.
+func (r *Repairer) listClaims(ctx context.Context, broker int32) ([]claimLengths, error) {
+	claims := make([]claimLengths, len(r.buckets))
 	for i, bucket := range r.buckets {
-		if length, ok := claims[i][dir.Incarnation]; ok {
-			owner, err := incarnation.Read(ctx, bucket, dir.Cluster, dir.Broker, dir.Incarnation, length)
-			if err != nil || owner.Kind != incarnation.Replicated && owner.Kind != incarnation.Relayed {
-				return false
-			}
-			found = true
+		lengths, err := incarnation.Claims(ctx, bucket, r.opts.ClusterID, broker)
+		if err != nil {
+			return nil, err
 		}
+		claims[i] = lengths
 	}
-	return found
+	return claims, nil
+}
+
+// isReplicated reports whether an incarnation certainly has no RF=1 data. A failed daemon start may have left another
+// claim with the same number, so the claims in all buckets must agree.
+func (r *Repairer) isReplicated(ctx context.Context, dir catalog.Dir, claims []claimLengths) bool {
+	hasClaim := false
+	for i, bucket := range r.buckets {
+		length, exists := claims[i][dir.Incarnation]
+		if !exists {
+			continue
+		}
+		owner, err := incarnation.Read(ctx, bucket, dir.Cluster, dir.Broker, dir.Incarnation, length)
+		if err != nil {
+			return false
+		}
+		if owner.Kind != incarnation.Replicated && owner.Kind != incarnation.Relayed {
+			return false
+		}
+		hasClaim = true
+	}
+	return hasClaim
 }
 
 // rebuildWindow copies a window's missing objects to the incomplete buckets.
-func (r *Repairer) rebuildWindow(ctx context.Context, dir string, incomplete map[int]string) error {
+func (r *Repairer) rebuildWindow(ctx context.Context, dir string, incomplete bucketIDs) error {
 	if err := r.listLimiter.Wait(ctx); err != nil {
 		return err
 	}
-	zones, err := r.listWindow(ctx, dir, make([]bool, len(r.buckets)), nil)
+	noneUnreachable := make([]bool, len(r.buckets))
+	listings, err := r.listWindow(ctx, dir, noneUnreachable, nil)
 	if err != nil {
 		return err
 	}
 	var group errgroup.Group
 	group.SetLimit(rebuildConcurrency)
-	for _, task := range planCopies(zones) {
+	for _, task := range planCopies(listings) {
 		if _, ok := incomplete[task.zone]; !ok {
 			continue
 		}
 		group.Go(func() error {
-			// Data that is corrupt in all buckets must not block the rebuild forever.
 			err := r.copyObject(ctx, task)
-			if err == nil || errors.Is(err, backends.ErrChecksum) && !errors.Is(err, errWriteRejected) {
+			// Data that is corrupt in all buckets must not block the rebuild forever.
+			isSourceCorrupt := errors.Is(err, backends.ErrChecksum) && !errors.Is(err, errWriteRejected)
+			if err == nil || isSourceCorrupt {
 				return nil
 			}
-			return fmt.Errorf("copy %s to zone %s: %w", task.object, r.names[task.zone], err)
+			return r.copyError(task.object, task.zone, err)
 		})
 	}
 	return group.Wait()

@@ -1,8 +1,12 @@
-// Package repair re-replicates RF=1 objects that are missing from a bucket, for example after an outage, and
-// the fence markers. It also samples stored frames to detect corruption.
+// Package repair restores the redundancy of RF=1 data, for example after a bucket outage. It has three parts:
 //
-// Repair derives its work from listings, and deletes only its own incomplete copies, so it can be interrupted at any
-// point. Its only persistent state is each bucket's ID and completeness marker; see [quorum.Bucket.Strict].
+//   - A repair pass copies the objects and markers that are missing from a bucket. GC supplies the directories to check.
+//   - Each pass also verifies one random frame, to detect corruption.
+//   - A rebuild copies the data of all brokers to a bucket that is new or was emptied, and then marks it as complete.
+//
+// Repair derives its work from listings, never overwrites an object, and deletes only its own incomplete copies, so it
+// can be interrupted at any point. Its only persistent state is each bucket's ID and completeness marker; see
+// [quorum.Bucket.Strict].
 package repair
 
 import (
@@ -26,8 +30,12 @@ import (
 )
 
 const (
-	// The rate limit for copies. Frames larger than burst acquire tokens in several steps.
-	bytesPerSecond, burst = 16 << 20, 16 << 20
+	// bytesPerSecond limits the rate of copies.
+	bytesPerSecond = 16 << 20
+	// burstBytes is the burst of that limit. A larger frame acquires its tokens in several steps.
+	burstBytes = 16 << 20
+	// cleanupTimeout bounds the deletion of a failed copy.
+	cleanupTimeout = 5 * time.Second
 	// windowsPerSecond limits listings. After a restart, every window is listed once.
 	windowsPerSecond = 10
 )
@@ -37,10 +45,14 @@ type Options struct {
 	Zones []backends.Zone
 	// Quorum is the write quorum; 0 means a majority.
 	Quorum int
-	// ClusterID and the next three fields are required for Bootstrap and RunRebuilds.
+
+	// The following four fields are required for Bootstrap and RunRebuilds.
+
 	ClusterID string
-	// WriteTimeout bounds a write to a quorum, and MaxOpenTime the time from an object's creation to its last append.
-	WriteTimeout, MaxOpenTime time.Duration
+	// WriteTimeout bounds a write to a quorum.
+	WriteTimeout time.Duration
+	// MaxOpenTime bounds the time from an object's creation to its last append.
+	MaxOpenTime time.Duration
 	// IsCoordinator reports whether this daemon runs rebuilds. It is safe if several do.
 	IsCoordinator func() bool
 
@@ -52,14 +64,18 @@ type Options struct {
 type Repairer struct {
 	opts   Options
 	logger *slog.Logger
-	names  []string
-	// all reads from any bucket; buckets accesses them individually.
-	all                      *quorum.Bucket
+	// names holds the zone names. It is indexed like Options.Zones.
+	names []string
+	// all reads from any bucket.
+	all *quorum.Bucket
+	// buckets accesses each bucket individually. It is indexed like Options.Zones.
 	buckets                  []*quorum.Bucket
 	copyLimiter, listLimiter *rate.Limiter
-	plans                    chan Plan
-	// damaged, keyed by window, and lastErr are used only by Run's goroutine.
+	// plans holds the submitted plan that has not started yet.
+	plans chan Plan
+	// damaged holds the corrupt replicas that sampling has found, by window. Only Run's goroutine uses it.
 	damaged map[string][]damage
+	// lastErr is the error with which the current failure began, or nil. Only Run's goroutine uses it.
 	lastErr error
 
 	sampled    *prometheus.CounterVec
@@ -76,45 +92,62 @@ type Plan struct {
 	Windows []string
 	// Markers lists the directories of fence markers and pins. They are small, and their content never changes.
 	Markers []string
-	// Unreachable is indexed like Options.Zones.
+	// Unreachable reports which buckets to skip. It is indexed like Options.Zones.
 	Unreachable []bool
 }
 
+// windowState is the result of the last repair of a window. Repairer.mu guards it.
 type windowState struct {
 	// missing counts the missing objects per bucket. An unreachable bucket counts as empty.
 	missing []int
 	// done means that no progress is possible until the set of unreachable buckets changes.
-	done        bool
+	done bool
+	// unreachable is the Plan.Unreachable of that repair.
 	unreachable []bool
+}
+
+// isUpToDate reports whether another repair of the window would be useless, given the buckets that are unreachable now.
+func (s *windowState) isUpToDate(unreachable []bool) bool {
+	if s == nil || !s.done {
+		return false
+	}
+	hadAllBuckets := !slices.Contains(s.unreachable, true)
+	return hadAllBuckets || slices.Equal(s.unreachable, unreachable)
 }
 
 // New returns a Repairer. Run starts it.
 func New(opts Options) (*Repairer, error) {
-	r := &Repairer{
-		opts: opts, logger: opts.Logger, windows: map[string]*windowState{}, damaged: map[string][]damage{},
-		plans:       make(chan Plan, 1),
-		copyLimiter: rate.NewLimiter(bytesPerSecond, burst), listLimiter: rate.NewLimiter(windowsPerSecond, 1),
-	}
-	relaxed := quorum.Relaxed
-	relaxed.Quorum = opts.Quorum
-	var err error
-	if r.all, err = quorum.New(opts.Zones, relaxed); err != nil {
+	allOpts := quorum.Relaxed
+	allOpts.Quorum = opts.Quorum
+	all, err := quorum.New(opts.Zones, allOpts)
+	if err != nil {
 		return nil, err
 	}
-	r.all = r.all.Strict(opts.ClusterID) // Otherwise a copy could end early.
-	relaxed.Quorum = 1
+	r := &Repairer{
+		opts:        opts,
+		logger:      opts.Logger,
+		all:         all.Strict(opts.ClusterID), // Otherwise an emptied bucket could make a copy end early.
+		copyLimiter: rate.NewLimiter(bytesPerSecond, burstBytes),
+		listLimiter: rate.NewLimiter(windowsPerSecond, 1),
+		plans:       make(chan Plan, 1),
+		damaged:     map[string][]damage{},
+		windows:     map[string]*windowState{},
+	}
+	singleOpts := quorum.Relaxed
+	singleOpts.Quorum = 1
 	for _, z := range opts.Zones {
-		one, err := quorum.New([]backends.Zone{z}, relaxed)
+		bucket, err := quorum.New([]backends.Zone{z}, singleOpts)
 		if err != nil {
 			return nil, err
 		}
-		r.names, r.buckets = append(r.names, z.Name), append(r.buckets, one)
+		r.names = append(r.names, z.Name)
+		r.buckets = append(r.buckets, bucket)
 	}
 	r.registerMetrics(opts.Registerer)
 	return r, nil
 }
 
-// Submit queues a plan without blocking, replacing one that has not started.
+// Submit queues a plan without blocking. It replaces a queued plan that has not started.
 func (r *Repairer) Submit(p Plan) {
 	select {
 	case <-r.plans:
@@ -133,7 +166,9 @@ func (r *Repairer) Run(ctx context.Context) {
 		case p := <-r.plans:
 			r.prune(p.Windows)
 			r.sample(ctx, p)
-			r.logStateChange(ctx, errors.Join(r.repairMarkers(ctx, p), r.runPass(ctx, p)))
+			markersErr := r.repairMarkers(ctx, p)
+			windowsErr := r.runPass(ctx, p)
+			r.logStateChange(ctx, errors.Join(markersErr, windowsErr))
 		case <-ctx.Done():
 			return
 		}
@@ -143,7 +178,8 @@ func (r *Repairer) Run(ctx context.Context) {
 // errWriteRejected indicates that the target bucket failed a write. It may be full or read-only.
 var errWriteRejected = errors.New("bucket rejected the write")
 
-// runPass repairs the windows, newest first. A read failure aborts the pass; a write failure only excludes that bucket.
+// runPass repairs the windows, newest first, and returns the first error. A read failure other than corruption aborts
+// the pass. A write failure only excludes that bucket.
 func (r *Repairer) runPass(ctx context.Context, p Plan) (firstErr error) {
 	unwritable := make([]bool, len(r.buckets))
 	for _, dir := range slices.Backward(p.Windows) {
@@ -160,10 +196,13 @@ func (r *Repairer) runPass(ctx context.Context, p Plan) (firstErr error) {
 
 // logStateChange logs when repair starts failing and when it recovers.
 func (r *Repairer) logStateChange(ctx context.Context, err error) {
-	if ctx.Err() != nil || (err == nil) == (r.lastErr == nil) {
+	isFailing := err != nil
+	wasFailing := r.lastErr != nil
+	if ctx.Err() != nil || isFailing == wasFailing {
 		return
 	}
-	if r.lastErr = err; err != nil {
+	r.lastErr = err
+	if isFailing {
 		r.logger.Warn("repair failed; some RF=1 objects remain under-replicated", "err", err)
 	} else {
 		r.logger.Info("repair resumed")
@@ -186,111 +225,136 @@ func (r *Repairer) prune(retained []string) {
 
 // repairWindow repairs one window, unless it is unchanged since the last pass. Buckets that reject a write are added to
 // unwritable and then serve only as sources. Data that is corrupt in all buckets is left as is.
-func (r *Repairer) repairWindow(ctx context.Context, dir string, unreachable, unwritable []bool) (firstErr error) {
+func (r *Repairer) repairWindow(ctx context.Context, dir string, unreachable, unwritable []bool) error {
 	r.mu.Lock()
-	before := r.windows[dir]
+	isUpToDate := r.windows[dir].isUpToDate(unreachable)
 	r.mu.Unlock()
-	if before != nil && before.done &&
-		(!slices.Contains(before.unreachable, true) || slices.Equal(before.unreachable, unreachable)) {
+	if isUpToDate {
 		return nil
 	}
 	if err := r.listLimiter.Wait(ctx); err != nil {
 		return err
 	}
-	zones, err := r.listWindow(ctx, dir, unreachable, r.damaged[dir])
+	listings, err := r.listWindow(ctx, dir, unreachable, r.damaged[dir])
 	if err != nil {
 		return err
 	}
-	tasks, state := planCopies(zones), &windowState{missing: make([]int, len(zones)), unreachable: unreachable}
+	tasks := planCopies(listings)
+	state := &windowState{missing: make([]int, len(listings)), unreachable: unreachable}
 	for _, task := range tasks {
 		state.missing[task.zone]++
 	}
 	r.mu.Lock()
 	r.windows[dir] = state
 	r.mu.Unlock()
-	done := true
+	return r.runCopies(ctx, tasks, state, unwritable)
+}
+
+// runCopies executes the copies of a window, updates the window's state, and adds the buckets that reject a write to
+// unwritable. It returns the error that made it stop, or else the first error.
+func (r *Repairer) runCopies(ctx context.Context, tasks []copyTask, state *windowState, unwritable []bool) error {
+	var firstErr error
+	needsRetry := false
 	for _, task := range tasks {
-		if unreachable[task.zone] {
+		if state.unreachable[task.zone] {
 			continue
 		}
 		if unwritable[task.zone] {
-			done = false
+			needsRetry = true
 			continue
 		}
 		err := r.copyObject(ctx, task)
-		if err == nil {
+		switch {
+		case err == nil:
 			r.mu.Lock()
 			state.missing[task.zone]--
 			r.mu.Unlock()
 			continue
-		}
-		err = fmt.Errorf("copy %s to zone %s: %w", task.object, r.names[task.zone], err)
-		switch {
-		case errors.Is(err, backends.ErrExists): // A rebuild is copying it.
-			done = false
+		case errors.Is(err, backends.ErrExists): // A rebuild is copying the object.
+			needsRetry = true
 			continue
 		case errors.Is(err, errWriteRejected):
-			unwritable[task.zone], done = true, false
-		case !errors.Is(err, backends.ErrChecksum):
-			return err
+			unwritable[task.zone] = true
+			needsRetry = true
+		case errors.Is(err, backends.ErrChecksum):
+			// The object is corrupt in all buckets, so a retry cannot help.
+		default:
+			return r.copyError(task.object, task.zone, err)
 		}
 		if firstErr == nil {
-			firstErr = err
+			firstErr = r.copyError(task.object, task.zone, err)
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	state.done = done
+	state.done = !needsRetry
 	return firstErr
 }
 
-// listWindow lists a window in each bucket. Unreachable buckets get an empty listing.
+// copyError adds the object and the target zone to the error of a copy.
+func (r *Repairer) copyError(object string, zone int, err error) error {
+	return fmt.Errorf("copy %s to zone %s: %w", object, r.names[zone], err)
+}
+
+// listWindow lists a window in each bucket, with the usable length of each replica. Unreachable buckets get an empty
+// listing.
 func (r *Repairer) listWindow(ctx context.Context, dir string, unreachable []bool, damaged []damage) ([]listing, error) {
-	zones, lengths := make([]listing, len(r.buckets)), map[string]int64{}
-	differ := map[string]bool{}
-	for i, zone := range r.buckets {
-		zones[i] = listing{}
+	listings := make([]listing, len(r.buckets))
+	for i, bucket := range r.buckets {
+		listings[i] = listing{}
 		if unreachable[i] {
 			continue
 		}
-		w, err := catalog.ListWindow(ctx, zone, dir)
+		w, err := catalog.ListWindow(ctx, bucket, dir)
 		if err != nil {
 			return nil, err
 		}
 		for _, o := range w.Objects {
-			if length, ok := lengths[o.Name]; ok && length != o.Size {
-				differ[o.Name] = true
-			}
-			zones[i][o.Name], lengths[o.Name] = o.Size, o.Size
+			listings[i][o.Name] = o.Size
 		}
 	}
-	// A listed length may be stale or include a torn frame.
-	for i, zone := range zones {
-		if !unreachable[i] && !r.all.Caps().IsSingleAppend() {
-			for object := range lengths {
-				if _, ok := zone[object]; !ok {
-					differ[object] = true
-				}
+	// A listed length may be stale or include a torn frame, so replicas that disagree are scanned.
+	for object := range r.objectsToScan(listings, unreachable) {
+		for i, lengths := range listings {
+			listedLength, exists := lengths[object]
+			if !exists {
+				continue
 			}
-		}
-	}
-	for object := range differ {
-		for i, zone := range zones {
-			if length, ok := zone[object]; ok {
-				valid, err := validLength(ctx, r.buckets[i], backends.Object{Name: object, Size: length})
-				if err != nil {
-					return nil, err
-				}
-				zone[object] = valid
+			length, err := validLength(ctx, r.buckets[i], backends.Object{Name: object, Size: listedLength})
+			if err != nil {
+				return nil, err
 			}
+			lengths[object] = length
 		}
 	}
 	for _, d := range damaged {
-		if length, ok := zones[d.zone][d.object]; ok {
-			zones[d.zone][d.object] = min(length, d.length)
+		if length, exists := listings[d.zone][d.object]; exists {
+			listings[d.zone][d.object] = min(length, d.length)
 		}
 	}
-	return zones, nil
+	return listings, nil
+}
+
+// objectsToScan returns the set of objects whose replicas differ in length. If objects can be appended to, the set also
+// includes the objects that a reachable bucket lacks.
+func (r *Repairer) objectsToScan(listings []listing, unreachable []bool) map[string]bool {
+	anyLength := listing{}
+	for _, lengths := range listings {
+		maps.Copy(anyLength, lengths)
+	}
+	isAppendable := !r.all.Caps().IsSingleAppend()
+	objects := map[string]bool{}
+	for object, expected := range anyLength {
+		for i, lengths := range listings {
+			length, exists := lengths[object]
+			isDifferent := exists && length != expected
+			isMissing := !exists && !unreachable[i]
+			if isDifferent || (isMissing && isAppendable) {
+				objects[object] = true
+			}
+		}
+	}
+	return objects
 }
 
 // validLength returns the end position of an object's last intact frame.
@@ -307,31 +371,43 @@ func validLength(ctx context.Context, zone *quorum.Bucket, o backends.Object) (l
 	return length, nil
 }
 
-// copyObject copies an object frame by frame. It deletes a failed copy so that the retry can reuse the name, except
-// that intact frames before a corrupt one are kept under the original name. A store without appends has no partial
-// copies, and an object of that name may be another writer's.
-func (r *Repairer) copyObject(ctx context.Context, task copyTask) (err error) {
-	zone := r.buckets[task.zone]
-	w, err := zone.Create(ctx, task.target)
+// copyObject copies an object frame by frame. After a failure it deletes the partial copy, with the exceptions in
+// shouldKeepFailedCopy, so that the retry can reuse the name.
+func (r *Repairer) copyObject(ctx context.Context, task copyTask) error {
+	bucket := r.buckets[task.zone]
+	w, err := bucket.Create(ctx, task.target)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errWriteRejected, err)
 	}
-	defer func() {
-		keep := err == nil || zone.Caps().IsSingleAppend() || errors.Is(err, backends.ErrExists) ||
-			errors.Is(err, backends.ErrChecksum) && task.target == task.object
-		if err = errors.Join(err, w.Close(context.WithoutCancel(ctx))); keep {
-			return
-		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // Best-effort cleanup.
+	copyErr := r.copyFrames(ctx, task, w)
+	closeErr := w.Close(context.WithoutCancel(ctx))
+	if copyErr != nil && !shouldKeepFailedCopy(bucket, task, copyErr) {
+		cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		_, _ = zone.Delete(ctx, []string{task.target})
-	}()
-	for f, err := range catalog.Frames(ctx, r.all, backends.Object{Name: task.object, Size: task.length}, frame.Whole) {
+		_, _ = bucket.Delete(cleanupCtx, []string{task.target}) // If this fails, the retry uses an alias.
+	}
+	return errors.Join(copyErr, closeErr)
+}
+
+// shouldKeepFailedCopy reports whether the target of a copy that failed with err must not be deleted.
+func shouldKeepFailedCopy(bucket backends.Bucket, task copyTask, err error) bool {
+	// A store without appends has no partial copies. There, and after ErrExists, the object may be another writer's.
+	if bucket.Caps().IsSingleAppend() || errors.Is(err, backends.ErrExists) {
+		return true
+	}
+	// The intact frames before a corrupt frame are kept, if they have the original name.
+	return errors.Is(err, backends.ErrChecksum) && task.target == task.object
+}
+
+// copyFrames reads the source's frames from any bucket and appends them to w, subject to the rate limit.
+func (r *Repairer) copyFrames(ctx context.Context, task copyTask, w backends.Writer) error {
+	source := backends.Object{Name: task.object, Size: task.length}
+	for f, err := range catalog.Frames(ctx, r.all, source, frame.Whole) {
 		if err != nil {
 			return err
 		}
-		for left := f.Size(); left > 0; left -= burst {
-			if err := r.copyLimiter.WaitN(ctx, int(min(left, burst))); err != nil {
+		for left := f.Size(); left > 0; left -= burstBytes {
+			if err := r.copyLimiter.WaitN(ctx, int(min(left, burstBytes))); err != nil {
 				return err
 			}
 		}

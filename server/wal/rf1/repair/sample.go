@@ -25,63 +25,83 @@ func (r *Repairer) sample(ctx context.Context, p Plan) {
 		return
 	}
 	dir := p.Windows[rand.IntN(len(p.Windows))]
-	object, at, err := r.pickFrame(ctx, zone, dir)
-	if err == nil && object.Name == "" {
-		return // The window is empty in this bucket.
-	}
+	picked, err := r.pickFrame(ctx, zone, dir)
 	if err == nil {
-		err = r.verifyFrame(ctx, zone, object, at)
+		if picked.object.Name == "" {
+			return // The window is empty in this bucket.
+		}
+		err = r.verifyFrame(ctx, zone, picked)
 	}
-	result := "ok"
-	if errors.Is(err, backends.ErrChecksum) {
+	var result string
+	switch {
+	case err == nil:
+		result = "ok"
+	case errors.Is(err, backends.ErrChecksum):
 		result = "corrupt"
 		r.logger.Warn("found a corrupt object replica; repairing it from another bucket", "zone", r.names[zone],
-			"object", object.Name, "offset", at, "err", err)
-		if d := (damage{zone, object.Name, at}); !slices.Contains(r.damaged[dir], d) {
-			r.damaged[dir] = append(r.damaged[dir], d)
-		}
-		r.mu.Lock()
-		delete(r.windows, dir)
-		r.mu.Unlock()
-	} else if err != nil {
+			"object", picked.object.Name, "offset", picked.position, "err", err)
+		r.recordDamage(dir, damage{zone: zone, object: picked.object.Name, length: picked.position})
+	default:
 		result = "error"
 	}
 	r.sampled.WithLabelValues(r.names[zone], result).Inc()
 }
 
-// pickFrame selects a random object of a window, and a random frame in it by reservoir sampling.
-func (r *Repairer) pickFrame(ctx context.Context, zone int, dir string) (object backends.Object, at int64, err error) {
+// recordDamage remembers a corrupt replica, and makes the next pass repair its window.
+func (r *Repairer) recordDamage(dir string, d damage) {
+	if !slices.Contains(r.damaged[dir], d) {
+		r.damaged[dir] = append(r.damaged[dir], d)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.windows, dir)
+}
+
+// frameLocation locates a frame in a bucket.
+type frameLocation struct {
+	object   backends.Object
+	position int64
+}
+
+// pickFrame selects a random object of a window, and a random frame in that object. The result is zero if the window has
+// no data. If the scan of the object fails, the result locates the unreadable frame.
+func (r *Repairer) pickFrame(ctx context.Context, zone int, dir string) (frameLocation, error) {
 	w, err := catalog.ListWindow(ctx, r.buckets[zone], dir)
 	if err != nil {
-		return object, 0, err
+		return frameLocation{}, err
 	}
 	objects := slices.DeleteFunc(w.Objects, func(o backends.Object) bool { return o.Size == 0 })
 	if len(objects) == 0 {
-		return object, 0, nil
+		return frameLocation{}, nil
 	}
-	object = objects[rand.IntN(len(objects))]
-	n, end := 0, int64(0)
-	for f, err := range catalog.Frames(ctx, r.buckets[zone], object, frame.IndexOnly) {
+	picked := frameLocation{object: objects[rand.IntN(len(objects))]}
+	var frameCount int
+	var nextPosition int64
+	for f, err := range catalog.Frames(ctx, r.buckets[zone], picked.object, frame.IndexOnly) {
 		if err != nil {
-			return object, end, err
+			picked.position = nextPosition
+			return picked, err
 		}
-		if n++; rand.IntN(n) == 0 {
-			at = f.Position
+		// This is reservoir sampling: if the n-th frame is taken with probability 1/n, all frames are equally likely.
+		frameCount++
+		if rand.IntN(frameCount) == 0 {
+			picked.position = f.Position
 		}
-		end = f.Position + f.Size()
+		nextPosition = f.Position + f.Size()
 	}
-	return object, at, nil
+	return picked, nil
 }
 
-// verifyFrame reads the frame at the given position from one bucket.
-func (r *Repairer) verifyFrame(ctx context.Context, zone int, o backends.Object, at int64) error {
+// verifyFrame reads a frame from one bucket, and verifies its checksums.
+func (r *Repairer) verifyFrame(ctx context.Context, zone int, location frameLocation) error {
+	name := location.object.Name
 	read := func(p []byte, off int64, valid func([]byte) error) error {
-		got, err := r.buckets[zone].ReadValid(ctx, o.Name, len(p), at+off, valid)
+		got, err := r.buckets[zone].ReadValid(ctx, name, len(p), location.position+off, valid)
 		copy(p, got)
 		return err
 	}
-	for _, err := range frame.Scan(o.Name, read, frame.Whole) {
-		return err
+	for _, err := range frame.Scan(name, read, frame.Whole) {
+		return err // Only the first frame is verified.
 	}
 	return nil
 }
