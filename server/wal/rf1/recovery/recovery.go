@@ -1,5 +1,15 @@
-// Package recovery prepares a new leader's log of a partition with durable acks: it fences the earlier leaders, reads
-// their sections, and streams the changes that make the local log match (ADR 31).
+// Package recovery prepares the log of a new leader for a partition with durable acks (ADR 31). Such a partition has
+// RF=1, and its records are acknowledged only once they are in a quorum of buckets. The new leader's disk may lack
+// acknowledged records, or contain records that another leader has replaced.
+//
+// A recovery has four steps:
+//
+//  1. Claim the partition, which fences the earlier leaders (package fence).
+//  2. Scan the objects that may contain records which the local log lacks (store.go).
+//  3. Compare the stored log with the local log, in a pure function (plan.go).
+//  4. Stream the truncation and the missing records to the agent, which applies them as a follower would.
+//
+// If committed records are missing, the recovery of that log fails until an operator accepts the loss.
 package recovery
 
 import (
@@ -27,8 +37,10 @@ const (
 	// maxFailures is the number of consecutive logs with a read error after which the call fails. Each attempt takes
 	// seconds, and the likely cause is a bucket outage.
 	maxFailures = 10
-	// chunkBytes and maxRanges keep a response within gRPC's message limit.
-	chunkBytes, maxRanges = 256 << 10, 1000
+	// chunkBytes limits the record bytes in a response, to keep it within gRPC's message limit.
+	chunkBytes = 256 << 10
+	// maxRanges limits the durable offset ranges in a response, for the same reason.
+	maxRanges = 1000
 )
 
 var errLoss = errors.New("committed records cannot be recovered from the buckets")
@@ -51,7 +63,7 @@ type Recoverer struct {
 // New returns a Recoverer.
 func New(opts Options) *Recoverer {
 	opts.Store = catalog.WithIndexCache(opts.Store)
-	return &Recoverer{opts, semaphore.NewWeighted(maxScans)}
+	return &Recoverer{opts: opts, scans: semaphore.NewWeighted(maxScans)}
 }
 
 // Send passes a response to the agent. It must be safe for concurrent use.
@@ -61,48 +73,81 @@ type Send = func(*walbridgev1.ReadTailsResponse) error
 type scope int
 
 const (
-	noObjects     scope = iota
-	recentObjects       // this broker's, since the checkpoint
-	allObjects          // this broker's and those of all claimants
+	// noObjects means that the local log is known to be complete.
+	noObjects scope = iota
+	// recentObjects are the objects that this broker has written since the log's upload checkpoint.
+	recentObjects
+	// allObjects are all objects of this broker, and of every broker that has claimed the partition.
+	allObjects
 )
 
 // job is the recovery of one log.
 type job struct {
 	*walbridgev1.LocalLog
+	// index is the position of the log in the request. It identifies the log in responses.
 	index     uint32
 	partition fence.Partition
 	claim     fence.Claim
-	history   fence.History
-	scope     scope
-	send      Send
+	// history is the partition's history after the claim was written.
+	history fence.History
+	scope   scope
+	send    Send
 
-	plan      plan
+	plan plan
+	// committed is the offset below which records may have been acknowledged.
 	committed int64
 	// unread has the records that remain to be sent.
-	unread   catalog.Selection
+	unread catalog.Selection
+	// finished is set once the job has succeeded or failed.
 	finished bool
-	// isWaiting is set if the job has succeeded, and its last response waits for the record of a release or resumption.
+	// isWaiting is set if the job has succeeded, but its last response must wait until a marker records that durable acks
+	// end or begin again.
 	isWaiting bool
 }
 
-// Recover implements ReadTails of wal.proto. Every topic_id must have 16 bytes.
+// Recover implements ReadTails of wal.proto. Every topic_id must have 16 bytes. The failure of a single log is sent as a
+// response, and is not an error.
 func (r *Recoverer) Recover(ctx context.Context, logs []*walbridgev1.LocalLog, send Send) error {
 	var jobs []*job
-	for i, l := range logs {
-		j := &job{
-			LocalLog: l, index: uint32(i), send: send,
-			partition: fence.Partition{TopicID: [16]byte(l.GetTopicId()), ID: l.GetPartition()},
-			claim: fence.Claim{
-				LeaderEpoch: l.GetLeaderEpoch(), Broker: r.opts.Guard.ID, BrokerEpoch: l.GetBrokerEpoch(),
-				HighWatermark: l.GetHighWatermark(),
-			},
-		}
-		jobs = append(jobs, j)
+	for i, log := range logs {
+		jobs = append(jobs, r.newJob(uint32(i), log, send))
 	}
 	jobs, err := r.skipUnclaimed(ctx, jobs)
 	if err != nil {
 		return err
 	}
+	if err := r.claimPartitions(ctx, jobs); err != nil {
+		return err
+	}
+	// The cheapest scope comes first, because recoverBatch may move a job to the widest scope.
+	for _, s := range []scope{noObjects, recentObjects, allObjects} {
+		batch := filterJobs(jobs, func(j *job) bool { return j.scope == s })
+		recoverErr := r.recoverBatch(quorum.Bulk(ctx), s, batch)
+		finishErr := r.finishWaiting(ctx, batch) // Some jobs may have succeeded despite recoverErr.
+		if err := errors.Join(recoverErr, finishErr); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Recoverer) newJob(index uint32, log *walbridgev1.LocalLog, send Send) *job {
+	return &job{
+		LocalLog:  log,
+		index:     index,
+		send:      send,
+		partition: fence.Partition{TopicID: [16]byte(log.GetTopicId()), ID: log.GetPartition()},
+		claim: fence.Claim{
+			LeaderEpoch:   log.GetLeaderEpoch(),
+			Broker:        r.opts.Guard.ID,
+			BrokerEpoch:   log.GetBrokerEpoch(),
+			HighWatermark: log.GetHighWatermark(),
+		},
+	}
+}
+
+// claimPartitions fences the earlier leaders of the jobs' partitions, and sets each job's history and scope.
+func (r *Recoverer) claimPartitions(ctx context.Context, jobs []*job) error {
 	claims := map[fence.Partition]fence.Claim{}
 	for _, j := range jobs {
 		claims[j.partition] = j.claim
@@ -115,37 +160,51 @@ func (r *Recoverer) Recover(ctx context.Context, logs []*walbridgev1.LocalLog, s
 		j.history = histories[j.partition]
 		j.scope = j.narrowestScope()
 	}
-	for s := noObjects; s <= allObjects; s++ {
-		batch := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.scope != s })
-		if err := errors.Join(r.recoverBatch(quorum.Bulk(ctx), s, batch), r.finishWaiting(ctx, batch)); err != nil {
-			return err
-		}
-	}
 	return nil
 }
 
-// skipUnclaimed finishes the optional jobs whose partitions have no durable acks, and returns the others.
+// filterJobs returns a new slice with the jobs that keep accepts.
+func filterJobs(jobs []*job, keep func(*job) bool) []*job {
+	var kept []*job
+	for _, j := range jobs {
+		if keep(j) {
+			kept = append(kept, j)
+		}
+	}
+	return kept
+}
+
+func (j *job) isUnfinished() bool { return !j.finished }
+
+// skipUnclaimed finishes the jobs with only_if_claimed whose partitions have no durable acks, and returns the others.
 func (r *Recoverer) skipUnclaimed(ctx context.Context, jobs []*job) ([]*job, error) {
 	err := forEach(jobs, func(j *job) error {
 		if !j.GetOnlyIfClaimed() {
 			return nil
 		}
-		h, err := r.opts.Guard.History(ctx, j.partition)
-		if j.finished = err == nil && (len(h.Claims) == 0 || h.IsReleased() && !j.GetHasStaleReplica()); j.finished {
+		history, err := r.opts.Guard.History(ctx, j.partition)
+		if err != nil {
+			return err
+		}
+		wasNeverClaimed := len(history.Claims) == 0
+		isReleasedWithoutFailover := history.IsReleased() && !j.GetHasStaleReplica()
+		if wasNeverClaimed || isReleasedWithoutFailover {
+			j.finished = true
 			return j.sendDone()
 		}
-		return err
+		return nil
 	})
-	return slices.DeleteFunc(jobs, func(j *job) bool { return j.finished }), err
+	return filterJobs(jobs, (*job).isUnfinished), err
 }
 
 // finishWaiting records that durable acks end or begin again, and then sends the last responses.
 func (r *Recoverer) finishWaiting(ctx context.Context, jobs []*job) error {
 	return forEach(jobs, func(j *job) error {
-		record := r.opts.Guard.Resume
 		if !j.isWaiting {
 			return nil
-		} else if j.GetRelease() {
+		}
+		record := r.opts.Guard.Resume
+		if j.GetRelease() {
 			record = r.opts.Guard.Release
 		}
 		if err := record(ctx, j.partition, j.history); err != nil {
@@ -165,90 +224,119 @@ func forEach(jobs []*job, step func(*job) error) error {
 	return group.Wait()
 }
 
+// isFirstClaim reports whether the job's own claim is the only one that the partition has ever had.
 func (j *job) isFirstClaim() bool {
 	return !slices.ContainsFunc(j.history.Claims, func(c fence.Claim) bool { return c != j.claim })
 }
 
+// narrowestScope returns the smallest scope that contains every acknowledged record which the local log may lack.
 func (j *job) narrowestScope() scope {
-	c := j.GetCheckpoint()
 	if len(j.GetGaps()) > 0 {
 		return allObjects
 	}
-	if c == nil {
-		// Without another claim no ack was durable. An empty log may have a backup from before durable acks.
-		if j.isFirstClaim() && (j.GetLeaderEpoch() == 0 || j.GetEndOffset() > j.GetStartOffset()) {
+	checkpoint := j.GetCheckpoint()
+	if checkpoint == nil {
+		// Without another claim, no acknowledgment has depended on the store. But an empty log of a partition that has
+		// had earlier leaders may have a backup from before durable acks.
+		isNewPartition := j.GetLeaderEpoch() == 0
+		hasRecords := j.GetEndOffset() > j.GetStartOffset()
+		if j.isFirstClaim() && (isNewPartition || hasRecords) {
 			return noObjects
 		}
 		return allObjects
 	}
-	s := noObjects // The checkpoint is exact if this process wrote it and has led ever since.
-	for _, o := range j.history.Claims {
-		switch {
-		case o.LeaderEpoch < c.GetLeaderEpoch():
-		case o.Broker != j.claim.Broker:
-			return allObjects
-		case o.BrokerEpoch != c.GetBrokerEpoch():
-			s = recentObjects
+	// The checkpoint is exact if this broker process wrote it and has led the partition ever since.
+	narrowest := noObjects
+	for _, claim := range j.history.Claims {
+		if claim.LeaderEpoch < checkpoint.GetLeaderEpoch() {
+			continue
+		}
+		if claim.Broker != j.claim.Broker {
+			return allObjects // Another broker has led the partition since the checkpoint.
+		}
+		if claim.BrokerEpoch != checkpoint.GetBrokerEpoch() {
+			narrowest = recentObjects // This broker has restarted since the checkpoint.
 		}
 	}
-	return s
+	return narrowest
 }
 
-// recoverBatch recovers logs from the objects of one scope, or widens their scope if those do not suffice.
+// recoverBatch recovers logs from the objects of one scope. If those objects do not suffice for a log, it changes the
+// job's scope to allObjects and leaves the job unfinished.
 func (r *Recoverer) recoverBatch(ctx context.Context, s scope, jobs []*job) error {
-	found := &scan{pins: &catalog.Pins{}}
+	found := &scanResult{pins: &catalog.Pins{}}
 	if s != noObjects && len(jobs) > 0 {
 		err := r.scans.Acquire(ctx, 1)
 		if err != nil {
 			return err
 		}
 		defer r.scans.Release(1)
-		if found, err = r.scan(ctx, s, jobs); err != nil {
+		found, err = r.scan(ctx, s, jobs)
+		if err != nil {
 			return err
 		}
 	}
-	var reading []*job
+	var jobsWithTail []*job
 	for _, j := range jobs {
 		stored := found.describe(j)
 		j.plan = reconcile(j.local(), stored)
 		j.committed = max(stored.committed, j.plan.acked)
-		if s != allObjects && (len(j.plan.lost) > 0 || j.plan.end < j.GetCheckpoint().GetEndOffset()) {
+		lacksRecords := len(j.plan.lost) > 0 || j.plan.end < j.GetCheckpoint().GetEndOffset()
+		if lacksRecords && s != allObjects {
 			j.scope = allObjects
 			continue
 		}
 		if len(j.plan.tail) > 0 {
 			j.unread = catalog.Selection{
-				Log: found.logs[j.partition], Range: storedlog.Range{First: j.plan.tail[0].First, Last: j.plan.end - 1},
+				Log:   found.logs[j.partition],
+				Range: storedlog.Range{First: j.plan.tail[0].First, Last: j.plan.end - 1},
 			}
 		}
 		if err := r.begin(ctx, j); err != nil {
 			return err
 		}
 		if !j.finished {
-			reading = append(reading, j)
+			jobsWithTail = append(jobsWithTail, j)
 		}
 	}
-	// Partitions share objects, so reading them together is much cheaper. After an error, read each on its own.
-	if r.read(ctx, reading...) == nil {
+	return r.sendTails(ctx, jobsWithTail)
+}
+
+// sendTails sends the tails of the jobs. Partitions share objects, so reading them together is much cheaper. After an
+// error, sendTails reads each remaining log on its own, so that the error fails only the affected logs.
+func (r *Recoverer) sendTails(ctx context.Context, jobs []*job) error {
+	if r.read(ctx, jobs...) == nil {
 		return nil
 	}
-	failures := 0
-	for _, j := range reading {
-		if err := r.read(ctx, j); err == nil {
-			failures = 0
-		} else if failures++; failures == maxFailures || j.finish(err) != nil {
-			return err
+	consecutiveFailures := 0
+	for _, j := range jobs {
+		readErr := r.read(ctx, j)
+		if readErr == nil {
+			consecutiveFailures = 0
+			continue
+		}
+		consecutiveFailures++
+		if consecutiveFailures == maxFailures {
+			return readErr
+		}
+		if sendErr := j.fail(readErr); sendErr != nil {
+			return readErr
 		}
 	}
 	return nil
 }
 
+// local describes the job's log as the input of reconcile.
 func (j *job) local() localLog {
+	isReleasedByOtherBroker := j.history.IsReleased() && j.history.ReleasedBy != j.claim.Broker
 	l := localLog{
-		start: j.GetStartOffset(), end: j.GetEndOffset(), durableEnd: j.GetCheckpoint().GetMatchingEndOffset(),
-		isFirstClaim: j.isFirstClaim(), isTakeover: j.GetHasStaleReplica() && j.GetLeaderEpoch() > 0,
-		mayLackAcks: j.GetStaleReplicaLacksDurableAcks() || j.history.IsReleased() && j.history.ReleasedBy != j.claim.Broker,
-		isReleased:  j.history.IsReleased(),
+		start:        j.GetStartOffset(),
+		end:          j.GetEndOffset(),
+		durableEnd:   j.GetCheckpoint().GetMatchingEndOffset(),
+		isFirstClaim: j.isFirstClaim(),
+		isTakeover:   j.GetHasStaleReplica() && j.GetLeaderEpoch() > 0,
+		mayLackAcks:  j.GetStaleReplicaLacksDurableAcks() || isReleasedByOtherBroker,
+		isReleased:   j.history.IsReleased(),
 	}
 	for _, e := range j.GetLineage() {
 		l.epochs = append(l.epochs, storedlog.Epoch{Epoch: e.GetEpoch(), Start: e.GetStartOffset()})
@@ -259,59 +347,83 @@ func (j *job) local() localLog {
 	return l
 }
 
-// begin sends the truncation, and finishes the job if the tail is empty.
+// begin checks the job's plan and sends the truncation. It finishes the job if the check fails or the tail is empty.
 func (r *Recoverer) begin(ctx context.Context, j *job) error {
-	p, err := j.plan, j.history.Check(j.claim)
-	reason := "not stored"
-	if p.isOpenEnded || p.end == 0 {
-		reason = "and possibly later ones: the previous leader may not have had durable acks"
-	}
-	for _, lost := range p.lost {
-		if err == nil {
-			err = r.lose(ctx, j, lost, reason)
+	if failure := r.checkPlan(ctx, j); failure != nil {
+		if errors.Is(failure, errLoss) {
+			if err := r.preserveEvidence(ctx, j); err != nil {
+				return err
+			}
 		}
+		return j.fail(failure)
 	}
-	if err == nil {
-		err = r.checkReplacement(ctx, j)
-	}
-	isTransient := j.isFirstClaim() || j.GetStaleReplicaLacksDurableAcks()
-	if errors.Is(err, errLoss) && isTransient && p.acked > j.claim.HighWatermark {
-		// The next leader epoch lacks this evidence, and must not take these records for unacknowledged.
-		claim := j.claim
-		claim.HighWatermark = p.acked
-		if _, failure := r.opts.Guard.Claim(ctx, map[fence.Partition]fence.Claim{j.partition: claim}); failure != nil {
-			return failure
-		}
-	}
-	if err != nil {
-		return j.finish(err)
-	}
-	if p.restart || p.from < j.GetEndOffset() || len(p.tail) > 0 {
-		m := &walbridgev1.ReadTailsResponse{Log: j.index, StartOffset: &p.from, Restart: p.restart}
-		if err := j.send(m); err != nil {
+	p := j.plan
+	changesLog := p.restart || p.from < j.GetEndOffset() || len(p.tail) > 0
+	if changesLog {
+		response := &walbridgev1.ReadTailsResponse{Log: j.index, StartOffset: &p.from, Restart: p.restart}
+		if err := j.send(response); err != nil {
 			return err
 		}
 	}
 	if len(p.tail) == 0 {
-		return j.finish(nil)
+		return j.succeed()
 	}
 	return nil
 }
 
-// checkReplacement reads the stored records that replace local ones in the repair of a gap. Only a read detects
-// corruption, and after the truncation the intact copy would be gone.
-func (r *Recoverer) checkReplacement(ctx context.Context, j *job) error {
-	replaced, ok := j.unread.Intersect(storedlog.Range{First: j.plan.from, Last: j.GetEndOffset() - 1})
-	if !ok || len(j.plan.tail) == 0 || len(j.GetGaps()) == 0 || j.GetAcceptLoss() {
+// checkPlan returns an error if the local log must not be changed: a later leader has claimed the partition, or the plan
+// loses committed records and no operator has accepted that.
+func (r *Recoverer) checkPlan(ctx context.Context, j *job) error {
+	if err := j.history.Check(j.claim); err != nil {
+		return err
+	}
+	reason := "not stored"
+	if j.plan.isOpenEnded || j.plan.end == 0 {
+		reason = "and possibly later ones: the previous leader may not have had durable acks"
+	}
+	for _, lost := range j.plan.lost {
+		if err := r.handleLoss(ctx, j, lost, reason); err != nil {
+			return err
+		}
+	}
+	return r.checkReplacement(ctx, j)
+}
+
+// preserveEvidence writes another claim with a higher high watermark, if a loss was detected by evidence that the next
+// leader epoch will lack: that this is the first claim, or how the previous leader was registered. The next recovery
+// would otherwise take the lost records for unacknowledged.
+func (r *Recoverer) preserveEvidence(ctx context.Context, j *job) error {
+	isEvidenceTransient := j.isFirstClaim() || j.GetStaleReplicaLacksDurableAcks()
+	if !isEvidenceTransient || j.plan.acked <= j.claim.HighWatermark {
 		return nil
 	}
-	ended := false
+	claim := j.claim
+	claim.HighWatermark = j.plan.acked
+	_, err := r.opts.Guard.Claim(ctx, map[fence.Partition]fence.Claim{j.partition: claim})
+	return err
+}
+
+// checkReplacement reads the stored records that replace local records in the repair of a gap. Only a read detects
+// corruption, and after the truncation the intact local copy would be gone.
+func (r *Recoverer) checkReplacement(ctx context.Context, j *job) error {
+	if len(j.plan.tail) == 0 || len(j.GetGaps()) == 0 || j.GetAcceptLoss() {
+		return nil
+	}
+	truncated := storedlog.Range{First: j.plan.from, Last: j.GetEndOffset() - 1}
+	replaced, ok := j.unread.Intersect(truncated)
+	if !ok {
+		return nil
+	}
+	hasLogEnded := false
 	selections := []catalog.Selection{{Log: j.unread.Log, Range: replaced}}
 	return catalog.ReadBatches(ctx, r.opts.Store, selections, func(_ int, c catalog.Chunk) error {
-		if ended = ended || j.wasInFlight(c); ended || c.Lost == nil {
+		if j.wasInFlight(c) {
+			hasLogEnded = true
+		}
+		if hasLogEnded || c.Lost == nil {
 			return nil
 		}
-		return r.lose(ctx, j, c.Range, c.Lost.Error())
+		return r.handleLoss(ctx, j, c.Range, c.Lost.Error())
 	})
 }
 
@@ -323,7 +435,7 @@ func (j *job) wasInFlight(c catalog.Chunk) bool {
 
 // read sends the unread records of the unfinished jobs, and finishes them unless it returns an error.
 func (r *Recoverer) read(ctx context.Context, jobs ...*job) error {
-	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.finished })
+	jobs = filterJobs(jobs, (*job).isUnfinished)
 	var selections []catalog.Selection
 	for _, j := range jobs {
 		selections = append(selections, j.unread)
@@ -334,66 +446,90 @@ func (r *Recoverer) read(ctx context.Context, jobs ...*job) error {
 		}
 		return r.sendChunk(ctx, jobs[i], c)
 	})
-	for _, j := range jobs {
-		if err == nil && !j.finished {
-			err = j.finish(errors.New("the stored records have changed since they were listed"))
-		}
+	if err != nil {
+		return err
 	}
-	return err
-}
-
-func (r *Recoverer) sendChunk(ctx context.Context, j *job, c catalog.Chunk) error {
-	switch {
-	case c.Lost == nil:
-	case j.wasInFlight(c):
-		return j.finish(nil)
-	default:
-		if err := r.lose(ctx, j, c.Range, c.Lost.Error()); err != nil {
-			return j.finish(err)
-		}
-	}
-	for chunk := range slices.Chunk(c.Batches, chunkBytes) {
-		m := &walbridgev1.ReadTailsResponse{Log: j.index, Chunk: chunk, Crc32C: backends.Checksum(chunk)}
-		if err := j.send(m); err != nil {
+	for _, j := range filterJobs(jobs, (*job).isUnfinished) {
+		if err := j.fail(errors.New("the stored records have changed since they were listed")); err != nil {
 			return err
 		}
-	}
-	if j.unread.First = c.Last + 1; c.Last >= j.unread.Last {
-		return j.finish(nil)
 	}
 	return nil
 }
 
-// finish sends the last response for a log, or leaves that to finishWaiting. It returns an error only if sending fails.
-func (j *job) finish(failure error) error {
-	j.finished = true
-	if failure != nil {
-		return j.send(&walbridgev1.ReadTailsResponse{Log: j.index, Error: failure.Error(), DataLoss: errors.Is(failure, errLoss)})
+// sendChunk sends the records of a chunk. It finishes the job after the last chunk, at an upload that was in flight, or
+// at a loss that no operator has accepted.
+func (r *Recoverer) sendChunk(ctx context.Context, j *job, c catalog.Chunk) error {
+	if j.wasInFlight(c) {
+		return j.succeed()
 	}
-	if j.isWaiting = j.GetRelease() || j.history.IsReleased(); j.isWaiting {
+	if c.Lost != nil {
+		if err := r.handleLoss(ctx, j, c.Range, c.Lost.Error()); err != nil {
+			return j.fail(err)
+		}
+	}
+	for piece := range slices.Chunk(c.Batches, chunkBytes) {
+		response := &walbridgev1.ReadTailsResponse{Log: j.index, Chunk: piece, Crc32C: backends.Checksum(piece)}
+		if err := j.send(response); err != nil {
+			return err
+		}
+	}
+	j.unread.First = c.Last + 1
+	if c.Last >= j.unread.Last {
+		return j.succeed()
+	}
+	return nil
+}
+
+// fail finishes the job, and sends the failure as its last response. It returns an error only if sending fails.
+func (j *job) fail(failure error) error {
+	j.finished = true
+	return j.send(&walbridgev1.ReadTailsResponse{
+		Log:      j.index,
+		Error:    failure.Error(),
+		DataLoss: errors.Is(failure, errLoss),
+	})
+}
+
+// succeed finishes the job and sends its last response. If durable acks end or begin again with this recovery, it leaves
+// the response to finishWaiting. It returns an error only if sending fails.
+func (j *job) succeed() error {
+	j.finished = true
+	j.isWaiting = j.GetRelease() || j.history.IsReleased()
+	if j.isWaiting {
 		return nil
 	}
 	return j.sendDone()
 }
 
+// sendDone sends the last response of a successful job.
 func (j *job) sendDone() error {
-	m := &walbridgev1.ReadTailsResponse{Log: j.index, Done: true}
-	for _, d := range j.plan.durable[:min(len(j.plan.durable), maxRanges)] {
-		m.Durable = append(m.Durable, &walbridgev1.OffsetRange{First: d.First, Last: d.Last})
+	durable := j.plan.durable
+	if len(durable) > maxRanges {
+		durable = durable[:maxRanges]
 	}
-	return j.send(m)
+	response := &walbridgev1.ReadTailsResponse{Log: j.index, Done: true}
+	for _, offsets := range durable {
+		response.Durable = append(response.Durable, &walbridgev1.OffsetRange{First: offsets.First, Last: offsets.Last})
+	}
+	return j.send(response)
 }
 
-// lose returns an error that wraps errLoss, unless an operator has accepted the loss.
-func (r *Recoverer) lose(ctx context.Context, j *job, gap storedlog.Range, reason string) error {
+// handleLoss returns an error that wraps errLoss for a range of committed offsets that cannot be recovered. If an
+// operator has accepted the loss, handleLoss logs it and records it in the buckets instead.
+func (r *Recoverer) handleLoss(ctx context.Context, j *job, gap storedlog.Range, reason string) error {
 	if !j.GetAcceptLoss() {
 		return fmt.Errorf("%w: offsets %d to %d (%s)", errLoss, gap.First, gap.Last, reason)
 	}
 	r.opts.Logger.Error("data loss: recovering an RF=1 partition without committed records, as an operator accepted",
 		"partition", j.partition.String(), "first_offset", gap.First, "last_offset", gap.Last, "err", reason)
-	end := j.plan.end
-	if gap.Last+1 >= end { // The log ends at the gap.
-		end = min(end, gap.First)
+	logEnd := j.plan.end
+	if gap.Last+1 >= logEnd { // No record follows the gap, so the log ends where the gap starts.
+		logEnd = min(logEnd, gap.First)
 	}
-	return r.opts.Guard.AcceptLoss(ctx, j.partition, j.GetLeaderEpoch(), min(max(j.committed, gap.Last+1), end))
+	// The new high watermark covers the gap, so that no later recovery takes the gap for the end of the log. It cannot
+	// exceed the log end offset.
+	committed := max(j.committed, gap.Last+1)
+	committed = min(committed, logEnd)
+	return r.opts.Guard.AcceptLoss(ctx, j.partition, j.GetLeaderEpoch(), committed)
 }

@@ -10,73 +10,109 @@ import (
 	"github.com/walbridge/walbridge/server/wal/rf1/fence"
 )
 
-// scan is the content of the objects of one scope.
-type scan struct {
+// scanResult describes the content of the objects of one scope.
+type scanResult struct {
 	logs map[fence.Partition]*catalog.Log
 	pins *catalog.Pins
 	// hasCorrupt is set if an object is corrupt in all buckets. It may have held records of any partition.
 	hasCorrupt bool
 }
 
-func (r *Recoverer) scan(ctx context.Context, s scope, jobs []*job) (*scan, error) {
-	wanted, brokers := map[fence.Partition]bool{}, map[int32]bool{r.opts.Guard.ID: true}
-	var oldest *frame.ObjectID
-	for _, j := range jobs {
-		wanted[j.partition] = true
-		if s == allObjects {
-			for _, c := range j.history.Claims {
-				brokers[c.Broker] = true
+// scan indexes the records of the jobs' partitions in the objects of a scope, which must not be noObjects.
+func (r *Recoverer) scan(ctx context.Context, s scope, jobs []*job) (*scanResult, error) {
+	brokers := map[int32]bool{r.opts.Guard.ID: true}
+	var oldest *frame.ObjectID // nil selects all objects of a broker
+	if s == allObjects {
+		for _, j := range jobs {
+			for _, claim := range j.history.Claims {
+				brokers[claim.Broker] = true
 			}
-			continue
 		}
-		x, err := frame.ParseExtent(j.GetCheckpoint().GetExtent())
+	} else {
+		var err error
+		oldest, err = oldestCheckpointObject(r.opts.Guard.Cluster, jobs)
 		if err != nil {
-			return nil, fmt.Errorf("checkpoint of partition %s: %w", j.partition, err)
-		}
-		if cluster := r.opts.Guard.Cluster; oldest == nil || x.Object.Name(cluster) < oldest.Name(cluster) {
-			oldest = &x.Object
-		}
-	}
-	cat := catalog.New(r.opts.Guard.Cluster, r.opts.Store, true, func(e *framev1.Entry) bool {
-		return wanted[fence.Partition{TopicID: [16]byte(e.GetTopicId()), ID: e.GetPartition()}]
-	})
-	for broker := range brokers {
-		if err := cat.ReadSince(ctx, broker, oldest, r.opts.MaxOpenTime); err != nil {
 			return nil, err
 		}
 	}
-	if cat.Corrupt > 0 {
+
+	isWanted := map[fence.Partition]bool{}
+	for _, j := range jobs {
+		isWanted[j.partition] = true
+	}
+	const unreplicatedOnly = true
+	index := catalog.New(r.opts.Guard.Cluster, r.opts.Store, unreplicatedOnly, func(e *framev1.Entry) bool {
+		return isWanted[fence.Partition{TopicID: [16]byte(e.GetTopicId()), ID: e.GetPartition()}]
+	})
+	for broker := range brokers {
+		if err := index.ReadSince(ctx, broker, oldest, r.opts.MaxOpenTime); err != nil {
+			return nil, err
+		}
+	}
+	if index.Corrupt > 0 {
 		r.opts.Logger.Warn("possible data loss: RF=1 objects are corrupt in all buckets",
-			"objects", cat.Corrupt, "first", cat.Problems[0].Object, "err", cat.Problems[0].Error)
+			"objects", index.Corrupt, "first", index.Problems[0].Object, "err", index.Problems[0].Error)
 	}
-	found := &scan{logs: map[fence.Partition]*catalog.Log{}, pins: cat.Pins, hasCorrupt: cat.Corrupt > 0}
-	for _, l := range cat.Logs() {
-		found.logs[fence.Partition{TopicID: l.TopicID, ID: l.ID}] = &l
+	result := &scanResult{logs: map[fence.Partition]*catalog.Log{}, pins: index.Pins, hasCorrupt: index.Corrupt > 0}
+	for _, log := range index.Logs() {
+		result.logs[fence.Partition{TopicID: log.TopicID, ID: log.ID}] = &log
 	}
-	return found, nil
+	return result, nil
 }
 
-// describe combines a partition's sections, claims and pin.
-func (s *scan) describe(j *job) (stored storedLog) {
-	pin := s.pins.Of(j.partition.TopicID, j.partition.ID)
-	if l := s.logs[j.partition]; l != nil {
-		stored = storedLog{
-			epochs: l.Epochs, start: l.Start, released: l.Released, offsets: l.Stored(), durable: l.Durable(),
+// oldestCheckpointObject returns the oldest of the objects that the jobs' checkpoints refer to.
+func oldestCheckpointObject(cluster string, jobs []*job) (*frame.ObjectID, error) {
+	var oldest *frame.ObjectID
+	for _, j := range jobs {
+		extent, err := frame.ParseExtent(j.GetCheckpoint().GetExtent())
+		if err != nil {
+			return nil, fmt.Errorf("checkpoint of partition %s: %w", j.partition, err)
 		}
-	} else if pin.GetLeaderEpoch() >= lastEpoch(j.local().usedEpochs()) { // All records may have expired.
+		if oldest == nil || extent.Object.Name(cluster) < oldest.Name(cluster) {
+			oldest = &extent.Object
+		}
+	}
+	return oldest, nil
+}
+
+// describe combines a partition's sections, claims and pin into the input of reconcile.
+func (s *scanResult) describe(j *job) storedLog {
+	var stored storedLog
+	pin := s.pins.Of(j.partition.TopicID, j.partition.ID)
+	log := s.logs[j.partition]
+	if log != nil {
+		stored = storedLog{
+			epochs:   log.Epochs,
+			start:    log.Start,
+			released: log.Released,
+			offsets:  log.Stored(),
+			durable:  log.Durable(),
+		}
+	} else if pin.GetLeaderEpoch() >= lastEpoch(j.local().usedEpochs()) {
+		// All records may have expired. Only the pin then shows where the log continues.
 		stored.start = pin.GetLogStartOffset()
 	}
-	stored.committed = j.history.Committed
-	if pin.GetLeaderEpoch() >= j.history.Accepted { // A leader reports pins only after its recovery.
-		stored.committed = max(stored.committed, pin.GetHighWatermark())
-	}
-	for _, c := range j.history.Claims {
-		if c.LeaderEpoch > j.history.Accepted {
-			stored.committed = max(stored.committed, c.HighWatermark)
-		}
-	}
-	if n := len(stored.offsets); n > 0 && s.hasCorrupt { // No gap can be taken for an upload that was in flight.
-		stored.committed = max(stored.committed, stored.offsets[n-1].First)
+	stored.committed = knownHighWatermark(j.history, pin)
+	if s.hasCorrupt && len(stored.offsets) > 0 {
+		// The corrupt object may have held the offsets of any gap, so no gap can be taken for an upload in flight.
+		lastRange := stored.offsets[len(stored.offsets)-1]
+		stored.committed = max(stored.committed, lastRange.First)
 	}
 	return stored
+}
+
+// knownHighWatermark returns the highest high watermark in a partition's claims and pin, which may be nil. It ignores
+// those from before the last loss that an operator accepted.
+func knownHighWatermark(history fence.History, pin *framev1.Pin) int64 {
+	highWatermark := history.Committed
+	// A leader reports pins only after its recovery, so a pin of the accepted epoch already reflects the loss.
+	if pin.GetLeaderEpoch() >= history.Accepted {
+		highWatermark = max(highWatermark, pin.GetHighWatermark())
+	}
+	for _, claim := range history.Claims {
+		if claim.LeaderEpoch > history.Accepted {
+			highWatermark = max(highWatermark, claim.HighWatermark)
+		}
+	}
+	return highWatermark
 }
