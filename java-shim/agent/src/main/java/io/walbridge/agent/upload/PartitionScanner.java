@@ -5,6 +5,7 @@ import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
 
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
@@ -27,7 +28,7 @@ final class PartitionScanner implements WorkerLoop.Step {
     private final Lane backlogLane;
     private final UploadMetrics metrics;
     private final LogThrottle throttle;
-    /** The partitions with unread records. The partition that has waited longest for a read comes first. */
+    /** The partitions with unread records. */
     private final Set<WalPartition> unread = new LinkedHashSet<>();
 
     /** The threads and the memory for one kind of read. */
@@ -89,15 +90,17 @@ final class PartitionScanner implements WorkerLoop.Step {
         }
     }
 
-    /** Divides the partitions among tasks, and moves them to the end of the waiting order. */
+    /**
+     * Divides the partitions among tasks. The lane's memory may suffice for only the first few partitions, so those that
+     * have waited longest since their last section come first.
+     */
     private void read(List<WalPartition> partitions, Lane lane, long firstAppendMs) {
+        long nowNanos = System.nanoTime();
+        partitions.sort(Comparator.comparingLong(partition -> partition.lastReadNanos() - nowNanos));
         policy.arrange(partitions);
         for (int from = 0; from < partitions.size(); from += limits.taskPartitions()) {
             int to = Math.min(from + limits.taskPartitions(), partitions.size());
-            List<WalPartition> group = partitions.subList(from, to);
-            submit(group, lane, firstAppendMs);
-            group.forEach(unread::remove);
-            unread.addAll(group);
+            submit(partitions.subList(from, to), lane, firstAppendMs);
         }
     }
 

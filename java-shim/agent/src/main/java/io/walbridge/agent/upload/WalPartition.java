@@ -36,6 +36,7 @@ public final class WalPartition {
     private long skippedTo = NO_OFFSET;
     /** The offset at which the last read ended, if that read reached the log end. */
     private volatile long caughtUpAt = NO_OFFSET;
+    private volatile long lastReadNanos = System.nanoTime();
     private volatile long backoffUntilNanos = System.nanoTime();
     private volatile boolean isDirty;
     private volatile boolean isStopped;
@@ -185,6 +186,11 @@ public final class WalPartition {
         return nextOffset == caughtUpAt;
     }
 
+    /** Returns when the last section was read, or else when this cursor was created, in System.nanoTime units. */
+    long lastReadNanos() {
+        return lastReadNanos;
+    }
+
     /** Delays the next read. */
     void backOff(Duration delay) {
         backoffUntilNanos = System.nanoTime() + delay.toNanos();
@@ -210,6 +216,7 @@ public final class WalPartition {
 
     /** Moves the cursor past a section. The reader calls it before it queues the section. */
     void sectionRead(WalSection section) {
+        lastReadNanos = System.nanoTime();
         pendingWork.incrementAndGet();
         synchronized (this) {
             // The cursor is elsewhere if it was rewound or skipped ahead during the read.

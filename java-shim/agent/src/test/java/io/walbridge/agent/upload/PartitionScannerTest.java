@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.upload;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.agent.broker.FakeBroker;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.worker.LogThrottle;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+import java.time.Duration;
+import java.util.Collection;
+import java.util.Random;
+
+/** Runs the scanner, its readers and the combiners' steps on the test's thread. */
+@Timeout(60)
+class PartitionScannerTest {
+    private static final int READ_BYTES = 1000;
+    private static final int BACKLOG_BYTES = 2 * READ_BYTES;
+    private static final int MAX_PAYLOAD = 100;
+
+    private final Random random = new Random(1);
+    private final FakeBroker broker = new FakeBroker();
+    private final DirtyPartitions dirtyPartitions = new DirtyPartitions();
+    private final SectionQueue queue = new SectionQueue(100);
+    private final MemoryBudget tailBudget = new MemoryBudget(READ_BYTES);
+    private final MemoryBudget backlogBudget = new MemoryBudget(BACKLOG_BYTES);
+    private final PartitionScanner scanner = new PartitionScanner(new NoWaits(),
+            new UploadEngine.Limits(1, 1, 128, READ_BYTES, READ_BYTES, 100, READ_BYTES, BACKLOG_BYTES), dirtyPartitions, queue,
+            new PartitionScanner.Lane(Runnable::run, tailBudget), new PartitionScanner.Lane(Runnable::run, backlogBudget),
+            new UploadMetrics(), new LogThrottle(Duration.ZERO));
+
+    /** Producers with durable acks may be waiting for such a partition, while other partitions upload their whole logs. */
+    @Test
+    void aPartitionThatFoundTheTailMemoryFullDoesNotWaitForOtherBacklogsToEnd() throws Exception {
+        FakePartition log = create(0, 1);
+        WalPartition tail = begin(log);
+        scanAndUpload();
+        assertTrue(tail.isCaughtUp());
+
+        int backlogs = 5;
+        for (int i = 1; i <= backlogs; i++) {
+            begin(create(i, 1000));
+        }
+        assertTrue(tailBudget.tryReserve(READ_BYTES));
+        log.append(random, MAX_PAYLOAD);
+        scanAndUpload();
+        assertFalse(tail.isCaughtUp());
+        tailBudget.release(READ_BYTES);
+
+        for (int i = 0; i <= backlogs; i++) {
+            scanAndUpload();
+        }
+        assertEquals(log.end(), tail.nextOffset());
+    }
+
+    private FakePartition create(int partition, int batches) {
+        FakePartition log = broker.create("topic", partition);
+        log.lead(0);
+        for (int i = 0; i < batches; i++) {
+            log.append(random, MAX_PAYLOAD);
+        }
+        return log;
+    }
+
+    private WalPartition begin(FakePartition log) {
+        WalPartition partition = new WalPartition(log.leader(), false, log.leader().epochHistory(), dirtyPartitions, 0);
+        partition.begin();
+        return partition;
+    }
+
+    /** Scans once, and finishes all sections. The scan must find records. */
+    private void scanAndUpload() throws InterruptedException {
+        scanner.runOnce();
+        for (WalSection section : queue.take(queuedBytes -> queuedBytes)) {
+            section.partition().sectionTaken();
+            section.releaseMemory();
+        }
+    }
+
+    private static final class NoWaits implements UploadPolicy {
+        @Override
+        public void refresh(long nowNanos) {}
+
+        @Override
+        public void limitBacklog(Collection<WalPartition> unread, long nowNanos) {}
+
+        @Override
+        public void linger(long scanStartNanos) {}
+
+        @Override
+        public Duration idleInterval() {
+            return Duration.ZERO;
+        }
+    }
+}
