@@ -45,11 +45,16 @@ class PartitionScannerTest {
         for (int i = 1; i <= backlogs; i++) {
             begin(create(i, 1000));
         }
-        assertTrue(tailBudget.tryReserve(READ_BYTES));
-        log.append(random, MAX_PAYLOAD);
         scanAndUpload();
+
+        // While the buckets stall, both lanes are full.
+        assertTrue(tailBudget.tryReserve(READ_BYTES));
+        assertTrue(backlogBudget.tryReserve(BACKLOG_BYTES));
+        log.append(random, MAX_PAYLOAD);
+        scanner.runOnce();
         assertFalse(tail.isCaughtUp());
         tailBudget.release(READ_BYTES);
+        backlogBudget.release(BACKLOG_BYTES);
 
         for (int i = 0; i <= backlogs; i++) {
             scanAndUpload();
