@@ -77,8 +77,6 @@ func (n *inspector) get(dir string) inspection {
 	return n.windows[dir]
 }
 
-// inspectWindows inspects the closed windows that are due, or all of them, newest first. It continues after failures
-// and returns the first.
 func (n *inspector) set(dir string, result inspection) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
