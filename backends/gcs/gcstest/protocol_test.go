@@ -27,7 +27,7 @@ func newClient(t *testing.T, o Options) *client {
 	s, err := Start(o)
 	require.NoError(t, err)
 	t.Cleanup(s.Stop)
-	conn, err := grpc.NewClient(s.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(s.Address(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
