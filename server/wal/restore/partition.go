@@ -268,7 +268,7 @@ func (w *Writer) writeGroup(ctx context.Context, finishing *errgroup.Group, logs
 		p := partitions[i]
 		if c.Lost != nil {
 			p.unreadable = append(p.unreadable, catalog.Gap{Range: c.Range, Reason: c.Lost.Error()})
-			return nil
+			return nil //nolint:nilerr // The result reports the gap, and the other records are still written.
 		}
 		if err := w.writeChunk(c, p.segments); err != nil {
 			return fmt.Errorf("%s: %w", p.log, err)
