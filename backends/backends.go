@@ -54,7 +54,8 @@ type Bucket interface {
 	Close() error
 }
 
-// Zone is a Bucket with the name that it has in errors, logs and metrics.
+// Zone is a Bucket with the name that it has in errors, logs and metrics. Usually the bucket serves one availability
+// zone, and has that zone's name. The regional archive bucket is a Zone too.
 type Zone struct {
 	Name   string
 	Bucket Bucket

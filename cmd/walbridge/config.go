@@ -91,9 +91,9 @@ func loadConfig(path string) (*config.Config, error) {
 	return c, nil
 }
 
-// openZones returns the zones' buckets for a command that accesses them without a daemon. Each bucket is opened on its
-// first use, so that the command can work with a quorum. A failing bucket causes a warning until ctx is done. The caller
-// must close the buckets.
+// openZones returns the configured buckets for a command that accesses them without a daemon. Each bucket is opened on
+// its first use, so that an unreachable bucket does not stop a command that needs only a quorum of them. Until ctx is
+// done, [watchBucket] prints a warning if a bucket fails. The caller must close the buckets.
 func openZones(ctx context.Context, zones []config.Zone) []backends.Zone {
 	const openTimeout = time.Minute
 	var opened []backends.Zone

@@ -30,7 +30,7 @@ No daemon or broker is needed. The argument is a bucket URL as in the configurat
 followed by an object name. JSON output has one line per object. The relay's encrypted sections are
 checked without their keys, which are never stored.
 
-Empty objects were pre-created but never written, which is normal. Exit code 3 means that an object is
+Empty objects were pre-warmed but never written, which is normal. Exit code 3 means that an object is
 corrupt or truncated.`,
 		Example: `  walbridge inspect file:///srv/walbridge/zone-a
   walbridge inspect --output json file:///srv/walbridge/zone-a | jq .frames[].entries[].topic`,
@@ -48,7 +48,8 @@ corrupt or truncated.`,
 	return cmd
 }
 
-// objectReport is one line of the JSON output.
+// objectReport is one line of the JSON output. An object is a sequence of frames, each of which was one write to the bucket.
+// docs/reference/format.md specifies frames, their entries, and the fields that the following types print.
 type objectReport struct {
 	Object string        `json:"object"`
 	State  string        `json:"state"` // ok, empty, or corrupt
@@ -68,7 +69,8 @@ type frameReport struct {
 	Entries     []entryReport `json:"entries"`
 }
 
-// entryReport describes an entry of a frame's index, which locates one partition's record batches in the frame.
+// entryReport describes an entry of a frame's index, which locates a section: one partition's record batches in
+// the frame.
 type entryReport struct {
 	Topic          string `json:"topic"`
 	TopicID        string `json:"topic_id"`
@@ -101,8 +103,9 @@ func inspect(ctx context.Context, w io.Writer, target string, output outputForma
 		return err
 	}
 	defer bucket.Close()
+	// A Zone is only a bucket with a name for messages. The bucket need not belong to an availability zone.
 	zone := backends.Zone{Name: backends.RedactURL(location.bucketURL), Bucket: bucket}
-	go watchBucket(ctx, zone)
+	go watchBucket(ctx, zone) // It prints a warning if the bucket does not respond.
 
 	run := inspection{zone: zone, depth: depth, output: output, w: w}
 	if location.name != "" {

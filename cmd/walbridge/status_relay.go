@@ -101,7 +101,7 @@ func flowReason(f *walbridgev1.RelayFlow) string {
 
 // addSelector adds what the replica selector avoids, if it is in use. The price is in dollars per GiB, or 0 if unknown.
 func (v *statusView) addSelector(c *walbridgev1.ClientTraffic, price float64) {
-	// These rates are in bytes per second. Without the selector, all of total would cross AZs.
+	// These rates are in bytes per second. Without the replica selector, all of total would cross AZs.
 	avoided := c.GetPerSecond().GetConsumedAvoided()
 	total := avoided + c.GetPerSecond().GetConsumedCrossAz()
 	unknown := c.GetPerSecond().GetUnknownZone()

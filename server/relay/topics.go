@@ -53,7 +53,7 @@ type topic struct {
 	eligibleBatchesPerSecond float64
 }
 
-// current returns the table, which is empty if the last report has expired.
+// current returns the table, which is empty if the agent's last traffic report has expired.
 func (t *topicTracker) current(now time.Time) *topicTable {
 	table := t.table.Load()
 	if table == nil || now.Sub(table.updated) >= reportTTL {

@@ -13,32 +13,36 @@ import (
 )
 
 const (
-	// maxIneligible limits the ineligible partitions kept from a report, so that the status fits in one message.
+	// maxIneligible limits the ineligible partitions kept from a report, so that the status fits in one message. A
+	// partition is ineligible if it is selected for the backup but cannot be uploaded, as in a compacted topic.
 	maxIneligible = 1000
-	// maxReportAge is the longest gap between the reports of an agent with durable acks. After a longer gap, the daemon
-	// counts as unhealthy.
+	// maxReportAge is the longest gap between the reports of an agent with durable acks. After a longer gap, the status
+	// is marked as blocked, and the daemon counts as unhealthy.
 	maxReportAge = time.Minute
 	// mismatchTTL is how long the status shows an identity mismatch. Agents report every 10 seconds.
 	mismatchTTL = time.Minute
-	// unsupportedTTL is how long the status shows unsupported features. They must expire, because the agent never sends
-	// an empty list.
+	// unsupportedTTL is how long the status shows unsupported features. The agent repeats them every 10 seconds, and
+	// sends no list if it has none. So only their expiry removes them from the status.
 	unsupportedTTL = 30 * time.Second
 )
 
-// agentState holds the latest report of the broker's agent.
+// agentState holds what the broker's agent has last sent to [Service.ReportAgent]: its report, which is the status of the
+// backup and of durable acks, and its unsupported features.
 type agentState struct {
 	mu sync.Mutex
-	// report is the latest report, without its pins. It is nil until the agent has reported.
+	// report is the latest report, without its retention pins. It is nil until the agent has reported.
 	report     *walbridgev1.AgentReport
 	reportedAt time.Time
 	// ineligibleCount is the number of ineligible partitions in the report, before it was cut to maxIneligible.
 	ineligibleCount int
-	// pins are those of the latest report that had any.
+	// pins are the retention pins of the latest report that had any. A pin is the first offset of a partition that GC must
+	// retain (ADR 33).
 	pins *walbridgev1.RetentionPins
 	// unsupported lists the features that the agent cannot provide on this broker.
 	unsupported   []*walbridgev1.UnsupportedFeature
 	unsupportedAt time.Time
-	// mismatch describes the last rejection of another broker.
+	// mismatch describes the last request that [Service.checkIdentity] rejected, because it came from a broker that this
+	// daemon does not serve.
 	mismatch string
 	// rejectedAt has the time of the last rejection of each kind.
 	rejectedAt map[mismatchKind]time.Time
@@ -50,7 +54,8 @@ type mismatchKind struct{ cluster, broker bool }
 // isMatch reports whether no part differs.
 func (k mismatchKind) isMatch() bool { return !k.cluster && !k.broker }
 
-// ReportAgent records the unsupported features or the report for GetStatus and metrics, and retention pins for GC.
+// ReportAgent records a request, which has either the agent's report or its unsupported features. GetStatus and the
+// metrics show what was recorded, and GC uses the report's retention pins.
 func (s *Service) ReportAgent(
 	_ context.Context, r *walbridgev1.ReportAgentRequest,
 ) (*walbridgev1.ReportAgentResponse, error) {
@@ -98,8 +103,8 @@ func (a *agentState) recordUnsupported(features []*walbridgev1.UnsupportedFeatur
 	a.unsupportedAt = time.Now()
 }
 
-// recordMismatch records that another broker was rejected. It reports whether this is the first mismatch of its kind
-// within mismatchTTL.
+// recordMismatch records that a request was rejected for its cluster id or broker id. It reports whether this is the first
+// mismatch of its kind within mismatchTTL.
 func (a *agentState) recordMismatch(kind mismatchKind, reason string) (first bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

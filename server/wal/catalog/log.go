@@ -21,7 +21,7 @@ type Log struct {
 	// consecutive sections and does not locate them: its Object is the object with the last section of the same leader
 	// state. Use ReadBatches to read the records.
 	Sections []storedlog.Section
-	// Released is the first offset that the leader's pin retains, or 0. GC may have deleted earlier records.
+	// Released is the first offset that the leader's retention pin retains, or 0. GC may have deleted earlier records.
 	Released int64
 
 	// spans locates the offsets for ReadBatches. It is sorted by first offset.

@@ -23,8 +23,8 @@ type Usage struct {
 	Bytes   int64 `json:"bytes"`
 }
 
-// Purge is a planned deletion of a broker's data. It ignores retention and pins, and so can delete the only copy of
-// RF=1 data. It must run only on an operator's request.
+// Purge is a planned deletion of a broker's data. It ignores the retention time and the retention pins, and so can
+// delete the only copy of RF=1 data. It must run only on an operator's request.
 type Purge struct {
 	// Usage describes the data to delete, by ascending incarnation.
 	Usage     []Usage

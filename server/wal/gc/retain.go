@@ -227,7 +227,7 @@ func (c *Collector) summarizeExactly(ctx context.Context, w *catalog.Window) (*c
 	return summary, nil
 }
 
-// windowContent divides the sections of a window into those that the pins retain and those that they do not.
+// windowContent divides the sections of a window into those that the retention pins keep, and the others.
 type windowContent struct {
 	pinnedBytes, expiredBytes float64
 	// reason names one of the pinned sections. It is empty if there is none.

@@ -17,7 +17,7 @@ type Status struct {
 	Zones []ZoneStatus
 	// PendingWindows is the number of windows waiting to be archived.
 	PendingWindows int
-	// WindowErr is non-nil while the pins are unreadable, or a window cannot be summarized, compacted or deleted.
+	// WindowErr is non-nil while the retention pins are unreadable, or a window cannot be summarized, compacted or deleted.
 	WindowErr error
 }
 

@@ -43,7 +43,8 @@ func Logs(c *catalog.Catalog) (logs []Log) {
 	return logs
 }
 
-// EmptyLog returns the log of a partition without stored records. It continues at the pin's log start offset.
+// EmptyLog returns the log of a partition without stored records. It continues at the log start offset of
+// the partition's retention pin.
 func EmptyLog(p catalog.Partition, pin *framev1.Pin) Log {
 	l := catalog.Log{Partition: p, Released: pin.GetFirstRequiredOffset()}
 	l.Start = pin.GetLogStartOffset()

@@ -17,7 +17,7 @@ func (in *Input) isPossible(action Action) bool {
 	return !needsFeature || len(in.Agents.DisabledReasons(feature)) == 0
 }
 
-// disabledFeatureNotes explains why agents count no traffic, or cannot run the selector or the relay.
+// disabledFeatureNotes explains why agents count no traffic, or cannot run the replica selector or the relay.
 func (in *Input) disabledFeatureNotes() []string {
 	var notes []string
 	for _, group := range groupByReason(in.Agents.AccountingOff) {

@@ -88,7 +88,7 @@ func (s *state) addConsumption(whole flow) {
 	fromFollowersShare := whole.rates.Share(ledger.AvoidedBytes, ledger.RecordBytes)
 	fromLeadersShare := max(0, 1-leaderOnlyShare-fromFollowersShare)
 
-	// The first part went to instances that the selector cannot redirect.
+	// The first part went to instances that the replica selector cannot redirect.
 	leaderOnly := flow{Key: whole.Key, rates: whole.rates.Times(leaderOnlyShare)}
 	s.divide(leaderOnly, ledIn(whole.BrokerZone))
 

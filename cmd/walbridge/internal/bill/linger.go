@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// lingerMS is the recommended linger.ms. It must equal the value for which the agents count mergeable batches.
+	// lingerMS is the recommended linger.ms. A batch is mergeable if a producer with this setting would have appended it to
+	// its predecessor. The agents count such batches, so the value must equal their LingerModel.LINGER_MILLIS.
 	lingerMS = 100
 	// batchHeaderBytes is the size of a record batch without any records.
 	batchHeaderBytes = 61

@@ -65,7 +65,7 @@ type problemTraffic struct {
 	unknown namedCosts
 	// brokerlessZones has the cost of the clients in zones that have no broker, by zone.
 	brokerlessZones namedCosts
-	// leaderOnly has the cost of the consumers that the selector cannot move to a follower, by application.
+	// leaderOnly has the cost of the consumers that the replica selector cannot move to a follower, by application.
 	leaderOnly namedCosts
 }
 

@@ -10,11 +10,13 @@ import (
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// relayEstimator implements [bill.RelayEstimator].
+// relayEstimator estimates what the relay saves on the selected topics, which are those that the operator has chosen for the
+// relay, or would save on the topics that it recommends. It implements [bill.RelayEstimator].
 type relayEstimator struct {
 	// isEnabled is set if the relay was enabled on all brokers during the measurement.
 	isEnabled bool
-	// setups has the setups to choose from. If the relay is enabled, the choice has been made, and there is only one.
+	// setups has the combinations of storage class and latency target to choose from. If the relay is enabled, the choice
+	// has been made, and there is only one.
 	setups []relaySetup
 }
 
@@ -58,7 +60,7 @@ func (r relayEstimator) Recommended(cluster model.Cluster) bill.RelayEstimate {
 	maps.Copy(routing, cluster.Routing)
 	for _, partition := range partitions {
 		if best.savedBy(partition) > 0 {
-			routing[partition.Topic] = model.RoutingListed
+			routing[partition.Topic] = model.RoutingListed // As if the topic were in walbridge.relay.topics.
 		}
 	}
 	cluster.Routing = routing

@@ -23,10 +23,13 @@ const (
 )
 
 // follower models a follower broker in another AZ, with one replica fetcher. It has one Fetch in flight at a time.
+//
+// A follower normally reads records from a bucket. Otherwise the leader sends them in its Fetch response: inline while the
+// follower uses the relay, and directly during a cooldown. The trial counts both as inline bytes.
 type follower struct {
 	id     int32
 	relay  *relay.Relay
-	totals *replication
+	totals *followerTotals
 	meter  *meter
 	// queue holds the objects that the follower waits for, oldest first. The leader closes it.
 	queue chan *object
@@ -39,18 +42,22 @@ type follower struct {
 	// cooldown is the length of the latest period of direct fetches, and directUntil is its end.
 	cooldown    time.Duration
 	directUntil time.Time
-	// rounds and failedBytes are collected for the next traffic report. A round is the duration of a successful fetch,
-	// in microseconds.
-	rounds      []uint32
+	// rounds has the duration of each successful fetch since the last takeReport, in microseconds. It models the relay's
+	// round, which is the time from a response with pointers to the follower's next request.
+	rounds []uint32
+	// failedBytes is the size of the responses whose pointers could not be read since the last takeReport.
 	failedBytes uint64
 }
 
-func newFollower(id int32, r *relay.Relay, totals *replication, m *meter) *follower {
+func newFollower(id int32, r *relay.Relay, totals *followerTotals, m *meter) *follower {
 	return &follower{id: id, relay: r, totals: totals, meter: m, queue: make(chan *object, maxQueuedObjects)}
 }
 
-// offer passes an object to the follower before it is written, and reports whether the follower counts as its reader.
-// A follower that does not wait for the write has received the records inline, without delay.
+// offer passes an object to the follower before it is written, and reports whether the leader must list the follower as
+// a reader in its upload. The leader skips an upload that has no readers. pacing is the latest response of the leader's
+// relay, with its limits for uploads and fetches.
+//
+// If the object is not queued, the follower does not wait for the write. It has received the records inline, without delay.
 func (f *follower) offer(o *object, pacing *walbridgev1.SessionResponse) (isReader bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -62,7 +69,8 @@ func (f *follower) offer(o *object, pacing *walbridgev1.SessionResponse) (isRead
 		f.totals.addUndelayed(o, health.CatchUp)
 		return false
 	case pacing.GetInlineReason() != "":
-		// The relay must still see the upload, so that it notices when storing becomes worthwhile again.
+		// The relay currently declines uploads. It must still see this one, so that it notices when storing becomes
+		// worthwhile again.
 		f.totals.addUndelayed(o, health.Reason(pacing.GetInlineReason()))
 		return true
 	}
@@ -204,8 +212,8 @@ func (t traffic) inlineShare() float64 {
 	return 1 - t.storedBytes/t.totalBytes()
 }
 
-// replication accumulates the results of all followers. The zero value is ready for concurrent use.
-type replication struct {
+// followerTotals accumulates the results of all followers. The zero value is ready for concurrent use.
+type followerTotals struct {
 	// delays has the time from each batch's append until a follower had it.
 	delays histogram
 
@@ -214,49 +222,49 @@ type replication struct {
 }
 
 // addStored records that a follower has just read an object from a bucket.
-func (r *replication) addStored(o *object) {
-	r.addDelays(o)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.received.storedBytes += float64(o.size())
-	r.received.pointers += float64(len(o.pointers))
+func (t *followerTotals) addStored(o *object) {
+	t.addDelays(o)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.received.storedBytes += float64(o.size())
+	t.received.pointers += float64(len(o.pointers))
 }
 
 // addInline records that a follower has waited for an object, and has just received its records inline.
-func (r *replication) addInline(o *object, reason health.Reason) {
-	r.addDelays(o)
-	r.addInlineBytes(o.size(), reason)
+func (t *followerTotals) addInline(o *object, reason health.Reason) {
+	t.addDelays(o)
+	t.addInlineBytes(o.size(), reason)
 }
 
 // addUndelayed records that a follower has received an object's records inline as soon as they were appended.
-func (r *replication) addUndelayed(o *object, reason health.Reason) {
+func (t *followerTotals) addUndelayed(o *object, reason health.Reason) {
 	for range o.batches {
-		r.delays.add(0)
+		t.delays.add(0)
 	}
-	r.addInlineBytes(o.size(), reason)
+	t.addInlineBytes(o.size(), reason)
 }
 
-func (r *replication) addDelays(o *object) {
+func (t *followerTotals) addDelays(o *object) {
 	oldest := time.Since(o.firstAppend)
 	for i := range o.batches {
-		r.delays.add(oldest - time.Duration(i)*o.batchInterval)
+		t.delays.add(oldest - time.Duration(i)*o.batchInterval)
 	}
 }
 
-func (r *replication) addInlineBytes(bytes int, reason health.Reason) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.received.inlineBytes == nil {
-		r.received.inlineBytes = map[health.Reason]float64{}
+func (t *followerTotals) addInlineBytes(bytes int, reason health.Reason) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.received.inlineBytes == nil {
+		t.received.inlineBytes = map[health.Reason]float64{}
 	}
-	r.received.inlineBytes[reason] += float64(bytes)
+	t.received.inlineBytes[reason] += float64(bytes)
 }
 
 // traffic returns a snapshot of the received bytes.
-func (r *replication) traffic() traffic {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	snapshot := r.received
-	snapshot.inlineBytes = maps.Clone(r.received.inlineBytes)
+func (t *followerTotals) traffic() traffic {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	snapshot := t.received
+	snapshot.inlineBytes = maps.Clone(t.received.inlineBytes)
 	return snapshot
 }

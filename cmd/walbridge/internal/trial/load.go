@@ -33,7 +33,7 @@ const (
 func (t *Trial) runLoad(ctx context.Context, observer Observer, report *Report) error {
 	t.otherRequests.clearErrors() // The checks provoke errors on purpose.
 	observer.OnStage("starting the relay")
-	totals := &replication{}
+	totals := &followerTotals{}
 	l := newLeader(t.newRelay(leaderIndex), t.opts.Rate, t.policy.Target)
 	for i := range followerCount {
 		id := firstFollowerIndex + i
@@ -130,7 +130,7 @@ func (t *Trial) startRelays(l *leader) (stop func() error) {
 }
 
 // showProgress reports the state of the load every second until ctx is done.
-func (t *Trial) showProgress(ctx context.Context, observer Observer, start time.Time, totals *replication) {
+func (t *Trial) showProgress(ctx context.Context, observer Observer, start time.Time, totals *followerTotals) {
 	for sleep(ctx, time.Second) {
 		observer.OnStage(fmt.Sprintf("%v of %v: median delay %.0f ms, %.1f %% inline",
 			time.Since(start).Round(time.Second), t.opts.Duration,
@@ -139,7 +139,7 @@ func (t *Trial) showProgress(ctx context.Context, observer Observer, start time.
 }
 
 // loadReport summarizes the load. cores is the mean number of CPUs that the process used.
-func (t *Trial) loadReport(produced production, cores float64, totals *replication) *Load {
+func (t *Trial) loadReport(produced production, cores float64, totals *followerTotals) *Load {
 	traffic := totals.traffic()
 	rate := float64(produced.batches) * batchSize / produced.elapsed.Seconds()
 	generatedShare := float64(produced.batches) / float64(produced.batches+produced.skippedBatches)

@@ -16,7 +16,7 @@ import (
 var sampledSizes = []int{16 << 10, 256 << 10, 1 << 20, 4 << 20}
 
 const (
-	// maxSampleRounds limits how often each size is sampled during a trial.
+	// maxSampleRounds limits the sampling rounds of a trial. One such round samples each of sampledSizes once.
 	maxSampleRounds = 100
 	// minSampleInterval is the shortest time between two rounds. It limits the sampler's writes to 1.1 MB/s.
 	minSampleInterval = 5 * time.Second

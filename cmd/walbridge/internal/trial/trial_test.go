@@ -307,7 +307,7 @@ func TestTrialDetectsOverloadedHost(t *testing.T) {
 		require.Contains(t, text.String(), "too slow or too busy for 10.0 MB/s")
 
 		late := production{elapsed: time.Second, batches: 90, skippedBatches: 10}
-		require.True(t, f.loadReport(late, 0, &replication{}).HostOverloaded)
+		require.True(t, f.loadReport(late, 0, &followerTotals{}).HostOverloaded)
 	})
 	l := leader{batchInterval: time.Millisecond, maxLateness: 25 * time.Millisecond}
 	require.Zero(t, l.batchesToSkip(25*time.Millisecond, 45))

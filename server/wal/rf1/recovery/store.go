@@ -75,7 +75,7 @@ func oldestCheckpointObject(cluster string, jobs []*job) (*frame.ObjectID, error
 	return oldest, nil
 }
 
-// describe combines a partition's sections, claims and pin into the input of reconcile.
+// describe combines a partition's sections, claims and retention pin into the input of reconcile.
 func (s *scanResult) describe(j *job) storedLog {
 	var stored storedLog
 	pin := s.pins.Of(j.partition.TopicID, j.partition.ID)

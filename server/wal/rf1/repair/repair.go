@@ -90,7 +90,8 @@ type Repairer struct {
 type Plan struct {
 	// Windows lists the directories of retained RF=1 data that are closed to writes.
 	Windows []string
-	// Markers lists the directories of fence markers and pins. They are small, and their content never changes.
+	// Markers lists the directories of fence markers and retention pins. They are small, and their content never
+	// changes.
 	Markers []string
 	// Unreachable reports which buckets to skip. It is indexed like Options.Zones.
 	Unreachable []bool

@@ -10,8 +10,8 @@ import java.nio.ByteBuffer;
 
 /**
  * Reads the running Kafka's {@code MemoryRecords} and {@code FileRecords} by reflection, because Kafka 4.3 moved them from
- * {@code org.apache.kafka.common.record} to its subpackage {@code internal}. The agent passes only MemoryRecords, but the
- * KIP's interface allows both.
+ * {@code org.apache.kafka.common.record} to its subpackage {@code internal}. The agent passes only MemoryRecords, but
+ * KIP-1176's interface allows both.
  */
 final class BrokerRecords {
 

@@ -3,7 +3,7 @@ package io.walbridge.shim;
 
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
-/** Thrown if the daemon has not stored a copy for the relay. Followers must receive its records inline. */
+/** Thrown if the daemon has not stored an upload of the relay. The leader must send its records inline, in the Fetch response. */
 public final class CopyDeclinedException extends RemoteStorageException {
     private static final long serialVersionUID = 1L;
 

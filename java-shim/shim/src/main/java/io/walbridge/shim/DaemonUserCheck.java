@@ -76,7 +76,8 @@ final class DaemonUserCheck extends ChannelOutboundHandlerAdapter {
     @Override
     public void connect(ChannelHandlerContext context, SocketAddress remote, SocketAddress local,
             ChannelPromise promise) {
-        // Netty calls the listener before it reports the channel as active, which makes gRPC write.
+        // gRPC starts to write when Netty reports the channel as active. Netty calls this listener before that, so the check
+        // precedes the first write.
         context.connect(remote, local, context.newPromise().addListener(connected -> {
             Throwable failure = connected.isSuccess() ? findRejection() : connected.cause();
             if (failure == null) {

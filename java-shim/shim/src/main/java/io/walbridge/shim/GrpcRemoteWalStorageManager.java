@@ -32,7 +32,8 @@ import java.util.function.Consumer;
  * A {@link RemoteWalStorageManager} that delegates to the Walbridge daemon. See {@link WalClient} for deadlines,
  * errors, interrupts and memory use.
  *
- * <p>The custom metadata of a copy is its extent, at most 64 bytes. A retried copy gets a new extent, and both remain
+ * <p>An upload request is a <em>copy</em>. The custom metadata of a copy for the backup is its <em>extent</em>, the location at
+ * which it was stored, in at most 64 bytes. A retried copy gets a new extent, and both remain
  * readable. A copy for the relay is encrypted and kept for a few minutes instead; its custom metadata contains the key,
  * and it fails with {@link CopyDeclinedException} if it is not stored.
  *

@@ -27,7 +27,17 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 
-/** Converts between the KIP's metadata classes and protobuf messages. */
+/**
+ * Converts between KIP-1176's metadata classes and the daemon's protobuf messages.
+ *
+ * <p>The two sides use different terms. One upload request is a <em>copy</em>, and the KIP calls its content a <em>combined
+ * segment</em>. One partition's batches in it are a <em>segment</em> to the KIP. The daemon calls them a <em>section</em>, and
+ * their description an <em>entry</em>.
+ *
+ * <p>The daemon returns the location of a copy in the response's field {@code extent}, and the caller keeps it as the KIP's
+ * opaque <em>custom metadata</em>. For the backup, that field has an <em>extent</em>, the location of a frame. For the relay,
+ * it has an encoded RelayObject instead, which includes the encryption key.
+ */
 public final class ProtoMapping {
 
     /** The maximum size of an extent of the backup; see docs/reference/format.md. */
@@ -42,7 +52,7 @@ public final class ProtoMapping {
     private ProtoMapping() {
     }
 
-    /** Builds an entry without restore metadata. */
+    /** Builds an entry without the offsets and epochs that a restore needs. */
     static Entry.Builder entry(RemoteLogSegmentId id, int length) {
         TopicIdPartition partition = id.topicIdPartition();
         return Entry.newBuilder()
@@ -53,7 +63,11 @@ public final class ProtoMapping {
                 .setLength(length);
     }
 
-    /** Builds a restorable entry. */
+    /**
+     * Builds an entry with the offsets and epochs that a restore needs.
+     *
+     * @param replicated whether the partition has RF&gt;1, so that the section expires regardless of retention pins
+     */
     static Entry entry(RemoteWalLogSegmentMetadata segment, int length, boolean replicated) {
         Entry.Builder entry = entry(segment.remoteLogSegmentId(), length)
                 .setRestorable(true)

@@ -16,11 +16,15 @@ import org.apache.kafka.common.requests.RequestContext;
 import java.nio.ByteBuffer;
 import java.util.concurrent.TimeUnit;
 
-/** Enters the appends of producers in the ledger. It runs on the request handler that has appended the records. Thread-safe. */
+/**
+ * Counts the appends of producers in the {@link Ledger}, the broker's table of traffic. It runs on the request handler that has appended
+ * the records. Thread-safe.
+ */
 final class ProduceCounter {
     /** The value that stands for acks=all in a Produce request. */
     private static final short ACKS_ALL = -1;
 
+    // The two *Hooks objects hold the method handles through which this class calls Kafka.
     private final BrokerHooks broker;
     private final AccountingHooks hooks;
     private final Requests requests;
@@ -86,6 +90,7 @@ final class ProduceCounter {
         }
     }
 
+    /** Counts the batch as mergeable if a longer linger.ms would have appended it to its predecessor; see {@link LingerModel}. */
     private void countIfMergeable(Entry entry, RequestContext context, TopicPartition partition, int bytes) {
         int streamHash = 31 * context.connectionId.hashCode() + partition.hashCode(); // Objects.hash would allocate an array.
         long nowMillis = TimeUnit.NANOSECONDS.toMillis(System.nanoTime());
@@ -95,7 +100,10 @@ final class ProduceCounter {
         }
     }
 
-    /** Counts the protocol's bytes for one append. The first append of a request, and of each topic, also bears their shared fields. */
+    /**
+     * Counts the bytes of the Produce request and response that surround one append's records. The fields of the whole request are
+     * counted with its first append, and the fields of a topic with that topic's first append.
+     */
     private void countOverhead(Entry entry, RequestContext context, ProduceRequest request, String topic) {
         PreviousAppend previous = previousAppend.get();
         boolean isNewRequest = previous.context != context;

@@ -84,7 +84,7 @@ final class AgentReporter implements WorkerLoop.Step {
         }
     }
 
-    /** Returns a report without the lag and the pins. Those change all the time, so their changes do not cause a report. */
+    /** Returns a report without the lag and the retention pins. Both change all the time, so their changes cause no report. */
     private AgentReport describeStatus() {
         UploadStatus status = manager.status();
         AgentReport.Builder report = versions.toBuilder().setPartitions(status.partitions());

@@ -60,7 +60,7 @@ final class RemoteWalManager {
     private final UploadRegistry registry;
     private final UploadEngine engine;
     private final UploadStatus status;
-    /** Null with a third-party storage manager, because reports are not part of the KIP's interface. */
+    /** Null with a third-party storage manager, because reports are not part of KIP-1176's interface. */
     private final Reporter reporter;
 
     /**

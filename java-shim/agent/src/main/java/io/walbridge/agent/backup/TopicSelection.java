@@ -7,7 +7,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.regex.Pattern;
 
-/** Selects the topics to back up: those that match a pattern and are not ineligible. */
+/** Selects the topics to back up: those that match a pattern, except the <em>ineligible</em> ones, which are internal or compacted. */
 final class TopicSelection {
     private final List<Pattern> topics;
 

@@ -26,7 +26,7 @@ import java.util.function.Function;
 
 /**
  * Starts and stops the backup at runtime, through dynamic configuration or JMX; the latest change wins. It keeps the
- * counters, positions and pins across restarts of the backup. A disabled backup has no threads, connections or buffers.
+ * counters, positions and retention pins across restarts of the backup. A disabled backup has no threads, connections or buffers.
  *
  * <p>Thread-safe: all changes run on a single-threaded executor.
  */

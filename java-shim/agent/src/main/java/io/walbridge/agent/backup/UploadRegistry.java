@@ -58,7 +58,7 @@ final class UploadRegistry {
     private long lastRefreshNanos = System.nanoTime();
     /** The last error of the last refresh, or null if it had none. */
     private String lastFailure;
-    /** The reason that has been logged for each ineligible topic. */
+    /** The reason that has been logged for each topic that {@link TopicSelection} finds ineligible. */
     private final Map<String, String> loggedIneligible = new HashMap<>();
 
     /** What one refresh has found so far. */

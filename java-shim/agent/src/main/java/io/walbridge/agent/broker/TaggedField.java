@@ -7,7 +7,7 @@ import org.apache.kafka.common.protocol.types.RawTaggedField;
 
 /** The agent's tagged field in Kafka's requests and responses. Brokers and clients ignore unknown tags (KIP-482). */
 public final class TaggedField {
-    /** The number of the KIP. Kafka numbers its own tags from zero, so it is unlikely to reach this one. */
+    /** The number of KIP-1176. Kafka numbers its own tags from zero, so it is unlikely to reach this one. */
     private static final int TAG = 1176;
 
     private TaggedField() {}

@@ -22,7 +22,8 @@ final class KafkaInstallation {
     private KafkaInstallation() {}
 
     /**
-     * Returns the jars of the first layout that contains a broker.
+     * Returns the jars of the first layout that contains a broker. A <em>layout</em> is the set of directories in which one kind of
+     * installation keeps its jars: Apache's archive, Confluent's packages, a source tree, or a plain directory.
      *
      * @throws UsageException if the directory has no broker, or several
      */

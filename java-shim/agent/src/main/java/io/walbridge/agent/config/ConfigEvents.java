@@ -22,7 +22,7 @@ public final class ConfigEvents {
 
     private ConfigEvents() {}
 
-    /** Registers the KIP's topic configuration, which Kafka would otherwise reject or drop as unknown. */
+    /** Registers KIP-1176's topic configuration, which Kafka would otherwise reject or drop as unknown. */
     public static void topicConfigsDefined(ConfigDef settings) {
         // The type is not BOOLEAN, because DescribeConfigs would then show false for a topic that the broker's list selects.
         settings.define(TopicRules.TOPIC_KEY, ConfigDef.Type.STRING, TopicRules.AUTO,

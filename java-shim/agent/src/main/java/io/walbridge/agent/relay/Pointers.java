@@ -25,7 +25,7 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * Converts between the KIP's segment metadata and the pointers in a Fetch response. The leader adds pointers to a response with an
+ * Converts between KIP-1176's segment metadata and the pointers in a Fetch response. The leader adds pointers to a response with an
  * instance of this class, and the follower interprets them with the static methods.
  *
  * <p>In the KIP's terms, one upload is a <em>combined segment</em>, and each partition's batches in it are a <em>segment</em>. A

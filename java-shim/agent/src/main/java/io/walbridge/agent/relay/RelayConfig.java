@@ -48,8 +48,8 @@ public final class RelayConfig {
                     "The maximum cooldown. It also caps `" + COOLDOWN_MS + "`.");
 
     /**
-     * The properties whose changes reconfigure the relay: its own, those that it shares with the backup, and the removed ones. A
-     * removed property is included so that the relay notices when the operator deletes it.
+     * The properties whose changes reconfigure the relay: its own, those that it shares with the backup, and the {@link RemovedKeys}
+     * of earlier versions. The relay does not run while a removed property is set, so it must notice when the operator deletes one.
      */
     static final Set<String> NAMES = Stream.of(
                     DEFINITION.names(), StorageConfig.DEFINITION.names(), PoolConfig.DEFINITION.names(), RemovedKeys.RELAY.names())

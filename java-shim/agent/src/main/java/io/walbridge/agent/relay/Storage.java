@@ -8,7 +8,7 @@ import io.walbridge.proto.v1.SessionResponse;
 import java.time.Duration;
 
 /**
- * What the relay needs to know about the storage manager beyond the KIP's interface: at what pace to upload, and whether the
+ * What the relay needs to know about the storage manager beyond KIP-1176's interface: at what pace to upload, and whether the
  * storage manager is alive. {@link DaemonSession} gets both from the daemon, and {@link ThirdPartyStorage} has fixed values.
  * Thread-safe, and no method blocks.
  */
