@@ -26,6 +26,8 @@ const (
 	hintTimeout = time.Second
 )
 
+const otherRegionRemedy = "use a bucket in the host's region"
+
 // ResolveEndpoint returns the URL that object requests are sent to. It makes no requests.
 func ResolveEndpoint(ctx context.Context, o Options) (*url.URL, error) {
 	cfg, err := loadConfig(ctx, o)
@@ -108,6 +110,11 @@ func uncheckedRoute(o Options, err error) backends.Route {
 // unknownRoute describes a check that failed with err. The finding is a warning, and not skipped, because the operator must
 // check the route instead.
 func (c routeChecker) unknownRoute(ctx context.Context, path *networkPath, err error) backends.Route {
+	if path.crossesRegions() {
+		finding := routeFinding(backends.Warning, otherRegionRemedy, "%s; route not checked: %v", path.describeRegions(), err)
+		return backends.Route{Kind: backends.RouteUnknown, Finding: finding}
+	}
+
 	remedy := "on AWS, confirm that this subnet has a route to a gateway endpoint for " + path.service +
 		"; a NAT gateway costs more than the relay saves. The check needs the instance metadata and policy-doctor.json"
 	finding := routeFinding(backends.Warning, remedy, "route not checked: %v", err)
@@ -154,9 +161,10 @@ func (p *networkPath) discover(ctx context.Context, cfg aws.Config, metadataTime
 	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 	defer cancel()
 	p.instance, err = describeInstance(ctx, cfg, metadataTimeout)
-	if err != nil || p.crossesRegions() {
+	if err != nil {
 		return err
 	}
+	cfg.Region = p.instance.region // The route table is in the instance's region, even if the bucket is not.
 	p.address, err = lookupIPv4(ctx, p.host)
 	if err != nil || p.usesInterfaceEndpoint() {
 		return err
@@ -167,7 +175,7 @@ func (p *networkPath) discover(ctx context.Context, cfg aws.Config, metadataTime
 		return err
 	}
 	p.table, err = subnetTable(tables.RouteTables, p.instance.subnet)
-	if err != nil {
+	if err != nil || p.crossesRegions() { // A route table cannot have an endpoint for the service of another region.
 		return err
 	}
 	lists, err := describeAll(ctx, cfg, "DescribeManagedPrefixLists", "prefix-list-name", p.service)
@@ -181,7 +189,16 @@ func (p *networkPath) discover(ctx context.Context, cfg aws.Config, metadataTime
 	return nil
 }
 
-func (p *networkPath) crossesRegions() bool { return p.instance.region != p.region }
+// crossesRegions reports whether the instance is known to be in another region than the bucket.
+func (p *networkPath) crossesRegions() bool {
+	return p.instance.region != "" && p.instance.region != p.region
+}
+
+// describeRegions explains the charge for a path that crosses regions.
+func (p *networkPath) describeRegions() string {
+	return fmt.Sprintf("the bucket is in %s and this host in %s: gateway endpoints do not cross regions, and every GB is charged",
+		p.region, p.instance.region)
+}
 
 // usesInterfaceEndpoint reports whether the bucket has an address inside the VPC, so that the routes do not matter.
 func (p *networkPath) usesInterfaceEndpoint() bool { return p.address.IsPrivate() }
@@ -230,9 +247,7 @@ func (p *networkPath) nextHop() (id string, isServiceRoute bool) {
 // interface endpoint $0.01. With RF=3 the relay transfers each GB three times, to save $0.04.
 func (p *networkPath) evaluate() backends.Route {
 	if p.crossesRegions() {
-		return mayChargeRoute("use a bucket in the host's region",
-			"the bucket is in %s and this host in %s: gateway endpoints do not cross regions, and every GB is charged",
-			p.region, p.instance.region)
+		return p.evaluateOtherRegion()
 	}
 	if p.usesInterfaceEndpoint() {
 		return mayChargeRoute("use a gateway endpoint for "+p.service,
@@ -251,12 +266,31 @@ func (p *networkPath) evaluate() backends.Route {
 		return freeRoute(via + ", a gateway endpoint")
 	case targetType == "igw":
 		return freeRoute(via + ", an internet gateway: free within a region, but denied by a policy that requires an endpoint")
-	case targetType == "nat" || targetType == "tgw":
-		finding := routeFinding(backends.Problem, remedy, "%s, which charges more per GB than the relay saves", via)
-		return backends.Route{Kind: backends.RouteNAT, Finding: finding}
+	case isExpensiveGateway(target):
+		return natRoute(remedy, via)
 	default:
 		return mayChargeRoute(remedy, "%s, which is not a gateway endpoint and may charge per GB", via)
 	}
+}
+
+// evaluateOtherRegion classifies a path that crosses regions. Such a path is never free, and a NAT gateway adds its own charge.
+func (p *networkPath) evaluateOtherRegion() backends.Route {
+	target, _ := p.nextHop()
+	if !isExpensiveGateway(target) {
+		return mayChargeRoute(otherRegionRemedy, "%s", p.describeRegions())
+	}
+	via := fmt.Sprintf("%s; %s (%s) reaches the bucket through %s", p.describeRegions(), p.instance.subnet, p.table.ID, target)
+	return natRoute(otherRegionRemedy, via)
+}
+
+// isExpensiveGateway reports whether id is the ID of a NAT gateway or a transit gateway.
+func isExpensiveGateway(id string) bool {
+	return strings.HasPrefix(id, "nat-") || strings.HasPrefix(id, "tgw-")
+}
+
+func natRoute(remedy, via string) backends.Route {
+	finding := routeFinding(backends.Problem, remedy, "%s, which charges more per GB than the relay saves", via)
+	return backends.Route{Kind: backends.RouteNAT, Finding: finding}
 }
 
 func freeRoute(detail string) backends.Route {

@@ -58,6 +58,12 @@ func TestEvaluatePath(t *testing.T) {
 	}
 }
 
+func TestInternetGatewayToOtherRegionIsNotFree(t *testing.T) {
+	p := networkPath{region: "eu-west-1", instance: instance{region: "us-east-1"}, address: publicAddress}
+	p.table.Routes = []route{{CIDR: "0.0.0.0/0", Gateway: "igw-1", State: "active"}}
+	require.Equal(t, backends.RouteMayCharge, p.evaluate().Kind)
+}
+
 func TestCheckRoute(t *testing.T) {
 	const express = "s3://wal--use1-az4--x-s3"
 	verdicts := map[backends.RouteKind]backends.Verdict{
@@ -91,8 +97,15 @@ func TestCheckRoute(t *testing.T) {
 			url: "s3://wal", ec2: ec2test.State{Address: netip.MustParseAddr("10.0.0.5")}, kind: backends.RouteMayCharge,
 			want: "interface endpoint",
 		},
-		"other AZ":     {url: "s3://wal--use1-az5--x-s3", kind: backends.RouteFree, want: "through vpce-1"},
-		"other region": {url: "s3://wal?region=eu-west-1", kind: backends.RouteMayCharge, want: "do not cross regions"},
+		"other AZ": {url: "s3://wal--use1-az5--x-s3", kind: backends.RouteFree, want: "through vpce-1"},
+		"other region": {
+			url: "s3://wal?region=eu-west-1", kind: backends.RouteNAT,
+			want: "through nat-2, which charges more per GB than the relay saves; use a bucket in the host's region",
+		},
+		"other region, route tables denied": {
+			url: "s3://wal?region=eu-west-1", ec2: ec2test.State{DeniedAction: "DescribeRouteTables"}, kind: backends.RouteUnknown,
+			want: "do not cross regions",
+		},
 		"route tables denied": {
 			url: express, ec2: ec2test.State{DeniedAction: "DescribeRouteTables"}, kind: backends.RouteUnknown,
 			want: "not checked: ec2:DescribeRouteTables: UnauthorizedOperation",
@@ -122,7 +135,8 @@ func TestCheckRoute(t *testing.T) {
 			require.Equal(t, c.kind, got.Kind, got.Finding.Detail)
 			require.Equal(t, verdicts[c.kind], got.Finding.Verdict)
 			require.Contains(t, got.Finding.Detail+"; "+got.Finding.Remedy, c.want)
-			require.Equal(t, c.kind == backends.RouteUnknown, strings.Contains(got.Finding.Detail, "may be a NAT gateway"))
+			wantsHint := c.kind == backends.RouteUnknown && got.Finding.Remedy != otherRegionRemedy
+			require.Equal(t, wantsHint, strings.Contains(got.Finding.Detail, "may be a NAT gateway"))
 			if c.kind == backends.RouteNotApplicable {
 				require.Zero(t, ec2.Requests())
 			}
