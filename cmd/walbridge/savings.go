@@ -228,6 +228,10 @@ func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*sa
 		return nil, measureErr
 	}
 	notes := o.applyBrokerSettings(&cluster, &agents)
+	if inputs.latencies.Conditions.HostOverloaded {
+		notes = append(notes, "the measured latencies are too high, because the trial's host was overloaded; "+
+			"repeat the trial with a lower --rate or on a larger instance")
+	}
 	report := savings.New(cluster, load, cloud, &inputs.latencies)
 	report.Notes = append(notes, report.Notes...)
 	report.AddBill(load, &agents, o.kafka.toolOptions())

@@ -32,6 +32,8 @@ func TestSavings(t *testing.T) {
 		{name: "CSV", racks: "us-east-1a us-east-1b us-east-1c", args: "--output csv", want: "\norders,"},
 		{name: "measured", racks: "us-east-1a us-east-1b", args: "--latencies " + writeFile(t, validLatencies),
 			want: "measured         assumed         assumed  bucket latency"},
+		{name: "measured on an overloaded host", racks: "us-east-1a us-east-1b", want: "overloaded",
+			args: "--latencies " + writeFile(t, strings.Replace(validLatencies, "{", `{"load": {"host_overloaded": true}, `, 1))},
 		{name: "Azure", alsoJSON: true, racks: "eastus-1 eastus-2 eastus-3",
 			want: "No savings: cross-AZ traffic costs nothing"},
 		{name: "Google Cloud", racks: "us-central1-a us-central1-b us-central1-c", want: "Prices for gcp, zonal buckets"},

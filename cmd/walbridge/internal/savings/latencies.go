@@ -23,6 +23,14 @@ type Latencies struct {
 	Passed bool `json:"passed"`
 	// Measurements can have several elements with the same object size, for different buckets.
 	Measurements []latency.Measurement `json:"latencies"`
+	// Conditions describes the trial during which the latencies were measured.
+	Conditions TrialConditions `json:"load"`
+}
+
+// TrialConditions has the results of a trial that limit the validity of its latencies.
+type TrialConditions struct {
+	// HostOverloaded reports whether the trial's host was too slow or too busy, which inflates the latencies.
+	HostOverloaded bool `json:"host_overloaded"`
 }
 
 // Load reads and validates a file. Its errors include the path.
