@@ -68,7 +68,7 @@ Exit codes: 0 the trial completed, 1 it failed, was interrupted or left objects,
 			if len(o.bucketURLs) > 0 && cmd.Flags().Changed("config") {
 				return usageErrorf("use either --bucket or --config, not both")
 			}
-			if err := o.validate(); err != nil {
+			if err := o.validate(cmd); err != nil {
 				return err
 			}
 			// By default, a write to a closed pipe ends the process, which would leave the objects behind.
@@ -91,10 +91,12 @@ Exit codes: 0 the trial completed, 1 it failed, was interrupted or left objects,
 	return cmd
 }
 
-func (o *trialOptions) validate() error {
+func (o *trialOptions) validate(cmd *cobra.Command) error {
 	// These comparisons are also false for NaN.
 	isValidRate := o.rate >= minTrialRate && o.rate <= maxTrialRate
 	isValidCost := o.maxCost >= 0
+	// An empty --delete, as from an unset shell variable, must not start a new trial.
+	isDelete := cmd.Flags().Changed("delete")
 	switch {
 	case !isValidRate:
 		return usageErrorf("--rate %v: must be %v to %v MB/s", o.rate, minTrialRate, maxTrialRate)
@@ -102,7 +104,7 @@ func (o *trialOptions) validate() error {
 		return usageErrorf("--max-cost %v: must be 0 or more dollars", o.maxCost)
 	case o.duration < minTrialDuration || o.duration > maxTrialDuration:
 		return usageErrorf("--for %v: must be 1s to 24h", o.duration)
-	case o.deleteDir != "" && !trial.IsTrialDir(o.deleteDir):
+	case isDelete && !trial.IsTrialDir(o.deleteDir):
 		return usageErrorf("--delete %q: must be the directory of a trial, which is %s and 26 letters or digits",
 			o.deleteDir, trial.DirPrefix)
 	}

@@ -249,3 +249,8 @@ func TestTrialSignals(t *testing.T) {
 		})
 	}
 }
+
+func TestTrialRejectsEmptyDelete(t *testing.T) {
+	expect(t, exitUsage, `--delete "": must be the directory of a trial`,
+		"trial", "--bucket", "file://"+t.TempDir(), "--for", "1s", "--delete", "")
+}

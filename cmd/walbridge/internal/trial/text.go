@@ -99,7 +99,11 @@ func (r *Report) writeBill(w io.Writer) {
 		total += line.Dollars
 	}
 	fmt.Fprintf(w, "total\t\t$%.4f\n", total)
-	fmt.Fprintln(w, "\nThe bill should show no cross-AZ transfer and no NAT gateway traffic for this trial.")
+	if r.Route >= backends.Warning {
+		fmt.Fprintln(w, "\nThe route check did not pass, so the bill may also show NAT gateway traffic or data transfer for this trial.")
+	} else {
+		fmt.Fprintln(w, "\nThe bill should show no cross-AZ transfer and no NAT gateway traffic for this trial.")
+	}
 	if r.PricesAssumed {
 		fmt.Fprintln(w, "Unknown prices are assumed to be those of AWS us-east-1; relay.prices overrides them.")
 	}

@@ -131,7 +131,7 @@ func (t *Trial) Plan() string {
 	gigabytes := t.opts.Rate * t.opts.Duration.Seconds() / gigabyte
 	fmt.Fprintf(&text, "The trial writes %.4g MB/s for %v (%.1f GB) to the bucket of zone %s, and reads it twice.\n",
 		t.opts.Rate/1e6, t.opts.Duration, gigabytes, t.zones[0].Name)
-	fmt.Fprintf(&text, "Estimated cost: $%.3f, excluding any NAT gateway.", t.EstimatedCost())
+	fmt.Fprintf(&text, "Estimated cost: $%.3f, excluding any charge for the route, such as a NAT gateway.", t.EstimatedCost())
 	if t.hasAssumedPrices() {
 		text.WriteString(" Unknown prices are assumed to be those of AWS us-east-1.")
 	}

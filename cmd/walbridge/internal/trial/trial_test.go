@@ -286,6 +286,10 @@ func TestTrialRejectsNATRoute(t *testing.T) {
 			require.Equal(t, backends.Problem, report.Route)
 			if ignoreRoute {
 				require.NoError(t, err)
+				var text strings.Builder
+				require.NoError(t, report.WriteText(&text))
+				require.Contains(t, text.String(), "the bill may also show NAT gateway traffic")
+				require.NotContains(t, text.String(), "no NAT gateway traffic")
 				return
 			}
 			require.ErrorContains(t, err, "--ignore-route")
