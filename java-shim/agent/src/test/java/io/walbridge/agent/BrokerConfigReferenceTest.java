@@ -4,11 +4,9 @@ package io.walbridge.agent;
 import static org.junit.jupiter.api.Assertions.assertIterableEquals;
 
 import io.walbridge.agent.backup.BackupConfig;
-import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.config.ConfigEvents;
 import io.walbridge.agent.durable.DurableAcksConfig;
 import io.walbridge.agent.hook.KafkaVersion;
-import io.walbridge.agent.relay.Relay;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.SelectorConfig;
 import io.walbridge.agent.upload.PoolConfig;
@@ -22,7 +20,6 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Locale;
-import java.util.Set;
 
 /** Generates the broker configuration reference from the ConfigDefs. With -Dupdate it rewrites the file. */
 class BrokerConfigReferenceTest {
