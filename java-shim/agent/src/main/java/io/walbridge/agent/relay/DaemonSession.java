@@ -22,6 +22,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class DaemonSession implements Storage {
     /** The {@link #failure} while the daemon reports a NAT route. Leaders receive this failure with a reason of its own. */
     static final String NAT_ROUTE_FAILURE = "the host reaches the buckets through a NAT gateway";
+    /** The {@link #failure} during the daemon's first route check. It also has a reason of its own, because it is not a fault. */
+    static final String ROUTE_CHECK_FAILURE = "the daemon is checking its route to the buckets";
 
     /** The daemon is unavailable after this long without a heartbeat. An idle daemon sends a heartbeat every second. */
     private static final Duration IDLE_TIMEOUT = Duration.ofSeconds(3);
@@ -133,7 +135,7 @@ final class DaemonSession implements Storage {
     static String describeSuspension(SessionResponse response) {
         return switch (response.getInlineReason()) {
             case Reasons.NAT_ROUTE -> NAT_ROUTE_FAILURE;
-            case Reasons.ROUTE_CHECK -> "the daemon is checking its route to the buckets";
+            case Reasons.ROUTE_CHECK -> ROUTE_CHECK_FAILURE;
             default -> null;
         };
     }

@@ -118,6 +118,9 @@ final class RoutingTable {
         if (DaemonSession.NAT_ROUTE_FAILURE.equals(failure)) {
             return fallbackState(Reasons.NAT_ROUTE, failure);
         }
+        if (DaemonSession.ROUTE_CHECK_FAILURE.equals(failure)) {
+            return fallbackState(Reasons.ROUTE_CHECK, failure);
+        }
         if (failure != null) {
             return fallbackState(Reasons.NO_DAEMON, failure);
         }

@@ -94,6 +94,13 @@ class RoutingTest {
         assertEquals(Reasons.NAT_ROUTE, routing.state(1).getReason());
     }
 
+    @Test
+    void aRouteCheckIsNotReportedAsAMissingDaemon() {
+        storageFailure = DaemonSession.ROUTE_CHECK_FAILURE;
+        assertTrue(moves(RELAYED, "bulk", 0, true));
+        assertEquals(Reasons.ROUTE_CHECK, routing.state(1).getReason());
+    }
+
     /** The leader does not resend unchanged routes. */
     @Test
     void routesSurviveAMissedHeartbeat() {
