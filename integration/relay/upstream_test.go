@@ -4,10 +4,11 @@ package relay_test
 
 import (
 	"encoding/xml"
-	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -75,8 +76,9 @@ func (c cluster) testFranzGo(t *testing.T, binary, test string) {
 	require.Greater(t, stored, uint64(records))
 }
 
-// testKafkaTests runs Kafka's tests with all of the agent's hooks, and without the agent. Each runs its brokers in one
-// JVM without daemons, so nothing is relayed.
+// testKafkaTests requires that each of Kafka's tests that passes without the agent also passes with all of the agent's hooks.
+// A run takes a quarter of an hour, so only the classes with a test that did not pass are repeated without the agent.
+// Kafka's tests run their brokers in one JVM without daemons, so nothing is relayed.
 func testKafkaTests(t *testing.T) {
 	upstream, err := artifact.Install(t.Context(), "upstream")
 	require.NoError(t, err)
@@ -84,12 +86,13 @@ func testKafkaTests(t *testing.T) {
 	agent, err := upload.AgentOption()
 	require.NoError(t, err)
 	dir := socketdir.New(t)
-	run := func(name string, options ...string) (results map[string]string) {
+	type testName struct{ class, method string }
+	run := func(name string, classes []string, options ...string) (results map[testName]string) {
 		args := append(options, "-Xmx2g", "-Xss4m", "-XX:TieredStopAtLevel=1", "-Djava.io.tmpdir="+dir, "-Djunit.jupiter.testinstance.lifecycle.default=per_method",
 			"-cp", libs, "org.junit.platform.console.ConsoleLauncher", "execute", "--reports-dir", filepath.Join(dir, name),
 			`--exclude-methodname=.*#shouldBootstrapTwoBrokersWithFollowerThrottle`) // KAFKA-18536
-		for _, class := range kafkaTests {
-			args = append(args, "--select-class=kafka."+class)
+		for _, class := range classes {
+			args = append(args, "--select-class="+class)
 		}
 		exit := process.Run(fixture.Deadline(t, time.Hour), process.Spec{Name: name, Path: "java", Args: args, Log: filepath.Join(dir, name+".log")})
 		var report struct {
@@ -104,7 +107,7 @@ func testKafkaTests(t *testing.T) {
 		content, readErr := os.ReadFile(filepath.Join(dir, name, "TEST-junit-jupiter.xml"))
 		require.NoError(t, readErr, "%v", exit)
 		require.NoError(t, xml.Unmarshal(content, &report))
-		results = map[string]string{}
+		results = map[testName]string{}
 		for _, test := range report.Cases {
 			result := "passed"
 			for _, child := range test.Children {
@@ -112,25 +115,43 @@ func testKafkaTests(t *testing.T) {
 					result = child.XMLName.Local // failure, error or skipped
 				}
 			}
-			results[test.Class+"."+test.Name] = result
+			results[testName{test.Class, test.Name}] = result
 		}
 		return results
 	}
-	classes := filepath.Join(dir, "classes.log")
-	stock := run("stock")
-	hooked := run("agent", "-javaagent:"+fixture.JavaAgent(t, "AsBroker")+"="+fixture.TempFile(t, "walbridge.durable.acks.enable=true"),
-		agent, "-Xlog:class+load:file="+classes+"::filecount=0")
-	require.True(t, strings.Contains(fixture.ReadFile(t, classes), "io.walbridge.agent.hook.Weaver"), "the agent was active")
+	var all []string
+	for _, class := range kafkaTests {
+		all = append(all, "kafka."+class)
+	}
+	classLog := filepath.Join(dir, "classes.log")
+	asBroker := "-javaagent:" + fixture.JavaAgent(t, "AsBroker") + "=" + fixture.TempFile(t, "walbridge.durable.acks.enable=true")
+	hooked := run("agent", all, asBroker, agent, "-Xlog:class+load:file="+classLog+"::filecount=0")
+	require.True(t, strings.Contains(fixture.ReadFile(t, classLog), "io.walbridge.agent.hook.Weaver"), "the agent was active")
 	require.False(t, strings.Contains(fixture.ReadFile(t, filepath.Join(dir, "agent.log")), "cannot instrument"))
-	counts := map[string]int{}
-	for name, result := range stock {
-		counts[fmt.Sprintf("%s without the agent, %s with it", result, hooked[name])]++
-		if result != "passed" {
-			t.Logf("%s: %s without the agent", name, result)
+
+	passed := 0
+	hasPassedTest := map[string]bool{}
+	needsControl := map[string]bool{}
+	for name, result := range hooked {
+		if result == "passed" {
+			passed++
+			hasPassedTest[name.class] = true
 		} else {
-			assert.Equal(t, result, hooked[name], name)
+			t.Logf("%s.%s: %s with the agent", name.class, name.method, result)
+			needsControl[name.class] = true
 		}
 	}
-	t.Log(counts)
-	require.Greater(t, counts["passed without the agent, passed with it"], len(stock)*9/10)
+	t.Logf("%d of %d tests passed with the agent", passed, len(hooked))
+	require.Greater(t, passed, len(hooked)*9/10)
+	for _, class := range all {
+		assert.True(t, hasPassedTest[class], "no test of %s passed", class)
+	}
+	if len(needsControl) == 0 {
+		return
+	}
+	for name, result := range run("stock", slices.Sorted(maps.Keys(needsControl))) {
+		if result == "passed" {
+			assert.Equal(t, result, hooked[name], "%s.%s passes without the agent", name.class, name.method)
+		}
+	}
 }

@@ -174,8 +174,8 @@ var steps = []Step{
 	},
 	{
 		Name:     "upstream-kafka",
-		Summary:  "Kafka's own tests, with and without the agent",
-		Minutes:  10,
+		Summary:  "Kafka's own tests with the agent, and those that fail also without it",
+		Minutes:  20,
 		Needs:    []string{"need-root", "brokers", "install-upstream"},
 		Packages: relay,
 		Tests:    []string{"TestUpstreamSuites/^kafka$"},
