@@ -173,7 +173,7 @@ func (w *writer) vote(r *round, i int, err error) {
 	w.countUnderReplicated(r)
 }
 
-// countUnderReplicated counts the frame as under-replicated, if it is, after all zones have voted. The caller holds mu.
+// countUnderReplicated counts an acknowledged frame that some zone lacks, once all zones have voted. The caller holds mu.
 func (w *writer) countUnderReplicated(r *round) {
 	if r.kind == opWrite && r.acked && r.tally.Complete() && r.tally.Copies() < len(w.zones) {
 		w.bucket.underReplicated.Add(1)

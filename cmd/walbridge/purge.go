@@ -46,7 +46,7 @@ restore, they remain the only backup until topic retention has deleted all resto
 			if o.broker < 0 {
 				return usageErrorf("--broker is required, and must not be negative")
 			}
-			if o.before.After(time.Now()) { // It would select objects that a running daemon is still writing.
+			if o.before.After(time.Now()) { // A future time would select objects that a running daemon is still writing.
 				return usageErrorf("--before %v is in the future", &o.before)
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)

@@ -101,7 +101,7 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 		defer o.Kafka.Close()
 	case o.onlyBroker:
 		fmt.Fprintln(stderr, "WARNING: risk of data loss: --only-broker does not fence the old broker. Keep it off.")
-	default:
+	default: // Only a dry run gets here, because RunE otherwise requires one of the two flags.
 		fmt.Fprintln(stderr, "This list may include reassigned partitions; to restore, pass --bootstrap-server.")
 	}
 	report, err := job.Restore(ctx, o.RestoreOptions)

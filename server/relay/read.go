@@ -23,7 +23,8 @@ const (
 	// runs to its end, because canceling it closes its connection. On a busy host, the handshakes of new connections would
 	// cause more timeouts.
 	requestLifetimeFactor = 5
-	// typicalFollowers is the number of cross-AZ followers with RF=3. A follower does not know the leader's actual number.
+	// typicalFollowers is the number of cross-AZ followers with RF=3. The size of a part is the policy's preferred object
+	// size, which depends on the number of followers, and a follower does not know the leader's actual number.
 	typicalFollowers = 2
 )
 
@@ -173,7 +174,8 @@ func (r *reader) readAll(ctx context.Context, reads []pointer.RangedRead, target
 	return group.Wait()
 }
 
-// appendParts splits a read into parts of equal size. Each part keeps the Covers of the whole read.
+// appendParts splits a read into parts of equal size. Each part lists all pointers of the whole read in Covers, even
+// those that it does not overlap; target.fill copies nothing for those.
 func (r *reader) appendParts(parts []pointer.RangedRead, read pointer.RangedRead) []pointer.RangedRead {
 	count := max(1, read.Length/r.partSize)
 	for i := range count {
@@ -200,7 +202,8 @@ func (r *reader) readPart(ctx context.Context, part pointer.RangedRead, targets 
 	return nil
 }
 
-// decrypt authenticates the targets' batches, and appends them to plain. plain may start at the first target's memory.
+// decrypt authenticates the targets' batches, and appends the decrypted batches to plain. To decrypt in place, pass an
+// empty slice that starts at the first target's memory.
 func (r *reader) decrypt(plain []byte, targets []target) ([]byte, error) {
 	decrypters := map[*pointer.Object]*frame.Decrypter{}
 	for _, t := range targets {
@@ -248,6 +251,7 @@ func (r *reader) readHedged(ctx context.Context, part pointer.Pointer) (*buffer.
 	pending := 1
 	canHedge := true
 	var firstErr error
+	// If the first request has failed, no request is pending, and the loop waits for the timer to start the second.
 	for pending > 0 || canHedge {
 		select {
 		case got := <-responses:
@@ -330,7 +334,8 @@ func (r *reader) request(part pointer.Pointer) (_ *buffer.Buffer, err error) {
 			err = fmt.Errorf("panic: %v", cause)
 		}
 		if err != nil {
-			content.Detach() // The buffer is not recycled, because a failed request may still write to it.
+			// A failed request may still write to the buffer. Detach releases its budget, but unlike Free does not recycle it.
+			content.Detach()
 		}
 	}()
 	ctx, cancel := context.WithTimeout(r.running, requestLifetimeFactor*r.policy.Timeout(part.Length))

@@ -37,12 +37,14 @@ func (s *Service) writeRelayed(u upload) (*walbridgev1.CopyLogSegmentDataRespons
 		location := &walbridgev1.EntryLocation{Position: uint32(p.Position), Length: uint32(p.Length)}
 		response.Entries = append(response.Entries, location)
 	}
+	// The sections are stored in one frame, so all pointers have the same object.
 	var err error
 	response.Extent, err = pointers[0].Object.Marshal()
 	return response, err
 }
 
-// FetchLogSegments returns the record batches of entries that other leaders have stored for the relay.
+// FetchLogSegments returns the record batches of entries that other leaders have stored for the relay. As in KIP-1176, a
+// "log segment" here is one partition's batches in an upload, and not one of Kafka's segment files.
 func (s *Service) FetchLogSegments(
 	ctx context.Context, r *walbridgev1.FetchLogSegmentsRequest,
 ) (*walbridgev1.FetchLogSegmentsResponse, error) {
@@ -57,7 +59,9 @@ func (s *Service) FetchLogSegments(
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	records.Detach() // The codec recycles it, unless the connection fails first.
+	// The codec recycles the buffer once gRPC has sent it (codec.go). That does not happen if the connection fails first,
+	// so Detach releases the buffer's memory budget now.
+	records.Detach()
 	return &walbridgev1.FetchLogSegmentsResponse{Records: records.Bytes}, nil
 }
 

@@ -4,8 +4,9 @@
 //
 // An upload takes these steps:
 //
-//  1. It waits in a queue for other uploads, until its linger ends or the uploads fill a frame (queue.go). There is only
-//     one queue, so that idle writers do not split a batch: every frame costs one request per bucket.
+//  1. It waits in a queue for other uploads, until its linger ends or the uploads fill a frame (queue.go). The uploads
+//     that leave the queue together are a batch, which is unrelated to Kafka's record batches. All writers share the
+//     queue. With a queue each, they would write more and smaller frames, and every frame costs one request per bucket.
 //  2. One of several writers encodes the batch as a frame (writer.go).
 //  3. The writer appends the frame to an open object. That is an idle object with room (idle.go), or a new one from a
 //     pool of pre-warmed objects (objects.go).
@@ -61,7 +62,7 @@ type Location struct {
 
 // Result is the location of a stored upload.
 type Result struct {
-	// Extent is the frame with the upload, and possibly others.
+	// Extent is the location of the frame that contains the upload. The frame may contain other uploads too.
 	Extent frame.Extent
 	// Entries has one location for each section of the upload, in order.
 	Entries []Location
@@ -87,6 +88,7 @@ func New(opts Options) (*Combiner, error) {
 		closeSlots:      make(chan struct{}, maxClosing),
 		metrics:         newMetrics(opts.Registerer),
 	}
+	// With ShareObjects, all writers use one list of idle objects. Otherwise each writer has its own list.
 	var idle *idleObjects
 	for range opts.Writers {
 		if idle == nil || !opts.ShareObjects {
@@ -119,6 +121,8 @@ func (c *Combiner) Run(ctx context.Context) {
 // waited is the time that the upload has already waited at the broker; it counts towards the linger.
 //
 // The sections' bytes must never change afterwards, not even after an error.
+//
+// The name comes from KIP-1176, which calls an upload a copy.
 func (c *Combiner) Copy(ctx context.Context, sections []frame.Section, waited time.Duration) (Result, error) {
 	size, err := c.checkSections(sections)
 	if err != nil {

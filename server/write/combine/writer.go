@@ -198,7 +198,7 @@ func (w *writer) takeObject(callersCtx context.Context) (*openObject, error) {
 		if !w.opts.Rotation.isDue(idle, time.Now()) {
 			return idle, nil
 		}
-		w.closeAsync(idle) // It has expired just now.
+		w.closeAsync(idle) // The object is due for rotation.
 	}
 	w.setState(Opening)
 	// Time out before the callers do, so that they receive the cause.

@@ -107,7 +107,7 @@ func (c Counters) Share(part, whole Counter) float64 {
 
 // Avoided returns the record bytes that stock Kafka would have sent across zones, but that stayed in their zone or went
 // through a bucket. Replicated bytes count only once the follower has confirmed them, because a follower that fails to read
-// a bucket fetches the same records from the leader after all.
+// a bucket then fetches the same records from the leader.
 func (c Counters) Avoided(direction Direction) float64 {
 	if direction == Replicate {
 		return c[ConfirmedBytes]

@@ -47,7 +47,7 @@ type Report struct {
 	// Arch and CPUs describe the host.
 	Arch string `json:"arch"`
 	CPUs int    `json:"cpus"`
-	// Route is the most severe verdict of the route check.
+	// Route is the most severe verdict of the route check, which examines the network path to the buckets.
 	Route backends.Verdict `json:"route"`
 	// Buckets starts with the bucket that received the load.
 	Buckets []BucketInfo `json:"buckets"`

@@ -45,6 +45,7 @@ func (r *Report) writeSummary(w io.Writer) {
 	}
 	fmt.Fprintf(w, "Replication costs $%.4f per GB with the relay, and $%.4f with stock Kafka.\n",
 		load.DollarsPerGB, load.StockDollarsPerGB)
+	// Verdicts are ordered by severity. A network path through a NAT gateway would add a charge for every byte.
 	if r.Route >= backends.Warning {
 		fmt.Fprintln(w, "WARNING: the route check did not pass, and this cost excludes any charge for the route.")
 	}

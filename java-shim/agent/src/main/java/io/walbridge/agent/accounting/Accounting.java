@@ -21,11 +21,11 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Enters the broker's Produce and Fetch traffic in the {@link Ledger}, and builds the <em>account</em>, which is the snapshot of the
+ * Counts the broker's Produce and Fetch traffic in the {@link Ledger}, and builds the <em>account</em>, which is the snapshot of the
  * ledger that {@code walbridge savings} and {@code exporter} query.
  *
- * <p>Only partitions that Kafka has served get an entry. A client without authorization can therefore add nothing but the size of its
- * Fetch requests to a total. Thread-safe.
+ * <p>Only partitions that Kafka has served get an entry in the ledger, so a client without authorization cannot create entries. Its
+ * only effect is that the size of its Fetch requests is added to a total. Thread-safe.
  */
 public final class Accounting implements AutoCloseable {
     /** How often the brokers' zones and the clients' rates are updated. */
@@ -94,8 +94,9 @@ public final class Accounting implements AutoCloseable {
     }
 
     /**
-     * Returns a serialized AgentResponse with the account, or a pending response if there is no recent account. It also starts the
-     * sampling of batches. It does not block.
+     * Returns a serialized AgentResponse with the account. If there is no recent account, the response has only the flag
+     * {@code pending}, and the accounting's thread builds an account for a later query. This method also starts the sampling of
+     * batches. It does not block.
      */
     public byte[] serializedAccount() {
         sampler.activate();

@@ -28,7 +28,7 @@ import java.util.Objects;
 import java.util.function.Supplier;
 
 /**
- * Enters the responses to followers, consumers and share groups in the ledger. It runs on the thread that sends the response, after
+ * Counts the responses to followers, consumers and share groups in the ledger. It runs on the thread that sends the response, after
  * the relay has replaced records with pointers. A "request" argument is the Request of Kafka's request channel. Thread-safe.
  */
 final class FetchCounter {
@@ -92,7 +92,7 @@ final class FetchCounter {
     }
 
     /**
-     * Counts a response to a follower. If the relay has tagged the response, it has already entered the records and the pointers,
+     * Counts a response to a follower. If the relay has tagged the response, it has already counted the records and the pointers,
      * because only the relay knows their path. This method then counts only the rest of the protocol.
      */
     private void countReplication(Object request, int followerId, FetchResponse response) throws Throwable {

@@ -39,7 +39,7 @@ final class PinReporter {
      */
     private final Map<TopicIdPartition, Long> releasedBelow = new HashMap<>();
 
-    /** Returns the current pins, or empty while the broker is fenced, because its metadata may then be stale. */
+    /** Returns the current pins, or empty while the controller has fenced the broker, because its metadata may then be stale. */
     synchronized Optional<RetentionPins> report(Broker broker, UploadGate gate, long nowNanos) {
         List<Integer> liveBrokers = broker.liveBrokers();
         if (!broker.hasStarted() || !liveBrokers.contains(broker.id())) {

@@ -31,7 +31,7 @@ public final class AuthorizedRequests extends Requests {
         super(loader);
     }
 
-    /** Called by the advice, after the constructor of KafkaApis. */
+    /** Called by {@link BrokerAdvice}, after the constructor of KafkaApis. */
     public static void apisCreated(Object apis) {
         kafkaApis = apis;
     }

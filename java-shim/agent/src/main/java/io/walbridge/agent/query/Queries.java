@@ -9,9 +9,12 @@ import io.walbridge.proto.v1.AgentResponse;
 import org.apache.kafka.common.acl.AclOperation;
 import org.apache.kafka.common.requests.DescribeClusterResponse;
 
-/** Adds an {@link AgentResponse} to the response of each DescribeCluster request that has an {@link AgentRequest}. Thread-safe. */
+/**
+ * Responds to the CLI's queries. A query is a DescribeCluster request with an {@link AgentRequest} in a tagged field. This class
+ * adds an {@link AgentResponse} to Kafka's response. Thread-safe.
+ */
 public final class Queries implements AutoCloseable {
-    /** The instance to which the advice passes responses. It is null before the agent has started, and after it has stopped. */
+    /** The instance that {@link #responding} uses. It is null before the agent has started, and after it has stopped. */
     private static volatile Queries active;
 
     private final AuthorizedRequests requests;
@@ -35,7 +38,11 @@ public final class Queries implements AutoCloseable {
         return queries;
     }
 
-    /** Called by the advice before the broker serializes any response, which may be null. */
+    /**
+     * Called before the broker serializes a response, by the code that {@link QueryAdvice} inserts into Kafka.
+     *
+     * @param response null in the overload of Kafka's method that has no such argument
+     */
     public static void responding(Object request, Object response) throws Throwable {
         Queries queries = active;
         if (queries != null && response instanceof DescribeClusterResponse cluster) {

@@ -10,9 +10,9 @@ import java.util.Map;
 import java.util.concurrent.TimeUnit;
 
 /**
- * What the leader knows about one follower: its latest state, and the pointers that it is still reading. A fetcher's next request
- * shows whether it has read the pointers of the previous response. The time from that response to that request is a <em>round</em>.
- * Thread-safe.
+ * What the leader knows about one follower: its latest state, and the pointers that it is still resolving. A fetcher's next request
+ * shows whether it has read the records behind the pointers of the previous response. The time from that response to that request
+ * is a <em>round</em>. Thread-safe.
  */
 final class FollowerSession {
     /** One report to the daemon has the durations of at most this many rounds. */
@@ -55,7 +55,7 @@ final class FollowerSession {
         unconfirmed.put(fetcher, new SentPointers(bytesByTopic, now));
     }
 
-    /** Ends a round in which the fetcher has read its pointers. Returns the record bytes that it has read, by topic id. */
+    /** Ends a round in which the fetcher has read the records behind its pointers. Returns their bytes, by topic id. */
     synchronized Map<Uuid, Long> confirmPointers(RemoteFetcher fetcher, long now) {
         SentPointers sent = unconfirmed.remove(fetcher);
         if (sent == null) {
@@ -67,7 +67,7 @@ final class FollowerSession {
         return sent.bytesByTopic;
     }
 
-    /** Ends a round in which the fetcher could not read its pointers. */
+    /** Ends a round in which the fetcher could not read the records behind its pointers. */
     synchronized void discardPointers(RemoteFetcher fetcher) {
         unconfirmed.remove(fetcher);
     }

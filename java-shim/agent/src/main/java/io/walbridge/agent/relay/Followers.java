@@ -30,11 +30,15 @@ import java.util.function.Function;
 import java.util.function.LongSupplier;
 
 /**
- * Serves the followers of the partitions that this broker leads. It decides how much a marked request reads, replaces stored records
- * with pointers, and sends each follower its routes. Thread-safe, and no method blocks.
+ * Serves the followers of the partitions that this broker leads. Thread-safe, and no method blocks.
  *
- * <p>It also enters the records of every response that it tags in the ledger, because only this class knows whether they were sent
- * as pointers, inline or directly. The accounting enters the records of all other responses (ADR 37).
+ * <p>A Fetch request is <em>tagged</em> if it has the agent's tagged field, which a follower with the relay enabled adds to its
+ * requests. A request is <em>marked</em> if it also accepts pointers in place of records. This class decides how much of the log a
+ * marked request reads, and replaces the stored records in its response with pointers. It sends each follower its routes in the
+ * response to a tagged request.
+ *
+ * <p>This class also counts the record bytes of those responses in the ledger, because only it knows whether they were sent as
+ * pointers, inline or directly. The accounting counts the record bytes of all other responses (ADR 37).
  */
 final class Followers implements FollowerFetches {
     /** How long after its last fetch a follower still appears in the reports to the daemon. */
@@ -177,7 +181,9 @@ final class Followers implements FollowerFetches {
             }
             long now = nanoClock.getAsLong();
             fetcher.beginMarkedRequest(request, maxResponseBytes, now);
-            confirmPointers(follower, fetcher, now); // After a failed read, the next request would not be marked.
+            // A fetcher does not mark the request that follows a failed bucket read. This request is marked, so the fetcher
+            // has read the records behind its previous pointers.
+            confirmPointers(follower, fetcher, now);
         }
 
         Plan plan = index.plan(follower.id, fetcher, position, maxResponseBytes);
@@ -267,7 +273,7 @@ final class Followers implements FollowerFetches {
         }
     }
 
-    /** Counts the pointers of the fetcher's previous response as read, because its next request reports no failure. */
+    /** Counts the records behind the previous response's pointers as delivered, because the new request reports no failure. */
     private void confirmPointers(Follower follower, RemoteFetcher fetcher, long now) {
         Map<Uuid, Long> readBytesByTopic = follower.session.confirmPointers(fetcher, now);
         readBytesByTopic.forEach((topicId, bytes) -> {

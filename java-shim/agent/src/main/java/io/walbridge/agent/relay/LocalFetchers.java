@@ -37,7 +37,7 @@ import java.util.regex.Pattern;
 /**
  * The follower's side of a relayed fetch. It tags the requests of this broker's replica fetchers, and replaces the pointers in their
  * responses with the records. If it cannot read the records, Kafka gets a response without them, and requests the same offsets
- * again. That request is not marked, so the leader sends the records inline.
+ * again. That request is not <em>marked</em> as accepting pointers, so the leader sends the records inline.
  *
  * <p>Each method runs on the fetcher thread that it concerns.
  */

@@ -2,7 +2,7 @@
 package io.walbridge.agent.relay;
 
 /**
- * The reasons why records of a relayed topic crossed zones after all. They are the values of RelayCause.reason that the agent
+ * The reasons why records of a relayed topic still crossed zones. They are the values of RelayCause.reason that the agent
  * reports, and the daemon's package {@code health} turns them into explanations and remedies.
  */
 final class Reasons {
@@ -18,7 +18,7 @@ final class Reasons {
     static final String READ_FAILED = "read_failed";
     /** The follower is too far behind for pointers. */
     static final String CATCH_UP = "catch_up";
-    /** A marked request has fetched a partition that the leader does not upload. */
+    /** A request that accepts pointers has fetched a partition that the leader does not upload. */
     static final String POLICY = "policy";
     /** An upload took longer than records may be withheld. */
     static final String UPLOAD_TIMEOUT = "upload_timeout";

@@ -35,17 +35,18 @@ import java.util.function.UnaryOperator;
 /**
  * Creates, connects, configures and stops the parts of the relay (ADR 11); the package comment describes those parts. As a leader,
  * the broker uploads the relayed topics, and answers their followers with pointers. As a follower, it moves relayed partitions to
- * separate fetcher threads, and reads the pointers through the storage manager. The configuration is dynamic, and independent of the
- * backup's.
+ * separate fetcher threads, and reads the records behind the pointers. Both roles reach the buckets through the storage manager,
+ * which by default is the shim that calls the daemon. The configuration is dynamic, and independent of the backup's.
  */
 public final class Relay extends DynamicSettings implements RelayMXBean, AutoCloseable {
     /** Each thread logs an unexpected error at most once in this period. */
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
     /** How long {@link #close} waits for each thread. */
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
+    /** How long {@link #drain} waits for the followers in total. */
     private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(2);
     private static final Duration DRAIN_POLL = Duration.ofMillis(10);
-    /** The most by which {@link #progressTimeout} exceeds a long poll. */
+    /** The most by which {@link #progressTimeout} exceeds one long poll, which lasts replica.fetch.wait.max.ms. */
     private static final long MAX_PROGRESS_ALLOWANCE_MS = 2000;
 
     private static final Logger LOG = LoggerFactory.getLogger(Relay.class);
@@ -192,7 +193,7 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         long deadline = System.nanoTime() + DRAIN_TIMEOUT.toNanos();
         boolean areFetchesDirect = await(() -> !followers.hasRelayedFetcher(), deadline);
 
-        // Records that are appended from now on are not withheld, so it is enough to wait for the current log ends.
+        // Followers get newly appended records without waiting for an upload, so it is enough to wait for the current log ends.
         Map<LeaderPartition, Long> logEndOffsets = new HashMap<>();
         for (LeaderPartition leader : broker.leaderPartitions(relayedTopics)) {
             logEndOffsets.put(leader, leader.logEndOffset());

@@ -10,7 +10,8 @@ import java.util.Map;
 import java.util.function.BooleanSupplier;
 
 /**
- * The leader's view of one replica fetcher thread of a follower that accepts pointers. Thread-safe.
+ * The leader's view of one replica fetcher thread of a follower. The fetcher has sent at least one <em>marked</em> request, which
+ * is a Fetch request that accepts pointers. Thread-safe.
  *
  * <p>The fetcher's <em>backlog</em> is what has been stored for it since its last response. The backlog always fits into one
  * response, so that the fetcher reads whole objects. Kafka fills a response partition by partition, so a part of a backlog would

@@ -5,8 +5,11 @@
  *
  * <p>A leader uploads the new record batches of the selected topics, and <em>withholds</em> them from its followers until they are
  * stored. It then sends <em>pointers</em> to the stored batches in its Fetch responses, and each follower reads the batches through
- * its own storage manager. Records of a relayed partition that travel in the response after all are <em>inline</em>. Replication as
- * in stock Kafka is <em>direct</em>. A Fetch request that accepts pointers is <em>marked</em>.
+ * its own storage manager. Records of a relayed partition that the leader sends in the response itself are <em>inline</em>.
+ * Replication as in stock Kafka is <em>direct</em>.
+ *
+ * <p>A Fetch request or response is <em>tagged</em> if it has the agent's tagged field, which carries the follower's state in a
+ * request, and the routes and pointers in a response. A tagged request that accepts pointers is also <em>marked</em>.
  *
  * <p>{@link io.walbridge.agent.relay.Relay} creates and connects all parts, and the package {@code hooks} attaches them to Kafka.
  * Every broker plays both of the following roles.

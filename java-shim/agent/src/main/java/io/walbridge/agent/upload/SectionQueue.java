@@ -10,8 +10,10 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.function.LongUnaryOperator;
 
 /**
- * The bounded queue between the readers and the combiners. Replicated and RF=1 sections are never taken together, because
- * they go to separate objects. Thread-safe.
+ * The bounded queue between the tasks that read Kafka's logs ({@link RLMWalTask}) and the combiners, which upload what those
+ * tasks have read ({@link RLMWalCombinerTask}). Each element is a section: a run of record batches of one partition.
+ *
+ * <p>Replicated and RF=1 sections are never taken together, because they go to separate objects. Thread-safe.
  */
 final class SectionQueue {
     private final int capacity;
@@ -48,7 +50,7 @@ final class SectionQueue {
     /**
      * Blocks until sections are queued, and takes at least one.
      *
-     * @param maxBytes computes how many bytes to take from the size of all queued sections
+     * @param maxBytes is given the total bytes in the queue, and returns how many bytes to take at most
      */
     List<WalSection> take(LongUnaryOperator maxBytes) throws InterruptedException {
         while (true) {
@@ -78,7 +80,8 @@ final class SectionQueue {
         } while (!queue.isEmpty() && takenBytes + queue.peek().sizeInBytes() <= maxBytes);
         queuedBytes -= takenBytes;
         if (size() > 0) {
-            wakeOneCombiner(); // The offer woke only this thread.
+            // An offer wakes only one combiner, so each combiner wakes the next while sections remain.
+            wakeOneCombiner();
         }
         return taken;
     }

@@ -60,7 +60,7 @@ public final class FetchPath {
         this.requests = requests;
     }
 
-    /** Returns the sender of a follower's marked request, and null for any other request. */
+    /** Returns the sender of a follower's request that is marked with {@link FollowerFetches#MARK}, and otherwise null. */
     private FetcherId markedFetcher(Object params) throws Throwable {
         int replicaId = (int) relay.fetchReplicaId.invokeExact(params);
         if (replicaId < 0) {
