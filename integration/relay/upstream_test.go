@@ -4,11 +4,10 @@ package relay_test
 
 import (
 	"encoding/xml"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,16 +25,19 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
-// kafkaTests are the classes of Kafka's own tests. docs/reference/guarantees.md lists those that are left out.
-var kafkaTests = strings.Fields(`server.DelayedFetchTest server.ReplicaManagerQuotasTest server.IsrExpirationTest
-	server.AbstractFetcherThreadTest server.ConfigAdminManagerTest server.ControllerConfigurationValidatorTest
-	cluster.PartitionTest cluster.PartitionLockTest server.ReplicaManagerTest
-	server.ReplicaManagerConcurrencyTest server.ReplicaFetcherThreadTest
-	server.AbstractFetcherManagerTest server.HighwatermarkPersistenceTest server.epoch.LeaderEpochIntegrationTest
-	server.epoch.OffsetsForLeaderEpochTest server.FetchRequestTest server.FetchRequestMaxBytesTest
-	server.FetchFromFollowerIntegrationTest server.ReplicationQuotasTest server.RequestQuotaTest api.ClientIdQuotaTest
-	network.ConnectionQuotasTest network.DynamicConnectionQuotaTest network.SocketServerTest
-	server.DynamicBrokerConfigTest`)
+// These are the classes of Kafka's own tests, in two groups of similar duration. docs/reference/guarantees.md lists the tests
+// that are left out.
+var (
+	kafkaReplicationTests = strings.Fields(`server.DelayedFetchTest server.ReplicaManagerQuotasTest server.IsrExpirationTest
+		server.AbstractFetcherThreadTest server.ConfigAdminManagerTest server.ControllerConfigurationValidatorTest
+		cluster.PartitionTest cluster.PartitionLockTest server.ReplicaManagerTest
+		server.ReplicaManagerConcurrencyTest server.ReplicaFetcherThreadTest
+		server.AbstractFetcherManagerTest server.HighwatermarkPersistenceTest server.epoch.LeaderEpochIntegrationTest
+		server.epoch.OffsetsForLeaderEpochTest server.DynamicBrokerConfigTest`)
+	kafkaRequestTests = strings.Fields(`server.FetchRequestTest server.FetchRequestMaxBytesTest
+		server.FetchFromFollowerIntegrationTest server.ReplicationQuotasTest server.RequestQuotaTest api.ClientIdQuotaTest
+		network.ConnectionQuotasTest network.DynamicConnectionQuotaTest network.SocketServerTest`)
+)
 
 // TestUpstreamSuites runs other projects' tests, unmodified.
 func TestUpstreamSuites(t *testing.T) {
@@ -50,7 +52,8 @@ func TestUpstreamSuites(t *testing.T) {
 		}
 		c.checkReplication(t)
 	})
-	t.Run("kafka", testKafkaTests)
+	t.Run("kafka-replication", func(t *testing.T) { testKafkaTests(t, kafkaReplicationTests) })
+	t.Run("kafka-requests", func(t *testing.T) { testKafkaTests(t, kafkaRequestTests) })
 }
 
 // storedBytes returns the bytes that followers have fetched through a bucket since the daemons started.
@@ -77,9 +80,9 @@ func (c cluster) testFranzGo(t *testing.T, binary, test string) {
 }
 
 // testKafkaTests requires that each of Kafka's tests that passes without the agent also passes with all of the agent's hooks.
-// A run takes a quarter of an hour, so only the classes with a test that did not pass are repeated without the agent.
+// The tests are slow, so only those that did not pass with the agent are repeated without it.
 // Kafka's tests run their brokers in one JVM without daemons, so nothing is relayed.
-func testKafkaTests(t *testing.T) {
+func testKafkaTests(t *testing.T, classes []string) {
 	upstream, err := artifact.Install(t.Context(), "upstream")
 	require.NoError(t, err)
 	libs := filepath.Join(upstream, "libs", "*")
@@ -87,12 +90,13 @@ func testKafkaTests(t *testing.T) {
 	require.NoError(t, err)
 	dir := socketdir.New(t)
 	type testName struct{ class, method string }
-	run := func(name string, classes []string, options ...string) (results map[testName]string) {
-		args := append(options, "-Xmx2g", "-Xss4m", "-XX:TieredStopAtLevel=1", "-Djava.io.tmpdir="+dir, "-Djunit.jupiter.testinstance.lifecycle.default=per_method",
+	run := func(name string, jvmOptions []string, filters ...string) (results map[testName]string) {
+		args := append(jvmOptions, "-Xmx2g", "-Xss4m", "-XX:TieredStopAtLevel=1", "-Djava.io.tmpdir="+dir, "-Djunit.jupiter.testinstance.lifecycle.default=per_method",
 			"-cp", libs, "org.junit.platform.console.ConsoleLauncher", "execute", "--reports-dir", filepath.Join(dir, name),
 			`--exclude-methodname=.*#shouldBootstrapTwoBrokersWithFollowerThrottle`) // KAFKA-18536
+		args = append(args, filters...)
 		for _, class := range classes {
-			args = append(args, "--select-class="+class)
+			args = append(args, "--select-class=kafka."+class)
 		}
 		exit := process.Run(fixture.Deadline(t, time.Hour), process.Spec{Name: name, Path: "java", Args: args, Log: filepath.Join(dir, name+".log")})
 		var report struct {
@@ -119,39 +123,38 @@ func testKafkaTests(t *testing.T) {
 		}
 		return results
 	}
-	var all []string
-	for _, class := range kafkaTests {
-		all = append(all, "kafka."+class)
-	}
 	classLog := filepath.Join(dir, "classes.log")
 	asBroker := "-javaagent:" + fixture.JavaAgent(t, "AsBroker") + "=" + fixture.TempFile(t, "walbridge.durable.acks.enable=true")
-	hooked := run("agent", all, asBroker, agent, "-Xlog:class+load:file="+classLog+"::filecount=0")
+	hooked := run("agent", []string{asBroker, agent, "-Xlog:class+load:file=" + classLog + "::filecount=0"})
 	require.True(t, strings.Contains(fixture.ReadFile(t, classLog), "io.walbridge.agent.hook.Weaver"), "the agent was active")
 	require.False(t, strings.Contains(fixture.ReadFile(t, filepath.Join(dir, "agent.log")), "cannot instrument"))
 
 	passed := 0
 	hasPassedTest := map[string]bool{}
-	needsControl := map[string]bool{}
+	var controlFilters []string
 	for name, result := range hooked {
 		if result == "passed" {
 			passed++
 			hasPassedTest[name.class] = true
 		} else {
 			t.Logf("%s.%s: %s with the agent", name.class, name.method, result)
-			needsControl[name.class] = true
+			method, _, _ := strings.Cut(name.method, "(") // The rest has the parameters.
+			controlFilters = append(controlFilters, "--include-methodname=.*#"+regexp.QuoteMeta(method))
 		}
 	}
 	t.Logf("%d of %d tests passed with the agent", passed, len(hooked))
 	require.Greater(t, passed, len(hooked)*9/10)
-	for _, class := range all {
-		assert.True(t, hasPassedTest[class], "no test of %s passed", class)
+	for _, class := range classes {
+		assert.True(t, hasPassedTest["kafka."+class], "no test of %s passed", class)
 	}
-	if len(needsControl) == 0 {
+	if len(controlFilters) == 0 {
 		return
 	}
-	for name, result := range run("stock", slices.Sorted(maps.Keys(needsControl))) {
-		if result == "passed" {
-			assert.Equal(t, result, hooked[name], "%s.%s passes without the agent", name.class, name.method)
+	stock := run("stock", nil, controlFilters...)
+	for name, result := range hooked {
+		if result != "passed" {
+			assert.Contains(t, stock, name, "the control did not run this test")
+			assert.NotEqual(t, "passed", stock[name], "%s.%s: %s only with the agent", name.class, name.method, result)
 		}
 	}
 }
