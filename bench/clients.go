@@ -14,8 +14,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/bench/clients"
-	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
 const (
@@ -93,12 +91,8 @@ func clientsGroup(t *trial) []Row {
 func accountingCPU(t *trial) (row Row) {
 	t.scope(func(t *trial) {
 		m := &machine{}
-		agent, err := upload.AgentOption()
-		require.NoError(t, err)
-		stock, counting := startStock(t, m), startCluster(t, m, testbed.Config{Stock: true, NoProxies: true, Prepare: func(z *testbed.Zone) error {
-			z.Broker.Options, z.Broker.Properties["walbridge.subnets"] = []string{agent}, "10.0.0.0/8=zone-a,127.0.0.0/8=zone-b"
-			return nil
-		}})
+		stock := startStock(t, m)
+		counting := startAgentOnly(t, m, map[string]string{"walbridge.subnets": "10.0.0.0/8=zone-a,127.0.0.0/8=zone-b"})
 		for _, c := range []*cluster{stock, counting} {
 			consumer, err := kgo.NewClient(append(c.Client(), kgo.ConsumeTopics(bulkTopic, probeTopic))...)
 			require.NoError(t, err)

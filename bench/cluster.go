@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/integration/harness/testca"
+	"github.com/walbridge/walbridge/integration/harness/upload"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
@@ -40,6 +42,17 @@ type cluster struct {
 // startStock starts a cluster without Walbridge.
 func startStock(t *trial, m *machine) *cluster {
 	return startCluster(t, m, testbed.Config{Stock: true, NoProxies: true})
+}
+
+// startAgentOnly starts a cluster whose brokers have the agent and the given properties, but no daemons.
+func startAgentOnly(t *trial, m *machine, properties map[string]string) *cluster {
+	agent, err := upload.AgentOption()
+	require.NoError(t, err)
+	return startCluster(t, m, testbed.Config{Stock: true, NoProxies: true, Prepare: func(z *testbed.Zone) error {
+		z.Broker.Options = []string{agent}
+		maps.Copy(z.Broker.Properties, properties)
+		return nil
+	}})
 }
 
 // startWalbridge starts a cluster with the relay enabled, and fake S3 Express buckets over HTTPS. Counting cross-AZ bytes

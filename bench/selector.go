@@ -15,7 +15,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
 const (
@@ -29,12 +28,7 @@ const (
 // many partitions asks for the high watermark less often.
 func selectorRows(t *trial) (rows []Row) {
 	t.scope(func(t *trial) {
-		agent, err := upload.AgentOption()
-		require.NoError(t, err)
-		c := startCluster(t, &machine{}, testbed.Config{Stock: true, NoProxies: true, Prepare: func(z *testbed.Zone) error {
-			z.Broker.Options = []string{agent}
-			return nil
-		}})
+		c := startAgentOnly(t, &machine{}, nil)
 		rows = append(rows, c.selectorLatency(t))
 		rows = append(rows, c.selectorCPU(t))
 	})

@@ -12,8 +12,8 @@
 //	restore     writes a restore marker, posts a notice to the old broker, then reads its frames
 //	upload      writes its frame, then checks for a new notice, and rereads claims and restore markers if there is one
 //
-// Notices are numbered and have no content, so that an upload needs only one read, and concurrent posters need no
-// consensus.
+// Notices are numbered and all have the same content, so that an upload needs only one read, and concurrent posters need
+// no consensus.
 package fence
 
 import (
