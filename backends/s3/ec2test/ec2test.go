@@ -64,14 +64,28 @@ func Start(t *testing.T, accessKey, secretKey string, state State) *Server {
 		t.Setenv(key, value)
 	}
 
-	previous := net.DefaultResolver
-	t.Cleanup(func() { net.DefaultResolver = previous })
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
-		client, dns := net.Pipe()
-		go s.answerDNS(dns)
-		return client, nil
-	}}
+	previous := current.Swap(s)
+	t.Cleanup(func() { current.Store(previous) })
 	return s
+}
+
+// current is the Server that responds to DNS queries. While it is nil, queries go to the host's name servers.
+var current atomic.Pointer[Server]
+
+// The resolver is replaced before any test runs, because an HTTP client may still be dialing, and so reading
+// net.DefaultResolver, after its request has ended.
+func init() {
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dialDNS}
+}
+
+func dialDNS(ctx context.Context, network, address string) (net.Conn, error) {
+	s := current.Load()
+	if s == nil {
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	client, dns := net.Pipe()
+	go s.answerDNS(dns)
+	return client, nil
 }
 
 // Set replaces the behavior for later requests.
