@@ -93,7 +93,7 @@ var reasons = map[Reason]explanation{
 	StoreUnavailable: {
 		isFault: true,
 		summary: "sent inline: bucket writes fail or time out",
-		remedy:  "resolve the bucket errors on the leader's host; if the buckets are only slow, raise relay.latency_target",
+		remedy:  "resolve the bucket errors on the leader's host; if they are timeouts, check that host's CPU load, or raise relay.latency_target",
 	},
 	ReadFailed: {
 		isFault: true,

@@ -15,7 +15,7 @@ import (
 // inlineExplanations states the cause and the remedy for each reason for sending records inline.
 var inlineExplanations = map[health.Reason]string{
 	health.BelowMinSize:     "storing them would not have saved money; use a higher rate or relay.latency_target",
-	health.StoreUnavailable: "writes failed or timed out; see the errors, or raise relay.latency_target",
+	health.StoreUnavailable: "writes failed, or succeeded too late; see the errors and the PUT latencies, or raise relay.latency_target",
 	health.ReadFailed:       "reads failed or timed out; see the errors, or raise relay.latency_target",
 	health.BufferFull:       "too many writes were in progress; lower the rate, or raise relay.buffer_size",
 	health.CatchUp:          "a follower could not read as fast as the leader wrote; lower the rate",
