@@ -49,7 +49,8 @@ func TestHardenedCluster(t *testing.T) {
 	runStep(t, "minimal_config", c.testMinimalConfig)
 	runStep(t, "bucket_is_untrusted", c.testBucketIsUntrusted)
 
-	c.resizeFetcherPool(t, 2)
+	c.configureBrokers(t, setting("num.replica.fetchers", "2"))
+	runStep(t, "two_fetchers", c.testTwoFetchers)
 	runStep(t, "disruptions", func(t *testing.T) {
 		var cases []disruptionCase
 		for _, d := range disruption.DaemonsAndBuckets() {
@@ -111,7 +112,8 @@ func (c hardenedCluster) awaitFetchers(t *testing.T, fetchers int) {
 	}
 }
 
-// resizeFetcherPool sets num.replica.fetchers, which Kafka allows to double at most, and waits for the effect.
+// resizeFetcherPool sets num.replica.fetchers, which Kafka allows to double at most, and waits for the effect. The
+// cluster must have load, see testTwoFetchers.
 func (c hardenedCluster) resizeFetcherPool(t *testing.T, fetchers int) {
 	t.Helper()
 	c.configureBrokers(t, setting("num.replica.fetchers", strconv.Itoa(fetchers)))
@@ -187,6 +189,17 @@ func listeningPorts(pid int) (addresses []string) {
 		}
 	}
 	return addresses
+}
+
+// testTwoFetchers checks that both fetchers of a resized pool use the buckets. It needs load, because the agent relays a
+// partition only once Kafka knows its lag. A resize resets the lag, and if an idle partition stays in the same fetch
+// session, Kafka learns its lag again only from its next record.
+func (c hardenedCluster) testTwoFetchers(t *testing.T) {
+	w := c.produceOnAllLeaders(t, "resized")
+	c.awaitFetchers(t, 2)
+	c.awaitStored(t, "with two fetchers")
+	w.verify(t)
+	require.NoError(t, w.Err())
 }
 
 // testEightFetchers checks that all fetchers of a large pool use the buckets. The pool has two fetchers before. On Kafka
