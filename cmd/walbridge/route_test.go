@@ -115,14 +115,16 @@ func awaitInlineReason(t *testing.T, session walbridgev1.RelayService_SessionCli
 	}
 }
 
-// routeStates returns the labels of the metric walbridge_bucket_route.
+// routeStates returns the states for which the metric walbridge_bucket_route is set.
 func (h *awsHost) routeStates(t *testing.T) (states []string) {
 	families, err := h.metrics.Gather()
 	require.NoError(t, err)
 	for _, family := range families {
 		if family.GetName() == "walbridge_bucket_route" {
 			for _, metric := range family.GetMetric() {
-				states = append(states, metric.GetLabel()[0].GetValue())
+				if metric.GetGauge().GetValue() != 0 {
+					states = append(states, metric.GetLabel()[0].GetValue())
+				}
 			}
 		}
 	}

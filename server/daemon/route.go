@@ -61,8 +61,9 @@ func newRouteMonitor(opts Options) *routeMonitor {
 	m.gauge = promauto.With(opts.Registerer).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "walbridge_bucket_route",
 		Help: "1 for the state of this host's network path to its AWS buckets: checking, free, unverified, nat or " +
-			"nat_allowed. Absent for other stores.",
+			"nat_allowed. All states are 0 for other stores.",
 	}, []string{"state"})
+	m.setGauge(walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_UNSPECIFIED)
 	if len(m.checks) > 0 {
 		m.publish(&walbridgev1.BucketRoute{State: routeChecking, Detail: "the daemon is checking its route to the buckets"})
 	}
@@ -153,11 +154,10 @@ func (m *routeMonitor) publish(summary *walbridgev1.BucketRoute) {
 	if summary.GetState() == previous.GetState() {
 		return
 	}
-	m.gauge.DeleteLabelValues(stateLabel(previous.GetState()))
+	m.setGauge(summary.GetState())
 	if summary == nil {
 		return
 	}
-	m.gauge.WithLabelValues(stateLabel(summary.GetState())).Set(1)
 
 	logger := m.logger.With("detail", summary.GetDetail())
 	switch summary.GetState() {
@@ -172,6 +172,17 @@ func (m *routeMonitor) publish(summary *walbridgev1.BucketRoute) {
 	case routeNATAllowed:
 		logger.Warn("the buckets are reached through a NAT gateway; the relay runs because relay.allow_nat_route is true",
 			"remedy", summary.GetRemedy())
+	}
+}
+
+// setGauge sets the series of the current state to 1, and those of the other states to 0.
+func (m *routeMonitor) setGauge(current walbridgev1.BucketRouteState) {
+	for _, state := range []walbridgev1.BucketRouteState{routeChecking, routeFree, routeUnverified, routeNAT, routeNATAllowed} {
+		value := 0.0
+		if state == current {
+			value = 1
+		}
+		m.gauge.WithLabelValues(stateLabel(state)).Set(value)
 	}
 }
 
