@@ -98,7 +98,9 @@ func testKafkaTests(t *testing.T, classes []string) {
 		for _, class := range classes {
 			args = append(args, "--select-class=kafka."+class)
 		}
-		exit := process.Run(fixture.Deadline(t, time.Hour), process.Spec{Name: name, Path: "java", Args: args, Log: filepath.Join(dir, name+".log")})
+		// Some of the tests create log directories in the working directory.
+		spec := process.Spec{Name: name, Path: "java", Args: args, Dir: dir, Log: filepath.Join(dir, name+".log")}
+		exit := process.Run(fixture.Deadline(t, time.Hour), spec)
 		var report struct {
 			Cases []struct {
 				Class    string `xml:"classname,attr"`

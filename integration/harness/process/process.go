@@ -22,6 +22,8 @@ type Spec struct {
 	Args []string
 	// Env is added to the environment.
 	Env []string
+	// Dir is the working directory. Default: that of the caller.
+	Dir string
 	// Log is the file to append standard output and standard error to.
 	Log string
 	// Stdin, if set, is the standard input.
@@ -48,6 +50,7 @@ func Start(spec Spec) (*Process, error) {
 	}
 	defer log.Close()
 	cmd := exec.Command(spec.Path, spec.Args...)
+	cmd.Dir = spec.Dir
 	cmd.Env = append(os.Environ(), spec.Env...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = spec.Stdin, log, log
 	if spec.Stdout != nil {
