@@ -113,7 +113,7 @@ test-bucket: ## run the backends' conformance suite on a real bucket, below a ne
 .PHONY: simulate-ci
 simulate-ci:
 	@tools/simulate $(lastword $(KAFKAS)) --help >/dev/null
-	@echo $(lastword $(KAFKAS)) scenarios,4-19 $(firstword $(KAFKAS)) 20-43 | xargs -n 2 -P 2 tools/simulate
+	@echo $(lastword $(KAFKAS)) --check-replay scenarios,4-19 $(firstword $(KAFKAS)) --check-replay 20-43 | xargs -n 3 -P 2 tools/simulate
 
 # make exports the variables of its command line, so the shell can quote them.
 RELEASE_FLAGS = $(if $(OUTPUT),--output "$$OUTPUT") $(if $(NIGHTLY),--nightly)

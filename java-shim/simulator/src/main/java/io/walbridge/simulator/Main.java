@@ -14,6 +14,7 @@ import java.io.IOException;
 import java.io.PrintStream;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.Callable;
 
@@ -39,6 +40,9 @@ public final class Main implements Callable<Integer> {
 
     @Option(names = "--fail-fast", description = "Stop at the first failure.")
     private boolean failsFast;
+
+    @Option(names = "--check-replay", description = "At the end, run the first plan again, and fail if its trace differs.")
+    private boolean checksReplay;
 
     @Option(names = "--trace", paramLabel = "FILE", description = "Write each time slice to a file, to compare two runs.")
     private Path traceFile;
@@ -78,16 +82,23 @@ public final class Main implements Callable<Integer> {
             return 0;
         }
         Report report = new Report(format, KafkaVersion.get(), logDirectory, plans.size(), isVerbose);
+        List<Long> traces = new ArrayList<>();
         for (Plan plan : plans) {
             report.starting(plan);
             Duration cpuBefore = Watchdog.cpuTime();
             Verdict verdict = isStock ? simulator.judgeStock(plan) : simulator.judge(plan);
             report.add(verdict, Watchdog.cpuTime().minus(cpuBefore));
+            traces.add(verdict.outcome().trace());
             if (failsFast && !verdict.hasPassed()) {
                 break;
             }
         }
-        return report.finish() ? 0 : 1;
+        boolean havePassed = report.finish();
+        if (checksReplay && simulator.run(plans.get(0), !isStock).trace() != traces.get(0)) {
+            System.err.println("Plan " + plans.get(0).name() + " does not replay exactly. To find out where two runs diverge, use --trace.");
+            return 1;
+        }
+        return havePassed ? 0 : 1;
     }
 
     private List<Plan> selectPlans() {

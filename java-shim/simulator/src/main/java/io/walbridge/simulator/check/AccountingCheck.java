@@ -43,12 +43,14 @@ public final class AccountingCheck {
     private final Plan plan;
     private final KafkaNode broker;
     private final StorageHost.ReadCounts reads;
+    private final Traffic traffic;
     private final Map<Traffic.Flow, Traffic.Tally> carried;
     private final Violations violations;
 
     public AccountingCheck(Plan plan, Cluster cluster, KafkaNode broker, Traffic traffic, Violations violations) {
         this.plan = plan;
         this.broker = broker;
+        this.traffic = traffic;
         this.violations = violations;
         reads = cluster.storageOf(broker.id()).readCounts();
         carried = traffic.of(broker.process());
@@ -109,7 +111,7 @@ public final class AccountingCheck {
 
     private void checkClient(Traffic.Flow flow, TrafficCounters counters) {
         Traffic.Tally tally = carried.getOrDefault(flow, new Traffic.Tally());
-        expect("bytes of " + flow, counters.getBytes(), tally.bytes(), tally.bytes() + tally.uncertainBytes());
+        checkBytes(flow, counters, tally);
         if (flow.direction() == Direction.DIRECTION_PRODUCE) {
             ProducerSpec producer = plan.workload().producer(flow.clientId()).orElseThrow();
             expect("acks=all bytes of " + flow, counters.getAcksAllBytes(), producer.isAcksAll() ? counters.getBytes() : 0);
@@ -125,9 +127,17 @@ public final class AccountingCheck {
             Traffic.Flow flow = new Traffic.Flow(Direction.DIRECTION_REPLICATE, zone.rack(), topic, "");
             Traffic.Tally tally = carried.getOrDefault(flow, new Traffic.Tally());
             TrafficCounters counters = counted.getOrDefault(flow, TrafficCounters.getDefaultInstance());
-            expect("bytes of " + flow, counters.getBytes(), tally.bytes());
-            expect("avoided bytes of " + flow, counters.getAvoidedBytes(), tally.avoidedBytes());
+            checkBytes(flow, counters, tally);
+            // The pointers are at the end of a response, so those of an aborted response are unknown.
+            boolean hasUnknownPointers = traffic.abortedBytes(broker.process(), flow) > 0;
+            long maxAvoidedBytes = hasUnknownPointers ? Long.MAX_VALUE : tally.avoidedBytes();
+            expect("avoided bytes of " + flow, counters.getAvoidedBytes(), tally.avoidedBytes(), maxAvoidedBytes);
         }
+    }
+
+    private void checkBytes(Traffic.Flow flow, TrafficCounters counters, Traffic.Tally tally) {
+        long uncertainBytes = tally.uncertainBytes() + traffic.abortedBytes(broker.process(), flow);
+        expect("bytes of " + flow, counters.getBytes(), tally.bytes(), tally.bytes() + uncertainBytes);
     }
 
     /** A read that the agent has abandoned can still complete, without being counted. */

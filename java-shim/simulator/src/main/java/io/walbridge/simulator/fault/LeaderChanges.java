@@ -1,12 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.simulator.fault;
 
+import io.walbridge.simulator.cluster.Cluster;
+import io.walbridge.simulator.cluster.KafkaNode;
 import io.walbridge.simulator.cluster.Operator;
 import io.walbridge.simulator.runtime.VirtualTime;
 import org.apache.kafka.common.ElectionType;
 import org.apache.kafka.common.TopicPartition;
 
 import java.io.IOException;
+import java.net.InetSocketAddress;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -63,6 +68,40 @@ public final class LeaderChanges {
                 VirtualTime.sleep(NOTICE);
             }
             injection.operator().elect(ElectionType.PREFERRED, List.of(partition));
+        }
+    }
+
+    /**
+     * Elects the first follower while the leader's Fetch response to it waits for a full send buffer. The old leader truncates the
+     * records of that response, and so cannot finish it when the buffer empties.
+     */
+    public record ElectionDuringResponse(TopicPartition partition) implements Fault {
+        /** In this time, a producer appends records and the leader answers the follower's fetch. */
+        private static final Duration RESPONSE_TIME = Duration.ofMillis(300);
+        /** It is shorter than a round trip, so the old leader has not yet replaced the truncated records. */
+        private static final Duration TRUNCATION_POLL = Duration.ofNanos(200_000);
+
+        @Override
+        public Impact impact() {
+            return Impact.OUTAGE;
+        }
+
+        @Override
+        public void inject(Injection injection) throws IOException, InterruptedException {
+            Operator.PartitionState state = injection.operator().describe(partition);
+            KafkaNode leader = injection.cluster().broker(state.leader());
+            InetSocketAddress listener = new InetSocketAddress(leader.address(), Cluster.BROKER_PORT);
+            String follower = injection.cluster().broker(state.followers().get(0)).address();
+            Path segment = leader.segmentsOf(partition).get(0);
+
+            injection.network().setSendBuffersFull(listener, follower, true);
+            VirtualTime.sleep(RESPONSE_TIME);
+            long sizeBeforeElection = Files.size(segment);
+            new Election(partition, 0, false).inject(injection);
+            while (Files.size(segment) >= sizeBeforeElection) {
+                VirtualTime.sleep(TRUNCATION_POLL);
+            }
+            injection.network().setSendBuffersFull(listener, follower, false);
         }
     }
 

@@ -43,6 +43,8 @@ public final class Network {
         void clientWrote(ByteBuffer bytes);
 
         void serverWrote(ByteBuffer bytes);
+
+        void serverClosed();
     }
 
     /** @param peer null for all other hosts */
@@ -81,6 +83,15 @@ public final class Network {
         for (SimulatedChannel channel : channels) {
             if (channel.localHost().equals(host) || channel.remoteHost().equals(host)) {
                 channel.reset();
+            }
+        }
+    }
+
+    /** Fills or empties the send buffers of a server's current connections from one client host. */
+    public void setSendBuffersFull(InetSocketAddress server, String client, boolean areFull) {
+        for (SimulatedChannel channel : channels) {
+            if (channel.getLocalAddress().equals(server) && channel.remoteHost().equals(client)) {
+                channel.setSendBufferFull(areFull);
             }
         }
     }

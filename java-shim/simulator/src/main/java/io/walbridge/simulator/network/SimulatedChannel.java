@@ -30,10 +30,12 @@ final class SimulatedChannel extends SocketChannel implements Selectable {
     /** Null if the connection was refused. */
     private SimulatedChannel peer;
     private Consumer<ByteBuffer> observer = bytes -> { };
+    private Runnable closeObserver = () -> { };
     private SimulatedSelector selector;
     private Socket socket;
     private boolean isEstablished;
     private boolean isReset;
+    private boolean isSendBufferFull;
     private long lastSentAt = -1;
     private long lastArrival;
 
@@ -54,6 +56,7 @@ final class SimulatedChannel extends SocketChannel implements Selectable {
         if (connectionObserver != null) {
             observer = connectionObserver::clientWrote;
             peer.observer = connectionObserver::serverWrote;
+            peer.closeObserver = connectionObserver::serverClosed;
         }
         return peer;
     }
@@ -72,6 +75,12 @@ final class SimulatedChannel extends SocketChannel implements Selectable {
         wakeSelector(Scheduler.now());
     }
 
+    /** While the send buffer is full, a selector does not report the channel as writable. */
+    void setSendBufferFull(boolean isFull) {
+        isSendBufferFull = isFull;
+        wakeSelector(Scheduler.now());
+    }
+
     private void wakeSelector(long time) {
         if (selector != null) {
             selector.checkAt(time);
@@ -84,7 +93,7 @@ final class SimulatedChannel extends SocketChannel implements Selectable {
             return SelectionKey.OP_CONNECT;
         }
         boolean isReadable = isReset || nextArrival() <= Scheduler.now();
-        return SelectionKey.OP_WRITE | (isReadable ? SelectionKey.OP_READ : 0);
+        return (isSendBufferFull ? 0 : SelectionKey.OP_WRITE) | (isReadable ? SelectionKey.OP_READ : 0);
     }
 
     @Override
@@ -252,6 +261,7 @@ final class SimulatedChannel extends SocketChannel implements Selectable {
     @Override
     protected void implCloseSelectableChannel() {
         if (network.disconnect(this)) {
+            closeObserver.run();
             send(null);
         }
     }

@@ -4,9 +4,11 @@ package io.walbridge.simulator.plan;
 import io.walbridge.simulator.cluster.Settings;
 import io.walbridge.simulator.cluster.Zone;
 import io.walbridge.simulator.fault.ConfigFaults;
+import io.walbridge.simulator.fault.LeaderChanges;
 import io.walbridge.simulator.fault.RelayFaults;
 import io.walbridge.simulator.storage.StorageKind;
 import io.walbridge.simulator.workload.ProducerSpec;
+import org.apache.kafka.common.TopicPartition;
 
 import java.time.Duration;
 import java.util.ArrayList;
@@ -19,7 +21,8 @@ final class Scenarios {
     private Scenarios() {}
 
     static List<Plan> all() {
-        List<Plan> plans = new ArrayList<>(List.of(segmentBytes(), blockedThread(), blockedReader(), smallSegments()));
+        List<Plan> plans = new ArrayList<>(List.of(segmentBytes(), blockedThread(), blockedReader(), smallSegments(),
+                abortedResponse()));
         plans.addAll(SelectorScenarios.all());
         return plans;
     }
@@ -67,6 +70,16 @@ final class Scenarios {
                 .brokerProperty("log.segment.bytes", RandomCluster.SMALLEST_SEGMENT)
                 .topic(TOPIC, true)
                 .producer(new ProducerSpec("bulk", Zone.A, TOPIC, false, ProducerSpec.Style.PIPELINED, Duration.ofMillis(30), 1, 500_000))
+                .build();
+    }
+
+    /** Kafka aborts a Fetch response that the agent has already counted. The check of the accounting did not expect that. */
+    private static Plan abortedResponse() {
+        String topic = Topics.DIRECT;
+        return new PlanBuilder("aborted-response", StorageKind.EXPRESS)
+                .topic(topic, false)
+                .producer(new ProducerSpec("producer", Zone.A, topic, false, ProducerSpec.Style.PIPELINED, Duration.ofMillis(30), 1, 1000))
+                .fault(Duration.ZERO, new LeaderChanges.ElectionDuringResponse(new TopicPartition(topic, 0)), Duration.ZERO)
                 .build();
     }
 }

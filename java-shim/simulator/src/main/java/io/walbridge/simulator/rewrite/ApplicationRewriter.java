@@ -10,8 +10,11 @@ import java.util.Map;
 
 /** Rewrites a class of Kafka, of its libraries or of the agent, so that it blocks only through the scheduler. */
 final class ApplicationRewriter extends ClassVisitor {
-    /** The void methods that start with these names are emptied. They only feed metrics that nothing reads. */
-    private static final Map<String, String> UNUSED_METRICS = Map.of(
+    /** The void methods that start with these names are emptied. */
+    private static final Map<String, String> EMPTIED_METHODS = Map.of(
+            // It would open a real gRPC connection, whose timing the scheduler does not control.
+            "io/walbridge/agent/FeatureReporter", "start",
+            // These only feed metrics that nothing reads.
             "com/yammer/metrics/core/Histogram", "update",
             "com/yammer/metrics/core/Meter", "mark",
             "com/yammer/metrics/reporting/JmxReporter", "start",
@@ -34,8 +37,8 @@ final class ApplicationRewriter extends ClassVisitor {
     @Override
     public MethodVisitor visitMethod(int access, String name, String descriptor, String signature, String[] exceptions) {
         MethodVisitor next = super.visitMethod(access & ~Opcodes.ACC_SYNCHRONIZED, name, descriptor, signature, exceptions);
-        String unused = UNUSED_METRICS.get(type);
-        if (unused != null && name.startsWith(unused) && descriptor.endsWith(")V")) {
+        String emptiedPrefix = EMPTIED_METHODS.get(type);
+        if (emptiedPrefix != null && name.startsWith(emptiedPrefix) && descriptor.endsWith(")V")) {
             next.visitCode();
             next.visitInsn(Opcodes.RETURN);
             next.visitMaxs(0, Type.getArgumentsAndReturnSizes(descriptor) >> 2);

@@ -16,6 +16,11 @@ final class FrameAssembler {
         this.onFrame = onFrame;
     }
 
+    /** Returns the full size of the message that has begun but is not complete, or 0 if there is none. */
+    int incompleteMessageSize() {
+        return frame == null ? 0 : frame.capacity();
+    }
+
     void add(ByteBuffer bytes) {
         while (bytes.hasRemaining()) {
             ByteBuffer target = frame == null ? size : frame;
