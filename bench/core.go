@@ -26,7 +26,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 )
 
 const (

@@ -25,9 +25,9 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testca"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/pointer"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 // daemonGroup measures the daemons of a leader and its followers over HTTPS. Package scale replaces the brokers.

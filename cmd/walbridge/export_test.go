@@ -13,8 +13,8 @@ import (
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/recovery"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/wal/restore"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 // zonesWithLogs configures three zones, two of which have ten records of orders-0 for each topic ID.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"time"
 
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 const (
@@ -16,8 +16,6 @@ const (
 	loadScale = 10
 	// priceList names the list prices of every store.
 	priceList = "aws-us-east-1"
-	// objectLifetime is how long the relay's objects are billed for their storage.
-	objectLifetime = 5 * time.Minute
 )
 
 // scaledPrices returns the list prices of zonal buckets, with those of requests divided by loadScale.
@@ -52,7 +50,7 @@ func (c *cluster) bucketUsage(ctx context.Context) (usage cost.Usage, err error)
 		for _, bucket := range status.GetRelay().GetZones() {
 			usage[cost.Writes] += float64(bucket.GetFrames())
 			usage[cost.Written] += float64(bucket.GetBytes())
-			usage[cost.StoredMonth] += float64(bucket.GetBytes()) * objectLifetime.Hours() / cost.Month.Hours()
+			usage[cost.StoredMonth] += float64(bucket.GetBytes()) * inlinepolicy.DefaultRetention.Hours() / cost.Month.Hours()
 			usage[cost.Reads] += float64(bucket.GetReads())
 			usage[cost.Read] += float64(bucket.GetReadBytes())
 		}

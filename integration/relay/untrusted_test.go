@@ -18,8 +18,8 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/write/incarnation"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 const (

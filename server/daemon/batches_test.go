@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 )
 
 // The daemon computes each entry's maximum timestamp from its record batches.

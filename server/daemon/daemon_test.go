@@ -20,7 +20,7 @@ import (
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 )
 
 func TestCopyAndFetch(t *testing.T) {

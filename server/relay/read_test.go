@@ -14,11 +14,11 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/pointer"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 // storeBatches writes one encrypted frame to the bucket of zone a, and returns a pointer to each batch.

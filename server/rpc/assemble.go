@@ -6,7 +6,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/write/segment"
+	"github.com/walbridge/walbridge/server/format/segment"
 )
 
 // assembler splits the chunks of an upload into its sections, without copying them. It verifies each section against

@@ -19,12 +19,12 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/pointer"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 // Scenario is the input of a simulation.

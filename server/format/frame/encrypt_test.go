@@ -10,7 +10,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 )
 
 var secretBatch = segmenttest.BatchOf([]byte("secret"), 0, 1, 1, 1)

@@ -17,12 +17,12 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 const (

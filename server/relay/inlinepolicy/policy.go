@@ -8,6 +8,9 @@ import (
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
+// DefaultRetention is the [Policy.Retention] of a daemon with the default configuration, rounded to minutes.
+const DefaultRetention = 5 * time.Minute
+
 const (
 	// requestThroughput is the assumed speed at which one request transfers data, in bytes per second. Package latency
 	// has the source.

@@ -17,9 +17,9 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/wal/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/wal/catalog/storedlog"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 func TestReadCoalescing(t *testing.T) {

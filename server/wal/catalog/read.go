@@ -11,8 +11,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/segment"
 	"github.com/walbridge/walbridge/server/wal/catalog/storedlog"
-	"github.com/walbridge/walbridge/server/write/segment"
 )
 
 // The read-ahead in bytes of a scan with frame.IndexOnly, and of a scan with frame.Whole.

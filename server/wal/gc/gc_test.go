@@ -16,13 +16,13 @@ import (
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/wal/catalog"
 	"github.com/walbridge/walbridge/server/wal/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/wal/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/wal/rf1/archive"
 	"github.com/walbridge/walbridge/server/wal/rf1/compact"
 	"github.com/walbridge/walbridge/server/write/incarnation"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 const cluster, broker = catalogtest.Cluster, catalogtest.Broker

@@ -23,8 +23,8 @@ import (
 	"github.com/walbridge/walbridge/internal/sim"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/write/incarnation"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 var errDown = errors.New("down")

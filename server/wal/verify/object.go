@@ -12,7 +12,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/write/segment"
+	"github.com/walbridge/walbridge/server/format/segment"
 )
 
 // An object younger than maxOpenTime, which allows for clock skew, may still be receiving frames. If one of its frames

@@ -14,9 +14,9 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/wal/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/wal/verify"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 const cluster = catalogtest.Cluster

@@ -12,8 +12,6 @@ import (
 )
 
 const (
-	// objectLifetime is how long the relay's objects stay in a bucket with the daemon's defaults.
-	objectLifetime = 5 * time.Minute
 	// goodEnoughShare is the fraction of the largest saving that an option must achieve to be recommended.
 	goodEnoughShare = 0.75
 	// defaultTarget makes the daemon's policy use the default relay.latency_target of its storage class.

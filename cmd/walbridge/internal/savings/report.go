@@ -208,7 +208,7 @@ func (r *Report) addSetups(cloud cost.Cloud, measured *Latencies) {
 		for _, target := range class.targets {
 			setup := relaySetup{
 				class:          class,
-				policy:         inlinepolicy.New(cost.Storage{Class: class.name, Prices: prices}, target, objectLifetime),
+				policy:         inlinepolicy.New(cost.Storage{Class: class.name, Prices: prices}, target, inlinepolicy.DefaultRetention),
 				assumedLatency: class.latencyOn(cloud.Name),
 				burstFactor:    r.Assumptions.BurstFactor,
 			}

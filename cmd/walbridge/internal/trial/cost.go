@@ -49,7 +49,7 @@ func byteMonths(bytes float64, kept time.Duration) float64 {
 func (t *Trial) dollarsPerGB(received traffic) float64 {
 	usage := t.relayRequests.totalUsage()
 	usage[cost.BucketCrossZone] = usage[cost.Read]
-	usage[cost.StoredMonth] = byteMonths(usage[cost.Written], daemonRetention)
+	usage[cost.StoredMonth] = byteMonths(usage[cost.Written], inlinepolicy.DefaultRetention)
 
 	stored := inlinepolicy.Upload{Fetched: received.storedBytes, Pointers: received.pointers, Reads: usage[cost.Reads]}
 	pointerBytes := t.policy.Usage(stored)[cost.CrossZone]

@@ -34,8 +34,6 @@ import (
 const (
 	// requestTimeout limits opening a bucket, one latency sample, and one attempt to delete objects.
 	requestTimeout = 30 * time.Second
-	// daemonRetention is how long a daemon typically keeps the relay's objects. It determines their storage cost.
-	daemonRetention = 5 * time.Minute
 )
 
 // Options configure a trial.
@@ -102,7 +100,7 @@ type Trial struct {
 func New(opts Options) *Trial {
 	t := &Trial{
 		opts:   opts,
-		policy: inlinepolicy.New(opts.Storage, time.Duration(opts.Config.Relay.LatencyTarget), daemonRetention),
+		policy: inlinepolicy.New(opts.Storage, time.Duration(opts.Config.Relay.LatencyTarget), inlinepolicy.DefaultRetention),
 		dir:    newDir(),
 		zones:  slices.Clone(opts.Config.Zones),
 		env: environment{

@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 )
 
 // The default identity of the stored data.

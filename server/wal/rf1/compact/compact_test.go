@@ -15,11 +15,11 @@ import (
 	"github.com/walbridge/walbridge/internal/sim"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/wal/catalog"
 	"github.com/walbridge/walbridge/server/wal/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/wal/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/wal/catalog/storedlog/storedlogtest"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
 )
 
 func keepAll(*framev1.Entry) bool { return true }

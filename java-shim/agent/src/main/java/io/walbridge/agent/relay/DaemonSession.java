@@ -20,11 +20,6 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * <p>The router's thread opens the stream and writes to it. Responses arrive on gRPC's event loop. Any thread may read the state.
  */
 final class DaemonSession implements Storage {
-    /** The {@link #failure} while the daemon reports a NAT route. Leaders receive this failure with a reason of its own. */
-    static final String NAT_ROUTE_FAILURE = "the host reaches the buckets through a NAT gateway";
-    /** The {@link #failure} during the daemon's first route check. It also has a reason of its own, because it is not a fault. */
-    static final String ROUTE_CHECK_FAILURE = "the daemon is checking its route to the buckets";
-
     /** The daemon is unavailable after this long without a heartbeat. An idle daemon sends a heartbeat every second. */
     private static final Duration IDLE_TIMEOUT = Duration.ofSeconds(3);
     /** The slowest transfer that the daemon allows for, as in Policy.Timeout of server/relay/inlinepolicy. */
@@ -45,7 +40,7 @@ final class DaemonSession implements Storage {
     private final Runnable onAvailabilityChange;
 
     /** Why the daemon is unavailable, or null while it is available. */
-    private volatile String failure = "the daemon has not responded yet";
+    private volatile Failure failure = Failure.unavailable("the daemon has not responded yet");
     /** The daemon's latest response. */
     private volatile SessionResponse pacing = UNAVAILABLE_PACING;
     private volatile long lastHeartbeat = System.nanoTime();
@@ -75,7 +70,7 @@ final class DaemonSession implements Storage {
         if (isStreamOpen) {
             send(state, now);
         } else if (!daemon.socketExists()) {
-            setFailure(describeMissingSocket());
+            setFailure(Failure.unavailable(describeMissingSocket()));
         } else if (now - reconnectAt >= 0) {
             openStream(state, now);
         }
@@ -115,7 +110,7 @@ final class DaemonSession implements Storage {
     }
 
     @Override
-    public String failure() {
+    public Failure failure() {
         return failure;
     }
 
@@ -127,21 +122,21 @@ final class DaemonSession implements Storage {
     @Override
     public void markHeartbeatMissed() {
         if (isStreamOpen) {
-            setFailure("the " + daemon + " missed its heartbeat");
+            setFailure(Failure.unavailable("the " + daemon + " missed its heartbeat"));
         }
     }
 
     /** Returns why the daemon has suspended the relay, or null if it has not. See ADR 38. */
-    static String describeSuspension(SessionResponse response) {
+    static Failure suspensionOf(SessionResponse response) {
         return switch (response.getInlineReason()) {
-            case Reasons.NAT_ROUTE -> NAT_ROUTE_FAILURE;
-            case Reasons.ROUTE_CHECK -> ROUTE_CHECK_FAILURE;
+            case Reasons.NAT_ROUTE -> new Failure(Reasons.NAT_ROUTE, "the host reaches the buckets through a NAT gateway");
+            case Reasons.ROUTE_CHECK -> new Failure(Reasons.ROUTE_CHECK, "the daemon is checking its route to the buckets");
             default -> null;
         };
     }
 
     /** @param newFailure null if the daemon is available */
-    private void setFailure(String newFailure) {
+    private void setFailure(Failure newFailure) {
         boolean wasAvailable = failure == null;
         failure = newFailure;
         boolean isAvailable = newFailure == null;
@@ -172,11 +167,11 @@ final class DaemonSession implements Storage {
     /** Ends a status query, which has either a response or an error. */
     private void cacheStatus(GetStatusResponse response, Throwable error) {
         AgentResponse.Builder status = AgentResponse.newBuilder().setNeedsDaemon(isRelayEnabled);
-        String sessionFailure = failure;
+        Failure sessionFailure = failure;
         if (error == null) {
             status.setStatus(response.getRelay());
         } else if (sessionFailure != null) {
-            status.setError(sessionFailure);
+            status.setError(sessionFailure.detail());
         } else {
             status.setError(describeError(error));
         }
@@ -213,7 +208,7 @@ final class DaemonSession implements Storage {
         public void onNext(SessionResponse response) {
             lastHeartbeat = System.nanoTime();
             pacing = response;
-            setFailure(describeSuspension(response));
+            setFailure(suspensionOf(response));
         }
 
         @Override
@@ -234,7 +229,7 @@ final class DaemonSession implements Storage {
 
         private void onClosed(String reason, Duration reconnectBackoff) {
             reconnectAt = System.nanoTime() + reconnectBackoff.toNanos();
-            setFailure(reason);
+            setFailure(Failure.unavailable(reason));
             isStreamOpen = false;
         }
     }

@@ -2,6 +2,7 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.agent.pipelining.ProducePipelining;
+import io.walbridge.agent.relay.Storage.Failure;
 import io.walbridge.agent.relay.hooks.ClusterView;
 import io.walbridge.agent.relay.hooks.LeaderTraffic;
 import io.walbridge.agent.worker.WorkerLoop;
@@ -53,7 +54,7 @@ final class Router implements WorkerLoop.Step {
     private volatile boolean isEnabled;
     private volatile TopicSelector selector = new TopicSelector(Map.of());
     /** Why the storage manager does not exist, or null once it has been created. */
-    private volatile String openFailure = "the storage manager is not created yet";
+    private volatile Failure openFailure = Failure.unavailable("the storage manager is not created yet");
     /** Whether a controlled shutdown has made all topics direct. */
     private volatile boolean isWithdrawn;
     /** The routes that are in effect: either {@link #decided}, or none. */
@@ -67,7 +68,7 @@ final class Router implements WorkerLoop.Step {
     private LeaderRoutes decided = LeaderRoutes.NONE;
     /** The first report opens the session with the daemon, so a failure before that report is not worth a warning. */
     private boolean hasReported;
-    private String loggedFailure;
+    private Failure loggedFailure;
 
     /**
      * @param newReport returns a report in which the fields that do not concern the relay are set
@@ -102,16 +103,16 @@ final class Router implements WorkerLoop.Step {
     }
 
     /** Returns why the storage manager cannot serve fetches, or null if it can. Thread-safe. */
-    String failure() {
-        String failure = openFailure;
+    Failure failure() {
+        Failure failure = openFailure;
         return failure != null ? failure : storage.failure();
     }
 
     /** Returns the response to {@code walbridge status --cluster}. Thread-safe. */
     AgentResponse status() {
-        String failure = openFailure;
+        Failure failure = openFailure;
         if (failure != null && isEnabled) {
-            return AgentResponse.newBuilder().setNeedsDaemon(true).setError(failure).build();
+            return AgentResponse.newBuilder().setNeedsDaemon(true).setError(failure.detail()).build();
         }
         return storage.status();
     }
@@ -136,7 +137,7 @@ final class Router implements WorkerLoop.Step {
         if (System.nanoTime() - nextReportAt >= 0) {
             Duration interval = enabled ? REPORT_INTERVAL : DISABLED_REPORT_INTERVAL;
             nextReportAt = System.nanoTime() + interval.toNanos();
-            String failureToLog = enabled && hasReported ? failure() : null;
+            Failure failureToLog = enabled && hasReported ? failure() : null;
             logIfNew(failureToLog);
             decideAndReport(enabled);
         }
@@ -160,15 +161,15 @@ final class Router implements WorkerLoop.Step {
             openFailure = null;
         } catch (RuntimeException | LinkageError e) {
             String detail = e instanceof ConfigException ? e.getMessage() : e.toString();
-            openFailure = "cannot create the storage manager: " + detail;
+            openFailure = Failure.unavailable("cannot create the storage manager: " + detail);
             nextOpenAt = System.nanoTime() + OPEN_BACKOFF.toNanos();
         }
     }
 
     /** Logs a failure unless the previous call has logged the same one. Null means that there is no failure. */
-    private void logIfNew(String failure) {
+    private void logIfNew(Failure failure) {
         if (failure != null && !failure.equals(loggedFailure)) {
-            LOG.warn("Fetches are direct although {} is true: {}", RelayConfig.ENABLE, failure);
+            LOG.warn("Fetches are direct although {} is true: {}", RelayConfig.ENABLE, failure.detail());
         }
         loggedFailure = failure;
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
+import io.walbridge.agent.relay.Storage.Failure;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.proto.v1.FollowerState;
 import io.walbridge.proto.v1.RelayedTopic;
@@ -27,7 +28,7 @@ final class RoutingTable {
 
     private static final Logger LOG = LoggerFactory.getLogger(RoutingTable.class);
 
-    private final Supplier<String> storageFailure;
+    private final Supplier<Failure> storageFailure;
     private final Runnable onChange;
     private final LongSupplier nanoClock;
     private final Map<Integer, ReceivedRoutes> routesByLeader = new ConcurrentHashMap<>();
@@ -59,7 +60,7 @@ final class RoutingTable {
      * @param storageFailure returns why the storage manager cannot serve fetches, or null
      * @param onChange called after each change, except the end of a cooldown; must not block
      */
-    RoutingTable(Supplier<String> storageFailure, Runnable onChange, LongSupplier nanoClock) {
+    RoutingTable(Supplier<Failure> storageFailure, Runnable onChange, LongSupplier nanoClock) {
         this.storageFailure = storageFailure;
         this.onChange = onChange;
         this.nanoClock = nanoClock;
@@ -114,15 +115,9 @@ final class RoutingTable {
 
     /** Returns why all fetches from the leader are direct although the relay is enabled. The state is empty if they are not. */
     FollowerState state(int leader) {
-        String failure = storageFailure.get();
-        if (DaemonSession.NAT_ROUTE_FAILURE.equals(failure)) {
-            return fallbackState(Reasons.NAT_ROUTE, failure);
-        }
-        if (DaemonSession.ROUTE_CHECK_FAILURE.equals(failure)) {
-            return fallbackState(Reasons.ROUTE_CHECK, failure);
-        }
+        Failure failure = storageFailure.get();
         if (failure != null) {
-            return fallbackState(Reasons.NO_DAEMON, failure);
+            return fallbackState(failure.reason(), failure.detail());
         }
         Cooldown cooldown = cooldownsByLeader.get(leader);
         if (cooldown != null && cooldown.isActive(nanoClock.getAsLong())) {

@@ -26,7 +26,7 @@ interface Storage extends AutoCloseable {
     Duration fetchTimeout(long bytes);
 
     /** Returns why the storage manager cannot serve fetches, or null if it can. */
-    String failure();
+    Failure failure();
 
     /** Returns when the storage manager was last known to be alive, as a value of System.nanoTime. */
     long lastHeartbeat();
@@ -39,4 +39,16 @@ interface Storage extends AutoCloseable {
 
     @Override
     void close();
+
+    /**
+     * Why the storage manager cannot serve fetches.
+     *
+     * @param reason one of the {@link Reasons}
+     * @param detail describes the failure to the operator
+     */
+    record Failure(String reason, String detail) {
+        static Failure unavailable(String detail) {
+            return new Failure(Reasons.NO_DAEMON, detail);
+        }
+    }
 }

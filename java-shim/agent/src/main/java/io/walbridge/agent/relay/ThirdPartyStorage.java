@@ -34,7 +34,7 @@ final class ThirdPartyStorage implements Storage {
     }
 
     @Override
-    public String failure() {
+    public Failure failure() {
         return null;
     }
 

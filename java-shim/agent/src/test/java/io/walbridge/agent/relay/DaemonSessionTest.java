@@ -3,7 +3,6 @@ package io.walbridge.agent.relay;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -22,14 +21,14 @@ class DaemonSessionTest {
     /** A daemon that declines copies for another reason can still read, so the broker must keep using it as a follower. */
     @Test
     void onlyTheRouteToTheBucketsSuspendsTheRelay() {
-        assertEquals(DaemonSession.NAT_ROUTE_FAILURE, suspensionFor("nat_route"));
-        assertNotNull(suspensionFor("route_check"));
+        assertEquals(Reasons.NAT_ROUTE, suspensionFor("nat_route").reason());
+        assertEquals(Reasons.ROUTE_CHECK, suspensionFor("route_check").reason());
         assertNull(suspensionFor("store_unavailable"));
         assertNull(suspensionFor(""));
     }
 
-    private static String suspensionFor(String inlineReason) {
-        return DaemonSession.describeSuspension(SessionResponse.newBuilder().setInlineReason(inlineReason).build());
+    private static Storage.Failure suspensionFor(String inlineReason) {
+        return DaemonSession.suspensionOf(SessionResponse.newBuilder().setInlineReason(inlineReason).build());
     }
 
     @Test

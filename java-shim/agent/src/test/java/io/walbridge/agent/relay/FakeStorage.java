@@ -12,7 +12,7 @@ import java.util.function.LongSupplier;
 final class FakeStorage implements Storage {
     final SessionResponse.Builder pacing = SessionResponse.newBuilder().setWithholdMillis(150);
     LongSupplier heartbeat = System::nanoTime;
-    String failure;
+    Failure failure;
 
     @Override
     public void report(SessionRequest state) {}
@@ -28,7 +28,7 @@ final class FakeStorage implements Storage {
     }
 
     @Override
-    public String failure() {
+    public Failure failure() {
         return failure;
     }
 
@@ -39,7 +39,7 @@ final class FakeStorage implements Storage {
 
     @Override
     public void markHeartbeatMissed() {
-        failure = "silent";
+        failure = Failure.unavailable("silent");
     }
 
     @Override

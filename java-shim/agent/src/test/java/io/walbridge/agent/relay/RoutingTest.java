@@ -31,7 +31,7 @@ class RoutingTest {
     private static final FetcherThread DIRECT = new FetcherThread(null, 2, 0);
     private static final FetcherThread RELAYED = new FetcherThread(null, 2, -1);
 
-    private String storageFailure;
+    private Storage.Failure storageFailure;
     private final RoutingTable routing = new RoutingTable(() -> storageFailure, () -> { }, () -> 0);
 
     @BeforeEach
@@ -89,14 +89,14 @@ class RoutingTest {
 
     @Test
     void aFollowerBehindANatGatewayFetchesDirectlyAndReportsTheReason() {
-        storageFailure = DaemonSession.NAT_ROUTE_FAILURE;
+        storageFailure = new Storage.Failure(Reasons.NAT_ROUTE, "test");
         assertTrue(moves(RELAYED, "bulk", 0, true));
         assertEquals(Reasons.NAT_ROUTE, routing.state(1).getReason());
     }
 
     @Test
     void aRouteCheckIsNotReportedAsAMissingDaemon() {
-        storageFailure = DaemonSession.ROUTE_CHECK_FAILURE;
+        storageFailure = new Storage.Failure(Reasons.ROUTE_CHECK, "test");
         assertTrue(moves(RELAYED, "bulk", 0, true));
         assertEquals(Reasons.ROUTE_CHECK, routing.state(1).getReason());
     }
@@ -104,7 +104,7 @@ class RoutingTest {
     /** The leader does not resend unchanged routes. */
     @Test
     void routesSurviveAMissedHeartbeat() {
-        storageFailure = "test";
+        storageFailure = Storage.Failure.unavailable("test");
         assertTrue(moves(RELAYED, "bulk", 0, true));
         storageFailure = null;
         assertTrue(moves(DIRECT, "bulk", 0, true));

@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
-	"github.com/walbridge/walbridge/server/write/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 )
 
 const epoch = 4
