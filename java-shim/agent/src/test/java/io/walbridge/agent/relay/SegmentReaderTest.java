@@ -17,8 +17,8 @@ import java.util.concurrent.TimeoutException;
 @Timeout(30)
 class SegmentReaderTest {
     @ParameterizedTest
-    @CsvSource({"true, the fetch took more than 500 ms,", "false, the daemon missed its heartbeat, silent"})
-    void interruptsAHungFetch(boolean hasHeartbeats, String message, String failure) throws InterruptedException {
+    @CsvSource({"true, the fetch took more than 500 ms", "false, the daemon missed its heartbeat"})
+    void interruptsAHungFetch(boolean hasHeartbeats, String message) throws InterruptedException {
         CountDownLatch interrupted = new CountDownLatch(1);
         var hung = (RemoteWalStorageManager) Proxy.newProxyInstance(getClass().getClassLoader(),
                 new Class<?>[] {RemoteWalStorageManager.class}, (proxy, method, arguments) -> {
@@ -30,7 +30,7 @@ class SegmentReaderTest {
         storage.heartbeat = hasHeartbeats ? System::nanoTime : () -> 0;
         try (SegmentReader reader = new SegmentReader(() -> hung, storage)) {
             assertEquals(message, assertThrows(TimeoutException.class, () -> reader.read(List.of())).getMessage());
-            assertEquals(failure, storage.failure);
+            assertEquals(hasHeartbeats, storage.failure() == null, "only a missed heartbeat makes the storage unavailable");
             interrupted.await();
         }
     }
