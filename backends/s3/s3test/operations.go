@@ -107,20 +107,11 @@ func (s *Server) create(r *http.Request, key string, content []byte) *apiError {
 	}
 	s.objects.put(key, object{content: content, metadata: metadata, putHeader: r.Header})
 	if s.options.Keep > 0 {
-		s.expire(key, len(content))
+		for _, evicted := range s.evictable.add(key, len(content), s.options.Keep) {
+			s.objects.delete(evicted)
+		}
 	}
 	return nil
-}
-
-// expire deletes the oldest objects if the new one exceeds Keep.
-func (s *Server) expire(key string, size int) {
-	s.keys = append(s.keys, key)
-	s.size += size
-	for s.size > s.options.Keep && len(s.keys) > 1 {
-		s.size -= len(s.objects.dir(s.keys[0])[s.keys[0]].content)
-		s.objects.delete(s.keys[0])
-		s.keys = s.keys[1:]
-	}
 }
 
 func (s *Server) get(w http.ResponseWriter, r *http.Request, q request, fault Kind) {
@@ -259,7 +250,6 @@ func (s *Server) delete(w http.ResponseWriter, r *http.Request, fault Kind) {
 			out.Errors = append(out.Errors, keyError{o.Key, "AccessDenied", "Access Denied"})
 		case i%2 == 1 && fault == SomeOmitted:
 		default:
-			s.size -= len(s.objects.dir(o.Key)[o.Key].content)
 			s.objects.delete(o.Key)
 			out.Deleted = append(out.Deleted, keyOnly(o))
 		}

@@ -66,7 +66,7 @@ type Options struct {
 	SessionLife time.Duration
 	// PageSize is the maximum number of objects per page of a listing. Default 1000.
 	PageSize int
-	// Keep is the capacity in bytes; beyond it, the oldest objects are deleted. Default: unlimited.
+	// Keep is the capacity in bytes; beyond it, the oldest objects of at least 4 KiB are deleted. Default: unlimited.
 	Keep int
 	// Lifecycle is the bucket's lifecycle configuration, as XML. Default: none.
 	Lifecycle string
@@ -96,8 +96,7 @@ type Server struct {
 
 	mu         sync.Mutex
 	objects    tree
-	keys       []string           // the objects' keys, oldest first, if Keep is set
-	size       int                // total size of the objects
+	evictable  evictionQueue
 	sessions   map[string]session // by token
 	accessKeys []string           // the valid long-term keys
 	faults     []*Fault
@@ -248,7 +247,7 @@ func (s *Server) Clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.objects)
-	s.keys, s.size = nil, 0
+	s.evictable = evictionQueue{}
 }
 
 // Intercept makes every later PutObject store the result of replace, as if an attacker had read and overwritten the
