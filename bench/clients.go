@@ -46,7 +46,7 @@ type stepResult struct {
 // clientsGroup measures how the agent, the selector and the relay affect clients of direct topics. All rows share two
 // clusters, because the warm-up takes longer than most measurements.
 func clientsGroup(t *trial) []Row {
-	m := &machine{}
+	m := &machine{jvmOptions: []string{clients.OnlyC1}}
 	paced, saturating := planSteps()
 	start := func(c *cluster) clientCluster {
 		// The coordinators run on the leader of these topics.
@@ -104,19 +104,25 @@ func clientsGroup(t *trial) []Row {
 	return m.labelWarmUp(rows)
 }
 
-// smallRequestRows compares the throughput of small requests to a direct topic, while the relayed topics are idle. The row
-// with the relay disabled shows how much of a loss is due to the rest of the agent.
+// smallRequestRows compares the throughput of small requests to a direct topic. The row with the relay disabled shows how
+// much of a loss is due to the rest of the agent.
+//
+// No topic is selected meanwhile. Relayed partitions leave the direct fetchers, which would make each fetch cheaper than on
+// the stock cluster.
 func smallRequestRows(t *trial, relay, stock *cluster) []Row {
+	relay.selectTopics(t, "no-such-topic")
+	defer relay.selectTopics(t, relayedTopics)
+	require.NoError(t, relay.AwaitDirect(t.ctx))
 	enabled := func() window {
-		relay.enableRelay(t)
+		require.NoError(t, relay.SetRelay(t.ctx, true))
 		return relay.runSmallRequests(t)
 	}
 	disabled := func() window {
-		require.NoError(t, relay.Relay(t.ctx, false))
+		require.NoError(t, relay.SetRelay(t.ctx, false))
 		return relay.runSmallRequests(t)
 	}
 	onStock := func() window { return stock.runSmallRequests(t) }
-	windows := alternate(5, []func() window{enabled, onStock, disabled}, func(run func() window) window { return run() })
+	windows := alternate(7, []func() window{enabled, onStock, disabled}, func(run func() window) window { return run() })
 	requestRate := func(w window) float64 { return float64(len(w.acks[smallTopic].latencies)) / w.seconds }
 	return []Row{
 		compareWindows("clients.small_requests", "requests/s", windows[0], windows[1], requestRate),
@@ -175,7 +181,7 @@ func planSteps() (paced, saturating []step) {
 			produces = append(produces, workload(clients.Produce, latencyTopic(n), 40, 20))
 			offsets = append(offsets, workload(clients.OffsetCommit, latencyTopic(n), 20, 10))
 			transactions = append(transactions, workload(clients.TransactionCommit, latencyTopic(n), 8, 4))
-			saturating = append(saturating, step{workload(clients.Throughput, throughputTopic(n), 20_000, 0)})
+			saturating = append(saturating, step{workload(clients.Throughput, throughputTopic(n), 10_000, 0)})
 		}
 		paced = append(paced, produces, offsets, transactions)
 	}

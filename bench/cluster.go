@@ -26,6 +26,7 @@ import (
 const (
 	bulkTopic, bulkPartitions = "bulk", 12
 	probeTopic                = "probe"
+	relayedTopics             = bulkTopic + "," + probeTopic
 	crossAZFollowers          = 2
 )
 
@@ -72,8 +73,8 @@ func startWalbridge(t *trial, m *machine, countsCrossAZ bool) *cluster {
 
 func startCluster(t *trial, m *machine, cfg testbed.Config) *cluster {
 	cfg.Dir, cfg.Benchmark = t.tempDir(testbed.TmpfsDir()), true
-	cfg.Kafka = kafka.Config{Heap: "1g", Properties: map[string]string{
-		"walbridge.relay.topics":       bulkTopic + "," + probeTopic,
+	cfg.Kafka = kafka.Config{Heap: "1g", Options: m.jvmOptions, Properties: map[string]string{
+		"walbridge.relay.topics":       relayedTopics,
 		"walbridge.subnets":            "10.0.0.0/8=zone-b,127.0.0.0/8=zone-a",
 		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 		// Retention bounds the memory that the logs use.
@@ -96,6 +97,7 @@ func startCluster(t *trial, m *machine, cfg testbed.Config) *cluster {
 
 func (c *cluster) String() string { return c.name }
 
+// createTopic returns when the leader accepts records for all partitions.
 func (c *cluster) createTopic(t *trial, name string, partitions int, configs map[string]string) {
 	require.NoError(t, c.CreateTopicOn(t.ctx, name, configs, slices.Repeat([][]int32{{1, 2, 3}}, partitions)...))
 	require.NoError(t, await.Until(t.ctx, time.Minute, "the metadata of "+name+" has propagated", func(ctx context.Context) error {
@@ -103,11 +105,20 @@ func (c *cluster) createTopic(t *trial, name string, partitions int, configs map
 		c.topicIDs[name] = topics[name].ID
 		return errors.Join(err, topics[name].Err)
 	}))
+	require.NoError(t, await.Until(t.ctx, time.Minute, "the leader has created the logs of "+name, func(ctx context.Context) error {
+		ends, err := c.Admin().ListEndOffsets(ctx, name)
+		return errors.Join(err, ends.Error())
+	}))
 }
 
 func (c *cluster) deleteTopics(t *trial, names ...string) {
 	responses, err := c.Admin().DeleteTopics(t.ctx, names...)
 	require.NoError(t, errors.Join(err, responses.Error()))
+}
+
+// selectTopics replaces the comma-separated list of relayed topics.
+func (c *cluster) selectTopics(t *trial, topics string) {
+	require.NoError(t, kafka.Configure(t.ctx, c.Admin(), []kadm.AlterConfig{kafka.Setting("walbridge.relay.topics", topics)}))
 }
 
 // enableRelay returns when both followers fetch through the relay.

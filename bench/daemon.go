@@ -57,7 +57,8 @@ func measureAttacks(t *trial) Row {
 		rounds          = 3
 		uploadsPerRound = 300
 	)
-	d, err := daemon.New(t.ctx, daemon.Config{Dir: t.tempDir(""), ClusterID: clusterID, BrokerID: 1})
+	// The buckets are in memory, because a shared disk can delay every upload by hundreds of milliseconds.
+	d, err := daemon.New(t.ctx, daemon.Config{Dir: t.tempDir(testbed.TmpfsDir()), ClusterID: clusterID, BrokerID: 1})
 	require.NoError(t, err)
 	t.stopWith(d.Close)
 	require.NoError(t, d.Start(t.ctx))

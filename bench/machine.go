@@ -13,6 +13,8 @@ import (
 
 // machine measures this host's CPU use. It excludes JIT compilation, which is negligible in a long-running JVM.
 type machine struct {
+	// jvmOptions are added to kafka.BenchmarkOptions for all brokers.
+	jvmOptions []string
 	// jvms holds the process ids of the JVMs whose compilers are excluded.
 	jvms []int
 	// unfinishedWarmUp is the highest [Row.UnfinishedWarmUp] of the warm-ups so far.

@@ -20,6 +20,8 @@ const (
 	highRate = 30e6
 	// probeInterval is no multiple of an upload interval, so that records arrive in every phase.
 	probeInterval = time.Second / 23
+	// warmUpWindow is the duration of one round of a warm-up.
+	warmUpWindow = 14 * time.Second
 	// timeScale is the factor by which a time-scaled run is slower. The Makefile builds the daemon for it.
 	timeScale = 5
 	// minViaStore is the share of a topic's bytes that must use the store for a window to count as relayed.
@@ -32,30 +34,12 @@ const (
 func relayGroup(t *trial) (rows []Row) {
 	m := &machine{}
 	relay := startWalbridge(t, m, true)
-	relay.warmUp(t)
-	t.scope(func(t *trial) {
-		stock := startStock(t, m)
-		stock.warmUp(t)
-		rows = append(rows, highRateRows(t, relay, stock)...)
-		m.deprioritizeCompilers(t)
-		relay.enableRelay(t) // A cold broker may have caused a fallback.
-		ours, theirs := interleave(3, relay, stock, func(c *cluster) window { return c.runLoad(t, relayRate, 1, 10*time.Second) })
-		rows = append(rows, addedLatency(t, "relay.acks_all_added_p50", ours, theirs, 1), cpuPerGB(t, "relay.cpu", ours, theirs),
-			dollarsPerGB("relay.dollars_per_gb", cost.Zonal, ours), idleCPU(t, relay, stock))
-		rows = append(rows, perUploadRows(ours)...)
+	relay.warmUpRelay(t)
 
-		binary, err := artifact.ScaledDaemon(timeScale)
-		require.NoError(t, err)
-		relay.replaceStorage(t, latency.Express.Scaled(timeScale), binary)
-		relay.runLoad(t, relayRate, timeScale, 5*time.Second) // The daemons learn the latencies.
-		ours, theirs = interleave(3, relay, stock, func(c *cluster) window {
-			if c.isStock { // Its latency varies much less.
-				return c.runLoad(t, relayRate, timeScale, 5*time.Second)
-			}
-			return c.runLoad(t, relayRate, timeScale, 20*time.Second)
-		})
-		rows = append(rows, addedLatency(t, "relay.acks_all_added_p50/scaled", ours, theirs, timeScale))
-		m.jvms = relay.brokerPIDs()
+	relay.compareWith(t, startStock, func(t *trial, stock *cluster) {
+		rows = append(rows, lowRateRows(t, relay, stock)...)
+		rows = append(rows, highRateCPU(t, "relay.cpu/30MBps", relay, stock))
+		rows = append(rows, scaledLatency(t, relay, stock))
 	})
 
 	relay.replaceStorage(t, latency.Standard, "")
@@ -64,29 +48,60 @@ func relayGroup(t *trial) (rows []Row) {
 	rows = append(rows, dollarsPerGB("relay.dollars_per_gb_standard", cost.Regional, []window{standard}))
 
 	relay.replaceStorage(t, latency.Express, "")
-	relay.runLoad(t, relayRate, 1, 3*time.Second)
+	// The relay's records are always encrypted.
+	relay.compareWith(t, startStockWithTLS, func(t *trial, withTLS *cluster) {
+		rows = append(rows, highRateCPU(t, "relay.cpu/30MBps-tls", relay, withTLS))
+	})
 	return m.labelWarmUp(append(rows, maxViaStore(t, relay)))
 }
 
-// highRateRows compares the CPU time at highRate with that of stock Kafka, without and with TLS between its brokers. The
-// relay's records are always encrypted.
-func highRateRows(t *trial, relay, stock *cluster) (rows []Row) {
-	m := relay.machine
-	jvmsBefore := m.jvms
+// compareWith starts a baseline cluster, warms it up, calls measure, and stops it. Only one baseline runs at a time, because
+// two cores have no room for a second idle cluster at highRate.
+func (c *cluster) compareWith(t *trial, start func(*trial, *machine) *cluster, measure func(t *trial, baseline *cluster)) {
 	t.scope(func(t *trial) {
-		withTLS := startStockWithTLS(t, m)
-		withTLS.warmUp(t)
-		relay.enableRelay(t)
-		windows := alternate(5, []*cluster{relay, stock, withTLS}, func(c *cluster) window {
-			return c.runLoad(t, highRate, 1, 6*time.Second)
-		})
-		rows = []Row{
-			cpuPerGB(t, "relay.cpu/30MBps", windows[0], windows[1]),
-			cpuPerGB(t, "relay.cpu/30MBps-tls", windows[0], windows[2]),
-		}
+		baseline := start(t, c.machine)
+		baseline.warmUp(t, highRate)
+		c.machine.deprioritizeCompilers(t)
+		c.enableRelay(t) // A warm-up may have caused a fallback.
+		measure(t, baseline)
 	})
-	m.jvms = jvmsBefore
-	return rows
+	c.machine.jvms = c.brokerPIDs()
+}
+
+// lowRateRows returns the results at relayRate, and without traffic.
+func lowRateRows(t *trial, relay, stock *cluster) []Row {
+	ours, theirs := interleave(3, relay, stock, func(c *cluster) window { return c.runLoad(t, relayRate, 1, 10*time.Second) })
+	rows := []Row{
+		addedLatency(t, "relay.acks_all_added_p50", ours, theirs, 1),
+		cpuPerGB(t, "relay.cpu", ours, theirs),
+		dollarsPerGB("relay.dollars_per_gb", cost.Zonal, ours),
+		idleCPU(t, relay, stock),
+	}
+	return append(rows, perUploadRows(ours)...)
+}
+
+// highRateCPU compares the CPU time at highRate.
+func highRateCPU(t *trial, name string, relay, baseline *cluster) Row {
+	// The daemons open their connections and learn the latencies.
+	relay.runLoad(t, relayRate, 1, 3*time.Second)
+	relay.runLoad(t, 2*relayRate, 1, 10*time.Second)
+	ours, theirs := interleave(5, relay, baseline, func(c *cluster) window { return c.runLoad(t, highRate, 1, 6*time.Second) })
+	return cpuPerGB(t, name, ours, theirs)
+}
+
+// scaledLatency compares the latency in a time-scaled run. It leaves the relay with time-scaled daemons and buckets.
+func scaledLatency(t *trial, relay, stock *cluster) Row {
+	binary, err := artifact.ScaledDaemon(timeScale)
+	require.NoError(t, err)
+	relay.replaceStorage(t, latency.Express.Scaled(timeScale), binary)
+	relay.runLoad(t, relayRate, timeScale, 5*time.Second) // The daemons learn the latencies.
+	ours, theirs := interleave(3, relay, stock, func(c *cluster) window {
+		if c.isStock { // Its latency varies much less.
+			return c.runLoad(t, relayRate, timeScale, 5*time.Second)
+		}
+		return c.runLoad(t, relayRate, timeScale, 20*time.Second)
+	})
+	return addedLatency(t, "relay.acks_all_added_p50/scaled", ours, theirs, timeScale)
 }
 
 // perUploadRows returns the work for one upload and its two reads.
@@ -109,8 +124,19 @@ func perUploadRows(windows []window) []Row {
 		func(w window) float64 { return w.systemCalls }))
 }
 
-func (c *cluster) warmUp(t *trial) {
-	c.machine.warmUp(t, c.brokerPIDs(), 3*time.Minute, func() { c.runLoad(t, relayRate, 1, 14*time.Second) })
+// warmUpRelay raises the rate in steps. At a high rate, cold brokers would fall back, and not compile the relay's code.
+func (c *cluster) warmUpRelay(t *trial) {
+	c.runLoad(t, relayRate/2, 1, 20*time.Second)
+	if !quick {
+		for range 10 {
+			c.runLoad(t, relayRate, 1, warmUpWindow)
+		}
+	}
+	c.warmUp(t, 2*relayRate)
+}
+
+func (c *cluster) warmUp(t *trial, rate float64) {
+	c.machine.warmUp(t, c.brokerPIDs(), 3*time.Minute, func() { c.runLoad(t, rate, 1, warmUpWindow) })
 }
 
 // runLoad runs bulk traffic and the probe, both slower by the factor scale, and measures a window of duration d.
@@ -134,12 +160,20 @@ func describeLoad(ours []window) string {
 	return fmt.Sprintf("%.1f MB/s, %.3f via store", meanOf(ours, window.rate)/1e6, meanOf(ours, viaStore(bulkTopic)))
 }
 
+// assertViaStore fails the trial if too small a share of a row's bytes used the store. The cold brokers of a quick run may
+// fall back, and its rows are not stored.
+func assertViaStore(t *trial, name string, share float64) {
+	if !quick {
+		assert.GreaterOrEqual(t, share, minViaStore, "%s: the share of the bytes that used the store", name)
+	}
+}
+
 // addedLatency compares the probes' median latencies. The trial fails if the probe's own records did not use the store,
 // because inline records are faster.
 func addedLatency(t *trial, name string, ours, theirs []window, scale float64) Row {
 	p50 := func(w window) float64 { return median(w.acks[probeTopic].latencies) / scale }
 	share, puts := meanOf(ours, viaStore(probeTopic)), meanOf(ours, window.putRate)*scale
-	assert.GreaterOrEqual(t, share, minViaStore, "%s: the share of the probe's bytes that used the store", name)
+	assertViaStore(t, name, share)
 	assert.LessOrEqual(t, puts, float64(maxPutRate), "%s: PUTs per second", name)
 	row := compareWindows(name, "ms", ours, theirs, p50)
 	row.Note = fmt.Sprintf("%.1f MB/s, %.0f PUT/s, probe %.3f via store; stock p50 %.1f ms",
@@ -150,7 +184,7 @@ func addedLatency(t *trial, name string, ours, theirs []window, scale float64) R
 // cpuPerGB compares the CPU time per produced GB. The trial fails if the records did not use the store, because inline
 // records take less time.
 func cpuPerGB(t *trial, name string, ours, theirs []window) Row {
-	assert.GreaterOrEqual(t, meanOf(ours, viaStore(bulkTopic)), minViaStore, "%s: the share of the bytes that used the store", name)
+	assertViaStore(t, name, meanOf(ours, viaStore(bulkTopic)))
 	row := compareWindows(name, "CPU-s/GB", ours, theirs, func(w window) float64 { return w.cores() / w.rate() * 1e9 })
 	row.Note = describeLoad(ours)
 	return row

@@ -52,10 +52,6 @@ func (c *cluster) selectorLatency(t *trial) (row Row) {
 // selectorCPU compares the leader's CPU use with and without the selector, with a consumer in each follower's zone.
 func (c *cluster) selectorCPU(t *trial) Row {
 	c.createTopic(t, wideTopic, widePartitions, nil)
-	require.NoError(t, await.Until(t.ctx, time.Minute, "the leader has created all logs", func(ctx context.Context) error {
-		ends, err := c.Admin().ListEndOffsets(ctx, wideTopic)
-		return errors.Join(err, ends.Error())
-	}))
 	consumers := []*zonedConsumer{c.startZonedConsumer(t, c.Zones[1], wideTopic), c.startZonedConsumer(t, c.Zones[2], wideTopic)}
 	c.startProducer(t, &producer{
 		topic: wideTopic, partitions: widePartitions, batch: recordBatch(1), acksMode: kgo.AllISRAcks(), interval: selectorInterval,

@@ -23,6 +23,10 @@ type subprocess struct {
 	stdin, stdout *os.File
 }
 
+// OnlyC1 is the JVM option that disables the optimizing compiler. On two cores, that compiler needs longer for the paths of all
+// workloads than the benchmark may take, and until then the JVM runs profiling code, which is several times slower.
+const OnlyC1 = "-XX:TieredStopAtLevel=1"
+
 func startJava(dir string, brokers []string) (driver, error) {
 	java, javaErr := artifact.Java()
 	libs, libsErr := artifact.KafkaLibs(kafka.Newest)
@@ -30,7 +34,7 @@ func startJava(dir string, brokers []string) (driver, error) {
 	if err := errors.Join(javaErr, libsErr, toolsErr); err != nil {
 		return nil, err
 	}
-	options := slices.Concat(kafka.BenchmarkOptions, []string{"-Xms512m", "-Xmx512m", "-cp", tools + ":" + filepath.Join(libs, "*")})
+	options := slices.Concat(kafka.BenchmarkOptions, []string{OnlyC1, "-Xms512m", "-Xmx512m", "-cp", tools + ":" + filepath.Join(libs, "*")})
 	return startSubprocess(dir, brokers, "Driver.java", java, options...)
 }
 
