@@ -130,7 +130,8 @@ func (p *plan) considerRelay(measured *state) {
 
 func describeAgentBenefit(relay relayChoice, isRelayWorthwhile bool) *Note {
 	note := &Note{
-		Summary: "Walbridge's agent would measure the bill exactly, and keep most consumers in their zone with no change to them.",
+		Summary: "Walbridge's agent would measure the bill, and keep recent Java, librdkafka and Sarama consumers in their zone " +
+			"with no change to them.",
 		Detail: "The agent is a jar that each broker loads after one rolling restart. It counts every client, including producers " +
 			"and consumers without a group, so that the report can also recommend compression, batching and the placement of leaders.",
 	}

@@ -84,6 +84,7 @@ func (s *state) relayAction(choice relayChoice) Action {
 	if len(choice.topics) > 1 {
 		action.addCaveat("Leave out any topic whose saving is not worth that latency.")
 	}
+	action.addCaveat("The brokers' hosts need spare CPU time for the daemons. On a CPU-bound host, the relay also slows down other topics.")
 	transactionalTopics := topicSet{}
 	for _, f := range s.flows {
 		if choice.topics[f.Topic] && f.rates[ledger.TransactionalBytes] > 0 {
