@@ -94,7 +94,8 @@ func flowReason(f *walbridgev1.RelayFlow) string {
 	}
 }
 
-// addSelector adds what the replica selector avoids, if it is in use. The price is in dollars per GiB, or 0 if unknown.
+// addSelector adds the traffic that the replica selector avoids, if it is in use.
+// The price is in dollars per GiB, or 0 if unknown.
 func (v *statusView) addSelector(c *walbridgev1.ClientTraffic, price float64) {
 	// These rates are in bytes per second. Without Walbridge's selector, all of total would cross AZs.
 	byKafka := c.GetPerSecond().GetConsumedAvoidedByKafka()
@@ -190,7 +191,7 @@ func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.Relay
 	}
 }
 
-// latencyPrecision is what mean latencies are rounded to.
+// latencyPrecision is the unit to which mean latencies are rounded.
 const latencyPrecision = 10 * time.Microsecond
 
 // addRelay adds this daemon's routes and its counters since startup.
@@ -229,7 +230,7 @@ func (v *statusView) addBucketRequests(r *walbridgev1.RelayStatus) {
 	}
 }
 
-// addPeers adds what this broker has sent to each of its followers, and what it has read from each of its leaders.
+// addPeers adds this broker's traffic to each of its followers, and from each of its leaders.
 func (v *statusView) addPeers(r *walbridgev1.RelayStatus) {
 	followers := v.addTable("TO FOLLOWER\tVIA BUCKET\tINLINE", maxListed)
 	leaders := v.addTable("FROM LEADER\tVIA BUCKET\tAVG READ\tFAILED READS", maxListed)

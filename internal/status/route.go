@@ -8,7 +8,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// routeNotice is what status prints about a route to the buckets that costs money, or may do so.
+// routeNotice is the message about a route to the buckets that costs money, or may do so.
 type routeNotice struct {
 	label, text, remedy string
 }
