@@ -133,6 +133,9 @@ func TestParseErrors(t *testing.T) {
 		want       []string
 	}{
 		{"unknown key", add("brokerid: 2"), []string{"w.yaml:3:1", "brokerid"}},
+		{"dotted key", add("relay.prices: /x"), []string{"w.yaml:3:1", `indent "prices:" on a line below "relay:"`}},
+		{"dotted key of a section", replace("linger: 0s", `"combine.linger": 0s`), []string{`indent "linger:" on a line below "combine:"`}},
+		{"dotted key omits its secret", add("tracing.headers: x-team=hunter2"), []string{"'tracing.headers': unknown key"}},
 		{"unknown key of a section", replace("linger: 0s", "linger: 0s\n  lnger: 1s"),
 			[]string{"w.yaml:13:3", "combine.lnger", `"1s"`, "linger, max_frames_per_object"}},
 		{"unknown key of a zone", replace("name: b", "nam: b"),

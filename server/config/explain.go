@@ -38,9 +38,7 @@ func explain(path string, file *ast.File, err error) keyError {
 func describeError(node *ast.MappingValueNode, yamlErr yaml.Error) string {
 	name := strings.TrimPrefix(node.GetPath(), "$.")
 	if _, isUnknown := errors.AsType[*yaml.UnknownFieldError](yamlErr); isUnknown {
-		sectionPrefix := name[:strings.LastIndexByte(name, '.')+1]
-		return fmt.Sprintf("%s: %q: unknown key; valid keys are %s", name, displayValue(node),
-			strings.Join(keysIn(sectionPrefix), ", "))
+		return describeUnknownKey(node, name)
 	}
 	k, isKey := lookupKey(node.GetPath())
 	if !isKey {
@@ -52,6 +50,17 @@ func describeError(node *ast.MappingValueNode, yamlErr yaml.Error) string {
 		return fmt.Sprintf("%s: %s; must be %s", name, yamlErr.GetMessage(), k.Valid)
 	}
 	return fmt.Sprintf("%s: %q: must be %s", name, displayValue(node), k.Valid)
+}
+
+// describeUnknownKey returns the message for an unknown key with the full name, such as combine.lnger.
+func describeUnknownKey(node *ast.MappingValueNode, name string) string {
+	// The documentation joins the names of a section and its key with a dot, but YAML does not split such a name.
+	section, key, hasDot := strings.Cut(node.Key.GetToken().Value, ".")
+	if hasDot {
+		return fmt.Sprintf(`%s: unknown key; a key cannot contain a dot, so indent "%s:" on a line below "%s:"`, name, key, section)
+	}
+	sectionPrefix := name[:strings.LastIndexByte(name, '.')+1]
+	return fmt.Sprintf("%s: %q: unknown key; valid keys are %s", name, displayValue(node), strings.Join(keysIn(sectionPrefix), ", "))
 }
 
 // displayValue returns the first line of a key's value, with secrets masked.
