@@ -31,7 +31,7 @@ func (v *statusView) addChanges(r *walbridgev1.RelayStatus) {
 		}
 	}
 	if r.GetHealth() != nil {
-		add("the relay was started or reconfigured", r.Health.SecondsSinceChange)
+		add("the relay was started, stopped or reconfigured", r.Health.SecondsSinceChange)
 	}
 	if r.GetClients() != nil {
 		add("the replica selector was switched", r.Clients.SecondsSinceChange)

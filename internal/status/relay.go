@@ -153,18 +153,13 @@ func (v *statusView) addDirectTopics(h *walbridgev1.RelayHealth, setCommand func
 	}
 }
 
-// addRemedy adds a row with a cause's remedy, unless the same cause has been explained above. The remedy is in the last
-// column, below the reason in the table's latest row.
+// addRemedy adds the remedy for a cause of cross-AZ replication.
 func (v *statusView) addRemedy(t *console.Table, cause *walbridgev1.RelayCause) {
 	key := cause.GetReason()
 	if key == string(health.Policy) { // This reason covers all routing rules, and each rule has its own remedy.
 		key = cause.GetDetail() + cause.GetRemedy()
 	}
-	if cause.GetRemedy() == "" || slices.Contains(v.explained, key) {
-		return
-	}
-	v.explained = append(v.explained, key)
-	t.AddContinuation("-> " + cause.GetRemedy())
+	v.addRemedyOnce(t, key, cause.GetRemedy())
 }
 
 // addSavings adds the relay's savings after the cost of its buckets, or the reason why they are unknown.

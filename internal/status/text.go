@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
@@ -70,6 +71,16 @@ func (v *statusView) addTable(header string, limit int) *console.Table {
 	t := &console.Table{Header: header, Limit: limit}
 	v.sections = append(v.sections, t)
 	return t
+}
+
+// addRemedyOnce adds a row with a remedy, unless it is empty or the same cause has been explained above. The remedy is in
+// the last column, below the reason in the table's latest row.
+func (v *statusView) addRemedyOnce(t *console.Table, cause, remedy string) {
+	if remedy == "" || slices.Contains(v.explained, cause) {
+		return
+	}
+	v.explained = append(v.explained, cause)
+	t.AddContinuation("-> " + remedy)
 }
 
 func (v *statusView) print(w io.Writer) error {

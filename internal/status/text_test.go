@@ -87,7 +87,7 @@ func TestPrintStatus(t *testing.T) {
 		{"only Kafka's selector", `relay {clients {per_second {consumed_avoided: 3e6 consumed_avoided_by_kafka: 3e6}}}`,
 			[]string{"selector disabled; Kafka's own replica selector avoids 3.00 MB/s of cross-AZ consumption daemon"}},
 		{"recent changes", `relay {health {seconds_since_change: 4.6} clients {seconds_since_change: 0}}`, []string{
-			"changing the relay was started or reconfigured 4 s ago, and that is still taking effect; check again in 16 s",
+			"changing the relay was started, stopped or reconfigured 4 s ago, and that is still taking effect; check again in 16 s",
 			"changing the replica selector was switched 0 s ago",
 		}},
 		{"a change in the last minute", `relay {agent_connected: true health {seconds_since_change: 20 dollars_per_hour: -2}}`,
