@@ -57,7 +57,8 @@ func (t Target) Explain(err error) error {
 		case errors.Is(dialErr, syscall.ECONNREFUSED):
 			return fmt.Errorf("the daemon is not running: connection refused at %s", path)
 		case errors.Is(dialErr, fs.ErrPermission):
-			return fmt.Errorf("cannot connect to %s: permission denied; run as root or as the daemon's user", path)
+			return fmt.Errorf("cannot connect to %s: permission denied; run as root, or as a member of the socket's group. "+
+				"By default, that is the group of the user who has started the daemon", path)
 		}
 	}
 	return fmt.Errorf("daemon at %s: %w", t, err)

@@ -72,8 +72,9 @@ func (ck *checker) checkBackupReport(s *walbridgev1.AgentStatus, isRelayConnecte
 	if report == nil {
 		hasConnected := s.GetIdentityMismatch() != "" || len(s.GetUnsupportedFeatures()) > 0
 		if !hasConnected {
-			ck.warn("broker", "start the broker as socket.broker_user, with KAFKA_OPTS=-javaagent:"+ck.AgentJar,
-				"no agent has reported to the daemon")
+			remedy := "if the daemon has just started, try again in a few seconds; " +
+				"otherwise start the broker as socket.broker_user, with KAFKA_OPTS=-javaagent:" + ck.AgentJar
+			ck.warn("broker", remedy, "no agent has reported to the daemon")
 		}
 		return
 	}
