@@ -135,11 +135,10 @@ func TestParseErrors(t *testing.T) {
 		{"unknown key", add("brokerid: 2"), []string{"w.yaml:3:1", "brokerid"}},
 		{"dotted key", add("relay.prices: /x"), []string{"w.yaml:3:1", `indent "prices:" on a line below "relay:"`}},
 		{"dotted key of a section", replace("linger: 0s", `"combine.linger": 0s`), []string{`indent "linger:" on a line below "combine:"`}},
-		{"dotted key omits its secret", add("tracing.headers: x-team=hunter2"), []string{"'tracing.headers': unknown key"}},
 		{"unknown key of a section", replace("linger: 0s", "linger: 0s\n  lnger: 1s"),
-			[]string{"w.yaml:13:3", "combine.lnger", `"1s"`, "linger, max_frames_per_object"}},
+			[]string{"w.yaml:13:3", "combine.lnger: unknown key", "linger, max_frames_per_object"}},
 		{"unknown key of a zone", replace("name: b", "nam: b"),
-			[]string{"w.yaml:7:5", "zones[1].nam", `"b"`, "name, url"}},
+			[]string{"w.yaml:7:5", "zones[1].nam: unknown key", "name, url"}},
 		{"archive inside a zone", add("archive: file:///srv/a/archive"),
 			[]string{"w.yaml:3:10", "archive", "/srv/a/archive", "no zone uses"}},
 		{"invalid archive URL", add("archive: bad://x"), []string{"w.yaml:3:10", "archive", "a bad scheme"}},
@@ -154,7 +153,7 @@ func TestParseErrors(t *testing.T) {
 		{"list instead of scalar", add("log: {level: [debug]}"), []string{"w.yaml:3:14", "log.level", "debug, info"}},
 		{"list instead of scalar", add("socket: {broker_user: [a]}"),
 			[]string{"w.yaml:3:23", "socket.broker_user", "a user's name"}},
-		{"scalar instead of section", add("pool: 4"), []string{"w.yaml:3:7", "pool", `"4"`, "min_depth, max_item_age"}},
+		{"scalar instead of section", add("pool: 4"), []string{"w.yaml:3:7", "pool: must be a section", "min_depth, max_item_age"}},
 		{"a key without its section", replace("combine:\n", ""), []string{"w.yaml:11:3", "such as combine:"}},
 		{"duplicate key", add("broker_id: 2"), []string{"w.yaml:3:1", "broker_id"}},
 		{"negative broker", replace("broker_id: 1", "broker_id: -2"),
@@ -259,10 +258,22 @@ func TestBytesString(t *testing.T) {
 
 func TestErrorsOmitSecrets(t *testing.T) {
 	for _, invalid := range []string{
-		"tracing: {headers: [hush]}", "tracing:\n  headers: hush\n  sampel: 1", "tracing:\n  headers: hush\n\tsample: 1",
+		"tracing: {headers: [hush]}",
+		"tracing:\n  headers: hush\n  sampel: 1",
+		"tracing:\n  headers: hush\n\tsample: 1",
+		"tracing.headers: x-team=hush",
+		"tracing:\n  header: x-team=hush",
+		"tracing:\nheaders: x-team=hush",
+		"tracng:\n  headers: x-team=hush",
+		"tracing:\n  headers x-team=hush",
+		"tracing:\n  - headers: x-team=hush",
+		"tracing:\n  endpoint:\n    headers: x-team=hush",
+		"tracing:\n  headers:\n    x-team: hush",
 	} {
-		_, err := parse(valid + invalid)
-		require.Error(t, err, invalid)
-		require.NotContains(t, err.Error(), "hush")
+		t.Run(invalid, func(t *testing.T) {
+			_, err := parse(valid + invalid)
+			require.Error(t, err)
+			require.NotContains(t, err.Error(), "hush")
+		})
 	}
 }

@@ -34,7 +34,8 @@ func explain(path string, file *ast.File, err error) keyError {
 	return explained
 }
 
-// describeError returns the message for a key that the YAML library could not decode.
+// describeError returns the message for a key that the YAML library could not decode. It shows only the scalar value of a
+// known key that is not secret. Any other value may contain a secret whose key is misspelled or wrongly indented.
 func describeError(node *ast.MappingValueNode, yamlErr yaml.Error) string {
 	name := strings.TrimPrefix(node.GetPath(), "$.")
 	if _, isUnknown := errors.AsType[*yaml.UnknownFieldError](yamlErr); isUnknown {
@@ -42,14 +43,16 @@ func describeError(node *ast.MappingValueNode, yamlErr yaml.Error) string {
 	}
 	k, isKey := lookupKey(node.GetPath())
 	if !isKey {
-		return fmt.Sprintf("%s: %q: must be a section with the keys %s", name, displayValue(node),
-			strings.Join(keysIn(name+"."), ", "))
+		return fmt.Sprintf("%s: must be a section with the keys %s", name, strings.Join(keysIn(name+"."), ", "))
 	}
 	if _, isSyntax := errors.AsType[*yaml.SyntaxError](yamlErr); isSyntax {
 		// The message of a syntax error already contains the value.
 		return fmt.Sprintf("%s: %s; must be %s", name, yamlErr.GetMessage(), k.Valid)
 	}
-	return fmt.Sprintf("%s: %q: must be %s", name, displayValue(node), k.Valid)
+	if _, isScalar := node.Value.(ast.ScalarNode); !isScalar || k.Secret {
+		return fmt.Sprintf("%s: must be %s", name, k.Valid)
+	}
+	return fmt.Sprintf("%s: %q: must be %s", name, displayValue(node.Value), k.Valid)
 }
 
 // describeUnknownKey returns the message for an unknown key with the full name, such as combine.lnger.
@@ -60,20 +63,13 @@ func describeUnknownKey(node *ast.MappingValueNode, name string) string {
 		return fmt.Sprintf(`%s: unknown key; a key cannot contain a dot, so indent "%s:" on a line below "%s:"`, name, key, section)
 	}
 	sectionPrefix := name[:strings.LastIndexByte(name, '.')+1]
-	return fmt.Sprintf("%s: %q: unknown key; valid keys are %s", name, displayValue(node), strings.Join(keysIn(sectionPrefix), ", "))
+	return fmt.Sprintf("%s: unknown key; valid keys are %s", name, strings.Join(keysIn(sectionPrefix), ", "))
 }
 
-// displayValue returns the first line of a key's value, with secrets masked.
-func displayValue(node *ast.MappingValueNode) string {
-	if k, ok := lookupKey(node.GetPath()); ok && k.Secret {
-		return "(secret)"
-	}
-	firstLine, _, _ := strings.Cut(node.Value.String(), "\n")
-	unquoted := strings.Trim(firstLine, `"'`)
-	// Redact gets the key too, because the name of an unknown key can show that its value is a secret.
-	redacted := backends.Redact(node.Key.String() + "=" + unquoted)
-	_, value, _ := strings.Cut(redacted, "=")
-	return value
+// displayValue returns the first line of a scalar value, with the secrets of a URL masked.
+func displayValue(value ast.Node) string {
+	firstLine, _, _ := strings.Cut(value.String(), "\n")
+	return backends.Redact(strings.Trim(firstLine, `"'`))
 }
 
 // keysIn returns the names of the keys below a prefix such as "combine."; the empty prefix is the top level.
