@@ -3,6 +3,8 @@ package io.walbridge.simulator.fault;
 
 import io.walbridge.simulator.cluster.Operator;
 
+import java.time.Duration;
+
 /** The steps of a plan that concern the replica selector. */
 public final class SelectorFaults {
     private SelectorFaults() {}
@@ -31,6 +33,23 @@ public final class SelectorFaults {
 
         @Override
         public void inject(Injection injection) throws InterruptedException {
+            injection.hold();
+        }
+    }
+
+    /**
+     * Makes all daemons use one upload interval for the rest of the run, instead of random ones. A relayed follower fetches once per
+     * upload, so the fetches of two runs can be compared only at the same interval.
+     */
+    public record PinUploadInterval(Duration interval) implements Fault {
+        @Override
+        public Impact impact() {
+            return Impact.NONE;
+        }
+
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            injection.brokers(Operator.ALL_BROKERS).forEach(id -> injection.cluster().storageOf(id).pinUploadInterval(interval));
             injection.hold();
         }
     }

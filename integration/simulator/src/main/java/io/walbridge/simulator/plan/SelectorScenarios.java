@@ -34,19 +34,31 @@ public final class SelectorScenarios {
 
     /** Returns the plans without faults that measure the added latency and fetches. */
     public static List<Plan> costs() {
-        List<Plan> plans = new ArrayList<>();
-        for (boolean isRelayed : List.of(false, true)) {
-            plans.add(cost(isRelayed, 1, Duration.ofSeconds(30)));
-            plans.add(cost(isRelayed, 30, Duration.ofSeconds(8)));
-            plans.add(cost(isRelayed, 500, Duration.ofSeconds(2)));
-        }
-        return plans;
+        Duration longestInterval = StorageKind.EXPRESS.duration("interval.max");
+        Duration shortestInterval = StorageKind.EXPRESS.duration("interval.min");
+        return List.of(
+                directCost("selector-direct-1", 1, Duration.ofSeconds(30)),
+                directCost("selector-direct-30", 30, Duration.ofSeconds(8)),
+                directCost("selector-direct-500", 500, Duration.ofSeconds(2)),
+                relayedCost("selector-relayed-1", 1, longestInterval, Duration.ofSeconds(30)),
+                relayedCost("selector-relayed-30", 30, longestInterval, Duration.ofSeconds(8)),
+                relayedCost("selector-relayed-500", 500, longestInterval, Duration.ofSeconds(2)),
+                relayedCost("selector-relayed-500-short-interval", 500, shortestInterval, Duration.ofSeconds(2)));
     }
 
-    private static Plan cost(boolean isRelayed, int rate, Duration length) {
-        return withConsumers(selectorPlan((isRelayed ? "selector-relayed-" : "selector-direct-") + rate), List.of(TOPIC))
-                .topic(TOPIC, isRelayed)
+    private static Plan directCost(String name, int rate, Duration length) {
+        return withConsumers(selectorPlan(name), List.of(TOPIC))
+                .topic(TOPIC, false)
                 .producer(producer(TOPIC, true, rate))
+                .fault(Duration.ZERO, new SelectorFaults.MeasureCost(), length)
+                .build();
+    }
+
+    private static Plan relayedCost(String name, int rate, Duration uploadInterval, Duration length) {
+        return withConsumers(selectorPlan(name), List.of(TOPIC))
+                .topic(TOPIC, true)
+                .producer(producer(TOPIC, true, rate))
+                .fault(Duration.ZERO, new SelectorFaults.PinUploadInterval(uploadInterval), Duration.ofMillis(100))
                 .fault(Duration.ZERO, new SelectorFaults.MeasureCost(), length)
                 .build();
     }

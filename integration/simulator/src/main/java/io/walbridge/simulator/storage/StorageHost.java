@@ -52,6 +52,8 @@ public final class StorageHost {
     private ReadCounts readCounts = new ReadCounts();
     /** Null until the daemon's current process is first used. */
     private DaemonPolicy policy;
+    /** The upload interval that replaces those of the policy, or null. */
+    private Duration pinnedInterval;
     /** The number of faults that keep the traffic near the break-even rate. Faults can overlap. */
     private int breakEvenFaults;
     /** The reasons of the faults that suspend the relay. */
@@ -97,6 +99,12 @@ public final class StorageHost {
             exits++;
             policy = null;
         }
+        changes.release();
+    }
+
+    /** Makes the daemon request this upload interval from now on. */
+    public void pinUploadInterval(Duration interval) {
+        pinnedInterval = interval;
         changes.release();
     }
 
@@ -147,8 +155,12 @@ public final class StorageHost {
     }
 
     SessionResponse heartbeat() {
+        SessionResponse.Builder heartbeat = policy().pacing().toBuilder();
+        if (pinnedInterval != null) {
+            heartbeat.setUploadIntervalMicros((int) TimeUnit.MICROSECONDS.convert(pinnedInterval));
+        }
         boolean isOnlyBypassed = outage().isEmpty() && policy().isBypassed();
-        return policy().pacing().toBuilder().setInlineReason(isOnlyBypassed ? DaemonConstants.BELOW_MIN_SIZE : outage()).build();
+        return heartbeat.setInlineReason(isOnlyBypassed ? DaemonConstants.BELOW_MIN_SIZE : outage()).build();
     }
 
     void onReport() {

@@ -25,7 +25,7 @@ public enum StorageKind {
     }
 
     /** Returns one of the daemon's constants for this class of buckets. */
-    Duration duration(String key) {
+    public Duration duration(String key) {
         return DaemonConstants.duration(bucketClass + "." + key);
     }
 
