@@ -109,6 +109,7 @@ func TestSelectorClients(t *testing.T) {
 	runStep(t, "reassignment", func(t *testing.T) {
 		require.NoError(t, c.Reassign(t.Context(), selectorTopic, 1, 3))
 		s.awaitProgress(t)
+		s.awaitReported(t, walbridgev1.SelectorReason_SELECTOR_REASON_NO_REPLICA_IN_ZONE, "ClickHouse 25.8.1", "kgo")
 		require.NoError(t, c.Reassign(t.Context(), selectorTopic, 1, 2, 3))
 		s.expectStaleMetadata(kafkaPythonWithRack)
 		s.awaitLocal(t)

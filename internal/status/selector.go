@@ -23,13 +23,14 @@ var selectorReasons = map[walbridgev1.SelectorReason]string{
 	walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY:           "not redirected: the library is not known to be safe",
 	walbridgev1.SelectorReason_SELECTOR_REASON_COMPACTED:                 "left to Kafka: the topic is compacted",
 	walbridgev1.SelectorReason_SELECTOR_REASON_FOLLOWER_WITHOUT_SELECTOR: "not redirected: the follower does not run the selector",
+	walbridgev1.SelectorReason_SELECTOR_REASON_NO_REPLICA_IN_ZONE:        "not redirected: its zone has no replica with its listener",
 }
 
 // selectorRemedies has the advice for the reasons that a setting can remove.
 var selectorRemedies = map[walbridgev1.SelectorReason]string{
 	walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY:           `see "Client libraries" in docs/guides/fetch-from-follower.md`,
 	walbridgev1.SelectorReason_SELECTOR_REASON_FOLLOWER_WITHOUT_SELECTOR: "load the agent and enable the selector on all brokers",
-	walbridgev1.SelectorReason_SELECTOR_REASON_OTHER_ZONE:                "check that walbridge.subnets and client.rack match broker.rack",
+	walbridgev1.SelectorReason_SELECTOR_REASON_NO_REPLICA_IN_ZONE:        "check that walbridge.subnets and client.rack match broker.rack",
 }
 
 // selectorStatuses returns the status of each broker's replica selector, by broker id.
@@ -57,7 +58,7 @@ func (v *statusView) addSelectorEvents(statuses map[int32]*walbridgev1.SelectorS
 	}
 	slices.SortStableFunc(events, func(a, b brokerEvent) int { return cmp.Compare(a.GetSecondsAgo(), b.GetSecondsAgo()) })
 
-	t := v.addTable("CONSUMER\tLIBRARY\tTOPIC\tBROKER\tWHEN\tREASON", maxListed)
+	t := v.addTable("CONSUMER\tLIBRARY\tZONE\tTOPIC\tBROKER\tWHEN\tREASON", maxListed)
 	for _, event := range events {
 		library := event.GetSoftware()
 		if library == "unknown unknown" { // Kafka's placeholders for the name and the version of a client's software.
@@ -66,7 +67,8 @@ func (v *statusView) addSelectorEvents(statuses map[int32]*walbridgev1.SelectorS
 		age := time.Duration(event.GetSecondsAgo()) * time.Second
 		reason := cmp.Or(selectorReasons[event.GetReason()], event.GetReason().String())
 		clientID := cmp.Or(event.GetClientId(), "-")
-		t.Add(clientID, library, event.GetTopic(), event.broker, age.String()+" ago", reason)
+		zone := cmp.Or(event.GetZone(), "-")
+		t.Add(clientID, library, zone, event.GetTopic(), event.broker, age.String()+" ago", reason)
 		v.addRemedyOnce(t, reason, selectorRemedies[event.GetReason()])
 	}
 }

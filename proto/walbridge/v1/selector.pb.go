@@ -51,6 +51,8 @@ const (
 	SelectorReason_SELECTOR_REASON_COMPACTED SelectorReason = 10
 	// The consumer stays on the leader, because it sends no rack, and the follower in its zone does not run the selector.
 	SelectorReason_SELECTOR_REASON_FOLLOWER_WITHOUT_SELECTOR SelectorReason = 11
+	// The consumer stays on the leader, because no replica is in its zone and has its listener. A misspelled zone also causes that.
+	SelectorReason_SELECTOR_REASON_NO_REPLICA_IN_ZONE SelectorReason = 12
 )
 
 // Enum value maps for SelectorReason.
@@ -68,6 +70,7 @@ var (
 		9:  "SELECTOR_REASON_UNKNOWN_LIBRARY",
 		10: "SELECTOR_REASON_COMPACTED",
 		11: "SELECTOR_REASON_FOLLOWER_WITHOUT_SELECTOR",
+		12: "SELECTOR_REASON_NO_REPLICA_IN_ZONE",
 	}
 	SelectorReason_value = map[string]int32{
 		"SELECTOR_REASON_UNSPECIFIED":               0,
@@ -82,6 +85,7 @@ var (
 		"SELECTOR_REASON_UNKNOWN_LIBRARY":           9,
 		"SELECTOR_REASON_COMPACTED":                 10,
 		"SELECTOR_REASON_FOLLOWER_WITHOUT_SELECTOR": 11,
+		"SELECTOR_REASON_NO_REPLICA_IN_ZONE":        12,
 	}
 )
 
@@ -174,9 +178,11 @@ type SelectorEvent struct {
 	// Untrusted, and truncated to 128 characters.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// The client library's name and version (KIP-511), or "unknown unknown". Untrusted, and truncated too.
-	Software      string  `protobuf:"bytes,3,opt,name=software,proto3" json:"software,omitempty"`
-	Topic         string  `protobuf:"bytes,4,opt,name=topic,proto3" json:"topic,omitempty"`
-	SecondsAgo    float64 `protobuf:"fixed64,5,opt,name=seconds_ago,json=secondsAgo,proto3" json:"seconds_ago,omitempty"`
+	Software   string  `protobuf:"bytes,3,opt,name=software,proto3" json:"software,omitempty"`
+	Topic      string  `protobuf:"bytes,4,opt,name=topic,proto3" json:"topic,omitempty"`
+	SecondsAgo float64 `protobuf:"fixed64,5,opt,name=seconds_ago,json=secondsAgo,proto3" json:"seconds_ago,omitempty"`
+	// The consumer's zone, from its rack or its address, or empty if it is unknown. Untrusted, and truncated too.
+	Zone          string `protobuf:"bytes,6,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +252,13 @@ func (x *SelectorEvent) GetSecondsAgo() float64 {
 	return 0
 }
 
+func (x *SelectorEvent) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
 var File_walbridge_v1_selector_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_selector_proto_rawDesc = "" +
@@ -253,14 +266,15 @@ const file_walbridge_v1_selector_proto_rawDesc = "" +
 	"\x1bwalbridge/v1/selector.proto\x12\fwalbridge.v1\"j\n" +
 	"\x0eSelectorStatus\x123\n" +
 	"\x06events\x18\x01 \x03(\v2\x1b.walbridge.v1.SelectorEventR\x06events\x12#\n" +
-	"\rextra_fetches\x18\x02 \x01(\x04R\fextraFetches\"\xb5\x01\n" +
+	"\rextra_fetches\x18\x02 \x01(\x04R\fextraFetches\"\xc9\x01\n" +
 	"\rSelectorEvent\x124\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x1c.walbridge.v1.SelectorReasonR\x06reason\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x1a\n" +
 	"\bsoftware\x18\x03 \x01(\tR\bsoftware\x12\x14\n" +
 	"\x05topic\x18\x04 \x01(\tR\x05topic\x12\x1f\n" +
 	"\vseconds_ago\x18\x05 \x01(\x01R\n" +
-	"secondsAgo*\xac\x03\n" +
+	"secondsAgo\x12\x12\n" +
+	"\x04zone\x18\x06 \x01(\tR\x04zone*\xd4\x03\n" +
 	"\x0eSelectorReason\x12\x1f\n" +
 	"\x1bSELECTOR_REASON_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16SELECTOR_REASON_BEHIND\x10\x01\x12\x1e\n" +
@@ -274,7 +288,8 @@ const file_walbridge_v1_selector_proto_rawDesc = "" +
 	"\x1fSELECTOR_REASON_UNKNOWN_LIBRARY\x10\t\x12\x1d\n" +
 	"\x19SELECTOR_REASON_COMPACTED\x10\n" +
 	"\x12-\n" +
-	")SELECTOR_REASON_FOLLOWER_WITHOUT_SELECTOR\x10\vBX\n" +
+	")SELECTOR_REASON_FOLLOWER_WITHOUT_SELECTOR\x10\v\x12&\n" +
+	"\"SELECTOR_REASON_NO_REPLICA_IN_ZONE\x10\fBX\n" +
 	"\x15io.walbridge.proto.v1P\x01Z=github.com/walbridge/walbridge/proto/walbridge/v1;walbridgev1b\x06proto3"
 
 var (

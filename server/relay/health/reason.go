@@ -73,7 +73,8 @@ var reasons = map[Reason]explanation{
 	NoDaemon: {
 		isFault: true,
 		summary: "the broker cannot reach its daemon, or cannot create its storage manager",
-		remedy:  "on that host, start or restart the daemon, or correct the broker property in the message",
+		remedy: "on that host, start or restart the daemon, add the broker's user to the socket's group if permission is denied, " +
+			"or correct the broker property in the message",
 	},
 	Misconfigured: {
 		isFault: true,

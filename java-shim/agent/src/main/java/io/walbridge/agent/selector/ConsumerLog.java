@@ -27,13 +27,13 @@ final class ConsumerLog {
     /** @param software the name and version of the client's library */
     private record Client(String id, String software) {}
 
-    private record Occurrence(String topic, long at) {}
+    private record Occurrence(String zone, String topic, long at) {}
 
     synchronized void record(ConsumerFetch consumer, String topic, SelectorReason reason, long now) {
         Client client = new Client(ClientText.truncate(consumer.client().id()), ClientText.truncate(consumer.client().software()));
         LinkedHashMap<Client, Occurrence> clients = occurrences.computeIfAbsent(reason, absent -> new LinkedHashMap<>());
         clients.remove(client); // A put alone would keep the client's old position in the order.
-        clients.put(client, new Occurrence(topic, now));
+        clients.put(client, new Occurrence(ClientText.truncate(consumer.zone()), topic, now));
         if (clients.size() > MAX_PER_REASON) {
             Client oldest = clients.keySet().iterator().next();
             clients.remove(oldest);
@@ -55,6 +55,7 @@ final class ConsumerLog {
                 .setReason(reason)
                 .setClientId(client.id)
                 .setSoftware(client.software)
+                .setZone(occurrence.zone)
                 .setTopic(occurrence.topic)
                 .setSecondsAgo((now - occurrence.at) / NANOS_PER_SECOND)
                 .build();

@@ -42,12 +42,15 @@ final class Redirector {
         }
 
         List<Follower> zoneFollowers = replicas.followers(partition, consumer.zone(), consumer.listener());
+        if (zoneFollowers.isEmpty()) {
+            log.record(consumer, name.topic(), SelectorReason.SELECTOR_REASON_NO_REPLICA_IN_ZONE, now);
+        }
         Optional<Follower> follower = choose(zoneFollowers, offset, backoff, now);
         if (follower.isEmpty()) {
             backoff.postpone(now);
             return Replicas.NONE;
         }
-        // The risks are checked last, so that the status lists only the consumers that would otherwise have been redirected.
+        // The risks are checked last, so that the status names a risk only if it has prevented a redirect.
         SelectorReason risk = findRisk(consumer, follower.get());
         if (risk != null) {
             log.record(consumer, name.topic(), risk, now);

@@ -110,14 +110,14 @@ class ConsumersTest {
     @Test
     void theLogKeepsTheLatestClientsOfEachReason() {
         ConsumerLog log = new ConsumerLog();
-        log.record(consumer("x".repeat(1_000), "", JAVA), "orders", SelectorReason.SELECTOR_REASON_BEHIND, 0);
+        log.record(consumer("x".repeat(1_000), "west", JAVA), "orders", SelectorReason.SELECTOR_REASON_BEHIND, 0);
         for (int i = 0; i < 100; i++) {
             log.record(consumer("c" + i, "", JAVA), "logs", SelectorReason.SELECTOR_REASON_DISABLED, 0);
         }
         List<SelectorEvent> events = log.recent(2_000_000_000L);
         assertEquals(1 + ConsumerLog.MAX_PER_REASON, events.size());
         assertEquals(SelectorEvent.newBuilder().setReason(SelectorReason.SELECTOR_REASON_BEHIND).setClientId("x".repeat(128))
-                .setSoftware("apache-kafka-java 4.0.2").setTopic("orders").setSecondsAgo(2).build(), events.get(0));
+                .setSoftware("apache-kafka-java 4.0.2").setZone("west").setTopic("orders").setSecondsAgo(2).build(), events.get(0));
         assertEquals("c99", events.get(ConsumerLog.MAX_PER_REASON).getClientId());
         assertEquals(List.of(), log.recent(ConsumerLog.RETENTION.toNanos() + 1));
     }

@@ -6,6 +6,7 @@ import static io.walbridge.agent.selector.FakeBroker.SERVED;
 import static io.walbridge.proto.v1.SelectorReason.SELECTOR_REASON_COMPACTED;
 import static io.walbridge.proto.v1.SelectorReason.SELECTOR_REASON_FOLLOWER_WITHOUT_SELECTOR;
 import static io.walbridge.proto.v1.SelectorReason.SELECTOR_REASON_IGNORES_REDIRECTS;
+import static io.walbridge.proto.v1.SelectorReason.SELECTOR_REASON_NO_REPLICA_IN_ZONE;
 import static io.walbridge.proto.v1.SelectorReason.SELECTOR_REASON_UNKNOWN_LIBRARY;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
@@ -43,6 +44,21 @@ class RedirectTest {
         assertEquals(SERVED, consumer.fetchAfterHold(), "the consumer could not connect to broker 3");
         consumer.listener = FakeBroker.INTERNAL;
         assertEquals(3, consumer.fetchAfterHold());
+    }
+
+    @Test
+    void reportsAMisspelledZoneOfASubnet() throws Throwable {
+        broker.reconfigure(Map.of(Zones.SUBNETS, "127.0.0.0/8=B"));
+        assertEquals(SERVED, broker.consumer().fetchAfterHold());
+        assertEquals(List.of(SELECTOR_REASON_NO_REPLICA_IN_ZONE), broker.reasons());
+        assertEquals("B", broker.selector.status().getEvents(0).getZone());
+    }
+
+    @Test
+    void reportsAMisspelledRack() throws Throwable {
+        assertEquals(SERVED, broker.consumer().withRack("zone_b").fetch());
+        assertEquals(List.of(SELECTOR_REASON_NO_REPLICA_IN_ZONE), broker.reasons());
+        assertEquals("zone_b", broker.selector.status().getEvents(0).getZone());
     }
 
     @Test
