@@ -101,6 +101,35 @@ func TestEnvironmentOverrides(t *testing.T) {
 	require.ErrorContains(t, err, `WALBRIDGE_BROKER_ID: "kafka-1": must be the broker's node.id`)
 }
 
+func TestErrorsNameTheEnvironmentVariable(t *testing.T) {
+	for name, value := range map[string]string{
+		"WALBRIDGE_CLUSTER_ID":      "a b",
+		"WALBRIDGE_BROKER_ID":       "-7",
+		"WALBRIDGE_LOCAL_ZONE":      "z",
+		"WALBRIDGE_TRACING_HEADERS": "x",
+		"WALBRIDGE_ARCHIVE_URL":     "bad://x",
+		"WALBRIDGE_ZONE_B_URL":      "bad://x",
+	} {
+		_, err := parse(valid, name+"="+value)
+		require.ErrorContains(t, err, "environment variable "+name)
+		require.NotContains(t, err.Error(), "w.yaml")
+	}
+}
+
+// A running daemon parses the file at each SIGHUP, so no content may cause a panic.
+func FuzzParse(f *testing.F) {
+	f.Add(valid)
+	f.Add(defaults())
+	f.Add("zones: !include zones.yaml")
+	f.Add("%YAML 1.2\n---\nzones: [{name: a, url: 'file:///a'}]\nlog:\n  <<: {level: ~}\n  ? format\n  : |\n    text\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		c, err := parse(text)
+		if err == nil {
+			require.NotEmpty(t, c.Zones)
+		}
+	})
+}
+
 func TestErrorsOmitMisplacedSecrets(t *testing.T) {
 	for _, text := range []string{
 		"relay: {secret: hush}", "rely: {secret: hush}", `zones: ["s3://a:hush@b"]`, "zones: s3://a:hush@b",
@@ -110,6 +139,12 @@ func TestErrorsOmitMisplacedSecrets(t *testing.T) {
 		require.Error(t, err, text)
 		require.NotContains(t, err.Error(), "hush")
 	}
+}
+
+func TestValuesMayContainYAMLIndicators(t *testing.T) {
+	c := mustParse(t, "zones: [{name: a, url: s3://b?region=r&profile=p}] # *a &b !c\ntracing:\n  headers: a=b !c *d &e\n")
+	require.Equal(t, "s3://b?region=r&profile=p", c.Zones[0].URL)
+	require.Equal(t, "a=b !c *d &e", c.Tracing.Headers)
 }
 
 func TestDocumentMarkers(t *testing.T) {
@@ -198,6 +233,8 @@ func TestParseErrors(t *testing.T) {
 		{"trace endpoint", add("tracing: {endpoint: collector}"),
 			[]string{"w.yaml:3:21", "tracing.endpoint", "http://host:port"}},
 		{"log level", add("log: {level: loud}"), []string{"w.yaml:3:14", "log.level", "debug, info"}},
+		{"tag", add("archive: !include archive.yaml"), []string{"w.yaml:3:10", "tags, anchors and aliases", "quote"}},
+		{"anchor", add("quorum: &q 2"), []string{"w.yaml:3:9", "tags, anchors and aliases"}},
 		{"second document", add("---"), []string{"w.yaml:4", "one YAML document"}},
 		{"empty document", add("---\n# c\n---"), []string{"w.yaml:6", "one YAML document"}},
 		{"not yaml", replace("zones:", "zones: ["), []string{"w.yaml"}},
@@ -269,6 +306,11 @@ func TestErrorsOmitSecrets(t *testing.T) {
 		"tracing:\n  - headers: x-team=hush",
 		"tracing:\n  endpoint:\n    headers: x-team=hush",
 		"tracing:\n  headers:\n    x-team: hush",
+		"tracing:\n  endpoint: http://collector:4317\n    headers:x-team=hush",
+		"tracing:\n  sample_ratio: 1\n    headers:x-team=hush",
+		"tracing:\n  headers: *hush",
+		"tracing:\n  headers: !hush",
+		"tracing: {headers: &a x-team=hush}\nlog: {level: *a}",
 	} {
 		t.Run(invalid, func(t *testing.T) {
 			_, err := parse(valid + invalid)

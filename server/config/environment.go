@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -19,8 +20,10 @@ const (
 )
 
 // applyEnvironment applies secrets and per-broker overrides, so that all brokers can share one file. Empty variables
-// are ignored, because the Kubernetes downward API sets them for missing labels.
-func (c *Config) applyEnvironment(environ []string) error {
+// are ignored, because the Kubernetes downward API sets them for missing labels. It returns the names of the variables
+// that it has applied, by the YAML paths of their keys.
+func (c *Config) applyEnvironment(environ []string) (map[string]string, error) {
+	applied := map[string]string{}
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
 		if value == "" {
@@ -29,36 +32,33 @@ func (c *Config) applyEnvironment(environ []string) error {
 		switch {
 		case name == envClusterID:
 			c.ClusterID = value
+			applied["$.cluster_id"] = name
 		case name == envBrokerID:
 			id, err := strconv.ParseInt(value, 10, 32)
 			if err != nil {
-				return fmt.Errorf("environment variable %s: %q: must be the broker's node.id, 0 or more", name, value)
+				return applied, fmt.Errorf("environment variable %s: %q: must be the broker's node.id, 0 or more", name, value)
 			}
 			c.BrokerID = int32(id)
+			applied["$.broker_id"] = name
 		case name == envLocalZone:
 			c.LocalZone = value
+			applied["$.local_zone"] = name
 		case name == envHeaders:
 			c.Tracing.Headers = value
+			applied["$.tracing.headers"] = name
 		case name == envArchive:
 			c.Archive = value
+			applied["$.archive"] = name
 		case strings.HasPrefix(name, envZonePrefix) && strings.HasSuffix(name, envZoneSuffix):
-			if err := c.setZoneURL(name, value); err != nil {
-				return err
+			i := slices.IndexFunc(c.Zones, func(z Zone) bool { return name == envZonePrefix+envName(z.Name)+envZoneSuffix })
+			if i < 0 {
+				return applied, fmt.Errorf("environment variable %s: matches no configured zone", name)
 			}
-		}
-	}
-	return nil
-}
-
-// setZoneURL sets the URL of the zone that an environment variable names. It fails if there is no such zone.
-func (c *Config) setZoneURL(variable, value string) error {
-	for i := range c.Zones {
-		if variable == envZonePrefix+envName(c.Zones[i].Name)+envZoneSuffix {
 			c.Zones[i].URL = value
-			return nil
+			applied[fmt.Sprintf("$.zones[%d].url", i)] = name
 		}
 	}
-	return fmt.Errorf("environment variable %s: matches no configured zone", variable)
+	return applied, nil
 }
 
 // envName returns a zone's name as it appears in an environment variable: use1-az4 becomes USE1_AZ4.

@@ -24,11 +24,17 @@ func Load(path string, checkZone func(zoneURL string) error) (*Config, error) {
 
 // Parse is like [Load], but takes the file's content and the environment as arguments.
 func Parse(path string, b []byte, environ []string, checkZone func(zoneURL string) error) (*Config, error) {
+	tokens := lexer.Tokenize(string(b) + "\n") // The lexer drops a tag at the very end of its input.
+	if i := slices.IndexFunc(tokens, isUnsupported); i >= 0 {
+		pos := tokens[i].Position
+		return nil, fmt.Errorf("%s:%d:%d: YAML tags, anchors and aliases are not supported; quote a value that starts with !, & or *",
+			path, pos.Line, pos.Column)
+	}
 	file, err := parser.ParseBytes(b, 0)
 	if err != nil {
 		return nil, explain(path, nil, err).error
 	}
-	if line := extraDocumentLine(b); line > 0 {
+	if line := extraDocumentLine(tokens); line > 0 {
 		return nil, fmt.Errorf("%s:%d: the file must have one YAML document; remove the preceding ---", path, line)
 	}
 	// The parser returns a directive, such as %YAML 1.2, as a document of its own.
@@ -40,7 +46,8 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	if err != nil {
 		return nil, err
 	}
-	if err = c.applyEnvironment(environ); err != nil {
+	v.variables, err = c.applyEnvironment(environ)
+	if err != nil {
 		v.errs = append(v.errs, keyError{error: err})
 	}
 	if c.Quorum == 0 {
@@ -53,13 +60,19 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	return c, nil
 }
 
+// isUnsupported reports whether a token is a tag, an anchor or an alias. No key needs them. The YAML library ignores some
+// tags and panics on others, and an alias can copy a secret to a key whose value errors show.
+func isUnsupported(t *token.Token) bool {
+	return t.Type == token.TagType || t.Type == token.AnchorType || t.Type == token.AliasType
+}
+
 // extraDocumentLine returns the first line with content after the first YAML document, or 0. It uses the lexer, because
 // the parser drops everything after an empty document.
-func extraDocumentLine(b []byte) int {
+func extraDocumentLine(tokens token.Tokens) int {
 	started := false // The first document has started.
 	ended := false   // The first document has ended.
 	directiveLine := 0
-	for _, t := range lexer.Tokenize(string(b)) {
+	for _, t := range tokens {
 		switch {
 		case t.Type == token.DirectiveType:
 			directiveLine = t.Position.Line

@@ -14,6 +14,7 @@ func Reference() string {
 
 The daemon reads one YAML file, by default /etc/walbridge/walbridge.yaml. Unknown keys, missing units and conflicting
 values are errors. Sizes are integers with the unit B, KiB, MiB or GiB. Durations use ms, s, m or h.
+YAML tags, anchors and aliases are not supported.
 To validate a file without starting the daemon, run ` + "`walbridge config check FILE`" + `.
 
 SIGHUP (` + "`systemctl reload walbridge`" + `) applies the keys marked *Reloadable*. Other

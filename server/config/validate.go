@@ -25,7 +25,9 @@ type validator struct {
 	file *ast.File
 	// checkURL validates a bucket's URL without I/O.
 	checkURL func(zoneURL string) error
-	errs     []keyError
+	// variables has the names of the environment variables that override keys, by YAML path.
+	variables map[string]string
+	errs      []keyError
 }
 
 // keyError is an error with its position in the file, if it has one.
@@ -208,7 +210,7 @@ func (v *validator) checkRelay(c *Config) {
 func (v *validator) checkTracing(t Tracing) {
 	v.require(t.Endpoint == "" || isHTTPAddress(t.Endpoint), "$.tracing.endpoint", t.Endpoint)
 	v.require(t.SampleRatio >= 0 && t.SampleRatio <= 1, "$.tracing.sample_ratio", t.SampleRatio)
-	v.require(headersPattern.MatchString(t.Headers), "$.tracing.headers", "(secret)")
+	v.require(headersPattern.MatchString(t.Headers), "$.tracing.headers", t.Headers)
 }
 
 // isHTTPAddress reports whether addr is http://host:port or https://host:port, without a path.
@@ -256,8 +258,13 @@ func (v *validator) require(ok bool, at string, value any, valid ...string) {
 	if v.isCascading(at, validValues) {
 		return
 	}
+	shown := displayValue(at, fmt.Sprint(value))
+	if variable, isOverridden := v.variables[at]; isOverridden {
+		err := fmt.Errorf("environment variable %s: %q: must be %s", variable, shown, validValues)
+		v.errs = append(v.errs, keyError{error: err, at: at})
+		return
+	}
 	name := strings.TrimPrefix(at, "$.")
-	shown := backends.Redact(fmt.Sprint(value))
 	pos, isInFile := v.position(at)
 	if !isInFile {
 		pos = v.sectionPosition(at)
@@ -268,7 +275,7 @@ func (v *validator) require(ok bool, at string, value any, valid ...string) {
 		text = fmt.Sprintf("%s: %q: must be %s", name, shown, validValues)
 	case shown == "" || shown == "-1": // These values mean that a key is unset.
 		text = fmt.Sprintf("%s is missing: must be %s", name, validValues)
-	default: // The value is a default, or comes from the environment.
+	default: // The value is a default.
 		text = fmt.Sprintf("%s: %q (not in the file): must be %s", name, shown, validValues)
 	}
 	v.errs = append(v.errs, keyError{
