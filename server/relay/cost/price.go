@@ -7,6 +7,7 @@ package cost
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"strings"
 	"time"
@@ -168,7 +169,7 @@ func (p Prices) Replace(path string) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
-		if usd == nil || *usd < 0 {
+		if usd == nil || *usd < 0 || math.IsNaN(*usd) || math.IsInf(*usd, 0) {
 			return fmt.Errorf("%s: %s: must be a number of dollars, 0 or more", path, key)
 		}
 		p[item] = Price{USD: *usd, Source: path}

@@ -103,6 +103,8 @@ func TestReplace(t *testing.T) {
 		{"cross_zone: 0.012", `"cross_zone": must be one of cross_az_gb, write_1000`},
 		{"cross_az_gb: cheap", "cheap"},
 		{"cross_az_gb: -1", "0 or more"},
+		{"cross_az_gb: .nan", "must be a number"},
+		{"cross_az_gb: .inf", "must be a number"},
 		{"write_1000:  # not filled in", "write_1000: must be a number"},
 	} {
 		path := filepath.Join(t.TempDir(), "prices.yaml")
@@ -121,4 +123,21 @@ func TestReplace(t *testing.T) {
 		require.Equal(t, 0.012, prices[cost.CrossZone].USD)
 		require.NotContains(t, prices.Assumed(), cost.Writes)
 	}
+}
+
+func FuzzReplace(f *testing.F) {
+	f.Add("cross_az_gb: 0.012\nwrite_1000: 5e-4\n")
+	f.Add("!include prices.yaml\n")
+	f.Add("cross_az_gb: &a !!float 1\n<<: {write_1000: *a}\n")
+	path := filepath.Join(f.TempDir(), "prices.yaml")
+	f.Fuzz(func(t *testing.T, text string) {
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		prices := cost.Prices{}
+		if err := prices.Replace(path); err != nil {
+			require.ErrorContains(t, err, path)
+		}
+		for _, price := range prices {
+			require.GreaterOrEqual(t, price.USD, 0.0)
+		}
+	})
 }
