@@ -46,8 +46,9 @@ func (t *Table) AddContinuation(text string) {
 	t.rows = append(t.rows, emptyCells+strings.Map(replaceControl, text))
 }
 
+// replaceControl replaces a character that could control the terminal, or reverse the direction of the text.
 func replaceControl(r rune) rune {
-	if unicode.IsControl(r) {
+	if !unicode.IsPrint(r) {
 		return ' '
 	}
 	return r

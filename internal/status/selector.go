@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -23,14 +24,14 @@ var selectorReasons = map[walbridgev1.SelectorReason]string{
 	walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY:           "not redirected: the library is not known to be safe",
 	walbridgev1.SelectorReason_SELECTOR_REASON_COMPACTED:                 "left to Kafka: the topic is compacted",
 	walbridgev1.SelectorReason_SELECTOR_REASON_FOLLOWER_WITHOUT_SELECTOR: "not redirected: the follower does not run the selector",
-	walbridgev1.SelectorReason_SELECTOR_REASON_NO_REPLICA_IN_ZONE:        "not redirected: its zone has no replica with its listener",
+	walbridgev1.SelectorReason_SELECTOR_REASON_NO_REPLICA_IN_ZONE:        "not redirected: no replica in its zone can serve it",
 }
 
 // selectorRemedies has the advice for the reasons that a setting can remove.
 var selectorRemedies = map[walbridgev1.SelectorReason]string{
 	walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY:           `see "Client libraries" in docs/guides/fetch-from-follower.md`,
 	walbridgev1.SelectorReason_SELECTOR_REASON_FOLLOWER_WITHOUT_SELECTOR: "load the agent and enable the selector on all brokers",
-	walbridgev1.SelectorReason_SELECTOR_REASON_NO_REPLICA_IN_ZONE:        "check that walbridge.subnets and client.rack match broker.rack",
+	walbridgev1.SelectorReason_SELECTOR_REASON_NO_REPLICA_IN_ZONE:        `see "No replica in the zone" in docs/guides/fetch-from-follower.md`,
 }
 
 // selectorStatuses returns the status of each broker's replica selector, by broker id.
@@ -67,7 +68,7 @@ func (v *statusView) addSelectorEvents(statuses map[int32]*walbridgev1.SelectorS
 		age := time.Duration(event.GetSecondsAgo()) * time.Second
 		reason := cmp.Or(selectorReasons[event.GetReason()], event.GetReason().String())
 		clientID := cmp.Or(event.GetClientId(), "-")
-		zone := cmp.Or(event.GetZone(), "-")
+		zone := strconv.Quote(event.GetZone()) // The quotes reveal a stray space in a rack.
 		t.Add(clientID, library, zone, event.GetTopic(), event.broker, age.String()+" ago", reason)
 		v.addRemedyOnce(t, reason, selectorRemedies[event.GetReason()])
 	}

@@ -20,16 +20,16 @@ func TestStatusListsConsumersOnLeaders(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, WriteText(&out, &status, TextOptions{WholeCluster: true}))
 	require.Contains(t, strings.Join(strings.Fields(out.String()), " "), "CONSUMER LIBRARY ZONE TOPIC BROKER WHEN REASON "+
-		"billing sarama 1.62.0 west orders 2 3s ago sent back: the follower fell behind its leader "+
-		"web unknown - clicks 1 1m15s ago not redirected: the library is not known to be safe")
+		`billing sarama 1.62.0 "west" orders 2 3s ago sent back: the follower fell behind its leader `+
+		`web unknown "" clicks 1 1m15s ago not redirected: the library is not known to be safe`)
 }
 
 func TestStatusExplainsAMisspelledZoneOnce(t *testing.T) {
 	out := render(t, TextOptions{WholeCluster: true}, `relay {selectors {key: 1 value {
-		events {reason: SELECTOR_REASON_NO_REPLICA_IN_ZONE client_id: "web" zone: "zone_a" topic: "clicks"}
+		events {reason: SELECTOR_REASON_NO_REPLICA_IN_ZONE client_id: "web" zone: "zone-a " topic: "clicks"}
 		events {reason: SELECTOR_REASON_NO_REPLICA_IN_ZONE client_id: "billing" zone: "zone_a" topic: "orders"}}}}`)
-	require.Contains(t, out, "zone_a clicks 1 0s ago not redirected: its zone has no replica")
-	require.Equal(t, 1, strings.Count(out, "-> check that walbridge.subnets"))
+	require.Contains(t, out, `"zone-a " clicks 1 0s ago not redirected: no replica in its zone`)
+	require.Equal(t, 1, strings.Count(out, `-> see "No replica in the zone"`))
 }
 
 func TestStatusDescribesEverySelectorReason(t *testing.T) {

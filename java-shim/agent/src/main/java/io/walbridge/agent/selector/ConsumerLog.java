@@ -24,16 +24,21 @@ final class ConsumerLog {
     /** The latest occurrence of each reason for each client. The clients of a reason are ordered from the oldest occurrence. */
     private final Map<SelectorReason, LinkedHashMap<Client, Occurrence>> occurrences = new LinkedHashMap<>();
 
-    /** @param software the name and version of the client's library */
-    private record Client(String id, String software) {}
+    /**
+     * The consumers that share an event. Many consumers can have the same id, so the zone tells a misconfigured one from the others.
+     *
+     * @param software the name and version of the client's library
+     */
+    private record Client(String id, String software, String zone) {}
 
-    private record Occurrence(String zone, String topic, long at) {}
+    private record Occurrence(String topic, long at) {}
 
     synchronized void record(ConsumerFetch consumer, String topic, SelectorReason reason, long now) {
-        Client client = new Client(ClientText.truncate(consumer.client().id()), ClientText.truncate(consumer.client().software()));
+        Client client = new Client(ClientText.truncate(consumer.client().id()), ClientText.truncate(consumer.client().software()),
+                ClientText.truncate(consumer.zone()));
         LinkedHashMap<Client, Occurrence> clients = occurrences.computeIfAbsent(reason, absent -> new LinkedHashMap<>());
         clients.remove(client); // A put alone would keep the client's old position in the order.
-        clients.put(client, new Occurrence(ClientText.truncate(consumer.zone()), topic, now));
+        clients.put(client, new Occurrence(topic, now));
         if (clients.size() > MAX_PER_REASON) {
             Client oldest = clients.keySet().iterator().next();
             clients.remove(oldest);
@@ -55,7 +60,7 @@ final class ConsumerLog {
                 .setReason(reason)
                 .setClientId(client.id)
                 .setSoftware(client.software)
-                .setZone(occurrence.zone)
+                .setZone(client.zone)
                 .setTopic(occurrence.topic)
                 .setSecondsAgo((now - occurrence.at) / NANOS_PER_SECOND)
                 .build();

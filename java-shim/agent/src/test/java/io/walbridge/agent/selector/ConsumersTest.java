@@ -122,6 +122,15 @@ class ConsumersTest {
         assertEquals(List.of(), log.recent(ConsumerLog.RETENTION.toNanos() + 1));
     }
 
+    @Test
+    void theLogKeepsEachZoneOfAClientId() {
+        ConsumerLog log = new ConsumerLog();
+        for (String rack : List.of("wset", "west", "west")) {
+            log.record(consumer("rdkafka", rack, JAVA), "orders", SelectorReason.SELECTOR_REASON_NO_REPLICA_IN_ZONE, 0);
+        }
+        assertEquals(List.of("wset", "west"), log.recent(0).stream().map(SelectorEvent::getZone).toList());
+    }
+
     private ConsumerFetch consumer(String clientId, String rack, ClientInformation library) {
         return consumers.describe(context(clientId, library), new FetchRequest(new FetchRequestData().setRackId(rack), (short) 11));
     }
