@@ -136,6 +136,12 @@ func startZoneSync(t *testing.T) string {
 // startExporter returns the address of an exporter.
 func startExporter(t *testing.T, bootstrap string, flags ...string) string {
 	t.Helper()
+	_, address := startExporterProcess(t, bootstrap, flags...)
+	return address
+}
+
+func startExporterProcess(t *testing.T, bootstrap string, flags ...string) (*process.Process, string) {
+	t.Helper()
 	binary, err := artifact.Daemon()
 	require.NoError(t, err)
 	address := freeAddress(t)
@@ -152,7 +158,7 @@ func startExporter(t *testing.T, bootstrap string, flags ...string) string {
 	})
 	require.NoError(t, err)
 	t.Cleanup(p.Kill)
-	return address
+	return p, address
 }
 
 // startRelayTraffic relays 4 MB/s from a fake leader to two fake followers through three real daemons. Another

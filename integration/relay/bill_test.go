@@ -50,12 +50,10 @@ type bill struct {
 		Application string
 		Directions  map[string]billLine
 	}
-	Actions []action
-	OneTime []struct {
-		Direction string
-		Bytes     float64
-	} `json:"one_time"`
-	WrongRacks []wrongRack `json:"wrong_racks"`
+	Actions     []action
+	OneTime     []struct{ Bytes float64 }      `json:"one_time"`
+	Unconfirmed []struct{ Application string } `json:"unconfirmed_groups"`
+	WrongRacks  []wrongRack                    `json:"wrong_racks"`
 }
 
 type wrongRack struct{ Application, Rack, Zone string }
@@ -84,11 +82,9 @@ func (b bill) kinds() (kinds []string) {
 	return kinds
 }
 
-func (b bill) oneTimeBytes(direction string) (sum float64) {
+func (b bill) oneTimeBytes() (sum float64) {
 	for _, traffic := range b.OneTime {
-		if traffic.Direction == direction {
-			sum += traffic.Bytes
-		}
+		sum += traffic.Bytes
 	}
 	return sum
 }

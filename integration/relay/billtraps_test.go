@@ -9,7 +9,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/netns"
 )
@@ -21,7 +23,7 @@ const (
 )
 
 // testMisleadingTraffic checks the report on the traffic that the field trial found to be priced wrongly: processes in several
-// zones that share a UUID, a wrong client.rack, and a reassignment and a replay during the measurement.
+// zones that share a UUID, a wrong client.rack, a consumer that fetches records repeatedly, and a reassignment.
 func testMisleadingTraffic(t *testing.T, metered cluster, prices scaledPrices) {
 	c := &billedCluster{cluster: metered, prices: prices, hosts: map[string][]*netns.Host{}}
 	require.NoError(t, c.CreateTopic(t.Context(), "jobs", 6, nil))
@@ -31,7 +33,7 @@ func testMisleadingTraffic(t *testing.T, metered cluster, prices scaledPrices) {
 		dialers: []dialer{c.addHost(t, "produce", c.Zones[0]).Dial}, options: []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())},
 	})
 	var consumers []*consumer
-	for _, z := range c.Zones { // Each executor reads the whole topic, which must not count as a replay either.
+	for _, z := range c.Zones { // Each executor reads the whole topic.
 		consumers = append(consumers, c.startConsumer(t, c.addHost(t, "consume", z), executorID, kgo.ConsumeTopics("jobs")))
 	}
 	consumers = append(consumers,
@@ -41,17 +43,13 @@ func testMisleadingTraffic(t *testing.T, metered cluster, prices scaledPrices) {
 		co.awaitRecords(t, 60)
 	}
 
-	const duration = 10 * time.Second
-	replayHost := c.addHost(t, "replay", c.Zones[2])
-	m := c.measureDuring(t, duration, func() {
-		c.startConsumer(t, replayHost, "backfill", kgo.ConsumeTopics(archiveTopic)).awaitRecords(t, archiveRecords)
-		c.moveArchive(t)
-	})
+	c.startRefetching(t, "jobs")
+	m := c.measureDuring(t, 10*time.Second, func() { c.moveArchive(t) })
 	m.rates["replicate"] -= archiveBytes / m.seconds
 	assertNear(t, "total bytes per second", m.visibleRate(), m.Bill.Total.Rate, directionTolerance)
 	m.checkDirections(t)
-	assertNear(t, "moved bytes", archiveBytes, m.Bill.oneTimeBytes("replicate"), directionTolerance)
-	assertNear(t, "replayed bytes", archiveBytes, m.Bill.oneTimeBytes("consume"), directionTolerance)
+	assertNear(t, "moved bytes", archiveBytes, m.Bill.oneTimeBytes(), directionTolerance)
+	assert.Regexp(t, `read more than was written: refetcher`, string(m.output))
 	assert.Equal(t, "measured", m.Bill.Total.Basis)
 	assert.Empty(t, m.Bill.DoubtfulAddresses)
 	assert.Equal(t, []wrongRack{{Application: "misplaced", Rack: c.Zones[0].Name, Zone: c.Zones[1].Name}}, m.Bill.WrongRacks)
@@ -68,6 +66,29 @@ func (c *billedCluster) startConsumer(t *testing.T, host *netns.Host, clientID s
 		return nil
 	})
 	return co
+}
+
+// startRefetching starts a consumer that fetches the first 100 KB of a topic eight times a second, from another zone.
+func (c *billedCluster) startRefetching(t *testing.T, name string) {
+	topics, err := c.Admin().ListTopics(t.Context(), name)
+	require.NoError(t, err)
+	leader := int(topics[name].Partitions[0].Leader)
+	host := c.addHost(t, "consume", c.Zones[leader%len(c.Zones)]) // The broker of c.Zones[i] has the id i+1.
+	client, err := kgo.NewClient(append(c.Client(), kgo.Dialer(host.Dial), kgo.ClientID("refetcher"))...)
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+
+	partition := kmsg.NewFetchRequestTopicPartition()
+	partition.PartitionMaxBytes = 100_000
+	request := kmsg.NewPtrFetchRequest()
+	request.Topics = []kmsg.FetchRequestTopic{{Topic: name, TopicID: topics[name].ID, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	start := time.Now()
+	repeat(t, func(round int) error {
+		if _, err := request.RequestWith(t.Context(), client.Broker(leader)); err != nil {
+			return err
+		}
+		return await.Sleep(t.Context(), time.Until(start.Add(time.Duration(round)*time.Second/8)))
+	})
 }
 
 const archiveRecords = 1000

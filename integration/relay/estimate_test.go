@@ -80,7 +80,7 @@ func TestEstimateWithoutAgent(t *testing.T) {
 	t.Run("reassignment", func(t *testing.T) {
 		archiveBytes := c.createArchive(t)
 		m := c.measureDuring(t, 3*burstPeriod, func() { c.moveArchive(t) }, "--subnets", c.Subnets())
-		assertNear(t, "moved bytes", archiveBytes, m.Bill.oneTimeBytes("replicate"), directionTolerance)
+		assertNear(t, "moved bytes", archiveBytes, m.Bill.oneTimeBytes(), directionTolerance)
 		assertNear(t, "total during the reassignment", after.visibleRate(), m.Bill.Total.Rate, toleranceWithSubnets)
 	})
 }

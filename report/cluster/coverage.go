@@ -111,11 +111,6 @@ func (c *Coverage) checkEstimate(cluster Cluster, groups groupCoverage) {
 		c.Notes = append(c.Notes, "consumers with a client.rack are assumed to fetch from that rack, because "+selectorClassKey+
 			" could not be read. Grant DescribeConfigs on the cluster")
 	}
-	delete(selectors, SelectorNone)
-	if len(selectors) > 0 && len(groups.withHiddenRacks) > 0 {
-		c.Notes = append(c.Notes, "these groups may cost less than estimated, because their libraries do not show whether they set "+
-			"a rack: "+human.List(groups.withHiddenRacks))
-	}
 }
 
 func (c *Coverage) addOfflineGaps(brokers []int32) {

@@ -1,14 +1,11 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/walbridge/walbridge/internal/human"
 )
@@ -30,8 +27,10 @@ type gapTracker struct {
 	partitions map[PartitionID]*partitionHistory
 	// hiddenSamples has the number of samples in which each topic was hidden.
 	hiddenSamples map[string]int
-	// firstGroups and lastGroups are the coverage of the groups in the first and in the latest sample.
-	firstGroups, lastGroups groupCoverage
+	// lastGroups is the coverage of the groups in the latest sample, and incompleteGroups in the latest sample that had gaps.
+	lastGroups, incompleteGroups groupCoverage
+	// groupSamples is the number of samples of the groups, and completeGroupSamples the number of those without gaps.
+	groupSamples, completeGroupSamples float64
 }
 
 // partitionHistory is what the samples have shown of one partition.
@@ -60,9 +59,7 @@ func (s *timeSpan) seconds() float64 { return s.last.Sub(s.first).Seconds() }
 
 // add records a sample.
 func (g *gapTracker) add(s *sample) {
-	g.lastGroups = newGroupCoverage(s)
 	if g.partitions == nil {
-		g.firstGroups = g.lastGroups
 		g.partitions = map[PartitionID]*partitionHistory{}
 		g.hiddenSamples = map[string]int{}
 	}
@@ -84,6 +81,17 @@ func (g *gapTracker) add(s *sample) {
 			history.lastErr = leaderErr
 			history.failedLeader = partition.leader
 		}
+	}
+}
+
+// addGroups records the coverage of the groups in a sample.
+func (g *gapTracker) addGroups(coverage groupCoverage) {
+	g.lastGroups = coverage
+	g.groupSamples++
+	if len(coverage.gaps()) == 0 {
+		g.completeGroupSamples++
+	} else {
+		g.incompleteGroups = coverage
 	}
 }
 
@@ -110,16 +118,18 @@ func (g *gapTracker) withGaps(load Load) Load {
 	}
 	slices.Sort(load.Hidden)
 
-	load.groups = g.lastGroups
-	if len(load.groups.gaps()) == 0 && len(g.firstGroups.gaps()) > 0 {
-		load.groups = g.firstGroups
+	load.OldCommits = g.lastGroups.withOldCommits
+	load.HiddenRacks = g.lastGroups.withHiddenRacks
+	load.groups = groupCoverage{readable: g.lastGroups.readable}
+	if g.completeGroupSamples < minSampledShare*g.groupSamples {
+		load.groups = g.incompleteGroups
 	}
 	return load
 }
 
-// groupCoverage tells what one sample lacks of the groups. Its lists have quoted group ids, in sorted order.
+// groupCoverage tells what one sample lacks of the groups. Its lists have group ids.
 type groupCoverage struct {
-	// failedBrokers has the error of each broker that has not returned its groups, by broker id.
+	// failedBrokers has the error of each broker that has not returned all of its groups, by broker id.
 	failedBrokers map[int32]error
 	// denied lists the groups that the user may not describe.
 	denied []string
@@ -127,44 +137,33 @@ type groupCoverage struct {
 	failed []string
 	// withHiddenRacks lists the groups that have a member whose rack is not visible.
 	withHiddenRacks []string
+	// withOldCommits lists the groups that count as reading, although their commits are old.
+	withOldCommits []string
 	// readable is the number of groups without an error.
 	readable int
-}
-
-func newGroupCoverage(s *sample) groupCoverage {
-	coverage := groupCoverage{failedBrokers: s.groupFailures}
-	for _, id := range slices.Sorted(maps.Keys(s.groups)) {
-		g := s.groups[id]
-		switch {
-		case errors.Is(g.err, kerr.GroupIDNotFound): // It has been deleted since it was listed.
-		case errors.Is(g.err, kerr.GroupAuthorizationFailed):
-			coverage.denied = append(coverage.denied, strconv.Quote(id))
-		case g.err != nil:
-			coverage.failed = append(coverage.failed, strconv.Quote(id))
-		default:
-			coverage.readable++
-		}
-		if g.hidesRacks {
-			coverage.withHiddenRacks = append(coverage.withHiddenRacks, strconv.Quote(id))
-		}
-	}
-	return coverage
 }
 
 // gaps returns a sentence for each reason why consumers are missing from the estimate.
 func (c groupCoverage) gaps() []string {
 	var gaps []string
 	for _, id := range slices.Sorted(maps.Keys(c.failedBrokers)) {
-		gaps = append(gaps, fmt.Sprintf("the consumers that broker %d coordinates are left out, because the broker did not %v",
-			id, c.failedBrokers[id]))
+		gaps = append(gaps, fmt.Sprintf("consumer groups that broker %d coordinates are left out: %v", id, c.failedBrokers[id]))
 	}
 	if len(c.denied) > 0 {
 		gaps = append(gaps, "these consumer groups are left out, because the user lacks the Describe permission on them: "+
-			human.List(c.denied))
+			listGroups(c.denied))
 	}
 	if len(c.failed) > 0 {
-		gaps = append(gaps, "these consumer groups are left out, because their coordinator did not return their members and offsets: "+
-			human.List(c.failed))
+		gaps = append(gaps, "these consumer groups are left out, because their members and offsets are unavailable or too large: "+
+			listGroups(c.failed))
 	}
 	return gaps
+}
+
+func listGroups(ids []string) string {
+	var quoted []string
+	for _, id := range slices.Sorted(slices.Values(ids)) {
+		quoted = append(quoted, strconv.Quote(id))
+	}
+	return human.List(quoted)
 }

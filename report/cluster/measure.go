@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -68,6 +69,9 @@ type Activity struct {
 	// Partitions has the partitions whose leaders have responded, in no particular order. If a partition was missing from earlier
 	// samples, its element covers their intervals too.
 	Partitions []PartitionActivity
+	// Unconfirmed has, by group id, the bytes that a group may have read in addition to the partitions' Reads. That applies to a
+	// group without assignments, and to members that have never committed on their topic.
+	Unconfirmed map[string]float64
 }
 
 // PartitionActivity is what has happened in one partition between two samples.
@@ -92,7 +96,6 @@ type Sampler struct {
 	// latest is nil before the first successful sample.
 	latest *sample
 	meter  LogMeter
-	reads  readMeter
 	gaps   gapTracker
 }
 
@@ -105,23 +108,20 @@ func (s *Sampler) Sample(ctx context.Context) (Activity, error) {
 	if err != nil {
 		return Activity{}, err
 	}
-	return s.add(taken), nil
-}
+	partitions := s.meter.Add(taken.at, taken.logs)
+	counter := newReadCounter(s.meter.logs, partitions)
+	sampleGroups(ctx, s.client, taken, counter)
+	if ctx.Err() == nil { // Requests that the caller has canceled are no gap.
+		s.gaps.addGroups(counter.coverage)
+	}
+	s.gaps.add(taken)
 
-func (s *Sampler) add(taken *sample) Activity {
-	var activity Activity
+	activity := Activity{Partitions: slices.Collect(maps.Values(partitions)), Unconfirmed: counter.unconfirmed}
 	if s.latest != nil {
 		activity.Seconds = taken.at.Sub(s.latest.at).Seconds()
 	}
 	s.latest = taken
-	s.gaps.add(taken)
-	appends := s.meter.Add(taken.at, taken.logs)
-	reads := s.reads.add(taken, s.meter.logs)
-	for id, partition := range appends {
-		partition.Reads = reads[id]
-		activity.Partitions = append(activity.Partitions, partition)
-	}
-	return activity
+	return activity, nil
 }
 
 // Load returns the sum of the samples so far.

@@ -198,6 +198,7 @@ func TestGroupCoverage(t *testing.T) {
 		"readable":           {groups: []fakekafka.Group{readable}},
 		"one denied":         {groups: []fakekafka.Group{denied, readable}, isPartial: true},
 		"all denied":         {groups: []fakekafka.Group{denied}, isPartial: true, areUnknown: true},
+		"one too large":      {groups: []fakekafka.Group{{ID: "huge", Topic: "orders", InventedPartitions: 3e6}, readable}, isPartial: true},
 		"denied, but agents": {groups: []fakekafka.Group{denied}, hasAgents: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -214,7 +215,7 @@ func TestGroupCoverage(t *testing.T) {
 				load, err := cluster.Measure(t.Context(), client, time.Minute, func(activity cluster.Activity) {
 					for _, partition := range activity.Partitions {
 						for _, read := range partition.Reads {
-							readBytes[read.Group] += read.Bytes
+							readBytes[read.Member.Group] += read.Bytes
 						}
 					}
 				})
@@ -223,7 +224,7 @@ func TestGroupCoverage(t *testing.T) {
 				coverage := cluster.NewCoverage(c, load)
 				require.Equal(t, tc.isPartial, coverage.Partial, coverage.Gaps)
 				require.Equal(t, tc.areUnknown, coverage.AreConsumersUnknown)
-				if tc.isPartial {
+				if tc.isPartial && slices.Contains(tc.groups, denied) {
 					require.ErrorContains(t, coverage.Err(), `lacks the Describe permission on them: "secret"`)
 				}
 				if slices.Contains(tc.groups, readable) {
@@ -232,4 +233,38 @@ func TestGroupCoverage(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestGroupTypes(t *testing.T) {
+	cfg := fakekafka.Config{Racks: threeZones, Topics: map[string]float64{"orders": 3e6}}
+	wantRead := map[cluster.Member]float64{}
+	wantUnconfirmed := map[string]float64{"future": 3e6}
+	for _, groupType := range []string{"classic", "consumer", "share", "streams", "future"} {
+		g := fakekafka.Group{ID: groupType, Type: groupType, Topic: "orders", ClientID: "c", Address: "10.0.0.1", Rack: "r"}
+		cfg.Groups = append(cfg.Groups, g)
+		if groupType == "future" {
+			break
+		}
+		wantRead[cluster.Member{Group: g.ID, ClientID: "c", Address: "10.0.0.1", Rack: "r", IsInShareGroup: groupType == "share"}] = 3e6
+		g.ID = groupType + " without commits"
+		g.LacksCommits = true
+		cfg.Groups = append(cfg.Groups, g)
+		wantUnconfirmed[g.ID] = 3e6
+	}
+	withCluster(t, cfg, func(t *testing.T, client *kgo.Client) {
+		var last cluster.Activity
+		_, err := cluster.Measure(t.Context(), client, 10*time.Second, func(activity cluster.Activity) { last = activity })
+		require.NoError(t, err)
+		read := map[cluster.Member]float64{}
+		for _, partition := range last.Partitions {
+			for _, each := range partition.Reads {
+				read[*each.Member] += each.Bytes / last.Seconds
+			}
+		}
+		for id := range last.Unconfirmed {
+			last.Unconfirmed[id] /= last.Seconds
+		}
+		require.InDeltaMapValues(t, wantRead, read, 3e3)
+		require.InDeltaMapValues(t, wantUnconfirmed, last.Unconfirmed, 3e3)
+	})
 }

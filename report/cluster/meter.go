@@ -22,6 +22,12 @@ type Load struct {
 	FailedBrokers map[int32]error
 	// Hidden lists the topics that have logs, but are not in the metadata, because the user lacks Describe on them.
 	Hidden []string
+	// Shrinking lists the topics with a log that has often shrunk between two samples. Such a log has probably also lost segments
+	// in intervals in which it has grown, which makes its growth too low.
+	Shrinking []string
+	// OldCommits lists the groups that count as reading, although their commits were old in the last sample. HiddenRacks lists those
+	// with a member whose rack is not visible. Neither list is sorted.
+	OldCommits, HiddenRacks []string
 	// groups tells what is missing of the consumer groups.
 	groups groupCoverage
 }
@@ -86,6 +92,10 @@ type Copy struct {
 // unknownSize is the size of a log whose broker has not responded.
 const unknownSize = -1
 
+// maxShrunkShare is the fraction of the intervals in which a log may shrink without counting as [Load.Shrinking]. By default,
+// retention runs in every thirtieth interval.
+const maxShrunkShare = 0.1
+
 // LogMeter derives the bytes that are appended to logs from periodic samples. The zero value is ready to use. It is not safe
 // for concurrent use.
 //
@@ -111,6 +121,8 @@ type logGrowth struct {
 	recordBytes float64
 	// unsizedRecords is the number of records that have been appended while recordBytes was unknown.
 	unsizedRecords int64
+	// intervals is the number of all intervals, and shrunkIntervals the number of those in which the log has shrunk.
+	intervals, shrunkIntervals float64
 }
 
 // Add records a sample, and returns the activity of each of its logs that has an earlier sample. The activity has no reads.
@@ -168,6 +180,10 @@ func (g *logGrowth) add(id PartitionID, log Log, now time.Time) PartitionActivit
 	activity.Records = float64(records)
 
 	bytes := log.Size - previous.Size
+	g.intervals++
+	if bytes < 0 && log.Leader == previous.Leader {
+		g.shrunkIntervals++
+	}
 	if bytes >= 0 && log.Leader == previous.Leader {
 		activity.Bytes = float64(bytes)
 		if bytes > 0 && records > 0 {
@@ -210,13 +226,6 @@ func (g *logGrowth) recordsPerSecond() float64 {
 	return float64(g.records) / g.lastSampleAt.Sub(g.firstSampleAt).Seconds()
 }
 
-// sizeOf estimates the size of some of the log's records, in bytes. The result for an idle log is too low if the log no longer
-// starts at offset 0.
-func (g *logGrowth) sizeOf(records int64) float64 {
-	meanBytesPerOffset := float64(g.last.Size) / float64(max(1, g.last.End))
-	return float64(records) * cmp.Or(g.recordBytes, meanBytesPerOffset)
-}
-
 // Load returns the growth of the logs so far. It does not set the fields that describe gaps in the samples.
 func (m *LogMeter) Load() Load {
 	load := Load{Duration: m.lastSampleAt.Sub(m.firstSampleAt)}
@@ -224,10 +233,14 @@ func (m *LogMeter) Load() Load {
 		if growth.unsizedRecords > 0 {
 			load.Unsized = append(load.Unsized, id.Topic)
 		}
+		if growth.shrunkIntervals > maxShrunkShare*growth.intervals {
+			load.Shrinking = append(load.Shrinking, id.Topic)
+		}
 		flow := Flow{Topic: id.Topic, Number: id.Number, Leader: growth.last.Leader, Replicas: growth.last.Replicas, Bytes: growth.bytes}
 		load.Flows = append(load.Flows, flow)
 	}
 	load.Unsized = sortedSet(load.Unsized)
+	load.Shrinking = sortedSet(load.Shrinking)
 	return load
 }
 

@@ -42,6 +42,7 @@ func TestMeter(t *testing.T) {
 		l := m.Load()
 		require.Equal(t, tc.want, l.Flows[0].Bytes, tc.name)
 		require.Equal(t, tc.unknown, slices.Contains(l.Unsized, "t"), tc.name)
+		require.Equal(t, slices.Contains([]string{"segment deleted", "compacted while idle", "only shrinks"}, tc.name), len(l.Shrinking) == 1, tc.name)
 		require.Equal(t, time.Duration(len(tc.logs)-1)*10*time.Second, l.Duration, tc.name)
 	}
 }

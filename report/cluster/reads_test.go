@@ -1,70 +1,78 @@
 package cluster
 
 import (
-	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 )
 
-var testPartition = PartitionID{Topic: "t"}
-
-// sampleAt returns a sample of a log with records of 100 bytes.
-func sampleAt(second int, end int64) *sample {
-	log := Log{Leader: 1, Replicas: []int32{1, 2}, End: end, Size: 100 * end}
-	return &sample{at: time.Unix(int64(second), 0), logs: map[PartitionID]Log{testPartition: log}}
+// newTestCounter returns a counter and the logs of a sample. The partitions t-0, t-1 and u-0 have each grown by 1,000 records and
+// 1,000 bytes in 10 s, up to the offset 100,000. A lag of 12,000 records is two minutes.
+func newTestCounter() (*readCounter, map[PartitionID]Log) {
+	logsAt := func(end int64) map[PartitionID]Log {
+		log := Log{End: end, Size: end}
+		return map[PartitionID]Log{{"t", 0}: log, {"t", 1}: log, {"u", 0}: log}
+	}
+	var meter LogMeter
+	meter.Add(time.Unix(0, 0), logsAt(99_000))
+	partitions := meter.Add(time.Unix(10, 0), logsAt(100_000))
+	return newReadCounter(meter.logs, partitions), logsAt(100_000)
 }
 
 func TestReads(t *testing.T) {
-	// The log starts at this offset, and grows by 1,000 records between two samples. A lag of 12,000 records is two minutes.
-	const start = 100_000
-	const none, failed, rebalancing = -1, -2, -3
+	type offsets = map[PartitionID]int64
 	for name, tc := range map[string]struct {
-		hasMember bool
-		// committed has the group's offset in each of four samples.
-		committed   []int64
-		wantRecords float64
+		// members has the partitions of t that each member has.
+		members           [][]int32
+		committed         offsets
+		isShare           bool
+		read, unconfirmed float64
+		isOld             bool
 	}{
-		"commits trail unevenly":       {true, []int64{start - 10, start + 500, start + 1990, start + 2500}, 3000},
-		"commits once a minute":        {true, []int64{start - 2000, start - 2000, start - 2000, start - 2000}, 3000},
-		"never commits":                {true, []int64{none, none, none, none}, 3000},
-		"assigns partitions itself":    {false, []int64{start - 500, start - 500, start - 500, start + 2500}, 3000},
-		"has just stopped":             {false, []int64{start, start, start, start}, 0},
-		"abandoned":                    {false, []int64{5, 5, 5, 5}, 0},
-		"stalled":                      {true, []int64{5, 5, 5, 5}, 0},
-		"slow":                         {true, []int64{0, 100, 200, 300}, 300},
-		"constant lag":                 {true, []int64{0, 1000, 2000, 3000}, 3000},
-		"replays to the end":           {true, []int64{0, 60_000, start + 1900, start + 2900}, start + 3000},
-		"rewinds":                      {true, []int64{start, 10_000, 30_000, 50_000}, 40_000},
-		"new, and starts at the start": {true, []int64{none, 10_000, 30_000, 50_000}, 40_000},
-		"a sample fails":               {true, []int64{start, failed, start + 2000, start + 3000}, 3000},
-		"rebalances":                   {true, []int64{none, none, none, rebalancing}, 3000},
+		"keeps up":                    {members: [][]int32{{0}, {1}}, committed: offsets{{"t", 0}: 99_000, {"t", 1}: 99_000}, read: 2000},
+		"commits rarely":              {members: [][]int32{{0}}, committed: offsets{{"t", 0}: 80_000}, read: 1000, isOld: true},
+		"commit on another partition": {members: [][]int32{{0}}, committed: offsets{{"t", 1}: 5}, read: 1000},
+		"commit on another topic":     {members: [][]int32{{0}}, committed: offsets{{"u", 0}: 5}, unconfirmed: 1000},
+		"never commits":               {members: [][]int32{{0, 1}}, unconfirmed: 2000},
+		"no members":                  {committed: offsets{{"t", 0}: 100_000, {"deleted", 0}: 5}, unconfirmed: 1000},
+		"invented partitions":         {members: [][]int32{{-1, 0, 2}}, committed: offsets{{"t", 0}: 99_000, {"t", 2}: 0}, read: 1000},
+		"assigned repeatedly":         {members: [][]int32{{0, 0}, {0}}, committed: offsets{{"t", 0}: 99_000}, read: 1000},
+		"a share group":               {members: [][]int32{{0}, {0}}, committed: offsets{{"t", 0}: 99_000}, isShare: true, read: 1000},
 	} {
-		var sampler Sampler
+		counter, logs := newTestCounter()
+		g := &group{id: "g", logs: logs, committed: tc.committed, isShare: tc.isShare}
+		for _, partitions := range tc.members {
+			g.assign(g.newMember("c", "/10.0.0.1", nil), "t", partitions)
+		}
+		counter.add(g)
 		var bytes float64
-		for i, committed := range tc.committed {
-			g := &group{members: map[PartitionID][]Member{}, committed: map[PartitionID]int64{}, isRebalancing: committed == rebalancing}
-			if tc.hasMember && !g.isRebalancing {
-				g.assign(Member{ClientID: "c"}, "t", []int32{0})
-			}
-			if committed >= 0 {
-				g.committed[testPartition] = committed
-			}
-			if committed == failed {
-				g.err = errors.New("failed")
-			}
-			s := sampleAt(10*i, start+1000*int64(i))
-			s.groups = groups{"g": g}
-			for _, partition := range sampler.add(s).Partitions {
-				for _, read := range partition.Reads {
-					bytes += read.Bytes
-					assert.Equal(t, tc.hasMember, len(read.Members) == 1, name)
-				}
+		for _, partition := range counter.partitions {
+			for _, read := range partition.Reads {
+				bytes += read.Bytes
 			}
 		}
-		assert.Equal(t, 100*tc.wantRecords, bytes, name)
+		assert.Equal(t, tc.read, bytes, name)
+		assert.Equal(t, tc.unconfirmed, counter.unconfirmed["g"], name)
+		assert.Equal(t, tc.isOld, len(counter.coverage.withOldCommits) == 1, name)
 	}
+}
+
+func TestRetainedGroupsAreLimited(t *testing.T) {
+	counter, logs := newTestCounter()
+	long := strings.Repeat("é", 200)
+	const groups = 40_000
+	for i := range groups {
+		g := &group{id: fmt.Sprint(i, long), logs: logs, committed: map[PartitionID]int64{{"t", 0}: 100_000}}
+		g.assign(g.newMember(long, "", &long), "t", []int32{0})
+		counter.add(g)
+	}
+	reads := counter.partitions[PartitionID{"t", 0}].Reads
+	assert.Less(t, len(reads), groups)
+	assert.Error(t, counter.checkLimit())
+	assert.Equal(t, &Member{Group: "0" + long[:2*127], ClientID: long[:2*128], Rack: long[:2*128]}, reads[0].Member)
 }
 
 func TestCatchUps(t *testing.T) {

@@ -22,22 +22,21 @@ const (
 	metadataLog = "__cluster_metadata"
 )
 
-// sample is the state of the cluster's logs and groups at one time.
+// sample is the state of the cluster's logs at one time.
 type sample struct {
-	at time.Time
+	at      time.Time
+	brokers []kmsg.MetadataResponseBroker
 	// partitions has all partitions in the metadata.
 	partitions map[PartitionID]partitionMetadata
-	// visibleTopics has all topics in the metadata.
+	// visibleTopics and topicsByID have all topics in the metadata.
 	visibleTopics map[string]bool
+	topicsByID    map[[16]byte]string
 	// logs has the partitions whose leader has responded.
 	logs map[PartitionID]Log
 	// failures has the error of each broker whose request has failed, by broker id.
 	failures map[int32]error
 	// hiddenTopics has the topics that have a log on some broker, but are not in the metadata.
 	hiddenTopics map[string]bool
-	groups       groups
-	// groupFailures has the error of each broker that has returned its logs, but not its groups, by broker id.
-	groupFailures map[int32]error
 }
 
 // partitionMetadata has the ids of the brokers that the metadata names for a partition.
@@ -74,22 +73,13 @@ func takeSample(ctx context.Context, client *kgo.Client) (*sample, error) {
 		id := broker.NodeID
 		requests.Go(func() {
 			logs, brokerErr := sampleBroker(ctx, client.Broker(int(id)), partitionsByLeader[id])
-			var coordinated groups
-			var groupsErr error
-			if brokerErr == nil {
-				coordinated, groupsErr = sampleGroups(ctx, client, client.Broker(int(id)))
-			}
 			mu.Lock()
 			defer mu.Unlock()
 			if brokerErr != nil {
 				s.failures[id] = brokerErr
 				return
 			}
-			if groupsErr != nil {
-				s.groupFailures[id] = groupsErr
-			}
 			logsByBroker[id] = logs
-			maps.Copy(s.groups, coordinated)
 		})
 	}
 	requests.Wait()
@@ -113,19 +103,20 @@ func takeSample(ctx context.Context, client *kgo.Client) (*sample, error) {
 func newSample(metadata *kmsg.MetadataResponse) *sample {
 	s := &sample{
 		at:            time.Now(),
+		brokers:       metadata.Brokers,
+		topicsByID:    map[[16]byte]string{},
 		partitions:    map[PartitionID]partitionMetadata{},
 		visibleTopics: map[string]bool{},
 		logs:          map[PartitionID]Log{},
 		failures:      map[int32]error{},
 		hiddenTopics:  map[string]bool{},
-		groups:        groups{},
-		groupFailures: map[int32]error{},
 	}
 	for _, topic := range metadata.Topics {
 		if topic.Topic == nil {
 			continue
 		}
 		s.visibleTopics[*topic.Topic] = true
+		s.topicsByID[topic.TopicID] = *topic.Topic
 		for _, partition := range topic.Partitions {
 			id := PartitionID{Topic: *topic.Topic, Number: partition.Partition}
 			s.partitions[id] = partitionMetadata{leader: partition.Leader, replicas: partition.Replicas, isr: partition.ISR}

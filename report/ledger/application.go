@@ -13,7 +13,7 @@ const AnonymousPrincipal = "ANONYMOUS"
 // Application stands for all clients that have the same principal, and the same client id apart from a suffix that
 // identifies the instance. For example, "checkout-3" and "checkout-7d9f8c6b5d-x2b4z" both belong to "checkout".
 //
-// Without the agent, the consumers of one group are an application, and all producers are [UnknownProducers].
+// Without the agent, the same rule applies to the ids of groups, and all producers are [UnknownProducers].
 //
 // Name and Principal are untrusted, and can contain any character. Use [Application.String] to print them.
 type Application struct {
@@ -21,7 +21,7 @@ type Application struct {
 	Name string `json:"application"`
 	// Principal is empty for clients that have not authenticated.
 	Principal string `json:"principal,omitempty"`
-	// IsGroup is set if Name is the id of a consumer group.
+	// IsGroup is set if Name comes from the id of a consumer group.
 	IsGroup bool `json:"is_group,omitempty"`
 }
 
@@ -70,6 +70,9 @@ func NewApplication(principal, clientID string) Application {
 	}
 	return Application{Name: ApplicationName(clientID), Principal: principal}
 }
+
+// NewGroup returns the application that a consumer group belongs to.
+func NewGroup(id string) Application { return Application{Name: ApplicationName(id), IsGroup: true} }
 
 // ApplicationName returns a client id without the suffix that identifies the instance. The result is always a prefix of
 // the id.

@@ -16,8 +16,6 @@ const (
 	ConfirmedBytes
 	// LeaderOnlyBytes is the part of RecordBytes that went to consumers that the replica selector cannot redirect.
 	LeaderOnlyBytes
-	// BacklogBytes is the part of RecordBytes that consumers may have read while they were behind the end of the log.
-	BacklogBytes
 	// ProtocolBytes is the size of the requests and responses without their record batches.
 	ProtocolBytes
 	// Writes is the number of socket writes, by the broker and its peer together.
@@ -60,7 +58,6 @@ func newCounters(c *walbridgev1.TrafficCounters) Counters {
 		AvoidedBytes:       float64(c.GetAvoidedBytes()),
 		ConfirmedBytes:     float64(c.GetConfirmedBytes()),
 		LeaderOnlyBytes:    float64(c.GetLeaderOnlyBytes()),
-		BacklogBytes:       float64(c.GetBacklogBytes()),
 		ProtocolBytes:      float64(c.GetProtocolBytes()),
 		Writes:             float64(c.GetWrites()),
 		EncryptedWrites:    float64(c.GetEncryptedWrites()),

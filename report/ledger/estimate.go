@@ -13,9 +13,9 @@ import (
 // of consumers to zones, and may be empty.
 //
 // Whatever is appended to a log has been produced once, is fetched once by each follower, and is read once by each group that
-// keeps up. The result lacks the consumers without a group, and the requests and responses around the record batches.
+// has a [cluster.Read]. The result lacks all other consumers, and the requests and responses around the record batches.
 func Estimate(c cluster.Cluster, activity cluster.Activity, zones subnets.Lookup) map[int32]Usage {
-	e := estimator{brokers: c.Brokers, brokerZones: c.Zones(), subnets: zones, usage: map[int32]Usage{}}
+	e := estimator{brokers: c.Brokers, brokerZones: c.Zones(), subnets: zones, usage: map[int32]Usage{}, keys: map[*cluster.Member]Key{}}
 	if activity.Seconds == 0 {
 		return e.usage
 	}
@@ -38,6 +38,8 @@ type estimator struct {
 	brokerZones []string
 	subnets     subnets.Lookup
 	usage       map[int32]Usage
+	// keys caches the part of the key that is the same for all reads of a member.
+	keys map[*cluster.Member]Key
 }
 
 // add counts traffic for the broker whose agent would have counted it. It completes the key.
@@ -49,6 +51,9 @@ func (e estimator) add(broker int32, key Key, counters Counters) {
 	key.BrokerZone = e.brokers[broker].Zone
 	key.IsEstimated = true
 	usage.Traffic.Add(key, counters)
+	if len(usage.Traffic) > 2*maxKeysPerBroker { // Clients choose their groups and racks.
+		moveSmallestToRest(usage.Traffic)
+	}
 }
 
 func (e estimator) addProduction(p cluster.PartitionActivity) {
@@ -71,32 +76,30 @@ func (e estimator) addReplication(p cluster.PartitionActivity) {
 }
 
 func (e estimator) addConsumption(p cluster.PartitionActivity, read cluster.Read) {
-	members := read.Members
-	if len(members) == 0 {
-		members = []cluster.Member{{}}
+	member := read.Member
+	key, isCached := e.keys[member]
+	if !isCached {
+		client := newClient(NewGroup(member.Group), library.ByClientID(member.ClientID), member.ClientID)
+		key = Key{Direction: Consume, PeerZone: e.zoneOf(member), Rack: member.Rack, Client: client}
+		e.keys[member] = key
 	}
-	bytes := read.Bytes / float64(len(members))
-	for _, member := range members {
-		key := Key{Direction: Consume, PeerZone: e.zoneOf(member), Rack: member.Rack, Topic: p.Topic}
-		key.Client = Client{Application: Application{Name: read.Group, IsGroup: true}, Library: library.ByClientID(member.ClientID)}
-		// One group reads each record once, so whatever it reads beyond the log's growth comes from a backlog.
-		counters := Counters{RecordBytes: bytes, BacklogBytes: bytes}
+	key.Topic = p.Topic
 
-		source := p.Leader
-		if read.IsShareGroup {
-			counters[LeaderOnlyBytes] = bytes
-		} else {
-			source = e.selectReplica(p, member.Rack)
-		}
-		if source != p.Leader && e.brokers[source].Zone == key.PeerZone {
-			counters[AvoidedBytes] = bytes
-		}
-		e.add(source, key, counters)
+	counters := Counters{RecordBytes: read.Bytes}
+	source := p.Leader
+	if member.IsInShareGroup {
+		counters[LeaderOnlyBytes] = read.Bytes
+	} else {
+		source = e.selectReplica(p, member.Rack)
 	}
+	if source != p.Leader && e.brokers[source].Zone == key.PeerZone {
+		counters[AvoidedBytes] = read.Bytes
+	}
+	e.add(source, key, counters)
 }
 
 // zoneOf returns the zone of a member's address. If that is unknown, it returns the zone that the member's rack names, or "".
-func (e estimator) zoneOf(member cluster.Member) string {
+func (e estimator) zoneOf(member *cluster.Member) string {
 	var rackZone string
 	if slices.Contains(e.brokerZones, member.Rack) {
 		rackZone = member.Rack

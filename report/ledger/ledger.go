@@ -18,6 +18,7 @@ package ledger
 
 import (
 	"cmp"
+	"strings"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/report/library"
@@ -50,6 +51,13 @@ var directionsByProto = map[walbridgev1.Direction]Direction{
 type Client struct {
 	Application
 	Library library.Library
+	// IsConnectTask is set if the client belongs to a task of Kafka Connect, whose settings need a prefix.
+	IsConnectTask bool
+}
+
+func newClient(application Application, used library.Library, clientID string) Client {
+	isConnectTask := strings.HasPrefix(clientID, "connector-consumer-") || strings.HasPrefix(clientID, "connector-producer-")
+	return Client{Application: application, Library: used, IsConnectTask: isConnectTask && used.IsJava()}
 }
 
 // Compare orders clients by application, and then by library.
@@ -57,6 +65,7 @@ func (c Client) Compare(other Client) int {
 	return cmp.Or(
 		c.Application.Compare(other.Application),
 		cmp.Compare(c.Library, other.Library),
+		compareBools(c.IsConnectTask, other.IsConnectTask),
 	)
 }
 

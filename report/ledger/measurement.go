@@ -29,18 +29,23 @@ type Measurement struct {
 	// producerInstances has the highest number of producer instances that each application has had in one interval. It
 	// leaves out the applications with a single instance.
 	producerInstances map[Application]int
-	// groupCounts has the highest number of groups that have read one partition under the same client name. That happens with
-	// a default client id such as "rdkafka". It leaves out the names with a single group.
-	groupCounts map[topicClientName]int
+	// unconfirmedBytes is the sum of [cluster.Activity.Unconfirmed].
+	unconfirmedBytes map[Application]float64
 }
-
-// topicClientName identifies the consumers of a topic that have the same [ApplicationName].
-type topicClientName struct{ topic, name string }
 
 // AddPoll records one poll.
 func (m *Measurement) AddPoll(poll Poll) {
 	m.AddInterval(m.Meter.AddPoll(poll))
-	m.countGroups(poll.Activity)
+	for id, bytes := range poll.Activity.Unconfirmed {
+		if bytes == 0 {
+			continue
+		}
+		application := NewGroup(id)
+		if m.unconfirmedBytes[application] == 0 && len(m.unconfirmedBytes) >= maxCountedApplications {
+			application = OtherApplications
+		}
+		m.unconfirmedBytes[application] += bytes
+	}
 }
 
 // Add records a poll that has only the accounts of the agents, by broker id.
@@ -53,7 +58,7 @@ func (m *Measurement) AddInterval(interval Interval) {
 	if m.usageByBroker == nil {
 		m.usageByBroker = map[int32]Usage{}
 		m.producerInstances = map[Application]int{}
-		m.groupCounts = map[topicClientName]int{}
+		m.unconfirmedBytes = map[Application]float64{}
 	}
 	for broker, usage := range interval.Brokers {
 		earlier, hasEarlier := m.usageByBroker[broker]
@@ -71,23 +76,6 @@ func (m *Measurement) AddInterval(interval Interval) {
 		}
 	}
 	m.addDoubtfulAddresses(interval.DoubtfulAddresses)
-}
-
-// countGroups updates groupCounts.
-func (m *Measurement) countGroups(activity cluster.Activity) {
-	for _, partition := range activity.Partitions {
-		counts := map[topicClientName]int{}
-		for _, read := range partition.Reads {
-			if len(read.Members) > 0 {
-				counts[topicClientName{topic: partition.Topic, name: ApplicationName(read.Members[0].ClientID)}]++
-			}
-		}
-		for key, count := range counts {
-			if count > 1 && len(m.groupCounts) < maxCountedApplications {
-				m.groupCounts[key] = max(m.groupCounts[key], count)
-			}
-		}
-	}
 }
 
 func (m *Measurement) addDoubtfulAddresses(more []string) {
@@ -157,6 +145,15 @@ func (m *Measurement) Rates() Traffic {
 		for key, counters := range usage.Traffic {
 			rates.Add(key, counters.Times(1/usage.Seconds))
 		}
+	}
+	return rates
+}
+
+// UnconfirmedRates returns the bytes per second that groups may read in addition to the estimate.
+func (m *Measurement) UnconfirmedRates() map[Application]float64 {
+	rates := map[Application]float64{}
+	for application, bytes := range m.unconfirmedBytes {
+		rates[application] = bytes / m.seconds()
 	}
 	return rates
 }

@@ -29,8 +29,7 @@ func (o observation) key() Key {
 		Topic:      o.GetTopic(),
 	}
 	if key.Direction != Replicate && key.IsListed() {
-		key.Client.Application = NewApplication(o.GetPrincipal(), o.GetClientId())
-		key.Client.Library = library.Library(o.GetSoftware())
+		key.Client = newClient(NewApplication(o.GetPrincipal(), o.GetClientId()), library.Library(o.GetSoftware()), o.GetClientId())
 		key.Rack = o.GetRack()
 	}
 	return key

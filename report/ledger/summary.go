@@ -7,11 +7,10 @@ import (
 	"github.com/walbridge/walbridge/report/cluster"
 )
 
+// One-time traffic must exceed both of these, because the agents and the logs are not sampled at the same instants.
 const (
-	// fullFetchBytes is the usual max.partition.fetch.bytes.
-	fullFetchBytes = 1 << 20
-	// minOneTimeShare is the fraction of the steady rate that one-time traffic must exceed, because the agents and the logs are not
-	// sampled at the same instants. It must also exceed fullFetchBytes.
+	minOneTimeBytes = 1 << 20
+	// minOneTimeShare is a fraction of the steady rate.
 	minOneTimeShare = 0.1
 )
 
@@ -19,101 +18,34 @@ const (
 type Summary struct {
 	// Rates has the traffic that would continue, per second.
 	Rates Traffic
-	// OneTime has the traffic that must not be extrapolated, as amounts. In the direction Replicate, that is the backlog that
-	// a new or restarted replica has copied. In the direction Consume, it is the backlog that a consumer has replayed.
+	// OneTime has the backlog that new or restarted replicas have copied, as amounts. It must not be extrapolated.
 	OneTime Traffic
 }
 
 // Summarize returns the traffic of all brokers. c must have the measured rates of its partitions.
 //
-// In the long run, no reader fetches more than is appended to its topic. So the steady rate of a topic's readers is at most
+// In the long run, a follower fetches only what is appended to its partitions. So any replication of a topic beyond
 //
-//	appended bytes/s × number of readers
+//	appended bytes/s × number of followers
 //
-// where a reader is a follower or a consumer group. The traffic beyond that rate is one-time traffic, provided that it may have
-// come from a backlog. That condition protects the consumers of which every instance reads the whole topic.
+// is one-time traffic. No such rule holds for consumers, which can fetch the same records again and again.
 func (m *Measurement) Summarize(c cluster.Cluster) Summary {
 	rates := m.Rates()
-	topics := newTopicLoads(c, rates, m.seconds())
 	oneTime := Traffic{}
-	for r, keys := range groupByReader(rates) {
-		topic := topics[r.topic]
-		if topic == nil {
-			continue // The topic is hidden from this user, so its steady rate is unknown.
-		}
-		for key, excess := range topic.findExcess(keys, rates, m.countReaders(r, topic)) {
+	for _, topic := range newTopicLoads(c, rates) {
+		for key, excess := range topic.findExcess(rates, m.seconds()) {
 			rates[key] = rates[key].Minus(excess)
 			if rates[key].IsZero() {
 				delete(rates, key)
 			}
-			oneTime[key] = excess.Times(topic.seconds)
+			oneTime[key] = excess.Times(m.seconds())
 		}
 	}
 	return Summary{Rates: rates.Billable(c), OneTime: oneTime.Billable(c)}
 }
 
-// countReaders returns the number of followers or groups behind a reader.
-func (m *Measurement) countReaders(r reader, topic *topicLoad) int {
-	switch {
-	case r.direction == Replicate:
-		return topic.followers
-	case r.application.IsGroup:
-		return 1
-	}
-	return max(1, m.groupCounts[topicClientName{topic: r.topic, name: r.application.Name}])
-}
-
-// findExcess returns the rates by which one reader's keys exceed the steady rate. It divides the excess among the keys in
-// proportion to their backlogs.
-func (t *topicLoad) findExcess(keys []Key, rates Traffic, readerCount int) Traffic {
-	var fetchedRate, backlogRate float64
-	for _, key := range keys {
-		fetchedRate += fetchedBytes(rates[key])
-		backlogRate += t.backlogRate(key, rates[key])
-	}
-	steadyRate := max(t.logRate, t.producedRate) * float64(readerCount)
-	excessRate := min(backlogRate, fetchedRate-steadyRate)
-	if excessRate <= minOneTimeShare*steadyRate || excessRate*t.seconds <= fullFetchBytes {
-		return nil
-	}
-
-	excess := Traffic{}
-	for _, key := range keys {
-		keyExcess := excessRate * t.backlogRate(key, rates[key]) / backlogRate
-		if keyExcess > 0 {
-			excess[key] = rates[key].Times(min(1, keyExcess/fetchedBytes(rates[key])))
-		}
-	}
-	return excess
-}
-
-// fetchedBytes returns the size of the records that a reader has received, from a broker or from a bucket.
-func fetchedBytes(c Counters) float64 { return c[RecordBytes] + c[ConfirmedBytes] }
-
-// reader identifies the followers of a topic, or one application that consumes it.
-type reader struct {
-	direction   Direction
-	topic       string
-	application Application
-}
-
-// groupByReader returns the sorted keys of each reader.
-func groupByReader(traffic Traffic) map[reader][]Key {
-	keys := map[reader][]Key{}
-	for _, key := range slices.SortedFunc(maps.Keys(traffic), Key.Compare) {
-		if key.Direction != Produce && key.IsListed() {
-			r := reader{direction: key.Direction, topic: key.Topic, application: key.Client.Application}
-			keys[r] = append(keys[r], key)
-		}
-	}
-	return keys
-}
-
 // topicLoad is the steady load of a topic. Its rates are bytes per second.
 type topicLoad struct {
-	// seconds is the duration of the measurement.
-	seconds    float64
-	partitions int
 	// logRate is the growth of the logs. It is too low if compaction has shrunk a log meanwhile.
 	logRate float64
 	// producedRate is the traffic of the producers. It is too low if the broker appends records itself, or decompresses them.
@@ -122,17 +54,18 @@ type topicLoad struct {
 	followers int
 	// replicationRates divides the replication of logRate by the zones of the leaders and followers.
 	replicationRates map[ZonePair]float64
+	// replicationKeys has the sorted keys of the topic's replication.
+	replicationKeys []Key
 }
 
 // newTopicLoads returns the load of each topic in the cluster, by name.
-func newTopicLoads(c cluster.Cluster, rates Traffic, seconds float64) map[string]*topicLoad {
+func newTopicLoads(c cluster.Cluster, rates Traffic) map[string]*topicLoad {
 	topics := map[string]*topicLoad{}
 	for _, partition := range c.Partitions {
 		if topics[partition.Topic] == nil {
-			topics[partition.Topic] = &topicLoad{seconds: seconds, replicationRates: map[ZonePair]float64{}}
+			topics[partition.Topic] = &topicLoad{replicationRates: map[ZonePair]float64{}}
 		}
 		topic := topics[partition.Topic]
-		topic.partitions++
 		topic.logRate += partition.Rate
 		topic.followers = max(topic.followers, len(partition.Followers()))
 		for _, follower := range partition.Followers() {
@@ -140,22 +73,45 @@ func newTopicLoads(c cluster.Cluster, rates Traffic, seconds float64) map[string
 			topic.replicationRates[zones] += partition.Rate
 		}
 	}
-	for key, counters := range rates {
-		if key.Direction == Produce && topics[key.Topic] != nil {
-			topics[key.Topic].producedRate += counters[RecordBytes]
+	for _, key := range slices.SortedFunc(maps.Keys(rates), Key.Compare) {
+		topic := topics[key.Topic]
+		switch {
+		case topic == nil: // The topic is hidden from this user, so its steady rate is unknown.
+		case key.Direction == Produce:
+			topic.producedRate += rates[key][RecordBytes]
+		case key.Direction == Replicate:
+			topic.replicationKeys = append(topic.replicationKeys, key)
 		}
 	}
 	return topics
 }
 
-// backlogRate returns the part of a key's fetched bytes per second that may have come from a backlog.
-func (t *topicLoad) backlogRate(key Key, rates Counters) float64 {
-	if key.Direction == Replicate {
-		return max(0, fetchedBytes(rates)-t.replicationRates[key.Zones()])
+// findExcess returns the rates by which the topic's replication exceeds the steady rate. It divides the excess among the keys in
+// proportion to what each has fetched beyond the growth of its own partitions.
+func (t *topicLoad) findExcess(rates Traffic, seconds float64) Traffic {
+	// A follower receives its records from the leader or from a bucket.
+	fetchedBy := func(key Key) float64 { return rates[key][RecordBytes] + rates[key][ConfirmedBytes] }
+	backlogOf := func(key Key) float64 { return max(0, fetchedBy(key)-t.replicationRates[key.Zones()]) }
+
+	var fetchedRate, backlogRate float64
+	for _, key := range t.replicationKeys {
+		fetchedRate += fetchedBy(key)
+		backlogRate += backlogOf(key)
 	}
-	// The replay of each partition ends with a fetch that is not full, and which BacklogBytes therefore lacks.
-	lastFetchesRate := min(rates[BacklogBytes], float64(t.partitions)*fullFetchBytes/t.seconds)
-	return min(rates[RecordBytes], rates[BacklogBytes]+lastFetchesRate)
+	steadyRate := max(t.logRate, t.producedRate) * float64(t.followers)
+	excessRate := min(backlogRate, fetchedRate-steadyRate)
+	if excessRate <= minOneTimeShare*steadyRate || excessRate*seconds <= minOneTimeBytes {
+		return nil
+	}
+
+	excess := Traffic{}
+	for _, key := range t.replicationKeys {
+		keyExcess := excessRate * backlogOf(key) / backlogRate
+		if keyExcess > 0 {
+			excess[key] = rates[key].Times(min(1, keyExcess/fetchedBy(key)))
+		}
+	}
+	return excess
 }
 
 // Billable returns the traffic as a bill counts it. Clients whose zone is unknown or doubtful are spread evenly over the zones of

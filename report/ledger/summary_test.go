@@ -50,7 +50,6 @@ func TestEstimatedConsumers(t *testing.T) {
 	for name, tc := range map[string]struct {
 		member       cluster.Member
 		selector     cluster.Selector
-		isShare      bool
 		want         flows
 		hasWrongRack bool
 	}{
@@ -58,12 +57,12 @@ func TestEstimatedConsumers(t *testing.T) {
 		"unknown zone":            {member: cluster.Member{Address: elsewhere}, want: flows{"a>a": 1, "a>b": 1, "a>c": 1}},
 		"only a rack":             {member: cluster.Member{Rack: "b"}, selector: cluster.SelectorRackAware, want: flows{"b>b": 3}},
 		"a rack without selector": {member: cluster.Member{Rack: "b"}, selector: cluster.SelectorNone, want: flows{"a>b": 3}},
-		"a share group":           {member: cluster.Member{Rack: "b"}, isShare: true, want: flows{"a>b": 3}},
+		"a share group":           {member: cluster.Member{Rack: "b", IsInShareGroup: true}, want: flows{"a>b": 3}},
 		"a wrong rack":            {member: cluster.Member{Address: inB, Rack: "c"}, want: flows{"c>b": 3}, hasWrongRack: true},
 		"a misspelled rack":       {member: cluster.Member{Address: inB, Rack: "B"}, want: flows{"a>b": 3}, hasWrongRack: true},
 	} {
 		c := threeZones(tc.selector)
-		read := cluster.Read{Group: "g", IsShareGroup: tc.isShare, Members: []cluster.Member{tc.member}, Bytes: 30 * megabyte}
+		read := cluster.Read{Member: &tc.member, Bytes: 30 * megabyte}
 		var m Measurement
 		m.AddPoll(Poll{Cluster: c, Activity: tenSeconds(read), Subnets: zones})
 		summary := m.Summarize(c)
@@ -77,6 +76,16 @@ func TestEstimatedConsumers(t *testing.T) {
 			assert.Equal(t, tc.hasWrongRack && key.Direction == Consume, key.HasWrongRack(), name)
 		}
 	}
+}
+
+func TestEstimateLimitsItsKeys(t *testing.T) {
+	reads := make([]cluster.Read, 3*maxKeysPerBroker)
+	for i := range reads {
+		reads[i] = cluster.Read{Member: &cluster.Member{Rack: fmt.Sprint(i)}, Bytes: megabyte}
+	}
+	traffic := Estimate(threeZones(cluster.SelectorNone), tenSeconds(reads...), subnets.Lookup{})[1].Traffic
+	assert.LessOrEqual(t, len(traffic), 2*maxKeysPerBroker)
+	assert.EqualValues(t, len(reads), megabytes(traffic, Consume)["a>"])
 }
 
 func TestManagedReplicationIsFree(t *testing.T) {
@@ -125,34 +134,22 @@ func TestOneTimeTraffic(t *testing.T) {
 	fromB := Key{Direction: Replicate, BrokerZone: "b", PeerZone: "c", Topic: "t"}
 	producer := Key{Direction: Produce, BrokerZone: "a", PeerZone: "b", Topic: "t"}
 	consumer := Key{Direction: Consume, BrokerZone: "a", PeerZone: "b", Topic: "t", Client: Client{Application: Application{Name: "rdkafka"}}}
-	fetched := func(all, backlog float64) Counters {
-		return Counters{RecordBytes: all * megabyte, BacklogBytes: backlog * megabyte}
-	}
+	fetched := func(amount float64) Counters { return Counters{RecordBytes: amount * megabyte} }
 	type flows = map[string]float64
 	for name, tc := range map[string]struct {
 		// traffic is that of ten seconds, in which the log has grown by 30 MB.
 		traffic     Traffic
-		groups      int
 		wantOneTime flows
 	}{
-		"steady replication":       {traffic: Traffic{toB: fetched(32, 0), toC: fetched(32, 0)}},
-		"a reassignment":           {traffic: Traffic{toB: fetched(30, 0), toC: fetched(230, 0)}, wantOneTime: flows{"a>c": 200}},
-		"a leader change":          {traffic: Traffic{toB: fetched(30, 0), toC: fetched(10, 0), fromB: fetched(20, 0)}},
-		"a log that is compacted":  {traffic: Traffic{producer: fetched(90, 0), toB: fetched(90, 0), toC: fetched(90, 0)}},
-		"a replay":                 {traffic: Traffic{consumer: fetched(230, 229)}, wantOneTime: flows{"a>b": 200}},
-		"a constant lag":           {traffic: Traffic{consumer: fetched(30, 30)}},
-		"every instance reads all": {traffic: Traffic{consumer: fetched(300, 0)}},
-		"one of them replays":      {traffic: Traffic{consumer: fetched(400, 100)}, wantOneTime: flows{"a>b": 100 + 1.049}},
-		"groups share a client id": {traffic: Traffic{consumer: fetched(90, 90)}, groups: 3},
+		"steady replication":        {traffic: Traffic{toB: fetched(32), toC: fetched(32)}},
+		"a reassignment":            {traffic: Traffic{toB: fetched(30), toC: fetched(230)}, wantOneTime: flows{"a>c": 200}},
+		"a leader change":           {traffic: Traffic{toB: fetched(30), toC: fetched(10), fromB: fetched(20)}},
+		"a log that is compacted":   {traffic: Traffic{producer: fetched(90), toB: fetched(90), toC: fetched(90)}},
+		"a consumer that refetches": {traffic: Traffic{consumer: fetched(230)}},
 	} {
 		var m Measurement
 		total := megabytes(tc.traffic, Replicate)["a>c"] + megabytes(tc.traffic, Consume)["a>b"]
 		m.AddInterval(Interval{Brokers: map[int32]Usage{1: {Seconds: 10, Traffic: tc.traffic}}})
-		var reads []cluster.Read
-		for range tc.groups {
-			reads = append(reads, cluster.Read{Members: []cluster.Member{{ClientID: "rdkafka"}}})
-		}
-		m.countGroups(tenSeconds(reads...))
 		summary := m.Summarize(threeZones(cluster.SelectorNone))
 
 		oneTime := megabytes(summary.OneTime, Replicate)

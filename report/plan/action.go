@@ -81,15 +81,16 @@ type Party struct {
 	// Role is producer or consumer.
 	Role string `json:"role"`
 	ledger.Application
-	Library library.Library `json:"library"`
+	Library       library.Library `json:"library"`
+	IsConnectTask bool            `json:"is_connect_task,omitempty"`
 }
 
 func asProducer(client ledger.Client) Party {
-	return Party{Role: "producer", Application: client.Application, Library: client.Library}
+	return Party{Role: "producer", Application: client.Application, Library: client.Library, IsConnectTask: client.IsConnectTask}
 }
 
 func asConsumer(client ledger.Client) Party {
-	return Party{Role: "consumer", Application: client.Application, Library: client.Library}
+	return Party{Role: "consumer", Application: client.Application, Library: client.Library, IsConnectTask: client.IsConnectTask}
 }
 
 // String returns the role, the application and its library.
@@ -199,7 +200,7 @@ func (a *Action) configure(client Party, step Step) {
 // withConnectPrefix returns the settings with the prefix that they need if the client belongs to a task of Kafka Connect.
 // Settings that depend on the zone belong in the configuration of the workers, and the others in that of the connector.
 func withConnectPrefix(client Party, settings []string) []string {
-	if !client.Library.IsJava() || !strings.HasPrefix(client.Name, "connector-"+client.Role+"-") {
+	if !client.IsConnectTask {
 		return settings
 	}
 	prefix := client.Role + ".override."

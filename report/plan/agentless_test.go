@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -24,7 +25,8 @@ func withoutAgents(selector cluster.Selector, managedBy string, members map[stri
 		each := cluster.PartitionActivity{Records: 1}
 		each.Flow = cluster.Flow{Topic: p.Topic, Number: p.Number, Leader: p.Leader, Replicas: p.Replicas, Bytes: p.Rate}
 		for group, member := range members {
-			each.Reads = append(each.Reads, cluster.Read{Group: group, Members: []cluster.Member{member}, Bytes: p.Rate})
+			member.Group = group
+			each.Reads = append(each.Reads, cluster.Read{Member: &member, Bytes: p.Rate})
 		}
 		activity.Partitions = append(activity.Partitions, each)
 	}
@@ -53,6 +55,50 @@ func TestClientRackWithoutAgents(t *testing.T) {
 	require.Equal(t, []string{"group search"}, b.Actions[0].Owners)
 
 	require.Contains(t, withoutAgents(cluster.SelectorUnknown, "", groups).words(), "Unless the brokers have this property already")
+}
+
+func TestSmallGroupsAddUp(t *testing.T) {
+	members := map[string]cluster.Member{}
+	for i := range 1200 {
+		members[fmt.Sprintf("cache-%08x-bbfd-4b2d-9b5d-ab8dfbbd4bed", i)] = cluster.Member{ClientID: "rdkafka"}
+	}
+	b := withoutAgents(cluster.SelectorRackAware, "", members)
+	require.Equal(t, "client_rack $216,000", b.savings())
+	require.Equal(t, []string{"group cache"}, b.Actions[0].Owners)
+	require.NotContains(t, b.words(), "more than was written")
+}
+
+func TestConnectIsRecognizedByItsMember(t *testing.T) {
+	b := withoutAgents(cluster.SelectorRackAware, "", map[string]cluster.Member{"connect-s3": {ClientID: "connector-consumer-s3-0"}})
+	require.Equal(t, []string{"consumer.client.rack=<zone>"}, b.Actions[0].Steps[0].Settings)
+}
+
+func TestUnconfirmedGroupsAreBesideTheTotal(t *testing.T) {
+	env := example{}.environment()
+	env.agents = &ledger.Measurement{}
+	activity := cluster.Activity{Seconds: 1, Unconfirmed: map[string]float64{"mirrored-1": 100 * unit, "mirrored-2": 20 * unit, "idle": 0}}
+	env.agents.AddPoll(ledger.Poll{Cluster: env.cluster, Activity: activity})
+	b := newBill(env)
+	require.Zero(t, b.Total.Now)
+	require.Empty(t, b.Actions)
+	require.Contains(t, b.words(), "up to $120 more, if they read here: group mirrored.")
+
+	env = example{}.environment()
+	env.agents.AddPoll(ledger.Poll{Cluster: env.cluster, Activity: activity})
+	require.Empty(t, newBill(env).Unconfirmed, "the agents count every consumer")
+}
+
+func TestBiasesAreMarkedOnTheirRows(t *testing.T) {
+	b := withoutAgents(cluster.SelectorRackAware, "", map[string]cluster.Member{"sink-1": {}, "search": {}})
+	c := example{topic: cluster.TopicConfig{IsRecompressed: true}}.environment().cluster
+	for _, found := range findBiases(c, cluster.Load{Shrinking: []string{"t"}, OldCommits: []string{"sink-1"}, HiddenRacks: []string{"search"}}) {
+		b.markBias(found)
+	}
+	require.Equal(t, []string{"recompressed", "lost segments"}, b.Topics[0].Biases)
+	for _, application := range b.Applications {
+		require.Equal(t, map[string][]string{"sink": {"old commits"}}[application.Name], application.Biases, application.Name)
+	}
+	require.Contains(t, b.words(), "less certain for group sink (old commits)")
 }
 
 func TestManagedService(t *testing.T) {

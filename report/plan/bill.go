@@ -28,7 +28,10 @@ type Bill struct {
 	ZonePairs []ZonePairCost `json:"flows"`
 	// Avoided is the price of the traffic that the relay and fetching from followers already avoid.
 	Avoided map[ledger.Direction]float64 `json:"month_usd_avoided"`
-	// OneTime is the cross-AZ traffic that will not continue, ordered by falling size. It is not part of any other figure.
+	// Unconfirmed has the groups that may read from the brokers without the agent, ordered by falling cost. It is not part of any
+	// other figure.
+	Unconfirmed []UnconfirmedGroup `json:"unconfirmed_groups,omitempty"`
+	// OneTime is the cross-AZ replication that will not continue, ordered by falling size. It is not part of any other figure.
 	OneTime []OneTimeTraffic `json:"one_time,omitempty"`
 	// WrongRacks lists the consumers whose client.rack contradicts their subnet.
 	WrongRacks []WrongRack `json:"wrong_racks,omitempty"`
@@ -75,6 +78,8 @@ type Costs struct {
 	Cost
 	// Directions divides the cost. It has no entry for a direction without traffic.
 	Directions map[ledger.Direction]Cost `json:"directions"`
+	// Biases has a few words for each known error of the figures. A note of the bill explains them.
+	Biases []string `json:"biases,omitempty"`
 }
 
 // Topic is the cost of a topic.
@@ -100,12 +105,16 @@ type ZonePairCost struct {
 	Dollars float64      `json:"month_usd"`
 }
 
-// OneTimeTraffic is the backlog of a topic that a new replica has copied, or that a consumer has replayed.
-type OneTimeTraffic struct {
-	Direction ledger.Direction `json:"direction"`
-	Topic     string           `json:"topic"`
-	// Application is the zero value for replication.
+// UnconfirmedGroup stands for groups whose reads the estimate cannot confirm; see [cluster.Activity.Unconfirmed].
+type UnconfirmedGroup struct {
 	ledger.Application
+	// MaxDollars is the cost if the groups keep up, and all of their reads cross zones.
+	MaxDollars float64 `json:"month_usd_max"`
+}
+
+// OneTimeTraffic is the backlog of a topic that new or restarted replicas have copied.
+type OneTimeTraffic struct {
+	Topic string `json:"topic"`
 	// Bytes and Dollars are amounts during the measurement, not per month.
 	Bytes   float64 `json:"bytes"`
 	Dollars float64 `json:"usd"`
@@ -191,6 +200,7 @@ func newBill(env *environment) *Bill {
 	b := &Bill{
 		MissingAgents:     env.brokersWithoutAgent(),
 		Avoided:           env.avoidedCosts(traffic.Rates),
+		Unconfirmed:       env.listUnconfirmed(),
 		OneTime:           env.listOneTime(traffic.OneTime),
 		WrongRacks:        measured.listWrongRacks(),
 		DoubtfulAddresses: env.agents.DoubtfulAddresses(),

@@ -345,7 +345,16 @@ func TestSelectorNamesWhatItLeavesAlone(t *testing.T) {
 func TestOneTimeTrafficIsNotInTheTotal(t *testing.T) {
 	b := example{replicated: func(e *walbridgev1.TrafficEntry) { e.Counters.Bytes *= 3 }}.bill()
 	require.Contains(t, b.words(), "costs $1,260, measured")
-	require.Contains(t, b.words(), "of one-time traffic ($1,080): a replica of t caught up.")
+	require.Contains(t, b.words(), "of one-time traffic ($1,080): replicas of t caught up.")
+}
+
+func TestRepeatedFetchesCountAndAreNamed(t *testing.T) {
+	b := example{consumed: func(e *walbridgev1.TrafficEntry) { e.Counters.Bytes *= 2 }}.bill()
+	require.Contains(t, b.words(), "costs $1,800, measured")
+	require.Contains(t, b.words(), "$900 is for consumers that read more than was written: reader.")
+
+	b = example{consumed: func(e *walbridgev1.TrafficEntry) { e.Counters.Bytes /= 3 }}.bill()
+	require.NotContains(t, b.words(), "more than was written")
 }
 
 func TestSavingsWithInvisibleConditionsAreUpperBounds(t *testing.T) {

@@ -2,7 +2,6 @@ package plan
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/walbridge/walbridge/report/ledger"
@@ -222,26 +221,37 @@ func (e *environment) avoidedCosts(rates ledger.Traffic) map[ledger.Direction]fl
 	return avoided
 }
 
+// listUnconfirmed returns the value of [Bill.Unconfirmed].
+func (e *environment) listUnconfirmed() []UnconfirmedGroup {
+	if len(e.brokersWithoutAgent()) == 0 {
+		return nil
+	}
+	var list []UnconfirmedGroup
+	for application, rate := range e.agents.UnconfirmedRates() {
+		dollars := e.monthlyCost(e.network.WireBytes(ledger.Counters{ledger.RecordBytes: rate}))
+		list = append(list, UnconfirmedGroup{Application: application, MaxDollars: dollars})
+	}
+	slices.SortFunc(list, func(a, b UnconfirmedGroup) int {
+		return cmp.Or(cmp.Compare(b.MaxDollars, a.MaxDollars), a.Compare(b.Application))
+	})
+	return list
+}
+
 // listOneTime returns the value of [Bill.OneTime].
 func (e *environment) listOneTime(amounts ledger.Traffic) []OneTimeTraffic {
-	var list []OneTimeTraffic
-	indexByReader := map[OneTimeTraffic]int{}
-	for _, key := range slices.SortedFunc(maps.Keys(amounts), ledger.Key.Compare) {
-		if !key.IsCrossAZ() {
-			continue
+	bytesByTopic := map[string]float64{}
+	for key, counters := range amounts {
+		if key.IsCrossAZ() {
+			bytesByTopic[key.Topic] += e.network.WireBytes(counters)
 		}
-		reader := OneTimeTraffic{Direction: key.Direction, Topic: key.Topic, Application: key.Client.Application}
-		index, exists := indexByReader[reader]
-		if !exists {
-			index = len(list)
-			indexByReader[reader] = index
-			list = append(list, reader)
-		}
-		bytes := e.network.WireBytes(amounts[key])
-		list[index].Bytes += bytes
-		list[index].Dollars += e.price(bytes)
 	}
-	slices.SortStableFunc(list, func(a, b OneTimeTraffic) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	var list []OneTimeTraffic
+	for topic, bytes := range bytesByTopic {
+		list = append(list, OneTimeTraffic{Topic: topic, Bytes: bytes, Dollars: e.price(bytes)})
+	}
+	slices.SortFunc(list, func(a, b OneTimeTraffic) int {
+		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Topic, b.Topic))
+	})
 	return list
 }
 

@@ -88,6 +88,10 @@ func (b *Bill) totalNotes(measured *state) []Note {
 	if len(b.MissingAgents) > 0 {
 		notes = append(notes, b.estimateNote())
 	}
+	if len(b.Unconfirmed) > 0 {
+		notes = append(notes, unconfirmedNote(b.Unconfirmed))
+	}
+	notes = append(notes, measured.rereadNotes()...)
 	notes = append(notes, measured.zoneNotes(b.DoubtfulAddresses)...)
 	if len(b.WrongRacks) > 0 {
 		notes = append(notes, wrongRackNote(b.WrongRacks))
@@ -99,9 +103,9 @@ func (b *Bill) totalNotes(measured *state) []Note {
 }
 
 func (b *Bill) estimateNote() Note {
-	summary := "Estimated from log sizes and committed offsets. Consumers without a group are not included."
+	summary := "Estimated from log sizes and consumer groups. Consumers without a group are not included."
 	if b.Agents > 0 {
-		summary = fmt.Sprintf("The traffic of %s is estimated from log sizes and committed offsets, because the agent does not count "+
+		summary = fmt.Sprintf("The traffic of %s is estimated from log sizes and consumer groups, because the agent does not count "+
 			"it. Consumers without a group are not included there.", listBrokers(b.MissingAgents))
 	}
 	return Note{
@@ -112,9 +116,53 @@ func (b *Bill) estimateNote() Note {
 	}
 }
 
+func unconfirmedNote(groups []UnconfirmedGroup) Note {
+	costs := namedCosts{}
+	for _, group := range groups {
+		costs.add(group.String(), group.MaxDollars)
+	}
+	return Note{
+		Summary: fmt.Sprintf("Other groups cost up to %s more, if they read here: %v.", human.Dollars(costs.total()), costs),
+		Detail: "They have no members, or have never committed on their topics, so the total leaves them out. Flink reads without " +
+			"members. A group that has stopped, or whose offsets MirrorMaker 2 copies, costs nothing.",
+		ChangesTotal: true,
+	}
+}
+
+// rereadNotes returns a note about the measured consumers that have fetched more of a topic than was written to it.
+func (s *state) rereadNotes() []Note {
+	// minFactor allows for fetches that end with a part of a batch, and for the edges of the measurement.
+	const minFactor = 1.25
+	written := map[string]float64{}
+	for _, partition := range s.cluster.Partitions {
+		written[partition.Topic] += partition.Rate
+	}
+	produced := map[string]float64{}
+	fetched := map[topicClient]float64{}
+	for _, f := range s.flows {
+		if f.Direction == ledger.Produce {
+			produced[f.Topic] += f.rates[ledger.RecordBytes]
+		} else if f.isListedConsumer() && !f.IsEstimated {
+			fetched[topicClientOf(f.Key)] += f.rates[ledger.RecordBytes]
+		}
+	}
+
+	note := newCostNote("%s is for consumers that read more than was written: %v.",
+		"A consumer may discard records and fetch them again, as librdkafka does after a pause. Or several of its instances or groups "+
+			"each read the whole topic. If it was only replaying a backlog, this part of the total will not continue.")
+	for _, f := range s.flows {
+		once := max(written[f.Topic], produced[f.Topic])
+		all := fetched[topicClientOf(f.Key)]
+		if f.isListedConsumer() && all > minFactor*once {
+			note.costs.add(f.peerName(), s.flowCost(f)*(1-once/all))
+		}
+	}
+	return s.env.completeNotes(true, note)
+}
+
 // zoneNotes returns the notes about clients whose zone is uncertain.
 func (s *state) zoneNotes(doubtfulAddresses []string) []Note {
-	remedy := "Pass their subnets to --subnets; walbridge zones prints them. A group without members has no address at all."
+	remedy := "Pass their subnets to --subnets; walbridge zones prints them."
 	if len(s.env.brokersWithoutAgent()) == 0 {
 		remedy = "Add their subnets to walbridge.subnets, which walbridge zones prints. The replica selector needs that too. " +
 			"If walbridge sync-zones writes the property, add them to its --subnets instead."
@@ -158,21 +206,15 @@ func wrongRackNote(wrongRacks []WrongRack) Note {
 }
 
 func oneTimeNote(oneTime []OneTimeTraffic) Note {
-	var bytes, dollars float64
-	var descriptions []string
+	var bytes float64
+	costs := namedCosts{}
 	for _, each := range oneTime {
 		bytes += each.Bytes
-		dollars += each.Dollars
-		if each.Direction == ledger.Replicate {
-			descriptions = append(descriptions, "a replica of "+each.Topic+" caught up")
-		} else {
-			descriptions = append(descriptions, fmt.Sprintf("%v replayed %s", each.Application, each.Topic))
-		}
+		costs.add(each.Topic, each.Dollars)
 	}
 	return Note{
-		Summary: fmt.Sprintf("The total leaves out %s of one-time traffic (%s): %s.", human.Bytes(bytes), human.Dollars(dollars),
-			human.ListUpTo(2, descriptions)),
-		Detail:       "If that happens regularly, as in a batch job, measure for at least one whole period.",
+		Summary: fmt.Sprintf("The total leaves out %s of one-time traffic (%s): replicas of %v caught up.", human.Bytes(bytes),
+			human.Dollars(costs.total()), costs),
 		ChangesTotal: true,
 	}
 }
@@ -266,6 +308,11 @@ func (r *Report) addMeasurementNotes(in Input, topicListErr error) {
 	}
 	if len(withoutRack) > 0 {
 		addNote(true, "The cost of %s is unknown, because broker.rack is not set there.", listBrokers(withoutRack))
+	}
+	if len(r.Bill.MissingAgents) > 0 {
+		for _, found := range findBiases(in.Cluster, in.Load) {
+			r.Bill.markBias(found)
+		}
 	}
 	if len(in.Load.Unsized) > 0 && len(r.Bill.MissingAgents) > 0 {
 		r.Bill.IsLowerBound = true

@@ -125,11 +125,10 @@ func (e example) report(t *testing.T) *plan.Report {
 func (t exampleTopic) activity(flow cluster.Flow) cluster.PartitionActivity {
 	activity := cluster.PartitionActivity{Flow: flow, Records: flow.Bytes / 1000}
 	for _, consumer := range t.consumers {
-		read := cluster.Read{Group: consumer.name, Bytes: flow.Bytes}
 		for i := range zones {
-			read.Members = append(read.Members, cluster.Member{ClientID: consumer.defaultClientID, Address: fmt.Sprintf("10.0.%d.7", i)})
+			member := cluster.Member{Group: consumer.name, ClientID: consumer.defaultClientID, Address: fmt.Sprintf("10.0.%d.7", i)}
+			activity.Reads = append(activity.Reads, cluster.Read{Member: &member, Bytes: flow.Bytes / 3})
 		}
-		activity.Reads = append(activity.Reads, read)
 	}
 	return activity
 }

@@ -50,7 +50,7 @@ func Load(path string) (*plan.Report, error) {
 // CSV writes the monthly costs for a spreadsheet: a row for the total, for each topic and for each application. The cell of an
 // unknown cost is empty.
 func CSV(w io.Writer, r *plan.Report) error {
-	rows := [][]string{{"kind", "name", "principal", "basis", "produce_usd", "replicate_usd", "consume_usd", "month_usd", "month_usd_after"}}
+	rows := [][]string{{"kind", "name", "principal", "basis", "produce_usd", "replicate_usd", "consume_usd", "month_usd", "month_usd_after", "biases"}}
 	if r.Bill != nil {
 		total := plan.Costs{Cost: r.Bill.Total.Cost, Directions: map[ledger.Direction]plan.Cost{}}
 		for direction, line := range r.Bill.Directions {
@@ -82,7 +82,7 @@ func csvRow(kind, name, principal string, costs plan.Costs) []string {
 	for _, direction := range ledger.Directions {
 		row = append(row, cell(costs.Directions[direction].Basis, costs.Directions[direction].Now))
 	}
-	return append(row, cell(costs.Basis, costs.Now), cell(costs.Basis, costs.After))
+	return append(row, cell(costs.Basis, costs.Now), cell(costs.Basis, costs.After), strings.Join(costs.Biases, ", "))
 }
 
 // csvText returns an untrusted name in a form that a spreadsheet does not run as a formula.

@@ -156,7 +156,7 @@ func (t *textWriter) writeCosts() {
 	for _, table := range t.CostTables() {
 		rows := [][]string{{"produce", "replicate", "consume", "now", "after", table.Noun}}
 		for _, row := range table.Rows {
-			rows = append(rows, append(row.DirectionTexts(), row.NowText(), row.AfterText(), row.Name))
+			rows = append(rows, append(row.DirectionTexts(), row.NowText(), row.AfterText(), row.Name+row.Marks()))
 		}
 		t.line("")
 		t.table(rows)

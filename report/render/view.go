@@ -199,6 +199,14 @@ func (r costRow) AfterText() string {
 	return amount(r.Basis, r.After)
 }
 
+// Marks returns the row's biases in brackets, with a leading space, or "".
+func (r costRow) Marks() string {
+	if len(r.Biases) == 0 {
+		return ""
+	}
+	return " [" + strings.Join(r.Biases, ", ") + "]"
+}
+
 // IsChanged reports whether the actions change the cost visibly.
 func (r costRow) IsChanged() bool { return r.AfterText() != r.NowText() }
 

@@ -48,12 +48,24 @@ func Start(c Config, opts ...kfake.Opt) (*kfake.Cluster, error) {
 		return nil, err
 	}
 	f := fake{Config: c, cluster: cluster, start: time.Now()}
-	for key, handle := range map[int16]func(kmsg.Request) kmsg.Response{
+	handlers := map[int16]func(kmsg.Request) kmsg.Response{
 		kmsg.Metadata.Int16(): f.metadata, kmsg.ListOffsets.Int16(): f.listOffsets, kmsg.DescribeLogDirs.Int16(): f.describeLogDirs,
 		kmsg.DescribeConfigs.Int16(): f.configs, kmsg.DescribeCluster.Int16(): f.account,
 		kmsg.ListGroups.Int16(): f.listGroups, kmsg.DescribeGroups.Int16(): f.describeGroups,
-		kmsg.FindCoordinator.Int16(): f.findCoordinator, kmsg.OffsetFetch.Int16(): f.fetchOffsets,
-	} {
+		kmsg.ConsumerGroupDescribe.Int16(): f.describeConsumerGroups, kmsg.ShareGroupDescribe.Int16(): f.describeShareGroups,
+		kmsg.StreamsGroupDescribe.Int16(): f.describeStreamsGroups,
+		kmsg.OffsetFetch.Int16():          f.fetchOffsets, kmsg.DescribeShareGroupOffsets.Int16(): f.fetchShareOffsets,
+	}
+	if slices.ContainsFunc(c.Groups, func(g Group) bool { return g.Type == "streams" }) { // kfake does not advertise their request.
+		handlers[kmsg.ApiVersions.Int16()] = func(r kmsg.Request) kmsg.Response {
+			response := r.ResponseKind().(*kmsg.ApiVersionsResponse)
+			for key := range handlers {
+				response.ApiKeys = append(response.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: key, MaxVersion: kmsg.RequestForKey(key).MaxVersion()})
+			}
+			return response
+		}
+	}
+	for key, handle := range handlers {
 		cluster.ControlKey(key, func(r kmsg.Request) (kmsg.Response, error, bool) {
 			cluster.KeepControl()
 			return handle(r), nil, true
