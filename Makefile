@@ -130,7 +130,7 @@ test-bucket: ## run the backends' conformance suite on a real bucket, below a ne
 .PHONY: simulate-ci
 simulate-ci:
 	@tools/simulate $(lastword $(KAFKAS)) --help >/dev/null
-	@echo $(lastword $(KAFKAS)) --check-replay scenarios,4-11,durable-scenarios,durable-1-4 $(firstword $(KAFKAS)) --check-replay 12-31 | xargs -n 3 -P 2 tools/simulate
+	@echo $(lastword $(KAFKAS)) --check-replay scenarios,4-11,sync-scenarios,sync-1-4 $(firstword $(KAFKAS)) --check-replay 12-31 | xargs -n 3 -P 2 tools/simulate
 
 test-release: ## run the release steps that have not passed on this code [NIGHTLY=1] [STEP=name [RUN=regex] [KAFKA=4.0.2] [ROUNDS=3] [SEED=1]]
 release-status: ## list the release steps, and whether they have passed on this code [NIGHTLY=1]
@@ -167,7 +167,7 @@ debian-%:
 	@.ci/install $*
 
 .PHONY: simulate
-simulate: ## run whole clusters in virtual time, under random faults [SEEDS=1-100|scenarios|durable-1-100] [KAFKA=4.4.0] [OUTPUT=json]
+simulate: ## run whole clusters in virtual time, under random faults [SEEDS=1-100|scenarios|sync-1-100] [KAFKA=4.4.0] [OUTPUT=json]
 	@tools/simulate '$(or $(KAFKA),$(lastword $(KAFKAS)))' --output '$(or $(OUTPUT),text)' '$(or $(SEEDS),1-100)'
 
 check: ## check formatting, lint, generated code and protobuf compatibility

@@ -21,7 +21,7 @@ type group struct {
 }
 
 var groups = []group{
-	{"relay", relayGroup}, {"daemon", daemonGroup}, {"clients", clientsGroup}, {"gcs", gcsGroup}, {"core", coreGroup}, {"restore", restoreGroup},
+	{"relay", relayGroup}, {"daemon", daemonGroup}, {"clients", clientsGroup}, {"gcs", gcsGroup}, {"core", coreGroup},
 	{"stall", stallGroup},
 }
 

@@ -39,7 +39,7 @@ func (b *Bucket) ReadValid(ctx context.Context, name string, length int, off int
 	quorumErr := b.withReadQuorum(ctx, operation, func(awaitAll bool) []*zone {
 		r := &read{
 			bucket: b, operation: operation, name: name, n: length, off: off, check: valid, awaitAll: awaitAll,
-			order: b.readOrder(), responses: make(chan response, len(b.zones)), isBulk: ctx.Value(bulkKey{}) != nil,
+			order: b.readOrder(), responses: make(chan response, len(b.zones)),
 		}
 		p, err = r.run(ctx)
 		if !isMissing(err) {
@@ -53,20 +53,6 @@ func (b *Bucket) ReadValid(ctx context.Context, name string, length int, off int
 func isMissing(err error) bool {
 	return errors.Is(err, backends.ErrNotFound) || errors.Is(err, backends.ErrRange)
 }
-
-const (
-	// bulkHedgeDelay is the minimum hedge delay of a read with a Bulk context.
-	bulkHedgeDelay = time.Second
-	// bulkReadTimeout is the minimum timeout of a read with a Bulk context.
-	bulkReadTimeout = 5 * time.Second
-)
-
-// bulkKey is the context key that Bulk sets.
-type bulkKey struct{}
-
-// Bulk returns a context for reads that need throughput rather than latency. Concurrent reads that saturate the
-// host are all slow. Hedging them early would triple the load, and their timeouts would open the circuit breakers.
-func Bulk(ctx context.Context) context.Context { return context.WithValue(ctx, bulkKey{}, true) }
 
 // readOrder returns the zones in the order in which to read them.
 func (b *Bucket) readOrder() []*zone {
@@ -89,7 +75,6 @@ type read struct {
 	n         int
 	off       int64
 	check     func([]byte) error
-	isBulk    bool
 	awaitAll  bool // try every zone before reporting the range missing
 
 	order     []*zone // zones not tried yet
@@ -203,17 +188,11 @@ func (r *read) withTransferTime(d time.Duration) time.Duration {
 }
 
 func (r *read) timeout() time.Duration {
-	if r.isBulk {
-		return r.withTransferTime(max(r.bucket.opts.ReadTimeout, bulkReadTimeout))
-	}
 	return r.withTransferTime(r.bucket.opts.ReadTimeout)
 }
 
 func (r *read) hedgeDelay() time.Duration {
 	if d := r.bucket.opts.HedgeDelay; d > 0 {
-		if r.isBulk {
-			d = max(d, bulkHedgeDelay)
-		}
 		return r.withTransferTime(d)
 	}
 	return r.timeout() + r.bucket.opts.Grace // By then the zone has failed.

@@ -77,19 +77,6 @@ func TestReadHedged(t *testing.T) {
 		wantRead(t, 45*ms, z)
 		wantReads(t, z, 2, 2, 1)
 	})
-	withObject(t, Options{}, func(t *testing.T, z *cluster) {
-		read := func() { require.NoError(t, z.readX(Bulk(t.Context()))) }
-		z.plans[a].Set(takes(100*ms), faulty.Read)
-		took(t, 100*ms, read)
-		wantReads(t, z, 1, 0, 0)
-		z.plans[a].Set(hangs, faulty.Read)
-		took(t, 1005*ms, read)
-		for _, plan := range z.plans {
-			plan.Set(takes(3*time.Second), faulty.Read)
-		}
-		took(t, 3*time.Second, read)
-		time.Sleep(time.Minute)
-	})
 	withObject(t, Options{HedgeDelay: -1}, func(t *testing.T, z *cluster) {
 		z.plans[a].Set(takes(100*ms), faulty.Read)
 		wantRead(t, 100*ms, z)

@@ -9,12 +9,13 @@ func backupCommand() *cobra.Command {
 		Use:   "backup",
 		Short: "Verify, restore and delete the backup of topics",
 		Long: `The backup is optional, and independent of the relay. Brokers with walbridge.backup.enable=true upload
-the topics in walbridge.backup.topics to a quorum of buckets. These commands work with that data.`,
+the topics in walbridge.backup.topics to a quorum of buckets. The acks of the topics in
+walbridge.backup.sync.topics also wait for that upload. These commands work with the uploaded data.`,
 		Example: "  walbridge backup verify --since 30m",
 	}
 	rejectUnknownSubcommands(cmd)
 	addGroup(cmd, "Read the backup:", verifyCommand(), exportCommand())
-	addGroup(cmd, "Recover from a lost broker:", restoreCommand(), failoverCommand())
+	addGroup(cmd, "Recover from a lost broker:", restoreCommand())
 	addGroup(cmd, "Delete objects:", gcCommand(), purgeCommand())
 	return cmd
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/walbridge/walbridge/internal/recovery"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/restore"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 )
@@ -77,7 +78,22 @@ func TestRestore(t *testing.T) {
 	expect(t, exitUsage, "is not empty", args...)
 }
 
-// A broker without durable acks started on an empty disk and accepted one batch.
+// All records of orders-0 have expired. Without a cluster to query, only the pin tells that the partition exists.
+func TestRestoreExpiredPartition(t *testing.T) {
+	config, zones, _ := zonesWithObject(t)
+	pins := catalog.Seal(&framev1.PinSet{Partitions: []*framev1.Pin{{
+		TopicId: bytes.Repeat([]byte{1}, 16), Topic: "orders", LogStartOffset: 10, FirstRequiredOffset: 10, HighWatermark: 10,
+	}}})
+	for _, zone := range zones {
+		require.NoError(t, os.MkdirAll(filepath.Join(zone, "cluster", "pins"), 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(zone, "cluster", "pins", "1-0"), pins, 0o600))
+	}
+	dir := t.TempDir()
+	expect(t, exitOK, "1 partitions", "backup", "restore", "--config", config, "--only-broker", "--log-dir", dir)
+	require.FileExists(t, filepath.Join(dir, "orders-0", "00000000000000000010.log"))
+}
+
+// A broker started on an empty disk and accepted one batch.
 func TestRestoreAsOfLeaderEpoch(t *testing.T) {
 	config, zones, _ := zonesWithObject(t)
 	log, dir := segmenttest.Batch(0, 10, 0, 5), t.TempDir()
@@ -139,6 +155,5 @@ func TestExportAndRestoreUsage(t *testing.T) {
 	} {
 		expect(t, exitUsage, tc.want, append(strings.Fields(tc.args), "--config", config)...)
 	}
-	expect(t, exitUsage, "--broker and --bootstrap-server are required", "backup", "failover", "--broker", "1")
 	expect(t, exitFailed, "no data found", "backup", "export", "--config", config, "--topic", "orders", "--dir", t.TempDir())
 }

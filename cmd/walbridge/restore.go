@@ -28,13 +28,12 @@ func restoreCommand() *cobra.Command {
 	var o restoreOptions
 	cmd := &cobra.Command{
 		Use:   "restore --log-dir DIR",
-		Short: "Rebuild RF=1 partitions without durable acks from the backup, on empty disks",
+		Short: "Rebuild RF=1 partitions from the backup, on empty disks",
 		Long: `Write a failed broker's RF=1 partitions into the empty log directories of its replacement, from a
 quorum of buckets and the archive. Then start the broker with the same node.id; its replicated
 partitions catch up from their leaders. If restore is interrupted, run it again. The broker cannot
 start until it has completed.
 
-Partitions with durable acks need no restore: start the broker on empty disks, or use failover.
 Use restore only if all log.dirs were lost. A broker does not start with duplicate partitions.
 
 Restore queries --bootstrap-server for the lost partitions, and checks that the broker is offline.
@@ -47,7 +46,7 @@ restores the earlier leader's log instead.
 
 WARNING: risk of data loss.
   - Records that had not been uploaded are lost. This includes records acknowledged with acks=all,
-    unless their topic has durable acks.
+    unless walbridge.backup.sync.topics selected their topic.
   - --only-broker does not fence the old broker. Make sure that its host is powered off.
   - With --partition, the broker recreates all other RF=1 partitions as empty logs.
 

@@ -103,7 +103,11 @@ func (o *statusOptions) queryDaemon(ctx context.Context) (*walbridgev1.GetStatus
 	request := &walbridgev1.GetStatusRequest{Topics: o.output == "json"}
 	current, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, request)
 	if err != nil {
-		return nil, o.daemon.Explain(err)
+		err = o.daemon.Explain(err)
+		if errors.Is(err, daemonclient.ErrNotRunning) {
+			err = fmt.Errorf("%w; until it runs, the acks of any topics in walbridge.backup.sync.topics time out", err)
+		}
+		return nil, err
 	}
 	return current, nil
 }

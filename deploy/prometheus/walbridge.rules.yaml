@@ -122,19 +122,20 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} cannot write the backup"}
 
-      - alert: WalbridgePartitionsBlocked
-        expr: >-
-          walbridge_agent_blocked_partitions > 0
-          or walbridge_agent_durable_acks == 1 and time() - walbridge_agent_last_report_timestamp_seconds > 60
-        for: 5m
+      # The second line covers a daemon that is down, and had synchronous partitions when it was last scraped.
+      - alert: WalbridgeSyncBackupStalled
+        expr: |
+          walbridge_agent_sync_stalled == 1
+          or walbridge:target_down and on (job, instance) last_over_time(walbridge_agent_sync_partitions[1d]) > 0
+        for: 1m
         labels: {severity: critical}
-        annotations: {summary: "Partitions with durable acks on {{ $labels.instance }} are rejecting clients"}
+        annotations: {summary: "Acks wait in vain for the synchronous backup at {{ $labels.instance }}; run walbridge status there"}
 
-      - alert: WalbridgeBrokerWithoutDurableAcks
-        expr: max by (kafka_cluster) (walbridge_agent_brokers_without_durable_acks) > 0
+      - alert: WalbridgeSyncBackupUnavailable
+        expr: walbridge_agent_sync_unavailable == 1
         for: 5m
         labels: {severity: critical}
-        annotations: {summary: "{{ $value }} brokers lack the agent or durable acks; walbridge status lists them"}
+        annotations: {summary: "Selected topics at {{ $labels.instance }} are not synchronous; walbridge status there names them"}
 
       - alert: WalbridgeUnrestorablePartitions
         expr: walbridge_agent_unrestorable_partitions > 0

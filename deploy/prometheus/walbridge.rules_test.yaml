@@ -27,15 +27,13 @@ tests:
       - {series: 'walbridge_relay_saved_dollars_per_hour{instance="b"}', values: '-3x120'}
       - {series: 'walbridge_server_uploads_failed_total{instance="a"}', values: '0+1x120'}
       - {series: 'walbridge_server_uploads_failed_total{instance="b"}', values: '7x120'}
-      - {series: 'walbridge_agent_blocked_partitions{instance="a"}', values: '2x120'}
-      - {series: 'walbridge_agent_blocked_partitions{instance="b"}', values: '0x120'}
-      - {series: 'walbridge_agent_durable_acks{instance="b"}', values: '1x120'}
-      - {series: 'walbridge_agent_last_report_timestamp_seconds{instance="b"}', values: '0+60x120'}
-      - {series: 'walbridge_agent_durable_acks{instance="stopped"}', values: '1x120'}
-      - {series: 'walbridge_agent_last_report_timestamp_seconds{instance="stopped"}', values: '60x120'}
+      - {series: 'walbridge_agent_sync_stalled{instance="stalled"}', values: '1x120'}
+      - {series: 'walbridge_agent_sync_stalled{instance="b"}', values: '0x120'}
+      - {series: 'walbridge_agent_sync_partitions{job="walbridge", instance="a"}', values: '2x10'}
+      - {series: 'walbridge_agent_sync_partitions{job="walbridge", instance="b"}', values: '2x120'}
       - {series: 'walbridge_repair_bucket_incomplete{instance="a", zone="b"}', values: '1x120'}
-      - {series: 'walbridge_agent_brokers_without_durable_acks{instance="a"}', values: '2x120'}
-      - {series: 'walbridge_agent_brokers_without_durable_acks{instance="b"}', values: '0x120'}
+      - {series: 'walbridge_agent_sync_unavailable{instance="a"}', values: '1x120'}
+      - {series: 'walbridge_agent_sync_unavailable{instance="b"}', values: '0x120'}
       - {series: 'walbridge_agent_unrestorable_partitions{instance="a"}', values: '1x120'}
       - {series: 'walbridge_gc_halted{instance="a"}', values: '1x120'}
       - {series: 'walbridge_gc_halted{instance="b"}', values: '0x120'}
@@ -90,18 +88,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations: {summary: "a cannot write the backup"}
-      - alertname: WalbridgePartitionsBlocked
+      - alertname: WalbridgeSyncBackupStalled
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: stalled}
+            exp_annotations: {summary: "Acks wait in vain for the synchronous backup at stalled; run walbridge status there"}
+          - exp_labels: {severity: critical, job: walbridge, instance: a}
+            exp_annotations: {summary: "Acks wait in vain for the synchronous backup at a; run walbridge status there"}
+      - alertname: WalbridgeSyncBackupUnavailable
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
-            exp_annotations: {summary: "Partitions with durable acks on a are rejecting clients"}
-          - exp_labels: {severity: critical, instance: stopped}
-            exp_annotations: {summary: "Partitions with durable acks on stopped are rejecting clients"}
-      - alertname: WalbridgeBrokerWithoutDurableAcks
-        eval_time: 2h
-        exp_alerts:
-          - exp_labels: {severity: critical}
-            exp_annotations: {summary: "2 brokers lack the agent or durable acks; walbridge status lists them"}
+            exp_annotations: {summary: "Selected topics at a are not synchronous; walbridge status there names them"}
       - alertname: WalbridgeBucketIncomplete
         eval_time: 2h
         exp_alerts:

@@ -176,7 +176,7 @@ func (c *configCluster) testReadModifyWrite(t *testing.T) {
 func (c *configCluster) testInvalidValues(t *testing.T) {
 	for _, invalid := range []kadm.AlterConfig{
 		kafka.Setting(relayEnable, "0"), kafka.Setting(relayEnable+"d", "false"), kafka.Setting("walbridge.relay.enable", "true"),
-		kafka.Setting("walbridge.relay.topics", "*-pii"), kafka.Setting("walbridge.durable.topics", "orders"),
+		kafka.Setting("walbridge.relay.topics", "*-pii"), kafka.Setting("walbridge.backup.sync.topics", "*-pii"),
 	} {
 		change := []kadm.AlterConfig{invalid}
 		require.ErrorIs(t, kafka.Configure(t.Context(), c.admin, change), kerr.InvalidConfig, invalid.Name)

@@ -27,24 +27,6 @@ func TestUploadWithoutRelayHooks(t *testing.T) {
 	require.Contains(t, strings.Join(n.agentLog(t), "\n"), "The relay is disabled: Kafka "+kafka.Newest+" lacks the hook")
 }
 
-// TestDurableAcksWithoutHooks checks that a broker does not start if it cannot provide its durable acks.
-func TestDurableAcksWithoutHooks(t *testing.T) {
-	renamed := renameClass("kafka/server/ReplicaManager", "kafka/server/LocalReplicaManager")
-	for cause, cfg := range map[string]kafka.Config{
-		"Kafka " + kafka.Versions()[0] + " lacks the hook": {Version: kafka.Versions()[0]},
-		"Walbridge is disabled":                            {Libs: renamed.kafkaLibs(t, kafka.Newest)},
-	} {
-		cfg.Dir, cfg.Options = t.TempDir(), []string{agentOption(t)}
-		cfg.Properties = map[string]string{"walbridge.durable.topics": "orders"}
-		c, err := kafka.New(t.Context(), cfg)
-		require.NoError(t, err)
-		t.Cleanup(c.Close)
-		require.ErrorContains(t, c.Start(t.Context()), "exit status 1")
-		require.Regexp(t, "Durable acks are not supported; halting the broker.* Cause: "+cause,
-			fixture.ReadFile(t, c.Brokers[0].LogFile()))
-	}
-}
-
 // TestZooKeeperMode checks that the agent logs one line, and that the broker starts.
 func TestZooKeeperMode(t *testing.T) {
 	libs, err := artifact.KafkaLibs(kafka.Versions()[0])

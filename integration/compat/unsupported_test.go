@@ -34,20 +34,20 @@ func TestUnsupportedKafka(t *testing.T) {
 		{
 			name: "method that only the uploads call", hook: "kafka.cluster.Partition.leaderLogIfLocal(): scala.Option",
 			rename:      renameMember("leaderLogIfLocal", "leaderLogIfHere"),
-			unsupported: []string{"relay", "produce pipelining", backup, "durable acks"},
-			subjects:    []string{"The backup", "The relay"},
+			unsupported: []string{"relay", "produce pipelining", backup, "synchronous backup"},
+			subjects:    []string{"The synchronous backup", "The backup", "The relay"},
 		},
 		{
 			name: "method that all features call", hook: "kafka.server.DynamicBrokerConfig.currentKafkaConfig()",
 			rename:      renameMember("currentKafkaConfig", "latestKafkaConfig"),
-			unsupported: []string{"traffic accounting", "replica selector", "relay", "produce pipelining", backup, "durable acks"},
+			unsupported: []string{"traffic accounting", "replica selector", "relay", "produce pipelining", backup, "synchronous backup"},
 			subjects:    []string{"Walbridge"},
 		},
 		{
 			name: "instrumented method", hook: "kafka.cluster.Partition.appendRecordsToLeader",
 			rename:      renameMember("appendRecordsToLeader", "appendAsLeader"),
-			unsupported: []string{"traffic accounting", "relay", "produce pipelining", backup, "durable acks"},
-			subjects:    []string{"The backup", "The traffic accounting", "The relay"},
+			unsupported: []string{"traffic accounting", "relay", "produce pipelining", backup, "synchronous backup"},
+			subjects:    []string{"The synchronous backup", "The backup", "The traffic accounting", "The relay"},
 		},
 		{
 			name: "class", hook: "class kafka.server.ReplicaManager",

@@ -52,7 +52,7 @@ func TestUntestedKafka(t *testing.T) {
 	libs := relabeledLibs(t, version)
 	t.Run("default", func(t *testing.T) {
 		n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
-		n.awaitUnsupported(t, "replica selector", "relay", "produce pipelining", "durable acks")
+		n.awaitUnsupported(t, "replica selector", "relay", "produce pipelining", "synchronous backup")
 		require.NoError(t, upload.AwaitEnd(t.Context(), n.zone.Daemon, n.Admin(), allPartitions))
 		require.Contains(t, strings.Join(n.agentLog(t), "\n"), "The relay is disabled: Kafka "+version+" is untested")
 
@@ -66,24 +66,15 @@ func TestUntestedKafka(t *testing.T) {
 		require.Positive(t, counted[walbridgev1.Direction_DIRECTION_PRODUCE])
 		require.Positive(t, counted[walbridgev1.Direction_DIRECTION_CONSUME])
 	})
-	start := func(t *testing.T, isOverridden string) (log string, err error) {
+	t.Run("override", func(t *testing.T) {
 		c, err := kafka.New(t.Context(), kafka.Config{
 			Dir: t.TempDir(), Libs: libs, Options: []string{agentOption(t), "-XX:TieredStopAtLevel=1"},
-			Properties: map[string]string{"walbridge.durable.topics": "orders", override: isOverridden},
+			Properties: map[string]string{override: "true"},
 		})
 		require.NoError(t, err)
 		t.Cleanup(c.Close)
-		err = c.Start(t.Context())
-		return fixture.ReadFile(t, c.Brokers[0].LogFile()), err
-	}
-	t.Run("durable_acks", func(t *testing.T) {
-		log, err := start(t, "false")
-		require.ErrorContains(t, err, "exit status 1")
-		require.Regexp(t, "Durable acks are not supported; halting the broker.* is untested.* "+override+"=true", log)
-	})
-	t.Run("override", func(t *testing.T) {
-		log, err := start(t, "true")
-		require.NoError(t, err)
+		require.NoError(t, c.Start(t.Context()))
+		log := fixture.ReadFile(t, c.Brokers[0].LogFile())
 		require.NotContains(t, log, "is untested")
 		require.NotContains(t, log, "lacks the hook")
 		require.Contains(t, log, "Running on the untested Kafka "+version)

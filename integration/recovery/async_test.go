@@ -4,14 +4,12 @@ package recovery_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
@@ -19,9 +17,9 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// TestRestoreWithoutDurableAcks replaces a broker whose backup is asynchronous, as the restore guide describes. The new
-// broker recovers nothing from the buckets, so its logs have only what the restore wrote: exactly the uploaded records.
-func TestRestoreWithoutDurableAcks(t *testing.T) {
+// TestRestoreAfterAsyncBackup replaces a broker whose backup is asynchronous, as the restore guide describes. The new
+// broker's logs have exactly the uploaded records.
+func TestRestoreAfterAsyncBackup(t *testing.T) {
 	const topic, partitions = "orders", 3
 	ctx := t.Context()
 	c := fixture.Start(t, testbed.Config{Zones: 2, BucketOnlyZones: 1, Upload: topic})
@@ -81,16 +79,4 @@ func awaitBackupCaughtUp(t *testing.T, z *testbed.Zone, partitions int) {
 		isCurrent := agent.GetTime().AsTime().After(since) && int(agent.GetReport().GetPartitions()) == partitions
 		return fixture.ErrorUnless(isCurrent && agent.GetReport().GetLagRecords() == 0, "agent: %v", agent)
 	})
-}
-
-// endOffsets returns the high watermark of each partition.
-func endOffsets(t *testing.T, c *fixture.Cluster, topic string) map[int32]int64 {
-	t.Helper()
-	listed, err := kadm.NewClient(newClient(t, c)).ListEndOffsets(t.Context(), topic)
-	require.NoError(t, errors.Join(err, listed.Error()))
-	ends := map[int32]int64{}
-	for partition, end := range listed[topic] {
-		ends[partition] = end.Offset
-	}
-	return ends
 }

@@ -1,22 +1,20 @@
 //go:build integration
 
-// The recovery suite tests topics with durable acks: acknowledged records survive the loss of a broker's power,
-// disks or host.
+// The recovery suite restores brokers that have lost their disks or their host.
 package recovery_test
 
 import (
-	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -25,32 +23,17 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/server/backup/restore"
 )
 
 const (
-	durableTopicsKey = "walbridge.durable.topics"
-	maxBacklogBytes  = 4 << 20
-	markerFile       = "this-log-requires-walbridge-durable-acks.txnindex"
-	// shortRetention lets GC delete the sections of expired records after about two minutes.
-	shortRetention = "retention: 1m\npool: {max_item_age: 1s}\ncombine: {object_age: 1s}\ntimeouts: {copy: 5s}\n"
+	syncTopicsKey = "walbridge.backup.sync.topics"
+	// maxUploadingRecords bounds the tail of a log whose upload is in flight when the broker is killed.
+	maxUploadingRecords = 1000
 )
 
 // outage makes a bucket reset every connection until it is healed.
 var outage = s3test.Fault{Kind: s3test.Reset, Times: -1}
-
-// startSingleBroker starts a combined broker and controller with three buckets and durable acks for the topics.
-func startSingleBroker(t *testing.T, topics string) *fixture.Cluster {
-	return fixture.Start(t, testbed.Config{
-		Zones: 1, BucketOnlyZones: 2, Upload: "none",
-		Kafka: kafka.Config{Heap: "384m", Properties: map[string]string{
-			durableTopicsKey:                     topics,
-			"walbridge.backup.max.backlog.bytes": strconv.Itoa(maxBacklogBytes),
-			// A killed broker can register again only after its session has expired.
-			"broker.session.timeout.ms":    "3000",
-			"broker.heartbeat.interval.ms": "300",
-		}},
-	})
-}
 
 func newClient(t *testing.T, c *fixture.Cluster, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
@@ -63,14 +46,6 @@ func newClient(t *testing.T, c *fixture.Cluster, opts ...kgo.Opt) *kgo.Client {
 
 // controller returns the only broker that is also a controller.
 func controller(c *fixture.Cluster) *kafka.Broker { return c.Zones[len(c.Zones)-1].Broker }
-
-// peerOf returns the last broker with another ID.
-func peerOf(c *fixture.Cluster, b *kafka.Broker) *kafka.Broker {
-	if last := controller(c); last.ID != b.ID {
-		return last
-	}
-	return c.Zones[len(c.Zones)-2].Broker
-}
 
 // createTopic creates an RF=1 topic with one partition per given leader. It has Kafka's minimum segment size, so that
 // its logs roll.
@@ -98,16 +73,10 @@ func stopAndVerify(t *testing.T, producers ...*load.Steady) {
 	}
 }
 
-// awaitSessionExpiry waits until the controller has fenced the broker.
+// awaitSessionExpiry waits until the controller has fenced a broker.
 func awaitSessionExpiry(t *testing.T, c *fixture.Cluster, b *kafka.Broker) {
 	t.Helper()
-	awaitFenced(t, peerOf(c, b), b)
-}
-
-// awaitFenced waits until the witness's metadata omits a broker.
-func awaitFenced(t *testing.T, witness, b *kafka.Broker) {
-	t.Helper()
-	client, err := kafka.NewClient([]string{witness.Address()})
+	client, err := kafka.NewClient([]string{controller(c).Address()})
 	require.NoError(t, err)
 	defer client.Close()
 	seed := client.SeedBrokers()[0]
@@ -131,9 +100,74 @@ func exitCode(err error) int {
 	return -1
 }
 
-func countLogged(t *testing.T, b *kafka.Broker, message string) int {
+// restoreReport is the JSON output of `walbridge backup restore`.
+type restoreReport struct {
+	Error      string
+	NotStored  []string `json:"not_stored"`
+	Problems   []any
+	Partitions []restore.Result
+}
+
+// runRestore restores the logs of the host's broker, which must be down, into its empty log directories.
+func runRestore(t *testing.T, c *fixture.Cluster, host *testbed.Zone) (report restoreReport) {
 	t.Helper()
-	log, err := os.ReadFile(b.LogFile())
-	require.NoError(t, err)
-	return bytes.Count(log, []byte(message))
+	const exitIncomplete = 3 // The report lists the missing offsets.
+	awaitSessionExpiry(t, c, host.Broker)
+	args := []string{"backup", "restore", "--output", "json", "--bootstrap-server", controller(c).Address()}
+	for _, dir := range host.Broker.LogDirs {
+		args = append(args, "--log-dir", dir)
+	}
+	out, err := host.Daemon.Run(t.Context(), args...)
+	if exitCode(err) != exitIncomplete {
+		require.NoError(t, err, "%s", out)
+	}
+	require.NoError(t, json.Unmarshal(out, &report), "%s", out)
+	require.Empty(t, report.Error)
+	require.Empty(t, report.NotStored)
+	require.Empty(t, report.Problems)
+	require.NotEmpty(t, report.Partitions)
+	for _, p := range report.Partitions {
+		// Concurrent uploads complete out of order, so the unacknowledged tail may have gaps.
+		for _, gap := range p.Missing {
+			require.GreaterOrEqual(t, gap.First, p.Next-maxUploadingRecords, "gap before the tail: %+v", p)
+		}
+	}
+	return report
+}
+
+// awaitLeaders waits until every partition has a leader. After a restore, the controller may run its election before
+// the broker has reported its new log directories. The documented procedure therefore triggers another election.
+func awaitLeaders(t *testing.T, c *fixture.Cluster, topics ...string) {
+	t.Helper()
+	admin := kadm.NewClient(newClient(t, c))
+	fixture.Eventually(t, "all partitions have a leader", func(ctx context.Context) error {
+		details, err := admin.ListTopics(ctx, topics...)
+		if err != nil {
+			return err
+		}
+		leaderless := kadm.TopicsSet{}
+		details.EachPartition(func(p kadm.PartitionDetail) {
+			if p.Leader < 0 {
+				leaderless.Add(p.Topic, p.Partition)
+			}
+		})
+		if len(leaderless) > 0 {
+			_, err = admin.ElectLeaders(ctx, kadm.ElectLiveReplica, leaderless)
+			return errors.Join(fmt.Errorf("leaderless: %v", leaderless), err)
+		}
+		ends, err := admin.ListEndOffsets(ctx, topics...)
+		return errors.Join(err, ends.Error())
+	})
+}
+
+// endOffsets returns the high watermark of each partition.
+func endOffsets(t *testing.T, c *fixture.Cluster, topic string) map[int32]int64 {
+	t.Helper()
+	listed, err := kadm.NewClient(newClient(t, c)).ListEndOffsets(t.Context(), topic)
+	require.NoError(t, errors.Join(err, listed.Error()))
+	ends := map[int32]int64{}
+	for partition, end := range listed[topic] {
+		ends[partition] = end.Offset
+	}
+	return ends
 }

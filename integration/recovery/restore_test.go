@@ -4,7 +4,6 @@ package recovery_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -26,15 +25,12 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/internal/sim"
-	"github.com/walbridge/walbridge/server/backup/restore"
 )
 
 const (
 	// steadyTopic has long-lived verifying producers. mixedTopic receives every codec and producer type.
 	steadyTopic, mixedTopic = "steady", "mixed"
 	restorePartitions       = 6
-	// maxUploadingRecords bounds the tail of a log whose upload is in flight when the broker is killed.
-	maxUploadingRecords = 1000
 )
 
 // archiveConfig moves objects to the archive as early as the daemon allows.
@@ -51,7 +47,7 @@ func TestRestore(t *testing.T) {
 	ctx := t.Context()
 	cfg := testbed.Config{
 		Dir: socketdir.New(t), Upload: steadyTopic + "," + mixedTopic,
-		Kafka: kafka.Config{OneController: true, LogDirs: 2, Properties: map[string]string{durableTopicsKey: ".*"}},
+		Kafka: kafka.Config{OneController: true, LogDirs: 2, Properties: map[string]string{syncTopicsKey: ".*"}},
 	}
 	archive := filepath.Join(cfg.Dir, "archive")
 	require.NoError(t, file.Init(archive))
@@ -195,64 +191,4 @@ func awaitArchived(t *testing.T, c *fixture.Cluster, producer *load.Steady, arch
 		}))
 		runGC() // Deletes the archived objects from the buckets.
 	}
-}
-
-// restoreReport is the JSON output of `walbridge backup restore`.
-type restoreReport struct {
-	Error      string
-	NotStored  []string `json:"not_stored"`
-	Problems   []any
-	Partitions []restore.Result
-}
-
-// runRestore restores the logs of the host's broker, which must be down, into its empty log directories.
-func runRestore(t *testing.T, c *fixture.Cluster, host *testbed.Zone) (report restoreReport) {
-	t.Helper()
-	const exitIncomplete = 3 // The report lists the missing offsets.
-	awaitSessionExpiry(t, c, host.Broker)
-	args := []string{"backup", "restore", "--output", "json", "--bootstrap-server", controller(c).Address()}
-	for _, dir := range host.Broker.LogDirs {
-		args = append(args, "--log-dir", dir)
-	}
-	out, err := host.Daemon.Run(t.Context(), args...)
-	if exitCode(err) != exitIncomplete {
-		require.NoError(t, err, "%s", out)
-	}
-	require.NoError(t, json.Unmarshal(out, &report), "%s", out)
-	require.Empty(t, report.Error)
-	require.Empty(t, report.NotStored)
-	require.Empty(t, report.Problems)
-	require.NotEmpty(t, report.Partitions)
-	for _, p := range report.Partitions {
-		// Concurrent uploads complete out of order, so the unacknowledged tail may have gaps.
-		for _, gap := range p.Missing {
-			require.GreaterOrEqual(t, gap.First, p.Next-maxUploadingRecords, "gap before the tail: %+v", p)
-		}
-	}
-	return report
-}
-
-// awaitLeaders waits until every partition has a leader. After a restore, the controller may run its election before
-// the broker has reported its new log directories. The documented procedure therefore triggers another election.
-func awaitLeaders(t *testing.T, c *fixture.Cluster, topics ...string) {
-	t.Helper()
-	admin := kadm.NewClient(newClient(t, c))
-	fixture.Eventually(t, "all partitions have a leader", func(ctx context.Context) error {
-		details, err := admin.ListTopics(ctx, topics...)
-		if err != nil {
-			return err
-		}
-		leaderless := kadm.TopicsSet{}
-		details.EachPartition(func(p kadm.PartitionDetail) {
-			if p.Leader < 0 {
-				leaderless.Add(p.Topic, p.Partition)
-			}
-		})
-		if len(leaderless) > 0 {
-			_, err = admin.ElectLeaders(ctx, kadm.ElectLiveReplica, leaderless)
-			return errors.Join(fmt.Errorf("leaderless: %v", leaderless), err)
-		}
-		ends, err := admin.ListEndOffsets(ctx, topics...)
-		return errors.Join(err, ends.Error())
-	})
 }

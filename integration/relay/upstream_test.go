@@ -126,7 +126,7 @@ func testKafkaTests(t *testing.T, classes []string) {
 		return results
 	}
 	classLog := filepath.Join(dir, "classes.log")
-	asBroker := "-javaagent:" + fixture.JavaAgent(t, "AsBroker") + "=" + fixture.TempFile(t, "walbridge.durable.topics=orders")
+	asBroker := "-javaagent:" + fixture.JavaAgent(t, "AsBroker") + "=" + fixture.TempFile(t, "walbridge.backup.sync.topics=orders")
 	hooked := run("agent", []string{asBroker, agent, "-Xlog:class+load:file=" + classLog + "::filecount=0"})
 	require.True(t, strings.Contains(fixture.ReadFile(t, classLog), "io.walbridge.agent.hook.Weaver"), "the agent was active")
 	require.False(t, strings.Contains(fixture.ReadFile(t, filepath.Join(dir, "agent.log")), "cannot instrument"))

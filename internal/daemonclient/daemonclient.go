@@ -17,6 +17,9 @@ import (
 	"github.com/walbridge/walbridge/server/config"
 )
 
+// ErrNotRunning means that no process listens on the daemon's socket.
+var ErrNotRunning = errors.New("the daemon is not running")
+
 // Target is the daemon's socket, as unix:///path.
 type Target string
 
@@ -53,9 +56,9 @@ func (t Target) Explain(err error) error {
 		case dialErr == nil:
 			_ = conn.Close()
 		case errors.Is(dialErr, fs.ErrNotExist):
-			return fmt.Errorf("the daemon is not running: no socket at %s", path)
+			return fmt.Errorf("%w: no socket at %s", ErrNotRunning, path)
 		case errors.Is(dialErr, syscall.ECONNREFUSED):
-			return fmt.Errorf("the daemon is not running: connection refused at %s", path)
+			return fmt.Errorf("%w: connection refused at %s", ErrNotRunning, path)
 		case errors.Is(dialErr, fs.ErrPermission):
 			return fmt.Errorf("cannot connect to %s: permission denied; run as root, or as a member of the socket's group. "+
 				"By default, that is the group of the user who has started the daemon", path)

@@ -3,7 +3,6 @@ package doctor
 import (
 	"archive/zip"
 	"bufio"
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -33,30 +32,31 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, isRelayConnected bool
 			ck.pass("broker", "disabled and not supported: %s: %s", f.GetName(), f.GetReason())
 		}
 	}
-	ck.checkDurableAcks(s)
+	ck.checkSyncBackup(s)
 	ck.checkBackupReport(s, isRelayConnected)
 }
 
-// checkDurableAcks reports every blocked partition, with one result for each reason. It also reports the brokers that
-// would lead these partitions without durable acks.
-func (ck *checker) checkDurableAcks(s *walbridgev1.AgentStatus) {
-	partitionsByReason := map[string][]string{}
-	for _, p := range s.GetReport().GetBlockedPartitions() {
-		reason := cmp.Or(p.GetError(), "recovering")
-		name := fmt.Sprintf("%s-%d", p.GetTopic(), p.GetPartition())
-		partitionsByReason[reason] = append(partitionsByReason[reason], name)
+// checkSyncBackup reports the topics whose acks time out, and those that lack the protection that the operator has selected.
+func (ck *checker) checkSyncBackup(s *walbridgev1.AgentStatus) {
+	if s.GetSyncStalled() {
+		ck.fail("broker", "run walbridge status for the cause; to release the acks, remove their topics from walbridge.backup.sync.topics",
+			"the synchronous backup is stalled, so acks time out")
 	}
-	for _, reason := range slices.Sorted(maps.Keys(partitionsByReason)) {
-		ck.fail("broker", `see "When partitions block" in docs/guides/durable-acks.md`,
-			"durable acks block %s: %s", strings.Join(partitionsByReason[reason], ", "), reason)
+	for _, p := range s.GetReport().GetIneligiblePartitions() {
+		if p.GetSyncSelected() {
+			ck.fail("broker", "remove it from walbridge.backup.sync.topics, or make it eligible",
+				"risk of data loss: topic %s is selected, but not synchronous: %s", p.GetTopic(), p.GetReason())
+		}
 	}
-	if s.GetBlocked() && len(partitionsByReason) == 0 {
-		ck.fail("broker", `check that the broker is running, and search its log for "backup"`,
-			"all partitions with durable acks reject records, because the backup has stopped")
+	unflushed := map[string]bool{}
+	for _, p := range s.GetReport().GetSyncPartitions() {
+		if p.GetLacksFlush() {
+			unflushed[p.GetTopic()] = true
+		}
 	}
-	if others := s.GetReport().GetBrokersWithoutDurableAcks(); len(others) > 0 {
-		ck.fail("broker", "start all brokers with the agent and the same walbridge.durable.topics",
-			"risk of data loss: brokers %v do not have durable acks for the same topics as this broker", others)
+	if len(unflushed) > 0 {
+		ck.warn("broker", "set flush.messages=1 on these topics",
+			"a power loss can remove acknowledged records from the RF=1 logs of %s", strings.Join(slices.Sorted(maps.Keys(unflushed)), ", "))
 	}
 }
 

@@ -95,14 +95,12 @@ func TestAgentReport(t *testing.T) {
 	}
 	stale := report("1.2.0")
 	stale.Time = timestamppb.New(time.Now().Add(-time.Hour))
-	blocked := report("1.2.0")
-	blocked.Blocked = true
-	tiered := report("1.2.0")
-	tiered.Report.BlockedPartitions = []*walbridgev1.BlockedPartition{
-		{Topic: "a", Error: "tiered storage"}, {Topic: "a", Partition: 1, Error: "tiered storage"},
-	}
-	mixed := report("1.2.0")
-	mixed.Report.BrokersWithoutDurableAcks = []int32{2}
+	stalled := report("1.2.0")
+	stalled.SyncStalled = true
+	compacted := report("1.2.0")
+	compacted.Report.IneligiblePartitions = []*walbridgev1.IneligiblePartition{{Topic: "a", Reason: "compacted", SyncSelected: true}}
+	unflushed := report("1.2.0")
+	unflushed.Report.SyncPartitions = []*walbridgev1.SyncPartition{{Topic: "a", LacksFlush: true}, {Topic: "b"}}
 	for _, tc := range []struct {
 		name   string
 		status *walbridgev1.AgentStatus
@@ -112,13 +110,13 @@ func TestAgentReport(t *testing.T) {
 		{"no agent", nil, "warning: no agent has reported"},
 		{"identity mismatch", &walbridgev1.AgentStatus{IdentityMismatch: "broker 2"}, "problem: broker 2"},
 		{"unsupported features", &walbridgev1.AgentStatus{UnsupportedFeatures: []*walbridgev1.UnsupportedFeature{
-			{Name: "relay", Reason: "no hook", Enabled: true}, {Name: "durable acks", Reason: "no hook"},
+			{Name: "relay", Reason: "no hook", Enabled: true}, {Name: "synchronous backup", Reason: "no hook"},
 		}}, "problem: not supported: relay: no hook"},
 		{"outdated agent", report("1.1.0"), "problem: running agent 1.1.0, but " + jar + " is 1.2.0"},
 		{"stale report", stale, "warning: the agent has not reported for 1h"},
-		{"blocked partitions", tiered, "problem: durable acks block a-0, a-1: tiered storage"},
-		{"broker without durable acks", mixed, "problem: risk of data loss: brokers [2]"},
-		{"stopped backup", blocked, "problem: all partitions with durable acks reject records"},
+		{"stalled synchronous backup", stalled, "problem: the synchronous backup is stalled"},
+		{"not synchronous", compacted, "problem: risk of data loss: topic a is selected, but not synchronous: compacted"},
+		{"no flush", unflushed, "warning: a power loss can remove acknowledged records from the RF=1 logs of a"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			ck := checker{Options: Options{AgentJar: jar}, config: &config.Config{ClusterID: "c", BrokerID: 1}}

@@ -14,14 +14,9 @@ import (
 	"github.com/walbridge/walbridge/server/backup/catalog"
 )
 
-// errBrokerAlive indicates that the controller has not fenced a broker.
-var errBrokerAlive = errors.New("the broker is in the cluster")
-
 // clusterState is a snapshot of a cluster's metadata.
 type clusterState struct {
-	id string
-	// brokers are the IDs of the unfenced brokers, ascending.
-	brokers    []int32
+	id         string
 	partitions []partitionState
 }
 
@@ -29,26 +24,15 @@ type clusterState struct {
 type partitionState struct {
 	kadm.PartitionDetail
 	topicID catalog.TopicID
-	// adding and removing are the replicas that the reassignment adds and removes. Replicas includes both.
-	adding   []int32
-	removing []int32
+	// adding are the replicas that the reassignment adds. Replicas includes them.
+	adding []int32
 }
 
 func (p partitionState) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
 
 func (p partitionState) isOffline() bool { return p.Leader < 0 }
 
-// originalReplicas returns the replicas before the ongoing reassignment, if there is one.
-func (p partitionState) originalReplicas() []int32 { return p.replicasWithout(p.adding) }
-
-// targetReplicas returns the replicas after the ongoing reassignment, if there is one.
-func (p partitionState) targetReplicas() []int32 { return p.replicasWithout(p.removing) }
-
-func (p partitionState) replicasWithout(excluded []int32) []int32 {
-	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(excluded, id) })
-}
-
-// fetchMetadata returns the current metadata of a cluster that has lost a broker. It fails with errBrokerAlive if the
+// fetchMetadata returns the current metadata of a cluster that has lost a broker. It fails if the
 // controller has not fenced that broker.
 func fetchMetadata(ctx context.Context, client *kgo.Client, lostBroker int32) (kadm.Metadata, error) {
 	metadata, err := kadm.NewClient(client).Metadata(kadm.WithAuthorizedOps(ctx)) // This option bypasses the client's cache.
@@ -56,8 +40,8 @@ func fetchMetadata(ctx context.Context, client *kgo.Client, lostBroker int32) (k
 		return kadm.Metadata{}, fmt.Errorf("fetch cluster metadata: %w", err)
 	}
 	if slices.Contains(metadata.Brokers.NodeIDs(), lostBroker) {
-		return kadm.Metadata{}, fmt.Errorf("%w: if broker %d has failed, stop it, wait for its session to expire "+
-			"(broker.session.timeout.ms, 9 s by default), and retry", errBrokerAlive, lostBroker)
+		return kadm.Metadata{}, fmt.Errorf("the broker is in the cluster: if broker %d has failed, stop it, wait for its session to expire "+
+			"(broker.session.timeout.ms, 9 s by default), and retry", lostBroker)
 	}
 	return metadata, nil
 }
@@ -68,7 +52,7 @@ func describeCluster(ctx context.Context, client *kgo.Client, lostBroker int32) 
 	if err != nil {
 		return nil, err
 	}
-	c := &clusterState{id: metadata.Cluster, brokers: metadata.Brokers.NodeIDs()}
+	c := &clusterState{id: metadata.Cluster}
 	admin := kadm.NewClient(client)
 	reassignments, err := admin.ListPartitionReassignments(ctx, metadata.Topics.TopicsSet())
 	if err != nil {
@@ -81,7 +65,6 @@ func describeCluster(ctx context.Context, client *kgo.Client, lostBroker int32) 
 			if isReassigning {
 				p.Replicas = reassignment.Replicas // The controller's list is more recent than a broker's metadata.
 				p.adding = reassignment.AddingReplicas
-				p.removing = reassignment.RemovingReplicas
 			}
 			c.partitions = append(c.partitions, p)
 		}

@@ -2,10 +2,9 @@
 //
 //   - [Job.Restore] writes a failed broker's partitions into the empty log directories of its replacement.
 //   - [Job.Export] writes one topic into any directory, for inspection.
-//   - [Failover] moves partitions with durable acks to live brokers, which then recover the logs themselves.
 //
-// Restore and export read the catalog from the buckets, select logs, and have package restore write them as Kafka
-// segment files. Failover uses only Kafka's admin API.
+// Both read the catalog from the buckets, select logs, and have package restore write them as Kafka
+// segment files.
 package recovery
 
 import (

@@ -66,6 +66,7 @@ func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
 	logs := stored.logs
 	if assigned == nil {
 		logs = broker.LastLedLogs(logs)
+		assigned = pinnedPartitions(stored.catalog.Pins.TrimmedLogs(o.BrokerID), logs)
 	}
 	for _, p := range partitionsWithoutLog(assigned, stored.logs) {
 		if !o.includes(p) {
@@ -124,6 +125,23 @@ func (j Job) readAssignedLogs(
 		}
 	}
 	return stored, nil
+}
+
+// pinnedPartitions stands in for the cluster's assignment, so that a log whose records have all expired keeps its offsets.
+// A directory has room for only one topic ID, so it omits the partitions whose names are taken.
+func pinnedPartitions(pinned []catalog.Partition, logs []restore.Log) map[catalog.Partition]bool {
+	isTaken := map[string]bool{}
+	for _, l := range logs {
+		isTaken[l.String()] = true
+	}
+	partitions := map[catalog.Partition]bool{}
+	for _, p := range pinned {
+		if !isTaken[p.String()] {
+			isTaken[p.String()] = true
+			partitions[p] = true
+		}
+	}
+	return partitions
 }
 
 // partitionsWithoutLog returns the assigned partitions that have none of the logs, sorted.

@@ -43,27 +43,3 @@ func (r *Report) WriteText(w io.Writer) error {
 	t.Footer = notes.String() + fmt.Sprintf("%d partitions (%s) %s", len(r.Partitions), console.FormatBytes(total), verb)
 	return t.Print(w)
 }
-
-// WriteText writes each partition's target and state.
-func (r *FailoverReport) WriteText(w io.Writer) error {
-	t := console.Table{Header: "PARTITION\tTARGET\tSTATE"}
-	moved := 0
-	for _, m := range r.Partitions {
-		name := fmt.Sprintf("%s-%d", m.Topic, m.Partition)
-		switch {
-		case m.Target < 0:
-			t.Add(name, "none", "offline: no target has durable acks for this topic")
-		case m.BlockedBy != "":
-			t.Add(name, m.Target, "blocked: durable acks do not support "+m.BlockedBy)
-		case r.DryRun:
-			t.Add(name, m.Target, "would be moved")
-		case m.Done:
-			t.Add(name, m.Target, "moved")
-			moved++
-		default:
-			t.Add(name, m.Target, "in progress")
-		}
-	}
-	t.Footer = fmt.Sprintf("%d of %d partitions moved", moved, len(r.Partitions))
-	return t.Print(w)
-}

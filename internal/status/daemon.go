@@ -108,9 +108,10 @@ func (v *statusView) addAgent(s *walbridgev1.GetStatusResponse) {
 		v.add("unsupported", "%s: %s", feature.GetName(), feature.GetReason())
 	}
 	v.addUnprotectedPartitions(agent)
+	v.addSyncBackup(agent)
 }
 
-// addUnprotectedPartitions adds the partitions that the backup does not protect, and those that durable acks block.
+// addUnprotectedPartitions adds the partitions that the backup does not protect.
 func (v *statusView) addUnprotectedPartitions(agent *walbridgev1.AgentStatus) {
 	report := agent.GetReport()
 	const notRestorable = "risk of data loss: not restorable until the initial upload completes"
@@ -121,16 +122,7 @@ func (v *statusView) addUnprotectedPartitions(agent *walbridgev1.AgentStatus) {
 	} else if len(unrestorable) > 0 {
 		v.add("WARNING", "%s: %s", notRestorable, strings.Join(unrestorable, ", "))
 	}
-	if len(report.GetBrokersWithoutDurableAcks()) > 0 {
-		v.add("WARNING", "risk of data loss: brokers %v lack the agent, or have a different walbridge.durable.topics",
-			report.GetBrokersWithoutDurableAcks())
-	}
 
-	blocked := v.addTable("BLOCKED\tLOG END\tREASON", maxListed)
-	for _, p := range report.GetBlockedPartitions() {
-		reason := cmp.Or(p.GetError(), "recovering")
-		blocked.Add(partitionName(p.GetTopic(), p.GetPartition()), p.GetLogEndOffset(), reason)
-	}
 	ineligible := v.addTable("NOT BACKED UP\tREASON", maxListed)
 	for _, p := range report.GetIneligiblePartitions() {
 		name := p.GetTopic()

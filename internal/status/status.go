@@ -4,7 +4,6 @@ package status
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -85,11 +84,14 @@ func daemonFaults(s *walbridgev1.GetStatusResponse) []string {
 			faults = append(faults, "enabled but not supported on this broker: "+f.GetName())
 		}
 	}
-	blocked := s.GetAgent().GetReport().GetBlockedPartitions()
-	if len(blocked) > 0 {
-		faults = append(faults, fmt.Sprintf("%d partitions with durable acks are blocked", len(blocked)))
-	} else if s.GetAgent().GetBlocked() {
-		faults = append(faults, "durable acks are unavailable: the broker or its backup is not running")
+	if s.GetAgent().GetSyncStalled() {
+		faults = append(faults, "the synchronous backup is stalled, so acks time out: "+stallCause(s))
+	}
+	for _, p := range s.GetAgent().GetReport().GetIneligiblePartitions() {
+		if p.GetSyncSelected() {
+			faults = append(faults, "a topic that is selected for the synchronous backup is not synchronous")
+			break
+		}
 	}
 	for _, z := range s.GetZones() {
 		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {

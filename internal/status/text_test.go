@@ -38,9 +38,20 @@ func TestPrintStatus(t *testing.T) {
 			"NOT BACKED UP REASON orders-0 compacted", "and 5 more",
 		}},
 		{"unsupported features", `agent {unsupported_features {name: "relay" reason: "no hook" enabled: true}
-			unsupported_features {name: "durable acks" reason: "too old"}}`, []string{
+			unsupported_features {name: "synchronous backup" reason: "too old"}}`, []string{
 			"verdict DEGRADED: enabled but not supported on this broker: relay daemon",
-			"agent loaded; relay and backup inactive unsupported relay: no hook unsupported durable acks: too old",
+			"agent loaded; relay and backup inactive unsupported relay: no hook unsupported synchronous backup: too old",
+		}},
+		{"synchronous partitions", `agent {report {sync_partitions {topic: "a"} sync_partitions {topic: "b" lacks_flush: true}}}`, []string{
+			"SYNCHRONOUS STATE a-0 acks wait for a quorum of buckets b-0", "needs flush.messages=1",
+		}},
+		{"stalled", `quorum: 2 zones {name: "a" state: ZONE_STATE_DOWN} zones {name: "b"}
+			agent {sync_stalled: true report {sync_partitions {topic: "a" stalled: true}}}`, []string{
+			"acks time out: there is no quorum of buckets", "remove their topics", "a-0 STALLED",
+		}},
+		{"silent agent", `agent {sync_stalled: true report {sync_partitions {topic: "a"}}}`, []string{"the broker or its backup is not running"}},
+		{"not synchronous", `agent {report {ineligible_partitions {topic: "a" reason: "it is compacted" sync_selected: true}}}`, []string{
+			"verdict DEGRADED", "topic a is selected, but not synchronous: it is compacted",
 		}},
 		{"not ready", `waiting_for: "a quorum of buckets" zones {name: "a"}`,
 			[]string{"verdict DEGRADED: the daemon is not ready", "a unknown"}},

@@ -6,14 +6,10 @@
 //   - verify audits the stored objects.
 //   - The packages in rf1 protect data that may be the only copy, because its partition has RF=1.
 //
-// This package itself defines only the errors that the rf1 packages share with the rest of the server.
+// This package itself defines only the error that the rf1 packages share with the rest of the server.
 package backup
 
 import "errors"
 
-var (
-	// ErrFenced means that another host runs the broker. The daemon must stop.
-	ErrFenced = errors.New("the broker was restored on another host")
-	// ErrStaleLeader means that a later leader has claimed the partition.
-	ErrStaleLeader = errors.New("the leader epoch is fenced")
-)
+// ErrFenced means that another host runs the broker. The daemon must stop.
+var ErrFenced = errors.New("the broker was restored on another host")

@@ -113,7 +113,7 @@ var Keys = []Key{
 		Doc: "The timeout for one create or append in one bucket. The relay's writes of records use " +
 			"`relay.latency_target` instead."},
 	{Path: "timeouts.read", Default: "1s", Valid: "1ms or more",
-		Doc: "The timeout for one read from one bucket. One second is added per 32 MiB. A recovery uses at least 5s. " +
+		Doc: "The timeout for one read from one bucket. One second is added per 32 MiB. " +
 			"The relay's reads use `relay.latency_target` instead."},
 	{Path: "timeouts.copy", Default: "10s", Valid: "more than timeouts.write",
 		Doc: "The timeout for an upload request, even if the client's deadline is later."},

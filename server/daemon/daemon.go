@@ -125,7 +125,7 @@ type instance struct {
 
 	// zones is the quorum of the zones' buckets.
 	zones *quorum.Bucket
-	// strictZones is a view of zones that ignores emptied buckets, on which fencing, recovery and GC must not rely.
+	// strictZones is a view of zones that ignores emptied buckets, on which fencing and GC must not rely.
 	strictZones *quorum.Bucket
 	// archive is nil if no archive is configured.
 	archive *quorum.Bucket
@@ -160,7 +160,7 @@ func (d *instance) start(ctx context.Context) error {
 	racks := rackChecker{loaded: loaded, localZone: identified.LocalZone, logger: d.opts.Logger, restart: d.cancel}
 	d.service.Bind(rpc.Broker{Bucket: d.stored, Relay: d.relay, LocalZone: identified.LocalZone, CheckRack: racks.check})
 
-	features, err := newRF1(d.opts, d.strictZones, d.stored)
+	features, err := newRF1(d.opts, d.strictZones)
 	if err != nil {
 		return err
 	}
@@ -295,9 +295,7 @@ func (d *instance) startUploads(claimed incarnations, features *rf1) error {
 		Copier:      w,
 		PoolStatus:  w.poolStatus,
 		GC:          collector,
-		Recoverer:   features.recoverer,
 		Missing:     features.repairer.Missing,
-		OnFenced:    d.cancel,
 	})
 	d.server.setReady()
 	return nil

@@ -8,10 +8,8 @@ import (
 	"github.com/walbridge/walbridge/server/backup/rf1/archive"
 	"github.com/walbridge/walbridge/server/backup/rf1/compact"
 	"github.com/walbridge/walbridge/server/backup/rf1/fence"
-	"github.com/walbridge/walbridge/server/backup/rf1/recovery"
 	"github.com/walbridge/walbridge/server/backup/rf1/repair"
 	"github.com/walbridge/walbridge/server/rpc"
-	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // compactionMemory is the memory that moving a window to the archive uses, in bytes.
@@ -20,10 +18,8 @@ const compactionMemory = compact.Memory
 // rf1 holds the features for partitions with a replication factor of 1, whose backup may be their only other copy. No other
 // file of the server imports the packages of these features.
 type rf1 struct {
-	// guard rejects the uploads of a broker or a leader that has been replaced.
+	// guard rejects the uploads of a broker that has been restored on another host.
 	guard uploadGuard
-	// recoverer returns the stored records that a new leader's log lacks.
-	recoverer rpc.Recoverer
 	// compactor moves old data to the archive.
 	compactor gc.Compactor
 	// repairer copies objects to the buckets that lack them.
@@ -31,7 +27,7 @@ type rf1 struct {
 }
 
 // newRF1 creates the features, but starts nothing.
-func newRF1(opts Options, strictZones *quorum.Bucket, stored rpc.Bucket) (*rf1, error) {
+func newRF1(opts Options, strictZones *quorum.Bucket) (*rf1, error) {
 	c := opts.Config
 	repairer, err := repair.New(repair.Options{
 		ClusterID:    c.ClusterID,
@@ -50,9 +46,8 @@ func newRF1(opts Options, strictZones *quorum.Bucket, stored rpc.Bucket) (*rf1, 
 		return nil, err
 	}
 	markers := fence.Broker{Zones: strictZones, Cluster: c.ClusterID, ID: c.BrokerID}
-	guard := fence.NewGuard(markers, incarnation.Self(opts.Version))
-	recoverer := recovery.New(recovery.Options{Guard: guard, Store: stored, MaxOpenTime: maxOpenTime(c), Logger: opts.Logger})
-	return &rf1{guard: guard, recoverer: recoverer, compactor: compactor, repairer: repairer}, nil
+	guard := fence.NewGuard(markers)
+	return &rf1{guard: guard, compactor: compactor, repairer: repairer}, nil
 }
 
 // scheduleRepair makes the repairer check the data that GC has retained.

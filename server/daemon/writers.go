@@ -21,11 +21,11 @@ type writers struct {
 	unreplicated *writer
 	// guard fences RF=1 uploads.
 	guard uploadGuard
-	// onFenced is called when guard finds that the whole broker is fenced.
+	// onFenced is called when guard finds that the broker is fenced.
 	onFenced func(error)
 }
 
-// uploadGuard rejects the RF=1 uploads of a fenced broker or leader.
+// uploadGuard rejects the RF=1 uploads of a fenced broker.
 type uploadGuard interface {
 	// Admit is called before the entries are written.
 	Admit(ctx context.Context, entries []*framev1.Entry) error
@@ -108,13 +108,13 @@ func (w *writers) Copy(ctx context.Context, sections []frame.Section, waited tim
 	return result, err
 }
 
-// copyUnreplicated stores RF=1 sections, and checks before and after the write that their leader is not fenced.
+// copyUnreplicated stores RF=1 sections, and checks before and after the write that their broker is not fenced.
 func (w *writers) copyUnreplicated(
 	ctx context.Context, sections []frame.Section, waited time.Duration,
 ) (combine.Result, error) {
 	var entries []*framev1.Entry
 	for _, s := range sections {
-		if s.Entry.GetRestorable() { // Recovery ignores other sections, so they need no fencing.
+		if s.Entry.GetRestorable() { // A restore ignores other sections, so they need no fencing.
 			entries = append(entries, s.Entry)
 		}
 	}

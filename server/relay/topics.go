@@ -177,7 +177,6 @@ var directRules = map[walbridgev1.TopicRule]explanation{
 	walbridgev1.TopicRule_TOPIC_RULE_UNSPECIFIED:    {"invalid routing configuration", "see the broker's log"},
 	walbridgev1.TopicRule_TOPIC_RULE_INTERNAL:       {"internal topic", "none: internal topics are always direct"},
 	walbridgev1.TopicRule_TOPIC_RULE_TOPIC_DISABLED: {"remote.wal.storage.enable=false", "set the topic configuration to true (with Strimzi, in the KafkaTopic)"},
-	walbridgev1.TopicRule_TOPIC_RULE_DURABLE_ACKS:   {"durable acks", "none: topics with durable acks are always direct"},
 	walbridgev1.TopicRule_TOPIC_RULE_NONE:           {"not selected", "if its clients tolerate the added latency, select the topic"},
 }
 

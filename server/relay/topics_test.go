@@ -15,7 +15,6 @@ func TestRoutesAreExplained(t *testing.T) {
 	for report, want := range map[string]string{
 		``:                                "invalid routing configuration",
 		`rule: TOPIC_RULE_INTERNAL`:       "internal topic",
-		`rule: TOPIC_RULE_DURABLE_ACKS`:   "durable acks",
 		`rule: TOPIC_RULE_TOPIC_DISABLED`: "remote.wal.storage.enable=false",
 		`rule: TOPIC_RULE_NONE leader_change_partitions: 1`:                               "not selected",
 		`rule: TOPIC_RULE_LISTED`:                                                         "no follower in another rack has the relay enabled",

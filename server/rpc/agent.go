@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,18 +17,20 @@ const (
 	// maxIneligible limits the ineligible partitions kept from a report, so that the status fits in one message. A
 	// partition is ineligible if it is selected for the backup but cannot be uploaded, as in a compacted topic.
 	maxIneligible = 1000
-	// maxReportAge is the longest gap between the reports of an agent with durable acks. After a longer gap, the status
-	// is marked as blocked, and the daemon counts as unhealthy.
+	// maxReportAge is the longest gap between the reports of an agent with synchronous partitions. After a longer gap, they
+	// count as stalled, and the daemon counts as unhealthy.
 	maxReportAge = time.Minute
 	// mismatchTTL is how long the status shows an identity mismatch. Agents report every 10 seconds.
 	mismatchTTL = time.Minute
 	// unsupportedTTL is how long the status shows unsupported features. The agent repeats them every 10 seconds, and
 	// sends no list if it has none. So only their expiry removes them from the status.
 	unsupportedTTL = 30 * time.Second
+	// syncFeature is the name of the synchronous backup among the unsupported features.
+	syncFeature = "synchronous backup"
 )
 
 // agentState holds what the broker's agent has last sent to [Service.ReportAgent]: its report, which is the status of the
-// backup and of durable acks, and its unsupported features.
+// backup, and its unsupported features.
 type agentState struct {
 	mu sync.Mutex
 	// report is the latest report, without its retention pins. It is nil until the agent has reported.
@@ -132,13 +135,23 @@ func (a *agentState) status() *walbridgev1.AgentStatus {
 	}
 	if a.report != nil {
 		st.Time = timestamppb.New(a.reportedAt)
-		hasBlockedPartitions := len(a.report.GetBlockedPartitions()) > 0
-		isReportOverdue := a.report.GetDurableAcks() && time.Since(a.reportedAt) > maxReportAge
-		st.Blocked = hasBlockedPartitions || isReportOverdue
+		synchronous := a.report.GetSyncPartitions()
+		isReportOverdue := len(synchronous) > 0 && time.Since(a.reportedAt) > maxReportAge
+		st.SyncStalled = isReportOverdue || slices.ContainsFunc(synchronous, (*walbridgev1.SyncPartition).GetStalled)
 	} else if st.IdentityMismatch == "" && len(st.UnsupportedFeatures) == 0 {
 		return nil
 	}
 	return st
+}
+
+// isSyncUnavailable reports whether the synchronous backup selects an ineligible topic, or cannot run on the broker.
+func isSyncUnavailable(s *walbridgev1.AgentStatus) bool {
+	for _, feature := range s.GetUnsupportedFeatures() {
+		if feature.GetName() == syncFeature && feature.GetEnabled() {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.GetReport().GetIneligiblePartitions(), (*walbridgev1.IneligiblePartition).GetSyncSelected)
 }
 
 // registerMetrics registers the gauges that expose the latest report. No gauge has a topic label.
@@ -160,16 +173,20 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 		locked(func() float64 { return float64(a.ineligibleCount) }))
 	gauge("unrestorable_partitions", "RF=1 partitions whose logs are not fully uploaded yet.",
 		locked(func() float64 { return float64(len(a.report.GetUnrestorable())) }))
-	gauge("blocked_partitions", "Partitions with durable acks that reject records.",
-		locked(func() float64 { return float64(len(a.report.GetBlockedPartitions())) }))
-	gauge("brokers_without_durable_acks", "Live brokers that lack this broker's durable acks, or select other topics for them.",
-		locked(func() float64 { return float64(len(a.report.GetBrokersWithoutDurableAcks())) }))
-	gauge("durable_acks", "1 if the agent reports that durable acks are enabled.", locked(func() float64 {
-		if a.report.GetDurableAcks() {
+	gauge("sync_partitions", "Leader partitions whose acks wait for the synchronous backup.",
+		locked(func() float64 { return float64(len(a.report.GetSyncPartitions())) }))
+	gauge("sync_stalled", "1 if the upload of a synchronous partition is stalled, so that its acks time out.", func() float64 {
+		if a.status().GetSyncStalled() {
 			return 1
 		}
 		return 0
-	}))
+	})
+	gauge("sync_unavailable", "1 if a topic is selected for the synchronous backup, but its acks do not wait for it.", func() float64 {
+		if isSyncUnavailable(a.status()) {
+			return 1
+		}
+		return 0
+	})
 	gauge("last_report_timestamp_seconds", "Unix time of the agent's last report, or 0.", locked(func() float64 {
 		if a.report == nil {
 			return 0

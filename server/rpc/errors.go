@@ -40,7 +40,6 @@ type statusMapping struct {
 var statusMappings = []statusMapping{
 	{errInvalid, codes.InvalidArgument, "INVALID"},
 	{backup.ErrFenced, codes.FailedPrecondition, "FENCED"},
-	{backup.ErrStaleLeader, codes.Aborted, "STALE_LEADER"},
 	{errIdentity, codes.FailedPrecondition, "IDENTITY"},
 	{errStopping, codes.Unavailable, "UNAVAILABLE"},
 	{errNotReady, codes.Unavailable, "UNAVAILABLE"},

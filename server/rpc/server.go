@@ -53,12 +53,6 @@ type Copier interface {
 	Stats() combine.Stats
 }
 
-// Recoverer implements ReadTails and CheckLeader of wal.proto. send is safe for concurrent use.
-type Recoverer interface {
-	Recover(ctx context.Context, logs []*walbridgev1.LocalLog, send func(*walbridgev1.ReadTailsResponse) error) error
-	CheckLeader(ctx context.Context, leader *walbridgev1.CheckLeaderRequest) error
-}
-
 // Bucket provides stored data and bucket health.
 type Bucket interface {
 	catalog.Store
@@ -93,9 +87,6 @@ type Store struct {
 	// PoolStatus describes the pre-warmed writers.
 	PoolStatus func() *walbridgev1.PoolStatus
 	GC         *gc.Collector
-	Recoverer  Recoverer
-	// OnFenced is called after a recovery has found that another host runs the broker.
-	OnFenced func(error)
 	// Missing returns the number of missing RF=1 objects by zone name.
 	Missing func() map[string]int
 }

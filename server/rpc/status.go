@@ -95,7 +95,8 @@ func hasProblem(r *walbridgev1.GetStatusResponse) bool {
 	agent := r.GetAgent()
 	return r.GetRelay().GetHealth().GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING ||
 		agent.GetIdentityMismatch() != "" ||
-		agent.GetBlocked() ||
+		agent.GetSyncStalled() ||
+		isSyncUnavailable(agent) ||
 		slices.ContainsFunc(agent.GetUnsupportedFeatures(), (*walbridgev1.UnsupportedFeature).GetEnabled) ||
 		r.GetGc().GetHaltReason() != "" ||
 		slices.ContainsFunc(r.GetZones(), isDown)

@@ -18,7 +18,7 @@ step-sizing:
 # The agent disables itself on a Kafka that it does not support.
 step-unsupported-kafka: brokers
 	$(call go-step,./integration/compat ./integration/harness/kafka,TestUnsupportedKafka TestUntestedKafka TestBrokenAgentJar \
-		TestUploadWithoutRelayHooks TestDurableAcksWithoutHooks TestZooKeeperMode TestStartupFailureIncludesLog)
+		TestUploadWithoutRelayHooks TestZooKeeperMode TestStartupFailureIncludesLog)
 
 # The GCS backend against an independent server.
 step-gcs: gcs-server
@@ -44,10 +44,10 @@ step-fuzz:
 step-simulate-%:
 	$(call command-step,tools/simulate $* $(call seeds-of,$*))
 
-# Simulated clusters with durable acks, on the newest Kafka and on the oldest that supports them.
-step-durable-simulations:
-	$(call command-step,tools/simulate $(lastword $(KAFKAS)) --check-replay durable-1-100 && \
-		tools/simulate $(firstword $(filter-out 3.%,$(KAFKAS))) durable-scenarios durable-101-120)
+# Simulated clusters with the synchronous backup, on the newest and on the oldest Kafka.
+step-sync-simulations:
+	$(call command-step,tools/simulate $(lastword $(KAFKAS)) --check-replay sync-1-100 && \
+		tools/simulate $(firstword $(KAFKAS)) sync-scenarios sync-101-120)
 
 # The report on stock brokers against the packet counters, before and after its client.rack action.
 # The report with agents on shared UUIDs, a wrong rack, a reassignment and a replay.
@@ -129,23 +129,9 @@ step-upload-oldest-kafka: brokers
 step-retention: brokers
 	$(call go-step,./integration/upload,TestRetention)
 
-# Durable acks after restarts, power failures and disk losses; fencing.
-step-recovery: brokers
-	$(call go-step,./integration/recovery,TestRecoveryAfterRestart TestPowerLoss TestEmptyDiskRecovery \
-		TestCommitWhilePartitionIsOffline TestFence)
-
-# Failover of partitions with durable acks.
-step-failover: brokers
-	$(call go-step,./integration/recovery,TestFailover TestFailbackInOneMetadataDelta TestFailoverOfExpiredTopic TestFailoverToFollower)
-
-# Restore from the buckets and the archive, with and without durable acks.
+# Restore from the buckets and the archive, with the synchronous and the asynchronous backup.
 step-restore: brokers
-	$(call go-step,./integration/recovery,TestRestore TestRestoreWithoutDurableAcks)
-
-# Durable acks under every fault, in random order.
-step-durability-chaos: ROUNDS = 2
-step-durability-chaos: brokers
-	$(call go-step,./integration/recovery,TestDurabilityChaos)
+	$(call go-step,./integration/recovery,TestRestore TestRestoreAfterAsyncBackup)
 
 # `make demo` with each store.
 step-demo: need-root brokers install-versitygw
@@ -178,8 +164,3 @@ step-nightly-relay-chaos: need-root ci-deps brokers install-librdkafka
 # Twelve real brokers against the scale simulation.
 step-nightly-twelve-brokers: need-root brokers bin/walbridge-x40
 	$(call go-step,./integration/relay,TestTwelveBrokers)
-
-# About an hour of faults with durable acks.
-step-nightly-durability-chaos: ROUNDS = 10
-step-nightly-durability-chaos: brokers
-	$(call go-step,./integration/recovery,TestDurabilityChaos)

@@ -3,12 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"sync"
-	"time"
+	"strconv"
 
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
@@ -17,32 +15,28 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/restore"
 	"github.com/walbridge/walbridge/server/backup/rf1/fence"
-	"github.com/walbridge/walbridge/server/backup/rf1/recovery"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/segment"
-	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // daemon is the state of one daemon process. Each operation's comment names its arguments and results.
 type daemon struct {
-	identity  frame.Identity
-	buckets   *buckets
-	guard     *fence.Guard
-	recoverer *recovery.Recoverer
+	identity frame.Identity
+	buckets  *buckets
+	guard    *fence.Guard
 	// entropy completes the names of objects.
 	entropy *rand.ChaCha8
 }
 
 func newDaemon(identity frame.Identity, shared *buckets) *daemon {
-	guard := fence.NewGuard(fence.Broker{Zones: shared, Cluster: cluster, ID: identity.BrokerID}, incarnation.Owner{})
-	opts := recovery.Options{Guard: guard, Store: shared, MaxOpenTime: time.Minute, Logger: slog.New(slog.DiscardHandler)}
+	guard := fence.NewGuard(fence.Broker{Zones: shared, Cluster: cluster, ID: identity.BrokerID})
 	return &daemon{
-		identity:  identity,
-		buckets:   shared,
-		guard:     guard,
-		recoverer: recovery.New(opts),
-		entropy:   rand.NewChaCha8([32]byte{}),
+		identity: identity,
+		buckets:  shared,
+		guard:    guard,
+		entropy:  rand.NewChaCha8([32]byte{}),
 	}
 }
 
@@ -52,12 +46,10 @@ func (d *daemon) execute(ctx context.Context, r request) (results [][]byte, err 
 		return d.write(ctx, r)
 	case "CONFIRM":
 		return nil, d.confirm(ctx, r)
-	case "CHECK_LEADER":
-		return nil, d.checkLeader(ctx, r)
 	case "FETCH":
 		return d.fetch(ctx, r)
-	case "RECOVER":
-		return d.recoverLogs(ctx, r)
+	case "EXPORT":
+		return d.export(ctx, r)
 	case "COLLECT":
 		return nil, d.collect(ctx, r)
 	default:
@@ -122,15 +114,6 @@ func (d *daemon) confirm(ctx context.Context, r request) error {
 	return d.guard.Confirm(ctx, header.GetEntries(), extent)
 }
 
-// checkLeader checks the fence for a CheckLeaderRequest.
-func (d *daemon) checkLeader(ctx context.Context, r request) error {
-	var check walbridgev1.CheckLeaderRequest
-	if err := proto.Unmarshal(r.arguments[0], &check); err != nil {
-		return err
-	}
-	return d.recoverer.CheckLeader(ctx, &check)
-}
-
 // fetch returns the whole section that a FetchLogSegmentRequest refers to.
 func (d *daemon) fetch(ctx context.Context, r request) (results [][]byte, err error) {
 	var fetch walbridgev1.FetchLogSegmentRequest
@@ -150,23 +133,25 @@ func (d *daemon) fetch(ctx context.Context, r request) (results [][]byte, err er
 	return results, err
 }
 
-// recoverLogs returns the ReadTailsResponses for a ReadTailsRequest. They are sorted by log, because the recovery of
-// several logs is concurrent.
-func (d *daemon) recoverLogs(ctx context.Context, r request) ([][]byte, error) {
-	var tails walbridgev1.ReadTailsRequest
-	if err := proto.Unmarshal(r.arguments[0], &tails); err != nil {
+// export reads partition 0 of a topic ID, like `walbridge backup export`, or like `restore` if the second argument is
+// "true". It returns the log end offset in decimal, and the record batches.
+func (d *daemon) export(ctx context.Context, r request) ([][]byte, error) {
+	topic, unreplicatedOnly := catalog.TopicID(r.arguments[0]), string(r.arguments[1]) == "true"
+	c := catalog.New(cluster, d.buckets, unreplicatedOnly, func(e *framev1.Entry) bool { return catalog.TopicID(e.GetTopicId()) == topic })
+	if err := c.Read(ctx); err != nil {
 		return nil, err
 	}
-	var mu sync.Mutex
-	byLog := make([][][]byte, len(tails.GetLogs()))
-	err := d.recoverer.Recover(ctx, tails.GetLogs(), func(response *walbridgev1.ReadTailsResponse) error {
-		result, err := proto.Marshal(response)
-		mu.Lock()
-		defer mu.Unlock()
-		byLog[response.GetLog()] = append(byLog[response.GetLog()], result)
-		return err
+	logs := restore.Logs(c)
+	if len(logs) == 0 {
+		logs = append(logs, restore.EmptyLog(catalog.Partition{}, c.Pins.Of(topic, 0)))
+	}
+	var batches []byte
+	selection := catalog.Selection{Log: &logs[0].Log, Range: logs[0].Offsets}
+	err := catalog.ReadBatches(ctx, d.buckets, []catalog.Selection{selection}, func(_ int, chunk catalog.Chunk) error {
+		batches = append(batches, chunk.Batches...)
+		return chunk.Lost
 	})
-	return slices.Concat(byLog...), err
+	return [][]byte{strconv.AppendInt(nil, logs[0].Plan().Next, 10), batches}, err
 }
 
 // collect stores RetentionPins, and then deletes frames that no pin retains. The real GC deletes them much later, and in no

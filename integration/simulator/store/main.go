@@ -1,4 +1,4 @@
-// Store runs the daemon's fencing, recovery and retention pins for the cluster simulator, on buckets in memory (ADR 35).
+// Store runs the daemon's fencing, retention pins and export for the cluster simulator, on buckets in memory (ADR 35).
 // The simulator decides when each step happens and whether it fails. This program only executes the steps, one at a time,
 // and its responses depend on nothing but the requests.
 //
@@ -8,7 +8,7 @@
 //	STATUS RESULT...
 //
 // BUCKETS is a bit mask of the buckets that the step reaches. Arguments and results are in base64. STATUS is OK,
-// STALE_LEADER, NOT_FOUND, or BUG for an error that no simulated fault can cause. The result of a failure is its message.
+// NOT_FOUND, or BUG for an error that no simulated fault can cause. The result of a failure is its message.
 package main
 
 import (
@@ -23,7 +23,6 @@ import (
 	"strings"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/server/backup"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
@@ -91,8 +90,6 @@ func statusOf(err error) string {
 	switch {
 	case err == nil:
 		return "OK"
-	case errors.Is(err, backup.ErrStaleLeader):
-		return "STALE_LEADER"
 	case errors.Is(err, backends.ErrNotFound):
 		return "NOT_FOUND"
 	default:

@@ -46,8 +46,6 @@ const (
 	TopicRule_TOPIC_RULE_LISTED TopicRule = 5
 	// No setting selects the topic.
 	TopicRule_TOPIC_RULE_NONE TopicRule = 6
-	// walbridge.durable.topics matches, which keeps the topic direct.
-	TopicRule_TOPIC_RULE_DURABLE_ACKS TopicRule = 7
 )
 
 // Enum value maps for TopicRule.
@@ -59,7 +57,6 @@ var (
 		3: "TOPIC_RULE_TOPIC_ENABLED",
 		5: "TOPIC_RULE_LISTED",
 		6: "TOPIC_RULE_NONE",
-		7: "TOPIC_RULE_DURABLE_ACKS",
 	}
 	TopicRule_value = map[string]int32{
 		"TOPIC_RULE_UNSPECIFIED":    0,
@@ -68,7 +65,6 @@ var (
 		"TOPIC_RULE_TOPIC_ENABLED":  3,
 		"TOPIC_RULE_LISTED":         5,
 		"TOPIC_RULE_NONE":           6,
-		"TOPIC_RULE_DURABLE_ACKS":   7,
 	}
 )
 
@@ -2587,15 +2583,14 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05reads\x18\x06 \x01(\x04R\x05reads\x12\x1d\n" +
 	"\n" +
-	"read_bytes\x18\a \x01(\x04R\treadBytes*\xc6\x01\n" +
+	"read_bytes\x18\a \x01(\x04R\treadBytes*\xaf\x01\n" +
 	"\tTopicRule\x12\x1a\n" +
 	"\x16TOPIC_RULE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13TOPIC_RULE_INTERNAL\x10\x01\x12\x1d\n" +
 	"\x19TOPIC_RULE_TOPIC_DISABLED\x10\x02\x12\x1c\n" +
 	"\x18TOPIC_RULE_TOPIC_ENABLED\x10\x03\x12\x15\n" +
 	"\x11TOPIC_RULE_LISTED\x10\x05\x12\x13\n" +
-	"\x0fTOPIC_RULE_NONE\x10\x06\x12\x1b\n" +
-	"\x17TOPIC_RULE_DURABLE_ACKS\x10\a2\xbd\x01\n" +
+	"\x0fTOPIC_RULE_NONE\x10\x06\"\x04\b\a\x10\a2\xbd\x01\n" +
 	"\fRelayService\x12J\n" +
 	"\aSession\x12\x1c.walbridge.v1.SessionRequest\x1a\x1d.walbridge.v1.SessionResponse(\x010\x01\x12a\n" +
 	"\x10FetchLogSegments\x12%.walbridge.v1.FetchLogSegmentsRequest\x1a&.walbridge.v1.FetchLogSegmentsResponseBX\n" +

@@ -1037,7 +1037,7 @@ func (x *ReportAgentRequest) GetUnsupportedFeatures() []*UnsupportedFeature {
 // UnsupportedFeature is a feature that the agent cannot provide on this broker.
 type UnsupportedFeature struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "relay", "produce pipelining", "backup" or "durable acks".
+	// "relay", "produce pipelining", "backup" or "synchronous backup".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Usually the Kafka version and the first hook that does not match it.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -1150,15 +1150,11 @@ type AgentReport struct {
 	// Selected RF=1 partitions, as topic-partition, whose logs are not fully uploaded yet. A disk loss now would lose
 	// some of their records. At most 1,000.
 	Unrestorable []string `protobuf:"bytes,8,rep,name=unrestorable,proto3" json:"unrestorable,omitempty"`
-	// Whether walbridge.durable.topics is set.
-	DurableAcks bool `protobuf:"varint,50,opt,name=durable_acks,json=durableAcks,proto3" json:"durable_acks,omitempty"`
-	// The leader partitions with durable acks that reject records. At most 1,000.
-	BlockedPartitions []*BlockedPartition `protobuf:"bytes,51,rep,name=blocked_partitions,json=blockedPartitions,proto3" json:"blocked_partitions,omitempty"`
-	// The unfenced brokers that lack the agent, or whose walbridge.durable.topics differs from this broker's, ascending.
-	// It is empty if this broker has no durable acks.
-	BrokersWithoutDurableAcks []int32 `protobuf:"varint,60,rep,packed,name=brokers_without_durable_acks,json=brokersWithoutDurableAcks,proto3" json:"brokers_without_durable_acks,omitempty"`
-	unknownFields             protoimpl.UnknownFields
-	sizeCache                 protoimpl.SizeCache
+	// The leader partitions that walbridge.backup.sync.topics selects, except the ineligible ones. At most 1,000; the
+	// stalled ones come first.
+	SyncPartitions []*SyncPartition `protobuf:"bytes,9,rep,name=sync_partitions,json=syncPartitions,proto3" json:"sync_partitions,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *AgentReport) Reset() {
@@ -1240,57 +1236,40 @@ func (x *AgentReport) GetUnrestorable() []string {
 	return nil
 }
 
-func (x *AgentReport) GetDurableAcks() bool {
+func (x *AgentReport) GetSyncPartitions() []*SyncPartition {
 	if x != nil {
-		return x.DurableAcks
-	}
-	return false
-}
-
-func (x *AgentReport) GetBlockedPartitions() []*BlockedPartition {
-	if x != nil {
-		return x.BlockedPartitions
+		return x.SyncPartitions
 	}
 	return nil
 }
 
-func (x *AgentReport) GetBrokersWithoutDurableAcks() []int32 {
-	if x != nil {
-		return x.BrokersWithoutDurableAcks
-	}
-	return nil
-}
-
-// BlockedPartition is a partition with durable acks that rejects records.
-type BlockedPartition struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Topic       string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	Partition   int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	LeaderEpoch int32                  `protobuf:"varint,3,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
-	// The local log's end offset, which shows the progress of the recovery.
-	LogEndOffset int64 `protobuf:"varint,4,opt,name=log_end_offset,json=logEndOffset,proto3" json:"log_end_offset,omitempty"`
-	// The reason. It is empty while a recovery runs that has not failed.
-	Error string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
-	// Whether the recovery continues only if an operator accepts the loss that `error` describes.
-	DataLoss      bool `protobuf:"varint,6,opt,name=data_loss,json=dataLoss,proto3" json:"data_loss,omitempty"`
+// SyncPartition is a partition whose high watermark waits for the backup.
+type SyncPartition struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Whether it has uncommitted records, and its upload is not running or has stored nothing for five seconds.
+	Stalled bool `protobuf:"varint,3,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	// Whether it has RF=1 without flush.messages=1, so that a power loss can remove acknowledged records from its log.
+	LacksFlush    bool `protobuf:"varint,4,opt,name=lacks_flush,json=lacksFlush,proto3" json:"lacks_flush,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *BlockedPartition) Reset() {
-	*x = BlockedPartition{}
+func (x *SyncPartition) Reset() {
+	*x = SyncPartition{}
 	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *BlockedPartition) String() string {
+func (x *SyncPartition) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*BlockedPartition) ProtoMessage() {}
+func (*SyncPartition) ProtoMessage() {}
 
-func (x *BlockedPartition) ProtoReflect() protoreflect.Message {
+func (x *SyncPartition) ProtoReflect() protoreflect.Message {
 	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1302,49 +1281,35 @@ func (x *BlockedPartition) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use BlockedPartition.ProtoReflect.Descriptor instead.
-func (*BlockedPartition) Descriptor() ([]byte, []int) {
+// Deprecated: Use SyncPartition.ProtoReflect.Descriptor instead.
+func (*SyncPartition) Descriptor() ([]byte, []int) {
 	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{16}
 }
 
-func (x *BlockedPartition) GetTopic() string {
+func (x *SyncPartition) GetTopic() string {
 	if x != nil {
 		return x.Topic
 	}
 	return ""
 }
 
-func (x *BlockedPartition) GetPartition() int32 {
+func (x *SyncPartition) GetPartition() int32 {
 	if x != nil {
 		return x.Partition
 	}
 	return 0
 }
 
-func (x *BlockedPartition) GetLeaderEpoch() int32 {
+func (x *SyncPartition) GetStalled() bool {
 	if x != nil {
-		return x.LeaderEpoch
+		return x.Stalled
 	}
-	return 0
+	return false
 }
 
-func (x *BlockedPartition) GetLogEndOffset() int64 {
+func (x *SyncPartition) GetLacksFlush() bool {
 	if x != nil {
-		return x.LogEndOffset
-	}
-	return 0
-}
-
-func (x *BlockedPartition) GetError() string {
-	if x != nil {
-		return x.Error
-	}
-	return ""
-}
-
-func (x *BlockedPartition) GetDataLoss() bool {
-	if x != nil {
-		return x.DataLoss
+		return x.LacksFlush
 	}
 	return false
 }
@@ -1352,7 +1317,7 @@ func (x *BlockedPartition) GetDataLoss() bool {
 // RetentionPins tells GC which RF=1 records are still needed.
 type RetentionPins struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The partitions that the broker leads, except those under recovery.
+	// The partitions that the broker leads.
 	Partitions []*v1.Pin `protobuf:"bytes,65,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// The topics that the agent has seen in the cluster's metadata, and that have been gone for ten minutes.
 	DeletedTopicIds [][]byte `protobuf:"bytes,66,rep,name=deleted_topic_ids,json=deletedTopicIds,proto3" json:"deleted_topic_ids,omitempty"`
@@ -1415,10 +1380,12 @@ func (x *RetentionPins) GetLiveBrokers() []int32 {
 
 // IneligiblePartition is a partition that cannot be uploaded, or a whole topic if `partition` is unset.
 type IneligiblePartition struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Topic         string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	Partition     *int32                 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition *int32                 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	Reason    string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Whether walbridge.backup.sync.topics selects the topic. Its acks do not wait for the backup nevertheless.
+	SyncSelected  bool `protobuf:"varint,4,opt,name=sync_selected,json=syncSelected,proto3" json:"sync_selected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1474,6 +1441,13 @@ func (x *IneligiblePartition) GetReason() string {
 	return ""
 }
 
+func (x *IneligiblePartition) GetSyncSelected() bool {
+	if x != nil {
+		return x.SyncSelected
+	}
+	return false
+}
+
 // AgentStatus is the last report of the broker's agent.
 type AgentStatus struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1483,9 +1457,9 @@ type AgentStatus struct {
 	// Set if the daemon rejected a broker with a different cluster id or broker id in the last minute, or if the broker's
 	// rack contradicts the daemon's local zone.
 	IdentityMismatch string `protobuf:"bytes,3,opt,name=identity_mismatch,json=identityMismatch,proto3" json:"identity_mismatch,omitempty"`
-	// Whether partitions with durable acks reject records. It is true if the report lists blocked partitions, or if an
-	// agent with durable acks has not reported for a minute. An agent stops reporting when its upload is disabled.
-	Blocked bool `protobuf:"varint,50,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// Whether acks wait in vain for the synchronous backup: the report lists a stalled partition, or it lists synchronous
+	// partitions and is over a minute old.
+	SyncStalled bool `protobuf:"varint,4,opt,name=sync_stalled,json=syncStalled,proto3" json:"sync_stalled,omitempty"`
 	// The unsupported features, if the agent has reported them in the last 30 seconds.
 	UnsupportedFeatures []*UnsupportedFeature `protobuf:"bytes,70,rep,name=unsupported_features,json=unsupportedFeatures,proto3" json:"unsupported_features,omitempty"`
 	unknownFields       protoimpl.UnknownFields
@@ -1543,9 +1517,9 @@ func (x *AgentStatus) GetIdentityMismatch() string {
 	return ""
 }
 
-func (x *AgentStatus) GetBlocked() bool {
+func (x *AgentStatus) GetSyncStalled() bool {
 	if x != nil {
-		return x.Blocked
+		return x.SyncStalled
 	}
 	return false
 }
@@ -1692,594 +1666,6 @@ func (x *RunGCResponse) GetBrokerId() int32 {
 	return 0
 }
 
-type ReadTailsRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// cluster_id and broker_id must match the daemon's identity. Otherwise the call fails with FAILED_PRECONDITION.
-	ClusterId     string      `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	BrokerId      int32       `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
-	Logs          []*LocalLog `protobuf:"bytes,4,rep,name=logs,proto3" json:"logs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ReadTailsRequest) Reset() {
-	*x = ReadTailsRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReadTailsRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReadTailsRequest) ProtoMessage() {}
-
-func (x *ReadTailsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReadTailsRequest.ProtoReflect.Descriptor instead.
-func (*ReadTailsRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
-}
-
-func (x *ReadTailsRequest) GetClusterId() string {
-	if x != nil {
-		return x.ClusterId
-	}
-	return ""
-}
-
-func (x *ReadTailsRequest) GetBrokerId() int32 {
-	if x != nil {
-		return x.BrokerId
-	}
-	return 0
-}
-
-func (x *ReadTailsRequest) GetLogs() []*LocalLog {
-	if x != nil {
-		return x.Logs
-	}
-	return nil
-}
-
-// LocalLog describes a partition's log on the broker's disk.
-type LocalLog struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Kafka's topic id, 16 bytes.
-	TopicId   []byte `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
-	Partition int32  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// The leader epoch history, ascending.
-	Lineage []*v1.EpochStart `protobuf:"bytes,3,rep,name=lineage,proto3" json:"lineage,omitempty"`
-	// The log end offset, exclusive.
-	EndOffset int64 `protobuf:"varint,4,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
-	// The first offset that must be in object storage.
-	StartOffset int64 `protobuf:"varint,5,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
-	// The leader epoch in which the broker leads the partition.
-	LeaderEpoch int32 `protobuf:"varint,50,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
-	// The epoch of the broker's current registration.
-	BrokerEpoch   int64 `protobuf:"varint,51,opt,name=broker_epoch,json=brokerEpoch,proto3" json:"broker_epoch,omitempty"`
-	HighWatermark int64 `protobuf:"varint,52,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
-	// The offsets that are missing between the log's segments, ascending.
-	Gaps []*OffsetRange `protobuf:"bytes,53,rep,name=gaps,proto3" json:"gaps,omitempty"`
-	// Limits the objects that are read. If unset, they are all read.
-	Checkpoint *UploadCheckpoint `protobuf:"bytes,54,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// Whether an operator has accepted the loss of committed records in this leader epoch.
-	AcceptLoss    bool `protobuf:"varint,55,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LocalLog) Reset() {
-	*x = LocalLog{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LocalLog) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LocalLog) ProtoMessage() {}
-
-func (x *LocalLog) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LocalLog.ProtoReflect.Descriptor instead.
-func (*LocalLog) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
-}
-
-func (x *LocalLog) GetTopicId() []byte {
-	if x != nil {
-		return x.TopicId
-	}
-	return nil
-}
-
-func (x *LocalLog) GetPartition() int32 {
-	if x != nil {
-		return x.Partition
-	}
-	return 0
-}
-
-func (x *LocalLog) GetLineage() []*v1.EpochStart {
-	if x != nil {
-		return x.Lineage
-	}
-	return nil
-}
-
-func (x *LocalLog) GetEndOffset() int64 {
-	if x != nil {
-		return x.EndOffset
-	}
-	return 0
-}
-
-func (x *LocalLog) GetStartOffset() int64 {
-	if x != nil {
-		return x.StartOffset
-	}
-	return 0
-}
-
-func (x *LocalLog) GetLeaderEpoch() int32 {
-	if x != nil {
-		return x.LeaderEpoch
-	}
-	return 0
-}
-
-func (x *LocalLog) GetBrokerEpoch() int64 {
-	if x != nil {
-		return x.BrokerEpoch
-	}
-	return 0
-}
-
-func (x *LocalLog) GetHighWatermark() int64 {
-	if x != nil {
-		return x.HighWatermark
-	}
-	return 0
-}
-
-func (x *LocalLog) GetGaps() []*OffsetRange {
-	if x != nil {
-		return x.Gaps
-	}
-	return nil
-}
-
-func (x *LocalLog) GetCheckpoint() *UploadCheckpoint {
-	if x != nil {
-		return x.Checkpoint
-	}
-	return nil
-}
-
-func (x *LocalLog) GetAcceptLoss() bool {
-	if x != nil {
-		return x.AcceptLoss
-	}
-	return false
-}
-
-// OffsetRange is a range of offsets; both ends are inclusive.
-type OffsetRange struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	First         int64                  `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
-	Last          int64                  `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *OffsetRange) Reset() {
-	*x = OffsetRange{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *OffsetRange) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*OffsetRange) ProtoMessage() {}
-
-func (x *OffsetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use OffsetRange.ProtoReflect.Descriptor instead.
-func (*OffsetRange) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
-}
-
-func (x *OffsetRange) GetFirst() int64 {
-	if x != nil {
-		return x.First
-	}
-	return 0
-}
-
-func (x *OffsetRange) GetLast() int64 {
-	if x != nil {
-		return x.Last
-	}
-	return 0
-}
-
-// UploadCheckpoint is the last known progress of this broker's RF=1 upload of a partition.
-type UploadCheckpoint struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The leader epoch of that upload.
-	LeaderEpoch int32 `protobuf:"varint,1,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
-	// The broker epoch of that upload.
-	BrokerEpoch int64 `protobuf:"varint,2,opt,name=broker_epoch,json=brokerEpoch,proto3" json:"broker_epoch,omitempty"`
-	// The log was durable from its start up to this offset, exclusive.
-	EndOffset int64 `protobuf:"varint,3,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
-	// The local log still matches the uploaded log up to this offset, exclusive.
-	MatchingEndOffset int64 `protobuf:"varint,4,opt,name=matching_end_offset,json=matchingEndOffset,proto3" json:"matching_end_offset,omitempty"`
-	// An extent that was written before the checkpoint.
-	Extent        []byte `protobuf:"bytes,5,opt,name=extent,proto3" json:"extent,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *UploadCheckpoint) Reset() {
-	*x = UploadCheckpoint{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *UploadCheckpoint) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*UploadCheckpoint) ProtoMessage() {}
-
-func (x *UploadCheckpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use UploadCheckpoint.ProtoReflect.Descriptor instead.
-func (*UploadCheckpoint) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
-}
-
-func (x *UploadCheckpoint) GetLeaderEpoch() int32 {
-	if x != nil {
-		return x.LeaderEpoch
-	}
-	return 0
-}
-
-func (x *UploadCheckpoint) GetBrokerEpoch() int64 {
-	if x != nil {
-		return x.BrokerEpoch
-	}
-	return 0
-}
-
-func (x *UploadCheckpoint) GetEndOffset() int64 {
-	if x != nil {
-		return x.EndOffset
-	}
-	return 0
-}
-
-func (x *UploadCheckpoint) GetMatchingEndOffset() int64 {
-	if x != nil {
-		return x.MatchingEndOffset
-	}
-	return 0
-}
-
-func (x *UploadCheckpoint) GetExtent() []byte {
-	if x != nil {
-		return x.Extent
-	}
-	return nil
-}
-
-// ReadTailsResponse is a keepalive, or one step in the recovery of one log.
-type ReadTailsResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// An index into ReadTailsRequest.logs.
-	Log uint32 `protobuf:"varint,1,opt,name=log,proto3" json:"log,omitempty"`
-	// Truncate the log to this offset. It is set in the first response for a log that must change.
-	StartOffset *int64 `protobuf:"varint,2,opt,name=start_offset,json=startOffset,proto3,oneof" json:"start_offset,omitempty"`
-	// With start_offset: delete the whole log instead, and start it at that offset.
-	Restart bool `protobuf:"varint,50,opt,name=restart,proto3" json:"restart,omitempty"`
-	// Bytes of record batches to append. A batch can span several messages.
-	Chunk []byte `protobuf:"bytes,3,opt,name=chunk,proto3" json:"chunk,omitempty"`
-	// CRC-32C of chunk.
-	Crc32C uint32 `protobuf:"fixed32,4,opt,name=crc32c,proto3" json:"crc32c,omitempty"`
-	// Set in a message without other fields, every ten seconds, because a scan of the buckets can take hours.
-	Keepalive bool `protobuf:"varint,6,opt,name=keepalive,proto3" json:"keepalive,omitempty"`
-	// The log cannot be recovered now. Other logs are unaffected.
-	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
-	// With error: committed records are missing, so only accept_loss can complete the recovery.
-	DataLoss bool `protobuf:"varint,51,opt,name=data_loss,json=dataLoss,proto3" json:"data_loss,omitempty"`
-	// The log is recovered.
-	Done bool `protobuf:"varint,52,opt,name=done,proto3" json:"done,omitempty"`
-	// With done: the log's offsets that are in a quorum of buckets and need no upload, ascending.
-	Durable []*OffsetRange `protobuf:"bytes,53,rep,name=durable,proto3" json:"durable,omitempty"`
-	// With done: an earlier leader has deleted the records below this offset, so delete them from the log too.
-	LogStartOffset int64 `protobuf:"varint,54,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
-}
-
-func (x *ReadTailsResponse) Reset() {
-	*x = ReadTailsResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReadTailsResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReadTailsResponse) ProtoMessage() {}
-
-func (x *ReadTailsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReadTailsResponse.ProtoReflect.Descriptor instead.
-func (*ReadTailsResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
-}
-
-func (x *ReadTailsResponse) GetLog() uint32 {
-	if x != nil {
-		return x.Log
-	}
-	return 0
-}
-
-func (x *ReadTailsResponse) GetStartOffset() int64 {
-	if x != nil && x.StartOffset != nil {
-		return *x.StartOffset
-	}
-	return 0
-}
-
-func (x *ReadTailsResponse) GetRestart() bool {
-	if x != nil {
-		return x.Restart
-	}
-	return false
-}
-
-func (x *ReadTailsResponse) GetChunk() []byte {
-	if x != nil {
-		return x.Chunk
-	}
-	return nil
-}
-
-func (x *ReadTailsResponse) GetCrc32C() uint32 {
-	if x != nil {
-		return x.Crc32C
-	}
-	return 0
-}
-
-func (x *ReadTailsResponse) GetKeepalive() bool {
-	if x != nil {
-		return x.Keepalive
-	}
-	return false
-}
-
-func (x *ReadTailsResponse) GetError() string {
-	if x != nil {
-		return x.Error
-	}
-	return ""
-}
-
-func (x *ReadTailsResponse) GetDataLoss() bool {
-	if x != nil {
-		return x.DataLoss
-	}
-	return false
-}
-
-func (x *ReadTailsResponse) GetDone() bool {
-	if x != nil {
-		return x.Done
-	}
-	return false
-}
-
-func (x *ReadTailsResponse) GetDurable() []*OffsetRange {
-	if x != nil {
-		return x.Durable
-	}
-	return nil
-}
-
-func (x *ReadTailsResponse) GetLogStartOffset() int64 {
-	if x != nil {
-		return x.LogStartOffset
-	}
-	return 0
-}
-
-type CheckLeaderRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// cluster_id and broker_id must match the daemon's identity. Otherwise the call fails with FAILED_PRECONDITION.
-	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	BrokerId  int32  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
-	// The remaining fields are as in LocalLog.
-	TopicId       []byte `protobuf:"bytes,3,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
-	Partition     int32  `protobuf:"varint,4,opt,name=partition,proto3" json:"partition,omitempty"`
-	LeaderEpoch   int32  `protobuf:"varint,5,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
-	BrokerEpoch   int64  `protobuf:"varint,6,opt,name=broker_epoch,json=brokerEpoch,proto3" json:"broker_epoch,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CheckLeaderRequest) Reset() {
-	*x = CheckLeaderRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CheckLeaderRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CheckLeaderRequest) ProtoMessage() {}
-
-func (x *CheckLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CheckLeaderRequest.ProtoReflect.Descriptor instead.
-func (*CheckLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
-}
-
-func (x *CheckLeaderRequest) GetClusterId() string {
-	if x != nil {
-		return x.ClusterId
-	}
-	return ""
-}
-
-func (x *CheckLeaderRequest) GetBrokerId() int32 {
-	if x != nil {
-		return x.BrokerId
-	}
-	return 0
-}
-
-func (x *CheckLeaderRequest) GetTopicId() []byte {
-	if x != nil {
-		return x.TopicId
-	}
-	return nil
-}
-
-func (x *CheckLeaderRequest) GetPartition() int32 {
-	if x != nil {
-		return x.Partition
-	}
-	return 0
-}
-
-func (x *CheckLeaderRequest) GetLeaderEpoch() int32 {
-	if x != nil {
-		return x.LeaderEpoch
-	}
-	return 0
-}
-
-func (x *CheckLeaderRequest) GetBrokerEpoch() int64 {
-	if x != nil {
-		return x.BrokerEpoch
-	}
-	return 0
-}
-
-type CheckLeaderResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CheckLeaderResponse) Reset() {
-	*x = CheckLeaderResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CheckLeaderResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CheckLeaderResponse) ProtoMessage() {}
-
-func (x *CheckLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CheckLeaderResponse.ProtoReflect.Descriptor instead.
-func (*CheckLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
-}
-
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the response should include RelayStatus.topics.
@@ -2290,7 +1676,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +1688,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +1701,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetStatusRequest) GetTopics() bool {
@@ -2336,8 +1722,8 @@ type GetStatusResponse struct {
 	Incarnation uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Started     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=started,proto3" json:"started,omitempty"`
 	Uptime      *durationpb.Duration   `protobuf:"bytes,6,opt,name=uptime,proto3" json:"uptime,omitempty"`
-	// True if the daemon is ready, all buckets are healthy, GC is not halted, there is no identity mismatch, no
-	// partition is blocked, and the relay is not failing.
+	// True if the daemon is ready, all buckets are healthy, GC is not halted, there is no identity mismatch, the
+	// synchronous backup has no problem, and the relay is not failing.
 	Healthy bool          `protobuf:"varint,7,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	Zones   []*ZoneStatus `protobuf:"bytes,8,rep,name=zones,proto3" json:"zones,omitempty"`
 	// The number of buckets that must store a frame before it is acknowledged.
@@ -2371,7 +1757,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +1769,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2396,7 +1782,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{30}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetStatusResponse) GetVersion() string {
@@ -2575,7 +1961,7 @@ type GCStatus struct {
 
 func (x *GCStatus) Reset() {
 	*x = GCStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2587,7 +1973,7 @@ func (x *GCStatus) String() string {
 func (*GCStatus) ProtoMessage() {}
 
 func (x *GCStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2600,7 +1986,7 @@ func (x *GCStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCStatus.ProtoReflect.Descriptor instead.
 func (*GCStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{31}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GCStatus) GetRetention() *durationpb.Duration {
@@ -2644,7 +2030,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +2042,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +2055,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{32}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ArchiveStatus) GetPendingWindows() uint32 {
@@ -2702,7 +2088,7 @@ type GCZoneStatus struct {
 
 func (x *GCZoneStatus) Reset() {
 	*x = GCZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2714,7 +2100,7 @@ func (x *GCZoneStatus) String() string {
 func (*GCZoneStatus) ProtoMessage() {}
 
 func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2727,7 +2113,7 @@ func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCZoneStatus.ProtoReflect.Descriptor instead.
 func (*GCZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{33}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GCZoneStatus) GetName() string {
@@ -2778,7 +2164,7 @@ type PoolStatus struct {
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2790,7 +2176,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2803,7 +2189,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{34}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PoolStatus) GetReady() uint32 {
@@ -2868,7 +2254,7 @@ type WriterStatus struct {
 
 func (x *WriterStatus) Reset() {
 	*x = WriterStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[35]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2880,7 +2266,7 @@ func (x *WriterStatus) String() string {
 func (*WriterStatus) ProtoMessage() {}
 
 func (x *WriterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[35]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2893,7 +2279,7 @@ func (x *WriterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterStatus.ProtoReflect.Descriptor instead.
 func (*WriterStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{35}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WriterStatus) GetWriters() uint32 {
@@ -2939,7 +2325,7 @@ type ZoneStatus struct {
 
 func (x *ZoneStatus) Reset() {
 	*x = ZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[36]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2951,7 +2337,7 @@ func (x *ZoneStatus) String() string {
 func (*ZoneStatus) ProtoMessage() {}
 
 func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[36]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2964,7 +2350,7 @@ func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneStatus.ProtoReflect.Descriptor instead.
 func (*ZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{36}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ZoneStatus) GetName() string {
@@ -3100,7 +2486,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
 	"\aenabled\x18\x03 \x01(\bR\aenabled\"\x15\n" +
-	"\x13ReportAgentResponse\"\x91\x04\n" +
+	"\x13ReportAgentResponse\"\xb6\x03\n" +
 	"\vAgentReport\x12#\n" +
 	"\ragent_version\x18\x01 \x01(\tR\fagentVersion\x12#\n" +
 	"\rkafka_version\x18\x02 \x01(\tR\fkafkaVersion\x12\x1e\n" +
@@ -3111,35 +2497,33 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"lagRecords\x12V\n" +
 	"\x15ineligible_partitions\x18\x06 \x03(\v2!.walbridge.v1.IneligiblePartitionR\x14ineligiblePartitions\x12B\n" +
 	"\x0eretention_pins\x18\a \x01(\v2\x1b.walbridge.v1.RetentionPinsR\rretentionPins\x12\"\n" +
-	"\funrestorable\x18\b \x03(\tR\funrestorable\x12!\n" +
-	"\fdurable_acks\x182 \x01(\bR\vdurableAcks\x12M\n" +
-	"\x12blocked_partitions\x183 \x03(\v2\x1e.walbridge.v1.BlockedPartitionR\x11blockedPartitions\x12?\n" +
-	"\x1cbrokers_without_durable_acks\x18< \x03(\x05R\x19brokersWithoutDurableAcksJ\x04\b\x03\x10\x04\"\xc2\x01\n" +
-	"\x10BlockedPartition\x12\x14\n" +
+	"\funrestorable\x18\b \x03(\tR\funrestorable\x12D\n" +
+	"\x0fsync_partitions\x18\t \x03(\v2\x1b.walbridge.v1.SyncPartitionR\x0esyncPartitionsJ\x04\b\x03\x10\x04J\x04\b2\x103J\x04\b3\x104J\x04\b<\x10=\"~\n" +
+	"\rSyncPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
-	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
-	"\fleader_epoch\x18\x03 \x01(\x05R\vleaderEpoch\x12$\n" +
-	"\x0elog_end_offset\x18\x04 \x01(\x03R\flogEndOffset\x12\x14\n" +
-	"\x05error\x18\x05 \x01(\tR\x05error\x12\x1b\n" +
-	"\tdata_loss\x18\x06 \x01(\bR\bdataLoss\"\xc0\x01\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x18\n" +
+	"\astalled\x18\x03 \x01(\bR\astalled\x12\x1f\n" +
+	"\vlacks_flush\x18\x04 \x01(\bR\n" +
+	"lacksFlush\"\xc0\x01\n" +
 	"\rRetentionPins\x127\n" +
 	"\n" +
 	"partitions\x18A \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
 	"partitions\x12*\n" +
 	"\x11deleted_topic_ids\x18B \x03(\fR\x0fdeletedTopicIds\x12!\n" +
-	"\flive_brokers\x18C \x03(\x05R\vliveBrokersJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03R\roldest_extentR\ffirst_extent\"t\n" +
+	"\flive_brokers\x18C \x03(\x05R\vliveBrokersJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03R\roldest_extentR\ffirst_extent\"\x99\x01\n" +
 	"\x13IneligiblePartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12!\n" +
 	"\tpartition\x18\x02 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reasonB\f\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12#\n" +
+	"\rsync_selected\x18\x04 \x01(\bR\fsyncSelectedB\f\n" +
 	"\n" +
-	"_partition\"\x8c\x02\n" +
+	"_partition\"\x9b\x02\n" +
 	"\vAgentStatus\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12+\n" +
-	"\x11identity_mismatch\x18\x03 \x01(\tR\x10identityMismatch\x12\x18\n" +
-	"\ablocked\x182 \x01(\bR\ablocked\x12S\n" +
-	"\x14unsupported_features\x18F \x03(\v2 .walbridge.v1.UnsupportedFeatureR\x13unsupportedFeatures\"'\n" +
+	"\x11identity_mismatch\x18\x03 \x01(\tR\x10identityMismatch\x12!\n" +
+	"\fsync_stalled\x18\x04 \x01(\bR\vsyncStalled\x12S\n" +
+	"\x14unsupported_features\x18F \x03(\v2 .walbridge.v1.UnsupportedFeatureR\x13unsupportedFeaturesJ\x04\b2\x103\"'\n" +
 	"\fRunGCRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xc8\x01\n" +
 	"\rRunGCResponse\x12 \n" +
@@ -3148,60 +2532,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x18\n" +
 	"\aexpired\x18\x04 \x01(\bR\aexpired\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1b\n" +
-	"\tbroker_id\x18A \x01(\x05R\bbrokerId\"\x8f\x01\n" +
-	"\x10ReadTailsRequest\x12\x1d\n" +
-	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
-	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12*\n" +
-	"\x04logs\x18\x04 \x03(\v2\x16.walbridge.v1.LocalLogR\x04logsJ\x04\b\x03\x10\x04R\roldest_extent\"\xc2\x03\n" +
-	"\bLocalLog\x12\x19\n" +
-	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
-	"\tpartition\x18\x02 \x01(\x05R\tpartition\x128\n" +
-	"\alineage\x18\x03 \x03(\v2\x1e.walbridge.frame.v1.EpochStartR\alineage\x12\x1d\n" +
-	"\n" +
-	"end_offset\x18\x04 \x01(\x03R\tendOffset\x12!\n" +
-	"\fstart_offset\x18\x05 \x01(\x03R\vstartOffset\x12!\n" +
-	"\fleader_epoch\x182 \x01(\x05R\vleaderEpoch\x12!\n" +
-	"\fbroker_epoch\x183 \x01(\x03R\vbrokerEpoch\x12%\n" +
-	"\x0ehigh_watermark\x184 \x01(\x03R\rhighWatermark\x12-\n" +
-	"\x04gaps\x185 \x03(\v2\x19.walbridge.v1.OffsetRangeR\x04gaps\x12>\n" +
-	"\n" +
-	"checkpoint\x186 \x01(\v2\x1e.walbridge.v1.UploadCheckpointR\n" +
-	"checkpoint\x12\x1f\n" +
-	"\vaccept_loss\x187 \x01(\bR\n" +
-	"acceptLossJ\x04\b8\x10<\"7\n" +
-	"\vOffsetRange\x12\x14\n" +
-	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
-	"\x04last\x18\x02 \x01(\x03R\x04last\"\xbf\x01\n" +
-	"\x10UploadCheckpoint\x12!\n" +
-	"\fleader_epoch\x18\x01 \x01(\x05R\vleaderEpoch\x12!\n" +
-	"\fbroker_epoch\x18\x02 \x01(\x03R\vbrokerEpoch\x12\x1d\n" +
-	"\n" +
-	"end_offset\x18\x03 \x01(\x03R\tendOffset\x12.\n" +
-	"\x13matching_end_offset\x18\x04 \x01(\x03R\x11matchingEndOffset\x12\x16\n" +
-	"\x06extent\x18\x05 \x01(\fR\x06extent\"\x84\x03\n" +
-	"\x11ReadTailsResponse\x12\x10\n" +
-	"\x03log\x18\x01 \x01(\rR\x03log\x12&\n" +
-	"\fstart_offset\x18\x02 \x01(\x03H\x00R\vstartOffset\x88\x01\x01\x12\x18\n" +
-	"\arestart\x182 \x01(\bR\arestart\x12\x14\n" +
-	"\x05chunk\x18\x03 \x01(\fR\x05chunk\x12\x16\n" +
-	"\x06crc32c\x18\x04 \x01(\aR\x06crc32c\x12\x1c\n" +
-	"\tkeepalive\x18\x06 \x01(\bR\tkeepalive\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05error\x12\x1b\n" +
-	"\tdata_loss\x183 \x01(\bR\bdataLoss\x12\x12\n" +
-	"\x04done\x184 \x01(\bR\x04done\x123\n" +
-	"\adurable\x185 \x03(\v2\x19.walbridge.v1.OffsetRangeR\adurable\x12(\n" +
-	"\x10log_start_offset\x186 \x01(\x03R\x0elogStartOffsetB\x0f\n" +
-	"\r_start_offsetJ\x04\b\x05\x10\x06R\x12durable_end_offset\"\xcf\x01\n" +
-	"\x12CheckLeaderRequest\x12\x1d\n" +
-	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
-	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12\x19\n" +
-	"\btopic_id\x18\x03 \x01(\fR\atopicId\x12\x1c\n" +
-	"\tpartition\x18\x04 \x01(\x05R\tpartition\x12!\n" +
-	"\fleader_epoch\x18\x05 \x01(\x05R\vleaderEpoch\x12!\n" +
-	"\fbroker_epoch\x18\x06 \x01(\x03R\vbrokerEpoch\"\x15\n" +
-	"\x13CheckLeaderResponse\"*\n" +
+	"\tbroker_id\x18A \x01(\x05R\bbrokerId\"*\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\bR\x06topics\"\x98\a\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
@@ -3281,16 +2612,14 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\tZoneState\x12\x1a\n" +
 	"\x16ZONE_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12ZONE_STATE_HEALTHY\x10\x01\x12\x13\n" +
-	"\x0fZONE_STATE_DOWN\x10\x022\xd4\x05\n" +
+	"\x0fZONE_STATE_DOWN\x10\x022\xb0\x04\n" +
 	"\n" +
 	"WalService\x12i\n" +
 	"\x12CopyLogSegmentData\x12'.walbridge.v1.CopyLogSegmentDataRequest\x1a(.walbridge.v1.CopyLogSegmentDataResponse(\x01\x12`\n" +
 	"\x0fFetchLogSegment\x12$.walbridge.v1.FetchLogSegmentRequest\x1a%.walbridge.v1.FetchLogSegmentResponse0\x01\x12o\n" +
 	"\x14ListCombinedSegments\x12).walbridge.v1.ListCombinedSegmentsRequest\x1a*.walbridge.v1.ListCombinedSegmentsResponse0\x01\x12L\n" +
 	"\tGetStatus\x12\x1e.walbridge.v1.GetStatusRequest\x1a\x1f.walbridge.v1.GetStatusResponse\x12R\n" +
-	"\vReportAgent\x12 .walbridge.v1.ReportAgentRequest\x1a!.walbridge.v1.ReportAgentResponse\x12N\n" +
-	"\tReadTails\x12\x1e.walbridge.v1.ReadTailsRequest\x1a\x1f.walbridge.v1.ReadTailsResponse0\x01\x12R\n" +
-	"\vCheckLeader\x12 .walbridge.v1.CheckLeaderRequest\x1a!.walbridge.v1.CheckLeaderResponse\x12B\n" +
+	"\vReportAgent\x12 .walbridge.v1.ReportAgentRequest\x1a!.walbridge.v1.ReportAgentResponse\x12B\n" +
 	"\x05RunGC\x12\x1a.walbridge.v1.RunGCRequest\x1a\x1b.walbridge.v1.RunGCResponse0\x01BX\n" +
 	"\x15io.walbridge.proto.v1P\x01Z=github.com/walbridge/walbridge/proto/walbridge/v1;walbridgev1b\x06proto3"
 
@@ -3307,7 +2636,7 @@ func file_walbridge_v1_wal_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_wal_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_walbridge_v1_wal_proto_goTypes = []any{
 	(Durability)(0),                      // 0: walbridge.v1.Durability
 	(ZoneState)(0),                       // 1: walbridge.v1.ZoneState
@@ -3327,96 +2656,79 @@ var file_walbridge_v1_wal_proto_goTypes = []any{
 	(*UnsupportedFeature)(nil),           // 15: walbridge.v1.UnsupportedFeature
 	(*ReportAgentResponse)(nil),          // 16: walbridge.v1.ReportAgentResponse
 	(*AgentReport)(nil),                  // 17: walbridge.v1.AgentReport
-	(*BlockedPartition)(nil),             // 18: walbridge.v1.BlockedPartition
+	(*SyncPartition)(nil),                // 18: walbridge.v1.SyncPartition
 	(*RetentionPins)(nil),                // 19: walbridge.v1.RetentionPins
 	(*IneligiblePartition)(nil),          // 20: walbridge.v1.IneligiblePartition
 	(*AgentStatus)(nil),                  // 21: walbridge.v1.AgentStatus
 	(*RunGCRequest)(nil),                 // 22: walbridge.v1.RunGCRequest
 	(*RunGCResponse)(nil),                // 23: walbridge.v1.RunGCResponse
-	(*ReadTailsRequest)(nil),             // 24: walbridge.v1.ReadTailsRequest
-	(*LocalLog)(nil),                     // 25: walbridge.v1.LocalLog
-	(*OffsetRange)(nil),                  // 26: walbridge.v1.OffsetRange
-	(*UploadCheckpoint)(nil),             // 27: walbridge.v1.UploadCheckpoint
-	(*ReadTailsResponse)(nil),            // 28: walbridge.v1.ReadTailsResponse
-	(*CheckLeaderRequest)(nil),           // 29: walbridge.v1.CheckLeaderRequest
-	(*CheckLeaderResponse)(nil),          // 30: walbridge.v1.CheckLeaderResponse
-	(*GetStatusRequest)(nil),             // 31: walbridge.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),            // 32: walbridge.v1.GetStatusResponse
-	(*GCStatus)(nil),                     // 33: walbridge.v1.GCStatus
-	(*ArchiveStatus)(nil),                // 34: walbridge.v1.ArchiveStatus
-	(*GCZoneStatus)(nil),                 // 35: walbridge.v1.GCZoneStatus
-	(*PoolStatus)(nil),                   // 36: walbridge.v1.PoolStatus
-	(*WriterStatus)(nil),                 // 37: walbridge.v1.WriterStatus
-	(*ZoneStatus)(nil),                   // 38: walbridge.v1.ZoneStatus
-	(*v1.Entry)(nil),                     // 39: walbridge.frame.v1.Entry
-	(*v1.FrameIndex)(nil),                // 40: walbridge.frame.v1.FrameIndex
-	(*v1.Pin)(nil),                       // 41: walbridge.frame.v1.Pin
-	(*timestamppb.Timestamp)(nil),        // 42: google.protobuf.Timestamp
-	(*v1.EpochStart)(nil),                // 43: walbridge.frame.v1.EpochStart
-	(*durationpb.Duration)(nil),          // 44: google.protobuf.Duration
-	(*RelayStatus)(nil),                  // 45: walbridge.v1.RelayStatus
+	(*GetStatusRequest)(nil),             // 24: walbridge.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),            // 25: walbridge.v1.GetStatusResponse
+	(*GCStatus)(nil),                     // 26: walbridge.v1.GCStatus
+	(*ArchiveStatus)(nil),                // 27: walbridge.v1.ArchiveStatus
+	(*GCZoneStatus)(nil),                 // 28: walbridge.v1.GCZoneStatus
+	(*PoolStatus)(nil),                   // 29: walbridge.v1.PoolStatus
+	(*WriterStatus)(nil),                 // 30: walbridge.v1.WriterStatus
+	(*ZoneStatus)(nil),                   // 31: walbridge.v1.ZoneStatus
+	(*v1.Entry)(nil),                     // 32: walbridge.frame.v1.Entry
+	(*v1.FrameIndex)(nil),                // 33: walbridge.frame.v1.FrameIndex
+	(*v1.Pin)(nil),                       // 34: walbridge.frame.v1.Pin
+	(*timestamppb.Timestamp)(nil),        // 35: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),          // 36: google.protobuf.Duration
+	(*RelayStatus)(nil),                  // 37: walbridge.v1.RelayStatus
 }
 var file_walbridge_v1_wal_proto_depIdxs = []int32{
 	4,  // 0: walbridge.v1.CopyLogSegmentDataRequest.header:type_name -> walbridge.v1.CopyHeader
 	6,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
-	39, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
+	32, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
 	5,  // 3: walbridge.v1.CopyHeader.readers:type_name -> walbridge.v1.Readers
 	0,  // 4: walbridge.v1.CopyHeader.durability:type_name -> walbridge.v1.Durability
 	8,  // 5: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
 	8,  // 6: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
 	9,  // 7: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
-	40, // 8: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	33, // 8: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
 	17, // 9: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
 	15, // 10: walbridge.v1.ReportAgentRequest.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
 	20, // 11: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
 	19, // 12: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
-	18, // 13: walbridge.v1.AgentReport.blocked_partitions:type_name -> walbridge.v1.BlockedPartition
-	41, // 14: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
+	18, // 13: walbridge.v1.AgentReport.sync_partitions:type_name -> walbridge.v1.SyncPartition
+	34, // 14: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
 	17, // 15: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
-	42, // 16: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
+	35, // 16: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
 	15, // 17: walbridge.v1.AgentStatus.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
-	42, // 18: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	25, // 19: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
-	43, // 20: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
-	26, // 21: walbridge.v1.LocalLog.gaps:type_name -> walbridge.v1.OffsetRange
-	27, // 22: walbridge.v1.LocalLog.checkpoint:type_name -> walbridge.v1.UploadCheckpoint
-	26, // 23: walbridge.v1.ReadTailsResponse.durable:type_name -> walbridge.v1.OffsetRange
-	42, // 24: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
-	44, // 25: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
-	38, // 26: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
-	36, // 27: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
-	37, // 28: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
-	21, // 29: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
-	45, // 30: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
-	33, // 31: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
-	44, // 32: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
-	35, // 33: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	34, // 34: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
-	42, // 35: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
-	1,  // 36: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	42, // 37: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	42, // 38: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
-	3,  // 39: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
-	10, // 40: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
-	12, // 41: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
-	31, // 42: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	14, // 43: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	24, // 44: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
-	29, // 45: walbridge.v1.WalService.CheckLeader:input_type -> walbridge.v1.CheckLeaderRequest
-	22, // 46: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	7,  // 47: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
-	11, // 48: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
-	13, // 49: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
-	32, // 50: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	16, // 51: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	28, // 52: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
-	30, // 53: walbridge.v1.WalService.CheckLeader:output_type -> walbridge.v1.CheckLeaderResponse
-	23, // 54: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	47, // [47:55] is the sub-list for method output_type
-	39, // [39:47] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	35, // 18: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
+	35, // 19: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
+	36, // 20: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
+	31, // 21: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
+	29, // 22: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
+	30, // 23: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
+	21, // 24: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
+	37, // 25: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
+	26, // 26: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
+	36, // 27: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
+	28, // 28: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
+	27, // 29: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
+	35, // 30: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	1,  // 31: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
+	35, // 32: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	35, // 33: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	3,  // 34: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
+	10, // 35: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
+	12, // 36: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
+	24, // 37: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	14, // 38: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	22, // 39: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	7,  // 40: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
+	11, // 41: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
+	13, // 42: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
+	25, // 43: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	16, // 44: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	23, // 45: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	40, // [40:46] is the sub-list for method output_type
+	34, // [34:40] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_wal_proto_init() }
@@ -3432,14 +2744,13 @@ func file_walbridge_v1_wal_proto_init() {
 	}
 	file_walbridge_v1_wal_proto_msgTypes[10].OneofWrappers = []any{}
 	file_walbridge_v1_wal_proto_msgTypes[18].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_wal_proto_rawDesc), len(file_walbridge_v1_wal_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   37,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,8 +26,6 @@ const (
 	WalService_ListCombinedSegments_FullMethodName = "/walbridge.v1.WalService/ListCombinedSegments"
 	WalService_GetStatus_FullMethodName            = "/walbridge.v1.WalService/GetStatus"
 	WalService_ReportAgent_FullMethodName          = "/walbridge.v1.WalService/ReportAgent"
-	WalService_ReadTails_FullMethodName            = "/walbridge.v1.WalService/ReadTails"
-	WalService_CheckLeader_FullMethodName          = "/walbridge.v1.WalService/CheckLeader"
 	WalService_RunGC_FullMethodName                = "/walbridge.v1.WalService/RunGC"
 )
 
@@ -44,7 +42,6 @@ const (
 //	INVALID      INVALID_ARGUMENT     the request is malformed or inconsistent
 //	IDENTITY     FAILED_PRECONDITION  the cluster id or broker id does not match the daemon's
 //	FENCED       FAILED_PRECONDITION  the broker epoch is fenced because the broker was restored on another host
-//	STALE_LEADER ABORTED              a later leader has claimed one of the partitions
 //	DENIED       PERMISSION_DENIED    a bucket rejected the daemon's credentials
 //	CHECKSUM     DATA_LOSS            no bucket has data that matches the checksum
 //	THROTTLED    RESOURCE_EXHAUSTED   a bucket is throttling requests
@@ -64,13 +61,6 @@ type WalServiceClient interface {
 	// Records the agent's state for status, doctor and the metrics. The agent calls it at startup, after a change, and
 	// every 10 seconds.
 	ReportAgent(ctx context.Context, in *ReportAgentRequest, opts ...grpc.CallOption) (*ReportAgentResponse, error)
-	// Recovers partitions with durable acks (ADR 31). It claims them for their new leader, fences their earlier leaders,
-	// and returns the truncation and the record batches that make each local log match the stored log. The agent calls it
-	// before these partitions serve clients. The responses for each log end with `done` or `error`.
-	ReadTails(ctx context.Context, in *ReadTailsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadTailsResponse], error)
-	// Checks the fence as an upload does, with bucket reads that begin after this call. Success means that no later leader
-	// of the partition had finished its recovery when the call began. Otherwise it fails, usually with STALE_LEADER.
-	CheckLeader(ctx context.Context, in *CheckLeaderRequest, opts ...grpc.CallOption) (*CheckLeaderResponse, error)
 	// Runs a GC pass now, in addition to the one every minute, and returns the decision for each time window. Fails with
 	// UNAVAILABLE if some expired objects could not be deleted.
 	RunGC(ctx context.Context, in *RunGCRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RunGCResponse], error)
@@ -155,38 +145,9 @@ func (c *walServiceClient) ReportAgent(ctx context.Context, in *ReportAgentReque
 	return out, nil
 }
 
-func (c *walServiceClient) ReadTails(ctx context.Context, in *ReadTailsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadTailsResponse], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &WalService_ServiceDesc.Streams[3], WalService_ReadTails_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[ReadTailsRequest, ReadTailsResponse]{ClientStream: stream}
-	if err := x.ClientStream.SendMsg(in); err != nil {
-		return nil, err
-	}
-	if err := x.ClientStream.CloseSend(); err != nil {
-		return nil, err
-	}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type WalService_ReadTailsClient = grpc.ServerStreamingClient[ReadTailsResponse]
-
-func (c *walServiceClient) CheckLeader(ctx context.Context, in *CheckLeaderRequest, opts ...grpc.CallOption) (*CheckLeaderResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(CheckLeaderResponse)
-	err := c.cc.Invoke(ctx, WalService_CheckLeader_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 func (c *walServiceClient) RunGC(ctx context.Context, in *RunGCRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RunGCResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &WalService_ServiceDesc.Streams[4], WalService_RunGC_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &WalService_ServiceDesc.Streams[3], WalService_RunGC_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -216,7 +177,6 @@ type WalService_RunGCClient = grpc.ServerStreamingClient[RunGCResponse]
 //	INVALID      INVALID_ARGUMENT     the request is malformed or inconsistent
 //	IDENTITY     FAILED_PRECONDITION  the cluster id or broker id does not match the daemon's
 //	FENCED       FAILED_PRECONDITION  the broker epoch is fenced because the broker was restored on another host
-//	STALE_LEADER ABORTED              a later leader has claimed one of the partitions
 //	DENIED       PERMISSION_DENIED    a bucket rejected the daemon's credentials
 //	CHECKSUM     DATA_LOSS            no bucket has data that matches the checksum
 //	THROTTLED    RESOURCE_EXHAUSTED   a bucket is throttling requests
@@ -236,13 +196,6 @@ type WalServiceServer interface {
 	// Records the agent's state for status, doctor and the metrics. The agent calls it at startup, after a change, and
 	// every 10 seconds.
 	ReportAgent(context.Context, *ReportAgentRequest) (*ReportAgentResponse, error)
-	// Recovers partitions with durable acks (ADR 31). It claims them for their new leader, fences their earlier leaders,
-	// and returns the truncation and the record batches that make each local log match the stored log. The agent calls it
-	// before these partitions serve clients. The responses for each log end with `done` or `error`.
-	ReadTails(*ReadTailsRequest, grpc.ServerStreamingServer[ReadTailsResponse]) error
-	// Checks the fence as an upload does, with bucket reads that begin after this call. Success means that no later leader
-	// of the partition had finished its recovery when the call began. Otherwise it fails, usually with STALE_LEADER.
-	CheckLeader(context.Context, *CheckLeaderRequest) (*CheckLeaderResponse, error)
 	// Runs a GC pass now, in addition to the one every minute, and returns the decision for each time window. Fails with
 	// UNAVAILABLE if some expired objects could not be deleted.
 	RunGC(*RunGCRequest, grpc.ServerStreamingServer[RunGCResponse]) error
@@ -270,12 +223,6 @@ func (UnimplementedWalServiceServer) GetStatus(context.Context, *GetStatusReques
 }
 func (UnimplementedWalServiceServer) ReportAgent(context.Context, *ReportAgentRequest) (*ReportAgentResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportAgent not implemented")
-}
-func (UnimplementedWalServiceServer) ReadTails(*ReadTailsRequest, grpc.ServerStreamingServer[ReadTailsResponse]) error {
-	return status.Error(codes.Unimplemented, "method ReadTails not implemented")
-}
-func (UnimplementedWalServiceServer) CheckLeader(context.Context, *CheckLeaderRequest) (*CheckLeaderResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method CheckLeader not implemented")
 }
 func (UnimplementedWalServiceServer) RunGC(*RunGCRequest, grpc.ServerStreamingServer[RunGCResponse]) error {
 	return status.Error(codes.Unimplemented, "method RunGC not implemented")
@@ -366,35 +313,6 @@ func _WalService_ReportAgent_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
-func _WalService_ReadTails_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(ReadTailsRequest)
-	if err := stream.RecvMsg(m); err != nil {
-		return err
-	}
-	return srv.(WalServiceServer).ReadTails(m, &grpc.GenericServerStream[ReadTailsRequest, ReadTailsResponse]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type WalService_ReadTailsServer = grpc.ServerStreamingServer[ReadTailsResponse]
-
-func _WalService_CheckLeader_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(CheckLeaderRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(WalServiceServer).CheckLeader(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: WalService_CheckLeader_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(WalServiceServer).CheckLeader(ctx, req.(*CheckLeaderRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 func _WalService_RunGC_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(RunGCRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -421,10 +339,6 @@ var WalService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "ReportAgent",
 			Handler:    _WalService_ReportAgent_Handler,
 		},
-		{
-			MethodName: "CheckLeader",
-			Handler:    _WalService_CheckLeader_Handler,
-		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -440,11 +354,6 @@ var WalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "ListCombinedSegments",
 			Handler:       _WalService_ListCombinedSegments_Handler,
-			ServerStreams: true,
-		},
-		{
-			StreamName:    "ReadTails",
-			Handler:       _WalService_ReadTails_Handler,
 			ServerStreams: true,
 		},
 		{

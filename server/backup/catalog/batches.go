@@ -38,8 +38,6 @@ type Chunk struct {
 	// Lost is nil if the batches were read. It wraps backends.ErrChecksum if all replicas are corrupt or two sections
 	// conflict, and backends.ErrNotFound or backends.ErrRange if no quorum has the sections.
 	Lost error
-	// Durable reports whether a quorum had any of the lost offsets. If not, they may never have been acknowledged.
-	Durable bool
 }
 
 // ReadBatches passes the stored records of each selection to yield in offset order, and stops if yield fails. The
@@ -336,7 +334,7 @@ func (c *cursor) skipTo(next int64) error {
 		if !ok {
 			continue
 		}
-		chunk := Chunk{Range: lost, Lost: c.explainLoss(lost), Durable: c.Log.Durable().Overlaps(lost)}
+		chunk := Chunk{Range: lost, Lost: c.explainLoss(lost)}
 		if err := c.yield(chunk); err != nil {
 			return err
 		}

@@ -19,18 +19,14 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io/fs"
-	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
@@ -84,7 +80,7 @@ type Store interface {
 }
 
 // Catalog is an in-memory index of stored offsets. Its size depends on the number of partitions and time windows, not
-// on the number of sections. Do not access its fields while Read or ReadSince runs.
+// on the number of sections. Do not access its fields while Read runs.
 type Catalog struct {
 	cluster          string
 	store            Store
@@ -118,30 +114,14 @@ func New(cluster string, store Store, unreplicatedOnly bool, filter func(*framev
 func (c *Catalog) Objects() int64 { return c.objects.Load() }
 
 // Read indexes all objects of the cluster. It fails if too few buckets are reachable for a complete listing.
-func (c *Catalog) Read(ctx context.Context) error { return c.walk(ctx, Root(c.cluster, nil), "") }
-
-// minOpenTime is a lower bound for maxOpenTime, in case an earlier daemon was configured differently.
-const minOpenTime = 5 * time.Minute
-
-// ReadSince is like Read, but indexes only those objects of one broker that may contain frames written since the object
-// oldest was opened. maxOpenTime is how long an object accepts frames. If oldest is nil, ReadSince indexes all of the
-// broker's objects.
-func (c *Catalog) ReadSince(
-	ctx context.Context, broker int32, oldest *frame.ObjectID, maxOpenTime time.Duration,
-) error {
-	root := Root(c.cluster, &broker)
-	if oldest == nil {
-		return c.walk(ctx, root, "")
-	}
-	// Objects that were opened up to openTime earlier were still accepting frames when oldest was opened.
-	openTime := max(maxOpenTime, minOpenTime)
-	earliest := *oldest
-	earliestMillis := oldest.ULID.Time() - uint64(openTime.Milliseconds())
-	if err := earliest.ULID.SetTime(earliestMillis); err != nil {
+func (c *Catalog) Read(ctx context.Context) error {
+	if err := c.readWindows(ctx); err != nil {
 		return err
 	}
-	firstWindow := path.Dir(earliest.Name(c.cluster))
-	return c.walk(ctx, root, firstWindow)
+	// Pins are stored before GC acts on them, so reading them last accounts for all deleted data.
+	var err error
+	c.Pins, err = ReadPins(ctx, c.store, c.cluster)
+	return err
 }
 
 // errReplicated stops the scan of an incarnation that contains no RF=1 data.
@@ -166,44 +146,32 @@ func (k *incarnationKind) check(e *framev1.Entry) error {
 	return nil
 }
 
-// walk indexes the windows below root, and then reads the pins. It skips the windows whose path sorts before
-// firstWindow, which may be empty.
-func (c *Catalog) walk(parent context.Context, root Dir, firstWindow string) error {
+// readWindows indexes the windows of all brokers.
+func (c *Catalog) readWindows(parent context.Context) error {
 	group, ctx := errgroup.WithContext(parent)
 	group.SetLimit(windowConcurrency)
 	// Walk is depth first, so these variables describe the broker and the incarnation of the current directory.
 	var claimLengths map[uint32]int64
 	var currentKind *incarnationKind
-	walkErr := Walk(ctx, c.store, root, func(dir Dir) error {
+	walkErr := Walk(ctx, c.store, Root(c.cluster, nil), func(dir Dir) error {
 		switch dir.Level {
 		case BrokerLevel:
 			var err error
 			claimLengths, err = incarnation.Claims(ctx, c.store, c.cluster, dir.Broker)
 			return err
 		case IncarnationLevel:
-			if firstWindow != "" && dir.Path < path.Dir(firstWindow) {
-				return fs.SkipDir
-			}
 			currentKind = &incarnationKind{}
 			if c.unreplicatedOnly {
 				currentKind.isClaimReplicated = c.isClaimReplicated(ctx, dir, claimLengths[dir.Incarnation])
 			}
 		case WindowLevel:
-			if dir.Path >= firstWindow {
-				kind := currentKind
-				group.Go(func() error { return c.readWindow(ctx, kind, dir.Path) })
-			}
+			kind := currentKind
+			group.Go(func() error { return c.readWindow(ctx, kind, dir.Path) })
 		}
 		return nil
 	})
 	readErr := group.Wait()
-	if err := errors.Join(readErr, walkErr); err != nil {
-		return err
-	}
-	// Pins are stored before GC acts on them, so reading them last accounts for all deleted data.
-	var err error
-	c.Pins, err = ReadPins(parent, c.store, c.cluster)
-	return err
+	return errors.Join(readErr, walkErr)
 }
 
 // isClaimReplicated reports whether an incarnation's claim rules out RF=1 data. A missing or unreadable claim does not.

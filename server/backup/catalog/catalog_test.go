@@ -6,18 +6,14 @@ import (
 	"fmt"
 	"io/fs"
 	"testing"
-	"time"
 
-	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
-	"github.com/walbridge/walbridge/backends/mem"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
-	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 )
@@ -77,33 +73,6 @@ func TestReadOversizedSection(t *testing.T) {
 	require.Empty(t, lost)
 }
 
-func TestIndexIsReadOnce(t *testing.T) {
-	f := catalogtest.New(t)
-	for i := range f.Buckets {
-		f.Buckets[i] = mem.New(mem.Options{Appends: 1})
-	}
-	large := func(offset int64) frame.Section {
-		return f.Section(0, segmenttest.BatchOf(make([]byte, indexScanReadAhead), offset, 1, 0, 5), offset, offset)
-	}
-	f.PutFrame(nil, large(0))
-	counted := &countingStore{Store: f.Quorum()}
-	store := WithIndexCache(counted)
-	read := func() ([]int64, []Chunk) {
-		c := New(catalogtest.Cluster, store, true, func(*framev1.Entry) bool { return true })
-		require.NoError(t, c.Read(t.Context()))
-		return readOffsets(t, store, c.Logs()[0])
-	}
-	read()
-	require.EqualValues(t, 2, counted.reads.Load(), "the index and the section")
-
-	// The cache hides neither new objects nor corrupt records.
-	f.PutFrame(nil, large(1))
-	f.PutFrame(catalogtest.Corrupt(0, 1, 2), large(2))
-	offsets, lost := read()
-	require.Equal(t, []int64{0, 1}, offsets)
-	require.Len(t, lost, 1)
-}
-
 // Unrecoverable corruption must not block a partition forever.
 func TestReadSkipsLostSections(t *testing.T) {
 	f := catalogtest.New(t)
@@ -117,7 +86,7 @@ func TestReadSkipsLostSections(t *testing.T) {
 	require.Equal(t, []int64{0, 4, 6}, offsets)
 	require.Len(t, lost, 2)
 	for i, first := range []int64{2, 8} {
-		require.Equal(t, Chunk{storedlog.Range{First: first, Last: first + 1}, nil, lost[i].Lost, true}, lost[i])
+		require.Equal(t, Chunk{storedlog.Range{First: first, Last: first + 1}, nil, lost[i].Lost}, lost[i])
 		require.ErrorIs(t, lost[i].Lost, backends.ErrChecksum)
 	}
 }
@@ -147,7 +116,6 @@ func TestReadUsesRetriedFrame(t *testing.T) {
 	offsets, lost := readOffsets(t, f.Quorum(), logs[0])
 	require.Equal(t, []int64{0, 2}, offsets)
 	require.Len(t, lost, 1)
-	require.False(t, lost[0].Durable)
 }
 
 func TestReadRequiresQuorum(t *testing.T) {
@@ -158,21 +126,6 @@ func TestReadRequiresQuorum(t *testing.T) {
 	f.Buckets[0], f.Buckets[1] = faulty.Wrap(f.Buckets[0], plan), faulty.Wrap(f.Buckets[1], plan)
 	c := New(catalogtest.Cluster, f.Quorum(), true, func(*framev1.Entry) bool { return true })
 	require.Error(t, c.Read(t.Context()))
-}
-
-// An old object may receive frames after a newer one was opened.
-func TestReadSinceIncludesLongLivedObjects(t *testing.T) {
-	f := catalogtest.New(t)
-	f.PutBatches(0, 0, 1, nil)
-	newest := frame.ObjectID{
-		Broker: 1, Incarnation: 7, ULID: ulid.MustNew(ulid.Timestamp(catalogtest.Window.Add(8*time.Minute)),
-			ulid.DefaultEntropy()),
-	}
-	for maxOpenTime, want := range map[time.Duration]int{time.Minute: 0, 10 * time.Minute: 1} {
-		c := New(catalogtest.Cluster, f.Quorum(), true, func(*framev1.Entry) bool { return true })
-		require.NoError(t, c.ReadSince(t.Context(), 1, &newest, maxOpenTime))
-		require.Len(t, c.Logs(), want, maxOpenTime)
-	}
 }
 
 func TestDurable(t *testing.T) {

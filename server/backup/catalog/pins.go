@@ -5,9 +5,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -20,6 +20,9 @@ import (
 // has expired.
 const maxDeletedTopics = 10_000
 
+// topicName matches the names that Kafka allows, and the empty string. A restore names a directory after the topic.
+var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{0,249}$`)
+
 // Pins holds the retention pins that the cluster's brokers have stored (ADR 33). A pin is a leader's statement of the
 // first offset that its partition still requires. Each broker stores its pins in one object, and writes every change
 // as a new object with the next sequence number.
@@ -29,10 +32,15 @@ type Pins struct {
 	cluster string
 	// latest has each partition's pin with the highest leader epoch.
 	latest map[partitionKey]*framev1.Pin
+	// durable is like latest, but has only the pins whose object is in a quorum of buckets. A restore is certain to find
+	// only those, so no data and no earlier pin may be deleted because of another one.
+	durable map[partitionKey]*framev1.Pin
 	// deleted is the set of topics that any broker lists as deleted.
 	deleted map[TopicID]bool
 	// sets has the content of each broker's latest intact pins object.
 	sets map[int32]*framev1.PinSet
+	// isDurable reports for each broker whether that object is in a quorum of buckets.
+	isDurable map[int32]bool
 	// sequences has the sequence numbers of each broker's pins objects, descending.
 	sequences map[int32][]int64
 }
@@ -57,6 +65,9 @@ func CheckPins(set *framev1.PinSet) error {
 		if len(pin.GetTopicId()) != len(TopicID{}) {
 			return fmt.Errorf("a pin's topic id has %d bytes, want 16", len(pin.GetTopicId()))
 		}
+		if !topicName.MatchString(pin.GetTopic()) {
+			return fmt.Errorf("a pin has the invalid topic name %.80q", pin.GetTopic())
+		}
 	}
 	for _, id := range set.GetDeletedTopicIds() {
 		if len(id) != len(TopicID{}) {
@@ -71,6 +82,8 @@ func ReadPins(ctx context.Context, store Store, cluster string) (*Pins, error) {
 	p := &Pins{
 		cluster:   cluster,
 		latest:    map[partitionKey]*framev1.Pin{},
+		durable:   map[partitionKey]*framev1.Pin{},
+		isDurable: map[int32]bool{},
 		deleted:   map[TopicID]bool{},
 		sets:      map[int32]*framev1.PinSet{},
 		sequences: map[int32][]int64{},
@@ -117,7 +130,8 @@ func (p *Pins) list(ctx context.Context, store Store) (map[string]backends.Objec
 func (p *Pins) readLatest(ctx context.Context, store Store, broker int32, objects map[string]backends.Object) error {
 	for _, sequence := range p.sequences[broker] {
 		set := &framev1.PinSet{}
-		err := readMessage(ctx, store, objects[p.name(broker, sequence)], set)
+		object := objects[p.name(broker, sequence)]
+		err := readMessage(ctx, store, object, set)
 		if IsLost(err) {
 			continue
 		}
@@ -125,20 +139,20 @@ func (p *Pins) readLatest(ctx context.Context, store Store, broker int32, object
 			return err
 		}
 		if CheckPins(set) == nil {
-			p.add(broker, set)
+			p.add(broker, set, object.DurableSize == object.Size)
 			break
 		}
 	}
 	return nil
 }
 
-func (p *Pins) add(broker int32, set *framev1.PinSet) {
+func (p *Pins) add(broker int32, set *framev1.PinSet, isDurable bool) {
 	p.sets[broker] = set
+	p.isDurable[broker] = isDurable
 	for _, pin := range set.GetPartitions() {
-		key := keyOfPin(pin)
-		other := p.latest[key]
-		if other == nil || pin.GetLeaderEpoch() > other.GetLeaderEpoch() {
-			p.latest[key] = pin
+		keepLatest(p.latest, pin)
+		if isDurable {
+			keepLatest(p.durable, pin)
 		}
 	}
 	for _, id := range set.GetDeletedTopicIds() {
@@ -146,23 +160,40 @@ func (p *Pins) add(broker int32, set *framev1.PinSet) {
 	}
 }
 
+// keepLatest adds a pin, unless its partition has one of the same or a later leader epoch.
+func keepLatest(pins map[partitionKey]*framev1.Pin, pin *framev1.Pin) {
+	key := keyOfPin(pin)
+	other := pins[key]
+	if other == nil || pin.GetLeaderEpoch() > other.GetLeaderEpoch() {
+		pins[key] = pin
+	}
+}
+
+// TrimmedLogs returns the partitions that a broker led last, and whose log start offset is above 0.
+func (p *Pins) TrimmedLogs(broker int32) (partitions []Partition) {
+	for _, pin := range p.sets[broker].GetPartitions() {
+		key := keyOfPin(pin)
+		if pin.GetTopic() != "" && p.latest[key] == pin && !p.deleted[key.topic] {
+			partitions = append(partitions, Partition{Topic: pin.GetTopic(), ID: key.id, TopicID: key.topic})
+		}
+	}
+	return partitions
+}
+
 // Of returns the pin of the partition's latest leader, or nil.
 func (p *Pins) Of(topic TopicID, partition int32) *framev1.Pin {
 	return p.latest[partitionKey{topic, partition}]
 }
 
-// DeletedTopics returns the topics that any broker lists as deleted, in no order.
-func (p *Pins) DeletedTopics() iter.Seq[TopicID] { return maps.Keys(p.deleted) }
-
 // Retains reports whether a section that is past the retention period must be kept. An RF=1 section is kept unless its
-// topic was deleted, or a pin proves that its offsets are no longer required.
+// topic was deleted, or a durable pin proves that its offsets are no longer required.
 func (p *Pins) Retains(e *framev1.Entry) bool {
 	topic := TopicID(e.GetTopicId())
 	if e.GetReplicated() || e.GetRelayed() || p.deleted[topic] {
 		return false
 	}
 	pin := p.Of(topic, e.GetPartition())
-	if pin == nil {
+	if pin == nil || pin != p.durable[keyOfPin(pin)] {
 		return true
 	}
 	if !e.GetRestorable() {
@@ -185,11 +216,11 @@ type PinsUpdate struct {
 }
 
 // Update merges a broker's valid report with the broker's stored pins, and returns the change that stores the result.
-// It returns nil if the stored pins are up to date. It does not modify p.
+// It returns nil if the stored pins are up to date and durable. It does not modify p.
 func (p *Pins) Update(broker int32, report *framev1.PinSet) *PinsUpdate {
 	stored := p.sets[broker]
 	merged := p.merge(stored, report)
-	if stored != nil && proto.Equal(stored, merged) {
+	if p.isDurable[broker] && proto.Equal(stored, merged) {
 		return nil
 	}
 	var nextSequence int64
@@ -203,8 +234,8 @@ func (p *Pins) Update(broker int32, report *framev1.PinSet) *PinsUpdate {
 	return &PinsUpdate{Name: p.name(broker, nextSequence), Content: Seal(merged), Obsolete: obsolete}
 }
 
-// merge combines a broker's stored pins with its report. A pin that is not reported again is kept until a later leader
-// replaces it: if all records have expired, the pin is the only evidence of the log end offset.
+// merge combines a broker's stored pins with its report. A pin that is not reported again is kept until a later leader's
+// pin is durable: if all records have expired, the pin is the only evidence of the log end offset.
 func (p *Pins) merge(stored, report *framev1.PinSet) *framev1.PinSet {
 	isDeleted := map[TopicID]bool{}
 	var deletedIDs [][]byte
@@ -222,7 +253,7 @@ func (p *Pins) merge(stored, report *framev1.PinSet) *framev1.PinSet {
 	for _, pin := range slices.Concat(stored.GetPartitions(), report.GetPartitions()) {
 		key := keyOfPin(pin)
 		isTopicDeleted := isDeleted[key.topic] || p.deleted[key.topic]
-		hasLaterLeader := pin.GetLeaderEpoch() < p.latest[key].GetLeaderEpoch()
+		hasLaterLeader := pin.GetLeaderEpoch() < p.durable[key].GetLeaderEpoch()
 		if !isTopicDeleted && !hasLaterLeader {
 			pins[key] = pin
 		}

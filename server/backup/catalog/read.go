@@ -30,15 +30,10 @@ func Frames(
 	if depth == frame.Whole {
 		r.readAhead = fullScanReadAhead
 	}
-	cache, _ := store.(*indexCache) // A nil cache does nothing.
-	r.buffers[0].bytes = cache.get(object.Name)
 	isImmutable := store.Caps().IsSingleAppend()
 
 	return func(yield func(frame.Scanned, error) bool) {
 		for f, err := range frame.Scan(object.Name, r.read, depth) {
-			if err == nil && f.Position == 0 {
-				cache.put(object.Name, r.buffered(0, f.Header.IndexEnd()))
-			}
 			if isTruncated(err) {
 				return
 			}

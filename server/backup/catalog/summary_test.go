@@ -134,7 +134,9 @@ func TestPins(t *testing.T) {
 		pins, err := ReadPins(t.Context(), f.Quorum(), catalogtest.Cluster)
 		require.NoError(t, err)
 		if update := pins.Update(broker, report); update != nil {
-			f.Put(0, update.Name, update.Content)
+			for zone := range f.Buckets {
+				f.Put(zone, update.Name, update.Content)
+			}
 			deleteObjects(t, f, update.Obsolete...)
 		}
 		return pins

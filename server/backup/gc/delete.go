@@ -86,7 +86,7 @@ func (c *Collector) forEachZone(f func(i int, z *zone) error) error {
 	return errors.Join(errs...)
 }
 
-// execute deletes the planned windows concurrently, then the claims and the fence markers. It continues after errors
+// execute deletes the planned windows concurrently, and then the claims. It continues after errors
 // other than throttling.
 func (z *zone) execute(ctx context.Context, plan bucketPlan) error {
 	ctx, stop := context.WithCancelCause(ctx)
@@ -108,8 +108,7 @@ func (z *zone) execute(ctx context.Context, plan bucketPlan) error {
 		return cause // err may be only the cancellation that the throttling of another window has caused.
 	}
 	claimsErr := z.delete(ctx, plan.claims)
-	markersErr := z.deleteMarkers(ctx, plan.deletedTopics)
-	return errors.Join(err, claimsErr, markersErr)
+	return errors.Join(err, claimsErr)
 }
 
 func keepNothing(string) bool { return false }

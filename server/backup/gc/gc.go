@@ -6,7 +6,6 @@
 //
 //  1. Plan: list the buckets, and let [Decide] determine which windows are past their retention.
 //  2. Delete: remove the expired windows of relayed and replicated data from each bucket, without reading them.
-//     Also remove the fence markers of deleted topics.
 //  3. Inspect: compare each RF=1 window with the retention pins, which state the offsets that partitions still require.
 //     Delete the window if nothing in it is pinned, and otherwise compact or archive it when that is due.
 //
@@ -283,8 +282,6 @@ type bucketPlan struct {
 	windows []string
 	// claims lists the names of the claims of incarnations without remaining data.
 	claims []string
-	// deletedTopics selects the fence markers to delete.
-	deletedTopics deletedTopics
 	// err is set if the bucket could not be listed.
 	err error
 	// skipped is set for the archive in a pass that does not list it.
@@ -307,9 +304,8 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 	plan := &Plan{zones: make([]bucketPlan, len(ownListings)), pins: &catalog.Pins{}}
 	report := c.opts.Report()
 	isLowestBroker := c.adoptBrokers(ctx, report.LiveBrokers)
-	partitionsDir := c.opts.ClusterID + "/partitions"
-	if isLowestBroker { // These directories belong to no broker, so one daemon is responsible for them.
-		plan.retained.Markers = []string{partitionsDir, c.opts.ClusterID + "/pins"}
+	if isLowestBroker { // This directory belongs to no broker, so one daemon is responsible for it.
+		plan.retained.Markers = []string{c.opts.ClusterID + "/pins"}
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.adopted)) {
 		listings := c.listBuckets(ctx, id, scope)
@@ -326,12 +322,6 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 		plan.pinsErr = err
 		if err == nil {
 			plan.pins = pins
-		}
-	}
-	if isLowestBroker && scope == zonesAndArchive { // Markers are small, so only the hourly pass lists them.
-		topics := newDeletedTopics(partitionsDir, plan.pins)
-		for i := range c.opts.Zones {
-			plan.zones[i].deletedTopics = topics
 		}
 	}
 	c.recordPlan(plan)
@@ -354,7 +344,7 @@ func (c *Collector) planClaims(plan *Plan, listings []listing) {
 }
 
 // syncPins stores the reported pins, if any, and returns the stored pins of all brokers. GC acts only on stored pins,
-// so that a recovery can distinguish expired records from lost ones.
+// so that a restore can distinguish expired records from lost ones.
 func (c *Collector) syncPins(ctx context.Context, report *framev1.PinSet) (*catalog.Pins, error) {
 	ctx, cancel := context.WithTimeout(ctx, claimsTimeout)
 	defer cancel()

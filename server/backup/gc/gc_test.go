@@ -156,6 +156,10 @@ func TestPins(t *testing.T) {
 		}},
 		"released by the next leader": {report: Report{Pins: pins(0, 0, 0)}, want: none, prepare: func(fx *fixture) {
 			fx.Put(0, "c/pins/2-0", catalog.Seal(pins(1, 4, 4)))
+			fx.Put(1, "c/pins/2-0", catalog.Seal(pins(1, 4, 4)))
+		}},
+		"released in only one bucket": {report: Report{Pins: pins(0, 0, 0)}, want: all, prepare: func(fx *fixture) {
+			fx.Put(0, "c/pins/2-0", catalog.Seal(pins(1, 4, 4)))
 		}},
 		"corrupt pins": {want: all, prepare: func(fx *fixture) {
 			fx.Put(0, "c/pins/2-0", catalogtest.Corrupt(0)(0, catalog.Seal(pins(1, 4, 4))))

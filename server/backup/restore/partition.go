@@ -2,7 +2,7 @@
 //
 // [Logs] selects the logs of a catalog, and a [Writer] writes each of them as a partition directory. A [Broker] builds
 // on the Writer to recreate all log directories of a broker that has lost its disks. Only the files that Kafka cannot
-// rebuild are written (ADR 31). Offsets that cannot be restored are reported in a [Result], and are not an error.
+// rebuild are written (ADR 45). Offsets that cannot be restored are reported in a [Result], and are not an error.
 package restore
 
 import (
@@ -31,7 +31,7 @@ type Log struct {
 	Dir string
 	// Offsets selects the records to write. Batches are never split.
 	Offsets storedlog.Range
-	// Committed is the last high watermark that a leader with durable acks has published, or 0.
+	// Committed is the last high watermark that the leader of a synchronous partition has reported, or 0.
 	Committed int64
 }
 
@@ -87,7 +87,7 @@ type Result struct {
 	Superseded []Superseded  `json:"superseded,omitempty"`
 	// OpenTransactions lists the first offsets of transactions without a commit or abort marker.
 	OpenTransactions []int64 `json:"open_transactions,omitempty"`
-	// highWatermark is the end of the quorum-durable records. Later records were never acknowledged.
+	// highWatermark ends the records that need no upload before a synchronous partition may serve them.
 	highWatermark int64
 }
 
@@ -369,13 +369,14 @@ func (p *partitionWriter) result() Result {
 	result.Next = max(p.segments.next, p.log.Offsets.First)
 	result.Bytes = p.segments.bytes
 	result.OpenTransactions = slices.Sorted(maps.Values(p.segments.openTransactions))
-	for _, s := range p.log.Sections {
-		if s.Durable && s.First < result.Next {
-			durableEnd := min(s.Last+1, result.Next)
-			result.highWatermark = max(result.highWatermark, durableEnd)
-		}
-	}
+	result.highWatermark = min(p.log.durableEnd(), result.Next)
 	return result
+}
+
+// durableEnd returns the first offset that is neither known to be committed nor in a quorum of buckets.
+func (l *Log) durableEnd() int64 {
+	uncommitted := storedlog.Range{First: max(l.Start, l.Released, l.Committed), Last: math.MaxInt64 - 1}
+	return l.Durable().Gaps(uncommitted)[0].First
 }
 
 // hasGaps reports whether any selected offset below end is stored but not written.

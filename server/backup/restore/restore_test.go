@@ -143,7 +143,7 @@ func TestRestoreBroker(t *testing.T) {
 		"orders-0/leader-epoch-checkpoint": "0\n2\n0 0\n2 8\n",
 		"orders-0/partition.metadata":      "version: 0\ntopic_id: " + catalog.TopicID(catalogtest.TopicID).String(),
 		"log-start-offset-checkpoint":      "0\n1\norders 0 1\n",
-		"replication-offset-checkpoint":    "0\n1\norders 0 16\n",
+		"replication-offset-checkpoint":    "0\n1\norders 0 8\n", // Offset 8 is in only one bucket.
 		"meta.properties":                  "version=1\ncluster.id=c\nnode.id=1\n",
 	})
 	require.NotContains(t, f.files(), markerFile)

@@ -575,11 +575,10 @@ type Pin struct {
 	// Sections that end before this offset may be deleted. It exceeds log_start_offset if tiered storage has the records
 	// in between.
 	FirstRequiredOffset int64 `protobuf:"varint,5,opt,name=first_required_offset,json=firstRequiredOffset,proto3" json:"first_required_offset,omitempty"`
-	// Records below this offset were acknowledged. 0 unless the partition has durable acks.
+	// Records below this offset were committed. 0 unless the partition is synchronous.
 	HighWatermark int64 `protobuf:"varint,50,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
-	// The leader epoch at log_start_offset. No record of an earlier epoch belongs to the log any more, whatever its offset.
-	// 0 unless the partition has durable acks.
-	LogStartEpoch int32 `protobuf:"varint,51,opt,name=log_start_epoch,json=logStartEpoch,proto3" json:"log_start_epoch,omitempty"`
+	// The topic's name, with which a restore can recreate an empty log. It is unset while log_start_offset is 0.
+	Topic         string `protobuf:"bytes,52,opt,name=topic,proto3" json:"topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -656,11 +655,11 @@ func (x *Pin) GetHighWatermark() int64 {
 	return 0
 }
 
-func (x *Pin) GetLogStartEpoch() int32 {
+func (x *Pin) GetTopic() string {
 	if x != nil {
-		return x.LogStartEpoch
+		return x.Topic
 	}
-	return 0
+	return ""
 }
 
 var File_walbridge_frame_v1_frame_proto protoreflect.FileDescriptor
@@ -725,15 +724,15 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
 	"partitions\x12*\n" +
-	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\"\x8e\x02\n" +
+	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\"\x82\x02\n" +
 	"\x03Pin\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
 	"\fleader_epoch\x18\x03 \x01(\x05R\vleaderEpoch\x12(\n" +
 	"\x10log_start_offset\x18\x04 \x01(\x03R\x0elogStartOffset\x122\n" +
 	"\x15first_required_offset\x18\x05 \x01(\x03R\x13firstRequiredOffset\x12%\n" +
-	"\x0ehigh_watermark\x182 \x01(\x03R\rhighWatermark\x12&\n" +
-	"\x0flog_start_epoch\x183 \x01(\x05R\rlogStartEpochB`\n" +
+	"\x0ehigh_watermark\x182 \x01(\x03R\rhighWatermark\x12\x14\n" +
+	"\x05topic\x184 \x01(\tR\x05topicJ\x04\b3\x104B`\n" +
 	"\x1bio.walbridge.proto.frame.v1P\x01Z?github.com/walbridge/walbridge/proto/walbridge/frame/v1;framev1b\x06proto3"
 
 var (

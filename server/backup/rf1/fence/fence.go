@@ -1,16 +1,14 @@
-// Package fence stops a partition's former leader from acknowledging RF=1 uploads (ADR 31). It uses three kinds of
-// markers, which are small objects that are never modified:
+// Package fence stops a broker that was restored on another host from acknowledging RF=1 uploads (ADR 45). It uses two
+// kinds of markers, which are small objects that are never modified:
 //
-//   - A claim records that a broker leads a partition in a leader epoch.
 //   - A restore marker records that a broker was restored on another host, and fences its lower broker epochs.
-//   - A notice makes a broker's daemon read the claims and restore markers again.
+//   - A notice makes a broker's daemon read the restore markers again.
 //
 // Each side writes to a quorum of buckets first and then reads what the other side writes, so in a race at least one
 // side observes the other, and no clock is involved:
 //
-//	new leader  writes a claim, posts a notice to every earlier claimant, then reads their frames
-//	restore     writes a restore marker, posts a notice to the old broker, then reads its frames
-//	upload      writes its frame, then checks for a new notice, and rereads claims and restore markers if there is one
+//	restore  writes a restore marker, posts a notice to the old broker, then reads its frames
+//	upload   writes its frame, then checks for a new notice, and rereads the restore markers if there is one
 //
 // Notices are numbered and all have the same content, so that an upload needs only one read, and concurrent posters need
 // no consensus.
@@ -107,25 +105,20 @@ func (b Broker) notify(ctx context.Context) error {
 	return b.markNotice(ctx, next)
 }
 
-// mark writes a marker. Its content names the writing process, for error messages only.
-func mark(ctx context.Context, zones Zones, name string, owner incarnation.Owner) error {
-	content, err := json.Marshal(owner)
-	if err != nil {
-		return err
-	}
-	return zones.Mark(ctx, name, content)
-}
-
 // Fence fences all broker epochs below epoch. When it returns nil, every upload that was acknowledged in those epochs is
 // durable, and no later upload of theirs will be acknowledged. After an error, retry with the same or a higher epoch.
 func (b Broker) Fence(ctx context.Context, epoch int64, owner incarnation.Owner) error {
-	if err := mark(ctx, b.Zones, b.markerName(epoch, restoreKind), owner); err != nil {
+	content, err := json.Marshal(owner) // It serves only error messages.
+	if err != nil {
+		return err
+	}
+	if err := b.Zones.Mark(ctx, b.markerName(epoch, restoreKind), content); err != nil {
 		return err
 	}
 	return b.notify(ctx)
 }
 
-// Error reports that a broker epoch was fenced by a restore, or by the claim of another host with this broker ID.
+// Error reports that a broker epoch was fenced by a restore.
 type Error struct {
 	Broker int32
 	// Epoch is the fenced broker epoch.
@@ -140,10 +133,6 @@ func (e *Error) Error() string {
 }
 
 func (e *Error) Unwrap() error { return backup.ErrFenced }
-
-func (b Broker) fencedError(ctx context.Context, epoch int64, marker string) error {
-	return &Error{Broker: b.ID, Epoch: epoch, RestoredBy: readOwner(ctx, b.Zones, marker)}
-}
 
 // readOwner returns the process that wrote a marker. The result is informational, so errors are ignored.
 func readOwner(ctx context.Context, bucket backends.Bucket, marker string) (owner incarnation.Owner) {

@@ -2,17 +2,14 @@ package fence
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/singleflight"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // checkTimeout bounds a check for notices.
@@ -21,11 +18,9 @@ const checkTimeout = 10 * time.Second
 // checkTTL is how long Admit relies on the previous check.
 const checkTTL = time.Second
 
-// Guard decides whether a daemon may acknowledge RF=1 uploads, and writes the claims of the daemon's broker. It is safe
-// for concurrent use.
+// Guard decides whether a daemon may acknowledge RF=1 uploads. It is safe for concurrent use.
 type Guard struct {
 	Broker
-	owner incarnation.Owner
 	// shared combines concurrent checks for notices.
 	shared singleflight.Group
 
@@ -34,8 +29,6 @@ type Guard struct {
 	// lastCheck is when the view was last seen to be current. It is wall time, because the monotonic clock may stop
 	// during a suspend.
 	lastCheck time.Time
-	// brokerEpoch is the highest broker epoch for which this daemon has made a claim.
-	brokerEpoch int64
 }
 
 // view caches the markers that were read while all notices before nextNotice were in a quorum. The view is current until
@@ -44,15 +37,13 @@ type view struct {
 	nextNotice int64
 	// lastRestore is the number of the broker's last restore marker, or 0.
 	lastRestore int64
-	// histories maps a Partition to its History, which is reduced to the last claim. It is filled on demand.
-	histories sync.Map
 }
 
 // wallClock returns the current time without its monotonic reading.
 func wallClock() time.Time { return time.Now().Round(0) }
 
-// NewGuard returns a Guard for the daemon's local broker. Its claims name owner.
-func NewGuard(b Broker, owner incarnation.Owner) *Guard { return &Guard{Broker: b, owner: owner} }
+// NewGuard returns a Guard for the daemon's local broker.
+func NewGuard(b Broker) *Guard { return &Guard{Broker: b} }
 
 // Admit must succeed before restorable entries are stored. It fails with the same errors as Confirm. Admit checks for
 // notices only if the last check is older than checkTTL. That usually stops a host that resumes after a suspend from
@@ -69,30 +60,11 @@ func (g *Guard) Admit(ctx context.Context, entries []*framev1.Entry) error {
 }
 
 // Confirm must succeed after the entries are stored and before they are acknowledged. It returns an *Error if the
-// broker epoch is fenced, and wraps backup.ErrStaleLeader if a leader epoch is. Uploads in the same frame share one read per
-// bucket.
+// broker epoch is fenced. Uploads in the same frame share one read per bucket.
 func (g *Guard) Confirm(ctx context.Context, entries []*framev1.Entry, stored frame.Extent) error {
 	// The key must identify the frame: a check that began before the frame was stored proves nothing about it.
 	frameKey := fmt.Sprint(stored.Object.ULID, stored.Position)
 	return g.check(ctx, frameKey, entries)
-}
-
-// CheckLeader is like Confirm for a leader that has stored nothing. It shares no reads, so all of them begin after the call.
-func (g *Guard) CheckLeader(ctx context.Context, p Partition, leaderEpoch int32, brokerEpoch int64) error {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	v, err := g.currentView(ctx)
-	if err != nil {
-		return err
-	}
-	leader := &framev1.Entry{
-		Topic:       base64.RawURLEncoding.EncodeToString(p.TopicID[:]), // Only errors use the name.
-		TopicId:     p.TopicID[:],
-		Partition:   p.ID,
-		LeaderEpoch: leaderEpoch,
-		BrokerEpoch: brokerEpoch,
-	}
-	return g.checkEntries(ctx, v, []*framev1.Entry{leader})
 }
 
 // check obtains the current view and checks the entries against it. Concurrent calls with the same key share the reads,
@@ -142,7 +114,7 @@ func (g *Guard) currentView(ctx context.Context) (*view, error) {
 	}
 }
 
-// renewView installs a view without cached claims whose next notice is at least atLeast, unless a concurrent call has
+// renewView installs a view whose next notice is at least atLeast, unless a concurrent call has
 // installed an equally recent view.
 func (g *Guard) renewView(ctx context.Context, atLeast int64) error {
 	next, err := g.nextNotice(ctx, atLeast)
@@ -161,63 +133,13 @@ func (g *Guard) renewView(ctx context.Context, atLeast int64) error {
 	return nil
 }
 
-// checkEntries returns an error if the view shows that the writer of any entry is fenced.
+// checkEntries returns an *Error if the view shows that the broker epoch of any entry is fenced.
 func (g *Guard) checkEntries(ctx context.Context, v *view, entries []*framev1.Entry) error {
-	if err := g.loadHistories(ctx, v, entries); err != nil {
-		return err
-	}
 	for _, e := range entries {
-		if err := g.checkEntry(ctx, v, e); err != nil {
-			return err
+		if v.lastRestore > 0 && e.GetBrokerEpoch() < v.lastRestore {
+			owner := readOwner(ctx, g.Zones, g.markerName(v.lastRestore, restoreKind))
+			return &Error{Broker: g.ID, Epoch: e.GetBrokerEpoch(), RestoredBy: owner}
 		}
 	}
 	return nil
-}
-
-// loadHistories adds the missing histories of the entries' partitions to the view.
-func (g *Guard) loadHistories(ctx context.Context, v *view, entries []*framev1.Entry) error {
-	var group errgroup.Group
-	group.SetLimit(Concurrency)
-	for _, e := range entries {
-		partition := partitionOf(e)
-		if _, isCached := v.histories.Load(partition); isCached {
-			continue
-		}
-		group.Go(func() error {
-			history, err := g.History(ctx, partition)
-			if err != nil {
-				return err
-			}
-			if n := len(history.Claims); n > 1 {
-				history.Claims = history.Claims[n-1:] // Only the last claim can fence an upload.
-			}
-			v.histories.Store(partition, history)
-			return nil
-		})
-	}
-	return group.Wait()
-}
-
-// checkEntry returns an error if the entry's writer is fenced. The view must have the history of its partition.
-func (g *Guard) checkEntry(ctx context.Context, v *view, e *framev1.Entry) error {
-	brokerEpoch := e.GetBrokerEpoch()
-	if v.lastRestore > 0 && brokerEpoch < v.lastRestore {
-		return g.fencedError(ctx, brokerEpoch, g.markerName(v.lastRestore, restoreKind))
-	}
-	partition := partitionOf(e)
-	cached, _ := v.histories.Load(partition)
-	history := cached.(History)
-	staleErr := history.Check(Claim{LeaderEpoch: e.GetLeaderEpoch(), BrokerEpoch: brokerEpoch})
-	if staleErr == nil {
-		return nil
-	}
-	// If the later claim is from another host with this broker's ID, the whole daemon is fenced.
-	if err := g.checkHost(ctx, partition, history, brokerEpoch); err != nil {
-		return err
-	}
-	return fmt.Errorf("%s-%d in leader epoch %d: %w", e.GetTopic(), e.GetPartition(), e.GetLeaderEpoch(), staleErr)
-}
-
-func partitionOf(e *framev1.Entry) Partition {
-	return Partition{TopicID: [16]byte(e.GetTopicId()), ID: e.GetPartition()}
 }

@@ -30,7 +30,7 @@ const (
 // bucketIDs maps the index of a bucket to the random ID that is stored in the bucket.
 type bucketIDs map[int]string
 
-// rebuildState is the progress of a rebuild, which makes buckets complete (ADR 31). A bucket is complete if it has a
+// rebuildState is the progress of a rebuild, which makes buckets complete (ADR 45). A bucket is complete if it has a
 // marker that contains its ID in the name. An emptied bucket gets a new ID, which invalidates the progress.
 type rebuildState struct {
 	// incomplete holds the buckets that are being rebuilt.
@@ -249,7 +249,7 @@ func (r *Repairer) copyAll(ctx context.Context, p Plan, state *rebuildState) err
 // planRebuild lists the marker directories and RF=1 windows of all brokers in every bucket.
 func (r *Repairer) planRebuild(ctx context.Context) (Plan, error) {
 	cluster := r.opts.ClusterID
-	markers := map[string]bool{cluster + "/partitions": true, cluster + "/pins": true}
+	markers := map[string]bool{cluster + "/pins": true}
 	windows := map[string]bool{}
 	for _, bucket := range r.buckets {
 		var claims []claimLengths // of the broker that the walk is in

@@ -2,13 +2,10 @@
 package kafka;
 
 import kafka.server.ReplicaManager;
-import org.apache.kafka.common.config.AbstractConfig;
-import org.apache.kafka.common.config.ConfigDef;
 
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.Map;
 
 /** A stub of the broker's main class that overwrites the agent's jar in place. */
 public final class Kafka {
@@ -19,9 +16,6 @@ public final class Kafka {
         if (replacement != null) {
             Files.write(Path.of(System.getProperty("jar")), Files.readAllBytes(Path.of(replacement)));
         }
-        String acks = System.getProperty("acks"); // Requires kafka-clients on the class path.
-        Object config = acks == null ? null
-                : (Object) new AbstractConfig(new ConfigDef(), Map.of("walbridge.durable.topics", acks), false);
-        System.out.println(new ReplicaManager(config).serve());
+        System.out.println(new ReplicaManager(null).serve());
     }
 }

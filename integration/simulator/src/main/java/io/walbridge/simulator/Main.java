@@ -23,7 +23,7 @@ import java.util.concurrent.Callable;
 public final class Main implements Callable<Integer> {
     @Parameters(split = ",", paramLabel = "SEEDS", defaultValue = "1-100",
             description = "Seeds, ranges such as 1-100, names of scenarios, or 'scenarios' for all of them. "
-                    + "With the prefix 'durable-', as in durable-1-100, they select plans with durable acks.")
+                    + "With the prefix 'sync-', as in sync-1-100, they select plans with the synchronous backup.")
     private List<String> selection;
 
     @Option(names = "--output", defaultValue = "text", description = "text, or json for one object per line.")

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.simulator;
 
-import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.simulator.check.AccountingCheck;
-import io.walbridge.simulator.check.DurableCheck;
 import io.walbridge.simulator.check.Outcome;
+import io.walbridge.simulator.check.PromiseCheck;
 import io.walbridge.simulator.check.RelayCheck;
 import io.walbridge.simulator.check.RelayCostCheck;
 import io.walbridge.simulator.check.SafetyCheck;
@@ -32,8 +31,6 @@ import io.walbridge.simulator.wire.Traffic;
 import io.walbridge.simulator.workload.SentRecord;
 import io.walbridge.simulator.workload.Stall;
 import io.walbridge.simulator.workload.Workload;
-import org.apache.kafka.common.ElectionType;
-import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
 import java.io.IOException;
@@ -56,6 +53,8 @@ final class Simulation {
     private static final Duration RECOVERY_POLL = Duration.ofMillis(500);
     /** After this time, responses that were on their way when the last consumer caught up have arrived. */
     private static final Duration SETTLING_TIME = Duration.ofSeconds(1);
+    /** The time between two checks of what the buckets return. */
+    private static final Duration EXPORT_INTERVAL = Duration.ofSeconds(1);
     private static final Duration TIME_LIMIT = Duration.ofMinutes(10);
     private static final Duration SUPERVISION_INTERVAL = Duration.ofMillis(200);
 
@@ -69,7 +68,7 @@ final class Simulation {
     private final Launcher launcher;
     private final Traffic traffic;
     private final Network network;
-    /** Null unless the plan has durable acks. */
+    /** Null unless the plan has the synchronous backup. */
     private BackupStore backup;
     private Cluster cluster;
     private Operator operator;
@@ -99,7 +98,7 @@ final class Simulation {
     /** Runs until the end or the first violation. The brokers' logs are below the given directory meanwhile. */
     Outcome run(Path scratch) throws IOException, InterruptedException {
         Path directory = Files.createDirectory(scratch.resolve("cluster"));
-        if (plan.hasDurableAcks()) {
+        if (plan.hasSyncBackup()) {
             backup = BackupStore.install(violations);
         }
         Scheduler.begin(plan.seed(), new Node("supervisor"), crash -> violations.addNow(Invariant.NO_CRASH, crash));
@@ -148,12 +147,11 @@ final class Simulation {
         traffic.observeFetches(new WatermarkCheck(cluster, violations));
         VirtualTime.sleepUntil(CLIENTS_START);
         workload = new Workload(plan.workload(), plan.seed(), cluster, network, launcher, violations);
-        VirtualTime.sleepUntil(FAULTS_START);
-        injectFaults();
-        if (plan.hasDurableAcks()) {
-            checkDurableAcks();
+        if (plan.hasSyncBackup()) {
+            runWithSyncBackup();
             return;
         }
+        injectFaults();
         new RelayCostCheck(cluster, traffic).check(timeline.entries(), log, violations);
         if (!awaitRecovery(this::findUnderReplicated)) {
             return;
@@ -176,6 +174,7 @@ final class Simulation {
     }
 
     private void injectFaults() throws InterruptedException {
+        VirtualTime.sleepUntil(FAULTS_START);
         List<Thread> injectors = new ArrayList<>();
         for (FaultSequence sequence : plan.faults()) {
             injectors.add(launcher.startThread(Scheduler.node(), "faults-" + injectors.size(),
@@ -221,53 +220,31 @@ final class Simulation {
         }
     }
 
-    /** Stock Kafka is no reference for these plans, so everything must recover. */
-    private void checkDurableAcks() throws IOException, InterruptedException, RemoteStorageException {
-        if (awaitRecovery(this::finishFailovers)) {
+    /** Stock Kafka is no reference for the stalls of these plans, so everything must recover. */
+    private void runWithSyncBackup() throws IOException, InterruptedException, RemoteStorageException {
+        PromiseCheck promise = new PromiseCheck(cluster, workload.history(), backup, violations);
+        launcher.startThread(Scheduler.node(), "exports", () -> {
+            while (true) {
+                VirtualTime.sleep(EXPORT_INTERVAL);
+                promise.checkExports();
+            }
+        });
+        injectFaults();
+        if (awaitRecovery(this::findUnderReplicated)) {
             VirtualTime.sleep(SETTLING_TIME); // The last leaders get new records too.
             stopProducers();
         }
-        if (laggards.isEmpty() && awaitRecovery(this::findUncommitted)) {
-            checkDurableLogs();
-        }
-        if (!laggards.isEmpty()) {
-            topics.partitions().forEach(partition -> new DurableCheck(plan, workload.history(), partition, violations).checkClients());
-            violations.addNow(Invariant.RECOVERY, String.join(", and ", laggards));
-        }
-    }
-
-    /** Elects leaders for the partitions whose ISR was lost, and describes the partitions that are not fully replicated yet. */
-    private List<String> finishFailovers() throws InterruptedException {
-        operator.elect(ElectionType.UNCLEAN, topics.partitions());
-        return findUnderReplicated();
-    }
-
-    private List<String> findUncommitted() throws InterruptedException {
-        List<String> uncommitted = new ArrayList<>();
-        for (TopicPartition partition : topics.partitions()) {
-            if (!operator.isServed(partition) || !leaderOf(partition).replicaOf(partition).orElseThrow().isFullyCommitted()) {
-                uncommitted.add(partition + " is blocked, or has uncommitted records");
+        if (laggards.isEmpty() && awaitRecovery(this::findUnderReplicated)) {
+            SafetyCheck safety = new SafetyCheck(plan, cluster, workload.history(), operator.describeAll(), violations);
+            if (awaitRecovery(safety::findLaggards)) {
+                safety.checkRecords();
             }
         }
-        return uncommitted;
-    }
-
-    private KafkaNode leaderOf(TopicPartition partition) throws InterruptedException {
-        return cluster.broker(operator.describe(partition).leader());
-    }
-
-    private void checkDurableLogs() throws IOException, InterruptedException, RemoteStorageException {
-        SafetyCheck safety = new SafetyCheck(plan, cluster, workload.history(), operator.describeAll(), violations);
-        // The marker that ends the last transaction can arrive meanwhile.
-        if (!awaitRecovery(safety::findLaggards) || !awaitRecovery(this::findUncommitted)) {
-            return;
+        if (!laggards.isEmpty()) {
+            violations.addNow(Invariant.RECOVERY, String.join(", and ", laggards));
         }
-        for (TopicPartition partition : topics.partitions()) {
-            KafkaNode leader = leaderOf(partition);
-            List<ReadTailsResponse> recovery = backup.recoverOnEmptyDisk(topics.idOf(partition.topic()), partition.partition());
-            new DurableCheck(plan, workload.history(), partition, violations).checkLog(leader, recovery, timeline.entries());
-        }
-        safety.checkRecords();
+        promise.checkExports();
+        promise.checkNotVacuous();
     }
 
     private static void delete(Path directory) throws IOException {

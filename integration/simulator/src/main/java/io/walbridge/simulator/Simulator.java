@@ -44,7 +44,7 @@ final class Simulator {
     Verdict judge(Plan plan) throws IOException, InterruptedException {
         Simulation simulation = new Simulation(plan, true, Duration.ZERO, isVerbose);
         Outcome outcome = simulation.run(scratch);
-        if (plan.hasDurableAcks()) {
+        if (plan.hasSyncBackup()) {
             return new Verdict(plan, outcome, Optional.empty(), List.of(), outcome.violations());
         }
         HarmCheck harm = new HarmCheck(plan, outcome);

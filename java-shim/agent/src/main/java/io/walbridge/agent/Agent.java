@@ -6,7 +6,6 @@ import java.io.FileInputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.lang.instrument.Instrumentation;
-import java.util.Map;
 import java.util.Properties;
 import java.util.concurrent.atomic.AtomicBoolean;
 
@@ -14,15 +13,12 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * The entry point of {@code -javaagent:walbridge-agent.jar}. It is inactive outside brokers, because KAFKA_OPTS also
  * applies to Kafka's tools. It loads no Kafka class, so its order relative to other agents does not matter.
  *
- * <p>Once the jar has been overwritten in place, no further class can be loaded from it. The code that reports such a failure,
- * and that reads the broker's configuration to decide whether to halt, must therefore all be in this class.
+ * <p>Once the jar has been overwritten in place, no further class can be loaded from it. The code that reports such a failure
+ * must therefore be in this class.
  *
  * <p>A "command" is the broker's command line: {@code kafka.Kafka server.properties [--override property=value]...}.
  */
 public final class Agent {
-    /** The end of the property that enables durable acks. Any prefix counts, so that a wrong prefix fails closed. */
-    private static final String DURABLE_ACKS_SUFFIX = "durable.topics";
-    private static final String DURABLE_ACKS = "walbridge." + DURABLE_ACKS_SUFFIX;
     /** The system property in which the JVM has the main class and its arguments. */
     private static final String COMMAND_PROPERTY = "sun.java.command";
     /** Guards against a -javaagent option that is given twice. */
@@ -53,34 +49,6 @@ public final class Agent {
     static void reportDisabled(Throwable reason) {
         String hint = reason instanceof LinkageError ? "; the jar may have been overwritten in place" : "";
         System.err.println("Walbridge is disabled: the agent failed with " + reason.getClass().getName() + hint);
-        haltIfDurableAcks();
-    }
-
-    /** Halts a broker that might otherwise serve without the durable acks that its configuration enables. */
-    static void haltIfDurableAcks() {
-        if (mayHaveDurableAcks(System.getProperty(COMMAND_PROPERTY, ""))) {
-            System.err.println("Durable acks are not supported; halting the broker. Fix the previous error. If the "
-                    + "broker does not use durable acks, start it with --override " + DURABLE_ACKS + "= (an empty value). "
-                    + "Cause: Walbridge is disabled, and cannot verify that durable acks are off");
-            Runtime.getRuntime().halt(1);
-        }
-    }
-
-    /** Whether durable acks may be configured. It is for the time before Kafka has parsed its configuration. */
-    static boolean mayHaveDurableAcks(String command) {
-        // A controller that shares the brokers' configuration acknowledges no records.
-        return !isOnlyController(command) && configuresDurableAcks(readProperties(command, unknown(DURABLE_ACKS)));
-    }
-
-    /** An invalid value or a wrong prefix counts as true, so that a mistake does not silently disable durable acks. */
-    static boolean configuresDurableAcks(Map<?, ?> properties) {
-        for (Map.Entry<?, ?> property : properties.entrySet()) {
-            boolean hasValue = property.getValue() != null && !property.getValue().toString().isBlank();
-            if (hasValue && property.getKey().toString().endsWith(DURABLE_ACKS_SUFFIX)) {
-                return true;
-            }
-        }
-        return false;
     }
 
     /** Whether the node has no broker role. An unknown value counts as false. */

@@ -4,7 +4,6 @@ package io.walbridge.agent;
 import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.config.BrokerKeys;
-import io.walbridge.agent.durable.DurableAcksConfig;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.SelectorConfig;
@@ -30,7 +29,7 @@ final class AgentKeys {
         ConfigDef versionGuard = new ConfigDef().define(KafkaVersion.ALLOW_UNTESTED, ConfigDef.Type.BOOLEAN, false,
                 ConfigDef.Importance.LOW, "Whether all features may run on an untested Kafka version.");
         List<ConfigDef> definitions = List.of(versionGuard, DaemonProcess.DEFINITION, BackupConfig.DEFINITION,
-                DurableAcksConfig.DEFINITION, StorageConfig.DEFINITION, PoolConfig.DEFINITION, Zones.DEFINITION,
+                StorageConfig.DEFINITION, PoolConfig.DEFINITION, Zones.DEFINITION,
                 SelectorConfig.DEFINITION, RelayConfig.DEFINITION);
         Map<String, ConfigDef.ConfigKey> keys = new HashMap<>();
         for (ConfigDef definition : definitions) {
@@ -42,9 +41,8 @@ final class AgentKeys {
 
         Set<String> staticKeys = new HashSet<>(DaemonProcess.DEFINITION.names());
         staticKeys.add(KafkaVersion.ALLOW_UNTESTED);
-        staticKeys.add(DurableAcksConfig.TOPICS);
 
-        Set<String> topicListKeys = Set.of(TopicRules.TOPICS, BackupConfig.TOPICS);
+        Set<String> topicListKeys = Set.of(TopicRules.TOPICS, BackupConfig.TOPICS, BackupConfig.SYNC_TOPICS);
         return new BrokerKeys(keys, staticKeys, topicListKeys);
     }
 

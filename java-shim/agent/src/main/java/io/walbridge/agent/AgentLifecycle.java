@@ -2,12 +2,10 @@
 package io.walbridge.agent;
 
 import io.walbridge.agent.broker.BrokerLifecycle;
-import io.walbridge.agent.check.Verdict;
 import io.walbridge.agent.config.ConfigAdvice;
-import io.walbridge.agent.durable.AckEvents;
-import io.walbridge.agent.durable.DurableAcksConfig;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.KafkaVersion;
+import io.walbridge.agent.sync.SyncEvents;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.metrics.Metrics;
 import org.slf4j.LoggerFactory;
@@ -66,22 +64,16 @@ final class AgentLifecycle implements BrokerLifecycle {
                 features.add(feature);
             }
         }
-        if (!Agent.mayHaveDurableAcks(command)) {
-            features.remove(Feature.DURABLE_ACKS);
-        }
         return features;
     }
 
-    /** Enables durable acks, if they are configured, and starts the other features on another thread. */
+    /** Caps the high watermarks, and starts the features on another thread. */
     @Override
     public void created(Object replicaManager, Object[] arguments) {
-        AbstractConfig config = findArgument(arguments, AbstractConfig.class);
-        if (config != null && Agent.configuresDurableAcks(config.originals())) {
-            enableDurableAcks(replicaManager, config);
-        }
         if (hasFailed.get()) {
             return;
         }
+        installWatermarkCap(replicaManager, findArgument(arguments, AbstractConfig.class));
         CompletableFuture<Optional<AgentRuntime>> starting = new CompletableFuture<>();
         runtime = starting;
         Thread thread = new Thread(() -> starting.complete(start(replicaManager, arguments)), "walbridge-start");
@@ -89,27 +81,17 @@ final class AgentLifecycle implements BrokerLifecycle {
         thread.start();
     }
 
-    /** Enables durable acks, or halts the broker. This code is outside {@link AckEvents}, because that class may fail to link. */
-    private void enableDurableAcks(Object replicaManager, AbstractConfig config) {
+    /**
+     * Installs the cap of the synchronous backup before the broker has a partition. A moment later, a leader could already have
+     * committed records that are not stored. {@link AgentRuntime} reports the feature as disabled if there is no cap.
+     */
+    private void installWatermarkCap(Object replicaManager, AbstractConfig config) {
         try {
-            Verdict verdict = FeatureSupport.ofBroker(replicaManager, config, wovenFeatures).check(Feature.DURABLE_ACKS);
-            if (verdict.isSupported()) {
-                AckEvents.enable(replicaManager, config.originals());
-            } else {
-                haltWithoutDurableAcks(verdict.reason());
+            if (config != null && FeatureSupport.ofBroker(replicaManager, config, wovenFeatures).check(Feature.SYNC_BACKUP).isSupported()) {
+                SyncEvents.install(replicaManager, config.originals());
             }
         } catch (HookMismatchException | RuntimeException | Error e) {
-            haltWithoutDurableAcks("the agent failed with " + e);
-        }
-    }
-
-    /** Without the hooks of durable acks, the broker could not reject appends, and would reuse acknowledged offsets. */
-    private static void haltWithoutDurableAcks(String reason) {
-        try {
-            LoggerFactory.getLogger(AgentLifecycle.class).error("Durable acks are not supported; halting the broker. Use "
-                    + "a Kafka version that supports them, or correct or remove {}. Cause: {}", DurableAcksConfig.TOPICS, reason);
-        } finally {
-            Runtime.getRuntime().halt(1);
+            LoggerFactory.getLogger(AgentLifecycle.class).error("The {} is disabled: it failed to start", Feature.SYNC_BACKUP, e);
         }
     }
 

@@ -31,7 +31,7 @@ final class BrokerMetrics implements AutoCloseable {
             add("buffered-bytes", "Bytes read from the logs but not yet uploaded", backup::getBufferedBytes);
             add("lag-records", "Records not yet uploaded", backup::getLagRecords);
             add("partitions", "Partitions being uploaded", backup::getPartitions);
-            add("blocked-partitions", "Partitions with durable acks that reject records", backup::getBlockedPartitions);
+            add("stalled-partitions", "Synchronous partitions whose upload is stalled", backup::getStalledPartitions);
             add("ineligible-topics", "Selected topics that cannot be uploaded",
                     () -> backup.getIneligibleTopics().size());
         } catch (RuntimeException | Error e) {

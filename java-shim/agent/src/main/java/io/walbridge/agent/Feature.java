@@ -8,7 +8,7 @@ enum Feature {
     RELAY("relay"),
     PRODUCE_PIPELINING("produce pipelining"),
     BACKUP("backup"),
-    DURABLE_ACKS("durable acks");
+    SYNC_BACKUP("synchronous backup");
 
     private final String title;
 

@@ -126,7 +126,7 @@ final class FeatureReporter {
                 yield isEnabled(Feature.RELAY, properties) && (pipelining == null || isTrue(pipelining));
             }
             case BACKUP -> isTrue(properties.get(BackupConfig.ENABLE));
-            case DURABLE_ACKS -> Agent.configuresDurableAcks(properties);
+            case SYNC_BACKUP -> !Objects.toString(properties.get(BackupConfig.SYNC_TOPICS), "").isBlank();
         };
     }
 

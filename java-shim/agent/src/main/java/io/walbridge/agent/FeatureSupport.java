@@ -11,8 +11,6 @@ import io.walbridge.agent.broker.PartitionHooks;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.check.Verdict;
 import io.walbridge.agent.check.Verdict.Status;
-import io.walbridge.agent.durable.AckHooks;
-import io.walbridge.agent.durable.DurableAcksExtension;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.HookResolver;
 import io.walbridge.agent.hook.KafkaVersion;
@@ -24,6 +22,8 @@ import io.walbridge.agent.relay.Relay;
 import io.walbridge.agent.relay.hooks.RelayHooks;
 import io.walbridge.agent.selector.Selector;
 import io.walbridge.agent.selector.SelectorHooks;
+import io.walbridge.agent.sync.KafkaWatermarkCap;
+import io.walbridge.agent.sync.SyncHooks;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageManager;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
@@ -107,7 +107,8 @@ final class FeatureSupport {
         if (!feature.isReadOnly() && !KafkaVersion.isTested(kafkaVersion) && !KafkaVersion.allowsUntested(properties)) {
             return new Verdict(Status.UNTESTED, describeUntestedVersion());
         }
-        if (lacksAdvice(feature)) {
+        // The agent selects the advice before Kafka parses its configuration, and may have read other values.
+        if (!wovenFeatures.contains(feature)) {
             return new Verdict(Status.MISCONFIGURED, "the properties file did not allow this feature when the JVM started, so its "
                     + "hooks are not installed; restart the broker");
         }
@@ -129,8 +130,8 @@ final class FeatureSupport {
     private void checkHooks(Feature feature) throws HookMismatchException {
         if (feature == Feature.PRODUCE_PIPELINING) {
             checkHooks(Feature.RELAY); // The relay runs the pipelining, and only for relayed topics.
-        } else if (feature == Feature.DURABLE_ACKS) {
-            checkHooks(Feature.BACKUP); // Durable acks wait for the backup's upload.
+        } else if (feature == Feature.SYNC_BACKUP) {
+            checkHooks(Feature.BACKUP); // The high watermark waits for the backup's upload.
         }
         resolveHooks(feature);
         if (!KafkaVersion.isTested(kafkaVersion)) { // LinkageTest covers the tested versions, which saves their startup time.
@@ -147,7 +148,7 @@ final class FeatureSupport {
             case RELAY -> List.of(new LogHooks(loader), new AuthorizedRequests(loader), new RelayHooks(loader));
             case PRODUCE_PIPELINING -> List.of(new Requests(loader), new PipelineHooks(loader));
             case BACKUP -> List.of(new LogHooks(loader));
-            case DURABLE_ACKS -> List.of(new LogHooks(loader), new AckHooks(loader));
+            case SYNC_BACKUP -> List.of(new LogHooks(loader), new SyncHooks(loader));
         };
     }
 
@@ -159,7 +160,7 @@ final class FeatureSupport {
             case RELAY -> Relay.class;
             case PRODUCE_PIPELINING -> ProducePipelining.class;
             case BACKUP -> UploadController.class;
-            case DURABLE_ACKS -> DurableAcksExtension.class;
+            case SYNC_BACKUP -> KafkaWatermarkCap.class;
         };
     }
 
@@ -188,15 +189,5 @@ final class FeatureSupport {
         }
         return "Kafka " + kafkaVersion + " is untested; the tested versions are " + String.join(", ", KafkaVersion.TESTED)
                 + ". Upgrade Walbridge, or set " + setting + " in server.properties and restart the broker";
-    }
-
-    /**
-     * Whether a feature could be enabled although its advice is missing. The agent selects the advice before Kafka parses its
-     * configuration, and may have read other values. Durable acks cannot be enabled without a restart, so their advice is needed
-     * only if they are configured.
-     */
-    private boolean lacksAdvice(Feature feature) {
-        boolean needsAdvice = feature != Feature.DURABLE_ACKS || Agent.configuresDurableAcks(properties);
-        return needsAdvice && !wovenFeatures.contains(feature);
     }
 }

@@ -5,7 +5,6 @@ import io.walbridge.agent.accounting.AccountingAdvice;
 import io.walbridge.agent.broker.BrokerAdvice;
 import io.walbridge.agent.broker.BrokerEvents;
 import io.walbridge.agent.config.ConfigAdvice;
-import io.walbridge.agent.durable.AckAdvice;
 import io.walbridge.agent.hook.HookModule;
 import io.walbridge.agent.hook.KafkaNames;
 import io.walbridge.agent.hook.KafkaVersion;
@@ -13,6 +12,7 @@ import io.walbridge.agent.pipelining.PipelineAdvice;
 import io.walbridge.agent.query.QueryAdvice;
 import io.walbridge.agent.relay.hooks.RelayAdvice;
 import io.walbridge.agent.selector.SelectorAdvice;
+import io.walbridge.agent.sync.SyncAdvice;
 import org.slf4j.LoggerFactory;
 
 import java.lang.instrument.ClassFileTransformer;
@@ -38,10 +38,7 @@ final class KafkaTransformer implements ClassFileTransformer {
         modules = modulesOf(features);
     }
 
-    /**
-     * Returns the advice for some features, in the order in which it must be applied. Later advice surrounds earlier advice.
-     * An append that durable acks reject therefore reaches no other feature.
-     */
+    /** Returns the advice for some features, in the order in which it must be applied. Later advice surrounds earlier advice. */
     static List<HookModule> modulesOf(Set<Feature> features) {
         List<HookModule> modules = new ArrayList<>(List.of(BrokerAdvice.MODULE, ConfigAdvice.MODULE));
         if (features.contains(Feature.BACKUP) || features.contains(Feature.RELAY)) {
@@ -60,8 +57,8 @@ final class KafkaTransformer implements ClassFileTransformer {
         if (features.contains(Feature.PRODUCE_PIPELINING)) {
             modules.add(PipelineAdvice.MODULE);
         }
-        if (features.contains(Feature.DURABLE_ACKS)) {
-            modules.add(AckAdvice.MODULE);
+        if (features.contains(Feature.SYNC_BACKUP)) {
+            modules.add(SyncAdvice.MODULE);
         }
         return modules;
     }
@@ -104,7 +101,6 @@ final class KafkaTransformer implements ClassFileTransformer {
             // Without this class no advice would ever run, and the agent would be silently inactive.
             LoggerFactory.getLogger(KafkaTransformer.class).error("Walbridge is disabled: Kafka {} lacks the hook class {}",
                     KafkaVersion.get(), String.join(" or ", KafkaNames.REPLICA_MANAGER.names()));
-            Agent.haltIfDurableAcks();
         }
     }
 

@@ -11,7 +11,7 @@
  *   <li>{@code AgentRuntime} starts those features on a thread of its own, and stops them when the broker shuts down.
  * </ol>
  *
- * <p>A feature that cannot run is disabled, and the broker continues without it. Durable acks are the exception: the agent halts a
- * broker that is configured for them but cannot provide them. The package {@code hook} defines the terms hook and advice.
+ * <p>A feature that cannot run is disabled, and the broker continues without it. The package {@code hook} defines the
+ * terms hook and advice.
  */
 package io.walbridge.agent;

@@ -31,8 +31,6 @@ import java.io.File;
 import java.io.IOException;
 import java.net.URL;
 import java.net.URLClassLoader;
-import java.nio.file.FileSystem;
-import java.nio.file.FileSystems;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -137,28 +135,6 @@ class AgentJarIT {
             part.write(read(AGENT));
         }
         assertEquals(DISABLED, runBroker());
-    }
-
-    @Test
-    void haltsABrokerWithDurableAcksIfTheirHooksCannotBeLinked() throws Exception {
-        try (FileSystem content = FileSystems.newFileSystem(copy)) {
-            Files.delete(content.getPath("io/walbridge/agent/durable/AckEvents.class"));
-        }
-        String path = classPath(CommonClientConfigs.class);
-        assertEquals("served", java(0, "-cp", path, "-Dacks=", "kafka.Kafka").strip());
-        assertEquals("", java(1, "-cp", path, "-Dacks=orders", "kafka.Kafka"));
-        assertFalse(Files.readString(dir.resolve("stderr")).contains("Exception in thread"), "a halt, not a crash");
-    }
-
-    /** The broker must halt even though the ReplicaManager advice, which normally halts it, never runs. */
-    @Test
-    void haltsABrokerWithDurableAcksIfTheAgentIsDisabled() throws Exception {
-        try (FileSystem content = FileSystems.newFileSystem(copy)) {
-            Files.delete(content.getPath("io/walbridge/agent/broker/BrokerEvents.class"));
-        }
-        Path properties = Files.writeString(dir.resolve("server.properties"), "walbridge.durable.topics=orders");
-        assertEquals("", java(1, "-cp", classPath(), "kafka.Kafka", properties.toString()));
-        assertTrue(Files.readString(dir.resolve("stderr")).contains("Durable acks are not supported; halting"));
     }
 
     /** gRPC must find its relocated providers, and work without a native library. */

@@ -22,7 +22,7 @@ class AgentKeysTest {
             walbridge.backup.topics               | a(b       | regular expression
             rwsm.config.target                    | host:9000 | unix://
             rwsm.config.daemon.user               | nobody    | Unknown configuration
-            walbridge.durable.topics              | orders    | server.properties
+            walbridge.backup.sync.topics          | a(b       | regular expression
             walbridge.daemon.command              | sh        | server.properties
             walbridge.untested.kafka.enable       | true      | server.properties
             """)

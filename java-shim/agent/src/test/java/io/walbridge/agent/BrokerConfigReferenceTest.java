@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertIterableEquals;
 
 import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.config.ConfigEvents;
-import io.walbridge.agent.durable.DurableAcksConfig;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.SelectorConfig;
@@ -50,14 +49,8 @@ class BrokerConfigReferenceTest {
             %s
             ## Backup
 
-            `walbridge.backup.enable`, `walbridge.backup.topics` and `walbridge.backup.shutdown.timeout.ms` are dynamic.
-            Changes to the others apply when the backup is next enabled.
-
-            %s
-            ## Durable acks
-
-            `walbridge.durable.accept.loss` is dynamic. `walbridge.durable.topics` must be set in `server.properties`, and
-            requires a broker restart.
+            `walbridge.backup.enable`, `walbridge.backup.topics`, `walbridge.backup.sync.topics` and
+            `walbridge.backup.shutdown.timeout.ms` are dynamic. Changes to the others apply when the backup is next enabled.
 
             %s
             ## Pools and queues
@@ -93,7 +86,7 @@ class BrokerConfigReferenceTest {
         ConfigEvents.topicConfigsDefined(topic);
         String page = TEMPLATE.formatted(table("", Zones.DEFINITION), table("", SelectorConfig.DEFINITION),
                 table("", RelayConfig.DEFINITION),
-                table("", BackupConfig.DEFINITION), table("", DurableAcksConfig.DEFINITION),
+                table("", BackupConfig.DEFINITION),
                 table("", PoolConfig.DEFINITION), table("", StorageConfig.DEFINITION),
                 table("rwsm.config.", GrpcRemoteWalStorageManagerConfig.DEFINITION),
                 table("", DaemonProcess.DEFINITION), KafkaVersion.ALLOW_UNTESTED, table("", topic));

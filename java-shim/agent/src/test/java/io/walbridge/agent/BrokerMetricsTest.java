@@ -5,8 +5,8 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.backup.BackupExtension;
 import io.walbridge.agent.backup.UploadController;
+import io.walbridge.agent.backup.WatermarkCap;
 import io.walbridge.agent.broker.FakeBroker;
 import org.apache.kafka.common.MetricName;
 import org.apache.kafka.common.metrics.Metrics;
@@ -18,7 +18,7 @@ import java.util.stream.Collectors;
 class BrokerMetricsTest {
     private static final String GROUP = "walbridge-backup-metrics";
 
-    private final UploadController upload = new UploadController(new FakeBroker(), BackupExtension.NONE);
+    private final UploadController upload = new UploadController(new FakeBroker(), WatermarkCap.NONE);
 
     @Test
     void registersAndRemovesAllMetrics() {

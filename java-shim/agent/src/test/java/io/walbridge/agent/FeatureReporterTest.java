@@ -34,7 +34,7 @@ class FeatureReporterTest {
                 return new HashMap<>(properties);
             }
         };
-        Map<Feature, String> reasons = Map.of(Feature.DURABLE_ACKS, "no hook");
+        Map<Feature, String> reasons = Map.of(Feature.SYNC_BACKUP, "no hook");
         try (ServerSocketChannel daemon = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
             daemon.bind(UnixDomainSocketAddress.of(dir.resolve("s"))).configureBlocking(false);
             FeatureReporter.reportWhileEnabled(reasons, config);

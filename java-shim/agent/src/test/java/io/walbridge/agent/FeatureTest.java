@@ -7,9 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.accounting.AccountingAdvice;
-import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.config.ConfigAdvice;
-import io.walbridge.agent.durable.DurableAcksConfig;
 import io.walbridge.agent.hook.HookModule;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.hook.StockKafka;
@@ -33,7 +31,7 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 class FeatureTest {
-    private static final String GUARDED = "SELECTOR RELAY PRODUCE_PIPELINING DURABLE_ACKS";
+    private static final String GUARDED = "SELECTOR RELAY PRODUCE_PIPELINING SYNC_BACKUP";
     private static final Set<Feature> ALL = EnumSet.allOf(Feature.class);
     @AutoClose
     private static final URLClassLoader KAFKA = StockKafka.cached().get(0).loader();
@@ -78,19 +76,8 @@ class FeatureTest {
     }
 
     @Test
-    void anInvalidValueDoesNotDisableDurableAcks() {
-        assertTrue(Agent.configuresDurableAcks(Map.of(DurableAcksConfig.TOPICS, "a(b")));
-        assertTrue(Agent.configuresDurableAcks(Map.of("remote.log.wal.durable.topics", "t")));
-        assertFalse(Agent.configuresDurableAcks(Map.of(DurableAcksConfig.TOPICS, " ")));
-        assertFalse(Agent.configuresDurableAcks(Map.of(BackupConfig.TOPICS, "t")));
-    }
-
-    @Test
     void featuresNeverRunWithoutTheirHooks() {
-        Set<Feature> withoutAcks = EnumSet.complementOf(EnumSet.of(Feature.DURABLE_ACKS));
-        assertEquals("", refused("4.4.0", withoutAcks, Map.of()));
-        assertEquals("DURABLE_ACKS", refused("4.4.0", withoutAcks, Map.of(DurableAcksConfig.TOPICS, "t")));
-        assertEquals("SELECTOR RELAY PRODUCE_PIPELINING", refused("4.4.0", Set.of(Feature.ACCOUNTING, Feature.BACKUP), Map.of()));
+        assertEquals(GUARDED, refused("4.4.0", Set.of(Feature.ACCOUNTING, Feature.BACKUP), Map.of()));
     }
 
     /** Advice changes Kafka's behaviour by skipping or repeating a method, by writing a value, or by throwing. */

@@ -81,13 +81,13 @@ class KafkaHooksTest {
         "kafka.network.Processor, tryUnmuteChannel, PRODUCE_PIPELINING",
         "kafka.server.ReplicaManager, findPreferredReadReplica, SELECTOR",
         "com.github.luben.zstd.Zstd, compress, ACCOUNTING",
-        "org.apache.kafka.server.BrokerLifecycleManager, setReadyToUnfence, DURABLE_ACKS",
-        "org.apache.kafka.image.ConfigurationsImage, configMapForResource, RELAY PRODUCE_PIPELINING",
+        "kafka.cluster.Partition, maybeIncrementLeaderHW, SYNC_BACKUP",
+        "org.apache.kafka.image.ConfigurationsImage, configMapForResource, RELAY PRODUCE_PIPELINING SYNC_BACKUP",
         "kafka.server.KafkaApis, authHelper, ACCOUNTING RELAY PRODUCE_PIPELINING",
-        "kafka.server.ReplicaManager, applyDelta, RELAY PRODUCE_PIPELINING BACKUP DURABLE_ACKS",
-        "org.apache.kafka.storage.internals.log.LogOffsetMetadata, segmentBaseOffset, RELAY PRODUCE_PIPELINING BACKUP DURABLE_ACKS",
-        "kafka.cluster.Partition, getLeaderEpoch, SELECTOR RELAY PRODUCE_PIPELINING BACKUP DURABLE_ACKS",
-        "org.apache.kafka.image.ClusterImage, brokers, ACCOUNTING SELECTOR RELAY PRODUCE_PIPELINING BACKUP DURABLE_ACKS",
+        "kafka.server.ReplicaManager, applyDelta, RELAY PRODUCE_PIPELINING BACKUP SYNC_BACKUP",
+        "org.apache.kafka.storage.internals.log.LogOffsetMetadata, segmentBaseOffset, RELAY PRODUCE_PIPELINING BACKUP SYNC_BACKUP",
+        "kafka.cluster.Partition, getLeaderEpoch, SELECTOR RELAY PRODUCE_PIPELINING BACKUP SYNC_BACKUP",
+        "org.apache.kafka.image.ClusterImage, brokers, ACCOUNTING SELECTOR RELAY PRODUCE_PIPELINING BACKUP SYNC_BACKUP",
     })
     void mismatchDisablesOnlyTheFeaturesThatNeedTheHook(String type, String member, String want) throws IOException {
         try (var loader = StockKafka.cached().get(0).loaderWithout(type, member)) {
@@ -112,14 +112,9 @@ class KafkaHooksTest {
         }));
     }
 
-    /** Only the optional methods, and one method of durable acks, are missing from some supported versions. */
+    /** Only the optional method is missing from some supported versions. */
     private static boolean exists(WovenMethod woven, String version) {
-        return switch (woven.method().names().get(0)) {
-            case "delay" -> !version.matches("(3|4\\.0)\\..*");
-            case "getPartitionLeaderEndpoint" -> !version.matches("(3|4\\.[012])\\..*");
-            case "isIndexFile" -> !version.startsWith("3.");
-            default -> true;
-        };
+        return !isBackoff(woven) || !version.matches("(3|4\\.0)\\..*");
     }
 
     /** Kafka passes the delay to the state after a truncation, which starts it again. */

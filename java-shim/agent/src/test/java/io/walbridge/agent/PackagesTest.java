@@ -43,22 +43,22 @@ class PackagesTest {
             Map.entry("upload", Set.of("broker", "worker")),
             Map.entry("checkpoint", Set.of("broker", "worker")),
             Map.entry("backup", Set.of("hook", "broker", "checkpoint", "upload", "worker")),
-            Map.entry("durable", Set.of("hook", "broker", "backup", "checkpoint", "upload", "worker")),
+            Map.entry("sync", Set.of("hook", "broker", "backup", "upload", "worker")),
             Map.entry("pipelining", Set.of("hook", "broker")),
             Map.entry("relay.hooks", Set.of("hook", "broker", "pipelining")),
             Map.entry("relay", Set.of("broker", "ledger", "pipelining", "relay.hooks", "upload", "worker")));
 
     /** The dependencies that must not exist, not even through other packages. */
     private static final List<Rule> FORBIDDEN = List.of(
-            new Rule(IMPORTS.keySet(), Set.of("durable"),
-                    "durable acks are experimental, and removing them must touch only their package and the top-level one"),
+            new Rule(IMPORTS.keySet(), Set.of("sync"),
+                    "the backup must run on a Kafka whose high watermark the agent cannot cap"),
             new Rule(Set.of("upload"), Set.of("relay", "relay.hooks", "backup"),
                     "the engine serves both features, which supply their decisions through an UploadPolicy"),
             new Rule(Set.of("upload"), Set.of("checkpoint"),
                     "only the backup resumes after a restart; the relay always starts at the log end"),
             new Rule(Set.of("relay"), Set.of("backup", "checkpoint"),
                     "the relay fails open, and must run without the backup (ADR 34)"),
-            new Rule(Set.of("backup", "durable"), Set.of("relay", "relay.hooks", "pipelining"),
+            new Rule(Set.of("backup", "sync"), Set.of("relay", "relay.hooks", "pipelining"),
                     "the backup fails closed, and must not depend on a route or on the relay's hooks (ADR 34)"),
             new Rule(Set.of("accounting"), Set.of("selector", "relay", "backup"),
                     "the accounting measures a cluster before any other feature is enabled"),

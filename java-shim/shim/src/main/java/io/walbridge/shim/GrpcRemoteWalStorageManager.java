@@ -4,16 +4,11 @@ package io.walbridge.shim;
 import com.google.protobuf.ByteString;
 import io.walbridge.proto.frame.v1.Entry;
 import io.walbridge.proto.v1.AgentReport;
-import io.walbridge.proto.v1.CheckLeaderRequest;
 import io.walbridge.proto.v1.CopyHeader;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
 import io.walbridge.proto.v1.EntryRange;
-import io.walbridge.proto.v1.LocalLog;
-import io.walbridge.proto.v1.ReadTailsRequest;
-import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.proto.v1.Readers;
 import io.walbridge.proto.v1.ReportAgentRequest;
-import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
@@ -30,7 +25,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
-import java.util.function.Consumer;
 
 /**
  * A {@link RemoteWalStorageManager} that delegates to the Walbridge daemon. See {@link WalClient} for deadlines,
@@ -48,10 +42,6 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
     /** Caps {@link #waitedMs}. It exceeds any linger of the daemon. */
     private static final long MAX_WAITED_MS = 60_000;
     private static final Duration REPORT_TIMEOUT = Duration.ofSeconds(5);
-    /** One of the broker's request handler threads waits for this call. */
-    private static final Duration CHECK_LEADER_TIMEOUT = Duration.ofSeconds(1);
-    /** While it scans the buckets, the daemon sends a keepalive every ten seconds. */
-    private static final Duration TAILS_IDLE_TIMEOUT = Duration.ofMinutes(1);
 
     private GrpcRemoteWalStorageManagerConfig config;
     private WalClient client;
@@ -132,30 +122,6 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         } catch (RemoteStorageException e) {
             return CompletableFuture.failedFuture(e);
         }
-    }
-
-    /**
-     * Streams the backup's records beyond the ends of the logs; see ReadTails in wal.proto. Times out after one idle
-     * minute.
-     */
-    public void readTails(List<LocalLog> logs, Consumer<ReadTailsResponse> handler) throws RemoteStorageException {
-        client.tails(ReadTailsRequest.newBuilder()
-                .setClusterId(config.clusterId())
-                .setBrokerId(config.brokerId())
-                .addAllLogs(logs)
-                .build(), TAILS_IDLE_TIMEOUT, handler);
-    }
-
-    /** Throws unless the leader is still the partition's latest; see CheckLeader in wal.proto. Times out after one second. */
-    public void checkLeader(TopicIdPartition partition, int leaderEpoch, long brokerEpoch) throws RemoteStorageException {
-        client.checkLeader(CheckLeaderRequest.newBuilder()
-                .setClusterId(config.clusterId())
-                .setBrokerId(config.brokerId())
-                .setTopicId(ProtoMapping.bytes(partition.topicId()))
-                .setPartition(partition.partition())
-                .setLeaderEpoch(leaderEpoch)
-                .setBrokerEpoch(brokerEpoch)
-                .build(), CHECK_LEADER_TIMEOUT);
     }
 
     /** Sends the agent's status, with a timeout of five seconds. */

@@ -4,7 +4,6 @@ package io.walbridge.shim;
 import com.google.protobuf.ByteString;
 import io.grpc.MethodDescriptor;
 import io.grpc.StatusException;
-import io.walbridge.proto.v1.CheckLeaderRequest;
 import io.walbridge.proto.v1.CopyHeader;
 import io.walbridge.proto.v1.CopyLogSegmentDataRequest;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
@@ -14,8 +13,6 @@ import io.walbridge.proto.v1.GetStatusRequest;
 import io.walbridge.proto.v1.GetStatusResponse;
 import io.walbridge.proto.v1.ListCombinedSegmentsRequest;
 import io.walbridge.proto.v1.ListCombinedSegmentsResponse;
-import io.walbridge.proto.v1.ReadTailsRequest;
-import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.WalServiceGrpc;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
@@ -133,39 +130,12 @@ public final class WalClient implements AutoCloseable {
         return stream;
     }
 
-    /** Passes each stored frame to the handler, on the calling thread. */
+    /** Passes each stored frame to the handler, on the calling thread. It fails if the daemon is silent for the timeout. */
     public void list(ListCombinedSegmentsRequest request, Duration idleTimeout,
                      Consumer<ListCombinedSegmentsResponse> handler) throws RemoteStorageException {
-        streamingCall(daemon + ": list of combined segments", WalServiceGrpc.getListCombinedSegmentsMethod(), request,
-                idleTimeout, handler::accept);
-    }
-
-    /**
-     * Passes the records that the backup has beyond the ends of the logs to the handler, on the calling thread. It verifies their
-     * checksums, and drops keepalives.
-     */
-    public void tails(ReadTailsRequest request, Duration idleTimeout, Consumer<ReadTailsResponse> handler)
-            throws RemoteStorageException {
-        String operation = daemon + ": read of the tails of " + request.getLogsCount() + " logs";
-        streamingCall(operation, WalServiceGrpc.getReadTailsMethod(), request, idleTimeout, tail -> {
-            if (Checksum.of(tail.getChunk()) != tail.getCrc32C()) {
-                throw new RemoteStorageException(operation + ": CRC-32C mismatch in the daemon's response");
-            }
-            if (!tail.getKeepalive()) {
-                handler.accept(tail);
-            }
-        });
-    }
-
-    private interface Handler<R> {
-        void accept(R response) throws RemoteStorageException;
-    }
-
-    /** Passes each response to the handler. The call has no deadline, but fails if the daemon is silent for the timeout. */
-    private <Q, R> void streamingCall(String operation, MethodDescriptor<Q, R> method, Q request, Duration idleTimeout,
-            Handler<R> handler) throws RemoteStorageException {
-        try (var call = start(method, request, null, Trace.NONE)) {
-            for (R response = call.next(idleTimeout); response != null; response = call.next(idleTimeout)) {
+        String operation = daemon + ": list of combined segments";
+        try (var call = start(WalServiceGrpc.getListCombinedSegmentsMethod(), request, null, Trace.NONE)) {
+            for (var response = call.next(idleTimeout); response != null; response = call.next(idleTimeout)) {
                 handler.accept(response);
             }
         } catch (StatusException e) {
@@ -178,10 +148,6 @@ public final class WalClient implements AutoCloseable {
     public GetStatusResponse status(Duration timeout) throws RemoteStorageException {
         return unaryCall("status of the daemon", WalServiceGrpc.getGetStatusMethod(),
                 GetStatusRequest.getDefaultInstance(), timeout);
-    }
-
-    public void checkLeader(CheckLeaderRequest request, Duration timeout) throws RemoteStorageException {
-        unaryCall("check of leader epoch " + request.getLeaderEpoch(), WalServiceGrpc.getCheckLeaderMethod(), request, timeout);
     }
 
     public void report(ReportAgentRequest request, Duration timeout) throws RemoteStorageException {

@@ -37,8 +37,6 @@ import io.walbridge.proto.v1.GetStatusRequest;
 import io.walbridge.proto.v1.GetStatusResponse;
 import io.walbridge.proto.v1.ListCombinedSegmentsRequest;
 import io.walbridge.proto.v1.ListCombinedSegmentsResponse;
-import io.walbridge.proto.v1.ReadTailsRequest;
-import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.proto.v1.RelayServiceGrpc;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.ReportAgentResponse;
@@ -47,7 +45,6 @@ import io.walbridge.proto.v1.WalServiceGrpc;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
@@ -57,7 +54,6 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 import java.util.logging.Level;
 import java.util.logging.Logger;
@@ -109,8 +105,6 @@ final class FakeDaemon implements AutoCloseable {
         volatile boolean wrongLocation;
         /** Changes the response to a successful upload. */
         volatile Consumer<CopyLogSegmentDataResponse.Builder> editCopyResponse = response -> {};
-        /** How long ReadTails sends keepalives before its result. */
-        volatile Duration scanTime = Duration.ZERO;
         volatile int chunkBytes = 10_000;
     }
 
@@ -243,22 +237,6 @@ final class FakeDaemon implements AutoCloseable {
         public void reportAgent(ReportAgentRequest request, StreamObserver<ReportAgentResponse> responses) {
             lastReport = request;
             responses.onNext(ReportAgentResponse.getDefaultInstance());
-            responses.onCompleted();
-        }
-
-        @Override
-        public void readTails(ReadTailsRequest request, StreamObserver<ReadTailsResponse> observer) {
-            var responses = (ServerCallStreamObserver<ReadTailsResponse>) observer;
-            responses.setOnCancelHandler(() -> cancelled.countDown());
-            if (faults.hang) {
-                return;
-            }
-            for (long left = faults.scanTime.toMillis(); left > 0; left -= 500) {
-                LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(500));
-                responses.onNext(ReadTailsResponse.newBuilder().setKeepalive(true).build());
-            }
-            extents.values().forEach(tail -> responses.onNext(
-                    ReadTailsResponse.newBuilder().setStartOffset(7).setChunk(tail).setCrc32C(crc(tail)).build()));
             responses.onCompleted();
         }
 

@@ -26,6 +26,7 @@ public final class Cluster {
     private final ClusterSpec spec;
     private final TopicCatalog topics;
     private final ObjectStorage storage;
+    private final SyncSelection syncSelection;
     private final KafkaNode controller;
     private final List<KafkaNode> brokers = new ArrayList<>();
 
@@ -34,6 +35,7 @@ public final class Cluster {
         this.spec = spec;
         this.topics = topics;
         storage = ObjectStorage.install(spec.storage(), spec.copiesPerReader());
+        syncSelection = new SyncSelection(spec);
         controller = new KafkaNode(CONTROLLER_ID, CONTROLLER_ADDRESS, directory.resolve("controller"), 1, controllerSettings(),
                 launcher, false);
         for (BrokerSpec broker : spec.brokers()) {
@@ -110,6 +112,10 @@ public final class Cluster {
 
     public TopicCatalog topics() {
         return topics;
+    }
+
+    public SyncSelection syncSelection() {
+        return syncSelection;
     }
 
     public KafkaNode controller() {

@@ -9,11 +9,11 @@ import io.walbridge.simulator.runtime.Scheduler;
 import io.walbridge.simulator.runtime.VirtualTime;
 import org.apache.kafka.common.MetricName;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.metrics.KafkaMetric;
 import org.apache.kafka.common.metrics.Metrics;
 import org.apache.kafka.common.metrics.stats.CumulativeSum;
 import org.apache.kafka.common.utils.Time;
-import org.apache.kafka.common.utils.Utils;
 
 import java.io.IOException;
 import java.io.OutputStream;
@@ -95,6 +95,15 @@ public final class KafkaNode {
         return LocalReplica.find(replicaManager, partition);
     }
 
+    /** Returns the value of a property that its latest process has applied, or null. */
+    Object appliedProperty(String key) {
+        try {
+            return ((AbstractConfig) call(replicaManager, "config")).originals().get(key);
+        } catch (ReflectiveOperationException e) {
+            throw new LinkageError("cannot read the configuration", e);
+        }
+    }
+
     public List<Path> logDirectories() {
         return logDirectories;
     }
@@ -154,11 +163,6 @@ public final class KafkaNode {
 
     public void kill() throws IOException, InterruptedException {
         Scheduler.kill(process);
-    }
-
-    /** Deletes all files of a node that has been killed. Its next start formats new log directories. */
-    public void replaceDisks() throws IOException {
-        Utils.delete(home.toFile());
     }
 
     /** Performs a controlled shutdown, like SIGTERM. */

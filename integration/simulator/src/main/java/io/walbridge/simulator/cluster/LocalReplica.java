@@ -17,7 +17,6 @@ public final class LocalReplica {
     private static final Class<?> UNIFIED_LOG = method(PARTITION, "localLogOrException").getReturnType();
     private static final Method HIGH_WATERMARK = method(UNIFIED_LOG, "highWatermark");
     private static final Method LOG_START_OFFSET = method(UNIFIED_LOG, "logStartOffset");
-    private static final Method LOG_END_OFFSET = method(UNIFIED_LOG, "logEndOffset");
     private static final Method CONFIG = method(UNIFIED_LOG, "config");
     private static final Method IS_DEFINED = method(type("scala.Option"), "isDefined");
     private static final Method GET = method(type("scala.Option"), "get");
@@ -42,11 +41,6 @@ public final class LocalReplica {
 
     public long highWatermark() {
         return (Long) call(HIGH_WATERMARK, log);
-    }
-
-    /** Whether the high watermark has reached the log end offset. */
-    public boolean isFullyCommitted() {
-        return highWatermark() == (Long) call(LOG_END_OFFSET, log);
     }
 
     public long retentionMs() {

@@ -10,7 +10,6 @@ import org.apache.kafka.clients.admin.ListTopicsOptions;
 import org.apache.kafka.clients.admin.NewPartitionReassignment;
 import org.apache.kafka.clients.admin.NewPartitions;
 import org.apache.kafka.clients.admin.NewTopic;
-import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.admin.RecordsToDelete;
 import org.apache.kafka.clients.admin.TopicDescription;
 import org.apache.kafka.common.ElectionType;
@@ -170,23 +169,6 @@ public final class Operator {
     /** Starts a reassignment. */
     public void reassign(TopicPartition partition, List<Integer> replicas) throws InterruptedException {
         retry(() -> admin.alterPartitionReassignments(Map.of(partition, Optional.of(new NewPartitionReassignment(replicas)))).all());
-    }
-
-    /** Makes a broker the only replica of an offline partition. Unlike `walbridge backup failover`, it does not wait for the recovery. */
-    public void failOver(TopicPartition partition, int target) throws InterruptedException {
-        reassign(partition, List.of(target));
-        elect(ElectionType.UNCLEAN, List.of(partition));
-        reassign(partition, List.of(target)); // Kafka completes a reassignment only when the partition changes.
-    }
-
-    /** Whether a partition's leader responds to ListOffsets. It is not retried. */
-    public boolean isServed(TopicPartition partition) throws InterruptedException {
-        try {
-            admin.listOffsets(Map.of(partition, OffsetSpec.latest())).all().get();
-            return true;
-        } catch (ExecutionException e) {
-            return false;
-        }
     }
 
     /** Starts to move a replica to another log directory of its broker. It is not retried, because the replica may be gone. */

@@ -11,7 +11,7 @@ public final class Settings {
     public static final String COOLDOWN_MAX_MS = "walbridge.relay.cooldown.max.ms";
     public static final String TOPIC_RELAY_ENABLE = "remote.wal.storage.enable";
 
-    public static final String DURABLE_TOPICS = "walbridge.durable.topics";
+    public static final String SYNC_TOPICS = "walbridge.backup.sync.topics";
     public static final String SELECTOR_ENABLE = "walbridge.selector.enable";
     public static final String FETCH_WAIT_MS = "replica.fetch.wait.max.ms";
     public static final String FETCH_MIN_BYTES = "replica.fetch.min.bytes";

@@ -61,8 +61,7 @@ public final class LogCapture extends Handler {
         append(record.getLevel() + " " + record.getLoggerName() + ": " + message, record.getThrown());
         Entry entry = new Entry(VirtualTime.now(), Scheduler.node().address(), message);
         boolean isFromAgent = record.getLoggerName().startsWith("io.walbridge");
-        boolean isError = record.getLevel() == Level.SEVERE && !isEarlyDirectoryAssignment(message)
-                && !isExpiredAdminRequest(message, record.getThrown());
+        boolean isError = record.getLevel() == Level.SEVERE && !isExpiredAdminRequest(message, record.getThrown());
         if (isError && (isFromAgent || CRASH_MESSAGES.stream().anyMatch(message::contains))) {
             violations.add(Invariant.NO_CRASH, entry + (record.getThrown() == null ? "" : ": " + record.getThrown()));
         } else if (message.contains("Shrinking ISR")) {
@@ -70,11 +69,6 @@ public final class LogCapture extends Handler {
         } else if (isFromAgent && message.startsWith("Falling back")) {
             fallbacks.add(entry);
         }
-    }
-
-    /** With durable acks, the controller is meant to reject the directories of a process that has not registered yet. */
-    private static boolean isEarlyDirectoryAssignment(String message) {
-        return message.contains("AssignReplicasToDirsRequestData") && message.contains("brokerEpoch=-1,");
     }
 
     /** The controller logs an error if it cannot start a forwarded request within the timeout that the client has set. */

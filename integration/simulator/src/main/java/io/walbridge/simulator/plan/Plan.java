@@ -23,9 +23,9 @@ public record Plan(String name, String summary, long seed, ClusterSpec cluster, 
         return faults.stream().flatMap(sequence -> sequence.steps().stream()).map(FaultSequence.Step::fault).toList();
     }
 
-    /** Whether the topics have durable acks. Such a plan has its own checks. */
-    public boolean hasDurableAcks() {
-        return cluster.broker(1).properties().containsKey(Settings.DURABLE_TOPICS);
+    /** Whether it runs the synchronous backup. Such a plan has its own checks. */
+    public boolean hasSyncBackup() {
+        return cluster.broker(1).properties().containsKey(Settings.SYNC_TOPICS);
     }
 
     /** Whether a fault can change leaders or an ISR. */

@@ -13,20 +13,20 @@ public final class PlanSelection {
     private PlanSelection() {}
 
     /**
-     * @param item a seed, a range of seeds, the name of a scenario, or "scenarios". With the prefix "durable-", it selects
-     *     among the plans with durable acks.
+     * @param item a seed, a range of seeds, the name of a scenario, or "scenarios". With the prefix "sync-", it selects
+     *     among the plans with the synchronous backup.
      * @throws IllegalArgumentException if it selects nothing
      */
     public static List<Plan> parse(String item) {
-        boolean isDurable = item.startsWith(RandomDurablePlan.PREFIX);
-        String selector = isDurable ? item.substring(RandomDurablePlan.PREFIX.length()) : item;
-        List<Plan> scenarios = isDurable ? DurableScenarios.all() : Scenarios.all();
+        boolean isSync = item.startsWith(RandomSyncPlan.PREFIX);
+        String selector = isSync ? item.substring(RandomSyncPlan.PREFIX.length()) : item;
+        List<Plan> scenarios = isSync ? SyncScenarios.all() : Scenarios.all();
         Matcher seeds = SEEDS.matcher(selector);
         List<Plan> plans;
         if (seeds.matches()) {
             long first = Long.parseLong(seeds.group(1));
             long last = seeds.group(2) == null ? first : Long.parseLong(seeds.group(2));
-            plans = LongStream.rangeClosed(first, last).mapToObj(isDurable ? RandomDurablePlan::draw : RandomPlan::draw).toList();
+            plans = LongStream.rangeClosed(first, last).mapToObj(isSync ? RandomSyncPlan::draw : RandomPlan::draw).toList();
         } else {
             plans = scenarios.stream().filter(plan -> selector.equals("scenarios") || item.equals(plan.name())).toList();
         }

@@ -15,7 +15,7 @@ import java.util.List;
 /** Runs the agent's own installation code, which expects one broker per JVM, once for the JVM and once for each broker. */
 public final class WalbridgeAgent {
     /** The agent selects its hooks from the broker's command line. This selects all, and each broker's settings enable some. */
-    private static final String COMMAND = "kafka.Kafka /dev/null --override walbridge.durable.topics=.*";
+    private static final String COMMAND = "kafka.Kafka /dev/null";
 
     private WalbridgeAgent() {}
 

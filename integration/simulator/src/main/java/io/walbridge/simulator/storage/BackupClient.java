@@ -2,13 +2,10 @@
 package io.walbridge.simulator.storage;
 
 import com.google.protobuf.ByteString;
-import io.walbridge.proto.v1.CheckLeaderRequest;
 import io.walbridge.proto.v1.CopyHeader;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
 import io.walbridge.proto.v1.EntryRange;
 import io.walbridge.proto.v1.FetchLogSegmentRequest;
-import io.walbridge.proto.v1.ReadTailsRequest;
-import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import io.walbridge.shim.Section;
@@ -21,17 +18,14 @@ import java.io.InputStream;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.function.Consumer;
 
 /**
  * Takes the place of WalClient in the shim. It models the timing and the failures that wal.proto allows, and leaves the decisions to
  * the {@link BackupStore}. A call that fails may have taken effect, and an upload may still take effect later.
  */
 public final class BackupClient implements AutoCloseable {
-    /** The frame of a failed upload arrives up to this late. That is longer than a failover. */
+    /** The frame of a failed upload arrives up to this late. That is longer than an election. */
     private static final Duration MAX_WRITE_DELAY = Duration.ofSeconds(8);
-    /** A recovery needs another bucket read after about this many responses. */
-    private static final int RESPONSES_PER_READ = 30;
     /** The daemon stores the pins of only some reports. One in this many is dropped. */
     private static final int DROPPED_REPORT_ODDS = 4;
 
@@ -77,13 +71,6 @@ public final class BackupClient implements AutoCloseable {
         return store.await(store.beginWrite(daemon, BackupStore.randomQuorum(), frame, latency(state, StorageKind.EXPRESS.write)));
     }
 
-    public void checkLeader(CheckLeaderRequest request, Duration timeout) throws RemoteStorageException {
-        call(daemon -> {
-            awaitRead(daemon);
-            return store.call(BackupStore.Operation.CHECK_LEADER, daemon, request.toByteString());
-        });
-    }
-
     public InputStream fetch(ByteString extent, EntryRange range) throws RemoteStorageException {
         FetchLogSegmentRequest request = FetchLogSegmentRequest.newBuilder().setExtent(extent).setRange(range).build();
         ByteString section = call(daemon -> {
@@ -92,22 +79,6 @@ public final class BackupClient implements AutoCloseable {
         });
         long end = Math.min(range.getEndPosition() + 1, section.size());
         return section.substring((int) range.getStartPosition(), (int) end).newInput();
-    }
-
-    /** Claims the partitions and reads the buckets at one instant. The responses then take time, and can end anywhere. */
-    public void tails(ReadTailsRequest request, Duration idleTimeout, Consumer<ReadTailsResponse> handler) throws RemoteStorageException {
-        call(daemon -> {
-            awaitRead(daemon);
-            List<ReadTailsResponse> responses = store.recover(daemon, request);
-            awaitRead(daemon);
-            for (ReadTailsResponse response : responses) {
-                handler.accept(response);
-                if (response.hasStartOffset() || Entropy.nextLong(RESPONSES_PER_READ) == 0) {
-                    awaitRead(daemon);
-                }
-            }
-            return null;
-        });
     }
 
     /** Runs a GC pass with the report's pins. */

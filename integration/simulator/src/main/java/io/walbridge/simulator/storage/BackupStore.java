@@ -2,9 +2,6 @@
 package io.walbridge.simulator.storage;
 
 import com.google.protobuf.ByteString;
-import io.walbridge.proto.v1.LocalLog;
-import io.walbridge.proto.v1.ReadTailsRequest;
-import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.shim.ProtoMapping;
 import io.walbridge.simulator.observe.Invariant;
 import io.walbridge.simulator.observe.Violations;
@@ -18,10 +15,12 @@ import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
 import java.io.EOFException;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.List;
+import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
@@ -43,8 +42,12 @@ public final class BackupStore {
     private final Process child;
     private final Violations violations;
     private final List<PendingWrite> pendingWrites = new ArrayList<>();
+    private Consumer<ByteBuffer> quorumListener = batches -> {};
 
-    enum Operation { WRITE, CONFIRM, CHECK_LEADER, FETCH, RECOVER, COLLECT }
+    /** A log as the buckets have it. */
+    public record Export(long endOffset, ByteBuffer batches) {}
+
+    enum Operation { WRITE, CONFIRM, FETCH, EXPORT, COLLECT }
 
     /** One process of a broker's daemon. */
     record Daemon(int broker, int incarnation) {}
@@ -53,9 +56,12 @@ public final class BackupStore {
     static final class PendingWrite {
         private final String request;
         private final long arrival;
+        /** The sections, or none if the write reaches no quorum. */
+        private final List<ByteString> durableSections;
         private ByteString response;
 
-        private PendingWrite(String request, long arrival) {
+        private PendingWrite(String request, long arrival, List<ByteString> durableSections) {
+            this.durableSections = durableSections;
             this.request = request;
             this.arrival = arrival;
         }
@@ -80,7 +86,7 @@ public final class BackupStore {
         child.waitFor();
     }
 
-    /** Returns null unless the simulation has durable acks. */
+    /** Returns null unless the simulation has a backup. */
     static BackupStore current() {
         return current;
     }
@@ -97,7 +103,9 @@ public final class BackupStore {
 
     /** Sends a frame to the buckets in a bit mask, where it arrives after a delay. */
     PendingWrite beginWrite(Daemon daemon, int buckets, List<ByteString> headerAndSections, Duration delay) {
-        PendingWrite write = new PendingWrite(format(Operation.WRITE, daemon, buckets, headerAndSections), VirtualTime.after(delay));
+        List<ByteString> sections = headerAndSections.subList(1, headerAndSections.size());
+        PendingWrite write = new PendingWrite(format(Operation.WRITE, daemon, buckets, headerAndSections), VirtualTime.after(delay),
+                Integer.bitCount(buckets) > BUCKETS / 2 ? sections : List.of());
         pendingWrites.add(write);
         return write;
     }
@@ -115,24 +123,20 @@ public final class BackupStore {
         return exchange(format(operation, daemon, randomQuorum(), List.of(arguments)));
     }
 
-    /** Returns the responses to ReadTails. */
-    List<ReadTailsResponse> recover(Daemon daemon, ReadTailsRequest request) throws RemoteStorageException, IOException {
-        List<ReadTailsResponse> responses = new ArrayList<>();
-        for (ByteString result : call(Operation.RECOVER, daemon, request.toByteString())) {
-            responses.add(ReadTailsResponse.parseFrom(result));
-        }
-        return responses;
+    /** Sets the listener that receives the record batches of each section at the moment that a quorum has it. */
+    public void onQuorum(Consumer<ByteBuffer> listener) {
+        quorumListener = listener;
     }
 
-    /** Returns the responses that a new leader with an empty disk would get. This fences the partition's leader for good. */
-    public List<ReadTailsResponse> recoverOnEmptyDisk(Uuid topicId, int partition) throws RemoteStorageException, IOException {
-        LocalLog emptyLog = LocalLog.newBuilder()
-                .setTopicId(ProtoMapping.bytes(topicId))
-                .setPartition(partition)
-                .setLeaderEpoch(Integer.MAX_VALUE)
-                .setBrokerEpoch(1)
-                .build();
-        return recover(OUTSIDER, ReadTailsRequest.newBuilder().addLogs(emptyLog).build());
+    /**
+     * Reads partition 0 of a topic from a random quorum of buckets.
+     *
+     * @param isRestore whether to ignore the sections that were uploaded as replicated, as a restore does
+     */
+    public Export export(Uuid topicId, boolean isRestore) throws RemoteStorageException {
+        List<ByteString> results =
+                call(Operation.EXPORT, OUTSIDER, ProtoMapping.bytes(topicId), ByteString.copyFromUtf8(Boolean.toString(isRestore)));
+        return new Export(Long.parseLong(results.get(0).toStringUtf8()), results.get(1).asReadOnlyByteBuffer());
     }
 
     private void applyArrivedWrites() throws RemoteStorageException {
@@ -140,6 +144,7 @@ public final class BackupStore {
         pendingWrites.removeAll(arrived);
         for (PendingWrite write : arrived) {
             write.response = exchange(write.request).get(0);
+            write.durableSections.forEach(section -> quorumListener.accept(section.asReadOnlyByteBuffer()));
         }
     }
 

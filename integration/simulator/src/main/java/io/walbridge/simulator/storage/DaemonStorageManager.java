@@ -2,11 +2,8 @@
 package io.walbridge.simulator.storage;
 
 import io.walbridge.proto.v1.AgentReport;
-import io.walbridge.proto.v1.LocalLog;
-import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.shim.CopyDeclinedException;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
-import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;
@@ -15,7 +12,6 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 import java.io.InputStream;
 import java.util.List;
 import java.util.Map;
-import java.util.function.Consumer;
 
 /**
  * Takes the place of GrpcRemoteWalStorageManager in the agent, which then also opens a session with a {@link DaemonClient}. It passes the
@@ -23,7 +19,7 @@ import java.util.function.Consumer;
  */
 @SuppressWarnings({"rawtypes", "unchecked"})
 public final class DaemonStorageManager extends SimulatedStorageManager {
-    /** Null unless the simulation has durable acks. */
+    /** Null unless the simulation has a backup. */
     private GrpcRemoteWalStorageManager backup;
 
     @Override
@@ -54,18 +50,11 @@ public final class DaemonStorageManager extends SimulatedStorageManager {
         return super.copyLogSegmentData(combined, records);
     }
 
-    /** A simulation has either the backup or the relay. */
+    /** The backup fetches only to verify its checkpoints, which it does on its own threads. */
     @Override
     public InputStream fetchLogSegment(RemoteWalLogSegmentMetadata segment, int start, int end) throws RemoteStorageException {
-        return backup != null ? backup.fetchLogSegment(segment, start, end) : super.fetchLogSegment(segment, start, end);
-    }
-
-    public void readTails(List<LocalLog> logs, Consumer<ReadTailsResponse> handler) throws RemoteStorageException {
-        backup.readTails(logs, handler);
-    }
-
-    public void checkLeader(TopicIdPartition partition, int leaderEpoch, long brokerEpoch) throws RemoteStorageException {
-        backup.checkLeader(partition, leaderEpoch, brokerEpoch);
+        boolean isForBackup = Thread.currentThread().getName().startsWith("walbridge-resume-");
+        return isForBackup ? backup.fetchLogSegment(segment, start, end) : super.fetchLogSegment(segment, start, end);
     }
 
     public void report(AgentReport report) throws RemoteStorageException {

@@ -12,6 +12,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.BiConsumer;
 
 /** Everything that the clients have sent and received. */
 public final class History {
@@ -20,6 +21,7 @@ public final class History {
     private final Map<ClientPartition, Duration> lastProgress = new HashMap<>();
     private final Map<Delivery, Duration> receivedAt = new HashMap<>();
     private final List<Stall> stalls = new ArrayList<>();
+    private BiConsumer<SentRecord, Long> commitListener = (record, offset) -> {};
 
     /** A record in a log, or as a consumer received it. */
     public record Received(long offset, int id) {}
@@ -27,6 +29,11 @@ public final class History {
     private record ClientPartition(String client, TopicPartition partition) {}
 
     private record Delivery(String client, int id) {}
+
+    /** Sets the listener for each acks=all acknowledgement and each consumed record. The offset may be -1 for a duplicate. */
+    public void onCommitObserved(BiConsumer<SentRecord, Long> listener) {
+        commitListener = listener;
+    }
 
     SentRecord send(ProducerSpec producer, TopicPartition partition, int key, int valueBytes) {
         SentRecord record = new SentRecord(sent.size(), producer, partition, key, valueBytes);
@@ -36,12 +43,16 @@ public final class History {
 
     void acknowledge(SentRecord record, long offset) {
         record.acknowledge(offset);
+        if (record.producer().isAcksAll()) {
+            commitListener.accept(record, offset);
+        }
         recordProgress(new ClientPartition(record.producer().name(), record.partition()), record.sentAt());
     }
 
     void receive(ConsumerSpec consumer, TopicPartition partition, Received record) {
         ClientPartition key = new ClientPartition(consumer.name(), partition);
         received.computeIfAbsent(key, any -> new ArrayList<>()).add(record);
+        commitListener.accept(sent.get(record.id), record.offset);
         receivedAt.put(new Delivery(consumer.name(), record.id), VirtualTime.now());
         if (consumer.style() == ConsumerSpec.Style.REPLAYING) {
             lastProgress.putIfAbsent(key, VirtualTime.now()); // It has not waited for the records that precede its start.

@@ -23,11 +23,11 @@ class PlanSelectionTest {
     }
 
     @Test
-    void aPrefixSelectsPlansWithDurableAcks() {
-        assertEquals(List.of("durable-7", "durable-8"), names("durable-7-8"));
-        assertEquals(List.of("durable-zombie"), names("durable-zombie"));
-        assertEquals(DurableScenarios.all().size(), names("durable-scenarios").size());
-        assertEquals(PlanSelection.parse("durable-1-50"), PlanSelection.parse("durable-1-50"));
+    void aPrefixSelectsPlansWithTheSynchronousBackup() {
+        assertEquals(List.of("sync-7", "sync-8"), names("sync-7-8"));
+        assertEquals(List.of("sync-election"), names("sync-election"));
+        assertEquals(SyncScenarios.all().size(), names("sync-scenarios").size());
+        assertEquals(PlanSelection.parse("sync-1-50"), PlanSelection.parse("sync-1-50"));
     }
 
     @Test

@@ -29,7 +29,6 @@ final class AgentReporter implements WorkerLoop.Step {
 
     private final Daemon daemon;
     private final BackupRun manager;
-    private final BackupExtension extension;
     private final UploadMetrics metrics;
     /** The fields that never change. */
     private final AgentReport versions;
@@ -38,16 +37,17 @@ final class AgentReporter implements WorkerLoop.Step {
     private long reportedNanos;
     /** The number of failed uploads at the last report. */
     private long reportedFailures;
+    /** Whether a report has named a topic that walbridge.backup.sync.topics selects. */
+    private boolean hasReportedSyncTopic;
 
     /** The daemon's ReportAgent RPC. */
     interface Daemon {
         void report(AgentReport report) throws RemoteStorageException;
     }
 
-    AgentReporter(Daemon daemon, BackupRun manager, BackupExtension extension, UploadMetrics metrics) {
+    AgentReporter(Daemon daemon, BackupRun manager, UploadMetrics metrics) {
         this.daemon = daemon;
         this.manager = manager;
-        this.extension = extension;
         this.metrics = metrics;
         String agentVersion = AgentReporter.class.getPackage().getImplementationVersion();
         versions = AgentReport.newBuilder()
@@ -62,7 +62,7 @@ final class AgentReporter implements WorkerLoop.Step {
         Thread.sleep(POLL_INTERVAL.toMillis());
     }
 
-    void reportIfDue(long nowNanos) {
+    synchronized void reportIfDue(long nowNanos) {
         AgentReport status = describeStatus();
         long failures = metrics.failures();
         // After a failed upload, the daemon may have restarted and lost the last report.
@@ -72,6 +72,8 @@ final class AgentReporter implements WorkerLoop.Step {
         }
         reportedStatus = null;
         reportedFailures = failures;
+        hasReportedSyncTopic |= status.getSyncPartitionsCount() > 0
+                || status.getIneligiblePartitionsList().stream().anyMatch(IneligiblePartition::getSyncSelected);
         AgentReport.Builder report = status.toBuilder();
         manager.pins().ifPresent(report::setRetentionPins);
         report.setLagRecords(manager.status().lagRecords());
@@ -84,6 +86,13 @@ final class AgentReporter implements WorkerLoop.Step {
         }
     }
 
+    /** Sends the last report of a backup that has stopped, so that the daemon does not keep alerting about deselected topics. */
+    synchronized void reportStop() {
+        if (hasReportedSyncTopic) {
+            reportIfDue(System.nanoTime());
+        }
+    }
+
     /** Returns a report without the lag and the retention pins. Both change all the time, so their changes cause no report. */
     private AgentReport describeStatus() {
         UploadStatus status = manager.status();
@@ -91,11 +100,13 @@ final class AgentReporter implements WorkerLoop.Step {
         status.ineligibleTopics().entrySet().stream()
                 .sorted(Map.Entry.comparingByKey())
                 .limit(MAX_NAMES)
-                .map(topic -> IneligiblePartition.newBuilder().setTopic(topic.getKey()).setReason(topic.getValue()))
+                .map(topic -> IneligiblePartition.newBuilder()
+                        .setTopic(topic.getKey())
+                        .setReason(topic.getValue())
+                        .setSyncSelected(manager.cap().selects(topic.getKey())))
                 .forEach(report::addIneligiblePartitions);
         status.unrestorable().limit(MAX_NAMES).forEach(report::addUnrestorable);
-        status.blocked().limit(MAX_NAMES).forEach(report::addBlockedPartitions);
-        extension.addToReport(report);
+        manager.syncPartitions().stream().limit(MAX_NAMES).forEach(report::addSyncPartitions);
         return report.build();
     }
 }

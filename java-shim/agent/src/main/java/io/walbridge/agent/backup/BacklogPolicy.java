@@ -7,12 +7,12 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 
-/** Chooses the partitions that skip to their log end when the upload backlog exceeds its limit. */
+/** Chooses the partitions that skip their unread records when the upload backlog exceeds its limit. */
 final class BacklogPolicy {
     private BacklogPolicy() {}
 
-    /** The unread bytes of a partition, up to its log end offset. */
-    record Backlog(UploadCursor partition, long bytes, long logEndOffset) {}
+    /** The unread bytes of a partition, and the offset at which they end. */
+    record Backlog(UploadCursor partition, long bytes, long endOffset) {}
 
     /** Returns the largest backlogs, as few as possible, so that the other backlogs total at most maxBytes. */
     static List<Backlog> choose(List<Backlog> backlogs, long maxBytes) {

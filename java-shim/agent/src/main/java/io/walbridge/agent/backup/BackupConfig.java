@@ -12,9 +12,11 @@ import org.apache.kafka.common.config.ConfigDef.Type;
 import org.apache.kafka.common.config.ConfigException;
 
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -22,6 +24,7 @@ import java.util.stream.Stream;
 public final class BackupConfig extends AbstractConfig {
     public static final String ENABLE = "walbridge.backup.enable";
     public static final String TOPICS = "walbridge.backup.topics";
+    public static final String SYNC_TOPICS = "walbridge.backup.sync.topics";
     static final String MAX_REQUEST_BYTES = "walbridge.backup.max.request.bytes";
     static final String BUFFER_BYTES = "walbridge.backup.buffer.bytes";
     static final String MAX_BACKLOG_BYTES = "walbridge.backup.max.backlog.bytes";
@@ -37,16 +40,19 @@ public final class BackupConfig extends AbstractConfig {
             .define(TOPICS, Type.LIST, List.of(), Importance.HIGH,
                     "The topics to back up: regular expressions that match whole names. Internal and compacted topics "
                             + "are ineligible.")
+            .define(SYNC_TOPICS, Type.LIST, List.of(), Importance.HIGH,
+                    "The topics to back up synchronously, in the same syntax: `acks=all` producers and consumers wait until "
+                            + "a quorum of buckets has the records. The backup runs while this list is not empty, even if `"
+                            + ENABLE + "` is false.")
             .define(MAX_REQUEST_BYTES, Type.INT, 4 * 1024 * 1024, Range.atLeast(1), Importance.MEDIUM,
                     "The maximum size of an upload request. A larger section is uploaded on its own.")
             .define(BUFFER_BYTES, Type.LONG, 64L * 1024 * 1024, Range.atLeast(4L * READ_BYTES),
                     Importance.MEDIUM, "The memory for records that were read from the logs but are not yet uploaded. "
                             + "A quarter is reserved for partitions without a backlog. Reading pauses when it is full.")
             .define(MAX_BACKLOG_BYTES, Type.LONG, 1024L * 1024 * 1024, Range.atLeast(0), Importance.MEDIUM,
-                    "The maximum upload backlog, applied separately to the total of all replicated partitions and to "
-                            + "the total of those with durable acks. Above it, the replicated partitions with the "
-                            + "largest backlog skip to their log end, leaving a gap in the backup; partitions with "
-                            + "durable acks reject `acks=all` requests with NOT_ENOUGH_REPLICAS.")
+                    "The maximum upload backlog of all replicated partitions together. Above it, those with the largest "
+                            + "backlog skip it, leaving a gap in the backup. A synchronous partition skips only the records "
+                            + "that were committed before its upload began.")
             .define(LINGER_MS, Type.LONG, 10L, Range.between(1, 1_000), Importance.MEDIUM,
                     "How long to collect appends into one upload request. It counts towards the daemon's "
                             + "`combine.linger`. An append does not linger if the upload is idle.")
@@ -73,11 +79,13 @@ public final class BackupConfig extends AbstractConfig {
         StorageConfig.checkKeys(broker, NAMESPACES, NAMES);
         storage = new StorageConfig(broker);
         pools = new PoolConfig(broker);
-        selection = new TopicSelection(TopicRules.patterns(broker, TOPICS));
+        List<Pattern> patterns = new ArrayList<>(TopicRules.patterns(broker, TOPICS));
+        patterns.addAll(TopicRules.patterns(broker, SYNC_TOPICS));
+        selection = new TopicSelection(patterns);
     }
 
     boolean enabled() {
-        return getBoolean(ENABLE);
+        return getBoolean(ENABLE) || !getList(SYNC_TOPICS).isEmpty();
     }
 
     StorageConfig storage() {
@@ -112,8 +120,8 @@ public final class BackupConfig extends AbstractConfig {
         return Duration.ofMillis(getLong(SHUTDOWN_TIMEOUT_MS));
     }
 
-    /** Returns the topic patterns as the operator wrote them. */
+    /** Returns the topic patterns of both lists, as the operator wrote them. */
     List<String> topicPatterns() {
-        return getList(TOPICS);
+        return Stream.concat(getList(TOPICS).stream(), getList(SYNC_TOPICS).stream()).toList();
     }
 }

@@ -13,23 +13,23 @@ public interface BackupMXBean {
 
     /**
      * Resumes the upload, or stops it without flushing, and waits for the change. The override lasts until the broker
-     * restarts or walbridge.backup.enable changes.
+     * restarts, or its configuration enables or disables the backup. The acks of synchronous topics wait while it is stopped.
      *
      * @throws IllegalStateException if the upload cannot start
      */
     void setEnabled(boolean enabled);
 
-    /** The patterns in walbridge.backup.topics. */
+    /** The patterns in walbridge.backup.topics and walbridge.backup.sync.topics. */
     List<String> getTopics();
 
     /** The selected topics that cannot be uploaded, with the reasons. */
     Map<String, String> getIneligibleTopics();
 
     /**
-     * Partitions with durable acks that reject all records, for example because they await recovery. Unlike the other
-     * gauges, it is also reported while the upload is disabled.
+     * Synchronous partitions whose acks wait for an upload that is not running, or has stored nothing for five seconds. Unlike
+     * the other gauges, it is also reported while the upload is disabled.
      */
-    int getBlockedPartitions();
+    int getStalledPartitions();
 
     /** Successful upload requests. Each contains sections of one or more partitions. */
     long getUploadRequests();

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.backup;
 
+import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.upload.DirtyPartitions;
 import io.walbridge.agent.upload.UploadCursor;
 import io.walbridge.agent.upload.UploadMetrics;
@@ -30,7 +31,6 @@ final class BackupPolicy implements UploadPolicy {
     private static final Logger LOG = LoggerFactory.getLogger(BackupPolicy.class);
 
     private final UploadRegistry registry;
-    private final UploadGate gate;
     private final DirtyPartitions dirtyPartitions;
     private final long maxBacklogBytes;
     private final Duration linger;
@@ -40,10 +40,9 @@ final class BackupPolicy implements UploadPolicy {
     private long nextMeasurementNanos = lastRefreshNanos;
     private boolean hasAppendsSinceRefresh = true;
 
-    BackupPolicy(BackupConfig config, UploadRegistry registry, UploadGate gate, DirtyPartitions dirtyPartitions,
+    BackupPolicy(BackupConfig config, UploadRegistry registry, DirtyPartitions dirtyPartitions,
             UploadMetrics metrics, LogThrottle throttle) {
         this.registry = registry;
-        this.gate = gate;
         this.dirtyPartitions = dirtyPartitions;
         this.maxBacklogBytes = config.maxBacklogBytes();
         this.linger = config.linger();
@@ -71,7 +70,6 @@ final class BackupPolicy implements UploadPolicy {
         if (nowNanos - nextMeasurementNanos >= 0) {
             nextMeasurementNanos = nowNanos + BACKLOG_INTERVAL.toNanos();
             skipExcessiveBacklog(unread);
-            gate.checkBacklog(registry.current());
         }
     }
 
@@ -85,16 +83,16 @@ final class BackupPolicy implements UploadPolicy {
         return IDLE_INTERVAL;
     }
 
-    /** Makes replicated partitions skip to their log end if their backlog is too large. RF=1 partitions never skip. */
+    /** Makes replicated partitions skip their backlog if it is too large. RF=1 and synchronous uploads never skip. */
     private void skipExcessiveBacklog(Collection<UploadCursor> unread) {
         List<BacklogPolicy.Backlog> backlogs = measureReplicated(unread);
         for (BacklogPolicy.Backlog skipped : BacklogPolicy.choose(backlogs, maxBacklogBytes)) {
-            long skippedRecords = skipped.partition().skipTo(skipped.logEndOffset());
+            long skippedRecords = skipped.partition().skipTo(skipped.endOffset());
             metrics.recordSkipped(skippedRecords, skipped.bytes());
             if (throttle.allows(BacklogPolicy.class)) {
                 LOG.warn("Backup gap: the upload backlog exceeds the limit, so {} skipped {} bytes up to offset {}. These "
                         + "records exist only on Kafka's replicas; SkippedRecords has the total for all partitions",
-                        skipped.partition(), skipped.bytes(), skipped.logEndOffset());
+                        skipped.partition(), skipped.bytes(), skipped.endOffset());
             }
         }
     }
@@ -106,9 +104,13 @@ final class BackupPolicy implements UploadPolicy {
                 continue;
             }
             try {
-                long logEndOffset = partition.leader().logEndOffset();
-                long bytes = partition.leader().bytesFrom(partition.nextOffset());
-                backlogs.add(new BacklogPolicy.Backlog(partition, bytes, logEndOffset));
+                LeaderPartition leader = partition.leader();
+                long bytes = leader.bytesFrom(partition.nextOffset());
+                long endOffset = partition.targetOffset();
+                if (endOffset < leader.logEndOffset()) {
+                    bytes = Math.max(0, bytes - leader.bytesFrom(endOffset)); // Another cursor uploads the newer records.
+                }
+                backlogs.add(new BacklogPolicy.Backlog(partition, bytes, endOffset));
             } catch (RuntimeException e) {
                 LOG.debug("Cannot measure the upload backlog of {}", partition, e); // The reader reports the error.
             }

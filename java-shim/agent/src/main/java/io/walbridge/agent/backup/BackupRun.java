@@ -16,6 +16,7 @@ import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.Threads;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.RetentionPins;
+import io.walbridge.proto.v1.SyncPartition;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
@@ -37,7 +38,7 @@ import java.util.concurrent.ThreadFactory;
 final class BackupRun {
     /** The minimum time between two warnings about the same subject. */
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
-    /** The number of threads that verify checkpoints and recover logs. */
+    /** The number of threads that verify checkpoints. */
     private static final int RESUME_THREADS = 4;
     /** Limits a task, so that the reader threads share a large scan. */
     private static final int TASK_PARTITIONS = 128;
@@ -56,7 +57,7 @@ final class BackupRun {
     private final CheckpointVerifier verifier;
     private final Checkpointer checkpointer;
     private final Thread checkpointThread;
-    private final UploadGate gate;
+    private final WatermarkCap cap;
     private final UploadRegistry registry;
     private final UploadEngine engine;
     private final UploadStatus status;
@@ -74,14 +75,14 @@ final class BackupRun {
         }
     }
 
-    /** The loop of the {@link AgentReporter}, and its thread. The thread reads no log, so it may be interrupted. */
-    private record Reporter(WorkerLoop loop, Thread thread) {}
+    /** The {@link AgentReporter}, its loop and its thread. The thread reads no log, so it may be interrupted. */
+    private record Reporter(AgentReporter step, WorkerLoop loop, Thread thread) {}
 
     /** @param storage must be configured; {@link #close} closes it */
-    BackupRun(BackupConfig config, Broker broker, RemoteWalStorageManager storage, BackupExtension extension,
-            RetainedState retained) {
+    BackupRun(BackupConfig config, Broker broker, RemoteWalStorageManager storage, WatermarkCap cap, RetainedState retained) {
         this.broker = broker;
         this.storage = storage;
+        this.cap = cap;
         this.retained = retained;
         LogThrottle throttle = new LogThrottle(LOG_PERIOD);
 
@@ -90,20 +91,19 @@ final class BackupRun {
         verifier = new CheckpointVerifier(storage, resumePool, throttle);
         checkpointer = new Checkpointer(broker.logDirectories(), this::uploadPositions, throttle);
         checkpointThread = threadFactory("walbridge-checkpoint-").newThread(checkpointer);
-        gate = extension.newGate(
-                new BackupExtension.GateContext(storage, resumePool, this::requestRefresh, config.maxBacklogBytes(), throttle));
 
         // These parts determine what is uploaded, and when.
         registry = new UploadRegistry(broker, config.selection(), dirtyPartitions, retained.stoppedUploads(), verifier,
-                retained.pins(), gate);
-        UploadPolicy policy = new BackupPolicy(config, registry, gate, dirtyPartitions, retained.metrics(), throttle);
+                retained.pins(), cap);
+        UploadPolicy policy = new BackupPolicy(config, registry, dirtyPartitions, retained.metrics(), throttle);
         engine = new UploadEngine("walbridge-", policy, limits(config), dirtyPartitions, broker, storage, retained.metrics(),
                 throttle);
 
-        status = new UploadStatus(registry, gate, engine);
+        status = new UploadStatus(registry, engine);
         if (storage instanceof GrpcRemoteWalStorageManager daemon) {
-            WorkerLoop loop = new WorkerLoop(new AgentReporter(daemon::report, this, extension, retained.metrics()), throttle);
-            reporter = new Reporter(loop, threadFactory("walbridge-report-").newThread(loop));
+            AgentReporter step = new AgentReporter(daemon::report, this, retained.metrics());
+            WorkerLoop loop = new WorkerLoop(step, throttle);
+            reporter = new Reporter(step, loop, threadFactory("walbridge-report-").newThread(loop));
         } else {
             reporter = null;
         }
@@ -115,11 +115,6 @@ final class BackupRun {
         long backlogBufferBytes = config.bufferBytes() - tailBufferBytes;
         return new UploadEngine.Limits(pools.readers(), pools.backupCombiners(), TASK_PARTITIONS, BackupConfig.READ_BYTES,
                 config.maxRequestBytes(), pools.queuedSections(), tailBufferBytes, backlogBufferBytes);
-    }
-
-    private void requestRefresh() {
-        registry.invalidate();
-        dirtyPartitions.wake();
     }
 
     /** Loads the checkpoints and starts the threads. If this throws, the caller must call {@link #close}. */
@@ -143,9 +138,18 @@ final class BackupRun {
         return status;
     }
 
+    WatermarkCap cap() {
+        return cap;
+    }
+
+    /** See {@link WatermarkCap#describe}. */
+    List<SyncPartition> syncPartitions() {
+        return cap.describe(broker);
+    }
+
     /** Returns the retention pins, or empty if they are unknown. */
     Optional<RetentionPins> pins() {
-        return retained.pins().report(broker, gate, System.nanoTime());
+        return retained.pins().report(broker, cap, System.nanoTime());
     }
 
     /** Returns the positions for a checkpoint. If a partition has several, its latest position comes last. */
@@ -220,6 +224,9 @@ final class BackupRun {
             registry.stop();
             checkpointer.stop();
             Threads.join(checkpointThread, deadlineNanos);
+            if (reporter != null) {
+                reporter.step().reportStop();
+            }
         } catch (InterruptedException e) {
             LOG.debug("Interrupted while stopping the upload", e);
         } finally {

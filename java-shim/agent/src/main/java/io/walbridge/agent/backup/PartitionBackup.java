@@ -4,110 +4,113 @@ package io.walbridge.agent.backup;
 import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.checkpoint.ResumePoint;
 import io.walbridge.agent.checkpoint.UploadPosition;
-import io.walbridge.agent.upload.DirtyPartitions;
 import io.walbridge.agent.upload.UploadCursor;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
-import java.util.NavigableMap;
+import java.util.List;
 
 /**
- * The backup of one partition in one leader epoch. It adds to the engine's cursor what a restart and a restore need: where
- * the upload can resume, and whether the backup has the whole log. An {@link UploadGate} may subclass it. Thread-safe.
+ * The backup of one partition in one leader epoch. It adds to the engine's cursors what a restart and a restore need: where
+ * the upload can resume, and whether the backup has the whole log. Thread-safe once it has begun.
+ *
+ * <p>A synchronous partition has a second cursor, which starts at the high watermark and follows the log end. Clients wait only
+ * for that one. The first cursor uploads the older records meanwhile, and ends where the second one starts.
  */
-public class PartitionBackup {
+final class PartitionBackup {
     private final UploadCursor cursor;
     private final ResumePoint resumedFrom;
+    /** Null unless the partition is synchronous. */
+    private UploadCursor syncCursor;
     /** The log end offset when the upload began. The log is restorable once it has been uploaded this far. */
     private volatile long initialLogEnd;
 
     /**
-     * Where an upload starts.
-     *
-     * @param replicated see {@link UploadCursor#UploadCursor}
-     * @param epochHistory the start offset of each leader epoch, up to the current one
-     * @param offset the first offset that is not known to be in the backup
+     * @param cursor starts at the first offset that is not known to be in the backup
      * @param resumedFrom the source of that offset, or null if it is the log's start
      */
-    public record Start(LeaderPartition leader, boolean replicated, NavigableMap<Integer, Long> epochHistory,
-            DirtyPartitions dirtyPartitions, long offset, ResumePoint resumedFrom) {
-        /** Creates a cursor for the partition. */
-        public UploadCursor newCursor(long startOffset) {
-            return new UploadCursor(leader, replicated, epochHistory, dirtyPartitions, startOffset);
-        }
-    }
-
-    /** Creates the backup of a partition, without beginning it. */
-    public interface Factory {
-        PartitionBackup create(Start start);
-    }
-
-    /** Creates a backup that uploads the log in the order of its offsets. */
-    public PartitionBackup(Start start) {
-        this(start.newCursor(start.offset()), start.resumedFrom());
-    }
-
-    protected PartitionBackup(UploadCursor cursor, ResumePoint resumedFrom) {
+    PartitionBackup(UploadCursor cursor, ResumePoint resumedFrom) {
         this.cursor = cursor;
         this.resumedFrom = resumedFrom;
     }
 
-    /** Returns the cursor that follows the log end. */
-    public final UploadCursor cursor() {
-        return cursor;
+    /** Leaves the offsets from the start of another cursor on to that cursor. Call it before the upload begins. */
+    void makeSynchronous(UploadCursor fromHighWatermark) {
+        syncCursor = fromHighWatermark;
+        cursor.endAt(fromHighWatermark.nextOffset());
     }
 
-    public final LeaderPartition leader() {
+    boolean isSynchronous() {
+        return syncCursor != null;
+    }
+
+    List<UploadCursor> cursors() {
+        return isSynchronous() ? List.of(cursor, syncCursor) : List.of(cursor);
+    }
+
+    /** Returns the cursor at which the contiguous range of stored offsets ends. */
+    private UploadCursor leadingCursor() {
+        boolean hasJoined = isSynchronous() && cursor.lag() == 0 && syncCursor.storedEnd() > cursor.storedEnd();
+        return hasJoined ? syncCursor : cursor;
+    }
+
+    LeaderPartition leader() {
         return cursor.leader();
     }
 
-    final boolean replicated() {
+    /** Whether the records of the first cursor expire regardless of the retention pins. Those of the second one never do. */
+    boolean replicated() {
         return cursor.replicated();
     }
 
+    boolean isStopped() {
+        return cursor.isStopped();
+    }
+
     /** Returns null unless the upload continues an earlier one. */
-    final ResumePoint resumedFrom() {
+    ResumePoint resumedFrom() {
         return resumedFrom;
     }
 
     /** Starts the upload. If this throws, no append listener is registered. */
-    final void begin() {
+    void begin() {
         initialLogEnd = leader().logEndOffset();
-        cursor.begin();
+        cursors().forEach(UploadCursor::begin);
     }
 
     /** Stops the upload permanently. Requests that are in flight may still complete. */
-    final void stop() {
-        cursor.stop();
+    void stop() {
+        cursors().forEach(UploadCursor::stop);
     }
 
     /** See {@link BackupMXBean#getStoredStarts}. */
-    final long storedStart() {
+    long storedStart() {
         return cursor.storedStart();
     }
 
     /** See {@link BackupMXBean#storedEnd}. */
-    final long storedEnd() {
-        return cursor.storedEnd();
+    long storedEnd() {
+        return leadingCursor().storedEnd();
     }
 
     /** Returns the number of offsets that remain to be uploaded. */
-    public final long lag() {
-        return cursor.lag();
+    long lag() {
+        return cursors().stream().mapToLong(UploadCursor::lag).sum();
     }
 
     /** Whether the log can be restored from its start, except for recent appends. */
-    final boolean isRestorable() {
-        return cursor.storedEnd() >= initialLogEnd && areEarlierOffsetsStored();
+    boolean isRestorable() {
+        return storedEnd() >= initialLogEnd && areEarlierOffsetsStored();
     }
 
     /** Returns the position from which a later upload can resume, or null unless all offsets below it are in the backup. */
-    final UploadPosition position() {
-        RemoteWalLogSegmentMetadata lastStored = cursor.lastStored();
+    UploadPosition position() {
+        UploadCursor leading = leadingCursor();
+        RemoteWalLogSegmentMetadata lastStored = leading.lastStored();
         if (!areEarlierOffsetsStored()) {
             return null;
         }
         if (lastStored != null) {
-            return new UploadPosition(lastStored, cursor.storedEnd(), replicated());
+            return new UploadPosition(lastStored, leading.storedEnd(), replicated());
         }
         return resumedFrom == null ? null : resumedFrom.position();
     }

@@ -40,17 +40,14 @@ final class PinReporter {
     private final Map<TopicIdPartition, Long> releasedBelow = new HashMap<>();
 
     /** Returns the current pins, or empty while the controller has fenced the broker, because its metadata may then be stale. */
-    synchronized Optional<RetentionPins> report(Broker broker, UploadGate gate, long nowNanos) {
+    synchronized Optional<RetentionPins> report(Broker broker, WatermarkCap cap, long nowNanos) {
         List<Integer> liveBrokers = broker.liveBrokers();
         if (!broker.hasStarted() || !liveBrokers.contains(broker.id())) {
             return Optional.empty();
         }
         RetentionPins.Builder pins = RetentionPins.newBuilder().addAllLiveBrokers(liveBrokers);
         for (LeaderPartition leader : broker.leaderPartitions()) {
-            // Without a new pin, GC retains the records that the recovery needs.
-            if (!gate.needsRecovery(leader)) {
-                addPin(pins, leader, gate);
-            }
+            addPin(pins, leader, cap);
         }
         trackDeletions(broker.topicIds(), nowNanos);
         missingSince.forEach((topic, sinceNanos) -> {
@@ -61,39 +58,25 @@ final class PinReporter {
         return Optional.of(pins.build());
     }
 
-    private void addPin(RetentionPins.Builder pins, LeaderPartition leader, UploadGate gate) {
-        boolean isGuarded = gate.isGuarded(leader);
-        // The history comes first, because Kafka removes the epochs below the log start offset when that offset advances.
-        Map<Integer, Long> epochHistory = isGuarded ? leader.epochHistory() : Map.of();
+    private void addPin(RetentionPins.Builder pins, LeaderPartition leader, WatermarkCap cap) {
         long logStart = leader.logStartOffset();
         long firstRequired = leader.firstRequiredOffset();
         Pin.Builder pin = Pin.newBuilder()
                 .setTopicId(ProtoMapping.bytes(leader.id().topicId()))
                 .setPartition(leader.id().partition())
                 .setLeaderEpoch(leader.leaderEpoch())
-                .setLogStartOffset(logStart);
-        if (isGuarded) {
-            // A recovery cannot read tiered storage, so the backup keeps the records that were acknowledged before tiering
-            // was enabled. The high watermark lets a recovery detect the loss of committed records.
-            pin.setFirstRequiredOffset(logStart);
-            pin.setHighWatermark(leader.highWatermark());
-            pin.setLogStartEpoch(epochAt(epochHistory, logStart));
-        } else {
-            pin.setFirstRequiredOffset(firstRequired);
+                .setLogStartOffset(logStart)
+                .setFirstRequiredOffset(firstRequired);
+        if (logStart > 0) {
+            pin.setTopic(leader.id().topic()); // Once all records have expired, no section has the name.
+        }
+        if (cap.selects(leader.id().topic()) && !leader.isCompacted()) {
+            pin.setHighWatermark(leader.highWatermark()); // A restore names the offsets below it that it cannot find.
         }
         if (leader.isStillLeader()) { // Otherwise the offsets may be those of another leader epoch.
             pins.addPartitions(pin);
             releasedBelow.merge(leader.id(), firstRequired, Math::max);
         }
-    }
-
-    /** Returns the last leader epoch that starts at or before an offset, or 0 if there is none. */
-    private static int epochAt(Map<Integer, Long> epochHistory, long offset) {
-        return epochHistory.entrySet().stream()
-                .filter(epoch -> epoch.getValue() <= offset)
-                .mapToInt(Map.Entry::getKey)
-                .max()
-                .orElse(0);
     }
 
     /** Records the topics that have disappeared since the last report, and forgets those that disappeared long ago. */

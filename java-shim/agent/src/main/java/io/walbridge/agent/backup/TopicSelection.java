@@ -8,7 +8,7 @@ import java.util.Optional;
 import java.util.regex.Pattern;
 
 /** Selects the topics to back up: those that match a pattern, except the <em>ineligible</em> ones, which are internal or compacted. */
-final class TopicSelection {
+public final class TopicSelection {
     private final List<Pattern> topics;
 
     TopicSelection(List<Pattern> topics) {
@@ -20,7 +20,7 @@ final class TopicSelection {
     }
 
     /** Returns why the topic cannot be uploaded, or empty if it can. */
-    static Optional<String> ineligibilityReason(String topic, boolean compacted) {
+    public static Optional<String> ineligibilityReason(String topic, boolean compacted) {
         if (topic.startsWith("__")) {
             return Optional.of("it is an internal topic");
         }

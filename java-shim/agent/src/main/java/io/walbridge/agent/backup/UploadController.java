@@ -5,6 +5,7 @@ import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.upload.StorageManagerLoader;
 import io.walbridge.agent.upload.UploadMetrics;
 import io.walbridge.agent.worker.Threads;
+import io.walbridge.proto.v1.SyncPartition;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
@@ -12,7 +13,6 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -38,7 +38,7 @@ public final class UploadController implements BackupMXBean, Reconfigurable {
     private static final Logger LOG = LoggerFactory.getLogger(UploadController.class);
 
     private final Broker broker;
-    private final BackupExtension extension;
+    private final WatermarkCap cap;
     private final BackupRun.RetainedState retained = new BackupRun.RetainedState();
     private final UploadMetrics metrics = retained.metrics();
     private final ExecutorService executor = Threads.onDemand(1, UploadController::newThread);
@@ -48,9 +48,9 @@ public final class UploadController implements BackupMXBean, Reconfigurable {
     private volatile BackupRun manager;
     private volatile boolean hasDynamicUpdate;
 
-    public UploadController(Broker broker, BackupExtension extension) {
+    public UploadController(Broker broker, WatermarkCap cap) {
         this.broker = broker;
-        this.extension = extension;
+        this.cap = cap;
     }
 
     private static Thread newThread(Runnable task) {
@@ -100,9 +100,7 @@ public final class UploadController implements BackupMXBean, Reconfigurable {
 
     @Override
     public Set<String> reconfigurableConfigs() {
-        Set<String> names = new HashSet<>(BackupConfig.NAMES);
-        names.addAll(extension.configNames());
-        return names;
+        return BackupConfig.NAMES;
     }
 
     /**
@@ -128,26 +126,17 @@ public final class UploadController implements BackupMXBean, Reconfigurable {
         BackupConfig previous = config;
         try {
             BackupConfig updated = new BackupConfig(properties);
-            extension.checkConfig(properties);
             config = updated;
             if (previous == null || previous.enabled() != updated.enabled()) {
                 applyEnabled();
-            } else if (!previous.topicPatterns().equals(updated.topicPatterns())) {
-                applyTopics();
+            } else {
+                applyTopics(previous);
             }
         } catch (ConfigException e) {
             LOG.error("Invalid backup configuration; {}: {}",
                     manager == null ? "the backup is disabled" : "keeping the previous one", e.getMessage());
         } catch (Exception | Error e) {
             LOG.error("Cannot apply the backup configuration", e);
-        } finally {
-            notifyExtensionIfStopped();
-        }
-    }
-
-    private void notifyExtensionIfStopped() {
-        if (manager == null) {
-            extension.onNotRunning();
         }
     }
 
@@ -160,9 +149,13 @@ public final class UploadController implements BackupMXBean, Reconfigurable {
         }
     }
 
-    private void applyTopics() {
-        if (manager != null) {
-            manager.select(config.selection());
+    /** Refreshes even if the patterns are the same, because one may have moved to or from the synchronous topics. */
+    private void applyTopics(BackupConfig previous) {
+        if (manager == null) {
+            return;
+        }
+        manager.select(config.selection());
+        if (!previous.topicPatterns().equals(config.topicPatterns())) {
             LOG.info("Backup topics changed to {}", config.topicPatterns());
         }
     }
@@ -175,9 +168,7 @@ public final class UploadController implements BackupMXBean, Reconfigurable {
         RemoteWalStorageManager storage = StorageManagerLoader.create(config.storage(), broker);
         BackupRun starting = null;
         try {
-            extension.checkStorage(storage);
-            starting = new BackupRun(config, broker, storage, extension, retained);
-            extension.onStarting(storage);
+            starting = new BackupRun(config, broker, storage, cap, retained);
             starting.start();
             manager = starting;
         } finally {
@@ -231,15 +222,11 @@ public final class UploadController implements BackupMXBean, Reconfigurable {
         if (config == null) {
             throw new IllegalStateException("the broker's configuration is not valid");
         }
-        try {
-            if (enabled) {
-                startUpload();
-            } else {
-                stopUpload(Duration.ZERO);
-                LOG.info("Backup is disabled over JMX");
-            }
-        } finally {
-            notifyExtensionIfStopped();
+        if (enabled) {
+            startUpload();
+        } else {
+            stopUpload(Duration.ZERO);
+            LOG.info("Backup is disabled over JMX");
         }
     }
 
@@ -300,8 +287,8 @@ public final class UploadController implements BackupMXBean, Reconfigurable {
     }
 
     @Override
-    public int getBlockedPartitions() {
-        return extension.blockedPartitionCount();
+    public int getStalledPartitions() {
+        return (int) cap.describe(broker).stream().filter(SyncPartition::getStalled).count();
     }
 
     @Override

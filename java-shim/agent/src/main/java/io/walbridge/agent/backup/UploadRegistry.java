@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.backup;
 
-import com.google.protobuf.ByteString;
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.checkpoint.CheckpointVerifier;
@@ -9,12 +8,12 @@ import io.walbridge.agent.checkpoint.ResumePoint;
 import io.walbridge.agent.checkpoint.UploadPosition;
 import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.upload.DirtyPartitions;
+import io.walbridge.agent.upload.UploadCursor;
 import org.apache.kafka.common.TopicIdPartition;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -41,7 +40,7 @@ final class UploadRegistry {
     private final UploadPositions stoppedUploads;
     private final CheckpointVerifier verifier;
     private final PinReporter pins;
-    private final UploadGate gate;
+    private final WatermarkCap cap;
 
     // The results of the last refresh, which other threads read without the lock.
     private volatile List<PartitionBackup> current = List.of();
@@ -51,7 +50,7 @@ final class UploadRegistry {
     private final Map<TopicIdPartition, PartitionBackup> uploads = new HashMap<>();
     private TopicSelection selection;
     private boolean isStopped;
-    /** The {@link Broker#leadershipVersion} at the start of the last complete refresh. */
+    /** The {@link #version} at the start of the last complete refresh. */
     private long seenVersion = STALE;
     /** The number of invalid checkpoints at the start of the last refresh. */
     private long seenInvalidCount;
@@ -64,7 +63,6 @@ final class UploadRegistry {
     /** What one refresh has found so far. */
     private static final class Findings {
         final Set<TopicIdPartition> uploaded = new HashSet<>();
-        final List<UploadGate.RecoveryRequest> unrecovered = new ArrayList<>();
         /** The reason for each selected topic that cannot be uploaded. */
         final Map<String, String> ineligibleTopics = new HashMap<>();
         String lastFailure;
@@ -72,14 +70,14 @@ final class UploadRegistry {
 
     /** @param stoppedUploads receives the position of each stopped upload, so that a later upload can resume there */
     UploadRegistry(Broker broker, TopicSelection selection, DirtyPartitions dirtyPartitions,
-            UploadPositions stoppedUploads, CheckpointVerifier verifier, PinReporter pins, UploadGate gate) {
+            UploadPositions stoppedUploads, CheckpointVerifier verifier, PinReporter pins, WatermarkCap cap) {
         this.broker = broker;
         this.selection = selection;
         this.dirtyPartitions = dirtyPartitions;
         this.stoppedUploads = stoppedUploads;
         this.verifier = verifier;
         this.pins = pins;
-        this.gate = gate;
+        this.cap = cap;
     }
 
     /** Returns the uploads as of the last refresh, in no particular order. */
@@ -98,25 +96,23 @@ final class UploadRegistry {
         seenVersion = STALE;
     }
 
-    /** Forces the next {@link #refreshIfChanged} to refresh. */
-    synchronized void invalidate() {
-        seenVersion = STALE;
-    }
-
-    /** Stops all uploads and recoveries permanently. */
+    /** Stops all uploads permanently. */
     synchronized void stop() {
         isStopped = true;
-        gate.setRecoveryRequests(List.of());
         stopAllExcept(Set.of());
     }
 
     /** Refreshes if leadership or the selection may have changed, a checkpoint has proved invalid, or a retry is due. */
     synchronized void refreshIfChanged() {
         boolean isRetryDue = lastFailure != null && System.nanoTime() - lastRefreshNanos > RETRY_INTERVAL.toNanos();
-        if (broker.leadershipVersion() != seenVersion || verifier.invalidCount() != seenInvalidCount || isRetryDue) {
+        if (version() != seenVersion || verifier.invalidCount() != seenInvalidCount || isRetryDue) {
             refresh();
         }
-        gate.startDueRecoveries();
+    }
+
+    /** Returns a number that increases whenever the uploads may have to change. */
+    private long version() {
+        return broker.leadershipVersion() + cap.missingUploads();
     }
 
     /** Starts and stops uploads to match the current leadership and topic selection. */
@@ -125,7 +121,7 @@ final class UploadRegistry {
             return;
         }
         lastRefreshNanos = System.nanoTime();
-        long version = broker.leadershipVersion();
+        long version = version();
         seenVersion = STALE; // If this refresh throws, the next scan repeats it.
         seenInvalidCount = verifier.invalidCount();
 
@@ -141,8 +137,6 @@ final class UploadRegistry {
         ineligibleTopics = Map.copyOf(findings.ineligibleTopics);
         current.forEach(UploadRegistry::rescanIfUnread);
         current.forEach(this::verifyResumePoint);
-        gate.setRecoveryRequests(findings.unrecovered);
-        gate.startDueRecoveries();
 
         if (findings.lastFailure != null && !findings.lastFailure.equals(lastFailure)) {
             LOG.warn("Cannot start the backup of some partitions; retrying. Last error: {}", findings.lastFailure);
@@ -153,33 +147,29 @@ final class UploadRegistry {
 
     /** Keeps, replaces or starts the upload of one leader partition. The refresh stops the uploads that are not in the findings. */
     private void reconcile(LeaderPartition leader, Findings findings) {
-        boolean isGuarded = gate.isGuarded(leader);
-        if (!isGuarded && !isSelected(leader, findings)) {
+        // The cap learns of a new selection first, so the registry asks it.
+        boolean isSynchronous = cap.selects(leader.id().topic());
+        boolean isSelected = isSynchronous || selection.matches(leader.id().topic());
+        if (!isSelected || !isEligible(leader, findings)) {
             return;
         }
         PartitionBackup existing = uploads.get(leader.id());
-        boolean replicated = !isGuarded && countsAsReplicated(leader, existing);
+        boolean replicated = countsAsReplicated(leader, existing);
         if (existing != null) {
-            if (canContinue(existing, leader, replicated)) {
+            if (existing.isSynchronous() == isSynchronous && canContinue(existing, leader, replicated)) {
                 findings.uploaded.add(leader.id());
                 return;
             }
             stopAndSavePosition(existing);
         }
-        Optional<PartitionBackup.Factory> factory = gate.admit(leader);
-        if (factory.isEmpty()) {
-            findings.unrecovered.add(recoveryRequest(leader));
-        } else if (begin(leader, replicated, factory.get())) {
+        if (begin(leader, replicated, isSynchronous)) {
             findings.uploaded.add(leader.id());
         }
     }
 
-    /** Whether the partition is to be backed up. It records and logs a topic that matches a pattern but is ineligible. */
-    private boolean isSelected(LeaderPartition leader, Findings findings) {
+    /** Whether a selected partition can be backed up. It records and logs an ineligible topic. */
+    private boolean isEligible(LeaderPartition leader, Findings findings) {
         String topic = leader.id().topic();
-        if (!selection.matches(topic)) {
-            return false;
-        }
         Optional<String> ineligibility = TopicSelection.ineligibilityReason(topic, leader.isCompacted());
         if (ineligibility.isEmpty()) {
             loggedIneligible.remove(topic);
@@ -214,23 +204,13 @@ final class UploadRegistry {
 
     /** Whether a running upload still matches the partition, and the backup has the records below its start. */
     private boolean canContinue(PartitionBackup upload, LeaderPartition leader, boolean replicated) {
-        if (upload.cursor().isStopped() || !upload.leader().equals(leader) || upload.replicated() != replicated) {
+        if (upload.isStopped() || !upload.leader().equals(leader) || upload.replicated() != replicated) {
             return false;
         }
         if (upload.resumedFrom() != null && upload.resumedFrom().isInvalid()) {
             return false;
         }
         return replicated || !pins.needsReupload(leader);
-    }
-
-    private UploadGate.RecoveryRequest recoveryRequest(LeaderPartition leader) {
-        ResumePoint resumePoint = resumePoint(leader);
-        if (resumePoint == null || resumePoint.position().replicated()) {
-            return new UploadGate.RecoveryRequest(leader, null, null);
-        }
-        UploadPosition position = resumePoint.position();
-        ByteString extent = ByteString.copyFrom(verifier.extentBefore(position));
-        return new UploadGate.RecoveryRequest(leader, position, extent);
     }
 
     /** Returns the position of the partition's last upload, in this process or in an earlier one, or null. */
@@ -251,7 +231,7 @@ final class UploadRegistry {
     }
 
     /** Starts an upload, from an earlier position as far as the log still matches it. Returns false after a leader change. */
-    private boolean begin(LeaderPartition leader, boolean replicated, PartitionBackup.Factory factory) {
+    private boolean begin(LeaderPartition leader, boolean replicated, boolean isSynchronous) {
         ResumePoint resumePoint = usableResumePoint(leader, replicated);
         // The view is copied because TreeMap.headMap caches its size, which makes even concurrent reads unsafe.
         NavigableMap<Integer, Long> epochHistory = new TreeMap<>(leader.epochHistory().headMap(leader.leaderEpoch(), true));
@@ -259,18 +239,23 @@ final class UploadRegistry {
         if (resumePoint != null) {
             startOffset = resumePoint.position().resumeOffset(epochHistory, startOffset, leader.logEndOffset());
         }
+        long highWatermark = leader.highWatermark();
         if (!leader.isStillLeader()) {
             return false; // The log may have been truncated while its history and offsets were read.
         }
-        PartitionBackup upload = factory.create(
-                new PartitionBackup.Start(leader, replicated, epochHistory, dirtyPartitions, startOffset, resumePoint));
         if (resumePoint == null) {
             pins.markReuploading(leader);
-        }
-        if (upload.resumedFrom() == null) {
-            // The old position must go, because a recovery would mistake it for the progress of this upload.
+            // An unusable position must go, or a restart could mistake it for the progress of this upload.
             stoppedUploads.remove(leader.id());
             verifier.remove(leader.id());
+        }
+        UploadCursor cursor = new UploadCursor(leader, replicated, epochHistory, dirtyPartitions, startOffset);
+        PartitionBackup upload = new PartitionBackup(cursor, resumePoint);
+        if (isSynchronous) {
+            // This cursor trusts no earlier upload. Its sections count as RF=1 data, which is pinned, fenced and never skipped.
+            UploadCursor syncCursor = new UploadCursor(leader, /* replicated= */ false, epochHistory, dirtyPartitions, highWatermark);
+            upload.makeSynchronous(syncCursor);
+            cap.follow(syncCursor);
         }
         upload.begin();
         uploads.put(leader.id(), upload);
@@ -279,9 +264,7 @@ final class UploadRegistry {
 
     /** Schedules a scan of a partition with unread records, in case the notification of an append was missed. */
     private static void rescanIfUnread(PartitionBackup upload) {
-        if (upload.cursor().hasUnread()) {
-            upload.cursor().markDirty();
-        }
+        upload.cursors().stream().filter(UploadCursor::hasUnread).forEach(UploadCursor::markDirty);
     }
 
     private void verifyResumePoint(PartitionBackup upload) {

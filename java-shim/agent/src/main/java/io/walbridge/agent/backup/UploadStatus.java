@@ -2,7 +2,6 @@
 package io.walbridge.agent.backup;
 
 import io.walbridge.agent.upload.UploadEngine;
-import io.walbridge.proto.v1.BlockedPartition;
 import org.apache.kafka.common.TopicPartition;
 
 import java.util.Map;
@@ -10,7 +9,7 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /** A live, read-only view of a running backup. {@link BackupMXBean} documents its gauges. Thread-safe. */
-record UploadStatus(UploadRegistry registry, UploadGate gate, UploadEngine engine) {
+record UploadStatus(UploadRegistry registry, UploadEngine engine) {
     /** The stored end offset of a partition that is not being uploaded. */
     static final long NOT_UPLOADED = -1;
 
@@ -54,11 +53,6 @@ record UploadStatus(UploadRegistry registry, UploadGate gate, UploadEngine engin
                 .filter(upload -> !upload.replicated() && !upload.isRestorable())
                 .map(UploadStatus::name)
                 .sorted();
-    }
-
-    /** Returns the partitions that reject their clients. */
-    Stream<BlockedPartition> blocked() {
-        return gate.blockedPartitions(registry.current()).stream();
     }
 
     Map<String, String> ineligibleTopics() {

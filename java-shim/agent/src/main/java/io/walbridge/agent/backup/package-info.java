@@ -13,7 +13,7 @@
  *   <li>the {@code AgentReporter}, which sends the status and the retention pins to the daemon.
  * </ul>
  *
- * <p>The backup only observes the broker: no client waits for it. A feature that makes clients depend on it, as
- * durable acks do, sits on top of this package as a {@link io.walbridge.agent.backup.BackupExtension}.
+ * <p>This package only observes the broker. Clients wait for it only through the {@link io.walbridge.agent.backup.WatermarkCap},
+ * which the package {@code sync} implements.
  */
 package io.walbridge.agent.backup;

@@ -50,14 +50,8 @@ public interface Broker {
     /** Returns the ids of the brokers that are not fenced. */
     List<Integer> liveBrokers();
 
-    /** Whether a broker of the cluster listed a feature (KIP-584) when it last registered. */
-    boolean supportsFeature(int brokerId, String feature);
-
     /** Returns the log directories, by their ids. */
     Map<Uuid, Path> logDirectories();
-
-    /** Returns the usable bytes of a log directory, or Long.MAX_VALUE if the directory is unknown. */
-    long freeBytes(Uuid logDirectory);
 
     /** Wraps batches in Kafka's MemoryRecords. The type is Object because the class moved in Kafka 4.3. */
     Object records(ByteBuffer batches);

@@ -86,18 +86,6 @@ public class BrokerState extends BrokerMetadata {
         });
     }
 
-    /** Whether a broker's registration lists a feature in the sense of KIP-584. */
-    public boolean supportsFeature(int broker, String feature) {
-        return HookCallException.call(() -> {
-            Object registration = brokerRegistration(broker);
-            if (registration == null) {
-                return false;
-            }
-            Map<?, ?> features = (Map<?, ?>) (Object) hooks.supportedFeatures.invokeExact(registration);
-            return features.containsKey(feature);
-        });
-    }
-
     /** Returns Kafka's ConfigurationsImage. Kafka replaces the object only when a topic's or a broker's configuration changes. */
     public Object configs() {
         return HookCallException.call(() -> (Object) hooks.configs.invokeExact(image()));

@@ -28,10 +28,9 @@ public final class KafkaBroker implements Broker {
     private Object seenConfigs;
     private long configChanges;
 
-    /** @throws IOException if the cluster's id cannot be read */
-    public KafkaBroker(LogHooks hooks, Object replicaManager, BrokerState metadata) throws IOException {
+    private KafkaBroker(LogHooks hooks, Object replicaManager) throws IOException {
         this.hooks = hooks;
-        this.metadata = metadata;
+        metadata = new BrokerState(hooks, replicaManager);
         Map<String, Object> properties = new DynamicConfig(hooks, replicaManager).properties();
         clusterId = MetaProperties.clusterId(properties);
         id = MetaProperties.brokerId(properties);
@@ -40,14 +39,14 @@ public final class KafkaBroker implements Broker {
     }
 
     /**
-     * Resolves the hooks, and creates a broker with its own view of the metadata.
+     * Resolves the hooks, and creates a view of the broker.
      *
      * @throws HookMismatchException naming the first hook that is not as expected
      * @throws IOException if the cluster's id cannot be read
      */
     public static KafkaBroker of(Object replicaManager) throws HookMismatchException, IOException {
         LogHooks hooks = new LogHooks(replicaManager.getClass().getClassLoader());
-        return new KafkaBroker(hooks, replicaManager, new BrokerState(hooks, replicaManager));
+        return new KafkaBroker(hooks, replicaManager);
     }
 
     public LogHooks hooks() {
@@ -147,19 +146,8 @@ public final class KafkaBroker implements Broker {
     }
 
     @Override
-    public boolean supportsFeature(int brokerId, String feature) {
-        return metadata.supportsFeature(brokerId, feature);
-    }
-
-    @Override
     public Map<Uuid, Path> logDirectories() {
         return logDirectories;
-    }
-
-    @Override
-    public long freeBytes(Uuid logDirectory) {
-        Path directory = logDirectories.get(logDirectory);
-        return directory == null ? Long.MAX_VALUE : directory.toFile().getUsableSpace();
     }
 
     @Override

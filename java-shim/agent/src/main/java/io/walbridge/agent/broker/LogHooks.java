@@ -4,7 +4,6 @@ package io.walbridge.agent.broker;
 import static io.walbridge.agent.hook.KafkaNames.CONFIGURATIONS_IMAGE;
 import static io.walbridge.agent.hook.KafkaNames.FETCH_DATA_INFO;
 import static io.walbridge.agent.hook.KafkaNames.LOG_OFFSET_METADATA;
-import static io.walbridge.agent.hook.KafkaNames.LOG_SEGMENT;
 
 import io.walbridge.agent.hook.HookMismatchException;
 import org.apache.kafka.common.metrics.Metrics;
@@ -18,7 +17,7 @@ import java.util.NavigableMap;
 
 /**
  * Adds the members of Kafka that find the partitions which this broker leads, and read their logs. The features that upload
- * records use them: the relay, the backup and durable acks.
+ * records use them: the relay and the backup.
  */
 public final class LogHooks extends PartitionHooks {
     // Scala's Iterable and Function0.
@@ -27,11 +26,10 @@ public final class LogHooks extends PartitionHooks {
     public final MethodHandle size = method(iterable, "size", int.class);
     public final MethodHandle apply = method(function, "apply", Object.class);
 
-    // The registrations of this broker and of the others.
+    // The brokers' registrations.
     public final MethodHandle brokerEpochSupplier = method(replicaManager, "brokerEpochSupplier", function);
     public final MethodHandle registrationEpoch = method(brokerRegistration, "epoch", long.class);
     public final MethodHandle isFenced = method(brokerRegistration, "fenced", boolean.class);
-    public final MethodHandle supportedFeatures = method(brokerRegistration, "supportedFeatures", Map.class);
 
     // The topics and their configurations.
     private final Class<?> configsImage = type(CONFIGURATIONS_IMAGE);
@@ -67,7 +65,7 @@ public final class LogHooks extends PartitionHooks {
     public final MethodHandle positionInSegment = getter(logOffset, "relativePositionInSegment", int.class);
 
     // Log segments and their records.
-    private final Class<?> logSegment = type(LOG_SEGMENT);
+    private final Class<?> logSegment = type("org.apache.kafka.storage.internals.log.LogSegment");
     public final Class<?> fileRecords = recordType("FileRecords");
     public final MethodHandle logSegments = method(unifiedLog, "logSegments", Collection.class);
     public final MethodHandle baseOffset = method(logSegment, "baseOffset", long.class);

@@ -22,15 +22,11 @@ public final class TopicRules {
     public static final String AUTO = "auto";
     /** The broker property that selects topics: comma-separated regular expressions that match whole names. */
     public static final String TOPICS = "walbridge.relay.topics";
-    /** The broker property that selects the topics with durable acks, in the same syntax. */
-    public static final String DURABLE_TOPICS = "walbridge.durable.topics";
 
     /** The rules, in order of precedence. */
     public enum Rule {
         /** The topic is one of Kafka's own, which are never selected. */
         INTERNAL,
-        /** The topic has durable acks. Their recovery rewrites a leader's log, which the relay requires to be append-only. */
-        DURABLE_ACKS,
         /** The topic's configuration is false or invalid. */
         TOPIC_DISABLED,
         /** The topic's configuration is true. */
@@ -42,7 +38,6 @@ public final class TopicRules {
     }
 
     private final List<Pattern> topics;
-    private final List<Pattern> durableTopics;
 
     /**
      * @param broker the broker's properties
@@ -50,7 +45,6 @@ public final class TopicRules {
      */
     public TopicRules(Map<String, ?> broker) {
         topics = patterns(broker, TOPICS);
-        durableTopics = patterns(broker, DURABLE_TOPICS);
     }
 
     /**
@@ -61,9 +55,6 @@ public final class TopicRules {
     public Rule resolve(String topic, Object setting) {
         if (topic.startsWith("__")) {
             return Rule.INTERNAL;
-        }
-        if (matches(durableTopics, topic)) {
-            return Rule.DURABLE_ACKS;
         }
         try {
             Optional<Boolean> enabled = parseSetting(setting);

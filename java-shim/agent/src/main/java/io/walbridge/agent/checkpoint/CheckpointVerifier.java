@@ -5,7 +5,6 @@ import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.worker.LogThrottle;
 import org.apache.kafka.common.TopicIdPartition;
-import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
@@ -36,18 +35,6 @@ public final class CheckpointVerifier {
     private final LogThrottle throttle;
     private final Map<TopicIdPartition, ResumePoint> resumePoints = new ConcurrentHashMap<>();
     private final AtomicLong invalidCount = new AtomicLong();
-    /** The most recently uploaded RF=1 section among the positions of each origin. */
-    private final Map<Origin, RemoteWalLogSegmentMetadata> newestSections = new ConcurrentHashMap<>();
-
-    /**
-     * The broker process that uploaded a section, and the directory of its log. Positions with the same origin were all
-     * current when their checkpoint was written.
-     */
-    private record Origin(long brokerEpoch, Uuid logDirId) {
-        Origin(RemoteWalLogSegmentMetadata section) {
-            this(section.brokerEpoch(), section.logDirId());
-        }
-    }
 
     /** @param executor its threads must never be interrupted, because that would close a segment's file channel */
     public CheckpointVerifier(RemoteWalStorageManager storage, Executor executor, LogThrottle throttle) {
@@ -60,10 +47,6 @@ public final class CheckpointVerifier {
     public void add(UploadPosition position) {
         resumePoints.merge(position.id(), new ResumePoint(position),
                 (known, added) -> isLater(added.position(), known.position()) ? added : known);
-        if (!position.replicated()) {
-            newestSections.merge(new Origin(position.section()), position.section(),
-                    (known, added) -> added.eventTimestampMs() > known.eventTimestampMs() ? added : known);
-        }
     }
 
     private static boolean isLater(UploadPosition position, UploadPosition other) {
@@ -73,16 +56,6 @@ public final class CheckpointVerifier {
             return epoch > otherEpoch;
         }
         return position.offset() > other.offset();
-    }
-
-    /**
-     * Returns an extent, which is a location in the backup, that was written before any record beyond the position was
-     * acknowledged. A recovery can skip the objects before it. It is the newest extent of the position's origin, which for an
-     * idle partition is much newer than the position's own extent.
-     */
-    public byte[] extentBefore(UploadPosition position) {
-        RemoteWalLogSegmentMetadata newest = newestSections.getOrDefault(new Origin(position.section()), position.section());
-        return newest.customMetadata().map(custom -> custom.value()).orElse(new byte[0]);
     }
 
     public void remove(TopicIdPartition id) {

@@ -19,11 +19,13 @@ public final class KafkaNames {
     public static final KafkaMember SEND_RESPONSE = REQUEST_CHANNEL.member("sendResponse");
 
     // The cluster metadata.
-    /** It exists from Kafka 4.3. */
-    public static final KafkaClass JAVA_METADATA_CACHE = named("org.apache.kafka.metadata.KRaftMetadataCache");
-    public static final KafkaClass METADATA_CACHE = JAVA_METADATA_CACHE.or("kafka.server.metadata.KRaftMetadataCache");
+    /** It moved in Kafka 4.3. */
+    public static final KafkaClass METADATA_CACHE =
+            named("org.apache.kafka.metadata.KRaftMetadataCache").or("kafka.server.metadata.KRaftMetadataCache");
     public static final KafkaClass TOPIC_IMAGE = named("org.apache.kafka.image.TopicImage");
     public static final KafkaClass CONFIGURATIONS_IMAGE = named("org.apache.kafka.image.ConfigurationsImage");
+    public static final KafkaMember RESOURCE_CONFIG = CONFIGURATIONS_IMAGE.member("configMapForResource");
+    public static final KafkaClass CONFIG_RESOURCE = named("org.apache.kafka.common.config.ConfigResource");
     public static final KafkaClass BROKER_REGISTRATION = named("org.apache.kafka.metadata.BrokerRegistration");
     public static final KafkaClass PARTITION_REGISTRATION = named("org.apache.kafka.metadata.PartitionRegistration");
     public static final KafkaMember REGISTERED_REPLICAS = PARTITION_REGISTRATION.member("replicas");
@@ -36,7 +38,6 @@ public final class KafkaNames {
     public static final KafkaMember APPEND_TO_FOLLOWER = PARTITION.member("appendRecordsToFollowerOrFutureReplica");
     public static final KafkaMember FETCH_RECORDS = PARTITION.member("fetchRecords");
     public static final KafkaMember UPDATE_FOLLOWER_FETCH_STATE = PARTITION.member("updateFollowerFetchState");
-    public static final KafkaMember CHECK_ENOUGH_REPLICAS = PARTITION.member("checkEnoughReplicasReachOffset");
     public static final KafkaMember COMPLETE_DELAYED_REQUESTS = PARTITION.member("tryCompleteDelayedRequests");
 
     // A leader's view of a follower. Both classes moved in Kafka 4.1.
@@ -52,7 +53,6 @@ public final class KafkaNames {
     /** The order matters: Kafka 4.0 already has the new class, but with only static methods. */
     public static final KafkaClass UNIFIED_LOG = named("kafka.log.UnifiedLog").or("org.apache.kafka.storage.internals.log.UnifiedLog");
     public static final KafkaMember INCREMENT_HIGH_WATERMARK = UNIFIED_LOG.member("maybeIncrementHighWatermark");
-    public static final KafkaClass LOG_SEGMENT = named("org.apache.kafka.storage.internals.log.LogSegment");
     public static final KafkaClass LOG_OFFSET_METADATA = named("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
     public static final KafkaClass MEMORY_RECORDS = recordClass("MemoryRecords");
     public static final KafkaMember RECORDS_BUFFER = MEMORY_RECORDS.member("buffer");

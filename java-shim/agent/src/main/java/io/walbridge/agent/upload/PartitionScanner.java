@@ -35,7 +35,7 @@ final class PartitionScanner implements WorkerLoop.Step {
     record Lane(Executor executor, MemoryBudget budget) {}
 
     /**
-     * @param tailLane reads the partitions that are caught up
+     * @param tailLane reads the partitions that are caught up, and those for which clients wait
      * @param backlogLane reads the other partitions
      */
     PartitionScanner(UploadPolicy policy, UploadEngine.Limits limits, DirtyPartitions dirtyPartitions,
@@ -77,13 +77,13 @@ final class PartitionScanner implements WorkerLoop.Step {
             if (!partition.isReadable(nowNanos)) {
                 continue;
             }
-            if (partition.isCaughtUp()) {
+            if (partition.isCaughtUp() || partition.hasWaiter()) {
                 caughtUp.add(partition);
             } else {
                 behind.add(partition);
             }
         }
-        // A partition that finds the tail lane's memory full is no longer caught up, so it moves to the backlog lane.
+        // A partition that finds the tail lane's memory full is no longer caught up. Without a waiter, it moves to the backlog lane.
         read(caughtUp, tailLane, firstAppendMs);
         if (backlogLane.budget().hasCapacity(limits.readBytes())) {
             read(behind, backlogLane, firstAppendMs);

@@ -13,14 +13,16 @@ import java.util.function.LongUnaryOperator;
  * The bounded queue between the tasks that read Kafka's logs ({@link RLMWalTask}) and the combiners, which upload what those
  * tasks have read ({@link RLMWalCombinerTask}). Each element is a section: a run of record batches of one partition.
  *
- * <p>Replicated and RF=1 sections are never taken together, because they go to separate objects. Thread-safe.
+ * <p>Replicated and RF=1 sections are never taken together, because they go to separate objects. The sections for which clients
+ * wait are also kept apart, so that they do not queue behind a backlog. Thread-safe.
  */
 final class SectionQueue {
     private final int capacity;
     private final Queue<PendingSection> replicated = new ArrayDeque<>();
     private final Queue<PendingSection> unreplicated = new ArrayDeque<>();
-    /** The queue of the two from which sections were last taken. */
-    private Queue<PendingSection> lastTakenFrom = unreplicated;
+    private final Queue<PendingSection> awaited = new ArrayDeque<>();
+    /** The queues take turns, so that none starves. The first one is next. */
+    private final Queue<Queue<PendingSection>> turns = new ArrayDeque<>(List.of(replicated, unreplicated, awaited));
     /** The combiners that wait for sections. The latest arrival is woken first, because its CPU cache is still warm. */
     private final Deque<Thread> idleCombiners = new ArrayDeque<>();
     /** The number of sections that are queued or being uploaded. */
@@ -36,8 +38,7 @@ final class SectionQueue {
     synchronized int offer(List<PendingSection> sections) {
         int accepted = Math.min(sections.size(), capacity - size());
         for (PendingSection section : sections.subList(0, accepted)) {
-            Queue<PendingSection> queue = section.partition().replicated() ? replicated : unreplicated;
-            queue.add(section);
+            queueOf(section.partition()).add(section);
             queuedBytes += section.sizeInBytes();
         }
         unfinishedSections += accepted;
@@ -70,7 +71,6 @@ final class SectionQueue {
 
     private List<PendingSection> takeUpTo(long maxBytes) {
         Queue<PendingSection> queue = chooseQueue();
-        lastTakenFrom = queue;
         List<PendingSection> taken = new ArrayList<>();
         long takenBytes = 0;
         do {
@@ -86,10 +86,23 @@ final class SectionQueue {
         return taken;
     }
 
-    /** Returns a queue that is not empty. It alternates between the two queues, so that neither starves. */
+    /** Returns the queue for a partition's sections. An upload with a waiter is never replicated. */
+    private Queue<PendingSection> queueOf(UploadCursor partition) {
+        if (partition.hasWaiter()) {
+            return awaited;
+        }
+        return partition.replicated() ? replicated : unreplicated;
+    }
+
+    /** Returns the next queue that is not empty. There must be one. */
     private Queue<PendingSection> chooseQueue() {
-        Queue<PendingSection> other = lastTakenFrom == replicated ? unreplicated : replicated;
-        return other.isEmpty() ? lastTakenFrom : other;
+        while (true) {
+            Queue<PendingSection> queue = turns.remove();
+            turns.add(queue);
+            if (!queue.isEmpty()) {
+                return queue;
+            }
+        }
     }
 
     private void wakeOneCombiner() {
@@ -97,7 +110,7 @@ final class SectionQueue {
     }
 
     private int size() {
-        return replicated.size() + unreplicated.size();
+        return replicated.size() + unreplicated.size() + awaited.size();
     }
 
     /** Counts sections as uploaded or abandoned. Returns true if no section is queued or being uploaded any more. */

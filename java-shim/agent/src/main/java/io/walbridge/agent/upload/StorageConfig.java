@@ -24,8 +24,7 @@ public final class StorageConfig extends AbstractConfig {
 
     public static final ConfigDef DEFINITION = new ConfigDef()
             .define(CLASS_NAME, Type.STRING, "io.walbridge.shim.GrpcRemoteWalStorageManager",
-                    new ConfigDef.NonEmptyString(), Importance.MEDIUM, "The RemoteWalStorageManager implementation. "
-                            + "Durable acks require the default, because no other can recover logs.")
+                    new ConfigDef.NonEmptyString(), Importance.MEDIUM, "The RemoteWalStorageManager implementation.")
             .define(CLASS_PATH, Type.STRING, "", Importance.MEDIUM,
                     "The class path of the storage manager: jars, directories and wildcards, as for `java -cp`. Leave "
                             + "it empty if the class is in the agent's jar or on the broker's class path.")

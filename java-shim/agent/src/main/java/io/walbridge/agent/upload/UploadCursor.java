@@ -17,6 +17,7 @@ import java.util.concurrent.atomic.AtomicInteger;
  */
 public final class UploadCursor {
     private static final long NO_OFFSET = -1;
+    private static final long NO_END = Long.MAX_VALUE;
 
     private final LeaderPartition leader;
     private final boolean replicated;
@@ -26,6 +27,7 @@ public final class UploadCursor {
     private final DurableRange storedRange;
     /** Null unless a client waits for this upload. */
     private Waiter waiter;
+    private long endOffset = NO_END;
 
     /** The number of active readers plus the number of queued sections. */
     private final AtomicInteger pendingWork = new AtomicInteger();
@@ -40,11 +42,8 @@ public final class UploadCursor {
     private volatile boolean isStopped;
     private volatile RemoteWalLogSegmentMetadata lastStored;
 
-    /** Follows an upload on behalf of clients that wait for it. */
+    /** Follows an upload on behalf of clients that wait for it. Its methods must not block. */
     public interface Waiter {
-        /** Called when the upload begins. If it throws, the upload does not begin. */
-        void onBegin();
-
         /** Called on a combiner thread after a section has been stored. */
         void onStored();
 
@@ -67,23 +66,24 @@ public final class UploadCursor {
         this.nextOffset = startOffset;
     }
 
-    /** Sets the waiter. The requests of such an upload skip the daemon's linger. Call it before the upload begins. */
+    /**
+     * Sets the waiter. The sections of such an upload have their own queue, and skip the daemon's linger. Call it before the
+     * upload begins.
+     */
     public void setWaiter(Waiter waiter) {
         this.waiter = waiter;
     }
 
-    /** Records that the offsets in [from, to) need no upload. Call it before the upload begins. */
-    public void addAlreadyStored(long from, long to) {
-        storedRange.stored(from, to);
-        nextOffset = storedRange.end();
+    /** Makes the upload end once it has read up to an exclusive offset. Call it before the upload begins. */
+    public void endAt(long offset) {
+        endOffset = offset;
     }
 
-    /** Starts to follow the log's appends. If this throws, no append listener is registered. */
+    /** Starts to read the log, and to follow its appends. If this throws, no append listener is registered. */
     public void begin() {
-        if (waiter != null) {
-            waiter.onBegin();
+        if (endOffset == NO_END) {
+            leader.onAppend(onAppend);
         }
-        leader.onAppend(onAppend);
         markDirty();
     }
 
@@ -136,15 +136,20 @@ public final class UploadCursor {
         return nextOffset;
     }
 
+    /** Returns the offset up to which the upload has to read, as of now. */
+    public long targetOffset() {
+        return Math.min(endOffset, leader.logEndOffset());
+    }
+
     /** Returns the number of offsets that remain to be stored. */
     public long lag() {
-        long end = leader.logEndOffset();
+        long end = targetOffset();
         long firstMissing = Math.max(storedRange.end(), leader.firstRequiredOffset());
         return Math.max(0, end - firstMissing);
     }
 
     public boolean hasUnread() {
-        return !isStopped && nextOffset < leader.logEndOffset();
+        return !isStopped && nextOffset < targetOffset();
     }
 
     /** Schedules a scan of the partition. It runs after every append, so it is cheap if a scan is already scheduled. */
@@ -259,9 +264,9 @@ public final class UploadCursor {
      * @return the number of those offsets that were never read
      */
     synchronized long advanceLogStart(long firstRequiredOffset) {
-        long neverRead = Math.max(0, firstRequiredOffset - nextOffset);
+        long neverRead = Math.max(0, Math.min(firstRequiredOffset, endOffset) - nextOffset);
         storedRange.logStart(firstRequiredOffset);
-        nextOffset += neverRead;
+        nextOffset = Math.max(nextOffset, firstRequiredOffset);
         return neverRead;
     }
 

@@ -39,7 +39,7 @@ class AgentReporterTest extends UploadTest {
                 throw new RemoteStorageException("away");
             }
             reports.add(report);
-        }, manager, BackupExtension.NONE, new UploadMetrics());
+        }, manager, new UploadMetrics());
     }
 
     @Test

@@ -105,11 +105,11 @@ class UnreplicatedRetentionTest extends UploadTest {
         PinReporter pins = new PinReporter();
         long grace = PinReporter.DELETION_GRACE.toNanos();
         Uuid topic = lead(1).get(0).id().topicId();
-        pins.report(broker, UploadGate.OPEN, 0);
+        pins.report(broker, WatermarkCap.NONE, 0);
         broker.deletedTopics.add(topic);
-        assertEquals(0, pins.report(broker, UploadGate.OPEN, grace).orElseThrow().getDeletedTopicIdsCount());
-        assertEquals(0, pins.report(broker, UploadGate.OPEN, 2 * grace - 1).orElseThrow().getDeletedTopicIdsCount());
-        assertEquals(1, pins.report(broker, UploadGate.OPEN, 2 * grace).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(0, pins.report(broker, WatermarkCap.NONE, grace).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(0, pins.report(broker, WatermarkCap.NONE, 2 * grace - 1).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(1, pins.report(broker, WatermarkCap.NONE, 2 * grace).orElseThrow().getDeletedTopicIdsCount());
     }
 
     /** Simulates random log events and restarts, while GC immediately deletes every unpinned section. */

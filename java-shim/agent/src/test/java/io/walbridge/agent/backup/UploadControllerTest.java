@@ -11,8 +11,6 @@ import io.walbridge.agent.broker.FakeBroker;
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.agent.upload.StorageConfig;
-import org.apache.kafka.common.config.ConfigException;
-import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -35,7 +33,7 @@ class UploadControllerTest {
             BackupConfig.ENABLE, "true",
             BackupConfig.TOPICS, "t",
             StorageConfig.CLASS_NAME, CountingStorage.class.getName()));
-    private final UploadController upload = new UploadController(broker, BackupExtension.NONE);
+    private final UploadController upload = new UploadController(broker, WatermarkCap.NONE);
     private FakePartition partition;
 
     @BeforeEach
@@ -148,21 +146,6 @@ class UploadControllerTest {
             assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
             assertFalse(upload.isEnabled());
         }
-    }
-
-    /** The test's teardown checks that the storage manager is closed. */
-    @Test
-    void anExtensionCanRejectTheStorageManager() throws InterruptedException {
-        UploadController rejecting = new UploadController(broker, new BackupExtension() {
-            @Override
-            public void checkStorage(RemoteWalStorageManager storage) {
-                throw new ConfigException("unsuitable");
-            }
-        });
-        rejecting.configureInitial(config);
-        assertThrows(IllegalStateException.class, () -> rejecting.setEnabled(true));
-        rejecting.close();
-        assertEquals(2, CountingStorage.CREATED.get());
     }
 
     @Test

@@ -39,7 +39,7 @@ public abstract class UploadTest {
     protected final FakeStorage storage = new FakeStorage();
     protected final Map<String, String> config = new HashMap<>(Map.of("walbridge.backup.topics", "t.*"));
     protected UploadMetrics metrics;
-    protected BackupExtension extension = BackupExtension.NONE;
+    protected WatermarkCap cap = WatermarkCap.NONE;
     BackupRun manager;
     UploadStatus status;
 
@@ -47,7 +47,7 @@ public abstract class UploadTest {
     protected void start() {
         var retained = new BackupRun.RetainedState();
         metrics = retained.metrics();
-        manager = new BackupRun(new BackupConfig(config), broker, storage, extension, retained);
+        manager = new BackupRun(new BackupConfig(config), broker, storage, cap, retained);
         status = manager.status();
         manager.start();
     }

@@ -4,7 +4,6 @@ package io.walbridge.agent.broker;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.errors.OffsetOutOfRangeException;
-import org.apache.kafka.common.errors.RecordBatchTooLargeException;
 
 import java.io.ByteArrayOutputStream;
 import java.nio.ByteBuffer;
@@ -32,7 +31,6 @@ public final class FakeBroker implements Broker {
     public volatile Map<Uuid, Path> logDirectories = Map.of();
     public volatile boolean started = true;
     public volatile Runnable beforeLeadershipVersion = () -> {};
-    public volatile long freeBytes = Long.MAX_VALUE;
 
     public FakePartition create(String topic, int partition) {
         FakePartition created = new FakePartition(new TopicIdPartition(Uuid.randomUuid(), partition, topic),
@@ -107,11 +105,6 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
-    public boolean supportsFeature(int brokerId, String feature) {
-        return false;
-    }
-
-    @Override
     public Map<Uuid, Path> logDirectories() {
         return logDirectories;
     }
@@ -119,11 +112,6 @@ public final class FakeBroker implements Broker {
     @Override
     public boolean hasStarted() {
         return started && epoch >= 0;
-    }
-
-    @Override
-    public long freeBytes(Uuid logDirectory) {
-        return freeBytes;
     }
 
     @Override
@@ -145,14 +133,9 @@ public final class FakeBroker implements Broker {
         private boolean replicated;
         private boolean replicaInSync;
         private long tierEnd;
-        /** The cap on the high watermark, or -1 if there is none. */
-        public volatile long acknowledged = -1;
         private long highWatermark;
-        public volatile boolean needsRecovery;
-        public volatile boolean requiresDurableAcks;
-        public volatile boolean lossAccepted;
-        /** The number of recovery appends to reject. */
-        public int appendFailures;
+        /** Whether the high watermark rises only with {@link #acknowledge}. */
+        public volatile boolean holdsHighWatermark;
         /** Whether each batch is in its own log segment, at whose end a read stops. */
         public volatile boolean rollsAfterEachBatch;
         /** Runs where Kafka would retry the partition's delayed requests. */
@@ -216,7 +199,7 @@ public final class FakeBroker implements Broker {
             epochHistory.putIfAbsent(leaderEpoch, end());
             byte[] bytes = Batches.random(random, end(), leaderEpoch, maxPayload);
             log.add(new Batch(end(), end() + ByteBuffer.wrap(bytes).getInt(23), leaderEpoch, bytes));
-            if (!requiresDurableAcks && !needsRecovery) {
+            if (!holdsHighWatermark) {
                 highWatermark = end();
             }
             if (leader && onAppend != null) {
@@ -261,33 +244,9 @@ public final class FakeBroker implements Broker {
             return new FakeLeader(this, leaderEpoch);
         }
 
-        /** Caps the high watermark at an offset. */
+        /** Raises the high watermark to an offset. */
         public synchronized void acknowledge(long offset) {
-            acknowledged = offset;
             highWatermark = Math.max(highWatermark, Math.min(offset, end()));
-        }
-
-        public synchronized void truncateTo(long offset) {
-            log.removeIf(batch -> batch.lastOffset() >= offset);
-            epochHistory.values().removeIf(start -> start >= offset);
-        }
-
-        /** Appends batches with their own offsets and leader epochs. */
-        public synchronized void appendAsFollower(ByteBuffer batches) {
-            if (appendFailures-- > 0) {
-                throw new RecordBatchTooLargeException("injected failure");
-            }
-            while (batches.hasRemaining()) {
-                byte[] bytes = new byte[RecordBatches.first(batches).remaining()];
-                batches.get(bytes);
-                RecordBatches.Run run = RecordBatches.split(ByteBuffer.wrap(bytes)).get(0);
-                epochHistory.putIfAbsent(run.leaderEpoch(), run.baseOffset());
-                log.add(new Batch(run.baseOffset(), run.lastOffset(), run.leaderEpoch(), bytes));
-            }
-        }
-
-        public synchronized void beginEpoch(int epoch) {
-            epochHistory.putIfAbsent(epoch, end());
         }
 
         private Batch last() {

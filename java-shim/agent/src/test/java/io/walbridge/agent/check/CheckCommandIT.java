@@ -64,7 +64,7 @@ class CheckCommandIT {
                   relay                runs
                   produce pipelining   runs
                   backup               runs
-                  durable acks         runs
+                  synchronous backup   runs
                   config validation    runs
                 """, ""), result);
     }
@@ -90,7 +90,7 @@ class CheckCommandIT {
         Result result = java("check", home.toString(), "--output", "json");
         assertEquals(3, result.exitCode, result.toString());
         assertEquals(List.of("traffic accounting", "backup", "config validation"), result.features("supported"));
-        assertEquals(List.of("replica selector", "relay", "produce pipelining", "durable acks"), result.features("untested"));
+        assertEquals(List.of("replica selector", "relay", "produce pipelining", "synchronous backup"), result.features("untested"));
     }
 
     /** Only the advice uses this field, so the test also shows that the moved class is instrumented. */

@@ -5,7 +5,6 @@ import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.durable.AckEvents;
 import org.apache.kafka.common.utils.AppInfoParser;
 
 import java.io.ByteArrayInputStream;
@@ -107,8 +106,7 @@ public record StockKafka(String version, Path libs) {
         private static final List<String> NAMES =
                 List.of("org.apache.kafka.common.TopicPartition", "org.apache.kafka.common.Uuid",
                         "org.apache.kafka.common.config.AbstractConfig", "org.apache.kafka.common.Reconfigurable",
-                        "org.apache.kafka.common.metrics.Metrics",
-                AckEvents.class.getName());
+                        "org.apache.kafka.common.metrics.Metrics");
 
         private final Predicate<String> isShared;
 

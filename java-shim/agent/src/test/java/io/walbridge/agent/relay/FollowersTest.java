@@ -79,7 +79,7 @@ class FollowersTest {
         storage.heartbeat = () -> now;
         partition.lead(1);
         partition.replicate();
-        partition.requiresDurableAcks = true; // This holds back the high watermark, as the follower would.
+        partition.holdsHighWatermark = true; // The follower would do that.
         index.begin(partition.leader(), 0);
     }
 

@@ -52,7 +52,7 @@ class RelayDrainTest {
 
     @Test
     void waitsForAFollowerThatLacksRecords() throws InterruptedException {
-        partition.requiresDurableAcks = true; // This holds back the high watermark, as the follower would.
+        partition.holdsHighWatermark = true; // The follower would do that.
         partition.append(new Random(1), 100);
         assertDrainTimesOut();
     }

@@ -33,7 +33,7 @@ class PartitionScannerTest {
             new PartitionScanner.Lane(Runnable::run, tailBudget), new PartitionScanner.Lane(Runnable::run, backlogBudget),
             new UploadMetrics(), new LogThrottle(Duration.ZERO));
 
-    /** Producers with durable acks may be waiting for such a partition, while other partitions upload their whole logs. */
+    /** Followers may be waiting for such a partition, while other partitions upload their whole logs. */
     @Test
     void aPartitionThatFoundTheTailMemoryFullDoesNotWaitForOtherBacklogsToEnd() throws Exception {
         FakePartition log = create(0, 1);

@@ -2,7 +2,7 @@
 package io.walbridge.agent.relay.hooks;
 
 import static io.walbridge.agent.hook.KafkaNames.APPEND_TO_FOLLOWER;
-import static io.walbridge.agent.hook.KafkaNames.CONFIGURATIONS_IMAGE;
+import static io.walbridge.agent.hook.KafkaNames.CONFIG_RESOURCE;
 import static io.walbridge.agent.hook.KafkaNames.DYNAMIC_BROKER_CONFIG;
 import static io.walbridge.agent.hook.KafkaNames.FETCHED_DATA;
 import static io.walbridge.agent.hook.KafkaNames.FETCHER_PARTITION_LOCK;
@@ -28,6 +28,7 @@ import static io.walbridge.agent.hook.KafkaNames.REPLICA_LOG_END_OFFSET;
 import static io.walbridge.agent.hook.KafkaNames.REPLICA_MANAGER;
 import static io.walbridge.agent.hook.KafkaNames.REPLICA_STATE;
 import static io.walbridge.agent.hook.KafkaNames.REPLICA_STATE_SNAPSHOT;
+import static io.walbridge.agent.hook.KafkaNames.RESOURCE_CONFIG;
 import static io.walbridge.agent.hook.KafkaNames.TOPIC_IMAGE;
 import static io.walbridge.agent.hook.KafkaNames.UPDATE_FOLLOWER_FETCH_STATE;
 
@@ -62,8 +63,7 @@ public final class RelayHooks extends HookResolver {
     final MethodHandle assignedReplicas = getter(REGISTERED_REPLICAS, int[].class);
     final MethodHandle assignedIsr = getter(REGISTERED_ISR, int[].class);
     final MethodHandle removingReplicas = getter(REMOVING_REPLICAS, int[].class);
-    final MethodHandle resourceConfig = method(type(CONFIGURATIONS_IMAGE), "configMapForResource",
-            Map.class, type("org.apache.kafka.common.config.ConfigResource"));
+    final MethodHandle resourceConfig = method(RESOURCE_CONFIG, Map.class, type(CONFIG_RESOURCE));
 
     // The conversions between Scala's collections and Java's.
     private final Class<?> converters = type("scala.jdk.javaapi.CollectionConverters");

@@ -1,0 +1,158 @@
+//go:build integration
+
+package recovery_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+)
+
+const (
+	// syncTopic and zombieTopic are synchronous. asyncTopic is the control, with only the asynchronous backup.
+	syncTopic, zombieTopic, asyncTopic = "sync", "zombie", "async"
+	compactedTopic                     = "compacted"
+	syncPartitions                     = 3
+)
+
+// TestSyncBackup restores an RF=1 broker twice, while one of three buckets is lost: after the loss of its disk, and on
+// another host while it is frozen.
+func TestSyncBackup(t *testing.T) {
+	ctx := t.Context()
+	c := fixture.Start(t, testbed.Config{Zones: 2, BucketOnlyZones: 1, Upload: asyncTopic})
+	host := c.Zones[0]
+	createTopic(t, c, syncTopic, 1, 1, 1)
+	createTopic(t, c, asyncTopic, 1, 1, 1)
+	selectSyncTopics(t, c, syncTopic)
+	awaitSyncStatus(t, host, syncPartitions, 0)
+
+	synchronous, control := startJavaProducer(t, c, syncTopic), startJavaProducer(t, c, asyncTopic)
+	awaitProgress(t, synchronous, control)
+	c.Buckets[2].Inject(outage)
+	awaitProgress(t, synchronous, control)
+
+	require.True(t, t.Run("lost disk", func(t *testing.T) {
+		// The daemon fails first, so that the broker certainly has records that no bucket has.
+		host.Daemon.Kill()
+		awaitProgress(t, control)
+		require.NoError(t, control.Stop(fixture.Deadline(t, time.Minute)))
+		host.Broker.Kill()
+		for _, dir := range host.Broker.LogDirs {
+			require.NoError(t, errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755)))
+		}
+
+		runRestore(t, c, host)
+		require.NoError(t, host.Daemon.Start(ctx))
+		require.NoError(t, host.Broker.Start(ctx))
+		awaitLeaders(t, c, syncTopic, asyncTopic)
+		awaitProgress(t, synchronous) // The producer retries, and continues with its sequence numbers.
+		stopAndVerify(t, synchronous)
+
+		anomalies, err := control.Audit(fixture.Deadline(t, time.Minute))
+		require.NoError(t, err)
+		require.NotEmpty(t, anomalies.Lost, "the asynchronous backup has lost nothing")
+	}))
+
+	t.Run("frozen broker", func(t *testing.T) {
+		testFrozenBroker(t, c, host)
+		require.NoError(t, synchronous.Verify(fixture.Deadline(t, time.Minute)))
+	})
+
+	t.Run("compacted topic", func(t *testing.T) {
+		other := c.Zones[1]
+		require.NoError(t, c.CreateTopicOn(ctx, compactedTopic, map[string]string{"cleanup.policy": "compact"}, []int32{2}))
+		selectSyncTopics(t, c, compactedTopic)
+		awaitSyncStatus(t, other, 0, 1)
+		record := &kgo.Record{Topic: compactedTopic, Key: []byte("key")}
+		require.NoError(t, newClient(t, c).ProduceSync(fixture.Deadline(t, time.Minute), record).FirstErr())
+	})
+}
+
+// testFrozenBroker freezes a host, restores its broker on another one, and resumes the first with a produce request waiting.
+func testFrozenBroker(t *testing.T, c *fixture.Cluster, zombie *testbed.Zone) {
+	const exitFenced = 4 // systemd does not restart the daemon after this status.
+	ctx := t.Context()
+	createTopic(t, c, zombieTopic, 1)
+	selectSyncTopics(t, c, syncTopic, zombieTopic)
+	awaitSyncStatus(t, zombie, syncPartitions+1, 0)
+	// This client reaches only the zombie, as if it were on its side of a network partition.
+	client := newClient(t, c, kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, zombie.Broker.Address())
+	}))
+	require.NoError(t, client.ProduceSync(fixture.Deadline(t, time.Minute), &kgo.Record{Topic: zombieTopic}).FirstErr())
+
+	require.NoError(t, errors.Join(zombie.Daemon.Pause(), zombie.Broker.Pause()))
+	replacement, err := zombie.Replacement(ctx)
+	require.NoError(t, err)
+	t.Cleanup(replacement.Close)
+	runRestore(t, c, replacement)
+
+	result := make(chan error, 1)
+	client.Produce(ctx, &kgo.Record{Topic: zombieTopic}, func(_ *kgo.Record, err error) { result <- err })
+	require.NoError(t, errors.Join(zombie.Broker.Resume(), zombie.Daemon.Resume()))
+	// The daemon exits only when it gets an upload, which shows that the zombie has appended the record.
+	fixture.Eventually(t, "the zombie's daemon and broker exit", func(context.Context) error {
+		return fixture.ErrorUnless(zombie.Daemon.ExitErr() != nil && zombie.Broker.ExitErr() != nil, "still running")
+	})
+	require.Equal(t, exitFenced, exitCode(zombie.Daemon.ExitErr()), zombie.Daemon.ExitErr())
+	client.Close()
+	require.Error(t, <-result, "the zombie has acknowledged a record")
+
+	require.NoError(t, replacement.Broker.Start(ctx))
+	awaitLeaders(t, c, syncTopic, zombieTopic)
+	require.Equal(t, map[int32]int64{0: 1}, endOffsets(t, c, zombieTopic))
+}
+
+func selectSyncTopics(t *testing.T, c *fixture.Cluster, topics ...string) {
+	t.Helper()
+	change := []kadm.AlterConfig{kafka.Setting(syncTopicsKey, strings.Join(topics, ","))}
+	require.NoError(t, kafka.Configure(t.Context(), kadm.NewClient(newClient(t, c)), change))
+}
+
+// awaitSyncStatus waits until a daemon's status has these numbers of synchronous partitions, and of selected topics that are
+// not synchronous.
+func awaitSyncStatus(t *testing.T, z *testbed.Zone, synchronous, ineligible int) {
+	t.Helper()
+	fixture.Eventually(t, "the status shows the selection", func(ctx context.Context) error {
+		status, err := z.Status(ctx)
+		report := status.GetAgent().GetReport()
+		selectedIneligible := 0
+		for _, p := range report.GetIneligiblePartitions() {
+			if p.GetSyncSelected() {
+				selectedIneligible++
+			}
+		}
+		matches := len(report.GetSyncPartitions()) == synchronous && selectedIneligible == ineligible
+		return errors.Join(err, fixture.ErrorUnless(matches, "report: %v", report))
+	})
+}
+
+// startJavaProducer starts a verifying load, whose records a Java producer with default settings sends.
+func startJavaProducer(t *testing.T, c *fixture.Cluster, topic string) *load.Steady {
+	t.Helper()
+	libs, err := artifact.KafkaLibs(controller(c).Version)
+	require.NoError(t, err)
+	program := &process.Spec{Name: topic, Log: filepath.Join(c.Dir, topic+".log"), Path: "java", Args: []string{
+		"-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(libs, "*"),
+		fixture.RepoPath(t, "integration/relay/testdata/Produce.java"), strings.Join(c.Cluster.Addresses(), ","), topic,
+	}}
+	return c.Produce(t, load.SteadyConfig{
+		Topic: topic, Partitions: syncPartitions, Rate: 200, Burst: 10, Bytes: 1000, Program: program,
+	})
+}

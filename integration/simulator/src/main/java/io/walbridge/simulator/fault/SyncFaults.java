@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.fault;
+
+import io.walbridge.simulator.cluster.Cluster;
+import io.walbridge.simulator.cluster.KafkaNode;
+import io.walbridge.simulator.cluster.Operator;
+import io.walbridge.simulator.runtime.Scheduler;
+import io.walbridge.simulator.runtime.Task;
+import io.walbridge.simulator.runtime.VirtualTime;
+import io.walbridge.simulator.workload.SentRecord;
+import org.apache.kafka.common.TopicPartition;
+
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+
+/** The faults and the changes of the plans with the synchronous backup. */
+public final class SyncFaults {
+    private static final Duration POLL = Duration.ofMillis(200);
+
+    private SyncFaults() {}
+
+    /** How a broker fails. */
+    public enum Failure {
+        SHUTDOWN,
+        CRASH,
+        /** It stops, and later continues without knowing what it has missed. */
+        FREEZE,
+        /** It reaches its clients and the buckets, but neither the controller nor another broker. */
+        ZOMBIE
+    }
+
+    /** The leader of a partition fails, and returns after the fault's duration. */
+    public record LeaderFailure(TopicPartition partition, Failure failure) implements Outages.Outage {
+        @Override
+        public void inject(Injection injection) throws IOException, InterruptedException {
+            Operator.PartitionState state = injection.operator().describe(partition);
+            KafkaNode broker = injection.cluster().broker(state.leader() >= 0 ? state.leader() : state.replicas().get(0));
+            injection.note("broker " + broker.id());
+            switch (failure) {
+                case SHUTDOWN -> broker.shutDown();
+                case CRASH -> broker.kill();
+                case FREEZE -> broker.process().pauseUntil(injection.end());
+                case ZOMBIE -> new Outages.CutFromCluster(broker.id()).cutLinks(injection);
+            }
+            injection.hold();
+            if (broker.process().isDead()) {
+                injection.cluster().restart(broker.id());
+            }
+        }
+    }
+
+    /** Sets walbridge.backup.sync.topics on all brokers. */
+    public record Select(List<String> topics) implements Outages.Outage {
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            injection.cluster().syncSelection().select(injection.cluster(), topics);
+        }
+    }
+
+    /** Requires that the records which have been sent so far are acknowledged by the end of this step. */
+    public record ExpectAcks() implements Outages.Outage {
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            List<SentRecord> sent = List.copyOf(injection.workload().history().sent());
+            injection.hold();
+            for (SentRecord record : sent) {
+                if (record.acknowledgedAt() == null) {
+                    throw new IllegalStateException(record + " is still not acknowledged");
+                }
+            }
+        }
+    }
+
+    /** A broker keeps sending heartbeats, but applies no metadata. */
+    public record StaleMetadata(int broker) implements Outages.Outage {
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            suspendMetadataLoader(injection.cluster().broker(broker), injection.end());
+            injection.hold();
+        }
+    }
+
+    /** Gives a partition any replicas, even if another reassignment is in progress or the partition is offline. */
+    public record Reassign(TopicPartition partition, List<Integer> replicas) implements Outages.Outage {
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            injection.operator().reassign(partition, replicas);
+        }
+    }
+
+    /**
+     * A topic is idle for longer than its retention, so its logs become empty. The producers first get their acknowledgements,
+     * because Kafka cannot recognize the retry of a record that has expired.
+     */
+    public record Expiry(String topic) implements Outages.Outage {
+        /** Kafka deletes the segments in this time. */
+        private static final Duration DELETION_TIME = Duration.ofSeconds(1);
+
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            injection.workload().pause(topic);
+            Operator operator = Operator.atController(injection.cluster());
+            operator.configure(Operator.topicResource(topic), "retention.ms", "1");
+            VirtualTime.sleep(DELETION_TIME);
+            operator.configure(Operator.topicResource(topic), "retention.ms", null);
+            operator.close();
+            injection.hold();
+            while (isStillExpiring(injection.cluster())) {
+                VirtualTime.sleep(POLL);
+            }
+            injection.workload().resume(topic);
+        }
+
+        /** Whether a broker with stale metadata still has the short retention. */
+        private boolean isStillExpiring(Cluster cluster) {
+            return cluster.brokers().stream()
+                    .filter(broker -> !broker.process().isDead())
+                    .flatMap(broker -> broker.replicaOf(new TopicPartition(topic, 0)).stream())
+                    .anyMatch(replica -> replica.retentionMs() == 1);
+        }
+
+        @Override
+        public boolean losesCommittedRecords(String name) {
+            return topic.equals(name);
+        }
+    }
+
+    private static void suspendMetadataLoader(KafkaNode broker, long end) {
+        for (Task task : Scheduler.tasksOf(broker.process())) {
+            if (task.name().contains("metadata-loader")) {
+                task.suspendUntil(end);
+            }
+        }
+    }
+}

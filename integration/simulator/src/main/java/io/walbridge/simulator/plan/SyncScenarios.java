@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.simulator.plan;
+
+import io.walbridge.simulator.cluster.Operator;
+import io.walbridge.simulator.cluster.Settings;
+import io.walbridge.simulator.cluster.Zone;
+import io.walbridge.simulator.fault.DiskFaults;
+import io.walbridge.simulator.fault.Fault;
+import io.walbridge.simulator.fault.LeaderChanges;
+import io.walbridge.simulator.fault.Outages;
+import io.walbridge.simulator.fault.RelayFaults;
+import io.walbridge.simulator.fault.SyncFaults;
+import io.walbridge.simulator.storage.StorageHost;
+import io.walbridge.simulator.workload.ConsumerSpec;
+import io.walbridge.simulator.workload.ProducerSpec;
+import org.apache.kafka.common.TopicPartition;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+
+/** Fixed plans with the synchronous backup. Each fails without one safeguard. */
+final class SyncScenarios {
+    private static final String TOPIC = RandomSyncPlan.TOPIC;
+    private static final TopicPartition PARTITION = RandomSyncPlan.PARTITION;
+    private static final Fault SELECT = new SyncFaults.Select(List.of(TOPIC));
+    private static final Fault NO_DAEMONS = new RelayFaults.DaemonFault(Operator.ALL_BROKERS, StorageHost.ProcessState.EXITED);
+    private static final Duration SECOND = Duration.ofSeconds(1);
+    /** An idle leader reports its pins twice in this time. */
+    private static final Duration GC_TIME = Duration.ofSeconds(21);
+
+    private SyncScenarios() {}
+
+    static List<Plan> all() {
+        return List.of(noDaemon(), quickRestart(), election(), deselection(), logMove(), expiry());
+    }
+
+    /** Returns a plan with one partition, an idempotent producer and a consumer. The topic is not selected yet. */
+    private static PlanBuilder newPlan(String name, List<Integer> replicas, ProducerSpec.Style style) {
+        return RandomSyncPlan.newPlan(RandomSyncPlan.PREFIX + name)
+                .topic(TOPIC, false, replicas)
+                .topicConfigs(Map.of("min.insync.replicas", "1"))
+                .producer(new ProducerSpec("producer", Zone.A, TOPIC, true, style, Duration.ofMillis(150), 3, 200))
+                .consumer(TOPIC);
+    }
+
+    private static PlanBuilder newPlan(String name) {
+        return newPlan(name, List.of(1), ProducerSpec.Style.PIPELINED);
+    }
+
+    /** Nothing can be uploaded for a while. This needs the cap on the high watermark. */
+    private static Plan noDaemon() {
+        return newPlan("no-daemon")
+                .brokerProperty(Settings.SYNC_TOPICS, TOPIC)
+                .fault(Duration.ZERO, NO_DAEMONS, Duration.ofSeconds(3))
+                .build();
+    }
+
+    /**
+     * An RF=1 broker with records that are not stored restarts before its session expires. Its first metadata makes it the leader
+     * before Kafka has applied the dynamic configuration, so the cap must take the selection from that metadata.
+     */
+    private static Plan quickRestart() {
+        return newPlan("quick-restart")
+                .brokerProperty(Settings.SESSION_TIMEOUT_MS, "4000")
+                .fault(Duration.ZERO, SELECT, Duration.ZERO)
+                .fault(SECOND, NO_DAEMONS, Duration.ofSeconds(9))
+                .concurrently()
+                .fault(Duration.ofSeconds(2), new Outages.Crash(1), Duration.ofMillis(100))
+                .build();
+    }
+
+    /** A new leader has transactions that the whole ISR has, but no bucket. Its consumer reads from a follower. */
+    private static Plan election() {
+        return newPlan("election", List.of(1, 2, 3), ProducerSpec.Style.TRANSACTIONAL)
+                .brokerProperty(Settings.SYNC_TOPICS, TOPIC)
+                .brokerProperty(Settings.SELECTOR_ENABLE, "true")
+                .consumer(new ConsumerSpec("uncommitted", Zone.C, "", List.of(TOPIC), false, Duration.ZERO))
+                .fault(Duration.ZERO, NO_DAEMONS, Duration.ofSeconds(4))
+                .concurrently()
+                .fault(SECOND, new LeaderChanges.Election(PARTITION, 0, false), Duration.ZERO)
+                .build();
+    }
+
+    /** Deselecting a topic releases its waiting acks without a daemon, and without another append. */
+    private static Plan deselection() {
+        return newPlan("deselection")
+                .fault(Duration.ZERO, SELECT, Duration.ZERO)
+                .fault(SECOND, NO_DAEMONS, Duration.ofSeconds(4))
+                .concurrently()
+                .fault(Duration.ofSeconds(3), new SyncFaults.Select(List.of()), Duration.ZERO)
+                .fault(Duration.ZERO, new SyncFaults.ExpectAcks(), Duration.ofMillis(300))
+                .build();
+    }
+
+    /** Kafka replaces the leader's log without a metadata change that the backup would notice. */
+    private static Plan logMove() {
+        return newPlan("log-move")
+                .logDirectories(2)
+                .brokerProperty(Settings.SYNC_TOPICS, TOPIC)
+                .fault(Duration.ZERO, new DiskFaults.MoveLog(1, PARTITION), SECOND)
+                .fault(Duration.ZERO, new SyncFaults.ExpectAcks(), Duration.ofMillis(1500))
+                .build();
+    }
+
+    /** All records expire, and GC deletes their sections. Only the pin has the log end offset then. */
+    private static Plan expiry() {
+        return newPlan("expiry")
+                .brokerProperty(Settings.SYNC_TOPICS, TOPIC)
+                .fault(Duration.ZERO, new SyncFaults.Expiry(TOPIC), GC_TIME)
+                .build();
+    }
+}

@@ -1,0 +1,264 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.sync;
+
+import io.walbridge.agent.backup.BackupConfig;
+import io.walbridge.agent.backup.TopicSelection;
+import io.walbridge.agent.backup.WatermarkCap;
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.BrokerState;
+import io.walbridge.agent.broker.DynamicSettings;
+import io.walbridge.agent.broker.KafkaLeaderPartition;
+import io.walbridge.agent.broker.LogHooks;
+import io.walbridge.agent.broker.MetaProperties;
+import io.walbridge.agent.hook.HookCallException;
+import io.walbridge.agent.upload.UploadCursor;
+import io.walbridge.agent.worker.Threads;
+import io.walbridge.proto.v1.SyncPartition;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.config.TopicConfig;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+import java.time.Duration;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Executor;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReentrantReadWriteLock;
+
+/**
+ * Implements {@link WatermarkCap} with Kafka's hooks. It fails closed: without a running upload of the same log in the same leader
+ * epoch, the high watermark of a synchronous partition stays where it is.
+ *
+ * <p>Parameters named partition are a kafka.cluster.Partition, those named log are a UnifiedLog, and high watermarks are
+ * LogOffsetMetadata.
+ */
+public final class KafkaWatermarkCap extends DynamicSettings implements WatermarkCap {
+    /** An upload is stalled once it has had records, and has stored none of them, for this long. */
+    private static final Duration STALL_TIME = Duration.ofSeconds(5);
+    private static final long NOT_WAITING = -1;
+
+    private static final Logger LOG = LoggerFactory.getLogger(KafkaWatermarkCap.class);
+
+    private final LogHooks hooks;
+    private final SyncHooks syncHooks;
+    private final BrokerState metadata;
+    private final String brokerId;
+    private final SyncTopics topics;
+    /** A high watermark below every offset. Proposing it changes nothing. */
+    private final Object frozen;
+    private final Map<TopicPartition, Upload> uploads = new ConcurrentHashMap<>();
+    private final AtomicLong missingUploads = new AtomicLong();
+    /** Raises high watermarks. That takes Kafka's locks and reads logs, so no thread that may block or be interrupted can do it. */
+    private final Executor executor = Threads.onDemand(1, Threads.factory("walbridge-sync-", KafkaWatermarkCap.class.getClassLoader()));
+
+    KafkaWatermarkCap(LogHooks hooks, SyncHooks syncHooks, Object replicaManager, Map<String, ?> properties) {
+        super(Set.of(BackupConfig.SYNC_TOPICS));
+        this.hooks = hooks;
+        this.syncHooks = syncHooks;
+        metadata = new BrokerState(hooks, replicaManager);
+        brokerId = Integer.toString(MetaProperties.brokerId(properties));
+        frozen = HookCallException.call(() -> (Object) syncHooks.unknownOffset.invokeExact());
+        topics = new SyncTopics(metadata::configs, this::dynamicValue);
+        topics.configure(properties);
+    }
+
+    /** Returns this broker's own value in a ConfigurationsImage, or else the default of all brokers, or else null. */
+    private String dynamicValue(Object image) {
+        for (String name : List.of(brokerId, "")) {
+            Object resource = new ConfigResource(ConfigResource.Type.BROKER, name);
+            Map<?, ?> values = HookCallException.call(() -> (Map<?, ?>) (Object) syncHooks.resourceConfig.invokeExact(image, resource));
+            if (values.get(BackupConfig.SYNC_TOPICS) instanceof String value) {
+                return value;
+            }
+        }
+        return null;
+    }
+
+    /** Releases the acks of the topics that are no longer selected. It needs neither the daemon nor a running backup. */
+    @Override
+    protected void apply(Map<String, ?> properties) {
+        topics.configure(properties);
+        executor.execute(() -> metadata.leaderPartitions().forEach(this::recompute));
+    }
+
+    @Override
+    public boolean selects(String topic) {
+        return topics.contains(topic);
+    }
+
+    @Override
+    public long missingUploads() {
+        return missingUploads.get();
+    }
+
+    @Override
+    public void follow(UploadCursor cursor) {
+        Upload upload = new Upload(cursor);
+        cursor.setWaiter(upload);
+        uploads.put(upload.name, upload);
+    }
+
+    /** Returns the proposed high watermark of a log, or a lower one. It runs under Kafka's locks, after every append. */
+    Object limit(Object log, Object proposed) {
+        try {
+            TopicPartition name = (TopicPartition) (Object) syncHooks.logName.invokeExact(log);
+            if (!topics.contains(name.topic())) {
+                return proposed;
+            }
+            Upload upload = uploads.get(name);
+            if (upload != null && upload.isOf(log)) {
+                Object storedEnd = upload.storedEnd;
+                return offsetOf(proposed) <= offsetOf(storedEnd) ? proposed : storedEnd;
+            }
+            if (!isEligible(name.topic(), log)) {
+                return proposed;
+            }
+            missingUploads.incrementAndGet();
+            return frozen;
+        } catch (Throwable e) {
+            // If this method threw, the advice would suppress the exception, and Kafka would commit the records.
+            LOG.debug("Cannot determine the limit of a high watermark", e);
+            return frozen;
+        }
+    }
+
+    private long offsetOf(Object highWatermark) throws Throwable {
+        return (long) hooks.messageOffset.invokeExact(highWatermark);
+    }
+
+    private boolean isEligible(String topic, Object log) {
+        boolean isCompacted = configOf(log).getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
+        return TopicSelection.ineligibilityReason(topic, isCompacted).isEmpty();
+    }
+
+    private AbstractConfig configOf(Object log) {
+        return HookCallException.call(() -> (AbstractConfig) (Object) hooks.logConfig.invokeExact(log));
+    }
+
+    /** Makes Kafka recompute a leader's high watermark, as after an append, and completes the requests that wait for it. */
+    private void recompute(Object partition) {
+        try {
+            Lock lock = ((ReentrantReadWriteLock) (Object) syncHooks.leaderIsrUpdateLock.invokeExact(partition)).readLock();
+            boolean hasRisen = false;
+            lock.lock();
+            try {
+                Object leaderLog = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
+                if ((boolean) hooks.isDefined.invokeExact(leaderLog)) {
+                    Object log = (Object) hooks.get.invokeExact(leaderLog);
+                    hasRisen = (boolean) syncHooks.raiseHighWatermark.invokeExact(partition, log, System.currentTimeMillis());
+                }
+            } finally {
+                lock.unlock();
+            }
+            if (hasRisen) {
+                hooks.completeDelayedRequests.invokeExact(partition);
+            }
+        } catch (Throwable e) {
+            LOG.debug("Cannot raise a high watermark", e); // Kafka reports a failed log, and the next append tries again.
+        }
+    }
+
+    @Override
+    public List<SyncPartition> describe(Broker broker) {
+        if (topics.isEmpty()) {
+            return List.of();
+        }
+        return broker.leaderPartitions().stream()
+                .map(KafkaLeaderPartition.class::cast)
+                .filter(leader -> topics.contains(leader.id().topic()) && isEligible(leader.id().topic(), leader.kafkaLog()))
+                .map(this::describe)
+                .sorted(Comparator.comparing(SyncPartition::getStalled).reversed()
+                        .thenComparing(SyncPartition::getTopic)
+                        .thenComparing(SyncPartition::getPartition))
+                .toList();
+    }
+
+    private SyncPartition describe(KafkaLeaderPartition leader) {
+        Upload upload = uploads.get(leader.id().topicPartition());
+        boolean isUploading = upload != null && upload.isOf(leader.kafkaLog());
+        boolean isStalled = isUploading ? upload.isStalled(System.nanoTime()) : leader.highWatermark() < leader.logEndOffset();
+        boolean flushesEveryAppend = configOf(leader.kafkaLog()).getLong(TopicConfig.FLUSH_MESSAGES_INTERVAL_CONFIG) == 1;
+        return SyncPartition.newBuilder()
+                .setTopic(leader.id().topic())
+                .setPartition(leader.id().partition())
+                .setStalled(isStalled)
+                .setLacksFlush(!leader.isReplicated() && !flushesEveryAppend)
+                .build();
+    }
+
+    /** Follows the upload of one log in one leader epoch. */
+    private final class Upload implements UploadCursor.Waiter {
+        private final UploadCursor cursor;
+        private final KafkaLeaderPartition leader;
+        private final TopicPartition name;
+        /** Whether an update is in the executor's queue. */
+        private final AtomicBoolean isScheduled = new AtomicBoolean();
+        /** The end of the stored records, as a high watermark. */
+        private volatile Object storedEnd = frozen;
+        /** The stored end offset at which {@link #isStalled} last found records waiting, and since when. Guarded by this. */
+        private long waitingAt = NOT_WAITING;
+        private long waitingSinceNanos;
+
+        Upload(UploadCursor cursor) {
+            this.cursor = cursor;
+            leader = (KafkaLeaderPartition) cursor.leader();
+            name = leader.id().topicPartition();
+        }
+
+        /** A log that has moved to another directory is another object, and one of a later epoch may have been truncated. */
+        boolean isOf(Object log) {
+            return leader.kafkaLog() == log && leader.isStillLeader();
+        }
+
+        @Override
+        public void onStored() {
+            if (isScheduled.compareAndSet(false, true)) {
+                try {
+                    executor.execute(this::update);
+                } catch (RuntimeException | Error e) {
+                    isScheduled.set(false); // The thread could not be created. The next section tries again.
+                    throw e;
+                }
+            }
+        }
+
+        /** Recomputes the high watermark, because the topic may have become ineligible. */
+        @Override
+        public void onStop() {
+            if (uploads.remove(name, this)) {
+                executor.execute(() -> recompute(leader.kafkaPartition()));
+            }
+        }
+
+        private void update() {
+            isScheduled.set(false); // A section that is stored from now on needs another update.
+            try {
+                storedEnd = (Object) hooks.offsetMetadata.invokeExact(leader.kafkaLog(), cursor.storedEnd());
+            } catch (Throwable e) {
+                LOG.debug("Cannot locate the stored end of {}", leader, e); // The log has been closed or truncated.
+            }
+            recompute(leader.kafkaPartition());
+        }
+
+        synchronized boolean isStalled(long nowNanos) {
+            if (cursor.lag() == 0) {
+                waitingAt = NOT_WAITING;
+                return false;
+            }
+            long end = cursor.storedEnd();
+            if (end != waitingAt) {
+                waitingAt = end;
+                waitingSinceNanos = nowNanos;
+            }
+            return nowNanos - waitingSinceNanos >= STALL_TIME.toNanos();
+        }
+    }
+}

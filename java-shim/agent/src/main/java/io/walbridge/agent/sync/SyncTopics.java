@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.sync;
+
+import io.walbridge.agent.backup.BackupConfig;
+import io.walbridge.agent.broker.TopicRules;
+import org.apache.kafka.common.config.ConfigException;
+
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Function;
+import java.util.function.Supplier;
+import java.util.regex.Pattern;
+
+/**
+ * The topics that walbridge.backup.sync.topics selects. Thread-safe.
+ *
+ * <p>A dynamic value comes from the metadata image, because Kafka elects the leaders of a metadata change before it applies the
+ * configuration of the same change. A restarted RF=1 leader would otherwise commit its whole log before it knew the selection.
+ */
+final class SyncTopics {
+    /** Bounds the remembered topics, which include the deleted ones. */
+    private static final int MAX_REMEMBERED = 100_000;
+
+    private final Supplier<Object> image;
+    private final Function<Object, String> dynamicValue;
+    /** The value in the configuration that Kafka has applied. It counts if the metadata has no valid value. */
+    private List<Pattern> configured = List.of();
+    private volatile Selection selection = new Selection(null, List.of(), Map.of());
+
+    /** The patterns as of one image, and their results by topic, so that no append evaluates a regular expression again. */
+    private record Selection(Object image, List<Pattern> patterns, Map<String, Boolean> results) {}
+
+    /**
+     * @param image returns Kafka's ConfigurationsImage, which is replaced with each change
+     * @param dynamicValue returns the property's value for this broker in such an image, or null
+     */
+    SyncTopics(Supplier<Object> image, Function<Object, String> dynamicValue) {
+        this.image = image;
+        this.dynamicValue = dynamicValue;
+    }
+
+    /** Applies the broker's properties. It ignores an invalid value, which the backup logs. */
+    synchronized void configure(Map<String, ?> properties) {
+        configured = parse(properties.get(BackupConfig.SYNC_TOPICS)).orElse(configured);
+        update();
+    }
+
+    boolean isEmpty() {
+        return current().patterns().isEmpty();
+    }
+
+    /** Whether a topic is selected. Kafka's internal topics never are. */
+    boolean contains(String topic) {
+        Selection current = current();
+        if (current.patterns().isEmpty() || topic.startsWith("__")) {
+            return false;
+        }
+        Boolean isSelected = current.results().get(topic);
+        if (isSelected == null) {
+            if (current.results().size() >= MAX_REMEMBERED) {
+                current.results().clear();
+            }
+            isSelected = TopicRules.matches(current.patterns(), topic);
+            current.results().put(topic, isSelected);
+        }
+        return isSelected;
+    }
+
+    private Selection current() {
+        Selection known = selection;
+        return known.image() == image.get() ? known : update();
+    }
+
+    private synchronized Selection update() {
+        Object latest = image.get();
+        // A value that refers to a config provider is no valid list of patterns until Kafka has resolved it.
+        List<Pattern> patterns = Optional.ofNullable(dynamicValue.apply(latest)).flatMap(SyncTopics::parse).orElse(configured);
+        selection = new Selection(latest, patterns, new ConcurrentHashMap<>());
+        return selection;
+    }
+
+    private static Optional<List<Pattern>> parse(Object value) {
+        try {
+            Map<String, Object> property = Collections.singletonMap(BackupConfig.SYNC_TOPICS, value);
+            return Optional.of(TopicRules.patterns(property, BackupConfig.SYNC_TOPICS));
+        } catch (ConfigException e) {
+            return Optional.empty();
+        }
+    }
+}

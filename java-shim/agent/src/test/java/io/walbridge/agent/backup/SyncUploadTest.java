@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.upload.FakeStorage;
+import io.walbridge.agent.upload.UploadCursor;
+import io.walbridge.proto.v1.SyncPartition;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+import java.util.List;
+
+/** Tests the two cursors of a synchronous partition. The simulator tests the cap itself, on Kafka's own classes. */
+@Timeout(60)
+class SyncUploadTest extends UploadTest {
+    private FakePartition partition;
+    private volatile boolean isSelected = true;
+    private volatile UploadCursor followed;
+    /** The offset up to which the log was committed before the upload began. */
+    private long oldEnd;
+
+    @BeforeEach
+    void commitOldRecords() {
+        partition = lead(1).get(0);
+        append(partition, random, 20);
+        oldEnd = partition.end();
+        partition.holdsHighWatermark = true;
+        partition.rollsAfterEachBatch = true;
+        cap = new WatermarkCap() {
+            @Override
+            public boolean selects(String topic) {
+                return isSelected;
+            }
+
+            @Override
+            public void follow(UploadCursor upload) {
+                followed = upload;
+                upload.setWaiter(new UploadCursor.Waiter() {
+                    @Override
+                    public void onStored() {
+                        partition.acknowledge(upload.storedEnd());
+                    }
+
+                    @Override
+                    public void onStop() {}
+                });
+            }
+
+            @Override
+            public long missingUploads() {
+                return 0;
+            }
+
+            @Override
+            public List<SyncPartition> describe(Broker broker) {
+                return List.of();
+            }
+        };
+    }
+
+    private void appendAndAwaitCommit() {
+        append(partition, random, 3);
+        await(() -> partition.leader().highWatermark() == partition.end());
+    }
+
+    @Test
+    void anAckDoesNotWaitForOlderRecords() {
+        storage.rejected = section -> section.startOffset() < oldEnd;
+        start();
+        appendAndAwaitCommit();
+        await(() -> unrestorable().equals(List.of("t-0")));
+        assertEquals(0, storedEnd(partition), "a restart must not resume beyond the missing records");
+
+        storage.rejected = section -> false;
+        awaitUploaded(partition);
+        assertLogUploaded(partition);
+        assertEquals(List.of(), unrestorable());
+    }
+
+    @Test
+    void aReplicatedPartitionSkipsOnlyOlderRecords() {
+        config.put(BackupConfig.MAX_BACKLOG_BYTES, "0");
+        partition.replicate();
+        append(partition, random, 3);
+        storage.down = true;
+        start();
+        await(() -> metrics.skippedRecords() > 0);
+        storage.down = false;
+        appendAndAwaitCommit();
+
+        assertEquals(oldEnd, metrics.skippedRecords());
+        assertEquals(oldEnd, followed.storedStart());
+        assertTrue(storage.stored.stream().noneMatch(FakeStorage.Stored::replicated), "promised records expire only with their pin");
+    }
+
+    @Test
+    void aNewLeaderEpochUploadsFromTheHighWatermarkAgain() {
+        start();
+        appendAndAwaitCommit();
+        long committed = partition.end();
+        storage.down = true;
+        append(partition, random, 3);
+        partition.lead(2);
+        await(() -> followed.leader().leaderEpoch() == 2);
+        assertEquals(committed, followed.storedEnd());
+    }
+
+    @Test
+    void aDeselectedTopicContinuesAfterTheStoredRecords() {
+        start();
+        appendAndAwaitCommit();
+        awaitUploaded(partition);
+        long uploadedRecords = metrics.records();
+        UploadCursor synchronous = followed;
+        isSelected = false;
+        partition.tier(0); // Any change makes the registry refresh.
+        await(synchronous::isStopped);
+        await(() -> lagRecords() == 0 && storedEnd(partition) == partition.end());
+        assertTrue(metrics.records() - uploadedRecords < oldEnd, "the log was uploaded again");
+    }
+
+    @Test
+    void thePinHasTheHighWatermark() {
+        start();
+        appendAndAwaitCommit();
+        assertEquals(partition.end(), manager.pins().orElseThrow().getPartitions(0).getHighWatermark());
+    }
+}
