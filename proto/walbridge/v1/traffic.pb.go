@@ -143,7 +143,7 @@ type TrafficAccount struct {
 	// The exact totals, without topics or clients. There is a total for each direction and zone and, for replication, for
 	// each follower, path and reason.
 	Totals []*TrafficEntry `protobuf:"bytes,3,rep,name=totals,proto3" json:"totals,omitempty"`
-	// The largest contributors to the totals, at most 8,192.
+	// The largest contributors to the totals: at most 8,192, in at most 1 MiB.
 	Entries []*TrafficEntry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
 	// The values of these broker properties, if they are set: remote.log.wal.storage.system.enable,
 	// walbridge.relay.topics, walbridge.selector.enable, walbridge.selector.exclude.clients, walbridge.subnets and

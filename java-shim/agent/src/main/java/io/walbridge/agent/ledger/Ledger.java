@@ -2,11 +2,15 @@
 package io.walbridge.agent.ledger;
 
 import io.walbridge.proto.v1.Direction;
+import io.walbridge.proto.v1.TrafficAccount;
 import io.walbridge.proto.v1.TrafficEntry;
 import org.apache.kafka.common.Uuid;
 
 import java.time.Duration;
+import java.util.Collection;
 import java.util.HashMap;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -19,11 +23,14 @@ import java.util.function.LongSupplier;
  *
  * <p>The totals are exact. The number of entries is limited, because clients choose their own ids. The table keeps the largest
  * entries, with the algorithm of Misra and Gries: when it is full, it subtracts the median weight from every entry, and evicts the
- * entries that have no weight left. Each such round removes the median from at least half of the 8,192 entries, so all rounds
- * together take at most 1/4,096 of the recent bytes from any one entry. A larger entry is therefore never evicted.
+ * entries that have no weight left. The table is full at 8,192 entries, or when they take more than 1 MiB in an account. Each round
+ * removes the median from at least half of N entries, so all rounds together take at most 2/N of the recent bytes from any one entry.
+ * A larger entry is therefore never evicted. N is several thousand with ordinary names, and about 400 with the longest.
  */
 public final class Ledger {
     static final int MAX_ENTRIES = 8192;
+    /** The limit of the serialized entries. Kafka copies them for each response, and keeps the copy until the client has read it. */
+    static final int MAX_BYTES = 1 << 20;
 
     /** An entry's weight halves in this time, so that clients that have left make room. */
     private static final Duration HALF_LIFE = Duration.ofMinutes(10);
@@ -145,19 +152,34 @@ public final class Ledger {
 
     /** Returns the current values of the totals. */
     public List<TrafficEntry> totals(Names names) {
-        return describeAll(totals, names);
+        return List.copyOf(describeAll(totals, names).values());
     }
 
-    /** Returns the current values of the entries. */
+    /**
+     * Returns the current values of the entries, in at most {@link #MAX_BYTES}. It evicts the entries that do not fit. If it only
+     * left them out, a reader would take their later return for new traffic.
+     */
     public List<TrafficEntry> entries(Names names) {
-        return describeAll(entries, names);
+        Map<Entry, TrafficEntry> described = describeAll(entries, names);
+        while (serializedSize(described.values()) > MAX_BYTES) {
+            synchronized (this) {
+                evictSmallerHalf();
+                described.keySet().retainAll(new HashSet<>(entries.values()));
+            }
+        }
+        return List.copyOf(described.values());
     }
 
-    private static List<TrafficEntry> describeAll(Map<Key, Entry> table, Names names) {
-        return table.entrySet().stream()
+    private static int serializedSize(Collection<TrafficEntry> described) {
+        return TrafficAccount.newBuilder().addAllEntries(described).build().getSerializedSize();
+    }
+
+    private static Map<Entry, TrafficEntry> describeAll(Map<Key, Entry> table, Names names) {
+        Map<Entry, TrafficEntry> described = new LinkedHashMap<>();
+        table.entrySet().stream()
                 .limit(MAX_ENTRIES) // The table is not locked, so new entries can appear during the iteration.
-                .map(row -> describe(row.getKey(), row.getValue(), names))
-                .toList();
+                .forEach(row -> described.put(row.getValue(), describe(row.getKey(), row.getValue(), names)));
+        return described;
     }
 
     private static TrafficEntry describe(Key key, Entry entry, Names names) {

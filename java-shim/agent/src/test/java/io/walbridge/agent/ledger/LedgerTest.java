@@ -2,8 +2,10 @@
 package io.walbridge.agent.ledger;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.proto.v1.Direction;
+import io.walbridge.proto.v1.TrafficAccount;
 import io.walbridge.proto.v1.TrafficCounters;
 import io.walbridge.proto.v1.TrafficEntry;
 import org.apache.kafka.common.Uuid;
@@ -44,6 +46,24 @@ class LedgerTest {
         assertEquals(List.of("heavy-3 30000", "heavy-2 20000", "heavy-1 10000"), largest(3));
         assertEquals(10_299_995 + 60_000, ledger.totals(NAMES).get(0).getCounters().getBytes());
         assertEquals(Key.MAX_TEXT, ledger.entries(NAMES).stream().mapToInt(entry -> entry.getClientId().length()).max().orElseThrow());
+    }
+
+    @Test
+    void limitsTheSizeOfTheEntries() {
+        String longText = "\u4e00".repeat(Key.MAX_TEXT);
+        produce("t", "heavy", 1_000_000);
+        for (int i = 0; i < 8000; i++) {
+            var key = new Key.Client(Direction.DIRECTION_PRODUCE, "a", "t".repeat(249), longText, i + longText, longText, longText);
+            ledger.entry(key).add(Counter.BYTES, 1 + i);
+        }
+        assertEquals(0, ledger.evictions());
+
+        List<TrafficEntry> entries = ledger.entries(NAMES);
+        assertTrue(TrafficAccount.newBuilder().addAllEntries(entries).build().getSerializedSize() <= 1 << 20);
+        assertTrue(entries.size() > 250, "only the entries that do not fit are evicted");
+        assertTrue(ledger.evictions() > 0, "a reader must learn that the entries are incomplete");
+        assertEquals(List.of("heavy 1000000"), largest(1));
+        assertEquals(1_000_000 + 8000 * 8001 / 2, ledger.totals(NAMES).get(0).getCounters().getBytes());
     }
 
     @Test
