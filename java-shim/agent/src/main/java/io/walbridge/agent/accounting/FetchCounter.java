@@ -142,10 +142,6 @@ final class FetchCounter {
         Entry.Source source = ClientKeys.source(context, zones, rackZone, hasKnownRack);
         String zone = source.zone();
 
-        // The selector prefers a rack to the address, so it finds no follower for a consumer with an unknown rack.
-        boolean hasUnknownRack = sendsRack && !hasKnownRack;
-        boolean isRedirectable = !hasUnknownRack && features.isRedirectable(context, fetch);
-
         boolean isInThisZone = zone.equals(zones.ofRack(rack));
         List<FetchedTopic> topics = sumTopics(response.data(), isInThisZone ? zone : null, partitionLimit(fetch.data()));
         if (hasKafkaSelector && sendsRack) {
@@ -153,6 +149,12 @@ final class FetchCounter {
                 avoidedByKafka.add(topic.avoidedBytes);
             }
         }
+
+        // The selector prefers a rack to the address, so it finds no follower for a consumer with an unknown rack.
+        boolean hasUnknownRack = sendsRack && !hasKnownRack;
+        // Classifying a client evaluates the operator's patterns, so it must not happen for a request that Kafka has denied.
+        boolean isServed = !topics.isEmpty();
+        boolean isRedirectable = isServed && !hasUnknownRack && features.isRedirectable(context, fetch);
         countConsumption(request, response, topics, new Consumer(source, isRedirectable));
     }
 

@@ -211,7 +211,7 @@ public final class Selector implements AutoCloseable {
 
     /** Replaces some errors in a response to a consumer. See {@link SendBack#replaceErrors}. */
     void beforeResponse(Object request, FetchResponseData response) throws Throwable {
-        if (!zones.wasSelectorEnabled() || followedPartitions.isEmpty(now())) {
+        if (!zones.wasSelectorEnabled() || followedPartitions.isEmpty(now()) || !SendBack.hasReplaceableError(response)) {
             return;
         }
         if (requests.body(request) instanceof FetchRequest fetch) {

@@ -93,6 +93,13 @@ final class SendBack {
         return hasOffset ? null : SelectorReason.SELECTOR_REASON_OFFSET_OUT_OF_RANGE;
     }
 
+    /** Whether {@link #replaceErrors} could change a response. Kafka returns these errors only to an authorized consumer. */
+    static boolean hasReplaceableError(FetchResponseData response) {
+        return response.responses().stream()
+                .flatMap(topic -> topic.partitions().stream())
+                .anyMatch(partition -> REPLACED_ERRORS.containsKey(partition.errorCode()));
+    }
+
     /**
      * Replaces errors in a response with redirects to the leader, because not every library leaves after an error. These errors
      * bypass {@link #check}: a reassignment has removed the replica, or the offset was deleted while the fetch was waiting.
