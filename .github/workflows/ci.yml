@@ -15,10 +15,10 @@ jobs:
       fail-fast: false
       matrix: {target: [check, check-macos, test, test FULL=1]}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - uses: ./.github/actions/setup
       - run: make ${{ matrix.target }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
         with: {name: "report-${{ strategy.job-index }}", path: .cache/logs, include-hidden-files: true}
   integration:
@@ -28,10 +28,10 @@ jobs:
       fail-fast: false
       matrix: {suite: [relay, upload, recovery, daemon, compat, packaging, backends]}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - uses: ./.github/actions/setup
       # Network namespaces and the packaging tests require root.
       - run: sudo -E env "PATH=$PATH" "JAVA_HOME_25=$JAVA_HOME_25_X64" make test-integration SUITE=${{ matrix.suite }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
         with: {name: "report-${{ matrix.suite }}", path: .cache/logs, include-hidden-files: true}

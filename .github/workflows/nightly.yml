@@ -11,7 +11,7 @@ jobs:
     outputs:
       steps: ${{ steps.list.outputs.steps }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - id: list
         shell: bash
         run: |
@@ -28,10 +28,10 @@ jobs:
     # The kubernetes step needs cgroup v1, which GitHub's runners lack. RELEASING.md runs it by hand.
     continue-on-error: ${{ matrix.step == 'kubernetes' }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - uses: ./.github/actions/setup
       - run: sudo -E env "PATH=$PATH" "JAVA_HOME_25=$JAVA_HOME_25_X64" make test-release STEP=${{ matrix.step }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
         with: {name: "report-${{ matrix.step }}", path: .cache/logs, include-hidden-files: true}
   other:
@@ -46,9 +46,9 @@ jobs:
           - test-integration SUITE=relay KAFKA=3.9.2
           - test-integration SUITE=relay KAFKA=mixed
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - uses: ./.github/actions/setup
       - run: sudo -E env "PATH=$PATH" "JAVA_HOME_25=$JAVA_HOME_25_X64" make ${{ matrix.arguments }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
         with: {name: "report-${{ strategy.job-index }}", path: .cache/logs, include-hidden-files: true}

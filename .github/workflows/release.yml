@@ -26,7 +26,7 @@ jobs:
     timeout-minutes: 60
     permissions: {contents: write}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
       - uses: ./.github/actions/setup
       - name: Extract the release notes from the changelog

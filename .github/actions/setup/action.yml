@@ -3,9 +3,9 @@ description: Install Go, the JDKs, micromamba and the Debian packages that the t
 runs:
   using: composite
   steps:
-    - uses: actions/setup-go@v6
+    - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
       with: {go-version-file: go.mod}
-    - uses: actions/setup-java@v5
+    - uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
       with:
         distribution: temurin
         cache: maven
@@ -13,7 +13,7 @@ runs:
         java-version: |
           25
           17
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       with: {init-shell: none}
     - run: sudo env "PATH=$PATH" make ci-deps
       shell: bash
