@@ -19,6 +19,7 @@ gremlins           := github.com/go-gremlins/gremlins/cmd/gremlins@v0.6.0
 grpcurl            := github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
 protoc-gen-go      := google.golang.org/protobuf/cmd/protoc-gen-go@v1.36.12
 protoc-gen-go-grpc := google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.6.2
+syft               := syft=1.44.0
 
 CACHE   := $(CURDIR)/.cache
 BIN     := $(CACHE)/bin
@@ -251,7 +252,7 @@ clean: ## remove build output, but not .cache/
 	@rm -rf bin dist java-shim/*/target integration/*/target
 
 .PHONY: generators package-tools
-package-tools: $(BIN)/goreleaser $(BIN)/ociarchive
+package-tools: $(BIN)/goreleaser $(BIN)/syft $(BIN)/ociarchive
 generators: $(BIN)/protoc-gen-go $(BIN)/protoc-gen-go-grpc $(CACHE)/npm/node_modules/.bin/buf
 
 # The pinned tools. Disabling optimization saves a third of the build time.
@@ -271,7 +272,7 @@ $(CACHE)/npm/node_modules/.bin/buf: Makefile
 	@npm install --silent --no-save --no-package-lock --prefix $(CACHE)/npm $(buf)
 	@touch $@
 
-$(BIN)/goreleaser: Makefile
+$(BIN)/goreleaser $(BIN)/syft: $(BIN)/%: Makefile
 	@tools/need micromamba
-	@micromamba create --quiet --yes --override-channels --channel conda-forge --prefix $(CACHE)/goreleaser $(goreleaser)
-	@install -D $(CACHE)/goreleaser/bin/goreleaser $@
+	@micromamba create --quiet --yes --override-channels --channel conda-forge --prefix $(CACHE)/$* $($*)
+	@install -D $(CACHE)/$*/bin/$* $@

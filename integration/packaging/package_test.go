@@ -4,6 +4,7 @@ package packaging_test
 
 import (
 	"debug/buildinfo"
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -43,6 +44,17 @@ func TestPackage(t *testing.T) {
 			assert.FileExists(t, filepath.Join(root, "usr", file))
 		}
 		checkLicenses(t, root)
+	})
+	// A scanner has generated the SBOM from the binary and the jar.
+	t.Run("SBOM", func(t *testing.T) {
+		sbom := fixture.ReadFile(t, root+"/usr/share/doc/walbridge/sbom.cdx.json")
+		require.True(t, json.Valid([]byte(sbom)))
+		for _, library := range []string{
+			"golang/google.golang.org/grpc", "golang/stdlib", "maven/io.grpc/grpc-core", "maven/io.netty/netty-codec-http2",
+			"maven/com.google.protobuf/protobuf-java", "maven/com.google.guava/guava", "maven/net.bytebuddy/byte-buddy",
+		} {
+			assert.True(t, strings.Contains(sbom, `"pkg:`+library+"@"), "the SBOM lacks %s", library)
+		}
 	})
 	t.Run("documentation", func(t *testing.T) {
 		dir := root + "/usr/share/doc/walbridge"
@@ -150,6 +162,9 @@ func TestInstallWithoutSystemd(t *testing.T) {
 	require.NotNil(t, user, "the user walbridge was not created")
 	require.Equal(t, user[1]+" 755", fixture.Run(t, "stat", "--printf=%u:%g %a", root+"/run/walbridge"))
 	require.Equal(t, user[1]+" 750", fixture.Run(t, "stat", "--printf=%u:%g %a", root+"/srv/walbridge"))
+	exporter := regexp.MustCompile(`(?m)^walbridge-exporter:[^:]*:\d+:(\d+):`).FindStringSubmatch(fixture.ReadFile(t, root+"/etc/passwd"))
+	require.NotNil(t, exporter, "the user walbridge-exporter was not created")
+	require.Equal(t, "0:"+exporter[1]+" 750", fixture.Run(t, "stat", "--printf=%u:%g %a", root+"/etc/walbridge-exporter"))
 	fixture.Run(t, "cmp", config, fixture.RepoPath(t, "deploy/walbridge.yaml"))
 	require.NotContains(t, dpkg("--status", "walbridge"), "Conffiles", "an edited conffile stops an unattended upgrade")
 
@@ -166,5 +181,6 @@ func TestInstallWithoutSystemd(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(root, link))
 	require.NoDirExists(t, root+"/run/walbridge")
 	require.NoDirExists(t, root+"/etc/walbridge")
+	require.NoDirExists(t, root+"/etc/walbridge-exporter")
 	require.FileExists(t, root+"/srv/walbridge/object")
 }

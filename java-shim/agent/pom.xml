@@ -66,6 +66,25 @@
       </resource>
     </resources>
     <plugins>
+      <!-- Lists the jar's libraries for tools/sbom. It leaves out the annotations, as the jar does. -->
+      <plugin>
+        <groupId>org.apache.maven.plugins</groupId>
+        <artifactId>maven-dependency-plugin</artifactId>
+        <version>3.8.1</version>
+        <executions>
+          <execution>
+            <phase>package</phase>
+            <goals>
+              <goal>list</goal>
+            </goals>
+            <configuration>
+              <includeScope>runtime</includeScope>
+              <excludeGroupIds>io.walbridge,com.google.android,com.google.code.findbugs,com.google.errorprone,com.google.j2objc,org.codehaus.mojo,org.jspecify</excludeGroupIds>
+              <outputFile>${project.build.directory}/libraries.txt</outputFile>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-shade-plugin</artifactId>
@@ -95,12 +114,13 @@
                   <excludes>
                     <exclude>**/*.proto</exclude>
                     <exclude>META-INF/MANIFEST.MF</exclude>
-                    <exclude>META-INF/maven/**</exclude>
+                    <!-- Scanners identify the libraries by their pom.properties, which stay. -->
+                    <exclude>META-INF/maven/**/pom.xml</exclude>
+                    <exclude>META-INF/maven/io.walbridge/**</exclude>
                     <exclude>META-INF/native-image/**</exclude>
                     <exclude>META-INF/proguard/**</exclude>
                     <exclude>META-INF/versions/**</exclude>
                     <exclude>META-INF/services/reactor.blockhound.*</exclude>
-                    <exclude>META-INF/*.versions.properties</exclude>
                   </excludes>
                 </filter>
                 <filter>

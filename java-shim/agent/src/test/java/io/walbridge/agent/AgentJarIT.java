@@ -56,6 +56,7 @@ class AgentJarIT {
             Pattern.compile("io/walbridge/.*"),
             Pattern.compile("org/apache/kafka/server/log/remote/storage/RemoteWal[A-Za-z$]*\\.class"),
             Pattern.compile("META-INF/services/io\\.walbridge\\.shaded\\..*"),
+            Pattern.compile("META-INF/(maven/.*/pom|.*netty\\.versions)\\.properties"),
             Pattern.compile("META-INF/(MANIFEST\\.MF|LICENSE.*|NOTICE.*|license/.*|licenses/.*)"));
 
     @TempDir
