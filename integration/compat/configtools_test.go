@@ -163,7 +163,7 @@ func (c *configCluster) testReadModifyWrite(t *testing.T) {
 	}
 	ours := []kadm.AlterConfig{
 		kafka.Setting(relayEnable, "false"), kafka.Setting("walbridge.backup.topics", "a,b"),
-		kafka.Setting("rwsm.config.copy.timeout.ms", "5000"),
+		kafka.Setting("walbridge.selector.clients", "c.*"),
 	}
 	require.NoError(t, kafka.Configure(t.Context(), c.admin, ours, broker))
 	kafkas := kafka.Setting("log.cleaner.threads", "2")

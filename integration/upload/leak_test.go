@@ -76,7 +76,7 @@ func (s *noHarmSuite) awaitUploadReleased(t *testing.T) {
 	fixture.Eventually(t, "only the threads of the other features remain", func(context.Context) error {
 		names := slices.DeleteFunc(s.threads(t, "walbridge"), func(name string) bool {
 			// Linux truncates the names. Kafka 3.9 has an unsupported feature.
-			return name == "walbridge-relay" || name == "walbridge-accou" || name == "walbridge-unsup"
+			return name == "walbridge-relay" || name == "walbridge-accou" || name == "walbridge-repor"
 		})
 		return fixture.ErrorUnless(len(names) == 0, "threads: %q", names)
 	})

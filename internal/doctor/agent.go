@@ -32,6 +32,10 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, isRelayConnected bool
 			ck.pass("broker", "disabled and not supported: %s: %s", f.GetName(), f.GetReason())
 		}
 	}
+	for _, name := range s.GetIgnoredProperties() {
+		ck.warn("broker", "delete it with kafka-configs.sh --delete-config, and find out who has set it; "+
+			"a static property belongs in server.properties", "the agent ignores the dynamic value of %q", name)
+	}
 	ck.checkSyncBackup(s)
 	ck.checkBackupReport(s, isRelayConnected)
 }
@@ -70,7 +74,7 @@ func (ck *checker) checkBackupReport(s *walbridgev1.AgentStatus, isRelayConnecte
 		return
 	}
 	if report == nil {
-		hasConnected := s.GetIdentityMismatch() != "" || len(s.GetUnsupportedFeatures()) > 0
+		hasConnected := s.GetIdentityMismatch() != "" || len(s.GetUnsupportedFeatures()) > 0 || len(s.GetIgnoredProperties()) > 0
 		if !hasConnected {
 			remedy := "if the daemon has just started, try again in a few seconds; " +
 				"otherwise start the broker as socket.broker_user, with KAFKA_OPTS=-javaagent:" + ck.AgentJar

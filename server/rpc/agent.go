@@ -22,9 +22,9 @@ const (
 	maxReportAge = time.Minute
 	// mismatchTTL is how long the status shows an identity mismatch. Agents report every 10 seconds.
 	mismatchTTL = time.Minute
-	// unsupportedTTL is how long the status shows unsupported features. The agent repeats them every 10 seconds, and
-	// sends no list if it has none. So only their expiry removes them from the status.
-	unsupportedTTL = 30 * time.Second
+	// problemsTTL is how long the status shows unsupported features and ignored properties. The agent repeats them every
+	// 10 seconds, and sends nothing if it has none. So only their expiry removes them from the status.
+	problemsTTL = 30 * time.Second
 	// syncFeature is the name of the synchronous backup among the unsupported features.
 	syncFeature = "synchronous backup"
 )
@@ -41,9 +41,9 @@ type agentState struct {
 	// pins are the retention pins of the latest report that had any. A pin is the first offset of a partition that GC must
 	// retain (ADR 33).
 	pins *walbridgev1.RetentionPins
-	// unsupported lists the features that the agent cannot provide on this broker.
-	unsupported   []*walbridgev1.UnsupportedFeature
-	unsupportedAt time.Time
+	// problems is the latest request with unsupported features or ignored properties.
+	problems   *walbridgev1.ReportAgentRequest
+	problemsAt time.Time
 	// mismatch describes the last request that [Service.checkIdentity] rejected, because it came from a broker that this
 	// daemon does not serve.
 	mismatch string
@@ -57,7 +57,7 @@ type mismatchKind struct{ cluster, broker bool }
 // isMatch reports whether no part differs.
 func (k mismatchKind) isMatch() bool { return !k.cluster && !k.broker }
 
-// ReportAgent records a request, which has either the agent's report or its unsupported features. GetStatus and the
+// ReportAgent records a request, which has either the agent's report or its problems. GetStatus and the
 // metrics show what was recorded, and GC uses the report's retention pins.
 func (s *Service) ReportAgent(
 	_ context.Context, r *walbridgev1.ReportAgentRequest,
@@ -68,8 +68,8 @@ func (s *Service) ReportAgent(
 	switch {
 	case r.GetReport() != nil:
 		s.agent.recordReport(r.GetReport())
-	case len(r.GetUnsupportedFeatures()) > 0:
-		s.agent.recordUnsupported(r.GetUnsupportedFeatures())
+	case len(r.GetUnsupportedFeatures()) > 0 || len(r.GetIgnoredProperties()) > 0:
+		s.agent.recordProblems(r)
 	default:
 		return nil, toStatus(fmt.Errorf("%w: no report", errInvalid))
 	}
@@ -99,11 +99,11 @@ func (a *agentState) recordReport(r *walbridgev1.AgentReport) {
 	a.reportedAt = time.Now()
 }
 
-func (a *agentState) recordUnsupported(features []*walbridgev1.UnsupportedFeature) {
+func (a *agentState) recordProblems(r *walbridgev1.ReportAgentRequest) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.unsupported = features
-	a.unsupportedAt = time.Now()
+	a.problems = r
+	a.problemsAt = time.Now()
 }
 
 // recordMismatch records that a request was rejected for its cluster id or broker id. It reports whether this is the first
@@ -130,15 +130,17 @@ func (a *agentState) status() *walbridgev1.AgentStatus {
 			st.IdentityMismatch = a.mismatch
 		}
 	}
-	if time.Since(a.unsupportedAt) <= unsupportedTTL {
-		st.UnsupportedFeatures = a.unsupported
+	hasProblems := time.Since(a.problemsAt) <= problemsTTL
+	if hasProblems {
+		st.UnsupportedFeatures = a.problems.GetUnsupportedFeatures()
+		st.IgnoredProperties = a.problems.GetIgnoredProperties()
 	}
 	if a.report != nil {
 		st.Time = timestamppb.New(a.reportedAt)
 		synchronous := a.report.GetSyncPartitions()
 		isReportOverdue := len(synchronous) > 0 && time.Since(a.reportedAt) > maxReportAge
 		st.SyncStalled = isReportOverdue || slices.ContainsFunc(synchronous, (*walbridgev1.SyncPartition).GetStalled)
-	} else if st.IdentityMismatch == "" && len(st.UnsupportedFeatures) == 0 {
+	} else if st.IdentityMismatch == "" && !hasProblems {
 		return nil
 	}
 	return st

@@ -972,8 +972,11 @@ type ReportAgentRequest struct {
 	// The features that the agent cannot provide. If there are any, the agent sends them every 10 seconds, in a request
 	// without a report.
 	UnsupportedFeatures []*UnsupportedFeature `protobuf:"bytes,4,rep,name=unsupported_features,json=unsupportedFeatures,proto3" json:"unsupported_features,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// The broker's static or misspelled properties that have a dynamic value, which the agent ignores. They are sent like
+	// unsupported_features. The names are untrusted. There are at most 20, truncated to 128 characters.
+	IgnoredProperties []string `protobuf:"bytes,5,rep,name=ignored_properties,json=ignoredProperties,proto3" json:"ignored_properties,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ReportAgentRequest) Reset() {
@@ -1030,6 +1033,13 @@ func (x *ReportAgentRequest) GetReport() *AgentReport {
 func (x *ReportAgentRequest) GetUnsupportedFeatures() []*UnsupportedFeature {
 	if x != nil {
 		return x.UnsupportedFeatures
+	}
+	return nil
+}
+
+func (x *ReportAgentRequest) GetIgnoredProperties() []string {
+	if x != nil {
+		return x.IgnoredProperties
 	}
 	return nil
 }
@@ -1462,8 +1472,10 @@ type AgentStatus struct {
 	SyncStalled bool `protobuf:"varint,4,opt,name=sync_stalled,json=syncStalled,proto3" json:"sync_stalled,omitempty"`
 	// The unsupported features, if the agent has reported them in the last 30 seconds.
 	UnsupportedFeatures []*UnsupportedFeature `protobuf:"bytes,70,rep,name=unsupported_features,json=unsupportedFeatures,proto3" json:"unsupported_features,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// ReportAgentRequest.ignored_properties, if the agent has reported them in the last 30 seconds.
+	IgnoredProperties []string `protobuf:"bytes,71,rep,name=ignored_properties,json=ignoredProperties,proto3" json:"ignored_properties,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *AgentStatus) Reset() {
@@ -1527,6 +1539,13 @@ func (x *AgentStatus) GetSyncStalled() bool {
 func (x *AgentStatus) GetUnsupportedFeatures() []*UnsupportedFeature {
 	if x != nil {
 		return x.UnsupportedFeatures
+	}
+	return nil
+}
+
+func (x *AgentStatus) GetIgnoredProperties() []string {
+	if x != nil {
+		return x.IgnoredProperties
 	}
 	return nil
 }
@@ -2475,13 +2494,14 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x06object\x18\x01 \x01(\tR\x06object\x12\x16\n" +
 	"\x06extent\x18\x02 \x01(\fR\x06extent\x124\n" +
 	"\x05index\x18\x03 \x01(\v2\x1e.walbridge.frame.v1.FrameIndexR\x05index\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\xd8\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\x87\x02\n" +
 	"\x12ReportAgentRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x121\n" +
 	"\x06report\x18\x03 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12S\n" +
-	"\x14unsupported_features\x18\x04 \x03(\v2 .walbridge.v1.UnsupportedFeatureR\x13unsupportedFeatures\"Z\n" +
+	"\x14unsupported_features\x18\x04 \x03(\v2 .walbridge.v1.UnsupportedFeatureR\x13unsupportedFeatures\x12-\n" +
+	"\x12ignored_properties\x18\x05 \x03(\tR\x11ignoredProperties\"Z\n" +
 	"\x12UnsupportedFeature\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -2517,13 +2537,14 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12#\n" +
 	"\rsync_selected\x18\x04 \x01(\bR\fsyncSelectedB\f\n" +
 	"\n" +
-	"_partition\"\x9b\x02\n" +
+	"_partition\"\xca\x02\n" +
 	"\vAgentStatus\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12+\n" +
 	"\x11identity_mismatch\x18\x03 \x01(\tR\x10identityMismatch\x12!\n" +
 	"\fsync_stalled\x18\x04 \x01(\bR\vsyncStalled\x12S\n" +
-	"\x14unsupported_features\x18F \x03(\v2 .walbridge.v1.UnsupportedFeatureR\x13unsupportedFeaturesJ\x04\b2\x103\"'\n" +
+	"\x14unsupported_features\x18F \x03(\v2 .walbridge.v1.UnsupportedFeatureR\x13unsupportedFeatures\x12-\n" +
+	"\x12ignored_properties\x18G \x03(\tR\x11ignoredPropertiesJ\x04\b2\x103\"'\n" +
 	"\fRunGCRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xc8\x01\n" +
 	"\rRunGCResponse\x12 \n" +

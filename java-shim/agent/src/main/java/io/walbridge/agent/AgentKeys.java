@@ -14,7 +14,6 @@ import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import org.apache.kafka.common.config.ConfigDef;
 
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -39,11 +38,8 @@ final class AgentKeys {
         // Kafka hides the value of a property without a definition, and the command may contain secrets.
         keys.remove(DaemonProcess.COMMAND);
 
-        Set<String> staticKeys = new HashSet<>(DaemonProcess.DEFINITION.names());
-        staticKeys.add(KafkaVersion.ALLOW_UNTESTED);
-
         Set<String> topicListKeys = Set.of(TopicRules.TOPICS, BackupConfig.TOPICS, BackupConfig.SYNC_TOPICS);
-        return new BrokerKeys(keys, staticKeys, topicListKeys);
+        return new BrokerKeys(keys, topicListKeys);
     }
 
     /** Returns the shim's settings under their names as broker properties. It leaves out those that the agent sets itself. */

@@ -2,6 +2,7 @@
 package io.walbridge.agent;
 
 import io.walbridge.agent.broker.BrokerLifecycle;
+import io.walbridge.agent.broker.BrokerProperties;
 import io.walbridge.agent.config.ConfigAdvice;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.KafkaVersion;
@@ -88,7 +89,7 @@ final class AgentLifecycle implements BrokerLifecycle {
     private void installWatermarkCap(Object replicaManager, AbstractConfig config) {
         try {
             if (config != null && FeatureSupport.ofBroker(replicaManager, config, wovenFeatures).check(Feature.SYNC_BACKUP).isSupported()) {
-                SyncEvents.install(replicaManager, config.originals());
+                SyncEvents.install(replicaManager, BrokerProperties.of(config));
             }
         } catch (HookMismatchException | RuntimeException | Error e) {
             LoggerFactory.getLogger(AgentLifecycle.class).error("The {} is disabled: it failed to start", Feature.SYNC_BACKUP, e);

@@ -2,6 +2,8 @@
 package io.walbridge.agent;
 
 import io.walbridge.agent.backup.BackupConfig;
+import io.walbridge.agent.broker.BrokerProperties;
+import io.walbridge.agent.broker.ClientText;
 import io.walbridge.agent.broker.MetaProperties;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.upload.StorageConfig;
@@ -26,64 +28,96 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Stream;
 
 /**
- * Reports the unsupported features to the daemon, for {@code walbridge status}. It uses no hook and has its own
- * connection, because the relay and the backup may be the ones that cannot run. Failures are only logged at debug
- * level: the broker's log already has the reasons.
+ * Reports two kinds of problems to the daemon, for {@code walbridge status} and {@code doctor}: unsupported features, and dynamic
+ * values that the agent ignores. It uses no hook and has its own connection, because the relay and the backup may be the ones that
+ * cannot run. Failures are only logged at debug level: the broker's log already has the problems.
  */
 final class FeatureReporter {
-    private static final String THREAD = "walbridge-unsupported-features";
+    private static final String THREAD = "walbridge-reporter";
     private static final Duration REPORT_INTERVAL = Duration.ofSeconds(10);
     private static final Duration CONFIG_CHECK_INTERVAL = Duration.ofSeconds(1);
+    /** Everyone with AlterConfigs can choose the names of ignored properties, so their number and length are limited. */
+    private static final int MAX_IGNORED = 20;
 
     private static final Logger LOG = LoggerFactory.getLogger(FeatureReporter.class);
 
-    private FeatureReporter() {}
+    private final Map<Feature, String> reasons;
+    private final AbstractConfig config;
+    private List<String> loggedNames = List.of();
 
     /**
-     * Starts a thread that reports while the configuration enables any feature. A broker on which none is enabled may have no
-     * daemon, so until then the thread only checks the configuration.
-     *
-     * @param config the KafkaConfig, whose originals follow dynamic changes
+     * @param reasons why each unsupported feature cannot run
+     * @param config the KafkaConfig
      */
-    static void start(Map<Feature, String> reasons, AbstractConfig config) {
-        Thread thread = new Thread(() -> run(reasons, config), THREAD);
-        thread.setDaemon(true);
-        thread.start();
+    FeatureReporter(Map<Feature, String> reasons, AbstractConfig config) {
+        this.reasons = reasons;
+        this.config = config;
     }
 
-    private static void run(Map<Feature, String> reasons, AbstractConfig config) {
-        while (true) {
+    /** Starts a thread that runs until it is interrupted. The broker may have no daemon, so it connects only to report a problem. */
+    static Thread start(Map<Feature, String> reasons, AbstractConfig config) {
+        Thread thread = new Thread(new FeatureReporter(reasons, config)::run, THREAD);
+        thread.setDaemon(true);
+        thread.start();
+        return thread;
+    }
+
+    private void run() {
+        while (!Thread.currentThread().isInterrupted()) {
             try {
-                reportWhileEnabled(reasons, config);
+                reportProblems();
             } catch (IOException | RuntimeException | LinkageError e) {
-                LOG.debug("Cannot report the unsupported features", e);
+                LOG.debug("Cannot report to the daemon", e);
             }
             LockSupport.parkNanos(CONFIG_CHECK_INTERVAL.toNanos());
         }
     }
 
-    /** Reports periodically. It closes its connection and returns once the configuration enables no feature. */
-    static void reportWhileEnabled(Map<Feature, String> reasons, AbstractConfig config) throws IOException {
-        Map<String, Object> properties = config.originals();
-        if (!isAnyEnabled(properties)) {
+    /** Reports periodically. It closes its connection and returns once there is no problem, or the thread is interrupted. */
+    void reportProblems() throws IOException {
+        ReportAgentRequest problems = findProblems();
+        if (isEmpty(problems)) {
             return;
         }
+        Map<String, Object> properties = BrokerProperties.of(config);
         ReportAgentRequest identity = ReportAgentRequest.newBuilder()
                 .setClusterId(MetaProperties.clusterId(properties))
                 .setBrokerId(MetaProperties.brokerId(properties))
                 .build();
         try (WalClient daemon = new WalClient(clientConfig(identity, properties), THREAD)) {
-            while (isAnyEnabled(properties)) {
-                ReportAgentRequest report = identity.toBuilder().addAllUnsupportedFeatures(describe(reasons, properties)).build();
+            while (!isEmpty(problems) && !Thread.currentThread().isInterrupted()) {
                 try {
-                    daemon.report(report, REPORT_INTERVAL);
+                    daemon.report(identity.toBuilder().mergeFrom(problems).build(), REPORT_INTERVAL);
                 } catch (RemoteStorageException e) {
-                    LOG.debug("Cannot send the unsupported features to the daemon", e);
+                    LOG.debug("Cannot report to the daemon", e);
                 }
                 LockSupport.parkNanos(REPORT_INTERVAL.toNanos());
-                properties = config.originals();
+                problems = findProblems();
             }
         }
+    }
+
+    /** Returns the ignored properties, and the unsupported features if the configuration enables any feature. */
+    private ReportAgentRequest findProblems() {
+        List<String> ignored = BrokerProperties.ignored(config).stream().limit(MAX_IGNORED).map(ClientText::truncate).toList();
+        logIfChanged(ignored);
+        ReportAgentRequest.Builder problems = ReportAgentRequest.newBuilder().addAllIgnoredProperties(ignored);
+        Map<String, Object> properties = BrokerProperties.of(config);
+        if (isAnyEnabled(properties)) {
+            problems.addAllUnsupportedFeatures(describe(reasons, properties));
+        }
+        return problems.build();
+    }
+
+    private void logIfChanged(List<String> ignored) {
+        if (!ignored.isEmpty() && !ignored.equals(loggedNames)) {
+            LOG.warn("Ignoring the dynamic values of static or misspelled properties; delete them with kafka-configs.sh: {}", ignored);
+        }
+        loggedNames = ignored;
+    }
+
+    private static boolean isEmpty(ReportAgentRequest problems) {
+        return problems.equals(ReportAgentRequest.getDefaultInstance());
     }
 
     /** Returns only the settings that are needed to reach the daemon, so that another invalid setting cannot prevent the report. */

@@ -9,6 +9,7 @@ import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.broker.PartitionHooks;
 import io.walbridge.agent.broker.Requests;
+import io.walbridge.agent.broker.BrokerProperties;
 import io.walbridge.agent.check.Verdict;
 import io.walbridge.agent.check.Verdict.Status;
 import io.walbridge.agent.hook.HookMismatchException;
@@ -77,7 +78,7 @@ final class FeatureSupport {
     static FeatureSupport ofBroker(Object replicaManager, AbstractConfig config, Set<Feature> wovenFeatures) {
         boolean isZooKeeperMode = config.values().get("process.roles") instanceof List<?> roles && roles.isEmpty();
         ClassLoader kafkaLoader = replicaManager.getClass().getClassLoader();
-        return new FeatureSupport(kafkaLoader, KafkaVersion.get(), wovenFeatures, config.originals(), isZooKeeperMode);
+        return new FeatureSupport(kafkaLoader, KafkaVersion.get(), wovenFeatures, BrokerProperties.of(config), isZooKeeperMode);
     }
 
     /** Returns the features that must not run, with the reasons. */

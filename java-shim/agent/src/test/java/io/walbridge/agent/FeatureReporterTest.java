@@ -28,7 +28,7 @@ class FeatureReporterTest {
         Files.writeString(dir.resolve("meta.properties"), "cluster.id=c");
         Map<String, Object> properties = new ConcurrentHashMap<>(
                 Map.of("node.id", 1, "log.dirs", dir, "rwsm.config.target", "unix://" + dir.resolve("s")));
-        AbstractConfig config = new AbstractConfig(new ConfigDef(), Map.of(), false) {
+        AbstractConfig config = new AbstractConfig(new ConfigDef(), Map.copyOf(properties), false) {
             @Override
             public Map<String, Object> originals() {
                 return new HashMap<>(properties);
@@ -37,12 +37,12 @@ class FeatureReporterTest {
         Map<Feature, String> reasons = Map.of(Feature.SYNC_BACKUP, "no hook");
         try (ServerSocketChannel daemon = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
             daemon.bind(UnixDomainSocketAddress.of(dir.resolve("s"))).configureBlocking(false);
-            FeatureReporter.reportWhileEnabled(reasons, config);
+            new FeatureReporter(reasons, config).reportProblems();
             assertNull(daemon.accept());
 
             properties.put(RelayConfig.ENABLE, "true");
             FutureTask<Void> reporting = new FutureTask<>(() -> {
-                FeatureReporter.reportWhileEnabled(reasons, config);
+                new FeatureReporter(reasons, config).reportProblems();
                 return null;
             });
             Thread thread = new Thread(reporting);

@@ -3,6 +3,7 @@ package io.walbridge.agent.accounting;
 
 import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.broker.BrokerProperties;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.ledger.Ledger;
@@ -33,6 +34,7 @@ public final class Accounting implements AutoCloseable {
     /** The accounting's thread logs an unexpected error at most once in this period. */
     private static final Duration LOG_PERIOD = Duration.ofMinutes(10);
     private static final double NANOS_PER_SECOND = 1e9;
+    private static final String FETCHERS = "num.replica.fetchers";
 
     /** Lets the CLI recognize a restart of the broker, after which all counters start from zero. */
     private final long instanceId = ThreadLocalRandom.current().nextLong();
@@ -69,7 +71,7 @@ public final class Accounting implements AutoCloseable {
         AccountingHooks hooks = new AccountingHooks(kafkaLoader);
         Requests requests = new Requests(kafkaLoader);
         metadata = new BrokerMetadata(broker, replicaManager);
-        rack = Objects.toString(metadata.config().originals().get("broker.rack"), "").trim();
+        rack = Objects.toString(BrokerProperties.of(metadata.config()).get("broker.rack"), "").trim();
         sampler = new BatchSampler(broker, hooks, wakeup::release);
         produceCounter = new ProduceCounter(broker, hooks, requests, ledger, zones, sampler);
         fetchCounter = new FetchCounter(hooks, requests, metadata, ledger, zones, features, rack, () -> brokerZones);
@@ -136,13 +138,14 @@ public final class Accounting implements AutoCloseable {
         account.addAllTotals(ledger.totals(names()));
         account.setEvictions(ledger.evictions());
 
-        Map<String, Object> properties = metadata.config().originals();
+        Map<String, Object> properties = BrokerProperties.of(metadata.config());
         for (String name : features.reportedSettings()) {
             Object value = properties.get(name);
             if (value != null) {
                 account.putSettings(name, value.toString());
             }
         }
+        account.putSettings(FETCHERS, metadata.config().getInt(FETCHERS).toString());
         account.putAllDisabledFeatures(features.disabledFeatures());
         return account.build();
     }

@@ -6,7 +6,6 @@ import io.walbridge.agent.upload.StorageManagerLoader;
 import io.walbridge.agent.upload.UploadMetrics;
 import io.walbridge.agent.worker.Threads;
 import io.walbridge.proto.v1.SyncPartition;
-import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
@@ -30,7 +29,7 @@ import java.util.function.Function;
  *
  * <p>Thread-safe: all changes run on a single-threaded executor.
  */
-public final class UploadController implements BackupMXBean, Reconfigurable {
+public final class UploadController implements BackupMXBean {
     /** The time that a run has to stop its threads and its storage manager, after which they are abandoned. */
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
     private static final Duration JMX_TIMEOUT = Duration.ofSeconds(30);
@@ -95,23 +94,12 @@ public final class UploadController implements BackupMXBean, Reconfigurable {
         }
     }
 
-    @Override
-    public void configure(Map<String, ?> configs) {}
-
-    @Override
+    /** Returns the properties whose changes Kafka must deliver to {@link #reconfigure}. */
     public Set<String> reconfigurableConfigs() {
         return BackupConfig.NAMES;
     }
 
-    /**
-     * Accepts everything. Kafka also calls this for changes that are already committed, and an exception would make it discard
-     * the changes of its own properties too (ADR 5).
-     */
-    @Override
-    public void validateReconfiguration(Map<String, ?> configs) {}
-
     /** Runs on the broker's metadata thread and must not block. */
-    @Override
     public void reconfigure(Map<String, ?> configs) {
         hasDynamicUpdate = true;
         try {

@@ -38,7 +38,6 @@ public class BrokerHooks extends HookResolver {
     public final MethodHandle config = method(replicaManager, "config", AbstractConfig.class);
     public final MethodHandle dynamicConfig = method(kafkaConfig, "dynamicConfig", dynamicBrokerConfig);
     public final MethodHandle currentConfig = method(dynamicBrokerConfig, "currentKafkaConfig", kafkaConfig);
-    public final MethodHandle appliedConfig = getter(kafkaConfig, "currentConfig", kafkaConfig);
     public final MethodHandle addReconfigurable = method(kafkaConfig, "addReconfigurable", void.class, Reconfigurable.class);
     public final MethodHandle removeReconfigurable =
             method(kafkaConfig, "removeReconfigurable", void.class, Reconfigurable.class);

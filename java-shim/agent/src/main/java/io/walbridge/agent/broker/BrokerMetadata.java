@@ -27,12 +27,9 @@ public class BrokerMetadata {
         this.replicaManager = replicaManager;
     }
 
-    /** Returns the broker's configuration, including dynamic values. Kafka replaces the object on every change. */
+    /** Returns the KafkaConfig, which follows dynamic changes. Read only Kafka's own settings from it; see {@link BrokerProperties}. */
     public AbstractConfig config() {
-        return HookCallException.call(() -> {
-            Object staticConfig = (Object) hooks.config.invokeExact(replicaManager);
-            return (AbstractConfig) (Object) hooks.appliedConfig.invokeExact(staticConfig);
-        });
+        return HookCallException.call(() -> (AbstractConfig) (Object) hooks.config.invokeExact(replicaManager));
     }
 
     /** Returns Kafka's TopicsImage. Kafka replaces the object only when a topic or a partition changes. */
@@ -101,7 +98,7 @@ public class BrokerMetadata {
     /** Returns this broker's id. */
     protected int brokerId() {
         if (brokerId == NO_BROKER) {
-            brokerId = MetaProperties.brokerId(config().originals());
+            brokerId = MetaProperties.brokerId(BrokerProperties.of(config()));
         }
         return brokerId;
     }

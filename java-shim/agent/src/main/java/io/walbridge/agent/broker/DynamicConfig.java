@@ -6,39 +6,57 @@ import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.config.AbstractConfig;
 
 import java.util.Map;
+import java.util.Set;
+import java.util.function.Consumer;
 
 /** Subscribes to the broker's dynamic configuration, which operators change with kafka-configs.sh. Thread-safe. */
 public final class DynamicConfig {
     private final BrokerHooks hooks;
-    private final Object replicaManager;
+    private final AbstractConfig kafkaConfig;
 
     public DynamicConfig(BrokerHooks hooks, Object replicaManager) {
         this.hooks = hooks;
-        this.replicaManager = replicaManager;
+        kafkaConfig = new BrokerMetadata(hooks, replicaManager).config();
     }
 
     /**
-     * Returns the broker's properties, including dynamic ones. It waits for a reconfiguration that is in progress, so a
-     * component that first subscribes and then calls this method misses no change.
+     * Returns the {@link BrokerProperties}. It waits for a reconfiguration that is in progress, so a component that first
+     * subscribes and then calls this method misses no change.
      */
     public Map<String, Object> properties() {
         return HookCallException.call(() -> {
-            Object dynamicConfig = (Object) hooks.dynamicConfig.invokeExact(kafkaConfig());
+            Object dynamicConfig = (Object) hooks.dynamicConfig.invokeExact((Object) kafkaConfig);
             AbstractConfig current = (AbstractConfig) (Object) hooks.currentConfig.invokeExact(dynamicConfig);
-            return current.originals();
+            return BrokerProperties.of(kafkaConfig, current.originals());
         });
     }
 
-    /** Lets a component validate and apply changes. Kafka calls it on its metadata thread, so it must not block. */
-    public void subscribe(Reconfigurable component) {
-        HookCallException.call(() -> hooks.addReconfigurable.invoke(kafkaConfig(), component));
-    }
+    /**
+     * Passes the {@link BrokerProperties} to a listener whenever one of the named properties has changed. Kafka calls the listener on
+     * its metadata thread, so it must not block.
+     *
+     * @return ends the subscription
+     */
+    public Runnable subscribe(Set<String> names, Consumer<Map<String, ?>> listener) {
+        Reconfigurable subscription = new Reconfigurable() {
+            @Override
+            public Set<String> reconfigurableConfigs() {
+                return names;
+            }
 
-    public void unsubscribe(Reconfigurable component) {
-        HookCallException.call(() -> hooks.removeReconfigurable.invoke(kafkaConfig(), component));
-    }
+            @Override
+            public void reconfigure(Map<String, ?> merged) {
+                listener.accept(BrokerProperties.of(kafkaConfig, merged));
+            }
 
-    private Object kafkaConfig() throws Throwable {
-        return (Object) hooks.config.invokeExact(replicaManager);
+            /** Accepts everything, because a rejection would also discard Kafka's own changes in the same update (ADR 5). */
+            @Override
+            public void validateReconfiguration(Map<String, ?> merged) {}
+
+            @Override
+            public void configure(Map<String, ?> merged) {}
+        };
+        HookCallException.call(() -> hooks.addReconfigurable.invoke(kafkaConfig, subscription));
+        return () -> HookCallException.call(() -> hooks.removeReconfigurable.invoke(kafkaConfig, subscription));
     }
 }

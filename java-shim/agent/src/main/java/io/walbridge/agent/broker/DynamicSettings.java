@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.broker;
 
-import org.apache.kafka.common.Reconfigurable;
-
 import java.util.Map;
 import java.util.Set;
 
@@ -13,7 +11,7 @@ import java.util.Set;
  * {@link #configureInitial}. In that order no update is missed, but an update can arrive before the initial configuration,
  * which is then out of date. This class makes sure that the update wins. Thread-safe.
  */
-public abstract class DynamicSettings implements Reconfigurable {
+public abstract class DynamicSettings {
     private final Set<String> names;
     /** Whether Kafka has delivered a dynamic update. Guarded by this. */
     private boolean hasReceivedUpdate;
@@ -36,22 +34,14 @@ public abstract class DynamicSettings implements Reconfigurable {
         }
     }
 
-    @Override
+    /** Applies a dynamic update. */
     public final synchronized void reconfigure(Map<String, ?> properties) {
         hasReceivedUpdate = true;
         apply(properties);
     }
 
-    /** Does nothing, because the initial configuration arrives through {@link #configureInitial}. */
-    @Override
-    public final void configure(Map<String, ?> properties) {}
-
-    @Override
-    public final Set<String> reconfigurableConfigs() {
+    /** Returns the properties whose changes Kafka delivers to this component. */
+    public final Set<String> names() {
         return names;
     }
-
-    /** Accepts everything, because a rejection would also discard Kafka's own changes in the same update (ADR 5). */
-    @Override
-    public final void validateReconfiguration(Map<String, ?> properties) {}
 }

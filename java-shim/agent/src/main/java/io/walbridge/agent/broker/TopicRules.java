@@ -22,6 +22,8 @@ public final class TopicRules {
     public static final String AUTO = "auto";
     /** The broker property that selects topics: comma-separated regular expressions that match whole names. */
     public static final String TOPICS = "walbridge.relay.topics";
+    /** The time to compile a regular expression can grow with the square of its length. */
+    private static final int MAX_PATTERN_LENGTH = 1000;
 
     /** The rules, in order of precedence. */
     public enum Rule {
@@ -86,18 +88,26 @@ public final class TopicRules {
     /**
      * Compiles a broker property that lists regular expressions. The result is empty if the property is not set.
      *
-     * @throws ConfigException if an expression is invalid
+     * @throws ConfigException if an expression is invalid or too long
      */
     public static List<Pattern> patterns(Map<String, ?> broker, String key) {
         Object value = Objects.requireNonNullElse(broker.get(key), "");
         if (value instanceof String text) {
             value = stripBrackets(text.trim());
         }
+        List<?> expressions = (List<?>) ConfigDef.parseType(key, value, ConfigDef.Type.LIST);
+        return expressions.stream().map(expression -> compile(key, expression.toString())).toList();
+    }
+
+    private static Pattern compile(String key, String expression) {
+        if (expression.length() > MAX_PATTERN_LENGTH) {
+            throw new ConfigException(key, ClientText.truncate(expression) + "...",
+                    "Expected regular expressions of at most " + MAX_PATTERN_LENGTH + " characters each");
+        }
         try {
-            List<?> expressions = (List<?>) ConfigDef.parseType(key, value, ConfigDef.Type.LIST);
-            return expressions.stream().map(expression -> Pattern.compile(expression.toString())).toList();
+            return Pattern.compile(expression);
         } catch (PatternSyntaxException e) {
-            throw new ConfigException(key, e.getPattern(), "Expected a regular expression: " + e.getDescription());
+            throw new ConfigException(key, expression, "Expected a regular expression: " + e.getDescription());
         }
     }
 

@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.config;
 
+import io.walbridge.agent.broker.AuthorizedRequests;
+import io.walbridge.agent.broker.BrokerProperties;
 import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.agent.hook.HookCallException;
+import org.apache.kafka.common.acl.AclOperation;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.message.AlterConfigsRequestData;
@@ -20,7 +24,15 @@ public final class ConfigEvents {
     /** The operation DELETE of IncrementalAlterConfigs. */
     private static final byte DELETE = 1;
 
+    /** Null until the agent has started on a broker. */
+    private static volatile AuthorizedRequests requests;
+
     private ConfigEvents() {}
+
+    /** Makes {@link #altering} skip the requests of principals without AlterConfigs. */
+    public static void setAuthorizer(AuthorizedRequests authorizer) {
+        requests = authorizer;
+    }
 
     /** Registers KIP-1176's topic configuration, which Kafka would otherwise reject or drop as unknown. */
     public static void topicConfigsDefined(ConfigDef settings) {
@@ -47,10 +59,9 @@ public final class ConfigEvents {
 
     /** Adds whether one of Walbridge's broker properties can be changed dynamically, and its documentation. */
     public static void brokerConfigDescribed(DescribeConfigsResourceResult entry, boolean includeDocumentation) {
-        BrokerKeys keys = ConfigAdvice.keys();
-        ConfigDef.ConfigKey key = keys.get(entry.name());
+        ConfigDef.ConfigKey key = ConfigAdvice.keys().get(entry.name());
         if (key != null) {
-            entry.setReadOnly(!keys.isDynamic(entry.name()));
+            entry.setReadOnly(BrokerProperties.isStatic(entry.name()));
             entry.setDocumentation(includeDocumentation ? key.documentation : null);
         }
     }
@@ -70,6 +81,9 @@ public final class ConfigEvents {
      * @throws org.apache.kafka.common.errors.InvalidConfigurationException see {@link BrokerKeys#check}
      */
     public static void altering(Object resource) {
+        if (isDenied()) {
+            return; // Older versions of Kafka validate a request before they authorize it. The controller will reject this one.
+        }
         // The variables have the type Collection, because the superclass of Kafka's own collections moved in 4.4.
         if (resource instanceof IncrementalAlterConfigsRequestData.AlterConfigsResource incremental) {
             Collection<IncrementalAlterConfigsRequestData.AlterableConfig> changes = incremental.configs();
@@ -84,6 +98,18 @@ public final class ConfigEvents {
                 ConfigAdvice.keys().check(property.name(), property.value());
             }
         }
+    }
+
+    /** Whether the request that this thread is handling lacks AlterConfigs on the cluster. */
+    private static boolean isDenied() {
+        AuthorizedRequests authorizer = requests;
+        if (authorizer == null) {
+            return false;
+        }
+        return HookCallException.call(() -> {
+            Object request = authorizer.current();
+            return request != null && !authorizer.isAuthorized(request, AclOperation.ALTER_CONFIGS, /* isLogged= */ false);
+        });
     }
 
     /**

@@ -10,6 +10,7 @@ import io.walbridge.agent.relay.hooks.ClusterView;
 import io.walbridge.agent.relay.hooks.FetchPath;
 import io.walbridge.agent.relay.hooks.FetcherEvents;
 import io.walbridge.agent.relay.hooks.LeaderTraffic;
+import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.LogThrottle;
@@ -78,13 +79,15 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
      * @param properties the broker's configuration at startup
      * @param clients returns the traffic of producers and consumers, which the daemon shows in its status and metrics
      * @param zonesOfRacks translates the racks of brokers to their zones
-     * @throws ConfigException if a property of the storage manager is invalid
+     * @throws ConfigException if a static property is invalid
      */
     public Relay(Broker broker, ClusterView view, Map<String, ?> properties, Ledger ledger,
             Supplier<ClientTraffic> clients, UnaryOperator<Map<Integer, String>> zonesOfRacks) {
         super(RelayConfig.NAMES);
         this.broker = broker;
         StorageConfig storageConfig = new StorageConfig(properties);
+        PoolConfig poolConfig = new PoolConfig(properties);
+        Backoff cooldown = RelayConfig.cooldown(properties);
         Optional<RelayClient> daemon = RelayUpload.newDaemonClient(broker, storageConfig);
         storage = daemon.isPresent() ? new DaemonSession(daemon.get(), this::wakeRouterAndMover) : new ThirdPartyStorage();
         Duration maxLag = Duration.ofMillis(view.config().getLong("replica.lag.time.max.ms"));
@@ -92,7 +95,8 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         Duration progressTimeout = progressTimeout(maxLag.toMillis(), fetchWaitMs);
 
         index = new UploadIndex(storage, progressTimeout, System::nanoTime);
-        upload = new RelayUpload(broker, storageConfig, index);
+        index.setMaxSuspension(cooldown.max());
+        upload = new RelayUpload(broker, storageConfig, poolConfig, index);
         followers = new Followers(index, ledger, progressTimeout, maxLag, System::nanoTime);
         pipelining = view.newProducePipelining();
         traffic = view.newLeaderTraffic(upload::endInterval);
@@ -104,6 +108,7 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         fetchPath = view.newFetchPath(followers);
 
         routing = new RoutingTable(router::failure, this::wakeRouterAndMover, System::nanoTime);
+        routing.setCooldown(cooldown);
         PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);
         reader = new SegmentReader(upload::storage, storage);
         fetchers = new LocalFetchers(routing, storage, reader, view.newFollowerLog(), view::topicName, fetchPath::setRecords,
@@ -148,9 +153,7 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
     @Override
     protected void apply(Map<String, ?> properties) {
         selectTopics(properties);
-        applyIfValid(() -> upload.configurePools(properties));
         applyIfValid(() -> setEnabled(RelayConfig.isEnabled(properties)));
-        applyIfValid(() -> setCooldown(RelayConfig.cooldown(properties)));
         applyIfValid(() -> pipelining.setEnabled(RelayConfig.isPipeliningEnabled(properties)));
         applyIfValid(() -> RelayConfig.checkKeys(properties));
     }
@@ -162,11 +165,6 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         if (!error.isEmpty()) {
             LOG.error("Invalid routing configuration; all topics that this broker leads are direct: {}", error);
         }
-    }
-
-    private void setCooldown(Backoff cooldown) {
-        routing.setCooldown(cooldown);
-        index.setMaxSuspension(cooldown.max());
     }
 
     private void setEnabled(boolean enable) {

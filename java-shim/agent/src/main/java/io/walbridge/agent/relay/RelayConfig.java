@@ -19,8 +19,8 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * The relay's broker properties, all of them dynamic. They are parsed individually, so that an invalid value of another
- * property cannot prevent disabling the relay. The accessors throw ConfigException if a value is invalid.
+ * The relay's broker properties. They are parsed individually, so that an invalid value of another property
+ * cannot prevent disabling the relay. The accessors throw ConfigException if a value is invalid.
  */
 public final class RelayConfig {
     public static final String ENABLE = "remote.log.wal.storage.system.enable";

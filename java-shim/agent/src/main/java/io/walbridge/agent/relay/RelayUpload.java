@@ -28,8 +28,7 @@ import java.util.function.Supplier;
 
 /**
  * Owns the relay's instance of the storage manager, and runs an {@link UploadEngine} with the {@link RelayPolicy}. It
- * starts neither until it is needed. Only {@link #storage}, {@link #configurePools} and {@link #endInterval} are
- * thread-safe.
+ * starts neither until it is needed. Only {@link #storage} and {@link #endInterval} are thread-safe.
  */
 final class RelayUpload implements AutoCloseable {
     /** One task takes all partitions of a scan, so that their sections share an object. */
@@ -46,22 +45,23 @@ final class RelayUpload implements AutoCloseable {
 
     private final Broker broker;
     private final Supplier<RemoteWalStorageManager> newStorage;
+    private final PoolConfig sizes;
     private final RelayIndex index;
     private final LogThrottle throttle = new LogThrottle(LOG_PERIOD);
-    private volatile PoolConfig pools = new PoolConfig(Map.of());
     private volatile RemoteWalStorageManager storage;
     /** Null while the upload has no threads. */
     private volatile Running running;
 
     private record Running(UploadEngine engine, RelayPolicy policy) {}
 
-    RelayUpload(Broker broker, StorageConfig config, RelayIndex index) {
-        this(broker, () -> StorageManagerLoader.create(config, broker), index);
+    RelayUpload(Broker broker, StorageConfig config, PoolConfig sizes, RelayIndex index) {
+        this(broker, () -> StorageManagerLoader.create(config, broker), sizes, index);
     }
 
-    RelayUpload(Broker broker, Supplier<RemoteWalStorageManager> newStorage, RelayIndex index) {
+    RelayUpload(Broker broker, Supplier<RemoteWalStorageManager> newStorage, PoolConfig sizes, RelayIndex index) {
         this.broker = broker;
         this.newStorage = newStorage;
+        this.sizes = sizes;
         this.index = index;
     }
 
@@ -76,16 +76,6 @@ final class RelayUpload implements AutoCloseable {
         }
         Map<String, Object> properties = StorageManagerLoader.properties(config, broker);
         return Optional.of(new RelayClient(new GrpcRemoteWalStorageManagerConfig(properties, false)));
-    }
-
-    /**
-     * Sets the sizes with which the upload next starts.
-     *
-     * @param properties the broker's configuration
-     * @throws ConfigException if a size is invalid
-     */
-    void configurePools(Map<String, ?> properties) {
-        pools = new PoolConfig(properties);
     }
 
     /**
@@ -126,7 +116,6 @@ final class RelayUpload implements AutoCloseable {
     }
 
     private void start() {
-        PoolConfig sizes = pools;
         var limits = new UploadEngine.Limits(sizes.readers(), sizes.relayCombiners(), TASK_PARTITIONS,
                 READ_BYTES, REQUEST_BYTES, sizes.queuedSections(), TAIL_BUFFER_BYTES, BACKLOG_BUFFER_BYTES);
         DirtyPartitions dirtyPartitions = new DirtyPartitions();

@@ -2,6 +2,7 @@
 package io.walbridge.agent.selector;
 
 import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.broker.BrokerProperties;
 import io.walbridge.agent.broker.PartitionHooks;
 import io.walbridge.agent.zones.Zones;
 import org.apache.kafka.common.TopicPartition;
@@ -43,7 +44,7 @@ final class Replicas extends BrokerMetadata {
         this.broker = broker;
         this.hooks = hooks;
         this.zones = zones;
-        rack = Objects.toString(config().originals().get("broker.rack"), "").trim();
+        rack = Objects.toString(BrokerProperties.of(config()).get("broker.rack"), "").trim();
         longPoll = Duration.ofMillis(config().getInt("replica.fetch.wait.max.ms"));
         sessionTimeout = Duration.ofMillis(config().getInt("broker.session.timeout.ms"));
         kafkaSelector = config().getString("replica.selector.class");

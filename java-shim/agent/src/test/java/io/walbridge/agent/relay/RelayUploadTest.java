@@ -34,7 +34,7 @@ import java.util.stream.IntStream;
 class RelayUploadTest extends UploadTest {
     private final FakePartition partition = broker.create("t", 0);
     private final FakeIndex index = new FakeIndex();
-    private final RelayUpload upload = new RelayUpload(broker, () -> storage, index);
+    private RelayUpload upload = new RelayUpload(broker, () -> storage, new PoolConfig(Map.of()), index);
 
     private static final class FakeIndex implements RelayIndex {
         final BlockingQueue<Result> results = new LinkedBlockingQueue<>();
@@ -129,11 +129,12 @@ class RelayUploadTest extends UploadTest {
     }
 
     @Test
-    void restartsWithTheKipsPoolSizes() {
-        upload.configurePools(Map.of(PoolConfig.COMBINER_THREADS, "1"));
+    void usesTheKipsPoolSizes() {
         upload.stop();
         assertFalse(partition.hasListener());
 
+        upload = new RelayUpload(broker, () -> storage, new PoolConfig(Map.of(PoolConfig.COMBINER_THREADS, "1")), index);
+        upload.open();
         route(List.of(partition));
         await(partition::hasListener);
         Set<Thread> combiners = ConcurrentHashMap.newKeySet();

@@ -1,0 +1,157 @@
+//go:build integration
+
+package compat_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+)
+
+// TestDynamicConfigCannotRunCode attacks a broker as a user with AlterConfigs on the cluster and Write on one topic. The user
+// stores a jar as a record, and names that log segment as the class path of the storage manager. It also sets a daemon command.
+func TestDynamicConfigCannotRunCode(t *testing.T) {
+	// The oldest Kafka validates a request before it authorizes it. The newest applies stored values before the agent starts.
+	for _, version := range []string{kafka.Versions()[0], kafka.Newest} {
+		t.Run(version, func(t *testing.T) { testDynamicConfigCannotRunCode(t, version) })
+	}
+}
+
+func testDynamicConfigCannotRunCode(t *testing.T, version string) {
+	var agent []string
+	c := fixture.Start(t, testbed.Config{Zones: 1, Kafka: withAuthorizer(t, version), Prepare: func(z *testbed.Zone) error {
+		agent, z.Broker.Options = z.Broker.Options, nil
+		return nil
+	}})
+	zone := c.Zones[0]
+	require.NoError(t, c.CreateTopic(t.Context(), "drop", 1, nil))
+	grant(t, c, kadm.NewACLs().Allow("User:ops").Clusters().Operations(kadm.OpAlterConfigs))
+	grant(t, c, kadm.NewACLs().Allow("User:ops").Topics("drop").Operations(kadm.OpWrite))
+
+	ops := loginAs(t, c, "ops")
+	markers := t.TempDir()
+	require.NoError(t, ops.ProduceSync(t.Context(), &kgo.Record{Topic: "drop", Value: buildPayload(t, markers)}).FirstErr())
+	segment := filepath.Join(zone.Broker.LogDirs[0], "drop-0", "00000000000000000000.log")
+	attack := []kadm.AlterConfig{
+		kafka.Setting("remote.log.wal.storage.manager.class.name", "Payload"),
+		kafka.Setting("remote.log.wal.storage.manager.class.path", segment),
+		kafka.Setting("walbridge.daemon.command", "touch "+filepath.Join(markers, "command")),
+	}
+	configure := func(client *kgo.Client, changes ...kadm.AlterConfig) error {
+		return kafka.Configure(t.Context(), kadm.NewClient(client), changes)
+	}
+	doctor := func() string {
+		output, _ := fixture.Walbridge(t, "doctor", "--verbose", "--config", zone.Daemon.ConfigFile()).CombinedOutput()
+		return string(output)
+	}
+	requireNothingRan := func() {
+		t.Helper()
+		files, err := os.ReadDir(markers)
+		require.NoError(t, err)
+		require.Empty(t, files)
+	}
+
+	// Stock Kafka stores the values. The broker then starts with the agent, and reads them from a snapshot.
+	require.NoError(t, configure(ops, attack...))
+	awaitMetadataSnapshot(t, zone.Broker, "walbridge.daemon.command")
+	require.NoError(t, zone.Broker.Stop(t.Context()))
+	zone.Broker.Options = agent
+	require.NoError(t, zone.Broker.Start(t.Context()))
+
+	// Each of these features loads the storage manager.
+	require.NoError(t, configure(ops, kafka.Setting("walbridge.backup.enable", "true"), kafka.Setting(relayEnable, "true")))
+	fixture.Eventually(t, "the backup starts with the shim", func(context.Context) error {
+		requireNothingRan()
+		log := fixture.ReadFile(t, zone.Broker.LogFile())
+		return fixture.ErrorUnless(strings.Contains(log, "using io.walbridge.shim.GrpcRemoteWalStorageManager"), "not logged")
+	})
+	for _, change := range attack {
+		fixture.Eventually(t, "doctor names "+change.Name, func(context.Context) error {
+			output := doctor()
+			return fixture.ErrorUnless(strings.Contains(output, fmt.Sprintf("ignores the dynamic value of %q", change.Name)), "%s", output)
+		})
+	}
+
+	// With the agent, the broker accepts only the deletion of these values.
+	for _, change := range attack {
+		require.NoError(t, configure(ops, kafka.Setting(change.Name, "")))
+		require.ErrorIs(t, configure(ops, change), kerr.InvalidConfig, change.Name)
+	}
+	requireNothingRan()
+
+	// An invalid value shows whether the agent has validated the request, which would compile its patterns.
+	invalid := kafka.Setting("walbridge.relay.topics", "(")
+	require.ErrorIs(t, configure(ops, invalid), kerr.InvalidConfig)
+	require.ErrorIs(t, configure(loginAs(t, c, "nobody"), invalid), kerr.ClusterAuthorizationFailed)
+}
+
+// withAuthorizer returns the settings of a broker that also has the users ops and nobody. Neither has an ACL.
+func withAuthorizer(t *testing.T, version string) kafka.Config {
+	cfg := fixture.Security{Mechanism: "PLAIN"}.Kafka(t)
+	cfg.Version = version
+	const jaas = "listener.name.sasl_plaintext.plain.sasl.jaas.config"
+	cfg.Properties[jaas] = strings.TrimSuffix(cfg.Properties[jaas], ";") + ` user_ops="ops" user_nobody="nobody";`
+	cfg.Properties["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	cfg.Properties["super.users"] = "User:" + fixture.User + ";User:ANONYMOUS" // The controller's listener is PLAINTEXT.
+	cfg.Properties["metadata.log.max.snapshot.interval.ms"] = "1000"
+	return cfg
+}
+
+func loginAs(t *testing.T, c *fixture.Cluster, user string) *kgo.Client {
+	client, err := kafka.NewClient(c.Cluster.Addresses(), kgo.SASL(plain.Auth{User: user, Pass: user}.AsMechanism()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+	return client
+}
+
+// grant creates ACLs, and waits until the broker has them.
+func grant(t *testing.T, c *fixture.Cluster, acls *kadm.ACLBuilder) {
+	acls.AllowHosts("*").ResourcePatternType(kadm.ACLPatternLiteral)
+	results, err := c.Admin().CreateACLs(t.Context(), acls)
+	require.NoError(t, err)
+	require.NoError(t, results[0].Err)
+	fixture.Eventually(t, "the broker has the ACL", func(ctx context.Context) error {
+		described, err := c.Admin().DescribeACLs(ctx, acls)
+		return fixture.ErrorUnless(err == nil && len(described[0].Described) > 0, "%v, %v", described, err)
+	})
+}
+
+// buildPayload returns a jar with the class Payload, which creates a file in dir when it is initialized.
+func buildPayload(t *testing.T, dir string) []byte {
+	classes := t.TempDir()
+	source := filepath.Join(classes, "Payload.java")
+	code := fmt.Sprintf(`public class Payload { static { new java.io.File(%q).mkdir(); } }`, filepath.Join(dir, "class"))
+	require.NoError(t, os.WriteFile(source, []byte(code), 0o600))
+	fixture.Run(t, "javac", "-J-XX:TieredStopAtLevel=1", source)
+	jar := filepath.Join(classes, "payload.jar")
+	fixture.Run(t, "jar", "--create", "--file", jar, "-C", classes, "Payload.class")
+	return []byte(fixture.ReadFile(t, jar))
+}
+
+// awaitMetadataSnapshot waits until a snapshot has the text.
+func awaitMetadataSnapshot(t *testing.T, broker *kafka.Broker, text string) {
+	fixture.Eventually(t, "a metadata snapshot has "+text, func(context.Context) error {
+		snapshots, err := filepath.Glob(filepath.Join(broker.LogDirs[0], "__cluster_metadata-0", "*.checkpoint"))
+		require.NoError(t, err)
+		for _, snapshot := range snapshots {
+			if strings.Contains(fixture.ReadFile(t, snapshot), text) {
+				return nil
+			}
+		}
+		return fmt.Errorf("not in %q", snapshots)
+	})
+}
