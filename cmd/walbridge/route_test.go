@@ -29,7 +29,7 @@ var (
 	withoutIAM   = ec2test.State{Subnet: "subnet-b", DeniedAction: "DescribeRouteTables"}
 )
 
-const natRemedy = "-> create a gateway endpoint for com.amazonaws.us-east-1.s3express in vpc-1, and associate it with rtb-main"
+const natRemedy = "# create a gateway endpoint for com.amazonaws.us-east-1.s3express in vpc-1, and associate it with rtb-main"
 
 // awsHost is a daemon with the binary's own dependencies, on a fake EC2 instance with a fake directory bucket.
 type awsHost struct {
@@ -208,11 +208,11 @@ func TestNATRoute(t *testing.T) {
 		},
 		"no permission": {
 			ec2: withoutIAM, state: []string{"unverified"},
-			notice: []string{"unverified", "UnauthorizedOperation", "-> on AWS, confirm"},
+			notice: []string{"unverified", "UnauthorizedOperation", "# on AWS, confirm"},
 		},
 		"no metadata": {
 			ec2: ec2test.State{Hangs: true}, state: []string{"unverified"},
-			notice: []string{"unverified", "its metadata is inaccessible", "-> on AWS, confirm"},
+			notice: []string{"unverified", "its metadata is inaccessible", "# on AWS, confirm"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

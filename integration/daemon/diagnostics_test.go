@@ -53,10 +53,10 @@ func TestDoctor(t *testing.T) {
 
 	stopDaemon(t, d)
 	loseBucket(t, d, "zone-b")
-	doctor.expect(t, 1, "problem  zone zone-b", "problem  daemon: the daemon is not running", "-> ")
+	doctor.expect(t, 1, "problem  zone zone-b", "problem  daemon: the daemon is not running", "# ")
 
 	writeFile(t, d.ConfigFile(), "cluster_id: x\n")
-	doctor.expect(t, 2, "problem  configuration", "walbridge.yaml:1:1", "-> ")
+	doctor.expect(t, 2, "problem  configuration", "walbridge.yaml:1:1", "# ")
 }
 
 func TestDoctorChecksAgentReport(t *testing.T) {
@@ -78,7 +78,7 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	report.BrokerId = 2
 	_, err = d.Client().ReportAgent(t.Context(), report)
 	require.Error(t, err, "the daemon accepted another broker's report")
-	doctor.expect(t, 1, "problem  broker: ", "broker 2 of cluster", "broker_id is 1", "-> correct the daemon")
+	doctor.expect(t, 1, "problem  broker: ", "broker 2 of cluster", "broker_id is 1", "# correct the daemon")
 }
 
 func TestDoctorDetectsDuplicateDaemon(t *testing.T) {

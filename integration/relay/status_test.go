@@ -70,7 +70,7 @@ func (c cluster) testStatusMatchesTraffic(t *testing.T) {
 			require.NoError(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{setting(relayKey, value)}, int32(third.Broker.ID)))
 		}
 		setOnThird("false")
-		awaitStatus(t, first, 0, health.Disabled.Summary(), "-> "+health.Disabled.Remedy())
+		awaitStatus(t, first, 0, health.Disabled.Summary(), "# "+health.Disabled.Remedy())
 		setOnThird("")
 		require.NoError(t, c.AwaitRelayed(ctx))
 		delete(meter.previous, third) // It has not counted its traffic in between.
@@ -83,7 +83,7 @@ func (c cluster) testStatusMatchesTraffic(t *testing.T) {
 		require.Contains(t, cluster.GetRelay().GetHealth().GetMissing()[3], "Connection refused")
 		out, err := runDoctor(t, first)
 		require.ErrorContains(t, err, "exit status 1")
-		require.Contains(t, out, "-> "+health.NoDaemon.Remedy())
+		require.Contains(t, out, "# "+health.NoDaemon.Remedy())
 		failing, err := first.Daemon.Metric(ctx, "walbridge_relay_failing")
 		require.NoError(t, err)
 		require.Equal(t, 1.0, failing)
@@ -294,7 +294,7 @@ func awaitProblem(t *testing.T, z *testbed.Zone, follower int32, reason health.R
 		}
 		return errors.Join(err, fmt.Errorf("health: %v", s.GetRelay().GetHealth()))
 	})
-	awaitStatus(t, z, 1, append(texts, "verdict FAILING", "-> "+reason.Remedy())...)
+	awaitStatus(t, z, 1, append(texts, "verdict FAILING", "# "+reason.Remedy())...)
 }
 
 // runDoctor runs `walbridge doctor` in the zone's network namespace.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/shell"
 )
 
 // WriteText writes the warnings and problems, or all findings if isVerbose is set, and then a summary.
@@ -25,12 +26,12 @@ func WriteText(w io.Writer, findings []backends.Finding, isVerbose bool) error {
 	return err
 }
 
-// FormatFinding returns a line with the finding, and a second line with its remedy if it has one.
+// FormatFinding returns a line with the finding, and a second line with its remedy as a shell comment, if it has one.
 func FormatFinding(f backends.Finding) string {
 	detail := strings.ReplaceAll(f.Detail, "\n", "\n    ")
 	text := fmt.Sprintf("%-8s %s: %s\n", f.Verdict, f.Check, detail)
 	if f.Remedy != "" {
-		text += fmt.Sprintf("         -> %s\n", f.Remedy)
+		text += fmt.Sprintf("         %s\n", shell.Comment(f.Remedy))
 	}
 	return text
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/shell"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/server/relay/cost"
@@ -121,7 +122,8 @@ func (v *statusView) addSelector(c *walbridgev1.ClientTraffic, price float64) {
 		v.add("", "not included: %s that Kafka's own replica selector avoids", formatRate(byKafka))
 	}
 	if unknown > 0 {
-		v.add("", "clients in unknown zones transfer %s -> add their subnets to walbridge.subnets", formatRate(unknown))
+		v.add("", "clients in unknown zones transfer %s", formatRate(unknown))
+		v.add("", "%s", shell.Comment("add their subnets to walbridge.subnets"))
 	}
 }
 
@@ -129,7 +131,7 @@ func (v *statusView) addSelector(c *walbridgev1.ClientTraffic, price float64) {
 // in descending order of rate.
 func (v *statusView) addDirectTopics(h *walbridgev1.RelayHealth, setCommand func(key, value string) string) {
 	topics := v.addTable("DIRECT TOPIC\tCROSS-AZ\tPER MONTH\tREASON", 0)
-	commands := v.addTable("TO SELECT\tRUN", 0)
+	commands := v.addTable("", 0)
 	for i, t := range h.GetDirectTopics() {
 		if t.GetBytesPerSecond() < minTopicRate {
 			break
@@ -145,11 +147,13 @@ func (v *statusView) addDirectTopics(h *walbridgev1.RelayHealth, setCommand func
 		topics.Add(t.GetTopic(), formatRate(t.GetBytesPerSecond()), price, t.GetCause().GetDetail())
 		v.addRemedy(topics, t.GetCause())
 		if t.GetRelayTopics() != "" {
-			commands.Add(t.GetTopic(), setCommand(cluster.TopicsKey, t.GetRelayTopics()))
+			commands.Add(shell.Comment("To relay " + t.GetTopic() + ":"))
+			commands.Add(setCommand(cluster.TopicsKey, t.GetRelayTopics()))
 		}
 	}
-	if commands.Len() > 1 {
-		commands.Footer = "each command sets the whole list; run status again before the next one"
+	const linesPerCommand = 2
+	if commands.Len() > linesPerCommand {
+		commands.Footer = shell.Comment("Each command sets the whole list, so run status again before the next one.")
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/walbridge/walbridge/internal/shell"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -37,7 +38,7 @@ func (v *statusView) addBucketRoutes(h *walbridgev1.RelayHealth, wholeCluster bo
 		}
 		v.add(notice.label, "%s", text)
 		if notice.remedy != "" {
-			v.add("", "-> %s", notice.remedy)
+			v.add("", "%s", shell.Comment(notice.remedy))
 		}
 	}
 }

@@ -23,6 +23,6 @@ func TestClusterStatusMarksUnverifiedRoutes(t *testing.T) {
 	var text strings.Builder
 	require.NoError(t, view.print(&text))
 	require.Equal(t,
-		"unverified brokers [1 3]: the savings assume a free route to the buckets; no metadata -> check the route table",
+		"unverified brokers [1 3]: the savings assume a free route to the buckets; no metadata # check the route table",
 		strings.Join(strings.Fields(text.String()), " "))
 }

@@ -29,7 +29,7 @@ func TestStatusExplainsAMisspelledZoneOnce(t *testing.T) {
 		events {reason: SELECTOR_REASON_NO_REPLICA_IN_ZONE client_id: "web" zone: "zone-a " topic: "clicks"}
 		events {reason: SELECTOR_REASON_NO_REPLICA_IN_ZONE client_id: "billing" zone: "zone_a" topic: "orders"}}}}`)
 	require.Contains(t, out, `"zone-a " clicks 1 0s ago not redirected: no replica in its zone`)
-	require.Equal(t, 1, strings.Count(out, `-> see "No replica in the zone"`))
+	require.Equal(t, 1, strings.Count(out, `# see "No replica in the zone"`))
 }
 
 func TestStatusDescribesEverySelectorReason(t *testing.T) {

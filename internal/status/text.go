@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/shell"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -73,14 +74,14 @@ func (v *statusView) addTable(header string, limit int) *console.Table {
 	return t
 }
 
-// addRemedyOnce adds a row with a remedy, unless it is empty or the same cause has been explained above. The remedy is in
-// the last column, below the reason in the table's latest row.
+// addRemedyOnce adds a row with a remedy, unless it is empty or the same cause has been explained above. The remedy is a
+// shell comment in the last column, below the reason in the table's latest row.
 func (v *statusView) addRemedyOnce(t *console.Table, cause, remedy string) {
 	if remedy == "" || slices.Contains(v.explained, cause) {
 		return
 	}
 	v.explained = append(v.explained, cause)
-	t.AddContinuation("-> " + remedy)
+	t.AddContinuation(shell.Comment(remedy))
 }
 
 func (v *statusView) print(w io.Writer) error {

@@ -66,14 +66,14 @@ func TestPrintStatus(t *testing.T) {
 			direct_topics {topic: "orders" bytes_per_second: 4e6
 			cause {reason: "policy" detail: "slow" remedy: "batch"}}}}`, []string{
 			"verdict FAILING", "avoided 49% of 8.00 MB/s", "net savings $280 per month on this broker",
-			"problem leader 2, follower 1: refused -> start it partial",
+			"problem leader 2, follower 1: refused # start it partial",
 			"the partitions that broker 2 leads are not included: refused L",
 			"2 1 0.00 MB/s 0.00 MB/s 0% FAILING refused 1 3 4.00 MB/s 0.00 MB/s 99% ok -",
-			"orders 4.00 MB/s unknown slow -> batch daemon",
+			"orders 4.00 MB/s unknown slow # batch daemon",
 		}},
 		{"actions", `relay {agent_connected: true health {
 			direct_topics {topic: "orders" bytes_per_second: 4e6 dollars_per_month: 210.2 relay_topics: "[it's,orders]"}}}`,
-			[]string{"orders 4.00 MB/s $210", "orders set walbridge.relay.topics=[it's,orders]"}},
+			[]string{"orders 4.00 MB/s $210", "# To relay orders: set walbridge.relay.topics=[it's,orders]"}},
 		{"no broker reports", `relay {health {missing {key: 2 value: "refused"}}}`,
 			[]string{"verdict UNKNOWN: no broker's agent has responded partial"}},
 		{"counters", `relay {routing_config {topics: "clicks.*"} savings {avoided_bytes: 52428800}
@@ -89,7 +89,7 @@ func TestPrintStatus(t *testing.T) {
 		{"selector", `relay {health {cross_az_price: 0.02} clients {selector_enabled: true
 			per_second {consumed_avoided: 12e6 consumed_cross_az: 3e5 unknown_zone: 1e6}}}`, []string{
 			"selector avoids 97% of 12.30 MB/s of cross-AZ consumption, $587 per month",
-			"unknown zones transfer 1.00 MB/s -> add their subnets to walbridge.subnets",
+			"unknown zones transfer 1.00 MB/s # add their subnets to walbridge.subnets",
 		}},
 		{"both selectors", `relay {health {cross_az_price: 0.02} clients {selector_enabled: true
 			per_second {consumed_avoided: 4e6 consumed_avoided_by_kafka: 3e6 consumed_cross_az: 1e6}}}`, []string{

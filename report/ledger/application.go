@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -87,12 +88,16 @@ func ApplicationName(clientID string) string {
 // plainName matches a name that needs no quotes.
 var plainName = regexp.MustCompile(`^[A-Za-z0-9._@-]+$`)
 
-// quoteIfNeeded returns an untrusted name in a form without control characters.
+// shellSyntax matches the characters with which a name could run a command, if an operator pasted it into a shell.
+var shellSyntax = regexp.MustCompile("[$`!;&|<>()']")
+
+// quoteIfNeeded returns an untrusted name in a form without control characters or shell syntax.
 func quoteIfNeeded(name string) string {
 	if plainName.MatchString(name) {
 		return name
 	}
-	return strconv.Quote(name)
+	escape := func(character string) string { return fmt.Sprintf(`\x%02x`, character) }
+	return shellSyntax.ReplaceAllStringFunc(strconv.Quote(name), escape)
 }
 
 // String returns the name to show to an operator, with the principal in parentheses. The result has no control characters.

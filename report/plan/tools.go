@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
+	"github.com/walbridge/walbridge/internal/shell"
 	"github.com/walbridge/walbridge/report/cluster"
 )
 
@@ -29,18 +30,15 @@ var (
 	electionTool = kafkaTool{script: "kafka-leader-election.sh", propertiesFlag: "--admin.config"}
 )
 
-// shellQuote returns the text as one word of a shell command.
-func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
-
 // command returns the step that calls a tool. The arguments must already be quoted for the shell.
 func (o ToolOptions) command(tool kafkaTool, arguments string) Step {
 	servers := `"$BOOTSTRAP_SERVER"`
 	if o.Bootstrap != "" {
-		servers = shellQuote(o.Bootstrap)
+		servers = shell.Quote(o.Bootstrap)
 	}
 	words := []string{tool.script, "--bootstrap-server", servers}
 	if o.Properties != "" {
-		words = append(words, tool.propertiesFlag, shellQuote(o.Properties))
+		words = append(words, tool.propertiesFlag, shell.Quote(o.Properties))
 	}
 	words = append(words, arguments)
 	return Step{Command: strings.Join(words, " ")}
@@ -53,7 +51,7 @@ func (o ToolOptions) alterAllBrokers(change string) Step {
 // Set returns the command that sets a broker property for the whole cluster. The property must be one of the agent's, because
 // Strimzi reverts a dynamic value of Kafka's own properties.
 func (o ToolOptions) Set(key, value string) Step {
-	return o.alterAllBrokers("--add-config " + shellQuote(key+"="+value))
+	return o.alterAllBrokers("--add-config " + shell.Quote(key+"="+value))
 }
 
 // Unset returns the command that removes the cluster-wide value of a broker property.
@@ -81,7 +79,7 @@ func (o ToolOptions) reorderReplicas(file string, partitions []cluster.Partition
 	}
 	encoded, _ := json.Marshal(content) // Strings and integers can always be encoded.
 	return []Step{
-		{Command: "echo " + shellQuote(string(encoded)) + " >" + file},
+		{Command: "echo " + shell.Quote(string(encoded)) + " >" + file},
 		o.command(reassignTool, "--execute --reassignment-json-file "+file),
 		o.command(electionTool, "--election-type preferred --path-to-json-file "+file),
 	}

@@ -134,6 +134,7 @@ func (t *textWriter) writeAction(action actionView) {
 	t.table(rows)
 }
 
+// writeSteps writes a block that is a valid shell script. Everything but the commands is a comment.
 func (t *textWriter) writeSteps(heading string, steps []plan.Step) {
 	t.line(heading)
 	for _, step := range steps {
@@ -143,9 +144,9 @@ func (t *textWriter) writeSteps(heading string, steps []plan.Step) {
 		case len(step.Settings) > 0:
 			// The settings stay together on one line if they fit, so that they can be copied.
 			words := append(strings.Fields(step.Prose()), strings.Join(step.Settings, " "))
-			t.fill("  ", "      ", "", words)
+			t.fill("  # ", "  #     ", "", words)
 		default:
-			t.fill("  ", "      ", "", strings.Fields(step.Prose()))
+			t.fill("  # ", "  #     ", "", strings.Fields(step.Prose()))
 		}
 	}
 }

@@ -1,0 +1,28 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/shell/shelltest"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+func TestRemediesAreShellScripts(t *testing.T) {
+	for _, name := range shelltest.HostileNames {
+		ck := &checker{}
+		ck.checkBroker(&walbridgev1.AgentStatus{IgnoredProperties: []string{"walbridge." + name}}, false)
+		require.Len(t, ck.findings, 1)
+		require.Equal(t, backends.Warning, ck.findings[0].Verdict)
+		ck.warn("other", "set "+name, "detail")
+
+		for _, finding := range ck.findings {
+			_, remedy, _ := strings.Cut(FormatFinding(finding), "\n")
+			require.NotEmpty(t, remedy)
+			require.Zero(t, shelltest.Run(t, remedy))
+		}
+	}
+}

@@ -1,0 +1,44 @@
+package status
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/internal/shell/shelltest"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/report/plan"
+)
+
+func TestRemediesAreShellScripts(t *testing.T) {
+	options := TextOptions{
+		WholeCluster: true,
+		SetCommand:   func(key, value string) string { return plan.ToolOptions{}.Set(key, value).Command },
+	}
+	remedyLine := regexp.MustCompile(`(?m)^.*REMEDY.*\n`)
+	for _, name := range shelltest.HostileNames {
+		cause := func(reason string) *walbridgev1.RelayCause {
+			return &walbridgev1.RelayCause{Reason: reason, Remedy: "REMEDY " + name}
+		}
+		topic := &walbridgev1.DirectTopic{Topic: name, BytesPerSecond: 1e6, RelayTopics: name, Cause: cause("topic")}
+		health := &walbridgev1.RelayHealth{
+			Problems:     []*walbridgev1.RelayProblem{{Cause: cause("problem")}},
+			Flows:        []*walbridgev1.RelayFlow{{Failing: true, Cause: cause("flow")}},
+			DirectTopics: []*walbridgev1.DirectTopic{topic, topic},
+			BucketRoutes: map[int32]*walbridgev1.BucketRoute{
+				1: {State: walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_NAT, Detail: "NAT", Remedy: "REMEDY " + name},
+			},
+		}
+		var out strings.Builder
+		require.NoError(t, WriteText(&out, &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{Health: health}}, options))
+
+		remedies := remedyLine.FindAllString(out.String(), -1)
+		require.Len(t, remedies, 4)
+		require.Zero(t, shelltest.Run(t, strings.Join(remedies, "")))
+
+		sections := strings.Split(out.String(), "\n\n")
+		require.Equal(t, 2, shelltest.Run(t, sections[len(sections)-1]))
+	}
+}

@@ -1,0 +1,58 @@
+package render_test
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/internal/shell/shelltest"
+	"github.com/walbridge/walbridge/report/ledger"
+	"github.com/walbridge/walbridge/report/plan"
+)
+
+// stepsBlock matches the indented lines below the heading of an action's steps or undo.
+var stepsBlock = regexp.MustCompile(`(?m)^(?:Steps|Undo):\n((?: .*\n)+)`)
+
+func TestBlocksOfStepsAreShellScripts(t *testing.T) {
+	for _, hasAgents := range []bool{false, true} {
+		e := shop()
+		e.hasAgents = hasAgents
+		names := shelltest.HostileNames
+		e.topics = nil
+		for i, name := range names {
+			e.topics = append(e.topics, exampleTopic{
+				name: "topic-" + string(rune('a'+i)), rate: 5e6,
+				producer:  exampleProducer{name: name, library: java, unkeyed: 1, compressible: 0.7},
+				consumers: []exampleConsumer{{name, java, name}, {name + "-go", franzGo, name}},
+			})
+		}
+		r := e.report(t)
+
+		commands := 0
+		for _, action := range r.Bill.Actions {
+			for _, steps := range [][]plan.Step{action.Steps, action.Undo} {
+				for _, step := range steps {
+					if step.Command != "" {
+						commands++
+					}
+				}
+			}
+		}
+		blocks := stepsBlock.FindAllStringSubmatch(rendered(t, "text", r), -1)
+		require.NotEmpty(t, blocks)
+		require.Len(t, blocks, 2*len(r.Bill.Actions))
+		calls := 0
+		for _, block := range blocks {
+			calls += shelltest.Run(t, block[1])
+		}
+		require.Equal(t, commands, calls)
+	}
+}
+
+// An interactive zsh has no comments by default, and the page shows prose without them.
+func TestNamesHaveNoShellSyntax(t *testing.T) {
+	for _, name := range shelltest.HostileNames {
+		require.NotRegexp(t, "[$`!;&|<>()'\n\r]", ledger.Application{Name: name}.String())
+	}
+}
