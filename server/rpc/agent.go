@@ -30,7 +30,7 @@ const (
 )
 
 // agentState holds what the broker's agent has last sent to [Service.ReportAgent]: its report, which is the status of the
-// backup, and its unsupported features.
+// backup, and its problems.
 type agentState struct {
 	mu sync.Mutex
 	// report is the latest report, without its retention pins. It is nil until the agent has reported.

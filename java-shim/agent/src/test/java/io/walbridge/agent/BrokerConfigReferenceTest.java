@@ -52,7 +52,6 @@ class BrokerConfigReferenceTest {
             %s
             ## Backup
 
-
             %s
             ## Pools and queues
 
