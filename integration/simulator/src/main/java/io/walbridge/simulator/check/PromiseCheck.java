@@ -59,7 +59,8 @@ public final class PromiseCheck {
         Set<Long> offsets = storedOffsets.getOrDefault(record.id(), Set.of());
         boolean isOffsetKnown = offset >= 0;
         if (isOffsetKnown ? !offsets.contains(offset) : offsets.isEmpty()) {
-            violations.addNow(Invariant.SYNC_QUORUM, "a client saw " + record + " committed at offset " + offset + ", but no quorum has it");
+            violations.addNow(Invariant.SYNC_QUORUM,
+                    "a client saw " + record + " committed at offset " + offset + ", but no quorum has it");
         } else if (isOffsetKnown) {
             promised.computeIfAbsent(record.partition(), any -> new TreeMap<>()).put(offset, record);
         }
