@@ -58,6 +58,16 @@ public final class SyncFaults {
         }
     }
 
+    /** The producers of a topic get their acknowledgements, and then pause. */
+    public record Idle(String topic) implements Outages.Outage {
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            injection.workload().pause(topic);
+            injection.hold();
+            injection.workload().resume(topic);
+        }
+    }
+
     /** Requires that the records which have been sent so far are acknowledged by the end of this step. */
     public record ExpectAcks() implements Outages.Outage {
         @Override

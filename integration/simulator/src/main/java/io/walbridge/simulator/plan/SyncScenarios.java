@@ -32,7 +32,7 @@ final class SyncScenarios {
     private SyncScenarios() {}
 
     static List<Plan> all() {
-        return List.of(noDaemon(), quickRestart(), election(), deselection(), logMove(), expiry());
+        return List.of(noDaemon(), quickRestart(), election(), deselection(), logMove(), idleLogMove(), expiry());
     }
 
     /** Returns a plan with one partition, an idempotent producer and a consumer. The topic is not selected yet. */
@@ -100,6 +100,18 @@ final class SyncScenarios {
                 .brokerProperty(Settings.SYNC_TOPICS, TOPIC)
                 .fault(Duration.ZERO, new DiskFaults.MoveLog(1, PARTITION), SECOND)
                 .fault(Duration.ZERO, new SyncFaults.ExpectAcks(), Duration.ofMillis(1500))
+                .build();
+    }
+
+    /** A log moves before its leader epoch has a record, so Kafka's history of the copy lacks that epoch when the upload begins. */
+    private static Plan idleLogMove() {
+        return newPlan("idle-log-move")
+                .logDirectories(2)
+                .brokerProperty(Settings.SYNC_TOPICS, TOPIC)
+                .fault(Duration.ZERO, new SyncFaults.Idle(TOPIC), Duration.ofSeconds(12))
+                .concurrently()
+                .fault(SECOND, new LeaderChanges.Restart(1), Duration.ZERO)
+                .fault(SECOND, new DiskFaults.MoveLog(1, PARTITION), SECOND)
                 .build();
     }
 

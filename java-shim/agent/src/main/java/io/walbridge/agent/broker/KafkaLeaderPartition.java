@@ -241,9 +241,20 @@ public final class KafkaLeaderPartition implements LeaderPartition {
         BrokerEvents.removeOnAppend(partition, listener);
     }
 
+    /**
+     * Kafka records the current epoch at the election, but a copy in another log directory has it only from its first record. If the
+     * epoch is still missing after the log end offset has been read, its first record will have that offset.
+     */
     @Override
-    @SuppressWarnings("unchecked")
     public NavigableMap<Integer, Long> epochHistory() {
+        long logEnd = logEndOffset();
+        NavigableMap<Integer, Long> history = new TreeMap<>(recordedEpochs());
+        history.putIfAbsent(leaderEpoch, logEnd);
+        return history;
+    }
+
+    @SuppressWarnings("unchecked")
+    NavigableMap<Integer, Long> recordedEpochs() {
         return HookCallException.call(() -> {
             Object cache = (Object) hooks.leaderEpochCache.invokeExact(log);
             if (hooks.isEpochCacheOptional) {

@@ -62,7 +62,7 @@ public interface LeaderPartition {
 
     void removeOnAppend(Runnable listener);
 
-    /** Returns the start offset of each leader epoch of the log, by epoch. It may be empty once {@link #isStillLeader} is false. */
+    /** Returns the start offset of each leader epoch of the log, including this one. It is valid only while {@link #isStillLeader}. */
     NavigableMap<Integer, Long> epochHistory();
 
     /** Returns the id of the log directory that holds the log, or Uuid.ZERO_UUID if it is unknown. */

@@ -20,7 +20,7 @@ class KafkaLeaderPartitionTest {
             log.getClass().getMethod("leaderEpochCache_$eq", loader.loadClass("scala.Option"))
                     .invoke(log, loader.loadClass("scala.None$").getField("MODULE$").get(null));
             var leader = new KafkaLeaderPartition(new LogHooks(loader), null, log, null, 1);
-            assertEquals(Map.of(), leader.epochHistory());
+            assertEquals(Map.of(), leader.recordedEpochs());
         }
     }
 }
