@@ -5,6 +5,7 @@ package relay_test
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -72,8 +73,15 @@ func TestSelectorClients(t *testing.T) {
 		c.startScript(t, "old-confluent", "consume.py"),
 		// This is the same library, under the name and the version that it sends without a binding.
 		c.startScript(t, "old-librdkafka", "consume.py", "client.software.name=librdkafka", "client.software.version=2.6.1"),
+		c.startGoProgram(t, "confluent-go"),
+		c.startScript(t, "confluent-js", "consume_confluent.js"),
+		// The .NET client sends this name, with the version of its librdkafka (Library.NameAndVersionConfig in its source).
+		c.startScript(t, "confluent-dotnet", "consume.py", "client.software.name=confluent-kafka-dotnet", "client.software.version=2.6.1"),
 		franzGoWithRack,
 		c.startSarama(t),
+		c.startGoProgram(t, "sarama-1.50.3"),
+		// Before version 1.47, Sarama sends the application's version as its own, so it can be redirected without a rack too.
+		c.startGoProgram(t, "sarama-1.45.2", follower.Name),
 		kafkaPythonWithRack,
 		aiokafkaWithRack,
 		kafkaJSWithRack,
@@ -157,6 +165,23 @@ func TestRackStallsOnStockKafka(t *testing.T) {
 	for _, co := range dismissed {
 		assert.LessOrEqual(t, co.records.Load(), resumedAt, "records of %s, 20 s after librdkafka resumed", co.name)
 	}
+}
+
+// TestPlatformaticParseErrorsOnStockKafka is the control for the errors that this library logs in TestSelectorClients. It cannot
+// skip tagged fields. A reassignment raises the leader epoch, and Kafka then rejects the next fetch with a tagged field that names
+// the current leader (KIP-951).
+func TestPlatformaticParseErrorsOnStockKafka(t *testing.T) {
+	c := startCluster(t, testbed.Config{Namespaces: true, Stock: true})
+	s := c.newClientsScenario(t)
+	s.remote = []*consumer{c.startScript(t, "platformatic", "consume_platformatic.js")}
+	s.awaitProgress(t)
+
+	require.NoError(t, c.Reassign(t.Context(), selectorTopic, 1, 3))
+	fixture.Eventually(t, "the library logs a parse error", func(context.Context) error {
+		log, err := os.ReadFile(filepath.Join(c.Dir, "platformatic.log"))
+		return errors.Join(err, fixture.ErrorUnless(strings.Contains(string(log), "Out of bounds"), "it has logged %q", log))
+	})
+	s.awaitProgress(t)
 }
 
 // oldestRedirected returns the name and the oldest version of each library that the selector redirects without a rack.
@@ -250,6 +275,18 @@ func (c cluster) startOldJava(t *testing.T) *consumer {
 	spec := c.clientProgram(t, "old-java", "Consume.java", selectorTopic)
 	spec.Args[slices.Index(spec.Args, "-cp")+1] = filepath.Join(libraries, "*")
 	return c.startProgram(t, "old-java", spec)
+}
+
+// startGoProgram runs a consumer that integration/harness/consumers has built.
+func (c cluster) startGoProgram(t *testing.T, name string, arguments ...string) *consumer {
+	libraries, err := artifact.Install(t.Context(), "consumers")
+	require.NoError(t, err)
+	return c.startProgram(t, name, &process.Spec{
+		Name: name,
+		Path: filepath.Join(libraries, "go", name, "consume"),
+		Args: append([]string{c.bootstrapServers(), selectorTopic}, arguments...),
+		Log:  filepath.Join(c.Dir, name+".log"),
+	})
 }
 
 func (c cluster) startSarama(t *testing.T) *consumer {

@@ -90,7 +90,7 @@ step-relay-clients: need-root ci-deps brokers install-librdkafka install-framewo
 # Client libraries during a stalled follower, a reassignment, a restart, a crash and disabling the selector, with their
 # control on stock Kafka; and the replay of a compacted topic.
 step-selector-clients: need-root ci-deps brokers install-librdkafka install-consumers install-oldjava
-	$(call go-step,./integration/relay,TestSelectorClients TestRackStallsOnStockKafka TestCompactedReplay)
+	$(call go-step,./integration/relay,TestSelectorClients TestRackStallsOnStockKafka TestPlatformaticParseErrorsOnStockKafka TestCompactedReplay)
 
 # A rolling Kafka upgrade, and a rolling installation and removal of the agent.
 step-relay-upgrade: need-root brokers

@@ -1,4 +1,4 @@
-// Like consume.py, with Sarama: consume_sarama BROKERS TOPIC
+// Like consume.py, with Sarama: consume_sarama BROKERS TOPIC [RACK]
 //
 // It is a program because Sarama takes its version from the build information, which a test binary lacks.
 package main
@@ -14,7 +14,12 @@ import (
 
 func main() {
 	brokers, topic := strings.Split(os.Args[1], ","), os.Args[2]
-	client, err := sarama.NewConsumer(brokers, sarama.NewConfig())
+	config := sarama.NewConfig()
+	if len(os.Args) > 3 {
+		config.RackID = os.Args[3]
+		config.Version = sarama.V2_6_0_0 // The default before Sarama 1.50.3 has no redirects.
+	}
+	client, err := sarama.NewConsumer(brokers, config)
 	if err != nil {
 		log.Fatal(err)
 	}

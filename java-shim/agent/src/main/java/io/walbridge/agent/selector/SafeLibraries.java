@@ -26,7 +26,7 @@ import java.util.regex.Pattern;
  */
 final class SafeLibraries {
     /** Describes the operator's entries, for the documentation and for error messages. */
-    static final String FORM = "a list of NAME or NAME:OLDEST_VERSION, such as confluent-kafka-go:2.6.1,my-service";
+    static final String FORM = "a list of NAME or NAME:OLDEST_VERSION, such as ClickHouse:25.8.1,my-service";
 
     /** The project's table of client libraries. The build copies it from report/library. */
     private static final String TABLE = "libraries.json";
