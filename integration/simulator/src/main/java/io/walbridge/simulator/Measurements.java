@@ -183,14 +183,17 @@ final class Measurements {
 
     private void printSelectorCosts() throws IOException, InterruptedException {
         System.out.printf("What the replica selector adds, simulated on Kafka %s.%n%n", kafka);
-        printRow("scenario", List.of("added p50", "added p99", "replica fetches"));
-        printRow("---", List.of("---", "---", "---"));
+        printRow("scenario", List.of("topic", "added p50", "added p99", "replica fetches"));
+        printRow("---", Collections.nCopies(4, "---"));
         for (Plan plan : SelectorScenarios.costs()) {
             SelectorCost cost = new SelectorCost(simulator.sampleSelector(plan), simulator.sampleSelector(plan.withoutSelector()));
             double fetchRatio = (double) cost.enabled().replicaFetches() / cost.disabled().replicaFetches();
-            printRow(plan.name(), List.of(String.format(Locale.ROOT, "%.1f ms", cost.addedLatency(50).toNanos() / 1e6),
-                    String.format(Locale.ROOT, "%.1f ms", cost.addedLatency(99).toNanos() / 1e6),
-                    String.format(Locale.ROOT, "%.2f times", fetchRatio)));
+            for (String topic : cost.enabled().addedLatencies().keySet()) {
+                printRow(plan.name(), List.of(topic,
+                        String.format(Locale.ROOT, "%.1f ms", cost.addedLatency(topic, 50).toNanos() / 1e6),
+                        String.format(Locale.ROOT, "%.1f ms", cost.addedLatency(topic, 99).toNanos() / 1e6),
+                        String.format(Locale.ROOT, "%.2f times", fetchRatio)));
+            }
         }
     }
 

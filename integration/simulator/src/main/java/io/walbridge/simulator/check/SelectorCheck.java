@@ -21,7 +21,9 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import java.util.TreeMap;
 
 /** Compares the consumers that the selector may redirect with the control consumer, which reads from the leaders in the same run. */
 public final class SelectorCheck {
@@ -89,9 +91,9 @@ public final class SelectorCheck {
         return new SelectorCost.Sample(addedLatencies(period), replicaFetches, remoteFetches);
     }
 
-    /** Returns, in ascending order, how much later than the control the other consumers received each record of a period. */
-    private List<Duration> addedLatencies(Interval period) {
-        List<Duration> added = new ArrayList<>();
+    /** Returns how much later than the control the other consumers received each record of a period, by topic. */
+    private Map<String, List<Duration>> addedLatencies(Interval period) {
+        Map<String, List<Duration>> byTopic = new TreeMap<>();
         for (SentRecord record : history.sent()) {
             Optional<Duration> onLeader = history.receivedAt(ConsumerSpec.CONTROL, record.id());
             if (onLeader.isEmpty() || !period.overlaps(Interval.instant(record.sentAt()))) {
@@ -99,11 +101,11 @@ public final class SelectorCheck {
             }
             for (ConsumerSpec consumer : plan.workload().consumers()) {
                 if (plan.mayRedirect(consumer.name())) {
+                    List<Duration> added = byTopic.computeIfAbsent(record.partition().topic(), topic -> new ArrayList<>());
                     history.receivedAt(consumer.name(), record.id()).ifPresent(time -> added.add(time.minus(onLeader.get())));
                 }
             }
         }
-        added.sort(Comparator.naturalOrder());
-        return added;
+        return byTopic;
     }
 }

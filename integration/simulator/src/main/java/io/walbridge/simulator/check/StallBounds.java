@@ -140,7 +140,7 @@ final class StallBounds {
             boolean isFirewalled = plan.workload().consumer(stall.client()).orElseThrow().style() == ConsumerSpec.Style.FIREWALLED;
             return isFirewalled ? move.plus(BACKOFF) : move;
         }
-        // A follower that has spent its budget of short polls learns the high watermark only when its fetch completes (ADR 36).
+        // While the high watermark is stuck, the waits of a follower's fetches grow to a long poll (ADR 36).
         return longPoll;
     }
 

@@ -37,13 +37,28 @@ public final class SelectorScenarios {
         Duration longestInterval = StorageKind.EXPRESS.duration("interval.max");
         Duration shortestInterval = StorageKind.EXPRESS.duration("interval.min");
         return List.of(
-                directCost("selector-direct-1", 1, Duration.ofSeconds(30)),
-                directCost("selector-direct-30", 30, Duration.ofSeconds(8)),
+                arrivalCost("sparse-records", ProducerSpec.Style.EVEN, Duration.ofMillis(125), 1, Duration.ofSeconds(50)),
+                arrivalCost("even-records", ProducerSpec.Style.EVEN, Duration.ofMillis(33), 1, Duration.ofSeconds(12)),
+                arrivalCost("bursty-records", ProducerSpec.Style.PIPELINED, Duration.ofMillis(300), 30, Duration.ofSeconds(20)),
                 directCost("selector-direct-500", 500, Duration.ofSeconds(2)),
-                relayedCost("selector-relayed-1", 1, longestInterval, Duration.ofSeconds(30)),
                 relayedCost("selector-relayed-30", 30, longestInterval, Duration.ofSeconds(8)),
                 relayedCost("selector-relayed-500", 500, longestInterval, Duration.ofSeconds(2)),
                 relayedCost("selector-relayed-500-short-interval", 500, shortestInterval, Duration.ofSeconds(2)));
+    }
+
+    /**
+     * A direct and a relayed topic receive groups of records with pauses. A limit on the extra fetches used to run out after some
+     * hundred records, and the consumers then waited for the next group.
+     */
+    private static Plan arrivalCost(String name, ProducerSpec.Style style, Duration pause, int maxGroupSize, Duration length) {
+        return withConsumers(selectorPlan(name), List.of("direct", "relayed"))
+                .topic("direct", false)
+                .topic("relayed", true)
+                .producer(new ProducerSpec("direct-producer", Zone.A, "direct", true, style, pause, maxGroupSize, RECORD_BYTES))
+                .producer(new ProducerSpec("relayed-producer", Zone.A, "relayed", true, style, pause, maxGroupSize, RECORD_BYTES))
+                .fault(Duration.ZERO, new SelectorFaults.PinUploadInterval(StorageKind.EXPRESS.duration("interval.max")), Duration.ofMillis(100))
+                .fault(Duration.ZERO, new SelectorFaults.MeasureCost(), length)
+                .build();
     }
 
     private static Plan directCost(String name, int rate, Duration length) {

@@ -52,14 +52,15 @@ final class ProducerClient {
                 continue;
             }
             switch (spec.style()) {
-                case PIPELINED -> sendGroup(producer);
+                case PIPELINED, EVEN -> sendGroup(producer);
                 case SYNCHRONOUS -> {
                     sendGroup(producer);
                     producer.flush();
                 }
                 case TRANSACTIONAL -> sendTransaction(producer);
             }
-            VirtualTime.sleep(Duration.ofNanos(random.nextLong(2 * spec.meanPause().toNanos())));
+            boolean isEven = spec.style() == ProducerSpec.Style.EVEN;
+            VirtualTime.sleep(isEven ? spec.meanPause() : Duration.ofNanos(random.nextLong(2 * spec.meanPause().toNanos())));
         }
         producer.flush();
     }

@@ -22,6 +22,8 @@ public record ProducerSpec(String name, Zone zone, String topic, boolean isAcksA
     public enum Style {
         /** It continues without waiting for the acknowledgements. */
         PIPELINED,
+        /** Like PIPELINED, but every pause has the mean length. */
+        EVEN,
         /** It waits for the acknowledgements. */
         SYNCHRONOUS,
         /** It commits the group as a transaction, or sometimes aborts it. */

@@ -75,6 +75,17 @@ class FetcherMonitorTest {
     }
 
     @Test
+    void aStuckHighWatermarkCostsSixExtraFetches() throws Throwable {
+        for (int fetch = 0; fetch < 100; fetch++) {
+            consumer.fetch();
+            broker.logEnd++;
+            broker.advance(Duration.ofMillis(broker.sendReplicaFetch().maxWait()));
+            broker.selector.afterFetch(new FetchResponseData());
+        }
+        assertEquals(6, broker.selector.status().getExtraFetches());
+    }
+
+    @Test
     void aResponseWithOnlyTheHighWatermarkCountsAsAnExtraFetch() throws Throwable {
         broker.sendReplicaFetch();
         broker.selector.afterFetch(FakeBroker.response(new PartitionData().setHighWatermark(95)));
