@@ -24,6 +24,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
 
 /**
@@ -37,7 +38,7 @@ import java.util.concurrent.Future;
  *
  * <p>A copy accepts MemoryRecords and FileRecords, and sends their bytes to the daemon.
  */
-public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManager, AsyncFetcher {
+public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManager {
 
     /** Caps {@link #waitedMs}. It exceeds any linger of the daemon. */
     private static final long MAX_WAITED_MS = 60_000;
@@ -101,22 +102,17 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         }
         // A section of the relay is authenticated as a whole, and is shorter once it is decrypted.
         int length = ProtoMapping.length(range);
-        ByteBuffer whole = fetchLogSegments(List.of(segment));
+        ByteBuffer whole = relay.fetch(ProtoMapping.fetchRequest(List.of(segment)));
         int available = Math.max(0, whole.remaining() - startPosition);
         return new ByteArrayInputStream(whole.array(), whole.arrayOffset() + startPosition, Math.min(length, available));
     }
 
-    /** Reads the relay's copies with one call, in which the daemon combines and hedges the bucket reads. */
+    /** Reads the relay's copies with one asynchronous call, in which the daemon combines and hedges the bucket reads. */
     @Override
-    public ByteBuffer fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
-        if (segments.stream().allMatch(ProtoMapping::isRelayed)) {
-            return relay.fetch(ProtoMapping.fetchRequest(segments));
+    public Future<ByteBuffer> fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments, Executor executor) {
+        if (!segments.stream().allMatch(ProtoMapping::isRelayed)) {
+            return RemoteWalStorageManager.super.fetchLogSegments(segments, executor);
         }
-        return RemoteWalStorageManager.super.fetchLogSegments(segments);
-    }
-
-    @Override
-    public Future<ByteBuffer> startFetch(List<RemoteWalLogSegmentMetadata> segments) {
         try {
             return relay.startFetch(ProtoMapping.fetchRequest(segments));
         } catch (RemoteStorageException e) {

@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assertions.fail;
 
 import com.google.protobuf.ByteString;
 import com.google.protobuf.UnsafeByteOperations;
@@ -28,6 +29,8 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
 
 class FetchTest extends DaemonTest {
 
@@ -50,10 +53,23 @@ class FetchTest extends DaemonTest {
                 TestRecords.list(TestRecords.inMemory(bytes), TestRecords.inMemory(new byte[] {1, 2, 3})), segments));
         assertEquals(Durability.DURABILITY_RELAY, daemon.lastHeader.getDurability());
         assertEquals(List.of(1, 2), daemon.lastHeader.getReaders(1).getIdsList());
+        Executor unused = task -> fail("the shim needs no thread for the relay's copies");
         assertEquals(ByteBuffer.allocate(SIZE + 3).put(new byte[] {1, 2, 3}).put(bytes).flip(),
-                manager.fetchLogSegments(List.of(stored.get(1), stored.get(0))));
+                manager.fetchLogSegments(List.of(stored.get(1), stored.get(0)), unused).get());
         assertArrayEquals(new byte[] {2, 3}, fetch(stored.get(1), 1, 99));
-        assertEquals(0, manager.fetchLogSegments(List.of()).remaining());
+        assertEquals(0, manager.fetchLogSegments(List.of(), unused).get().remaining());
+    }
+
+    @Test
+    void otherCopiesAreFetchedOneByOneOnTheExecutor() throws Exception {
+        var segments = Fixture.segments(2);
+        var stored = Fixture.copied(segments, manager.copyLogSegmentData(Fixture.combined(segments),
+                TestRecords.list(TestRecords.inMemory(bytes), TestRecords.inMemory(new byte[] {1, 2, 3})), segments));
+        List<Runnable> tasks = new ArrayList<>();
+        Future<ByteBuffer> batches = manager.fetchLogSegments(stored, tasks::add);
+        assertEquals(1, tasks.size());
+        tasks.get(0).run();
+        assertEquals(ByteBuffer.allocate(SIZE + 3).put(bytes).put(new byte[] {1, 2, 3}).flip(), batches.get());
     }
 
     @Test

@@ -10,8 +10,13 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMet
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.io.InputStream;
+import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Executor;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
 
 /**
  * Takes the place of GrpcRemoteWalStorageManager in the agent, which then also opens a session with a {@link DaemonClient}. It passes the
@@ -19,6 +24,10 @@ import java.util.Map;
  */
 @SuppressWarnings({"rawtypes", "unchecked"})
 public final class DaemonStorageManager extends SimulatedStorageManager {
+    /** The name of the threads that stand for the daemon's work on a read. */
+    public static final String READ_THREAD = "daemon-read";
+
+    private final ExecutorService reads = Executors.newCachedThreadPool(task -> new Thread(task, READ_THREAD));
     /** Null unless the simulation has a backup. */
     private GrpcRemoteWalStorageManager backup;
 
@@ -48,6 +57,17 @@ public final class DaemonStorageManager extends SimulatedStorageManager {
             throw new CopyDeclinedException(declinedReason);
         }
         return super.copyLogSegmentData(combined, records);
+    }
+
+    /** Like the shim, it uses no thread of the agent. */
+    @Override
+    public Future<ByteBuffer> fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments, Executor executor) {
+        return super.fetchLogSegments(segments, reads);
+    }
+
+    @Override
+    public void close() {
+        reads.shutdownNow();
     }
 
     /** The backup fetches only to verify its checkpoints, which it does on its own threads. */

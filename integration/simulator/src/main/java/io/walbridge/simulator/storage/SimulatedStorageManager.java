@@ -19,6 +19,10 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
 
 /** A RemoteWalStorageManager on the {@link ObjectStorage}. It uses raw types, because Kafka 4.3 moved the class Records. */
 @SuppressWarnings({"rawtypes", "unchecked"})
@@ -64,8 +68,15 @@ public class SimulatedStorageManager implements RemoteWalStorageManager {
 
     /** Reads all segments in the time of one request, as the daemon does by reading in parallel. */
     @Override
-    public ByteBuffer fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
-        ByteBuffer batches = RemoteWalStorageManager.super.fetchLogSegments(segments);
+    public Future<ByteBuffer> fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments, Executor executor) {
+        FutureTask<ByteBuffer> task = new FutureTask<>(() -> read(segments));
+        executor.execute(task);
+        return task;
+    }
+
+    private ByteBuffer read(List<RemoteWalLogSegmentMetadata> segments)
+            throws ExecutionException, InterruptedException, RemoteStorageException {
+        ByteBuffer batches = RemoteWalStorageManager.super.fetchLogSegments(segments, Runnable::run).get();
         if (segments.isEmpty()) {
             return batches;
         }

@@ -14,7 +14,6 @@ import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigException;
-import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -89,8 +88,8 @@ final class RelayUpload implements AutoCloseable {
         }
         RemoteWalStorageManager created = newStorage.get();
         try {
-            created.fetchLogSegments(List.of()); // Otherwise the first relayed fetch would wait for class loading.
-        } catch (RemoteStorageException | RuntimeException e) {
+            created.fetchLogSegments(List.of(), Runnable::run); // Otherwise the first relayed fetch would wait for class loading.
+        } catch (RuntimeException e) {
             LOG.debug("The warm-up call of the storage manager failed", e);
         }
         storage = created;

@@ -2,7 +2,6 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.agent.worker.Threads;
-import io.walbridge.shim.AsyncFetcher;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 
@@ -20,8 +19,8 @@ import java.util.function.Supplier;
 /**
  * Fetches segments from the storage manager, with a deadline. Thread-safe.
  *
- * <p>The shim fetches asynchronously. Another storage manager has only KIP-1176's blocking call, which runs on a separate thread that
- * can be interrupted or abandoned. It cannot run on the replica fetcher, because interrupting that thread would close its log files.
+ * <p>A storage manager that blocks, as KIP-1176's call does, runs on a thread of this class, which can be interrupted or abandoned. It
+ * cannot run on the replica fetcher, because interrupting that thread would close its log files. The shim uses none of these threads.
  */
 final class SegmentReader implements AutoCloseable {
     /** Limits the concurrent calls, including abandoned calls that have not returned. A further read fails at once. */
@@ -58,13 +57,10 @@ final class SegmentReader implements AutoCloseable {
 
     private Future<ByteBuffer> startFetch(List<RemoteWalLogSegmentMetadata> segments) {
         RemoteWalStorageManager manager = storageManager.get();
-        if (manager instanceof AsyncFetcher fetcher) {
-            return fetcher.startFetch(segments);
-        }
-        return threads.submit(() -> {
+        return manager.fetchLogSegments(segments, task -> threads.execute(() -> {
             Thread.currentThread().setContextClassLoader(manager.getClass().getClassLoader());
-            return manager.fetchLogSegments(segments);
-        });
+            task.run();
+        }));
     }
 
     /** Counts polls instead of measuring time, so that a pause of this JVM is not mistaken for a pause of the storage manager. */

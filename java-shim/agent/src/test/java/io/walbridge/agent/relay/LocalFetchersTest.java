@@ -40,8 +40,10 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Random;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Executor;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.FutureTask;
 
 /** A follower's fetchers for leader 2, which relays the topic "t". The test stands in for Kafka and for the leader. */
 @Timeout(60)
@@ -60,7 +62,11 @@ class LocalFetchersTest {
     private long now;
     private final RoutingTable routing = new RoutingTable(storage::failure, () -> { }, () -> now);
     private final RemoteWalStorageManager manager = (RemoteWalStorageManager) Proxy.newProxyInstance(getClass().getClassLoader(),
-            new Class<?>[] {RemoteWalStorageManager.class}, (proxy, method, arguments) -> readBatch());
+            new Class<?>[] {RemoteWalStorageManager.class}, (proxy, method, arguments) -> {
+                FutureTask<ByteBuffer> task = new FutureTask<>(this::readBatch);
+                ((Executor) arguments[1]).execute(task);
+                return task;
+            });
     private final SegmentReader reader = new SegmentReader(() -> manager, storage);
     /** The records that Kafka has received. */
     private final List<ByteBuffer> received = new ArrayList<>();

@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.shim.AsyncFetcher;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -17,6 +16,8 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Executor;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicLong;
 
@@ -28,9 +29,13 @@ class SegmentReaderTest {
         CountDownLatch interrupted = new CountDownLatch(1);
         var hung = (RemoteWalStorageManager) Proxy.newProxyInstance(getClass().getClassLoader(),
                 new Class<?>[] {RemoteWalStorageManager.class}, (proxy, method, arguments) -> {
-                    assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
-                    interrupted.countDown();
-                    return null;
+                    FutureTask<ByteBuffer> task = new FutureTask<>(() -> {
+                        assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
+                        interrupted.countDown();
+                        return null;
+                    });
+                    ((Executor) arguments[1]).execute(task);
+                    return task;
                 });
         FakeStorage storage = new FakeStorage();
         AtomicLong heartbeatChecks = new AtomicLong();
@@ -51,7 +56,7 @@ class SegmentReaderTest {
         Thread caller = Thread.currentThread();
         CompletableFuture<ByteBuffer> call = new CompletableFuture<>();
         var hung = (RemoteWalStorageManager) Proxy.newProxyInstance(getClass().getClassLoader(),
-                new Class<?>[] {RemoteWalStorageManager.class, AsyncFetcher.class}, (proxy, method, arguments) -> {
+                new Class<?>[] {RemoteWalStorageManager.class}, (proxy, method, arguments) -> {
                     assertEquals(caller, Thread.currentThread());
                     return call;
                 });

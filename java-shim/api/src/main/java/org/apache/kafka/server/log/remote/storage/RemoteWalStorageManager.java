@@ -9,6 +9,9 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.nio.ByteBuffer;
 import java.util.List;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
 
 /**
  * KIP-1176's counterpart of {@link RemoteStorageManager} for active (write-ahead) log segments: stores sections of the
@@ -69,15 +72,25 @@ public interface RemoteWalStorageManager extends Configurable, Closeable {
                                 int endPosition) throws RemoteStorageException;
 
     /**
-     * Reads whole sections, and returns their bytes concatenated. A follower calls it once for each Fetch response. By default
-     * it calls {@link #fetchLogSegment} for each section. An implementation can override it to combine or parallelize the reads.
-     * Not in the KIP.
+     * Starts to read whole sections, and returns without blocking. A follower calls it once for each Fetch response, on its replica
+     * fetcher thread, and cancels the future when its deadline has passed. Not in the KIP.
+     *
+     * <p>By default it calls {@link #fetchLogSegment} for each section, on the executor. An implementation can override it to combine
+     * or parallelize the reads, and needs no executor if its client is asynchronous.
      *
      * @param segments may be empty
-     * @return a writable buffer, which the caller owns
-     * @throws RemoteStorageException if any section cannot be read
+     * @param executor runs blocking work on a thread that may be interrupted
+     * @return the sections' bytes, concatenated, in a writable buffer that the caller owns. The future fails if any section cannot
+     *     be read.
+     * @throws java.util.concurrent.RejectedExecutionException if the executor has no free thread
      */
-    default ByteBuffer fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
+    default Future<ByteBuffer> fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments, Executor executor) {
+        FutureTask<ByteBuffer> task = new FutureTask<>(() -> fetchEach(segments));
+        executor.execute(task);
+        return task;
+    }
+
+    private ByteBuffer fetchEach(List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
         long total = segments.stream().mapToLong(each -> each.endFilePosition() - each.startFilePosition() + 1).sum();
         byte[] data = new byte[Math.toIntExact(total)];
         int size = 0;
