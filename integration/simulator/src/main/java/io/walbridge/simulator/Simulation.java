@@ -2,6 +2,7 @@
 package io.walbridge.simulator;
 
 import io.walbridge.simulator.check.AccountingCheck;
+import io.walbridge.simulator.check.FallbackCheck;
 import io.walbridge.simulator.check.Outcome;
 import io.walbridge.simulator.check.PromiseCheck;
 import io.walbridge.simulator.check.RelayCheck;
@@ -167,6 +168,9 @@ final class Simulation {
             checkLogsAndCounters();
         }
         relay.checkHistory(timeline.entries(), log.fallbacks());
+        if (hasAgent) {
+            new FallbackCheck(plan, traffic, log, violations).check(timeline.entries());
+        }
     }
 
     private void stopProducers() throws InterruptedException {
@@ -247,7 +251,7 @@ final class Simulation {
         promise.checkNotVacuous();
     }
 
-    private static void delete(Path directory) throws IOException {
+    static void delete(Path directory) throws IOException {
         try (Stream<Path> files = Files.walk(directory)) {
             for (Path file : files.sorted(Comparator.reverseOrder()).toList()) {
                 Files.delete(file);

@@ -36,6 +36,24 @@ public final class RelayFaults {
         }
     }
 
+    /**
+     * Marks the period in which a follower must stop using the relay, because of a concurrent fault.
+     *
+     * @param reporter the broker that must log the reason
+     * @param message a part of that log message
+     */
+    public record ExpectFallback(int follower, int reporter, String message) implements Fault {
+        @Override
+        public Impact impact() {
+            return Impact.NONE;
+        }
+
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            injection.hold();
+        }
+    }
+
     /** A broker's daemon, or its third-party equivalent, exits, hangs or gets too little CPU time. */
     public record DaemonFault(int broker, StorageHost.ProcessState state) implements Fault {
         @Override

@@ -17,11 +17,12 @@ public enum Invariant {
     ACCOUNTING("the agents' counters equal the bytes that the network and the storage carried"),
     THROTTLING("the replication quotas of leaders and followers count relayed records at their real size"),
     SAVING("without a fault, the relay carries most bytes and followers do not fall back"),
+    FALLBACK("a follower stops using the relay after each fault that docs/guides/relay.md lists, in the documented time"),
     BOUNDED_COST("during a fault of two minutes or more, the relay costs at most 10 % more than direct replication"),
     BOUNDED_STALLS("no client stalls for longer than its bound, unless it does on stock Kafka"),
     LOCAL_READS("no consumer stalls much longer than one on the leader, unless its zone's broker is frozen or unreachable"),
     HARMLESS_REDIRECTS("no redirect makes a consumer stall for 5 s longer than with Kafka's RackAwareReplicaSelector"),
-    SELECTOR_COST("without a fault, consumers read in their zone, at most 6 ms later, and replica fetches at most double"),
+    SELECTOR_COST("without a fault, consumers read in their zone, at most 6 ms later at p50 and 25 ms at p99, with at most 2.5 times the fetches"),
     FULL_ISR("only a broker's or the network's fault shrinks the ISR, unless it shrinks on stock Kafka"),
     BOUNDED_LOSS("a planned leader change loses no more acks=1 records than on stock Kafka"),
     RECOVERY("replicas and clients catch up after the faults, unless they do not on stock Kafka");

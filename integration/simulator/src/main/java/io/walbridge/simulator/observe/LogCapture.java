@@ -26,7 +26,7 @@ public final class LogCapture extends Handler {
 
     private final StringBuilder text = new StringBuilder();
     private final List<Entry> isrShrinks = new ArrayList<>();
-    private final List<Entry> fallbacks = new ArrayList<>();
+    private final List<Entry> agentMessages = new ArrayList<>();
     private final Violations violations;
 
     public record Entry(Duration time, String host, String message) {
@@ -66,8 +66,8 @@ public final class LogCapture extends Handler {
             violations.add(Invariant.NO_CRASH, entry + (record.getThrown() == null ? "" : ": " + record.getThrown()));
         } else if (message.contains("Shrinking ISR")) {
             isrShrinks.add(entry);
-        } else if (isFromAgent && message.startsWith("Falling back")) {
-            fallbacks.add(entry);
+        } else if (isFromAgent) {
+            agentMessages.add(entry);
         }
     }
 
@@ -95,9 +95,13 @@ public final class LogCapture extends Handler {
         return List.copyOf(isrShrinks);
     }
 
+    public List<Entry> agentMessages() {
+        return List.copyOf(agentMessages);
+    }
+
     /** Returns the starts of the followers' cooldowns. */
     public List<Entry> fallbacks() {
-        return List.copyOf(fallbacks);
+        return agentMessages.stream().filter(entry -> entry.message.startsWith("Falling back")).toList();
     }
 
     @Override

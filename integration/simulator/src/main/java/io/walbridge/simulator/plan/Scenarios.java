@@ -7,6 +7,7 @@ import io.walbridge.simulator.fault.ConfigFaults;
 import io.walbridge.simulator.fault.DiskFaults;
 import io.walbridge.simulator.fault.LeaderChanges;
 import io.walbridge.simulator.fault.RelayFaults;
+import io.walbridge.simulator.storage.DaemonStorageManager;
 import io.walbridge.simulator.storage.StorageKind;
 import io.walbridge.simulator.workload.ProducerSpec;
 import org.apache.kafka.common.TopicPartition;
@@ -26,6 +27,7 @@ final class Scenarios {
         List<Plan> plans = new ArrayList<>(List.of(segmentBytes(), blockedThread(), blockedReader(), smallSegments(),
                 abortedResponse(), disks(), throttles()));
         plans.addAll(RelayScenarios.all());
+        plans.addAll(FallbackScenarios.all());
         plans.addAll(SelectorScenarios.all());
         return plans;
     }
@@ -55,12 +57,12 @@ final class Scenarios {
                 .build();
     }
 
-    /** A follower's thread blocks during a bucket read. Its fetcher waited for 2 s, whatever the latency target. */
+    /** A follower's bucket read blocks, although its daemon sends heartbeats. Its fetcher waited for 2 s, whatever the latency target. */
     private static Plan blockedReader() {
         return new PlanBuilder("blocked-reader", StorageKind.EXPRESS)
                 .topic(TOPIC, true)
                 .producer(new ProducerSpec("producer", Zone.A, TOPIC, true, ProducerSpec.Style.SYNCHRONOUS, Duration.ofMillis(100), 1, 1000))
-                .fault(Duration.ZERO, new RelayFaults.SuspendAgentThread(2, "walbridge-relay-fetch", 0), Duration.ofSeconds(4))
+                .fault(Duration.ZERO, new RelayFaults.SuspendAgentThread(2, DaemonStorageManager.READ_THREAD, 0), Duration.ofSeconds(4))
                 .build();
     }
 
