@@ -190,9 +190,9 @@ format: generators ## format the Go, Java and protobuf sources
 	@tools/mvn -q spotless:apply
 	@buf format -w
 
-bench: build ## measure against a baseline [ONLY=relay|stall|daemon|clients|gcs|core|restore] [QUICK=1] [OUTPUT=json]
-	@$(if $(filter-out relay stall clients restore,$(ONLY)),,$(MAKE) -s agent >&2 && $(HARNESS)/kafka/install $(lastword $(KAFKAS)) >&2)
-	@$(if $(filter-out relay daemon,$(ONLY)),,$(MAKE) -s bin/walbridge-x5)
+bench: build ## measure against a baseline [ONLY=relay|cpu|stall|daemon|clients|gcs|core] [QUICK=1] [OUTPUT=json]
+	@$(if $(filter-out relay cpu stall clients,$(ONLY)),,$(MAKE) -s agent >&2 && $(HARNESS)/kafka/install $(lastword $(KAFKAS)) >&2)
+	@$(if $(filter-out daemon,$(ONLY)),,$(MAKE) -s bin/walbridge-x5)
 	@$(if $(filter-out clients,$(ONLY)),,bench/clients/install $(lastword $(KAFKAS)) >&2)
 	@go build -o bin/bench ./bench
 	@bin/bench $(if $(ONLY),-only $(ONLY)) $(if $(QUICK),-quick) $(if $(OUTPUT),-output $(OUTPUT))

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/bench/clients"
@@ -22,8 +21,6 @@ const (
 	// throughputWindow is the duration of a throughput workload on stock Kafka.
 	throughputWindow = 2 * time.Second
 	stepTimeout      = 2 * time.Minute
-	// smallTopic is the direct topic of the small requests.
-	smallTopic = "small"
 )
 
 var partitionCounts = []int{1, 12}
@@ -56,13 +53,11 @@ func clientsGroup(t *trial) []Row {
 			c.createTopic(t, latencyTopic(n), n, nil)
 			c.createTopic(t, throughputTopic(n), n, nil)
 		}
-		c.createTopic(t, smallTopic, bulkPartitions, nil)
 		drivers, err := clients.Start(t.tempDir(""), c.Cluster.Addresses())
 		require.NoError(t, err)
 		t.stopWith(drivers.Close)
 		cc := clientCluster{c, drivers}
 		m.warmUp(t, append(c.brokerPIDs(), drivers.JVM()), time.Minute, func() {
-			c.runSmallRequests(t)
 			t.scope(func(t *trial) {
 				c.startBulk(t, neighborRate)
 				for _, s := range slices.Concat(saturating, paced) {
@@ -72,7 +67,7 @@ func clientsGroup(t *trial) []Row {
 		})
 		return cc
 	}
-	relay, stock := start(startWalbridge(t, m, false)), start(startStock(t, m))
+	relay, stock := start(startWalbridge(t, m, walbridgeOptions{})), start(startStock(t, m))
 
 	for _, s := range saturating {
 		megabytes := stock.runStep(t, s)[0] * throughputWindow.Seconds()
@@ -82,7 +77,7 @@ func clientsGroup(t *trial) []Row {
 	lowest := slices.MinFunc(rates, func(a, b Row) int { return cmp.Compare(a.Value/a.Baseline, b.Value/b.Baseline) })
 	lowest.Name, lowest.Note = "clients.max_throughput", lowest.Name+"; "+lowest.Note
 
-	rows := append([]Row{lowest}, smallRequestRows(t, relay.cluster, stock.cluster)...)
+	rows := []Row{lowest}
 
 	m.deprioritizeCompilers(t)
 	added := compareSteps(t, relay, stock, paced, "ms")
@@ -92,79 +87,14 @@ func clientsGroup(t *trial) []Row {
 	rows = append(rows, slowest.minusBaseline())
 
 	require.NoError(t, relay.Relay(t.ctx, false))
-	rows = append(rows, accountingCPU(t, relay.cluster, stock.cluster))
 
 	// A fetcher with many partitions requests the high watermark less often, so the latency is measured with few topics.
-	relay.deleteTopics(t, smallTopic)
 	for _, n := range partitionCounts {
 		relay.deleteTopics(t, latencyTopic(n), throughputTopic(n))
 	}
 	rows = append(rows, relay.selectorLatency(t))
 	rows = append(rows, relay.selectorCPU(t))
 	return m.labelWarmUp(rows)
-}
-
-// smallRequestRows compares the throughput of small requests to a direct topic. The row with the relay disabled shows how
-// much of a loss is due to the rest of the agent.
-//
-// No topic is selected meanwhile. Relayed partitions leave the direct fetchers, which would make each fetch cheaper than on
-// the stock cluster.
-func smallRequestRows(t *trial, relay, stock *cluster) []Row {
-	relay.selectTopics(t, "no-such-topic")
-	defer relay.selectTopics(t, relayedTopics)
-	require.NoError(t, relay.AwaitDirect(t.ctx))
-	enabled := func() window {
-		require.NoError(t, relay.SetRelay(t.ctx, true))
-		return relay.runSmallRequests(t)
-	}
-	disabled := func() window {
-		require.NoError(t, relay.SetRelay(t.ctx, false))
-		return relay.runSmallRequests(t)
-	}
-	onStock := func() window { return stock.runSmallRequests(t) }
-	windows := alternate(7, []func() window{enabled, onStock, disabled}, func(run func() window) window { return run() })
-	requestRate := func(w window) float64 { return float64(len(w.acks[smallTopic].latencies)) / w.seconds }
-	return []Row{
-		compareWindows("clients.small_requests", "requests/s", windows[0], windows[1], requestRate),
-		compareWindows("clients.small_requests/relay-disabled", "requests/s", windows[2], windows[1], requestRate),
-	}
-}
-
-// runSmallRequests sends single records of 1 KB with acks=all as fast as possible, to a topic with one consumer.
-func (c *cluster) runSmallRequests(t *trial) (w window) {
-	t.scope(func(t *trial) {
-		c.startConsumer(t, smallTopic)
-		p := c.startProducer(t, &producer{topic: smallTopic, partitions: bulkPartitions, batch: recordBatch(1), acksMode: kgo.AllISRAcks()})
-		t.sleep(time.Second / 2)
-		w = c.observe(t, []*producer{p}, func() { t.sleep(throughputWindow) })
-	})
-	return w
-}
-
-// startConsumer reads and discards the new records of the topics until the trial ends.
-func (c *cluster) startConsumer(t *trial, topics ...string) {
-	client, err := kgo.NewClient(append(c.Client(), kgo.ConsumeTopics(topics...), kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd()))...)
-	require.NoError(t, err)
-	t.stopWith(client.Close)
-	t.background(func(running context.Context) error {
-		for running.Err() == nil {
-			client.PollFetches(running)
-		}
-		return nil
-	})
-}
-
-// accountingCPU compares the CPU time per produced GB of brokers whose relay is disabled with that of stock brokers.
-func accountingCPU(t *trial, counting, stock *cluster) (row Row) {
-	t.scope(func(t *trial) {
-		counting.startConsumer(t, bulkTopic, probeTopic)
-		stock.startConsumer(t, bulkTopic, probeTopic)
-		ours, theirs := interleave(3, counting, stock, func(c *cluster) window { return c.runLoad(t, relayRate, 1, 4*time.Second) })
-		perGB := func(w window) float64 { return w.brokerCPU.Seconds() / (w.rate() * w.seconds) * 1e9 }
-		row = compareWindows("clients.accounting_cpu", "CPU-s/GB", ours, theirs, perGB)
-		row.Note = "with one consumer"
-	})
-	return row
 }
 
 func latencyTopic(partitions int) string    { return fmt.Sprintf("latency-%d", partitions) }

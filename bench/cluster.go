@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -45,30 +44,21 @@ func startStock(t *trial, m *machine) *cluster {
 	return startCluster(t, m, testbed.Config{Stock: true, NoProxies: true})
 }
 
-// startStockWithTLS starts a cluster without Walbridge whose brokers replicate over TLS. Its clients use plaintext.
-func startStockWithTLS(t *trial, m *machine) *cluster {
-	ca := testca.New(t)
-	certificate := ca.Issue(t, "broker", "127.0.1.1", "127.0.2.1", "127.0.3.1")
-	c := startCluster(t, m, testbed.Config{Stock: true, NoProxies: true, Prepare: func(z *testbed.Zone) error {
-		maps.Copy(z.Broker.Properties, map[string]string{
-			"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,BROKERS:SSL",
-			"ssl.keystore.type":              "PEM",
-			"ssl.keystore.key":               string(certificate.KeyPEM),
-			"ssl.keystore.certificate.chain": string(certificate.CertPEM),
-			"ssl.truststore.type":            "PEM",
-			"ssl.truststore.certificates":    string(ca.CertPEM),
-		})
-		return nil
-	}})
-	c.name = "stock TLS"
-	return c
+type walbridgeOptions struct {
+	// countsCrossAZ adds a user-space proxy to every fetch.
+	countsCrossAZ bool
+	// latencyTarget, if set, is the daemons' relay.latency_target.
+	latencyTarget string
 }
 
-// startWalbridge starts a cluster with the relay enabled, and fake S3 Express buckets over HTTPS. Counting cross-AZ bytes
-// adds a user-space proxy to every fetch.
-func startWalbridge(t *trial, m *machine, countsCrossAZ bool) *cluster {
+// startWalbridge starts a cluster with the relay enabled, and fake S3 Express buckets over HTTPS.
+func startWalbridge(t *trial, m *machine, options walbridgeOptions) *cluster {
 	certificate := testca.New(t).Issue(t, "buckets", "127.0.0.1")
-	return startCluster(t, m, testbed.Config{Latency: latency.Express, HTTPS: &certificate, NoProxies: !countsCrossAZ})
+	cfg := testbed.Config{Latency: latency.Express, HTTPS: &certificate, NoProxies: !options.countsCrossAZ}
+	if options.latencyTarget != "" {
+		cfg.Relay = map[string]string{"latency_target": options.latencyTarget}
+	}
+	return startCluster(t, m, cfg)
 }
 
 func startCluster(t *trial, m *machine, cfg testbed.Config) *cluster {
@@ -116,11 +106,6 @@ func (c *cluster) deleteTopics(t *trial, names ...string) {
 	require.NoError(t, errors.Join(err, responses.Error()))
 }
 
-// selectTopics replaces the comma-separated list of relayed topics.
-func (c *cluster) selectTopics(t *trial, topics string) {
-	require.NoError(t, kafka.Configure(t.ctx, c.Admin(), []kadm.AlterConfig{kafka.Setting("walbridge.relay.topics", topics)}))
-}
-
 // enableRelay returns when both followers fetch through the relay.
 func (c *cluster) enableRelay(t *trial) {
 	require.NoError(t, c.SetRelay(t.ctx, true))
@@ -136,13 +121,6 @@ func (c *cluster) enableRelay(t *trial) {
 		}
 		return err
 	}))
-}
-
-// replaceStorage is [testbed.Testbed.ReplaceStorage] without a fallback. The brokers stay warm.
-func (c *cluster) replaceStorage(t *trial, profile latency.Profile, binary string) {
-	require.NoError(t, c.Relay(t.ctx, false))
-	require.NoError(t, c.ReplaceStorage(t.ctx, profile, binary))
-	c.enableRelay(t)
 }
 
 // brokerPIDs returns the process ids of the brokers.

@@ -30,6 +30,9 @@ import (
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
+// timeScale is the factor by which a time-scaled run is slower. The Makefile builds the daemon for it.
+const timeScale = 5
+
 // daemonGroup measures the daemons of a leader and its followers over HTTPS. Package scale replaces the brokers.
 func daemonGroup(t *trial) []Row {
 	const pause = 500 * time.Millisecond

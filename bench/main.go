@@ -22,7 +22,7 @@ type group struct {
 
 var groups = []group{
 	{"relay", relayGroup}, {"daemon", daemonGroup}, {"clients", clientsGroup}, {"gcs", gcsGroup}, {"core", coreGroup},
-	{"stall", stallGroup},
+	{"stall", stallGroup}, {"cpu", cpuGroup},
 }
 
 const resultsFile = "bench/results.json"
@@ -77,7 +77,7 @@ func run(ctx context.Context, only, output string) error {
 		rows, err := runTrial(ctx, g.run)
 		logf("%s took %v", g.name, time.Since(start).Round(time.Second))
 		if err == nil && !quick {
-			err = storeGroup(resultsFile, g.name, rows)
+			err = storeRows(resultsFile, rows)
 		}
 		if all = append(all, rows...); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", g.name, err))

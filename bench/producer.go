@@ -24,7 +24,7 @@ type producer struct {
 	topic      string
 	partitions int
 	batch      []byte
-	// interval is the time between two requests. With zero, each connection sends as fast as it can.
+	// interval is the time between two requests.
 	interval time.Duration
 	acksMode kgo.Acks
 
@@ -65,7 +65,7 @@ func (c *cluster) startProducer(t *trial, p *producer) *producer {
 		t.background(func(running context.Context) error {
 			for i := first; ; i += connections {
 				wait := time.Until(start.Add(time.Duration(i) * p.interval))
-				if p.interval > 0 && wait < -maxBacklog { // Lower the rate instead of sending a burst.
+				if wait < -maxBacklog { // Lower the rate instead of sending a burst.
 					continue
 				}
 				select {

@@ -15,11 +15,14 @@ import (
 	"time"
 )
 
-// Row is one result. Its name starts with that of its group.
+// Row is one result. Its name starts with its subject and a dot. Only one group measures each subject.
 type Row struct {
 	Name  string  `json:"name"`
 	Unit  string  `json:"unit"`
 	Value float64 `json:"value"`
+	// Simulated is set for a result in virtual time, in which computation takes no time. Otherwise real processes ran on this
+	// machine. The buckets are fakes in both cases.
+	Simulated bool `json:"simulated"`
 	// Baseline is the same quantity without Walbridge, or zero if there is none.
 	Baseline float64 `json:"baseline,omitzero"`
 	// Spread and BaselineSpread are the ranges of the rounds behind Value and Baseline. They are zero without several rounds.
@@ -84,7 +87,7 @@ var writers = map[string]func(io.Writer, []Row) error{"table": writeTable, "json
 
 func writeTable(w io.Writer, rows []Row) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NAME\tVALUE\tUNIT\tBASELINE\tRATIO\tBUSY\tNOTE")
+	fmt.Fprintln(t, "NAME\tVALUE\tUNIT\tBASELINE\tRATIO\tSIMULATED\tBUSY\tNOTE")
 	for _, r := range rows {
 		baseline, busy := "-\t-", fmt.Sprintf("%.0f%%", 100*r.Busy)
 		if r.Baseline != 0 {
@@ -93,11 +96,15 @@ func writeTable(w io.Writer, rows []Row) error {
 		if r.Busy > maxBusy {
 			busy += " (no headroom)"
 		}
+		simulated := "no"
+		if r.Simulated {
+			simulated, busy = "yes", "-"
+		}
 		note := r.Note
 		if r.UnfinishedWarmUp > 0 {
 			note = fmt.Sprintf("[warm-up unfinished: JIT at %.2f cores] %s", r.UnfinishedWarmUp, note)
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", r.Name, formatValue(r.Value, r.Spread), r.Unit, baseline, busy, note)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Name, formatValue(r.Value, r.Spread), r.Unit, baseline, simulated, busy, note)
 	}
 	return t.Flush()
 }
@@ -108,8 +115,13 @@ func writeJSON(w io.Writer, rows []Row) error {
 	return encoder.Encode(rows)
 }
 
-// storeGroup replaces all rows of a group in a results file, which need not exist.
-func storeGroup(path, group string, rows []Row) error {
+func (r Row) subject() string {
+	subject, _, _ := strings.Cut(r.Name, ".")
+	return subject
+}
+
+// storeRows adds rows to a results file, which need not exist. It removes all earlier rows about their subjects.
+func storeRows(path string, rows []Row) error {
 	var all []Row
 	stored, err := os.ReadFile(path)
 	if err == nil {
@@ -118,7 +130,9 @@ func storeGroup(path, group string, rows []Row) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	all = slices.DeleteFunc(all, func(r Row) bool { return strings.HasPrefix(r.Name, group+".") })
+	for _, r := range rows {
+		all = slices.DeleteFunc(all, func(old Row) bool { return old.subject() == r.subject() })
+	}
 	for _, r := range rows {
 		r.Date = time.Now().UTC().Format(time.DateOnly)
 		all = append(all, r)

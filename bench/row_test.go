@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestStoreGroupReplacesOnlyItsRows(t *testing.T) {
+func TestStoreRowsReplacesOnlyTheirSubjects(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "results.json")
-	require.NoError(t, storeGroup(path, "relay", []Row{{Name: "relay.removed"}, {Name: "relay.cpu", Value: 1}}))
-	require.NoError(t, storeGroup(path, "core", []Row{{Name: "core.copy_throughput", Value: 2}}))
-	require.NoError(t, storeGroup(path, "relay", []Row{{Name: "relay.cpu", Value: 3}}))
+	require.NoError(t, storeRows(path, []Row{{Name: "relay.removed"}, {Name: "relay.cpu", Value: 1}}))
+	require.NoError(t, storeRows(path, []Row{{Name: "core.copy_throughput", Value: 2}}))
+	require.NoError(t, storeRows(path, []Row{{Name: "relay.cpu", Value: 3}}))
 	stored, err := os.ReadFile(path)
 	require.NoError(t, err)
 	var rows []Row
@@ -40,5 +40,5 @@ func TestTableShowsSpreadAndUnfinishedWarmUp(t *testing.T) {
 	require.NoError(t, writeTable(&table, append(cold.labelWarmUp([]Row{row}), row.minusBaseline())))
 	lines := strings.Split(table.String(), "\n")
 	require.Regexp(t, `20 \(10 to 30\) +s +5 \(4 to 6\) +4 .*warm-up unfinished: JIT at 0.50 cores`, lines[1])
-	require.Regexp(t, `15 \(5 to 25\) +s +- +- +0% *$`, lines[2])
+	require.Regexp(t, `15 \(5 to 25\) +s +- +- +no +0% *$`, lines[2])
 }

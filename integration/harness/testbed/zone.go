@@ -73,19 +73,6 @@ func (t *Testbed) startBucket(index int) (*s3test.Server, error) {
 	return s3test.Start(options)
 }
 
-// ReplaceStorage replaces the daemons and the fake buckets, while the brokers keep running. binary is
-// [daemon.Config.Binary].
-func (t *Testbed) ReplaceStorage(ctx context.Context, profile latency.Profile, binary string) error {
-	for _, z := range t.Zones {
-		z.Daemon.Close()
-	}
-	for _, bucket := range t.Buckets {
-		bucket.Close()
-	}
-	t.Buckets, t.cfg.Latency = nil, profile
-	return t.startDaemons(ctx, binary)
-}
-
 // startDaemons starts the buckets and the daemons.
 func (t *Testbed) startDaemons(ctx context.Context, binary string) error {
 	cfg := daemon.Config{Binary: binary, ClusterID: t.Cluster.ID, ZonesDir: t.cfg.ZonesDir, URLs: t.cfg.Buckets, Env: t.cfg.Env}

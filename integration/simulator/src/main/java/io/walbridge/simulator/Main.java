@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.simulator;
 
+import com.fasterxml.jackson.databind.ObjectMapper;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.simulator.plan.Plan;
 import io.walbridge.simulator.plan.PlanSelection;
@@ -32,6 +33,10 @@ public final class Main implements Callable<Integer> {
     @Option(names = "--measure", split = ",", paramLabel = "TABLE",
             description = "Print the documentation's tables instead: stalls, loss (the acks=1 loss windows) or selector.")
     private List<Measurements.Table> tables;
+
+    @Option(names = "--benchmark", paramLabel = "FILE",
+            description = "Measure the loads in a JSON file instead, and print one JSON object for each. make bench uses it.")
+    private Path benchmarkFile;
 
     @Option(names = "--stock", description = "Run without Walbridge, to find out whether a violation is Kafka's own.")
     private boolean isStock;
@@ -73,6 +78,13 @@ public final class Main implements Callable<Integer> {
         Watchdog.start();
         if (traceFile != null) {
             Scheduler.logTraceTo(new PrintStream(traceFile.toFile()));
+        }
+        if (benchmarkFile != null) {
+            ObjectMapper json = new ObjectMapper();
+            for (Benchmark.Load load : json.readValue(benchmarkFile.toFile(), Benchmark.Load[].class)) {
+                System.out.println(json.writeValueAsString(new Benchmark(load).run(scratch)));
+            }
+            return 0;
         }
         Simulator simulator = new Simulator(scratch, isVerbose);
         if (tables != null) {

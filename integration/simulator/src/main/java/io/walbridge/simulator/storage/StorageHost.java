@@ -54,6 +54,8 @@ public final class StorageHost {
     private DaemonPolicy policy;
     /** The upload interval that replaces those of the policy, or null. */
     private Duration pinnedInterval;
+    /** The object size that replaces those of the policy, or 0. */
+    private int pinnedObjectBytes;
     /** The number of faults that keep the traffic near the break-even rate. Faults can overlap. */
     private int breakEvenFaults;
     /** The reasons of the faults that suspend the relay. */
@@ -108,6 +110,11 @@ public final class StorageHost {
         changes.release();
     }
 
+    /** Makes the daemon request this object size from now on. */
+    public void pinObjectBytes(int bytes) {
+        pinnedObjectBytes = bytes;
+    }
+
     /** Begins or ends a period in which the daemon declines uploads at random. */
     public void setNearBreakEven(boolean begins) {
         breakEvenFaults += begins ? 1 : -1;
@@ -158,6 +165,9 @@ public final class StorageHost {
         SessionResponse.Builder heartbeat = policy().pacing().toBuilder();
         if (pinnedInterval != null) {
             heartbeat.setUploadIntervalMicros((int) TimeUnit.MICROSECONDS.convert(pinnedInterval));
+        }
+        if (pinnedObjectBytes > 0) {
+            heartbeat.setObjectBytes(pinnedObjectBytes);
         }
         boolean isOnlyBypassed = outage().isEmpty() && policy().isBypassed();
         return heartbeat.setInlineReason(isOnlyBypassed ? DaemonConstants.BELOW_MIN_SIZE : outage()).build();
