@@ -41,15 +41,14 @@ func startGCS(t *trial) (address string) {
 	return lines.Text()
 }
 
-// articleLatency takes as long to create, finalize and close an object as the Rapid Storage article measured. An append
-// follows our own model, whose latency grows with the size.
-var articleLatency = gcstest.Latency{
-	Create: 40 * time.Millisecond, Finalize: 40 * time.Millisecond, Close: 5 * time.Millisecond, Append: latency.Rapid.Put,
-}
-
-// serveGCS runs a fake that discards all data. It prints the fake's address, and returns when standard input is closed.
+// serveGCS runs a fake that discards all data. Creating, finalizing and closing an object take as long as in the article.
+// An append follows our own model, whose latency grows with the size. serveGCS prints the fake's address, and returns when
+// standard input is closed.
 func serveGCS(t *trial) struct{} {
-	server, err := gcstest.Start(gcstest.Options{Zonal: []string{gcsBucket}, Discard: true, Latency: articleLatency})
+	server, err := gcstest.Start(gcstest.Options{Zonal: []string{gcsBucket}, Discard: true, Latency: gcstest.Latency{
+		Create: 40 * time.Millisecond, Finalize: 40 * time.Millisecond, Close: 5 * time.Millisecond,
+		Append: latency.Rapid.Put,
+	}})
 	require.NoError(t, err)
 	t.stopWith(server.Stop)
 	fmt.Println(server.Address())

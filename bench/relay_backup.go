@@ -71,7 +71,8 @@ func syncAckRows(t *trial, mode gcs.Mode, suffix string) (rows []Row) {
 // startBackup starts one broker, whose daemon has three buckets of the given mode.
 func startBackup(t *trial, mode gcs.Mode) *testbed.Testbed {
 	buckets := []string{"zone-a", "zone-b", "zone-c"}
-	options := gcstest.Options{Latency: articleLatency, Zonal: buckets}
+	options := gcstest.Options{Latency: gcstest.Rapid, Zonal: buckets}
+	options.Latency.Finalize = 40 * time.Millisecond // As in serveGCS. Only a write without a pre-warmed writer waits for it.
 	if mode == gcs.Regional {
 		options.Zonal, options.Regional = nil, buckets
 	}
