@@ -73,6 +73,7 @@ func startBackup(t *trial, mode gcs.Mode) *testbed.Testbed {
 	buckets := []string{"zone-a", "zone-b", "zone-c"}
 	options := gcstest.Options{Latency: gcstest.Rapid, Zonal: buckets}
 	options.Latency.Finalize = 40 * time.Millisecond // As in serveGCS. Only a write without a pre-warmed writer waits for it.
+	options.Latency.List = options.Latency.Open      // Each ack waits for the fence's listing, which is a metadata lookup too.
 	if mode == gcs.Regional {
 		options.Zonal, options.Regional = nil, buckets
 	}

@@ -52,6 +52,9 @@ func simulatedRows(t *trial) []Row {
 	add := func(s simulation, expectedRate float64, target time.Duration) *simulation {
 		plan := uploadPlan(s.Partitions, expectedRate, target)
 		s.IntervalMicros, s.ObjectBytes = plan.Interval.Microseconds(), plan.ObjectSize
+		if s.Producer == nil {
+			s.Producer = map[string]string{}
+		}
 		all = append(all, &s)
 		return &s
 	}

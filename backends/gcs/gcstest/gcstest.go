@@ -51,6 +51,8 @@ type Latency struct {
 	Create, Finalize, Close time.Duration
 	// Open is the authorization and metadata lookup of a read stream. A stream with a valid read handle skips it.
 	Open time.Duration
+	// List is the latency of one page of a listing.
+	List time.Duration
 	// Append is the latency of a flush, and Read that of a range.
 	Append, Read latency.Model
 }

@@ -100,6 +100,7 @@ const maxPage = 100
 
 // listObjects uses the last name of a page as its token.
 func (s *Server) listObjects(ctx context.Context, req message) (message, error) {
+	pause(ctx, s.opts.Latency.List)
 	resp := newMessage("ListObjectsResponse")
 	err := s.call(ctx, List, "", func() error {
 		b, err := s.find(req.string("parent"))
