@@ -38,7 +38,7 @@ public final class SelectorScenarios {
         Duration shortestInterval = StorageKind.EXPRESS.duration("interval.min");
         return List.of(
                 arrivalCost("sparse-records", ProducerSpec.Style.EVEN, Duration.ofMillis(125), 1, Duration.ofSeconds(50)),
-                arrivalCost("even-records", ProducerSpec.Style.EVEN, Duration.ofMillis(33), 1, Duration.ofSeconds(12)),
+                evenRecords(),
                 arrivalCost("bursty-records", ProducerSpec.Style.PIPELINED, Duration.ofMillis(300), 30, Duration.ofSeconds(20)),
                 directCost("selector-direct-500", 500, Duration.ofSeconds(2)),
                 relayedCost("selector-relayed-30", 30, longestInterval, Duration.ofSeconds(8)),
@@ -58,6 +58,15 @@ public final class SelectorScenarios {
                 .producer(new ProducerSpec("relayed-producer", Zone.A, "relayed", true, style, pause, maxGroupSize, RECORD_BYTES))
                 .fault(Duration.ZERO, new SelectorFaults.PinUploadInterval(StorageKind.EXPRESS.duration("interval.max")), Duration.ofMillis(100))
                 .fault(Duration.ZERO, new SelectorFaults.MeasureCost(), length)
+                .build();
+    }
+
+    /** It has no relayed topic, because a direct fetcher polls more often while its relayed twin is busy. */
+    private static Plan evenRecords() {
+        return withConsumers(selectorPlan("even-records"), List.of(TOPIC))
+                .topic(TOPIC, false)
+                .producer(new ProducerSpec("producer", Zone.A, TOPIC, true, ProducerSpec.Style.EVEN, Duration.ofMillis(33), 1, RECORD_BYTES))
+                .fault(Duration.ZERO, new SelectorFaults.MeasureCost(), Duration.ofSeconds(15))
                 .build();
     }
 
