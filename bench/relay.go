@@ -27,8 +27,8 @@ func relayGroup(t *trial) []Row {
 	return slices.Concat(rows, backupRows(t))
 }
 
-// countedRows returns the cost and the work of uploads on real brokers. The uploads have the size that they have with default
-// settings at 10 MB/s, but are half as frequent, and have longer timeouts. That leaves two slow cores some headroom.
+// countedRows returns the cost and the work of uploads on real brokers. The high latency target gives fewer than 30 uploads per
+// second and long timeouts, so that two slow cores do not fall back.
 func countedRows(t *trial) []Row {
 	const rate = 5e6
 	c := startWalbridge(t, &machine{jvmOptions: []string{clients.OnlyC1}}, walbridgeOptions{countsCrossAZ: true, latencyTarget: "100ms"})
