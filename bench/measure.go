@@ -39,12 +39,7 @@ func valuesOf[R any](rounds []R, quantity func(R) float64) []float64 {
 	return values
 }
 
-// medianOf returns the median of one quantity over the rounds.
-func medianOf[R any](rounds []R, quantity func(R) float64) float64 {
-	return median(valuesOf(rounds, quantity))
-}
-
-// meanOf is like medianOf, for quantities in which every round must count, such as costs.
+// meanOf returns the mean of one quantity. It suits quantities in which every round must count, such as costs.
 func meanOf[R any](rounds []R, quantity func(R) float64) (mean float64) {
 	for _, r := range rounds {
 		mean += quantity(r) / float64(len(rounds))

@@ -36,7 +36,8 @@ func syncAckRows(t *trial, mode gcs.Mode, suffix string) (rows []Row) {
 		configs := map[string]string{"max.message.bytes": fmt.Sprint(maxBatchBytes), "min.insync.replicas": "1"}
 		require.NoError(t, bed.CreateTopicOn(t.ctx, topic, configs, []int32{1}))
 	}
-	client, err := kgo.NewClient(append(bed.Client(), kgo.ProducerBatchMaxBytes(maxBatchBytes), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+	options := append(bed.Client(), kgo.ProducerBatchMaxBytes(maxBatchBytes), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	client, err := kgo.NewClient(options...)
 	require.NoError(t, err)
 	t.stopWith(client.Close)
 

@@ -77,7 +77,7 @@ func simulatedRows(t *trial) []Row {
 	simulate(t, all)
 
 	rows := slices.Concat(
-		steady.latencyRows("relay.produce", "", func(r simulationResult) []float64 { return r.ProduceMs }),
+		steady.latencyRows("relay.produce", "", produceMs),
 		steady.latencyRows("relay.end_to_end", "", func(r simulationResult) []float64 { return r.EndToEndMs }),
 		[]Row{
 			steady.row("relay.replica_fetches", "fetches/s", func(r simulationResult) float64 { return r.ReplicaFetches }),
@@ -88,7 +88,7 @@ func simulatedRows(t *trial) []Row {
 		})
 	for i, s := range byTarget {
 		suffix := fmt.Sprint("/30MBps-target-", targets[i])
-		rows = append(rows, comparison{relay: s}.latencyRows("relay.produce", suffix, func(r simulationResult) []float64 { return r.ProduceMs })...)
+		rows = append(rows, comparison{relay: s}.latencyRows("relay.produce", suffix, produceMs)...)
 	}
 	return rows
 }
@@ -128,6 +128,8 @@ func simulate(t *trial, simulations []*simulation) {
 func (s *simulation) String() string {
 	return fmt.Sprintf("%.1f MB/s, %d partitions, an upload every %d ms", s.result.Rate/1e6, s.Partitions, s.IntervalMicros/1000)
 }
+
+func produceMs(r simulationResult) []float64 { return r.ProduceMs }
 
 func megabytesPerSecond(r simulationResult) float64 { return r.Rate / 1e6 }
 
