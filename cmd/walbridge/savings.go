@@ -38,11 +38,10 @@ type savingsOptions struct {
 	subnets  subnetsFlag
 	duration time.Duration
 	cloud    string
-	// from, prices, latencies and baseline are the paths of optional files.
+	// from, prices and latencies are the paths of optional files.
 	from        string
 	prices      string
 	latencies   string
-	baseline    string
 	pricesClass string
 	output      string
 	assumed     cluster.Assumptions
@@ -63,16 +62,14 @@ all topics, and Describe on all groups. If permissions are missing or brokers do
 is marked as partial and the exit code is 1.
 
 Measure under typical load, because the result is extrapolated to a month. Ctrl-C stops measuring early.
-Save the report with --output json. --from renders that file in any format without measuring again, and
---baseline compares a later measurement with it.
+Save the report with --output json. --from renders that file in any format without measuring again.
 
 The cloud is detected from broker.rack. To override its list prices, pass a YAML file with entries such
 as "cross_az_gb: 0.012". The other prices are those of the relay's buckets, and apply to --prices-class.
 The relay's estimate also depends on --latencies, --batch-size, --replica-fetchers and --burst-factor.`,
 		Example: `  walbridge savings --bootstrap-server broker-1:9092 --for 1m
   walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output json >bill.json
-  walbridge savings --from bill.json --output html >bill.html
-  walbridge savings --bootstrap-server broker-1:9092 --baseline bill.json`,
+  walbridge savings --from bill.json --output html >bill.html`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.validate(cmd); err != nil {
@@ -93,7 +90,6 @@ The relay's estimate also depends on --latencies, --batch-size, --replica-fetche
 		"mean size of a record batch after compression, in bytes (default: from the agents, or %d)", inlinepolicy.DefaultBatchSize))
 	flags.IntVar(&o.assumed.Fetchers, "replica-fetchers", 0, "the brokers' num.replica.fetchers (default: from the agents, or 1)")
 	flags.StringVar(&o.from, "from", "", "JSON output of an earlier run, to render instead of measuring")
-	flags.StringVar(&o.baseline, "baseline", "", "JSON output of an earlier run, to compare with")
 	flags.Float64Var(&o.assumed.BurstFactor, "burst-factor", 1, "rate during bursts of under a second, relative to the mean rate")
 	flags.StringVar(&o.output, "output", "text", "output format: text, json, csv or html")
 	return cmd
@@ -117,8 +113,6 @@ func (o *savingsOptions) validate(cmd *cobra.Command) error {
 		return usageErrorf("--replica-fetchers %d: must be 1 to %d", o.assumed.Fetchers, maxFetchers)
 	case !isValidBurstFactor:
 		return usageErrorf("--burst-factor %v: must be 1 to %d", o.assumed.BurstFactor, maxBurstFactor)
-	case o.baseline != "" && o.output == "csv":
-		return usageErrorf("--baseline: --output must be text, json or html")
 	case o.duration < time.Second:
 		return usageErrorf("--for %v: must be 1s or more", o.duration)
 	}
@@ -163,8 +157,6 @@ func (o *savingsOptions) print(report *plan.Report, stdout, stderr io.Writer) er
 type savingsInputs struct {
 	// latencies is empty without --latencies.
 	latencies relaycost.Latencies
-	// baseline is nil without --baseline.
-	baseline *plan.Report
 	// cloud is the price list of --cloud. Without that flag, it has no prices, and is named after the --prices file.
 	cloud cost.Cloud
 }
@@ -178,15 +170,6 @@ func (o *savingsOptions) loadInputs(priceLists cost.List) (*savingsInputs, error
 		}
 	}
 	var err error
-	if o.baseline != "" {
-		inputs.baseline, err = render.Load(o.baseline)
-		if err != nil {
-			return nil, usageErrorf("--baseline: %w", err)
-		}
-		if inputs.baseline.Bill == nil {
-			return nil, usageErrorf("--baseline: %s has no bill, because %s", o.baseline, inputs.baseline.Reason)
-		}
-	}
 	if o.cloud != "" {
 		inputs.cloud, err = priceLists.Cloud(o.cloud)
 		if err != nil {
@@ -211,10 +194,6 @@ func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*pl
 	described, err := cluster.Describe(ctx, kafka)
 	if err != nil {
 		return nil, fmt.Errorf("cluster at %s: %w", o.kafka.bootstrap, err)
-	}
-	if inputs.baseline != nil && inputs.baseline.Cluster != described.ID {
-		return nil, usageErrorf("--baseline: %s is a report of the cluster %s, but this is %s",
-			o.baseline, inputs.baseline.Cluster, described.ID)
 	}
 
 	agents := ledger.Measurement{AccountingOff: map[int32]string{}}
@@ -251,16 +230,14 @@ func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*pl
 		return nil, measureErr
 	}
 	report := plan.NewReport(plan.Input{
-		Cluster:    described,
-		Load:       load,
-		Traffic:    &agents,
-		HasSubnets: o.subnets.text != "",
-		End:        time.Now(),
-		Cloud:      cloud,
-		Latencies:  &inputs.latencies,
-		Assumed:    o.assumed,
-		Tools:      o.kafka.toolOptions(),
-		Baseline:   inputs.baseline,
+		Cluster:   described,
+		Load:      load,
+		Traffic:   &agents,
+		End:       time.Now(),
+		Cloud:     cloud,
+		Latencies: &inputs.latencies,
+		Assumed:   o.assumed,
+		Tools:     o.kafka.toolOptions(),
 	})
 	if measureErr != nil {
 		return report, fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), measureErr)

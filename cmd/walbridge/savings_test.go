@@ -119,23 +119,6 @@ func TestSavingsPartial(t *testing.T) {
 	}
 }
 
-func TestSavingsBaseline(t *testing.T) {
-	t.Parallel() // Each measurement takes a second.
-	kafka, err := fakekafka.Start(fakekafka.Config{Racks: []string{"us-east-1a", "us-east-1b"}, Topics: map[string]float64{"orders": 90e6}})
-	require.NoError(t, err)
-	defer kafka.Close()
-	args := strings.Fields("savings --for 1s --bootstrap-server " + kafka.ListenAddrs()[0])
-	before := expect(t, exitOK, "", append(args, "--output", "json")...)
-	for content, want := range map[string]string{
-		"<html>": "create the file with walbridge savings --output json",
-		"{}":     "is not a report",
-		strings.Replace(before, `"fake"`, `"other"`, 1): "a report of the cluster other",
-	} {
-		expect(t, exitUsage, want, append(args, "--baseline", writeFile(t, content))...)
-	}
-	expect(t, exitOK, "Since the baseline", append(args, "--baseline", writeFile(t, before))...)
-}
-
 func TestSavingsUsage(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                                               "--bootstrap-server is required",

@@ -31,15 +31,7 @@ import (
 )
 
 // report is a part of the JSON output of `walbridge savings`.
-type report struct {
-	Bill     bill
-	Baseline struct {
-		Total struct {
-			Before   float64 `json:"month_usd_before"`
-			Realized float64 `json:"month_usd_realized"`
-		}
-	}
-}
+type report struct{ Bill bill }
 
 type bill struct {
 	Total             billLine
@@ -217,7 +209,7 @@ func testReportAndActions(t *testing.T, metered cluster, prices scaledPrices) {
 	assertNear(t, "hidden bytes per second", before.rates[hidden], hiddenRate, directionTolerance)
 	assert.ElementsMatch(t, nat.addresses(), before.Bill.DoubtfulAddresses)
 	assert.LessOrEqual(t, len(before.Bill.Applications), 10, "the pods are one application")
-	require.Subset(t, before.Bill.kinds(), []string{"relay", "selector", "rack_aware", "leaders", "compression"})
+	require.Subset(t, before.Bill.kinds(), []string{"relay", "selector", "rack_aware", "compression"})
 	require.Contains(t, settings(before.Bill.Actions, "sensor", ""), "kgo.ProducerBatchCompression(kgo.ZstdCompression())")
 
 	for _, f := range c.feeds {
@@ -231,13 +223,13 @@ func testReportAndActions(t *testing.T, metered cluster, prices scaledPrices) {
 		return fixture.ErrorUnless(h.GetTraffic().GetAvoidedRatio() > 0.5 && checkLocality(t, consumers, 150) == nil, "%v", h)
 	})
 
-	after := c.measure(t, 20*time.Second, "--baseline", fixture.TempFile(t, string(before.output)))
+	after := c.measure(t, 20*time.Second)
 	realized := before.dollars - after.dollars
 	t.Logf("actions %v: predicted from $%.2f to $%.2f, measured from $%.2f to $%.2f; bytes per second before %v, after %v",
 		before.Bill.kinds(), before.Bill.Total.Now, before.Bill.Total.After, before.dollars, after.dollars, before.rates, after.rates)
 	assert.Less(t, after.visibleRate(), 0.1*before.visibleRate())
 	assertNear(t, "predicted saving", realized, before.Bill.Total.Now-before.Bill.Total.After, predictionTolerance)
-	assertNear(t, "saving since the baseline", realized, after.Baseline.Total.Before-after.Baseline.Total.Realized, predictionTolerance)
+	assertNear(t, "reported saving", realized, before.Bill.Total.Now-after.Bill.Total.Now, predictionTolerance)
 	assert.ElementsMatch(t, nat.addresses(), after.Bill.DoubtfulAddresses, "the actions make no other client doubtful")
 	assert.Positive(t, after.Bill.Avoided["replicate"])
 	assert.Positive(t, after.Bill.Avoided["consume"])
@@ -432,11 +424,7 @@ func (c *billedCluster) runCommands(t *testing.T, actions []action) {
 	upstream, err := artifact.Install(t.Context(), "upstream")
 	require.NoError(t, err)
 	script := "set -e\n"
-	for tool, class := range map[string]string{
-		"configs": "ConfigCommand", "reassign-partitions": "reassign.ReassignPartitionsCommand", "leader-election": "LeaderElectionCommand",
-	} {
-		script += fmt.Sprintf("kafka-%s.sh() { java -XX:TieredStopAtLevel=1 -cp '%s/libs/*' org.apache.kafka.tools.%s \"$@\"; }\n", tool, upstream, class)
-	}
+	script += fmt.Sprintf("kafka-configs.sh() { java -XX:TieredStopAtLevel=1 -cp '%s/libs/*' org.apache.kafka.tools.ConfigCommand \"$@\"; }\n", upstream)
 	for _, a := range actions {
 		for _, step := range a.Steps {
 			if step.Command != "" {

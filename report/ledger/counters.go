@@ -29,8 +29,6 @@ const (
 
 	// MergeableBatches is the number of batches that linger.ms=100 would have appended to their predecessors.
 	MergeableBatches
-	// Records is the number of records.
-	Records
 	// AcksAllBytes is the part of RecordBytes that was sent with acks=all.
 	AcksAllBytes
 	// TransactionalBytes is the part of RecordBytes that was sent in transactions.
@@ -63,7 +61,6 @@ func newCounters(c *walbridgev1.TrafficCounters) Counters {
 		EncryptedWrites:    float64(c.GetEncryptedWrites()),
 		Batches:            float64(c.GetBatches()),
 		MergeableBatches:   float64(c.GetMergeableBatches()),
-		Records:            float64(c.GetRecords()),
 		AcksAllBytes:       float64(c.GetAcksAllBytes()),
 		TransactionalBytes: float64(c.GetTransactionalBytes()),
 		SampledBytes:       float64(c.GetSampledBytes()),

@@ -58,7 +58,7 @@ func (e estimator) add(broker int32, key Key, counters Counters) {
 
 func (e estimator) addProduction(p cluster.PartitionActivity) {
 	key := Key{Direction: Produce, Topic: p.Topic, Client: Client{Application: UnknownProducers}}
-	e.add(p.Leader, key, Counters{RecordBytes: p.Bytes, Records: p.Records})
+	e.add(p.Leader, key, Counters{RecordBytes: p.Bytes})
 }
 
 func (e estimator) addReplication(p cluster.PartitionActivity) {

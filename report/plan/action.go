@@ -18,7 +18,6 @@ const (
 	KindCompression = "compression"
 	KindLinger      = "linger"
 	KindRackAware   = "rack_aware"
-	KindLeaders     = "leaders"
 	KindRelay       = "relay"
 )
 
@@ -44,8 +43,6 @@ type Action struct {
 	// Topics and Applications each divide the saving, and are ordered by falling saving.
 	Topics       []TopicSaving       `json:"topics"`
 	Applications []ApplicationSaving `json:"applications"`
-	// Direction is set if the action saves by keeping the clients' traffic of that direction in their zone.
-	Direction ledger.Direction `json:"direction,omitempty"`
 	// Caveats are sentences about the disadvantages of the action, and about what to check first. A caveat can end with a
 	// list, whose items each begin with a newline.
 	Caveats []string `json:"caveats"`
@@ -70,10 +67,6 @@ type TopicSaving struct {
 type ApplicationSaving struct {
 	ledger.Application
 	Saved float64 `json:"month_usd_saved"`
-	// ShareBefore and ShareAfter are the fractions of the application's traffic in [Action.Direction] that cross zones. Unlike a
-	// cost, they do not depend on the load, so a later report can tell whether the action has worked.
-	ShareBefore float64 `json:"cross_az_share,omitempty"`
-	ShareAfter  float64 `json:"cross_az_share_after,omitempty"`
 }
 
 // Party is a client in one role, as an action names it.

@@ -92,9 +92,6 @@ type Topic struct {
 type Application struct {
 	ledger.Application
 	Costs
-	// RecordsPerSecond has the rates at which the application produces and consumes, whether or not the records cross
-	// zones. The rate of consumption is an estimate; see [recordRates].
-	RecordsPerSecond map[ledger.Direction]float64 `json:"records_per_second"`
 }
 
 // ZonePairCost is the cost of the records that one zone sends to another.
@@ -142,8 +139,6 @@ type environment struct {
 	// relaySetups is ordered by rising latency, and is not empty. If the relay is enabled, it has only the running setup.
 	relaySetups []relaySetup
 	tools       ToolOptions
-	// baseline is nil if there is no earlier bill.
-	baseline *Bill
 
 	// [newBill] sets the remaining fields.
 
@@ -151,8 +146,6 @@ type environment struct {
 	minActionSaving float64
 	// minItemSaving is the amount that a topic or an application must save to be included in an action.
 	minItemSaving float64
-	// ineffective has the applications for which an action of the baseline has saved nothing.
-	ineffective map[kindApplication]bool
 }
 
 // These are the values of minActionSaving and minItemSaving, as fractions of the bill.
@@ -194,7 +187,6 @@ func newBill(env *environment) *Bill {
 	now := measured.sumCosts()
 	env.minActionSaving = minActionShare * now.total.dollars
 	env.minItemSaving = minItemShare * now.total.dollars
-	env.ineffective = findIneffective(env.baseline, now)
 	planned := newPlan(measured)
 
 	b := &Bill{
@@ -209,7 +201,7 @@ func newBill(env *environment) *Bill {
 		AgentBenefit:      planned.agentBenefit,
 	}
 	b.Agents = len(env.cluster.Brokers) - len(b.MissingAgents)
-	b.setCosts(now, planned.result.sumCosts(), recordRates(traffic.Rates))
+	b.setCosts(now, planned.result.sumCosts())
 	b.Notes = slices.Concat(b.totalNotes(measured), planned.result.consumerNotes(), measured.relayNotes(), planned.notes,
 		env.disabledFeatureNotes())
 	return b

@@ -70,7 +70,6 @@ type example struct {
 	replicas int
 	// selector is Kafka's. The default is none.
 	selector cluster.Selector
-	baseline *Bill
 }
 
 func (e example) bill() *Bill { return newBill(e.environment()) }
@@ -124,7 +123,7 @@ func (e example) environment() *environment {
 	agents.Add(second)
 	c.SetZones(agents.BrokerZones())
 	return &environment{
-		cluster: c, agents: &agents, dollarsPerGB: 1, tools: ToolOptions{"k:9092", "it's"}, baseline: e.baseline,
+		cluster: c, agents: &agents, dollarsPerGB: 1, tools: ToolOptions{"k:9092", "it's"},
 		network:     ledger.Network{MTU: 1e18}, // Without writes, there is then no overhead.
 		relaySetups: []relaySetup{fakeRelay{}},
 	}
@@ -218,14 +217,7 @@ func TestActions(t *testing.T) {
 		"a client without KIP-1123": {example{produced: both(unkeyed, software("apache-kafka-java 3.9.2"))}, "selector $540 relay $405", nil},
 		"racks within zones":        {example{produced: unkeyed, rackSuffix: "/rack7"}, "selector $540 relay $405", nil},
 		"keyed records":             {example{}, "selector $540 relay $405", nil},
-		"one source": {
-			example{producers: []string{"b"}, produced: unkeyed}, "selector $540 leaders $180 relay $405",
-			[]string{
-				"keep it in b", `owners: Kafka operators, "app\x1b"`,
-				`[{"topic":"t","partition":0,"replicas":[1,0,2]},{"topic":"t","partition":2,"replicas":[1,2,0]}]`,
-				`[{"topic":"t","partition":0,"replicas":[0,1,2]},{"topic":"t","partition":2,"replicas":[2,0,1]}]`,
-			},
-		},
+		"one source":                {example{producers: []string{"b"}, produced: unkeyed}, "selector $540 relay $405", nil},
 		"no byte is saved twice": {
 			example{produced: compressible(50)}, "compression $630 selector $270 relay $202", []string{"2.0:1", "compression.type=zstd"},
 		},

@@ -75,7 +75,7 @@ func (s *state) hasTranslatedRacks() bool {
 func (s *state) setRacks(action Action) (Action, *state) {
 	candidates := clientSet{}
 	for _, f := range s.flows {
-		if f.isListedConsumer() && !s.quotas.excluded[f.Client] && !s.env.hasSavedNothing(KindClientRack, f.Client) {
+		if f.isListedConsumer() && !s.quotas.excluded[f.Client] {
 			candidates[f.Client] = true
 		}
 	}
@@ -93,7 +93,6 @@ func (s *state) setRacks(action Action) (Action, *state) {
 
 	action.Kind = KindClientRack
 	action.Title = "Set client.rack in the consumers, so that they read in their own zone"
-	action.Direction = ledger.Consume
 	action.Condition = ""
 	if len(consumers) > 0 {
 		action.explainZonePlaceholder(s.cluster)

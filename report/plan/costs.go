@@ -45,14 +45,6 @@ func (t tally) basis() ledger.Basis {
 	return ledger.Measured
 }
 
-// crossAZShare returns the fraction of the traffic that crosses zones, or 0 if there is no traffic.
-func (t tally) crossAZShare() float64 {
-	if t.rate == 0 {
-		return 0
-	}
-	return t.crossAZRate / t.rate
-}
-
 func (s *state) tallyOf(f flow) tally {
 	t := tally{dollars: s.flowCost(f), crossAZRate: s.crossAZRate(f), rate: s.env.network.WireBytes(f.rates)}
 	switch {
@@ -118,36 +110,6 @@ func (s *state) sumCosts() costSums {
 	return sums
 }
 
-// recordRates returns the records per second that each listed application produces and consumes. The agents count only
-// produced records. So a consumer's rate is estimated from the mean size of the records that its topic has received:
-//
-//	consumed records/s = consumed bytes/s / produced bytes/s × produced records/s
-func recordRates(rates ledger.Traffic) map[ledger.Application]map[ledger.Direction]float64 {
-	producedByTopic := map[string]ledger.Counters{}
-	for key, counters := range rates {
-		if key.Direction == ledger.Produce {
-			producedByTopic[key.Topic] = producedByTopic[key.Topic].Plus(counters)
-		}
-	}
-	records := map[ledger.Application]map[ledger.Direction]float64{}
-	for key, counters := range rates {
-		produced := producedByTopic[key.Topic]
-		if !key.IsListed() || key.Direction == ledger.Replicate || produced[ledger.RecordBytes] <= 0 {
-			continue
-		}
-		rate := counters[ledger.Records]
-		if key.Direction == ledger.Consume {
-			rate = counters[ledger.RecordBytes] / produced[ledger.RecordBytes] * produced[ledger.Records]
-		}
-		application := key.Client.Application
-		if records[application] == nil {
-			records[application] = map[ledger.Direction]float64{}
-		}
-		records[application][key.Direction] += rate
-	}
-	return records
-}
-
 func newCost(now, after tally) Cost {
 	return Cost{Basis: now.basis(), Now: now.dollars, After: after.dollars}
 }
@@ -166,7 +128,7 @@ func newCosts(now, after byDirection) Costs {
 
 // setCosts sets the total and its divisions, from the costs of the measured state and of the state after all actions.
 // MissingAgents must be set already.
-func (b *Bill) setCosts(now, after costSums, recordsPerSecond map[ledger.Application]map[ledger.Direction]float64) {
+func (b *Bill) setCosts(now, after costSums) {
 	// Without the agent, only groups are visible. If no group has read a topic, other consumers may still have.
 	mayMissConsumers := func(tallies byDirection) bool { return len(b.MissingAgents) > 0 && tallies[ledger.Consume].rate == 0 }
 
@@ -195,11 +157,7 @@ func (b *Bill) setCosts(now, after costSums, recordsPerSecond map[ledger.Applica
 
 	b.Applications = []Application{}
 	for application, tallies := range now.applications {
-		b.Applications = append(b.Applications, Application{
-			Application:      application,
-			Costs:            newCosts(tallies, after.applications[application]),
-			RecordsPerSecond: recordsPerSecond[application],
-		})
+		b.Applications = append(b.Applications, Application{Application: application, Costs: newCosts(tallies, after.applications[application])})
 	}
 	slices.SortFunc(b.Applications, func(x, y Application) int { return cmp.Or(cmp.Compare(y.Now, x.Now), x.Compare(y.Application)) })
 

@@ -285,12 +285,6 @@ func listBrokers(ids []int32) string {
 	return "brokers " + human.List(names)
 }
 
-// isComparableWith reports whether a difference from the baseline's total shows a change of the traffic, and not of the method.
-func (r *Report) isComparableWith(baseline *Report) bool {
-	isComplete := !baseline.Partial && !baseline.Bill.IsLowerBound
-	return isComplete && baseline.Cloud == r.Cloud && baseline.HasSubnets == r.HasSubnets && baseline.Bill.Total.Basis == r.Bill.Total.Basis
-}
-
 // addMeasurementNotes adds the notes about the inputs of the report. topicListErr is the error from applying the brokers' list
 // of relayed topics, or nil.
 func (r *Report) addMeasurementNotes(in Input, topicListErr error) {
@@ -318,10 +312,6 @@ func (r *Report) addMeasurementNotes(in Input, topicListErr error) {
 		r.Bill.IsLowerBound = true
 		addNote(true, "The cost of %s is unknown, because the logs shrank or changed leaders whenever they grew. Measure for longer.",
 			human.List(in.Load.Unsized))
-	}
-	if in.Baseline != nil && !r.isComparableWith(in.Baseline) {
-		addNote(true, "The comparison may be wrong, because the baseline is partial, or differs in its prices, in --subnets or in the "+
-			"parts of the bill that it estimates.")
 	}
 
 	if len(r.Bill.RelayOptions) == 0 {

@@ -36,7 +36,7 @@ func newPlan(measured *state) plan {
 		p.addLargestFirst(proposeClientRack)
 		return p
 	}
-	p.addLargestFirst(proposeSelector, proposeClientRack, proposeCompression, proposeLinger, proposeRackAwareness, proposeLeaderMoves)
+	p.addLargestFirst(proposeSelector, proposeClientRack, proposeCompression, proposeLinger, proposeRackAwareness)
 	p.considerRelay(measured)
 	return p
 }
@@ -81,16 +81,9 @@ func (p *plan) add(action Action, result *state) {
 	slices.SortStableFunc(action.Topics, func(a, b TopicSaving) int { return cmp.Compare(b.Saved, a.Saved) })
 
 	for _, application := range slices.SortedFunc(maps.Keys(before.applications), ledger.Application.Compare) {
-		costBefore := before.applications[application]
-		costAfter := after.applications[application]
-		saved := costBefore.total().dollars - costAfter.total().dollars
+		saved := before.applications[application].total().dollars - after.applications[application].total().dollars
 		if saved >= halfCent {
-			action.Applications = append(action.Applications, ApplicationSaving{
-				Application: application,
-				Saved:       saved,
-				ShareBefore: costBefore[action.Direction].crossAZShare(),
-				ShareAfter:  costAfter[action.Direction].crossAZShare(),
-			})
+			action.Applications = append(action.Applications, ApplicationSaving{Application: application, Saved: saved})
 		}
 	}
 	slices.SortStableFunc(action.Applications, func(a, b ApplicationSaving) int { return cmp.Compare(b.Saved, a.Saved) })
@@ -133,7 +126,7 @@ func describeAgentBenefit(relay relayChoice, isRelayWorthwhile bool) *Note {
 		Summary: "Walbridge's agent would measure the bill, and keep recent Java, librdkafka and Sarama consumers in their zone " +
 			"with no change to them.",
 		Detail: "The agent is a jar that each broker loads after one rolling restart. It counts every client, including producers " +
-			"and consumers without a group, so that the report can also recommend compression, batching and the placement of leaders.",
+			"and consumers without a group, so that the report can also recommend compression and batching.",
 	}
 	if isRelayWorthwhile {
 		note.Summary += fmt.Sprintf(" Its relay would save about %s a month more.", human.Dollars(relay.option.Saved))

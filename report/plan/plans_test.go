@@ -34,7 +34,7 @@ func TestPlans(t *testing.T) {
 	}
 	t.Logf("actions: %v", taken)
 	if ran == seeds {
-		require.Len(t, taken, 7, "every kind of action must be covered")
+		require.Len(t, taken, 6, "every kind of action must be covered")
 	}
 }
 

@@ -41,9 +41,8 @@ func proposeRackAwareness(s *state) (Action, *state) {
 	next.propagateProducerChanges(s)
 
 	action := Action{
-		Kind:      KindRackAware,
-		Title:     "Send records without a key to leaders in the producer's zone (KIP-1123)",
-		Direction: ledger.Produce,
+		Kind:  KindRackAware,
+		Title: "Send records without a key to leaders in the producer's zone (KIP-1123)",
 		Condition: "A producer that names each record's partition, as MirrorMaker 2 does, or that has a custom partitioner, " +
 			"ignores the setting.",
 		Affected: listParties(producers, nil),
@@ -66,7 +65,7 @@ func proposeRackAwareness(s *state) (Action, *state) {
 // records without a key across zones.
 //
 // It leaves out a producer that sends such records to a topic whose records come from a single zone. The topic would then use
-// only the partitions that are led in that zone. [proposeLeaderMoves] handles such topics.
+// only the partitions that are led in that zone.
 func (s *state) rackAwareCandidates() clientSet {
 	sourceZones := s.sourceZones()
 	capable := clientSet{}
@@ -85,7 +84,7 @@ func (s *state) rackAwareCandidates() clientSet {
 	candidates := clientSet{}
 	for client := range capable {
 		isWorthChanging := unkeyedCosts[client.Application] > s.env.minItemSaving
-		if isWorthChanging && !withSingleZoneTopic[client] && !s.env.hasSavedNothing(KindRackAware, client) {
+		if isWorthChanging && !withSingleZoneTopic[client] {
 			candidates[client] = true
 		}
 	}

@@ -9,7 +9,7 @@
 //     the action would lead to. An action's saving is the cost of the first state minus the cost of the second.
 //  3. It sums the costs of the measured state, and of the state after all actions (costs.go).
 //
-// The actions are in selector.go, clientrack.go, compression.go, linger.go, rackaware.go, leaders.go and relay.go.
+// The actions are in selector.go, clientrack.go, compression.go, linger.go, rackaware.go and relay.go.
 package plan
 
 import (
@@ -25,7 +25,7 @@ import (
 )
 
 // Report is the result of `walbridge savings`. Its costs are extrapolated from the measured time to a month. Users keep its
-// JSON to render it again and to compare with it, so the JSON has every field. Fields may be added, but not changed.
+// JSON to render it again, so the JSON has every field. Fields may be added, but not changed.
 type Report struct {
 	// Cluster is Kafka's cluster id.
 	Cluster string `json:"cluster_id"`
@@ -35,13 +35,9 @@ type Report struct {
 	End time.Time `json:"measured_at"`
 	// Seconds is the duration of the measurement.
 	Seconds float64 `json:"measured_seconds"`
-	// HasSubnets is set if the estimate had the subnets of the zones.
-	HasSubnets bool `json:"has_subnets,omitempty"`
 	cluster.Coverage
 	// Bill is nil if the cluster was not measured.
 	Bill *Bill `json:"bill,omitempty"`
-	// Baseline compares Bill with the bill of an earlier report. It is nil if there is no earlier report.
-	Baseline *Comparison `json:"baseline,omitempty"`
 	// Reason explains why the cluster was not measured, without a final period.
 	Reason string `json:"reason,omitempty"`
 
@@ -58,8 +54,6 @@ type Input struct {
 	Load    cluster.Load
 	// Traffic has the measured and the estimated traffic, and the broker properties that the agents have reported.
 	Traffic *ledger.Measurement
-	// HasSubnets is set if the estimate had the subnets of the zones.
-	HasSubnets bool
 	// End is the time at which the measurement ended.
 	End time.Time
 
@@ -71,8 +65,6 @@ type Input struct {
 	Assumed cluster.Assumptions
 	// Tools has the options for the commands in the steps of the actions.
 	Tools ToolOptions
-	// Baseline is an earlier report of the same cluster, which must have a bill. It may be nil.
-	Baseline *Report
 }
 
 // NoBillReason returns why the cluster cannot be billed at any load, or "" if it can. There is no need to measure a cluster
@@ -119,23 +111,16 @@ func NewReport(in Input) *Report {
 	for _, setup := range relaycost.Setups(in.Cloud, in.Latencies) {
 		env.relaySetups = append(env.relaySetups, setup)
 	}
-	if in.Baseline != nil {
-		env.baseline = in.Baseline.Bill
-	}
 
 	r := &Report{
-		Cluster:    in.Cluster.ID,
-		ManagedBy:  in.Cluster.ManagedBy,
-		End:        in.End,
-		Seconds:    in.Load.Duration.Seconds(),
-		HasSubnets: in.HasSubnets,
-		Coverage:   cluster.NewCoverage(in.Cluster, in.Load),
-		Bill:       newBill(env),
-		Cloud:      in.Cloud.Name,
-		Prices:     in.Cloud.Prices,
-	}
-	if env.baseline != nil {
-		r.Baseline = env.compare(r.Bill)
+		Cluster:   in.Cluster.ID,
+		ManagedBy: in.Cluster.ManagedBy,
+		End:       in.End,
+		Seconds:   in.Load.Duration.Seconds(),
+		Coverage:  cluster.NewCoverage(in.Cluster, in.Load),
+		Bill:      newBill(env),
+		Cloud:     in.Cloud.Name,
+		Prices:    in.Cloud.Prices,
 	}
 	r.addMeasurementNotes(in, topicListErr)
 	r.Assumptions = r.describeAssumptions(env)

@@ -20,7 +20,6 @@ func proposeSelector(s *state) (Action, *state) {
 	action, next := s.enableWalbridgeSelector()
 	action.Kind = KindSelector
 	action.Title = "Enable the replica selector, so that consumers read in their own zone"
-	action.Direction = ledger.Consume
 	action.Condition = "A consumer that lives for only a few seconds ends before it is redirected."
 
 	compacted := namedCosts{}

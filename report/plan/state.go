@@ -16,7 +16,7 @@ import (
 // resulting part of the traffic is called a flow.
 type state struct {
 	env *environment
-	// cluster starts as the measured cluster. Actions change the leaders and the rates of its partitions.
+	// cluster starts as the measured cluster. Actions change the rates of its partitions.
 	cluster    cluster.Cluster
 	placements []placement
 	// placementsByTopic has the indexes of each topic's placements. Traffic that the agents do not list could belong to any

@@ -2,7 +2,6 @@ package plan_test
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"regexp"
@@ -359,7 +358,6 @@ func (w *world) dollars() (sum float64) {
 var (
 	addConfig     = regexp.MustCompile(`--add-config '([^=]+)=(.*)'`)
 	deleteConfig  = regexp.MustCompile(`--delete-config (\S+)`)
-	reassignment  = regexp.MustCompile(`^echo '(.*)' >`)
 	latencyTarget = regexp.MustCompile(`latency_target: (\w+)`)
 	instanceCount = regexp.MustCompile(`at least (\d+) instances per zone`)
 )
@@ -376,9 +374,6 @@ func (w *world) follow(t *testing.T, step plan.Step) {
 		var err error
 		w.target, err = time.ParseDuration(m[1])
 		require.NoError(t, err)
-	}
-	if m := reassignment.FindStringSubmatch(step.Command); m != nil {
-		w.reassign(t, m[1])
 	}
 	if strings.Contains(step.String(), "replica.selector.class") {
 		w.hasKafkaSelector = len(step.Settings) > 0
@@ -414,23 +409,4 @@ func (w *world) saveClients() (restore func()) {
 		consumers = append(consumers, new(*c))
 	}
 	return func() { w.producers, w.consumers = producers, consumers }
-}
-
-func (w *world) reassign(t *testing.T, file string) {
-	var content struct {
-		Partitions []struct {
-			Topic     string
-			Partition int32
-			Replicas  []int32
-		}
-	}
-	require.NoError(t, json.Unmarshal([]byte(file), &content))
-	for _, change := range content.Partitions {
-		for _, p := range w.partitions {
-			if p.topic == change.Topic && p.number == change.Partition {
-				require.ElementsMatch(t, p.replicas, change.Replicas, "no data may move")
-				p.replicas = change.Replicas
-			}
-		}
-	}
 }

@@ -21,7 +21,6 @@ import (
 type example struct {
 	hasAgents bool
 	managedBy string
-	baseline  *plan.Report
 	topics    []exampleTopic
 }
 
@@ -116,7 +115,7 @@ func (e example) report(t *testing.T) *plan.Report {
 	cloud, err := cost.ListPrices().Cloud("aws-us-east-1")
 	require.NoError(t, err)
 	return plan.NewReport(plan.Input{
-		Cluster: c, Load: load, Traffic: &traffic, Cloud: cloud, Baseline: e.baseline,
+		Cluster: c, Load: load, Traffic: &traffic, Cloud: cloud,
 		End: time.Date(2026, 12, 31, 10, 10, 0, 0, time.UTC), Tools: plan.ToolOptions{Bootstrap: "broker-1:9092"},
 	})
 }

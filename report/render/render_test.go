@@ -44,15 +44,12 @@ func reports(t *testing.T) map[string]*plan.Report {
 	measured := withAgents().report(t)
 	managed := shop()
 	managed.managedBy = "Amazon MSK"
-	compared := withAgents()
-	compared.baseline = measured
 	unread := shop()
 	unread.topics = []exampleTopic{{name: "t", rate: 1e6}}
 	cachedReports = map[string]*plan.Report{
 		"estimated":  shop().report(t),
 		"measured":   measured,
 		"managed":    managed.report(t),
-		"compared":   compared.report(t),
 		"unread":     unread.report(t),
 		"idle":       example{hasAgents: true}.report(t),
 		"unmeasured": plan.NewUnmeasuredReport(cluster.Cluster{ID: "example"}, cost.Cloud{}, time.Unix(1e9, 0)),
@@ -85,9 +82,7 @@ func TestFirstScreenHasTheTotalAndEveryActionWithItsOwners(t *testing.T) {
 func TestTextFitsTheWidth(t *testing.T) {
 	for name, r := range reports(t) {
 		for line := range strings.SplitSeq(rendered(t, "text", r), "\n") {
-			if !strings.Contains(line, `{"partitions"`) { // A shell cannot break that argument.
-				require.LessOrEqual(t, len(line), 100, "%s: %s", name, line)
-			}
+			require.LessOrEqual(t, len(line), 100, "%s: %s", name, line)
 		}
 	}
 }

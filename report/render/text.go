@@ -58,9 +58,6 @@ func (t *textWriter) writeFirstScreen() {
 	}
 	t.paragraph("", fmt.Sprintf("Cross-AZ traffic costs %s a month (%s).", t.Total(), t.Basis()))
 	t.paragraph("  ", strings.Join(directions, ", "))
-	if t.Baseline != nil {
-		t.paragraph("", t.SinceBaseline())
-	}
 	t.writeWarnings()
 
 	t.line("")
@@ -158,14 +155,6 @@ func (t *textWriter) writeCosts() {
 		rows := [][]string{{"produce", "replicate", "consume", "now", "after", table.Noun}}
 		for _, row := range table.Rows {
 			rows = append(rows, append(row.DirectionTexts(), row.NowText(), row.AfterText(), row.Name+row.Marks()))
-		}
-		t.line("")
-		t.table(rows)
-	}
-	if t.Baseline != nil {
-		rows := [][]string{{"baseline", "predicted", "now", ""}}
-		for _, row := range t.OutcomeRows() {
-			rows = append(rows, []string{row.Before, row.Predicted, row.Realized, row.Name})
 		}
 		t.line("")
 		t.table(rows)

@@ -74,14 +74,11 @@ func (v view) Basis() string {
 func (v view) Saving() string { return upTo(v.Bill.IsUpperBound(), v.Bill.Total.Saved()) }
 
 // WithoutActions returns the sentence that takes the place of an empty list of actions.
-func (v view) WithoutActions() string {
-	if v.Baseline != nil && len(v.Baseline.Ineffective) > 0 {
-		return "No other action would save more than 1 % of the bill."
-	}
+func (view) WithoutActions() string {
 	return "The report found no action that would save more than 1 % of the bill."
 }
 
-// SavedPercent returns that saving as a percentage of the total.
+// SavedPercent returns the saving of all actions as a percentage of the total.
 func (v view) SavedPercent() float64 { return percentOf(v.Bill.Total.Saved(), v.Bill.Total.Now) }
 
 func upTo(isUpperBound bool, dollars float64) string {
@@ -108,21 +105,6 @@ func (v view) Warnings() []plan.Note {
 	for _, gap := range v.Gaps {
 		notes = append(notes, plan.Note{Summary: "The report is partial: " + gap + "."})
 	}
-	if v.Baseline != nil {
-		var slowed []string
-		for _, slowdown := range v.Baseline.Slowed {
-			slowed = append(slowed, slowdown.String())
-		}
-		if len(slowed) > 0 {
-			notes = append(notes, plan.Note{
-				Summary: "SLOWER: " + strings.Join(slowed[:min(2, len(slowed))], "; ") + ". A lower rate is not a saving.",
-			})
-		}
-		if len(slowed) > 2 {
-			notes[len(notes)-1].Detail = "Also slower: " + strings.Join(slowed[2:], "; ") + "."
-		}
-		notes = append(notes, v.Baseline.Ineffective...)
-	}
 	if v.Bill != nil {
 		notes = append(notes, v.notes(true)...)
 	}
@@ -146,20 +128,6 @@ func (v view) OtherNotes() []plan.Note {
 
 func (v view) notes(changeTotal bool) []plan.Note {
 	return slices.DeleteFunc(slices.Clone(v.Bill.Notes), func(note plan.Note) bool { return note.ChangesTotal != changeTotal })
-}
-
-// SinceBaseline states the realized and the predicted saving. The report must have a baseline.
-func (v view) SinceBaseline() string {
-	total := v.Baseline.Total
-	change := "not changed"
-	switch {
-	case total.Realized < total.Before-0.01:
-		change = "fallen by " + human.Dollars(total.Before-total.Realized) + " a month"
-	case total.Realized > total.Before+0.01:
-		change = "risen by " + human.Dollars(total.Realized-total.Before) + " a month"
-	}
-	return fmt.Sprintf("Since the baseline, the bill has %s. The baseline's actions were to save %s.", change,
-		human.Dollars(total.Before-total.Predicted))
 }
 
 // amount returns a cost with the mark of its basis; see [legend].
@@ -270,37 +238,6 @@ func shorten(rows []costRow) []costRow {
 	return append(rows[:maxRows], sum)
 }
 
-// outcomeRow is a row in the comparison with the baseline.
-type outcomeRow struct{ Name, Before, Predicted, Realized string }
-
-// OutcomeRows returns a row for the total, for each direction and for the first applications. The report must have a baseline.
-func (v view) OutcomeRows() []outcomeRow {
-	var rows []outcomeRow
-	add := func(name string, outcome plan.Outcome) {
-		row := outcomeRow{
-			Name:      name,
-			Before:    amount(outcome.BasisBefore, outcome.Before),
-			Predicted: human.Dollars(outcome.Predicted),
-			Realized:  amount(outcome.BasisRealized, outcome.Realized),
-		}
-		if outcome.BasisBefore == "" || outcome.BasisBefore == ledger.Unknown {
-			row.Predicted = row.Before
-		}
-		rows = append(rows, row)
-	}
-	add("total", v.Baseline.Total)
-	for _, direction := range ledger.Directions {
-		if direction != ledger.Replicate || v.ManagedBy == "" {
-			add(string(direction), v.Baseline.Directions[direction])
-		}
-	}
-	shown := min(maxRows, len(v.Baseline.Applications))
-	for _, application := range v.Baseline.Applications[:shown] {
-		add(application.String(), application.Outcome)
-	}
-	return rows
-}
-
 // actionView is an action with its place in the plan.
 type actionView struct {
 	plan.Action
@@ -336,7 +273,7 @@ func (a actionView) WhyUpTo() string {
 // isByApplication reports whether each application's saving comes from a change to that application alone. Otherwise, the saving
 // is better divided by topic.
 func (a actionView) isByApplication() bool {
-	return a.Direction == ledger.Consume || a.Kind == plan.KindRackAware
+	return a.Kind == plan.KindSelector || a.Kind == plan.KindClientRack || a.Kind == plan.KindRackAware
 }
 
 // OwnerLine names those who must act, with at most limit applications. If only the operators must act, it adds whose bill falls.
