@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/exporter"
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/server/relay/cost"
@@ -28,7 +28,7 @@ type exporterOptions struct {
 	subnets   subnetsFlag
 	listen    listenFlag
 	maxSeries int
-	cloud     string
+	cloud     cloudFlag
 	// prices is the path of a file with price overrides.
 	prices string
 	output outputFormat
@@ -48,8 +48,8 @@ is estimated as in walbridge savings, which also needs Describe on all topics an
 The largest topics and applications get a series of their own, up to --max-series, and the rest is
 labeled "(other)". The metrics have no authentication, and reveal the names of topics and principals.
 
-The cloud is detected from broker.rack. To override its price, pass a YAML file with an entry such as
-"cross_az_gb: 0.012".
+` + cloudHelp + `
+To override the price, pass a YAML file with an entry such as "cross_az_gb: 0.012".
 
 The exporter logs a line when a broker stops or resumes reporting. --output sets the format of the log.`,
 		Example: `  walbridge exporter --bootstrap-server broker-1:9092
@@ -70,19 +70,19 @@ The exporter logs a line when a broker stops or resumes reporting. --output sets
 	o.subnets.addFlag(cmd)
 	o.listen.addFlag(cmd, "localhost:9478")
 	flags.IntVar(&o.maxSeries, "max-series", 2000, "maximum number of series for each traffic metric")
-	flags.StringVar(&o.cloud, "cloud", "", "price list: aws-us-east-1, aws, gcp or azure (default: detected)")
+	o.cloud.addFlag(cmd)
 	flags.StringVar(&o.prices, "prices", "", "YAML file with price overrides")
 	o.output.addFlag(cmd)
 	return cmd
 }
 
 func (o *exporterOptions) run(ctx context.Context, stderr io.Writer) error {
-	kafka, err := o.kafka.newClient()
+	kafka, err := o.kafka.connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer kafka.Close()
-	poller := &exporter.Poller{Client: kafka, Subnets: o.subnets.Lookup, Log: o.output.newLogger(stderr)}
+	poller := &exporter.Poller{Client: kafka, Subnets: o.subnets.Lookup, Platform: o.cloud.platform, Log: o.output.newLogger(stderr)}
 	first, err := poller.Start(ctx)
 	if err != nil {
 		return fmt.Errorf("cluster at %s: %w", o.kafka.bootstrap, err)
@@ -90,7 +90,7 @@ func (o *exporterOptions) run(ctx context.Context, stderr io.Writer) error {
 	if err = o.subnets.check(first.Cluster); err != nil {
 		return err
 	}
-	options, err := o.metricsOptions(first.Cluster.Zones())
+	options, err := o.metricsOptions(first.Cluster)
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
@@ -126,19 +126,10 @@ func (o *exporterOptions) run(ctx context.Context, stderr io.Writer) error {
 	return group.Wait()
 }
 
-// metricsOptions returns the exporter's options, with the prices of --cloud or else of the cloud that has these zones.
-func (o *exporterOptions) metricsOptions(zones []string) (exporter.Options, error) {
-	priceLists := cost.ListPrices()
-	cloud, _ := priceLists.Detect(zones) // Without a match, --prices must supply the price.
-	if o.cloud != "" {
-		var err error
-		cloud, err = priceLists.Cloud(o.cloud)
-		if err != nil {
-			return exporter.Options{}, fmt.Errorf("--cloud %w", err)
-		}
-	}
-	prices := cost.Prices{}
-	maps.Copy(prices, cloud.Prices[cost.Zonal])
+// metricsOptions returns the exporter's options, with the cluster's prices.
+func (o *exporterOptions) metricsOptions(c cluster.Cluster) (exporter.Options, error) {
+	cloud := o.cloud.prices(c)
+	prices := cloud.Prices[cost.Zonal]
 	if o.prices != "" {
 		if err := prices.Replace(o.prices); err != nil {
 			return exporter.Options{}, fmt.Errorf("--prices: %w", err)
@@ -146,7 +137,7 @@ func (o *exporterOptions) metricsOptions(zones []string) (exporter.Options, erro
 	}
 	if _, isKnown := prices[cost.CrossZone]; !isKnown {
 		return exporter.Options{}, fmt.Errorf("cannot detect the cloud from the zones %s: pass --cloud, or --prices with a file that sets %v",
-			strings.Join(zones, ", "), cost.CrossZone)
+			strings.Join(c.Zones(), ", "), cost.CrossZone)
 	}
 	return exporter.Options{MaxSeries: o.maxSeries, Network: ledger.NetworkOf(cloud.Name), Prices: prices}, nil
 }

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,6 +28,9 @@ const (
 	defaultTarget = "unix:///run/walbridge/walbridge.sock"
 	agentJar      = "/usr/share/walbridge/walbridge-agent.jar"
 )
+
+// connectTimeout limits the first request to Kafka, including the handshakes of TLS and SASL.
+const connectTimeout = 30 * time.Second
 
 func addConfigFlag(cmd *cobra.Command, path *string) {
 	cmd.Flags().StringVar(path, "config", defaultConfig, "daemon configuration file")
@@ -89,11 +95,34 @@ func (k *kafkaFlags) toolOptions() plan.ToolOptions {
 }
 
 // newClient returns a client that warns about unreachable brokers. The caller must close it.
-func (k *kafkaFlags) newClient() (*kgo.Client, error) {
-	client, err := kafkaclient.New(k.bootstrap, k.properties, kafkaclient.WarnIfUnreachable(console.Warnf))
+func (k *kafkaFlags) newClient() (*kgo.Client, error) { return k.newClientWarning(console.Warnf) }
+
+func (k *kafkaFlags) newClientWarning(warnf func(format string, args ...any)) (*kgo.Client, error) {
+	client, err := kafkaclient.New(k.bootstrap, k.properties, kafkaclient.WarnIfUnreachable(warnf))
 	if err != nil {
 		return nil, exitError{exitUsage, err}
 	}
+	return client, nil
+}
+
+// connect is like newClient, but fails unless a bootstrap server responds. It does not also warn about that failure.
+func (k *kafkaFlags) connect(ctx context.Context) (*kgo.Client, error) {
+	var isConnected atomic.Bool
+	client, err := k.newClientWarning(func(format string, args ...any) {
+		if isConnected.Load() {
+			console.Warnf(format, args...)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	if err = client.Ping(ctx); err != nil {
+		client.Close()
+		return nil, fmt.Errorf("cluster at %s: %w", k.bootstrap, kafkaclient.WithRemedy(err))
+	}
+	isConnected.Store(true)
 	return client, nil
 }
 

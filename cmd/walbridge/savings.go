@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,12 +38,12 @@ type savingsOptions struct {
 	kafka    kafkaFlags
 	subnets  subnetsFlag
 	duration time.Duration
-	cloud    string
+	cloud    cloudFlag
 	// from, prices and latencies are the paths of optional files.
 	from        string
 	prices      string
 	latencies   string
-	pricesClass string
+	bucketClass string
 	output      string
 	assumed     cluster.Assumptions
 }
@@ -63,9 +64,12 @@ is marked as partial and the exit code is 1.
 
 Measure under typical load, because the result is extrapolated to a month. Ctrl-C stops measuring early.
 Save the report with --output json. --from renders that file in any format without measuring again.
+With any format but text, the total and the actions also go to standard error.
 
-The cloud is detected from broker.rack. To override its list prices, pass a YAML file with entries such
-as "cross_az_gb: 0.012". The other prices are those of the relay's buckets, and apply to --prices-class.
+` + cloudHelp + `
+
+To override list prices, pass a YAML file with entries such as "cross_az_gb: 0.012". The other prices are
+those of the relay's buckets. They apply to zonal buckets, unless you pass --bucket-class regional.
 The relay's estimate also depends on --latencies, --batch-size, --replica-fetchers and --burst-factor.`,
 		Example: `  walbridge savings --bootstrap-server broker-1:9092 --for 1m
   walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output json >bill.json
@@ -82,9 +86,9 @@ The relay's estimate also depends on --latencies, --batch-size, --replica-fetche
 	o.kafka.addFlags(cmd)
 	o.subnets.addFlag(cmd)
 	flags.DurationVar(&o.duration, "for", 10*time.Minute, "how long to measure")
-	flags.StringVar(&o.cloud, "cloud", "", "price list: aws-us-east-1, aws, gcp or azure (default: detected)")
+	o.cloud.addFlag(cmd)
 	flags.StringVar(&o.prices, "prices", "", "YAML file with price overrides")
-	flags.StringVar(&o.pricesClass, "prices-class", "zonal", "storage class that --prices describes: zonal or regional")
+	flags.StringVar(&o.bucketClass, "bucket-class", "", "buckets for the relay: zonal or regional (default: compare both)")
 	flags.StringVar(&o.latencies, "latencies", "", "output of walbridge trial --output json, with the latencies of your buckets")
 	flags.IntVar(&o.assumed.BatchSize, "batch-size", 0, fmt.Sprintf(
 		"mean size of a record batch after compression, in bytes (default: from the agents, or %d)", inlinepolicy.DefaultBatchSize))
@@ -105,8 +109,8 @@ func (o *savingsOptions) validate(cmd *cobra.Command) error {
 		return rejectMeasuringFlags(cmd)
 	case o.kafka.bootstrap == "":
 		return usageErrorf("--bootstrap-server is required, or --from with a saved report")
-	case o.pricesClass != string(cost.Zonal) && o.pricesClass != string(cost.Regional):
-		return usageErrorf("--prices-class %q: must be zonal or regional", o.pricesClass)
+	case !slices.Contains([]cost.Class{"", cost.Zonal, cost.Regional}, cost.Class(o.bucketClass)):
+		return usageErrorf("--bucket-class %q: must be zonal or regional", o.bucketClass)
 	case isSet("batch-size") && o.assumed.BatchSize < minBatchSize:
 		return usageErrorf("--batch-size %d: must be %d bytes or more", o.assumed.BatchSize, minBatchSize)
 	case isSet("replica-fetchers") && (o.assumed.Fetchers < 1 || o.assumed.Fetchers > maxFetchers):
@@ -145,48 +149,23 @@ func (o *savingsOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 }
 
 func (o *savingsOptions) print(report *plan.Report, stdout, stderr io.Writer) error {
-	if o.output == "csv" { // The other formats include the warnings.
-		if err := render.Warnings(stderr, report); err != nil {
+	if o.output != "text" { // The summary comes first, so that it does not interrupt the page in a container's log.
+		if err := render.Summary(stderr, report); err != nil {
 			return err
 		}
 	}
 	return render.Formats[o.output](stdout, report)
 }
 
-// savingsInputs holds what the flags refer to. It is loaded first, so that a mistake does not waste a measurement.
-type savingsInputs struct {
-	// latencies is empty without --latencies.
-	latencies relaycost.Latencies
-	// cloud is the price list of --cloud. Without that flag, it has no prices, and is named after the --prices file.
-	cloud cost.Cloud
-}
-
-func (o *savingsOptions) loadInputs(priceLists cost.List) (*savingsInputs, error) {
-	noPrices := map[cost.Class]cost.Prices{cost.Zonal: {}, cost.Regional: {}}
-	inputs := &savingsInputs{cloud: cost.Cloud{Name: o.prices, Prices: noPrices}}
+// buildReport measures the cluster. It returns both a report and an error if a failure ended the measurement early.
+func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*plan.Report, error) {
+	var latencies relaycost.Latencies
 	if o.latencies != "" {
-		if err := inputs.latencies.Load(o.latencies); err != nil {
+		if err := latencies.Load(o.latencies); err != nil {
 			return nil, usageErrorf("--latencies: %w", err)
 		}
 	}
-	var err error
-	if o.cloud != "" {
-		inputs.cloud, err = priceLists.Cloud(o.cloud)
-		if err != nil {
-			return nil, usageErrorf("--cloud %w", err)
-		}
-	}
-	return inputs, nil
-}
-
-// buildReport measures the cluster. It returns both a report and an error if a failure ended the measurement early.
-func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*plan.Report, error) {
-	priceLists := cost.ListPrices()
-	inputs, err := o.loadInputs(priceLists)
-	if err != nil {
-		return nil, err
-	}
-	kafka, err := o.kafka.newClient()
+	kafka, err := o.kafka.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -195,6 +174,7 @@ func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*pl
 	if err != nil {
 		return nil, fmt.Errorf("cluster at %s: %w", o.kafka.bootstrap, err)
 	}
+	described.Platform = cmp.Or(o.cloud.platform, described.Platform)
 
 	agents := ledger.Measurement{AccountingOff: map[int32]string{}}
 	addPoll := func(activity cluster.Activity) {
@@ -210,11 +190,8 @@ func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*pl
 		return nil, err
 	}
 
-	cloud := inputs.cloud
-	detected, isDetected := priceLists.Detect(described.Zones())
-	if isDetected && o.cloud == "" {
-		cloud = detected
-	}
+	cloud := o.cloud.prices(described)
+	cloud.Name = cmp.Or(cloud.Name, o.prices)
 	if err := o.overridePrices(cloud); err != nil {
 		return nil, exitError{exitUsage, err}
 	}
@@ -230,14 +207,15 @@ func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*pl
 		return nil, measureErr
 	}
 	report := plan.NewReport(plan.Input{
-		Cluster:   described,
-		Load:      load,
-		Traffic:   &agents,
-		End:       time.Now(),
-		Cloud:     cloud,
-		Latencies: &inputs.latencies,
-		Assumed:   o.assumed,
-		Tools:     o.kafka.toolOptions(),
+		Cluster:     described,
+		Load:        load,
+		Traffic:     &agents,
+		End:         time.Now(),
+		Cloud:       cloud,
+		Latencies:   &latencies,
+		BucketClass: cost.Class(o.bucketClass),
+		Assumed:     o.assumed,
+		Tools:       o.kafka.toolOptions(),
 	})
 	if measureErr != nil {
 		return report, fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), measureErr)
@@ -276,6 +254,6 @@ func (o *savingsOptions) overridePrices(cloud cost.Cloud) error {
 	if err := overrides.Replace(o.prices); err != nil {
 		return err
 	}
-	plan.OverridePrices(cloud, cost.Class(o.pricesClass), overrides)
+	plan.OverridePrices(cloud, cmp.Or(cost.Class(o.bucketClass), cost.Zonal), overrides)
 	return nil
 }

@@ -28,7 +28,7 @@ func TestSavings(t *testing.T) {
 		want              string
 		alsoJSON          bool
 	}{
-		{name: "text", alsoJSON: true, racks: "us-east-1a us-east-1b us-east-1c", want: "would save about $"},
+		{name: "text", alsoJSON: true, racks: "us-east-1a us-east-1b us-east-1c", want: "would also save about $"},
 		{name: "CSV", racks: "us-east-1a us-east-1b us-east-1c", args: "--output csv", want: " topic,orders,,estimated,"},
 		{name: "measured", racks: "us-east-1a us-east-1b", args: "--latencies " + writeFile(t, validLatencies),
 			want: "uses measured bucket latencies"},
@@ -40,6 +40,9 @@ func TestSavings(t *testing.T) {
 		{name: "another AWS region", racks: "eu-west-3a eu-west-3b eu-west-3c", want: "are assumed to be those of AWS us-east-1"},
 		{name: "unknown cloud", racks: "a b c", code: exitUsage,
 			want: "cannot detect the cloud from the racks a, b, c"},
+		{name: "no racks", racks: "- - -", alsoJSON: true, want: "evenly over three zones, with the prices of aws."},
+		{name: "MSK under a custom domain", racks: "a b c", args: "--cloud msk", want: "replicate free"},
+		{name: "free replication", racks: "a b c", args: "--cloud gcp,free-replication", want: "replicate free"},
 		{name: "explicit cloud", racks: "a b c", args: "--cloud aws-us-east-1", want: "write_1000 $0.00113"},
 		{name: "custom prices", racks: "a b c", prices: all, want: "write_1000 $0.001,"},
 		{name: "incomplete prices", racks: "a b c", prices: "cross_az_gb: 1", want: "are assumed to be those of AWS us-east-1"},
@@ -47,8 +50,12 @@ func TestSavings(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel() // Each measurement takes a second.
+			racks := strings.Fields(tc.racks)
+			for i, rack := range racks {
+				racks[i] = strings.TrimPrefix(rack, "-")
+			}
 			kafka, err := fakekafka.Start(fakekafka.Config{
-				Racks: strings.Fields(tc.racks), Topics: map[string]float64{"orders": 90e6},
+				Racks: racks, Topics: map[string]float64{"orders": 90e6},
 			})
 			require.NoError(t, err)
 			defer kafka.Close()
@@ -73,6 +80,7 @@ func TestSavings(t *testing.T) {
 			saved := writeFile(t, stdout)
 			require.Equal(t, stdout, expect(t, exitOK, "", "savings", "--from", saved, "--output", "json"))
 			expect(t, exitOK, "Walbridge report for cluster fake", "savings", "--from", saved)
+			expect(t, exitOK, "Walbridge report for cluster fake", "savings", "--from", saved, "--output", "csv") // On standard error.
 			expect(t, exitOK, "<title>Walbridge", "savings", "--from", saved, "--output", "html")
 			expect(t, exitUsage, "--for applies only to a new measurement", "savings", "--from", saved, "--for", "1m")
 		})
@@ -128,8 +136,8 @@ func TestSavingsUsage(t *testing.T) {
 		"--bootstrap-server b:1 --batch-size 0":          "100 bytes or more",
 		"--bootstrap-server b:1 --replica-fetchers 1000": "1 to 128",
 		"--bootstrap-server b:1 --burst-factor NaN":      "1 to 20",
-		"--bootstrap-server b:1 --prices-class cold":     "zonal or regional",
-		"--bootstrap-server b:1 --cloud aws-mars-1":      `--cloud "aws-mars-1": must be one of aws-us-east-1`,
+		"--bootstrap-server b:1 --bucket-class cold":     "zonal or regional",
+		"--bootstrap-server b:1 --cloud aws-mars-1":      `"aws-mars-1": must be one of aws-us-east-1`,
 	} {
 		expect(t, exitUsage, want, strings.Fields("savings "+args)...)
 	}

@@ -38,13 +38,13 @@ locals {
 data "aws_ec2_managed_prefix_list" "service" {
   name = local.endpoint_service
 
-  # In a region without S3 Express, this lookup would fail first, with an error that does not explain the cause.
+  # This lookup fails in a region without S3 Express.
   lifecycle {
     precondition {
       condition     = local.has_enough_express_zones || !local.uses_express
       error_message = <<-EOT
-        S3 Express must be offered in at least two of the brokers' AZs (${join(", ", keys(local.zone_name_by_id))}).
-        Set storage to "standard", or add newly supported AZs to express_zone_ids.
+        The backup needs S3 Express in two of the brokers' AZs (${join(", ", keys(local.zone_name_by_id))}), and the relay in one.
+        Check express_zone_ids, set relay_only if you do not use the backup, or set storage to "standard".
       EOT
     }
   }

@@ -7,7 +7,7 @@
 # This module has been planned against mocks, but never applied. docs/guides/aws.md explains how to use it.
 #
 #   terraform init
-#   terraform apply -var region=us-east-1 -var 'subnet_ids=["subnet-…","subnet-…","subnet-…"]'
+#   terraform apply -var region=us-east-1 -var storage=express -var 'subnet_ids=["subnet-…","subnet-…","subnet-…"]'
 
 terraform {
   required_version = ">= 1.5"
@@ -37,11 +37,13 @@ locals {
     for subnet in data.aws_subnet.broker : { (subnet.availability_zone_id) = subnet.availability_zone }
   ]...)
 
-  broker_zones_with_express = setintersection(keys(local.zone_name_by_id), var.express_zone_ids)
+  uses_express = var.storage == "express"
+  broker_zones_with_express = toset([
+    for id in keys(local.zone_name_by_id) : id if length(var.express_zone_ids) == 0 || contains(var.express_zone_ids, id)
+  ])
 
   # An S3 Express bucket is lost with its AZ, so a single one would not be a safe place for the backup.
-  has_enough_express_zones = length(local.broker_zones_with_express) >= 2
-  uses_express             = var.storage == "auto" ? local.has_enough_express_zones : var.storage == "express"
+  has_enough_express_zones = length(local.broker_zones_with_express) >= (var.relay_only ? 1 : 2)
 
   # All accounts share one namespace for buckets, so the names include the account ID.
   bucket_prefix = "${var.name}-${data.aws_caller_identity.current.account_id}"

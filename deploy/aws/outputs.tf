@@ -15,11 +15,6 @@ output "zones" {
   value       = "zones:\n${join("", local.zone_lines)}"
 }
 
-output "storage" {
-  description = "The kind of bucket that was created: express or standard."
-  value       = local.uses_express ? "express" : "standard"
-}
-
 output "instance_profile" {
   description = "The instance profile to attach to the brokers' EC2 instances. There is none for EKS."
   value       = one(aws_iam_instance_profile.broker[*].name)

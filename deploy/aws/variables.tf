@@ -32,38 +32,33 @@ variable "name" {
 
 variable "storage" {
   description = <<-EOT
-    The kind of bucket. "express" creates an S3 Express One Zone bucket in each of the brokers' AZs that offers it, and
-    requires at least two such AZs. "standard" creates one S3 Standard bucket. "auto" selects "express" if possible.
+    The kind of bucket. "express" creates an S3 Express One Zone bucket in each of the brokers' AZs, and "standard" creates
+    one S3 Standard bucket. https://docs.aws.amazon.com/AmazonS3/latest/userguide/s3-express-Endpoints.html lists the AZs
+    that offer S3 Express.
   EOT
   type        = string
-  default     = "auto"
 
   validation {
-    condition     = contains(["auto", "express", "standard"], var.storage)
-    error_message = "The storage must be auto, express or standard."
+    condition     = contains(["express", "standard"], var.storage)
+    error_message = "The storage must be express or standard."
   }
 }
 
 variable "express_zone_ids" {
-  description = <<-EOT
-    The IDs of the AZs that offer S3 Express One Zone. Set this if AWS has added one of your AZs to
-    https://docs.aws.amazon.com/AmazonS3/latest/userguide/s3-express-Endpoints.html.
-  EOT
+  description = "The IDs of the AZs that offer S3 Express One Zone. Set this if only some of the brokers' AZs do."
   type        = set(string)
-  default = [
-    "use1-az4", "use1-az5", "use1-az6", # us-east-1
-    "use2-az1", "use2-az2",             # us-east-2
-    "usw2-az1", "usw2-az3", "usw2-az4", # us-west-2
-    "aps1-az1", "aps1-az3",             # ap-south-1
-    "apne1-az1", "apne1-az4",           # ap-northeast-1
-    "euw1-az1", "euw1-az3",             # eu-west-1
-    "eun1-az1", "eun1-az2", "eun1-az3", # eu-north-1
-  ]
+  default     = []
 
   validation {
     condition     = alltrue([for id in var.express_zone_ids : can(regex("^[a-z]+[0-9]+-az[0-9]+$", id))])
     error_message = "List AZ IDs such as use1-az4, not AZ names such as us-east-1a."
   }
+}
+
+variable "relay_only" {
+  description = "Accept a single S3 Express bucket. That is enough for the relay, but the backup would be lost with the bucket's AZ."
+  type        = bool
+  default     = false
 }
 
 variable "gateway_endpoint_id" {

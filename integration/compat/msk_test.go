@@ -96,7 +96,8 @@ func testMSKReport(t *testing.T, hostsFile string) {
 			}
 		}
 	}
-	require.NoError(t, json.Unmarshal([]byte(output), &report), output)
+	_, afterSummary, _ := strings.Cut(output, "\n{")
+	require.NoError(t, json.Unmarshal([]byte("{"+afterSummary), &report), output)
 	assert.Zero(t, report.Bill.Directions["replicate"].Rate)
 	assert.Positive(t, report.Bill.Directions["produce"].Rate)
 	assert.Positive(t, report.Bill.Directions["consume"].Rate)

@@ -44,7 +44,8 @@ kubectl get deployments,jobs,services,configmaps,serviceaccounts,clusterroles,cl
 	require.NoError(t, err)
 	defer producer.Close()
 
-	assert.Regexp(t, `\$[1-9]\d* +`+guideTopic, g.follow(t, "1. See the bill"))
+	assert.Regexp(t, `costs [a-z ]+ \$[1-9]`, g.follow(t, "1. See the bill"))
+	assert.Regexp(t, `(?s)<!DOCTYPE.*<td>`+guideTopic+`.*</html>`, g.Run(t, g.prelude+"cat bill.html"))
 	assert.Regexp(t, `relay +runs`, g.follow(t, "Upgrade Kafka"))
 	g.followWithRestart(t, "Load the agent")
 	g.testSelector(t)

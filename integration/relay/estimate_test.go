@@ -37,7 +37,8 @@ const (
 )
 
 // TestEstimateWithoutAgent compares the estimate for stock brokers with the packets between the zones. It then takes the action
-// that sets client.rack, and measures its effect. All consumers commit at their default interval.
+// that sets client.rack, and measures its effect. The members commit at their default interval, except for a sink. The group
+// "audit" uses KIP-848 and has a rack. Two more groups have only offsets, which nobody reads.
 func TestEstimateWithoutAgent(t *testing.T) {
 	c := &billedCluster{
 		cluster: startCluster(t, testbed.Config{Stock: true, Namespaces: true, MTU: 9001}),
@@ -47,6 +48,9 @@ func TestEstimateWithoutAgent(t *testing.T) {
 	for _, topic := range []string{"orders", "clicks"} {
 		require.NoError(t, c.CreateTopic(t.Context(), topic, 6, nil))
 	}
+	c.startCopyingOffsets(t, "orders", "mirrored-1", "mirrored-2")
+	// The sink's member will not commit for an hour.
+	fixture.Eventually(t, "the sink has offsets", func(ctx context.Context) error { return c.copyOffsets(ctx, "orders", "sink") })
 	a, b, third := c.Zones[0], c.Zones[1], c.Zones[2]
 	members := []*member{
 		c.startMember(t, "Member.java", "billing", "orders", a),
@@ -55,6 +59,7 @@ func TestEstimateWithoutAgent(t *testing.T) {
 		c.startMember(t, "member.py", "indexer", "clicks", b),
 		c.startMember(t, "member.py", "indexer", "clicks", third),
 		c.startMember(t, "member.py", "archiver", "orders", a),
+		c.startMember(t, "Member.java", "sink", "orders", third, "auto.commit.interval.ms=3600000"),
 	}
 	c.startFleet(t, fleetConfig{
 		topic: "orders", clientIDs: podNames("checkout", 30), recordsPerSecond: 30, value: randomValue(20_000),
@@ -62,9 +67,12 @@ func TestEstimateWithoutAgent(t *testing.T) {
 	})
 	c.startBursts(t, "clicks", c.addHost(t, "produce", third))
 	awaitMembers(t, members)
+	c.awaitCommits(t, "billing", "audit", "indexer", "archiver")
 
 	before := c.measureEstimates(t)
 	require.Equal(t, "estimated", before.Bill.Total.Basis)
+	assert.Positive(t, before.Bill.clientDollars("sink"))
+	assert.Positive(t, before.Bill.clientDollars("audit"), "its rack has no effect without a selector")
 	require.Equal(t, []string{"client_rack"}, before.Bill.kinds())
 	c.restartBrokers(t, before.Bill.Actions[0])
 	for _, m := range members {
@@ -74,6 +82,7 @@ func TestEstimateWithoutAgent(t *testing.T) {
 
 	after := c.measureEstimates(t)
 	assertNear(t, "predicted saving", before.dollars-after.dollars, before.Bill.Actions[0].Saved, predictionTolerance)
+	assert.Zero(t, after.Bill.clientDollars("audit"))
 	assert.Empty(t, after.Bill.Actions)
 	assert.Empty(t, after.Bill.WrongRacks)
 
@@ -103,8 +112,42 @@ func (c *billedCluster) measureEstimates(t *testing.T) measurement {
 	t.Logf("bytes per second: counted %v, estimated %+v", m.rates, m.Bill.Directions)
 	assertNear(t, "total with subnets", m.visibleRate(), m.Bill.Total.Rate, toleranceWithSubnets)
 	assertNear(t, "total without subnets", m.visibleRate(), withoutSubnets.Bill.Total.Rate, toleranceWithoutSubnets)
-	assert.Empty(t, m.Bill.OneTime, "bursts and commit intervals are not a replay")
+	assert.Empty(t, m.Bill.OneTime, "bursts are not one-time traffic")
+	assert.Equal(t, []struct{ Application string }{{"mirrored"}}, m.Bill.Unconfirmed)
+	for _, application := range m.Bill.Applications {
+		assert.NotEqual(t, "mirrored", application.Application, "an idle copy adds nothing to the total")
+	}
 	return m
+}
+
+// copyOffsets commits the end of a topic for a group without members, as MirrorMaker 2 does on a standby cluster.
+func (c *billedCluster) copyOffsets(ctx context.Context, topic, group string) error {
+	ends, err := c.Admin().ListEndOffsets(ctx, topic)
+	if err != nil {
+		return err
+	}
+	return c.Admin().CommitAllOffsets(ctx, group, ends.Offsets())
+}
+
+// startCopyingOffsets calls copyOffsets every second.
+func (c *billedCluster) startCopyingOffsets(t *testing.T, topic string, groups ...string) {
+	for _, group := range groups {
+		repeat(t, func(int) error {
+			_ = c.copyOffsets(t.Context(), topic, group) // It can fail during the rolling restart.
+			return await.Sleep(t.Context(), time.Second)
+		})
+	}
+	c.awaitCommits(t, groups...)
+}
+
+// awaitCommits waits until each group has committed an offset.
+func (c *billedCluster) awaitCommits(t *testing.T, groups ...string) {
+	for _, group := range groups {
+		fixture.Eventually(t, group+" has committed", func(ctx context.Context) error {
+			offsets, err := c.Admin().FetchOffsets(ctx, group)
+			return fixture.ErrorUnless(len(offsets) > 0, "no offsets: %v", err)
+		})
+	}
 }
 
 // startBursts produces 2.4 MB at every multiple of burstPeriod.

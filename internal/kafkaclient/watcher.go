@@ -54,5 +54,15 @@ func (w *brokerWatcher) report(broker kgo.BrokerMetadata, err error) {
 	if broker.NodeID >= 0 { // Bootstrap servers have negative IDs.
 		name = fmt.Sprintf("%d at %s", broker.NodeID, address)
 	}
-	w.warnf("Warning: broker %s is unreachable: %v", name, err)
+	w.warnf("Warning: broker %s is unreachable: %v", name, WithRemedy(err))
+}
+
+// WithRemedy adds a remedy to the error of a connection that the network has not refused. A broker reports most mismatches of TLS
+// and SASL only by closing the connection, so they cannot be told from other errors.
+func WithRemedy(err error) error {
+	netErr, isNetErr := errors.AsType[*net.OpError](err)
+	if isNetErr && netErr.Op == "dial" || errors.Is(err, context.Canceled) {
+		return err
+	}
+	return fmt.Errorf("%w; if the listener has TLS or SASL, pass its client settings with --command-config", err)
 }

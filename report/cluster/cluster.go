@@ -16,9 +16,7 @@ import (
 type Cluster struct {
 	// ID is Kafka's cluster id.
 	ID string
-	// ManagedBy is the name of the service that runs the cluster, such as "Amazon MSK", or "". Such a service cannot load the
-	// agent, and does not charge for replication.
-	ManagedBy string
+	Platform
 	// Brokers has the brokers that are online, by id.
 	Brokers    map[int32]Broker
 	Partitions []Partition
@@ -32,6 +30,20 @@ type Cluster struct {
 	Offline     []int32
 	Quotas      Quotas
 	Assumptions Assumptions
+}
+
+// Platform describes what runs a cluster. The zero value stands for the operator's own hosts.
+type Platform struct {
+	// ManagedBy is the name of the managed service, such as "Amazon MSK", if it is known.
+	ManagedBy         string `json:"managed_by,omitempty"`
+	IsReplicationFree bool   `json:"free_replication,omitempty"`
+	// ForbidsAgent is set if the brokers cannot load the agent.
+	ForbidsAgent bool `json:"no_agent,omitempty"`
+}
+
+// ManagedPlatform returns the platform of a service that cannot load the agent, and does not charge for replication.
+func ManagedPlatform(name string) Platform {
+	return Platform{ManagedBy: name, IsReplicationFree: true, ForbidsAgent: true}
 }
 
 // Broker describes a broker that is online.

@@ -49,7 +49,7 @@ func Describe(ctx context.Context, client *kgo.Client) (Cluster, error) {
 	return cluster, err
 }
 
-// DescribeBrokers returns a cluster that has only its ID, ManagedBy and Brokers. The brokers' selectors are unknown.
+// DescribeBrokers returns a cluster that has only its ID, Platform and Brokers. The brokers' selectors are unknown.
 func DescribeBrokers(ctx context.Context, client *kgo.Client) (Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -75,7 +75,7 @@ func newCluster(metadata kadm.Metadata) (Cluster, error) {
 				"the sizes of its logs")
 		}
 		if isManaged {
-			cluster.ManagedBy = service.Name
+			cluster.Platform = ManagedPlatform(service.Name)
 		}
 	}
 	return cluster, nil

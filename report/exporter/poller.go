@@ -1,6 +1,7 @@
 package exporter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -21,7 +22,9 @@ type Poller struct {
 	Client *kgo.Client
 	// Subnets has the zones of the consumers of the brokers without an agent.
 	Subnets subnets.Lookup
-	Log     *slog.Logger
+	// Platform replaces the detected platform, unless it is zero.
+	Platform cluster.Platform
+	Log      *slog.Logger
 
 	// cluster has the latest list of the brokers.
 	cluster cluster.Cluster
@@ -60,6 +63,7 @@ func (p *Poller) Next(ctx context.Context) Poll {
 
 // poll returns the traffic since the previous poll. The error is that of the estimate, and the result is valid despite it.
 func (p *Poller) poll(ctx context.Context) (Poll, error) {
+	p.cluster.Platform = cmp.Or(p.Platform, p.cluster.Platform)
 	brokers := slices.Sorted(maps.Keys(p.cluster.Brokers))
 	agents := agentclient.PollAccounts(ctx, p.Client, brokers)
 	sources := ledger.Poll{Accounts: agents.Accounts, WithoutAccount: agents.WithoutAccount, Cluster: p.cluster, Subnets: p.Subnets}

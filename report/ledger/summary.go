@@ -114,15 +114,20 @@ func (t *topicLoad) findExcess(rates Traffic, seconds float64) Traffic {
 	return excess
 }
 
+// assumedZones are the zones of a cluster whose brokers have no rack.
+var assumedZones = []string{"assumed-1", "assumed-2", "assumed-3"}
+
 // Billable returns the traffic as a bill counts it. Clients whose zone is unknown or doubtful are spread evenly over the zones of
-// the brokers. The replication of a managed service is left out, because the service does not charge for it.
+// the brokers. If no broker has a zone, the brokers are spread too. Replication that is free is left out.
 func (t Traffic) Billable(c cluster.Cluster) Traffic {
 	zones := c.Zones()
 	billable := Traffic{}
 	for key, counters := range t {
 		switch {
-		case key.Direction == Replicate && c.ManagedBy != "":
-		case key.Direction == Replicate || key.PeerZone != "" || len(zones) == 0:
+		case key.Direction == Replicate && c.IsReplicationFree:
+		case len(zones) == 0:
+			billable.addWithAssumedZones(key, counters, len(c.Brokers))
+		case key.Direction == Replicate || key.PeerZone != "":
 			billable.Add(key, counters)
 		default:
 			if key.Spread == NotSpread {
@@ -136,4 +141,24 @@ func (t Traffic) Billable(c cluster.Cluster) Traffic {
 		}
 	}
 	return billable
+}
+
+// addWithAssumedZones spreads both ends of some traffic evenly over the assumedZones.
+func (t Traffic) addWithAssumedZones(key Key, counters Counters, brokerCount int) {
+	zoneCount := float64(len(assumedZones))
+	localShare := 1 / zoneCount
+	if key.Direction == Replicate { // A follower is any broker but the leader.
+		othersInZone := max(0, float64(brokerCount)/zoneCount-1)
+		localShare = othersInZone / float64(max(1, brokerCount-1))
+	}
+	key.Spread = SpreadUnknown
+	for _, key.BrokerZone = range assumedZones {
+		for _, key.PeerZone = range assumedZones {
+			share := localShare
+			if key.IsCrossAZ() {
+				share = (1 - localShare) / (zoneCount - 1)
+			}
+			t.Add(key, counters.Times(share/zoneCount))
+		}
+	}
 }

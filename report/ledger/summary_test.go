@@ -88,9 +88,28 @@ func TestEstimateLimitsItsKeys(t *testing.T) {
 	assert.EqualValues(t, len(reads), megabytes(traffic, Consume)["a>"])
 }
 
+func TestBrokersWithoutRacksAreSpreadEvenly(t *testing.T) {
+	for brokerCount, crossAZShare := range map[int32]float64{3: 1, 6: 0.8} {
+		c := cluster.Cluster{Brokers: map[int32]cluster.Broker{}}
+		for id := range brokerCount {
+			c.Brokers[id+1] = cluster.Broker{}
+		}
+		var m Measurement
+		m.AddPoll(Poll{Cluster: c, Activity: tenSeconds(cluster.Read{Member: &cluster.Member{Rack: "b"}, Bytes: 30 * megabyte})})
+		crossing := map[Direction]float64{}
+		for key, counters := range m.Summarize(c).Rates {
+			assert.Equal(t, Estimated, key.Basis())
+			if key.IsCrossAZ() {
+				crossing[key.Direction] += counters[RecordBytes] / megabyte
+			}
+		}
+		assert.InDeltaMapValues(t, map[Direction]float64{Produce: 2, Replicate: 6 * crossAZShare, Consume: 2}, crossing, 1e-9)
+	}
+}
+
 func TestManagedReplicationIsFree(t *testing.T) {
 	c := threeZones(cluster.SelectorNone)
-	c.ManagedBy = "Amazon MSK"
+	c.IsReplicationFree = true
 	var m Measurement
 	m.AddPoll(Poll{Cluster: c, Activity: tenSeconds()})
 	assert.Empty(t, megabytes(m.Summarize(c).Rates, Replicate))

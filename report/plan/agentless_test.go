@@ -13,9 +13,9 @@ import (
 )
 
 // withoutAgents returns the example's cluster without agents. Each member's group reads the whole topic.
-func withoutAgents(selector cluster.Selector, managedBy string, members map[string]cluster.Member) *Bill {
+func withoutAgents(selector cluster.Selector, platform cluster.Platform, members map[string]cluster.Member) *Bill {
 	env := example{}.environment()
-	env.cluster.ManagedBy = managedBy
+	env.cluster.Platform = platform
 	for id, broker := range env.cluster.Brokers {
 		broker.Selector = selector
 		env.cluster.Brokers[id] = broker
@@ -38,7 +38,7 @@ func withoutAgents(selector cluster.Selector, managedBy string, members map[stri
 var groups = map[string]cluster.Member{"search": {ClientID: "rdkafka"}, "billing": {ClientID: "consumer-billing-1", Rack: "a"}}
 
 func TestClientRackWithoutAgents(t *testing.T) {
-	b := withoutAgents(cluster.SelectorNone, "", groups)
+	b := withoutAgents(cluster.SelectorNone, cluster.Platform{}, groups)
 	require.Equal(t, "client_rack $360", b.savings())
 	require.Equal(t, []string{Operators, "group search"}, b.Actions[0].Owners, "billing needs only the selector")
 	for _, want := range []string{
@@ -48,13 +48,13 @@ func TestClientRackWithoutAgents(t *testing.T) {
 		require.Contains(t, b.words(), want)
 	}
 	require.NotContains(t, b.words(), "walbridge.selector")
-	require.Contains(t, b.AgentBenefit.Summary, "Its relay would save about $405 a month more")
+	require.Contains(t, b.AgentBenefit.Summary, "Its relay would also save about $405 a month")
 
-	b = withoutAgents(cluster.SelectorRackAware, "", groups)
+	b = withoutAgents(cluster.SelectorRackAware, cluster.Platform{}, groups)
 	require.Equal(t, "client_rack $180", b.savings())
 	require.Equal(t, []string{"group search"}, b.Actions[0].Owners)
 
-	require.Contains(t, withoutAgents(cluster.SelectorUnknown, "", groups).words(), "Unless the brokers have this property already")
+	require.Contains(t, withoutAgents(cluster.SelectorUnknown, cluster.Platform{}, groups).words(), "Unless the brokers have this property already")
 }
 
 func TestSmallGroupsAddUp(t *testing.T) {
@@ -62,14 +62,14 @@ func TestSmallGroupsAddUp(t *testing.T) {
 	for i := range 1200 {
 		members[fmt.Sprintf("cache-%08x-bbfd-4b2d-9b5d-ab8dfbbd4bed", i)] = cluster.Member{ClientID: "rdkafka"}
 	}
-	b := withoutAgents(cluster.SelectorRackAware, "", members)
+	b := withoutAgents(cluster.SelectorRackAware, cluster.Platform{}, members)
 	require.Equal(t, "client_rack $216,000", b.savings())
 	require.Equal(t, []string{"group cache"}, b.Actions[0].Owners)
 	require.NotContains(t, b.words(), "more than was written")
 }
 
 func TestConnectIsRecognizedByItsMember(t *testing.T) {
-	b := withoutAgents(cluster.SelectorRackAware, "", map[string]cluster.Member{"connect-s3": {ClientID: "connector-consumer-s3-0"}})
+	b := withoutAgents(cluster.SelectorRackAware, cluster.Platform{}, map[string]cluster.Member{"connect-s3": {ClientID: "connector-consumer-s3-0"}})
 	require.Equal(t, []string{"consumer.client.rack=<zone>"}, b.Actions[0].Steps[0].Settings)
 }
 
@@ -89,7 +89,7 @@ func TestUnconfirmedGroupsAreBesideTheTotal(t *testing.T) {
 }
 
 func TestBiasesAreMarkedOnTheirRows(t *testing.T) {
-	b := withoutAgents(cluster.SelectorRackAware, "", map[string]cluster.Member{"sink-1": {}, "search": {}})
+	b := withoutAgents(cluster.SelectorRackAware, cluster.Platform{}, map[string]cluster.Member{"sink-1": {}, "search": {}})
 	c := example{topic: cluster.TopicConfig{IsRecompressed: true}}.environment().cluster
 	for _, found := range findBiases(c, cluster.Load{Shrinking: []string{"t"}, OldCommits: []string{"sink-1"}, HiddenRacks: []string{"search"}}) {
 		b.markBias(found)
@@ -102,7 +102,7 @@ func TestBiasesAreMarkedOnTheirRows(t *testing.T) {
 }
 
 func TestManagedService(t *testing.T) {
-	b := withoutAgents(cluster.SelectorNone, "Amazon MSK", groups)
+	b := withoutAgents(cluster.SelectorNone, cluster.ManagedPlatform("Amazon MSK"), groups)
 	require.Equal(t, "client_rack $360", b.savings())
 	require.InDelta(t, 540, b.Total.Now, 1e-6, "replication is free")
 	require.Contains(t, b.words(), "the cluster's configuration in Amazon MSK")
@@ -111,8 +111,18 @@ func TestManagedService(t *testing.T) {
 	require.Empty(t, b.RelayOptions)
 }
 
+func TestPlatformFactsAreIndependent(t *testing.T) {
+	b := withoutAgents(cluster.SelectorNone, cluster.Platform{ForbidsAgent: true}, groups)
+	require.InDelta(t, 1080, b.Total.Now, 1e-6)
+	require.Nil(t, b.AgentBenefit)
+
+	b = withoutAgents(cluster.SelectorNone, cluster.Platform{IsReplicationFree: true}, groups)
+	require.InDelta(t, 540, b.Total.Now, 1e-6)
+	require.NotContains(t, b.AgentBenefit.Summary, "relay")
+}
+
 func TestUnseenConsumersAreUnknown(t *testing.T) {
-	b := withoutAgents(cluster.SelectorNone, "", nil)
+	b := withoutAgents(cluster.SelectorNone, cluster.Platform{}, nil)
 	require.True(t, b.IsLowerBound)
 	require.Equal(t, ledger.Unknown, b.Directions[ledger.Consume].Basis)
 	require.Equal(t, ledger.Unknown, b.Topics[0].Directions[ledger.Consume].Basis)
@@ -136,8 +146,8 @@ func TestBillExplainsWhyTheAccountingIsOff(t *testing.T) {
 
 func TestNoBillReason(t *testing.T) {
 	for want, racks := range map[string][]string{
-		"costs nothing": {"eastus-1", "eastus-2"}, "no broker.rack": {"", ""}, "in zone us-east-1a": {"us-east-1a", "us-east-1a"},
-		"": {"us-east-1a", "us-east-1b"},
+		"costs nothing": {"eastus-1", "eastus-2"}, "in zone us-east-1a": {"us-east-1a", "us-east-1a"},
+		"": {"", ""},
 	} {
 		c := cluster.Cluster{Brokers: map[int32]cluster.Broker{0: {Zone: racks[0]}, 1: {Zone: racks[1]}}}
 		cloud, _ := cost.ListPrices().Detect(c.Zones())

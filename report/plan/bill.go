@@ -14,10 +14,10 @@ type Bill struct {
 	Agents int `json:"agents"`
 	// MissingAgents lists the ids of the other brokers, whose traffic is estimated.
 	MissingAgents []int32 `json:"brokers_without_agent,omitempty"`
-	Total         Line    `json:"total"`
+	Total         Cost    `json:"total"`
 	// IsLowerBound is set if Total lacks some traffic whose cost is unknown.
 	IsLowerBound bool                      `json:"is_lower_bound,omitempty"`
-	Directions   map[ledger.Direction]Line `json:"directions"`
+	Directions   map[ledger.Direction]Cost `json:"directions"`
 	// Topics is ordered by falling cost, and adds up to Total. The topic with an empty name stands for all topics that the
 	// agents do not list.
 	Topics []Topic `json:"topics"`
@@ -55,22 +55,19 @@ type Cost struct {
 	Now   float64      `json:"month_usd"`
 	// After is the predicted cost after all actions.
 	After float64 `json:"month_usd_after"`
+	// BytesPerSecond is the cross-AZ traffic now, including the overhead of Kafka's protocol, TLS and TCP.
+	BytesPerSecond float64 `json:"bytes_per_second"`
 }
+
+// GBPerMonth returns the cross-AZ traffic now, in the unit of a cloud's bill.
+func (c Cost) GBPerMonth() float64 { return c.BytesPerSecond * cost.Month.Seconds() / gigabyte }
 
 // Saved returns the amount by which the actions lower the cost.
 func (c Cost) Saved() float64 { return c.Now - c.After }
 
 // Plus returns the sum of two costs. The zero value stands for no traffic.
 func (c Cost) Plus(other Cost) Cost {
-	return Cost{Basis: c.Basis.Combine(other.Basis), Now: c.Now + other.Now, After: c.After + other.After}
-}
-
-// Line is a cost together with the cross-AZ traffic that causes it. The traffic includes the overhead of Kafka's
-// protocol, TLS and TCP.
-type Line struct {
-	Cost
-	BytesPerSecond      float64 `json:"bytes_per_second"`
-	BytesPerSecondAfter float64 `json:"bytes_per_second_after"`
+	return Cost{Basis: c.Basis.Combine(other.Basis), Now: c.Now + other.Now, After: c.After + other.After, BytesPerSecond: c.BytesPerSecond + other.BytesPerSecond}
 }
 
 // Costs is the cost of a topic or of an application.
@@ -138,6 +135,8 @@ type environment struct {
 	dollarsPerGB float64
 	// relaySetups is ordered by rising latency, and is not empty. If the relay is enabled, it has only the running setup.
 	relaySetups []relaySetup
+	// bucketClass is empty unless the operator has chosen the storage class.
+	bucketClass cost.Class
 	tools       ToolOptions
 
 	// [newBill] sets the remaining fields.

@@ -111,11 +111,7 @@ func (s *state) sumCosts() costSums {
 }
 
 func newCost(now, after tally) Cost {
-	return Cost{Basis: now.basis(), Now: now.dollars, After: after.dollars}
-}
-
-func newLine(now, after tally) Line {
-	return Line{Cost: newCost(now, after), BytesPerSecond: now.crossAZRate, BytesPerSecondAfter: after.crossAZRate}
+	return Cost{Basis: now.basis(), Now: now.dollars, After: after.dollars, BytesPerSecond: now.crossAZRate}
 }
 
 func newCosts(now, after byDirection) Costs {
@@ -132,14 +128,14 @@ func (b *Bill) setCosts(now, after costSums) {
 	// Without the agent, only groups are visible. If no group has read a topic, other consumers may still have.
 	mayMissConsumers := func(tallies byDirection) bool { return len(b.MissingAgents) > 0 && tallies[ledger.Consume].rate == 0 }
 
-	b.Total = newLine(now.total, after.total)
+	b.Total = newCost(now.total, after.total)
 	b.IsLowerBound = now.total.unknownRate > 0 || mayMissConsumers(now.directions)
-	b.Directions = map[ledger.Direction]Line{}
+	b.Directions = map[ledger.Direction]Cost{}
 	for _, direction := range ledger.Directions {
-		b.Directions[direction] = newLine(now.directions[direction], after.directions[direction])
+		b.Directions[direction] = newCost(now.directions[direction], after.directions[direction])
 	}
 	if mayMissConsumers(now.directions) {
-		b.Directions[ledger.Consume] = Line{Cost: Cost{Basis: ledger.Unknown}}
+		b.Directions[ledger.Consume] = Cost{Basis: ledger.Unknown}
 	}
 	if len(b.MissingAgents) > 0 {
 		b.Total.Basis = ledger.Estimated // This also applies to an idle cluster.

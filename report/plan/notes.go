@@ -117,14 +117,18 @@ func (b *Bill) estimateNote() Note {
 }
 
 func unconfirmedNote(groups []UnconfirmedGroup) Note {
+	const maxListed = 10
 	costs := namedCosts{}
+	var shares []string
 	for _, group := range groups {
 		costs.add(group.String(), group.MaxDollars)
+		shares = append(shares, group.String()+" "+human.Dollars(group.MaxDollars))
 	}
 	return Note{
 		Summary: fmt.Sprintf("Other groups cost up to %s more, if they read here: %v.", human.Dollars(costs.total()), costs),
 		Detail: "They have no members, or have never committed on their topics, so the total leaves them out. Flink reads without " +
-			"members. A group that has stopped, or whose offsets MirrorMaker 2 copies, costs nothing.",
+			"members. A group that has stopped, or whose offsets MirrorMaker 2 copies, costs nothing. At most: " +
+			human.ListUpTo(maxListed, shares) + ".",
 		ChangesTotal: true,
 	}
 }
@@ -162,6 +166,10 @@ func (s *state) rereadNotes() []Note {
 
 // zoneNotes returns the notes about clients whose zone is uncertain.
 func (s *state) zoneNotes(doubtfulAddresses []string) []Note {
+	brokerZones := s.cluster.Zones()
+	if len(brokerZones) == 0 {
+		return nil // [Report.addMeasurementNotes] covers all clients.
+	}
 	remedy := "Pass their subnets to --subnets; walbridge zones prints them."
 	if len(s.env.brokersWithoutAgent()) == 0 {
 		remedy = "Add their subnets to walbridge.subnets, which walbridge zones prints. The replica selector needs that too. " +
@@ -175,7 +183,6 @@ func (s *state) zoneNotes(doubtfulAddresses []string) []Note {
 		"If these are only other names for the brokers' zones, the total is too high. Use the values of broker.rack in the "+
 			"subnets, or translate the racks with walbridge.racks.")
 
-	brokerZones := s.cluster.Zones()
 	for _, f := range s.flows {
 		switch {
 		case f.Client.Application == ledger.UnknownProducers: // [Bill.estimateNote] covers them.
@@ -300,7 +307,15 @@ func (r *Report) addMeasurementNotes(in Input, topicListErr error) {
 			withoutRack = append(withoutRack, id)
 		}
 	}
-	if len(withoutRack) > 0 {
+	if len(withoutRack) == len(in.Cluster.Brokers) {
+		r.Bill.Notes = slices.Insert(r.Bill.Notes, 0, Note{
+			Summary: fmt.Sprintf("The brokers have no broker.rack. The estimate spreads them and their clients evenly over three zones, "+
+				"with the prices of %s.", r.Cloud),
+			Detail: "If they run in one zone, nothing crosses zones. Otherwise, set broker.rack to each broker's AZ, which every action " +
+				"that keeps traffic in a zone needs. Pass --cloud for other prices.",
+			ChangesTotal: true,
+		})
+	} else if len(withoutRack) > 0 {
 		addNote(true, "The cost of %s is unknown, because broker.rack is not set there.", listBrokers(withoutRack))
 	}
 	if len(r.Bill.MissingAgents) > 0 {
@@ -330,8 +345,8 @@ func (r *Report) addMeasurementNotes(in Input, topicListErr error) {
 	for _, class := range []cost.Class{cost.Zonal, cost.Regional} {
 		unknown := r.Prices[class].Unknown()
 		if len(unknown) > 0 {
-			addNote(false, "The relay's options lack %s buckets, because the prices %v are unknown. Pass them with --prices and "+
-				"--prices-class %s.", class, unknown, class)
+			addNote(false, "The relay's options lack %s buckets, because the prices %s are unknown. Pass them with --prices and "+
+				"--bucket-class %s.", class, listItems(unknown), class)
 		}
 	}
 }

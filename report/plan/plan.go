@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/report/ledger"
 )
 
@@ -31,8 +30,8 @@ type proposer func(*state) (Action, *state)
 // The relay comes last. It saves money only above a minimum rate, and the other actions can take a leader below that rate.
 func newPlan(measured *state) plan {
 	p := plan{actions: []Action{}, result: measured} // JSON must have an empty list instead of null.
-	if measured.cluster.ManagedBy != "" {
-		// A managed service cannot load the agent, which all other actions need for their data or for their steps.
+	if measured.cluster.ForbidsAgent {
+		// All other actions need the agent for their data or for their steps.
 		p.addLargestFirst(proposeClientRack)
 		return p
 	}
@@ -97,8 +96,7 @@ func (p *plan) add(action Action, result *state) {
 func (p *plan) considerRelay(measured *state) {
 	env := measured.env
 	choice := p.result.chooseRelay()
-	saved := choice.option.Saved
-	isWorthwhile := saved > env.minActionSaving
+	isWorthwhile := choice.option.Saved > env.minActionSaving
 	if isWorthwhile {
 		p.relayOptions = choice.options
 	}
@@ -110,7 +108,7 @@ func (p *plan) considerRelay(measured *state) {
 	case isWorthwhile && env.canRun(ledger.RelayFeature):
 		p.add(p.result.relayAction(choice), choice.result)
 	case isWorthwhile:
-		reason = fmt.Sprintf("it would save %s a month, but some agents cannot run it", human.Dollars(saved))
+		reason = fmt.Sprintf("it would save %s, but some agents cannot run it", choice.describeSavings())
 	case measured.chooseRelay().option.Saved > env.minActionSaving:
 		reason = "it would save money today, but too little after the actions have lowered the load"
 	default:
@@ -129,9 +127,9 @@ func describeAgentBenefit(relay relayChoice, isRelayWorthwhile bool) *Note {
 			"and consumers without a group, so that the report can also recommend compression and batching.",
 	}
 	if isRelayWorthwhile {
-		note.Summary += fmt.Sprintf(" Its relay would save about %s a month more.", human.Dollars(relay.option.Saved))
-		note.Detail += fmt.Sprintf(" The relay would replicate %s through buckets, and add about %.0f ms of latency to them.",
-			relay.result.listByCost(relay.topics), relay.option.AddedMS)
+		note.Summary += fmt.Sprintf(" Its relay would also save about %s.", relay.describeSavings())
+		note.Detail += fmt.Sprintf(" Many regions have no zonal buckets, such as S3 Express. The relay would replicate %s through %s buckets, and add about %.0f ms of latency to them.",
+			relay.result.listByCost(relay.topics), relay.option.Class, relay.option.AddedMS)
 	}
 	return note
 }

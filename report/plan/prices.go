@@ -60,8 +60,16 @@ func describeBucketPrices(class cost.Class, prices cost.Prices) string {
 	sentence := fmt.Sprintf("The prices of %s buckets are %s.", class, strings.Join(entries, ", "))
 	assumed := prices.Assumed()
 	if len(assumed) > 0 {
-		sentence += fmt.Sprintf(" Of these, %v are assumed to be those of AWS us-east-1; pass your own with --prices and "+
-			"--prices-class %s.", assumed, class)
+		sentence += fmt.Sprintf(" Of these, %s are assumed to be those of AWS us-east-1; pass your own with --prices and "+
+			"--bucket-class %s.", listItems(assumed), class)
 	}
 	return sentence
+}
+
+func listItems(items []cost.Item) string {
+	var names []string
+	for _, item := range items {
+		names = append(names, item.String())
+	}
+	return strings.Join(names, ", ")
 }

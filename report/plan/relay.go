@@ -3,11 +3,14 @@ package plan
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"time"
 
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/report/plan/relaycost"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // RelayOption is one way to run the relay. Its saving is what it would add to that of the other actions.
@@ -49,7 +52,7 @@ func (s *state) chooseRelay() relayChoice {
 		choices = append(choices, choice)
 	}
 
-	bestIndex := relaycost.Best(estimates)
+	bestIndex := s.env.bestRelay(estimates)
 	best := choices[bestIndex]
 	for i, estimate := range estimates {
 		best.options = append(best.options, RelayOption{Estimate: estimate, IsRecommended: i == bestIndex})
@@ -60,6 +63,37 @@ func (s *state) chooseRelay() relayChoice {
 		best.option.NoSavingReason = estimates[len(estimates)-1].NoSavingReason
 	}
 	return best
+}
+
+// bestRelay returns the index of the estimate to recommend. It has the operator's storage class, if any estimate does.
+func (e *environment) bestRelay(estimates []relaycost.Estimate) int {
+	chosen := slices.DeleteFunc(slices.Clone(estimates), func(each relaycost.Estimate) bool { return each.Class != e.bucketClass })
+	if len(chosen) == 0 {
+		return relaycost.Best(estimates)
+	}
+	// The estimates of one class are adjacent.
+	return slices.IndexFunc(estimates, func(each relaycost.Estimate) bool { return each.Class == e.bucketClass }) + relaycost.Best(chosen)
+}
+
+// describeSavings returns the monthly saving of the recommended option, and that of the other storage class.
+func (c relayChoice) describeSavings() string {
+	return fmt.Sprintf("%s a month with %s buckets%s", human.Dollars(c.option.Saved), c.option.Class, c.describeOtherClass())
+}
+
+// describeOtherClass returns words such as " (regional: $12)", or "" if all options have the same storage class. Many regions
+// have no zonal buckets, and the report cannot know which.
+func (c relayChoice) describeOtherClass() string {
+	var others []relaycost.Estimate
+	for _, option := range c.options {
+		if option.Class != c.option.Class {
+			others = append(others, option.Estimate)
+		}
+	}
+	if len(others) == 0 {
+		return ""
+	}
+	other := others[relaycost.Best(others)]
+	return fmt.Sprintf(" (%s: %s)", other.Class, human.Dollars(max(0, other.Saved)))
 }
 
 // isRelayed reports whether the relay is enabled, and a topic is selected for it.
@@ -76,11 +110,14 @@ func (s *state) relayAction(choice relayChoice) Action {
 	producers := s.waitingProducers(choice.topics)
 	action := Action{
 		Kind:     KindRelay,
-		Title:    "Replicate " + s.listByCost(choice.topics) + " through the relay",
+		Title:    fmt.Sprintf("Relay %s through %s buckets%s", s.listByCost(choice.topics), choice.option.Class, choice.describeOtherClass()),
 		Affected: listParties(producers, s.clientsOf(choice.topics, ledger.Consume)),
 	}
 	action.addCaveat("The relay adds about %.0f ms of latency for the consumers and the acks=all producers of these topics. If a thread "+
 		"waits for each record before it sends the next, every record takes that much longer.", choice.option.AddedMS)
+	if choice.option.Class == cost.Zonal && !s.isRelayEnabled {
+		action.addCaveat("Many regions have no zonal buckets. If yours has none, measure again with --bucket-class regional.")
+	}
 	if len(choice.topics) > 1 {
 		action.addCaveat("Leave out any topic whose saving is not worth that latency.")
 	}

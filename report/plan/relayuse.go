@@ -34,7 +34,7 @@ func (e *environment) keepRunningRelaySetup() {
 			estimates = append(estimates, setup.Recommended(e.cluster))
 		}
 	}
-	e.relaySetups = []relaySetup{e.relaySetups[relaycost.Best(estimates)]}
+	e.relaySetups = []relaySetup{e.relaySetups[e.bestRelay(estimates)]}
 }
 
 // runningRelay returns the estimate for the topics that are selected, or the zero value if the relay is disabled.

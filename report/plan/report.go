@@ -29,8 +29,7 @@ import (
 type Report struct {
 	// Cluster is Kafka's cluster id.
 	Cluster string `json:"cluster_id"`
-	// ManagedBy is the name of the service that runs the cluster, or "". Replication is free on such a service.
-	ManagedBy string `json:"managed_by,omitempty"`
+	cluster.Platform
 	// End is the time at which the measurement ended.
 	End time.Time `json:"measured_at"`
 	// Seconds is the duration of the measurement.
@@ -61,6 +60,8 @@ type Input struct {
 	Cloud cost.Cloud
 	// Latencies replaces the assumed latencies of one storage class. It may be nil.
 	Latencies *relaycost.Latencies
+	// BucketClass is the storage class for the relay's action. If it is empty, the plan chooses one.
+	BucketClass cost.Class
 	// Assumed takes precedence over what the agents have reported, in the fields that are not zero.
 	Assumed cluster.Assumptions
 	// Tools has the options for the commands in the steps of the actions.
@@ -73,9 +74,6 @@ func NoBillReason(c cluster.Cluster, cloud cost.Cloud) string {
 	zones := c.Zones()
 	crossAZPrice, isPriceKnown := cloud.Prices[cost.Zonal][cost.CrossZone]
 	switch {
-	case len(zones) == 0:
-		return "the brokers have no broker.rack, so their zones are unknown. If they run in several AZs, set it to the name of " +
-			"each broker's AZ"
 	case len(zones) == 1:
 		return "all brokers are in zone " + zones[0] + ", so no action could keep traffic in a zone"
 	case isPriceKnown && crossAZPrice.USD == 0:
@@ -87,12 +85,12 @@ func NoBillReason(c cluster.Cluster, cloud cost.Cloud) string {
 // NewUnmeasuredReport returns the report for a cluster that has a [NoBillReason].
 func NewUnmeasuredReport(c cluster.Cluster, cloud cost.Cloud, now time.Time) *Report {
 	return &Report{
-		Cluster:   c.ID,
-		ManagedBy: c.ManagedBy,
-		End:       now,
-		Coverage:  cluster.UnmeasuredCoverage(c),
-		Reason:    NoBillReason(c, cloud),
-		Cloud:     cloud.Name,
+		Cluster:  c.ID,
+		Platform: c.Platform,
+		End:      now,
+		Coverage: cluster.UnmeasuredCoverage(c),
+		Reason:   NoBillReason(c, cloud),
+		Cloud:    cloud.Name,
 	}
 }
 
@@ -104,6 +102,7 @@ func NewReport(in Input) *Report {
 		network:      ledger.NetworkOf(in.Cloud.Name),
 		dollarsPerGB: in.Cloud.Prices[cost.Zonal][cost.CrossZone].USD,
 		tools:        in.Tools,
+		bucketClass:  in.BucketClass,
 	}
 	env.cluster.Partitions = in.Load.Partitions()
 	env.cluster.Assumptions = in.assumptions()
@@ -113,14 +112,14 @@ func NewReport(in Input) *Report {
 	}
 
 	r := &Report{
-		Cluster:   in.Cluster.ID,
-		ManagedBy: in.Cluster.ManagedBy,
-		End:       in.End,
-		Seconds:   in.Load.Duration.Seconds(),
-		Coverage:  cluster.NewCoverage(in.Cluster, in.Load),
-		Bill:      newBill(env),
-		Cloud:     in.Cloud.Name,
-		Prices:    in.Cloud.Prices,
+		Cluster:  in.Cluster.ID,
+		Platform: in.Cluster.Platform,
+		End:      in.End,
+		Seconds:  in.Load.Duration.Seconds(),
+		Coverage: cluster.NewCoverage(in.Cluster, in.Load),
+		Bill:     newBill(env),
+		Cloud:    in.Cloud.Name,
+		Prices:   in.Cloud.Prices,
 	}
 	r.addMeasurementNotes(in, topicListErr)
 	r.Assumptions = r.describeAssumptions(env)
@@ -146,12 +145,13 @@ func (r *Report) describeAssumptions(env *environment) []string {
 	crossAZPrice := r.Prices[cost.Zonal][cost.CrossZone]
 	assumptions := []string{
 		"The whole month is like the measured time. Amounts are US dollars per month, before discounts.",
-		fmt.Sprintf("Cross-AZ traffic costs $%g per GB, for the sender and the receiver together (%s).",
+		fmt.Sprintf("Cross-AZ traffic costs $%g per GB, for the sender and the receiver together (%s). A bill can list each GB twice, "+
+			"once for each of them.",
 			crossAZPrice.USD, describeSource(crossAZPrice)),
 		fmt.Sprintf("The headers of TLS and TCP are estimated, for an MTU of %.0f bytes.", env.network.MTU),
 		"Every saving is a prediction, and assumes that the actions above it have been taken.",
 	}
-	if r.ManagedBy == "" {
+	if !r.IsReplicationFree {
 		assumptions = append(assumptions, "An application's cost includes the replication of the records that it produces.")
 	}
 	for _, option := range r.Bill.RelayOptions {

@@ -19,9 +19,10 @@ import (
 // example is an invented cluster, which the documentation shows too. It has one broker in each of three zones, and each broker
 // leads a third of every topic.
 type example struct {
-	hasAgents bool
-	managedBy string
-	topics    []exampleTopic
+	hasAgents   bool
+	platform    cluster.Platform
+	bucketClass cost.Class
+	topics      []exampleTopic
 }
 
 type exampleTopic struct {
@@ -82,7 +83,7 @@ func shop() example {
 }
 
 func (e example) report(t *testing.T) *plan.Report {
-	c := cluster.Cluster{ID: "example", ManagedBy: e.managedBy, Brokers: map[int32]cluster.Broker{}, Topics: map[string]cluster.TopicConfig{}}
+	c := cluster.Cluster{ID: "example", Platform: e.platform, Brokers: map[int32]cluster.Broker{}, Topics: map[string]cluster.TopicConfig{}}
 	load := cluster.Load{Duration: seconds * time.Second}
 	activity := cluster.Activity{Seconds: seconds}
 	first := map[int32]*walbridgev1.TrafficAccount{}
@@ -115,7 +116,7 @@ func (e example) report(t *testing.T) *plan.Report {
 	cloud, err := cost.ListPrices().Cloud("aws-us-east-1")
 	require.NoError(t, err)
 	return plan.NewReport(plan.Input{
-		Cluster: c, Load: load, Traffic: &traffic, Cloud: cloud,
+		Cluster: c, Load: load, Traffic: &traffic, Cloud: cloud, BucketClass: e.bucketClass,
 		End: time.Date(2026, 12, 31, 10, 10, 0, 0, time.UTC), Tools: plan.ToolOptions{Bootstrap: "broker-1:9092"},
 	})
 }

@@ -18,6 +18,7 @@ var pageTemplate string
 func HTML(w io.Writer, r *plan.Report) error {
 	functions := template.FuncMap{
 		"dollars": human.Dollars,
+		"volume":  volume,
 		"percent": percentOf,
 		"legend":  func() string { return legend },
 		"lines":   func(text string) []string { return strings.Split(text, "\n") },

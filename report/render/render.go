@@ -1,8 +1,7 @@
 // Package render presents the report of `walbridge savings` as text, as a web page, as JSON and as CSV. Each form is a function
 // of a [plan.Report] alone, so a report that was saved as JSON can be rendered again without another measurement.
 //
-// The text and the page both start with the total, the notes that change it, and the actions. They show the same figures, which
-// view.go prepares.
+// The text and the page show the same figures, which view.go prepares.
 package render
 
 import (
@@ -52,10 +51,7 @@ func Load(path string) (*plan.Report, error) {
 func CSV(w io.Writer, r *plan.Report) error {
 	rows := [][]string{{"kind", "name", "principal", "basis", "produce_usd", "replicate_usd", "consume_usd", "month_usd", "month_usd_after", "biases"}}
 	if r.Bill != nil {
-		total := plan.Costs{Cost: r.Bill.Total.Cost, Directions: map[ledger.Direction]plan.Cost{}}
-		for direction, line := range r.Bill.Directions {
-			total.Directions[direction] = line.Cost
-		}
+		total := plan.Costs{Cost: r.Bill.Total, Directions: r.Bill.Directions}
 		rows = append(rows, csvRow("total", "", "", total))
 		for _, topic := range r.Bill.Topics {
 			rows = append(rows, csvRow("topic", topicName(topic.Name), "", topic.Costs))

@@ -15,29 +15,24 @@ import (
 // width is the number of columns of the text. Only a single word, such as a long argument, can exceed it.
 const width = 100
 
-// Text writes the report for a reader at a terminal. Its first screen has the total, the notes that change it, and each action
-// with its saving and owners. The steps and the tables follow.
+// Text writes the report for a reader at a terminal. It ends with the [Summary], so that this remains on the screen.
 func Text(w io.Writer, r *plan.Report) error {
 	t := &textWriter{view: view{r}}
-	t.paragraph("", fmt.Sprintf("Walbridge report for cluster %s (%s)", r.Cluster, t.Period()))
-	t.line("")
-	if r.Bill == nil {
-		t.writeWarnings()
-	} else {
-		t.writeFirstScreen()
+	if r.Bill != nil {
+		t.writeCosts()
+		t.writeNotes()
 		for _, action := range t.Actions() {
 			t.writeAction(action)
 		}
-		t.writeCosts()
-		t.writeNotes()
 	}
+	t.writeSummary()
 	return t.flush(w)
 }
 
-// Warnings writes only the notes that change the total, for a form that has no place for them.
-func Warnings(w io.Writer, r *plan.Report) error {
+// Summary writes the total, the notes that change it, and each action with its saving and owners.
+func Summary(w io.Writer, r *plan.Report) error {
 	t := &textWriter{view: view{r}}
-	t.writeWarnings()
+	t.writeSummary()
 	return t.flush(w)
 }
 
@@ -47,16 +42,21 @@ type textWriter struct {
 }
 
 func (t *textWriter) flush(w io.Writer) error {
-	_, err := io.WriteString(w, printable(t.out.String()))
+	_, err := io.WriteString(w, printable(strings.TrimPrefix(t.out.String(), "\n")))
 	return err
 }
 
-func (t *textWriter) writeFirstScreen() {
+func (t *textWriter) writeSummary() {
+	t.heading(fmt.Sprintf("Walbridge report for cluster %s (%s)", t.Cluster, t.Period()))
+	if t.Bill == nil {
+		t.writeWarnings()
+		return
+	}
 	var directions []string
 	for _, row := range t.DirectionRows() {
 		directions = append(directions, row.Name+" "+strings.Replace(row.NowText(), "?", "unknown", 1))
 	}
-	t.paragraph("", fmt.Sprintf("Cross-AZ traffic costs %s a month (%s).", t.Total(), t.Basis()))
+	t.paragraph("", fmt.Sprintf("Cross-AZ traffic costs %s a month (%s): %s.", t.Total(), t.Basis(), volume(t.Bill.Total)))
 	t.paragraph("  ", strings.Join(directions, ", "))
 	t.writeWarnings()
 
@@ -111,7 +111,7 @@ func (t *textWriter) writeAction(action actionView) {
 		}
 	}
 	if action.AlsoAffected() != "" {
-		t.paragraph("- ", "It affects "+action.AlsoAffected()+".")
+		t.paragraph("- ", "It also affects these clients, which need no change: "+action.AlsoAffected()+".")
 	}
 	t.writeSteps("Steps:", action.Steps)
 	t.writeSteps("Undo:", action.Undo)
@@ -152,9 +152,9 @@ func (t *textWriter) writeCosts() {
 	t.heading("Costs")
 	t.paragraph("", legend)
 	for _, table := range t.CostTables() {
-		rows := [][]string{{"produce", "replicate", "consume", "now", "after", table.Noun}}
+		rows := [][]string{{"produce", "replicate", "consume", "now", "after", "GB", table.Noun}}
 		for _, row := range table.Rows {
-			rows = append(rows, append(row.DirectionTexts(), row.NowText(), row.AfterText(), row.Name+row.Marks()))
+			rows = append(rows, append(row.DirectionTexts(), row.NowText(), row.AfterText(), row.GBText(), row.Name+row.Marks()))
 		}
 		t.line("")
 		t.table(rows)
@@ -167,7 +167,7 @@ func (t *textWriter) writeNotes() {
 	if t.Bill.AgentBenefit != nil {
 		notes = append(notes, plan.Note{Detail: t.Bill.AgentBenefit.Detail})
 	}
-	notes = slices.DeleteFunc(notes, func(note plan.Note) bool { return note.Detail == "" }) // The first screen has all of these.
+	notes = slices.DeleteFunc(notes, func(note plan.Note) bool { return note.Detail == "" }) // The summary has all of these.
 	for _, note := range append(notes, t.OtherNotes()...) {
 		t.paragraph("- ", note.Summary+" "+note.Detail)
 	}

@@ -18,7 +18,7 @@ const maxRows = 10
 
 // legend explains the marks that [amount] uses.
 const legend = `Dollars per month, now and as predicted after the actions. "~" is an estimate, "?" is unknown, "-" is no traffic, ` +
-	`and the rest is measured.`
+	`and the rest is measured. GB is the cross-AZ traffic of a month.`
 
 // view has the parts of a report that the text and the page share. Its methods need a report with a bill, except for
 // [view.Period] and [view.Warnings].
@@ -27,6 +27,9 @@ type view struct{ *plan.Report }
 // Period describes the cluster and the time of the measurement.
 func (v view) Period() string {
 	brokers := fmt.Sprintf("%d brokers", v.BrokerCount)
+	if v.BrokerCount == 1 {
+		brokers = "1 broker"
+	}
 	if v.ManagedBy != "" {
 		brokers += " on " + v.ManagedBy
 	}
@@ -167,6 +170,19 @@ func (r costRow) AfterText() string {
 	return amount(r.Basis, r.After)
 }
 
+// GBText returns the cross-AZ traffic in GB a month.
+func (r costRow) GBText() string {
+	if r.isFree || r.Basis == ledger.Unknown {
+		return r.NowText()
+	}
+	return human.WholeNumber(r.GBPerMonth())
+}
+
+// volume returns the cross-AZ traffic behind a cost.
+func volume(c plan.Cost) string {
+	return fmt.Sprintf("%s/s, %s GB a month", human.Bytes(c.BytesPerSecond), human.WholeNumber(c.GBPerMonth()))
+}
+
 // Marks returns the row's biases in brackets, with a leading space, or "".
 func (r costRow) Marks() string {
 	if len(r.Biases) == 0 {
@@ -193,8 +209,8 @@ func (v view) DirectionRows() []costRow {
 	for _, direction := range ledger.Directions {
 		rows = append(rows, costRow{
 			Name:   string(direction),
-			Costs:  plan.Costs{Cost: v.Bill.Directions[direction].Cost},
-			isFree: direction == ledger.Replicate && v.ManagedBy != "",
+			Costs:  plan.Costs{Cost: v.Bill.Directions[direction]},
+			isFree: direction == ledger.Replicate && v.IsReplicationFree,
 		})
 	}
 	return rows
@@ -276,33 +292,32 @@ func (a actionView) isByApplication() bool {
 	return a.Kind == plan.KindSelector || a.Kind == plan.KindClientRack || a.Kind == plan.KindRackAware
 }
 
-// OwnerLine names those who must act, with at most limit applications. If only the operators must act, it adds whose bill falls.
-// It has each application's part of the saving if the action divides into such parts.
+// OwnerLine names those who must act, with at most limit applications. If the saving divides by application, the owners have
+// amounts that add up to the saving. The operators' amount is for the applications that need no change.
 func (a actionView) OwnerLine(limit int) string {
-	savings := map[string]float64{}
-	var beneficiaries []string
+	if !a.isByApplication() || len(a.Owners) == 1 {
+		return human.ListUpTo(limit, a.Owners)
+	}
+	savings := map[string]float64{plan.Operators: a.Saved}
 	for _, application := range a.Applications {
-		savings[application.String()] = application.Saved
-		beneficiaries = append(beneficiaries, application.String())
-	}
-
-	var prefix string
-	names := slices.DeleteFunc(slices.Clone(a.Owners), func(owner string) bool { return owner == plan.Operators })
-	switch {
-	case len(names) == 0 && len(beneficiaries) == 0:
-		return plan.Operators
-	case len(names) == 0:
-		prefix = plan.Operators + ", for "
-		names = beneficiaries
-	case len(names) < len(a.Owners):
-		prefix = plan.Operators + ", "
-	}
-	if a.isByApplication() && len(names) > 1 {
-		for i, name := range names {
-			names[i] = name + " " + human.Dollars(savings[name])
+		if slices.Contains(a.Owners, application.String()) {
+			savings[application.String()] = application.Saved
+			savings[plan.Operators] -= application.Saved
 		}
 	}
-	return prefix + human.ListUpTo(limit, names)
+	var parts []string
+	remaining := a.Saved
+	for _, owner := range a.Owners[:min(limit, len(a.Owners))] {
+		remaining -= savings[owner]
+		if savings[owner] >= 0.01 {
+			owner += " " + human.Dollars(savings[owner])
+		}
+		parts = append(parts, owner)
+	}
+	if len(a.Owners) > limit {
+		parts = append(parts, fmt.Sprintf("%d more %s", len(a.Owners)-limit, human.Dollars(remaining)))
+	}
+	return strings.Join(parts, ", ")
 }
 
 // Shares divides the saving in one sentence. It names every topic of the relay, because each needs its own decision.

@@ -12,7 +12,7 @@ spec:
       containers:
         - name: savings
           image: walbridge
-          args: [savings, --for=10m]
+          args: [savings, --for=10m, --output=html] # The log has a summary, and then the page.
           resources:
             requests: {cpu: 100m, memory: 256Mi}
             limits: {memory: 1Gi}

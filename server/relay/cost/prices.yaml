@@ -17,7 +17,7 @@ clouds:
     racks: 'us-east-1[a-f]|use1-az\d'
     prices:
       # The sender and the receiver each pay $0.01, under the usage type DataTransfer-Regional-Bytes.
-      cross_az_gb: {usd: 0.02, date: 2026-09-16, source: "https://aws.amazon.com/ec2/pricing/on-demand/"}
+      cross_az_gb: &ec2 {usd: 0.02, date: 2026-09-16, source: "https://aws.amazon.com/ec2/pricing/on-demand/"}
     zonal:
       # The comments give the usage types in the offer AmazonS3 of the AWS Price List API.
       write_1000: {usd: 0.00113, date: 2026-09-28, source: &s3 "https://aws.amazon.com/s3/pricing/"} # Requests-XZ-Tier1
@@ -42,7 +42,7 @@ clouds:
     racks: '(us|ca|mx|sa|eu|il|me|af|ap)-(north|south|east|west|central)+-\d[a-z]|(us|ca|mx|sa|eu|il|me|af|ap)[nsewc]{1,2}\d-az\d'
     assume: aws-us-east-1
     prices:
-      cross_az_gb: {usd: 0.02, date: 2026-04-16, source: "https://www.automq.com/blog/kafka-cross-az-hidden-cost"}
+      cross_az_gb: *ec2 # The page has one price for the transfer within a region.
     zonal:
       bucket_cross_az_gb: *s3free
     regional:
@@ -70,13 +70,13 @@ clouds:
       # $0.000150685 per GB and hour, times 730 hours.
       stored_gb_month: {usd: 0.11, date: 2026-09-20, source: *gcs}
     regional:
-      # The source is second hand. https://cloud.google.com/storage/pricing-examples has the same prices for us-east1.
-      write_1000: {usd: 0.005, date: 2026-06, source: &zeropg "https://github.com/reisepass/zeropg/blob/0efecb6662e3/COST-MODEL.md"}
-      read_1000: {usd: 0.0004, date: 2026-06, source: *zeropg}
-      stored_gb_month: {usd: 0.02, date: 2026-06, source: *zeropg}
-      written_gb: {usd: 0, date: 2026-06, source: *zeropg}
-      read_gb: {usd: 0, date: 2026-06, source: *zeropg}
-      bucket_cross_az_gb: {usd: 0, date: 2026-06, source: *zeropg}
+      # These are the prices for us-east1.
+      write_1000: {usd: 0.005, date: 2026-06, source: &examples "https://cloud.google.com/storage/pricing-examples"}
+      read_1000: {usd: 0.0004, date: 2026-06, source: *examples}
+      stored_gb_month: {usd: 0.02, date: 2026-06, source: *examples}
+      written_gb: {usd: 0, date: 2026-06, source: *examples}
+      read_gb: {usd: 0, date: 2026-06, source: *examples}
+      bucket_cross_az_gb: {usd: 0, date: 2026-06, source: *examples}
 
   # Cross-AZ traffic is free, so the relay saves nothing, and the prices of buckets do not matter.
   - name: azure
@@ -89,4 +89,4 @@ managed:
   - name: Amazon MSK
     hosts: '.+\.kafka(-serverless)?\.[a-z0-9-]+\.amazonaws\.com(\.cn)?'
     # MSK does not charge for replication traffic.
-    source: "https://www.automq.com/blog/amazon-msk-data-transfer-modeling-for-platform-architects"
+    source: "https://aws.amazon.com/msk/pricing/"

@@ -37,10 +37,6 @@ mock_provider "aws" {
 
 # Each subnet is named after the ID of its AZ. As in a real account, the AZ names are in another order than the IDs.
 override_data {
-  target = data.aws_subnet.broker["subnet-use1-az1"]
-  values = { vpc_id = "vpc-1", availability_zone_id = "use1-az1", availability_zone = "us-east-1d" }
-}
-override_data {
   target = data.aws_subnet.broker["subnet-use1-az4"]
   values = { vpc_id = "vpc-1", availability_zone_id = "use1-az4", availability_zone = "us-east-1c" }
 }
@@ -93,6 +89,7 @@ override_data {
 
 variables {
   region     = "us-east-1"
+  storage    = "express"
   subnet_ids = ["subnet-use1-az4", "subnet-use1-az5", "subnet-use1-az6"]
 }
 
@@ -148,6 +145,7 @@ run "two_express_zones_on_ec2" {
   command = plan
   variables {
     region     = "eu-west-1"
+    express_zone_ids = ["euw1-az1", "euw1-az3"]
     subnet_ids = ["subnet-euw1-az1", "subnet-euw1-az2", "subnet-euw1-az3"]
   }
   assert {
@@ -160,6 +158,7 @@ run "two_express_zones_on_eks" {
   command = plan
   variables {
     region     = "eu-west-1"
+    express_zone_ids = ["euw1-az1", "euw1-az3"]
     subnet_ids = ["subnet-euw1-az1", "subnet-euw1-az2", "subnet-euw1-az3"]
     eks        = { cluster = "prod", namespace = "streaming", service_account = "kafka", credentials = "irsa" }
   }
@@ -177,6 +176,7 @@ run "no_express_zone_on_ec2" {
   command = plan
   variables {
     region     = "eu-west-3"
+    storage    = "standard"
     subnet_ids = ["subnet-euw3-az1", "subnet-euw3-az2", "subnet-euw3-az3"]
   }
   assert {
@@ -200,11 +200,12 @@ run "no_express_zone_on_eks" {
   command = plan
   variables {
     region     = "eu-west-3"
+    storage    = "standard"
     subnet_ids = ["subnet-euw3-az1", "subnet-euw3-az2", "subnet-euw3-az3"]
     eks        = { cluster = "prod", namespace = "streaming", service_account = "kafka" }
   }
   assert {
-    condition     = output.storage == "standard" && length(aws_eks_pod_identity_association.broker) == 1
+    condition     = length(aws_s3_bucket.standard) == 1 && length(aws_eks_pod_identity_association.broker) == 1
     error_message = "The service account must get S3 Standard."
   }
 }
@@ -212,12 +213,12 @@ run "no_express_zone_on_eks" {
 run "one_express_zone" {
   command = plan
   variables {
-    region     = "us-east-1"
-    subnet_ids = ["subnet-use1-az1", "subnet-use1-az4"]
+    express_zone_ids = ["use1-az4"]
+    relay_only       = true
   }
   assert {
-    condition     = output.storage == "standard"
-    error_message = "One S3 Express bucket is not enough."
+    condition     = keys(aws_s3_directory_bucket.express) == ["use1-az4"]
+    error_message = "One S3 Express bucket is enough for the relay."
   }
 }
 
@@ -250,6 +251,7 @@ run "existing_endpoint" {
   command = plan
   variables {
     region     = "eu-west-3"
+    storage    = "standard"
     subnet_ids = ["subnet-euw3-az1", "subnet-euw3-az2", "subnet-euw3-az3"]
   }
   override_data {
@@ -275,12 +277,10 @@ run "reject_endpoint_that_misses_a_subnet" {
   expect_failures = [output.gateway_endpoint_id]
 }
 
-run "reject_express_where_it_is_not_offered" {
+run "reject_one_express_zone_for_the_backup" {
   command = plan
   variables {
-    region     = "eu-west-3"
-    subnet_ids = ["subnet-euw3-az1", "subnet-euw3-az2", "subnet-euw3-az3"]
-    storage    = "express"
+    express_zone_ids = ["use1-az4"]
   }
   expect_failures = [data.aws_ec2_managed_prefix_list.service]
 }
@@ -318,6 +318,7 @@ run "first_apply" {
   }
   variables {
     region     = "eu-west-3"
+    storage    = "standard"
     subnet_ids = ["subnet-euw3-az1", "subnet-euw3-az2", "subnet-euw3-az3"]
   }
 }
@@ -326,6 +327,7 @@ run "second_apply_keeps_its_own_endpoint" {
   command = plan
   variables {
     region     = "eu-west-3"
+    storage    = "standard"
     subnet_ids = ["subnet-euw3-az1", "subnet-euw3-az2", "subnet-euw3-az3"]
   }
   override_data {
@@ -342,6 +344,7 @@ run "change_of_storage_looks_for_an_endpoint_again" {
   command = plan
   variables {
     region     = "eu-west-1"
+    express_zone_ids = ["euw1-az1", "euw1-az3"]
     subnet_ids = ["subnet-euw1-az1", "subnet-euw1-az2", "subnet-euw1-az3"]
   }
   override_data {

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/walbridge/walbridge/report/cluster"
+	"github.com/walbridge/walbridge/server/relay/cost"
+)
+
+// cloudHelp is the part of a command's help that explains --cloud.
+const cloudHelp = `The price list is detected from broker.rack, and Amazon MSK from the brokers' host names. --cloud overrides
+both. It takes a price list, and what is known about the platform: msk, free-replication if replication is
+not billed, or no-agent if the brokers cannot load the agent. An example is --cloud gcp,no-agent.`
+
+// cloudFlag is the flag --cloud. It implements pflag.Value.
+type cloudFlag struct {
+	text string
+	// priceList and platform are zero if the flag does not state them.
+	priceList string
+	platform  cluster.Platform
+}
+
+func (f *cloudFlag) addFlag(cmd *cobra.Command) {
+	cmd.Flags().Var(f, "cloud", "aws-us-east-1, aws, gcp or azure, and msk, free-replication or no-agent (default: detected)")
+}
+
+func (f *cloudFlag) String() string { return f.text }
+
+func (f *cloudFlag) Type() string { return "list" }
+
+func (f *cloudFlag) Set(text string) error {
+	f.text = text
+	for word := range strings.SplitSeq(text, ",") {
+		switch word {
+		case "msk":
+			f.platform = cluster.ManagedPlatform("Amazon MSK")
+		case "free-replication":
+			f.platform.IsReplicationFree = true
+		case "no-agent":
+			f.platform.ForbidsAgent = true
+		default:
+			if _, err := cost.ListPrices().Cloud(word); err != nil {
+				return fmt.Errorf("%w, msk, free-replication, no-agent", err)
+			}
+			f.priceList = word
+		}
+	}
+	return nil
+}
+
+// prices returns the cluster's price list. It has neither a name nor prices if the racks match no list.
+func (f *cloudFlag) prices(c cluster.Cluster) cost.Cloud {
+	lists := cost.ListPrices()
+	detected, _ := lists.Detect(c.Zones())
+	name := cmp.Or(f.priceList, detected.Name)
+	if name == "" && (len(c.Zones()) == 0 || c.ManagedBy != "") {
+		name = "aws"
+	}
+	cloud, err := lists.Cloud(name)
+	if err != nil {
+		return cost.Cloud{Prices: map[cost.Class]cost.Prices{cost.Zonal: {}, cost.Regional: {}}}
+	}
+	return cloud
+}
