@@ -450,10 +450,8 @@ type TrafficCounters struct {
 	MergeableBatches uint64 `protobuf:"varint,15,opt,name=mergeable_batches,json=mergeableBatches,proto3" json:"mergeable_batches,omitempty"`
 	// The part of sampled_bytes that gzip would save by compressing the uncompressed batches.
 	GzipCompressibleBytes uint64 `protobuf:"varint,16,opt,name=gzip_compressible_bytes,json=gzipCompressibleBytes,proto3" json:"gzip_compressible_bytes,omitempty"`
-	// The consumed bytes of partitions that filled the consumer's max.partition.fetch.bytes. Such a consumer is behind.
-	BacklogBytes  uint64 `protobuf:"varint,17,opt,name=backlog_bytes,json=backlogBytes,proto3" json:"backlog_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *TrafficCounters) Reset() {
@@ -594,13 +592,6 @@ func (x *TrafficCounters) GetMergeableBatches() uint64 {
 func (x *TrafficCounters) GetGzipCompressibleBytes() uint64 {
 	if x != nil {
 		return x.GzipCompressibleBytes
-	}
-	return 0
-}
-
-func (x *TrafficCounters) GetBacklogBytes() uint64 {
-	if x != nil {
-		return x.BacklogBytes
 	}
 	return 0
 }
@@ -798,7 +789,7 @@ const file_walbridge_v1_traffic_proto_rawDesc = "" +
 	"\vfollower_id\x18\f \x01(\x05R\n" +
 	"followerId\x121\n" +
 	"\x04path\x18\r \x01(\x0e2\x1d.walbridge.v1.ReplicationPathR\x04path\x12\x16\n" +
-	"\x06reason\x18\x0e \x01(\tR\x06reason\"\x99\x05\n" +
+	"\x06reason\x18\x0e \x01(\tR\x06reason\"\xf4\x04\n" +
 	"\x0fTrafficCounters\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12#\n" +
 	"\ravoided_bytes\x18\x02 \x01(\x04R\favoidedBytes\x12*\n" +
@@ -816,8 +807,7 @@ const file_walbridge_v1_traffic_proto_rawDesc = "" +
 	"\x0fconfirmed_bytes\x18\r \x01(\x04R\x0econfirmedBytes\x12\x18\n" +
 	"\arecords\x18\x0e \x01(\x04R\arecords\x12+\n" +
 	"\x11mergeable_batches\x18\x0f \x01(\x04R\x10mergeableBatches\x126\n" +
-	"\x17gzip_compressible_bytes\x18\x10 \x01(\x04R\x15gzipCompressibleBytes\x12#\n" +
-	"\rbacklog_bytes\x18\x11 \x01(\x04R\fbacklogBytes\"\xf5\x01\n" +
+	"\x17gzip_compressible_bytes\x18\x10 \x01(\x04R\x15gzipCompressibleBytes\"\xf5\x01\n" +
 	"\rClientTraffic\x12)\n" +
 	"\x10selector_enabled\x18\x01 \x01(\bR\x0fselectorEnabled\x12/\n" +
 	"\x05total\x18\x02 \x01(\v2\x19.walbridge.v1.ClientBytesR\x05total\x128\n" +

@@ -12,7 +12,6 @@ import io.walbridge.agent.ledger.Ledger;
 import io.walbridge.agent.zones.Zones;
 import io.walbridge.proto.v1.Direction;
 import org.apache.kafka.common.Uuid;
-import org.apache.kafka.common.message.FetchRequestData;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.ShareFetchResponseData;
 import org.apache.kafka.common.protocol.Errors;
@@ -108,7 +107,7 @@ final class FetchCounter {
     private void countReplication(Object request, int followerId, FetchResponse response) throws Throwable {
         RequestContext context = requests.context(request);
         byte[] relayTag = TaggedField.get(response.data());
-        List<FetchedTopic> topics = sumTopics(response.data(), /* localZone= */ null, Integer.MAX_VALUE);
+        List<FetchedTopic> topics = sumTopics(response.data(), /* localZone= */ null);
         long protocolBytes = protocolBytes(request, response, topics);
         if (relayTag != null) {
             protocolBytes -= relayTag.length;
@@ -143,7 +142,7 @@ final class FetchCounter {
         String zone = source.zone();
 
         boolean isInThisZone = zone.equals(zones.ofRack(rack));
-        List<FetchedTopic> topics = sumTopics(response.data(), isInThisZone ? zone : null, partitionLimit(fetch.data()));
+        List<FetchedTopic> topics = sumTopics(response.data(), isInThisZone ? zone : null);
         if (hasKafkaSelector && sendsRack) {
             for (FetchedTopic topic : topics) {
                 avoidedByKafka.add(topic.avoidedBytes);
@@ -156,19 +155,6 @@ final class FetchCounter {
         boolean isServed = !topics.isEmpty();
         boolean isRedirectable = isServed && !hasUnknownRack && features.isRedirectable(context, fetch);
         countConsumption(request, response, topics, new Consumer(source, isRedirectable));
-    }
-
-    /**
-     * Returns a consumer's {@code max.partition.fetch.bytes}, which is the same for all of its partitions. An incremental request has
-     * no partition if the previous response had no records. The consumer is then not behind, and the result is the maximum.
-     */
-    static int partitionLimit(FetchRequestData request) {
-        for (var topic : request.topics()) {
-            if (!topic.partitions().isEmpty()) {
-                return topic.partitions().get(0).partitionMaxBytes();
-            }
-        }
-        return Integer.MAX_VALUE;
     }
 
     /** A share group sends no rack, and reads only from leaders. */
@@ -209,7 +195,6 @@ final class FetchCounter {
             entry.add(Counter.BYTES, topic.bytes);
             entry.add(Counter.BATCHES, topic.partitionsWithRecords);
             entry.add(Counter.AVOIDED_BYTES, topic.avoidedBytes);
-            entry.add(Counter.BACKLOG_BYTES, topic.backlogBytes);
             if (!consumer.isRedirectable) {
                 entry.add(Counter.LEADER_ONLY_BYTES, topic.bytes);
             }
@@ -223,9 +208,8 @@ final class FetchCounter {
      * cannot create an entry.
      *
      * @param localZone this broker's zone if the response is for a consumer in that zone, and otherwise null
-     * @param partitionLimit the size from which the records of a partition count as a backlog
      */
-    private List<FetchedTopic> sumTopics(FetchResponseData response, String localZone, int partitionLimit) throws Throwable {
+    private List<FetchedTopic> sumTopics(FetchResponseData response, String localZone) throws Throwable {
         List<FetchedTopic> topics = new ArrayList<>(response.responses().size());
         for (var topic : response.responses()) {
             FetchedTopic sum = new FetchedTopic(topic.topicId(), topic.topic());
@@ -233,9 +217,6 @@ final class FetchCounter {
                 int recordBytes = FetchResponse.recordsSize(partition);
                 if (recordBytes > 0 || partition.errorCode() == Errors.NONE.code()) {
                     sum.addPartition(recordBytes);
-                }
-                if (recordBytes >= partitionLimit) {
-                    sum.backlogBytes += recordBytes;
                 }
                 if (recordBytes > 0 && localZone != null && isLedOutside(localZone, topic.topic(), partition.partitionIndex())) {
                     sum.avoidedBytes += recordBytes;

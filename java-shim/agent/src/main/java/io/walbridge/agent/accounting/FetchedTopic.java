@@ -14,8 +14,6 @@ final class FetchedTopic {
     long bytes;
     /** The bytes that a follower serves to a consumer in its zone, in place of a leader in another zone. */
     long avoidedBytes;
-    /** The bytes of the partitions that have filled the consumer's limit. */
-    long backlogBytes;
 
     FetchedTopic(Uuid id, String name) {
         this.id = id;

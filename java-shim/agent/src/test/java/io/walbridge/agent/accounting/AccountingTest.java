@@ -16,13 +16,11 @@ import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.Direction;
 import io.walbridge.proto.v1.TrafficAccount;
 import org.apache.kafka.common.Uuid;
-import org.apache.kafka.common.message.FetchRequestData;
 import org.junit.jupiter.api.Test;
 
 import java.io.IOException;
 import java.net.InetAddress;
 import java.util.Arrays;
-import java.util.List;
 import java.util.Map;
 import java.util.Random;
 import java.util.concurrent.TimeUnit;
@@ -83,15 +81,6 @@ class AccountingTest {
         assertEquals("b", new Entry.Source(address, "b", "a", true).zone());
         assertEquals("a", new Entry.Source(address, "", "a", true).zone());
         assertEquals("", new Entry.Source(address, "", "typo", false).zone());
-    }
-
-    @Test
-    void fetchWithoutPartitionsHasNoBacklog() {
-        FetchRequestData request = new FetchRequestData();
-        assertEquals(Integer.MAX_VALUE, FetchCounter.partitionLimit(request));
-        var partition = new FetchRequestData.FetchPartition().setPartitionMaxBytes(1000);
-        request.setTopics(List.of(new FetchRequestData.FetchTopic(), new FetchRequestData.FetchTopic().setPartitions(List.of(partition))));
-        assertEquals(1000, FetchCounter.partitionLimit(request));
     }
 
     @Test
