@@ -144,9 +144,9 @@ run "three_express_zones_on_eks" {
 run "two_express_zones_on_ec2" {
   command = plan
   variables {
-    region     = "eu-west-1"
+    region           = "eu-west-1"
     express_zone_ids = ["euw1-az1", "euw1-az3"]
-    subnet_ids = ["subnet-euw1-az1", "subnet-euw1-az2", "subnet-euw1-az3"]
+    subnet_ids       = ["subnet-euw1-az1", "subnet-euw1-az2", "subnet-euw1-az3"]
   }
   assert {
     condition     = keys(aws_s3_directory_bucket.express) == ["euw1-az1", "euw1-az3"]
@@ -157,10 +157,10 @@ run "two_express_zones_on_ec2" {
 run "two_express_zones_on_eks" {
   command = plan
   variables {
-    region     = "eu-west-1"
+    region           = "eu-west-1"
     express_zone_ids = ["euw1-az1", "euw1-az3"]
-    subnet_ids = ["subnet-euw1-az1", "subnet-euw1-az2", "subnet-euw1-az3"]
-    eks        = { cluster = "prod", namespace = "streaming", service_account = "kafka", credentials = "irsa" }
+    subnet_ids       = ["subnet-euw1-az1", "subnet-euw1-az2", "subnet-euw1-az3"]
+    eks              = { cluster = "prod", namespace = "streaming", service_account = "kafka", credentials = "irsa" }
   }
   assert {
     condition     = one(jsondecode(aws_iam_role.broker.assume_role_policy).Statement).Condition.StringEquals["oidc.example.com/id/1:sub"] == "system:serviceaccount:streaming:kafka"
@@ -292,7 +292,7 @@ run "reject_two_vpcs" {
   }
   override_data {
     target = data.aws_subnet.broker["subnet-elsewhere"]
-    values = { vpc_id = "vpc-2" }
+    values = { vpc_id = "vpc-2", availability_zone_id = "use1-az5", availability_zone = "us-east-1f" }
   }
   expect_failures = [data.aws_vpc.brokers]
 }
@@ -343,9 +343,9 @@ run "second_apply_keeps_its_own_endpoint" {
 run "change_of_storage_looks_for_an_endpoint_again" {
   command = plan
   variables {
-    region     = "eu-west-1"
+    region           = "eu-west-1"
     express_zone_ids = ["euw1-az1", "euw1-az3"]
-    subnet_ids = ["subnet-euw1-az1", "subnet-euw1-az2", "subnet-euw1-az3"]
+    subnet_ids       = ["subnet-euw1-az1", "subnet-euw1-az2", "subnet-euw1-az3"]
   }
   override_data {
     target = data.aws_route_tables.with_endpoint
