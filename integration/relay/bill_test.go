@@ -181,10 +181,14 @@ func (c *billedCluster) awaitSmallBatches(t *testing.T, topic string) {
 // actions, and measures their effect. The printed commands select the topics for the relay.
 func testReportAndActions(t *testing.T, metered cluster, prices scaledPrices) {
 	c := &billedCluster{cluster: metered, prices: prices, hosts: map[string][]*netns.Host{}}
-	for _, topic := range []string{"clicks", "orders", "telemetry", "payments"} {
+	for _, topic := range []string{"clicks", "telemetry", "payments"} {
 		require.NoError(t, c.CreateTopic(t.Context(), topic, 6, nil))
 		c.deleteOnCleanup(t, topic)
 	}
+	// No action helps a producer that runs in one zone, so this topic is mostly led in that zone.
+	replicas := append(slices.Repeat([][]int32{{2, 1, 3}}, 5), []int32{1, 2, 3})
+	require.NoError(t, c.CreateTopicOn(t.Context(), "orders", nil, replicas...))
+	c.deleteOnCleanup(t, "orders")
 	savings := recordSavings(t, c.Zones[0], prices.Prices)
 	c.startFeed(t, "checkout", "orders", c.Zones[1])
 	var podDialers []dialer
