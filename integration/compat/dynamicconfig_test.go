@@ -19,10 +19,12 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/internal/agentclient"
 )
 
 // TestDynamicConfigCannotRunCode attacks a broker as a user with AlterConfigs on the cluster and Write on one topic. The user
-// stores a jar as a record, and names that log segment as the class path of the storage manager. It also sets a daemon command.
+// stores a jar as a record, and names that log segment as the class path of the storage manager. It also sets a daemon command,
+// and a value that a config provider would read from a file.
 func TestDynamicConfigCannotRunCode(t *testing.T) {
 	// The oldest Kafka validates a request before it authorizes it. The newest applies stored values before the agent starts.
 	for _, version := range []string{kafka.Versions()[0], kafka.Newest} {
@@ -41,7 +43,7 @@ func testDynamicConfigCannotRunCode(t *testing.T, version string) {
 	grant(t, c, kadm.NewACLs().Allow("User:ops").Clusters().Operations(kadm.OpAlterConfigs))
 	grant(t, c, kadm.NewACLs().Allow("User:ops").Topics("drop").Operations(kadm.OpWrite))
 
-	ops := loginAs(t, c, "ops")
+	ops := loginAs(t, c, "ops", "ops")
 	markers := t.TempDir()
 	require.NoError(t, ops.ProduceSync(t.Context(), &kgo.Record{Topic: "drop", Value: buildPayload(t, markers)}).FirstErr())
 	segment := filepath.Join(zone.Broker.LogDirs[0], "drop-0", "00000000000000000000.log")
@@ -66,7 +68,11 @@ func testDynamicConfigCannotRunCode(t *testing.T, version string) {
 
 	// Stock Kafka stores the values. The broker then starts with the agent, and reads them from a snapshot.
 	require.NoError(t, configure(ops, attack...))
-	awaitMetadataSnapshot(t, zone.Broker, "walbridge.daemon.command")
+	const secretValue = "content-of-a-file"
+	reference := "${f:" + fixture.TempFile(t, "key="+secretValue) + ":key}"
+	require.NoError(t, configure(ops, kafka.Setting("walbridge.selector.exclude.clients", reference), kafka.Setting("config.providers", "f"),
+		kafka.Setting("config.providers.f.class", "org.apache.kafka.common.config.provider.FileConfigProvider")))
+	awaitMetadataSnapshot(t, zone.Broker, reference)
 	require.NoError(t, zone.Broker.Stop(t.Context()))
 	zone.Broker.Options = agent
 	require.NoError(t, zone.Broker.Start(t.Context()))
@@ -81,9 +87,24 @@ func testDynamicConfigCannotRunCode(t *testing.T, version string) {
 	for _, change := range attack {
 		fixture.Eventually(t, "doctor names "+change.Name, func(context.Context) error {
 			output := doctor()
-			return fixture.ErrorUnless(strings.Contains(output, fmt.Sprintf("ignores the dynamic value of %q", change.Name)), "%s", output)
+			return fixture.ErrorUnless(strings.Contains(output, "ignores the dynamic value of "+change.Name), "%s", output)
 		})
 	}
+
+	// The agent reveals the stored reference, and not the file that it names.
+	described, err := c.Admin().DescribeBrokerConfigs(t.Context(), int32(zone.Broker.ID))
+	require.NoError(t, err)
+	values := map[string]string{}
+	for _, config := range described[0].Configs {
+		values[config.Key] = config.MaybeValue()
+	}
+	require.Equal(t, reference, values["walbridge.selector.exclude.clients"])
+	fixture.Eventually(t, "the account has the stored reference", func(ctx context.Context) error {
+		id := int32(zone.Broker.ID)
+		settings := agentclient.PollAccounts(ctx, loginAs(t, c, fixture.User, fixture.Password), []int32{id}).Accounts[id].GetSettings()
+		require.NotContains(t, fmt.Sprint(settings), secretValue)
+		return fixture.ErrorUnless(settings["walbridge.selector.exclude.clients"] == reference, "%v", settings)
+	})
 
 	// With the agent, the broker accepts only the deletion of these values.
 	for _, change := range attack {
@@ -95,7 +116,7 @@ func testDynamicConfigCannotRunCode(t *testing.T, version string) {
 	// An invalid value shows whether the agent has validated the request, which would compile its patterns.
 	invalid := kafka.Setting("walbridge.relay.topics", "(")
 	require.ErrorIs(t, configure(ops, invalid), kerr.InvalidConfig)
-	require.ErrorIs(t, configure(loginAs(t, c, "nobody"), invalid), kerr.ClusterAuthorizationFailed)
+	require.ErrorIs(t, configure(loginAs(t, c, "nobody", "nobody"), invalid), kerr.ClusterAuthorizationFailed)
 }
 
 // withAuthorizer returns the settings of a broker that also has the users ops and nobody. Neither has an ACL.
@@ -110,8 +131,8 @@ func withAuthorizer(t *testing.T, version string) kafka.Config {
 	return cfg
 }
 
-func loginAs(t *testing.T, c *fixture.Cluster, user string) *kgo.Client {
-	client, err := kafka.NewClient(c.Cluster.Addresses(), kgo.SASL(plain.Auth{User: user, Pass: user}.AsMechanism()),
+func loginAs(t *testing.T, c *fixture.Cluster, user, password string) *kgo.Client {
+	client, err := kafka.NewClient(c.Cluster.Addresses(), kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	require.NoError(t, err)
 	t.Cleanup(client.Close)

@@ -3,7 +3,7 @@ package io.walbridge.agent.accounting;
 
 import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.BrokerMetadata;
-import io.walbridge.agent.broker.BrokerProperties;
+import io.walbridge.agent.broker.DynamicConfig;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.ledger.Ledger;
@@ -47,6 +47,7 @@ public final class Accounting implements AutoCloseable {
     private final Zones zones;
     private final OtherFeatures features;
     private final BrokerMetadata metadata;
+    private final DynamicConfig config;
     private final BatchSampler sampler;
     private final ProduceCounter produceCounter;
     private final FetchCounter fetchCounter;
@@ -71,7 +72,8 @@ public final class Accounting implements AutoCloseable {
         AccountingHooks hooks = new AccountingHooks(kafkaLoader);
         Requests requests = new Requests(kafkaLoader);
         metadata = new BrokerMetadata(broker, replicaManager);
-        rack = Objects.toString(BrokerProperties.of(metadata.config()).get("broker.rack"), "").trim();
+        config = new DynamicConfig(broker, replicaManager);
+        rack = Objects.toString(config.properties().get("broker.rack"), "").trim();
         sampler = new BatchSampler(broker, hooks, wakeup::release);
         produceCounter = new ProduceCounter(broker, hooks, requests, ledger, zones, sampler);
         fetchCounter = new FetchCounter(hooks, requests, metadata, ledger, zones, features, rack, () -> brokerZones);
@@ -138,7 +140,7 @@ public final class Accounting implements AutoCloseable {
         account.addAllTotals(ledger.totals(names()));
         account.setEvictions(ledger.evictions());
 
-        Map<String, Object> properties = BrokerProperties.of(metadata.config());
+        Map<String, Object> properties = config.properties();
         for (String name : features.reportedSettings()) {
             Object value = properties.get(name);
             if (value != null) {

@@ -37,7 +37,11 @@ public class BrokerHooks extends HookResolver {
     private final Class<?> dynamicBrokerConfig = type(DYNAMIC_BROKER_CONFIG);
     public final MethodHandle config = method(replicaManager, "config", AbstractConfig.class);
     public final MethodHandle dynamicConfig = method(kafkaConfig, "dynamicConfig", dynamicBrokerConfig);
-    public final MethodHandle currentConfig = method(dynamicBrokerConfig, "currentKafkaConfig", kafkaConfig);
+    private final Class<?> scalaMap = type("scala.collection.Map");
+    public final MethodHandle storedForBroker = method(dynamicBrokerConfig, "currentDynamicBrokerConfigs", scalaMap);
+    public final MethodHandle storedForCluster = method(dynamicBrokerConfig, "currentDynamicDefaultConfigs", scalaMap);
+    public final MethodHandle mapContains = method(scalaMap, "contains", boolean.class, Object.class);
+    public final MethodHandle mapValue = method(scalaMap, "apply", Object.class, Object.class);
     public final MethodHandle addReconfigurable = method(kafkaConfig, "addReconfigurable", void.class, Reconfigurable.class);
     public final MethodHandle removeReconfigurable =
             method(kafkaConfig, "removeReconfigurable", void.class, Reconfigurable.class);

@@ -39,7 +39,7 @@ public final class BrokerProperties {
             Map.entry("remote.log.wal.storage.system.enable", "it is the relay's off switch"),
             Map.entry("walbridge.relay.topics", "the relay is rolled out topic by topic"),
             Map.entry("walbridge.relay.produce.pipelining.enable", "it is the off switch for produce pipelining"),
-            Map.entry("walbridge.backup.enable", "it is the backup's off switch"),
+            Map.entry("walbridge.backup.enable", "it is the asynchronous backup's off switch"),
             Map.entry("walbridge.backup.topics", "new topics need a backup"),
             Map.entry("walbridge.backup.sync.topics", "deselecting a topic releases its waiting acks"));
 
@@ -52,16 +52,19 @@ public final class BrokerProperties {
 
     private BrokerProperties() {}
 
-    /** Returns the broker's static properties, with the current values of the dynamic ones. */
+    /**
+     * Returns the broker's static properties, with the current values of the dynamic ones. It needs no hook and takes no lock. To show
+     * a dynamic value to anyone, use {@link DynamicConfig#properties} instead.
+     */
     public static Map<String, Object> of(AbstractConfig kafkaConfig) {
         return of(kafkaConfig, kafkaConfig.originals());
     }
 
-    /** Like {@link #of(AbstractConfig)}, but takes the dynamic values from a merged configuration that Kafka is applying. */
-    static Map<String, Object> of(AbstractConfig kafkaConfig, Map<String, ?> merged) {
+    /** Like {@link #of(AbstractConfig)}, but takes the dynamic values from a map. */
+    static Map<String, Object> of(AbstractConfig kafkaConfig, Map<String, ?> dynamic) {
         Map<String, Object> properties = staticProperties(kafkaConfig);
         for (String name : DYNAMIC.keySet()) {
-            Object value = merged.get(name);
+            Object value = dynamic.get(name);
             if (value != null) {
                 properties.put(name, value);
             }

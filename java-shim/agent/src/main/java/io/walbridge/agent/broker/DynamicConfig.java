@@ -5,6 +5,8 @@ import io.walbridge.agent.hook.HookCallException;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.config.AbstractConfig;
 
+import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Consumer;
@@ -22,12 +24,24 @@ public final class DynamicConfig {
     /**
      * Returns the {@link BrokerProperties}. It waits for a reconfiguration that is in progress, so a component that first
      * subscribes and then calls this method misses no change.
+     *
+     * <p>The dynamic values are as they were stored. In its merged configuration, Kafka has replaced a reference to a config provider,
+     * so that a value could reveal a part of any file.
      */
     public Map<String, Object> properties() {
         return HookCallException.call(() -> {
             Object dynamicConfig = (Object) hooks.dynamicConfig.invokeExact((Object) kafkaConfig);
-            AbstractConfig current = (AbstractConfig) (Object) hooks.currentConfig.invokeExact(dynamicConfig);
-            return BrokerProperties.of(kafkaConfig, current.originals());
+            Object forCluster = (Object) hooks.storedForCluster.invokeExact(dynamicConfig);
+            Object forBroker = (Object) hooks.storedForBroker.invokeExact(dynamicConfig);
+            Map<String, Object> stored = new HashMap<>();
+            for (Object values : List.of(forCluster, forBroker)) {
+                for (Object name : BrokerProperties.DYNAMIC.keySet()) {
+                    if ((boolean) hooks.mapContains.invokeExact(values, name)) {
+                        stored.put((String) name, (Object) hooks.mapValue.invokeExact(values, name));
+                    }
+                }
+            }
+            return BrokerProperties.of(kafkaConfig, stored);
         });
     }
 
@@ -46,7 +60,7 @@ public final class DynamicConfig {
 
             @Override
             public void reconfigure(Map<String, ?> merged) {
-                listener.accept(BrokerProperties.of(kafkaConfig, merged));
+                listener.accept(properties());
             }
 
             /** Accepts everything, because a rejection would also discard Kafka's own changes in the same update (ADR 5). */

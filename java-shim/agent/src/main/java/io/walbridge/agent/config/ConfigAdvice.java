@@ -68,10 +68,18 @@ public final class ConfigAdvice {
 
     /** Completes the result of ConfigHelper.createBrokerConfigEntry for Walbridge's properties. */
     static final class BrokerConfigDescribed {
+        /** Makes Kafka add the synonyms, and returns whether the client has requested them. */
+        @Advice.OnMethodEnter
+        static boolean enter(@Advice.Argument(value = 1, readOnly = false) boolean includeSynonyms) {
+            boolean isRequested = includeSynonyms;
+            includeSynonyms = true;
+            return isRequested;
+        }
+
         @Advice.OnMethodExit(suppress = Throwable.class)
-        static void exit(@Advice.Argument(2) boolean includeDocumentation,
+        static void exit(@Advice.Enter boolean includeSynonyms, @Advice.Argument(2) boolean includeDocumentation,
                          @Advice.Return DescribeConfigsResourceResult entry) {
-            ConfigEvents.brokerConfigDescribed(entry, includeDocumentation);
+            ConfigEvents.brokerConfigDescribed(entry, includeSynonyms, includeDocumentation);
         }
     }
 

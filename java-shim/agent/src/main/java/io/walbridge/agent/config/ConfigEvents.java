@@ -13,6 +13,7 @@ import org.apache.kafka.common.message.DescribeConfigsResponseData.DescribeConfi
 import org.apache.kafka.common.message.IncrementalAlterConfigsRequestData;
 
 import java.util.Collection;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 
@@ -57,13 +58,26 @@ public final class ConfigEvents {
         return some.getConstructor(Object.class).newInstance(key.type);
     }
 
-    /** Adds whether one of Walbridge's broker properties can be changed dynamically, and its documentation. */
-    public static void brokerConfigDescribed(DescribeConfigsResourceResult entry, boolean includeDocumentation) {
-        ConfigDef.ConfigKey key = ConfigAdvice.keys().get(entry.name());
-        if (key != null) {
-            entry.setReadOnly(BrokerProperties.isStatic(entry.name()));
-            entry.setDocumentation(includeDocumentation ? key.documentation : null);
+    /**
+     * Adds whether one of Walbridge's broker properties can be changed dynamically, and its documentation. It shows the value as it
+     * was stored, which is that of the first synonym. Kafka's own value would reveal what a config provider has read from a file.
+     *
+     * @param entry has its synonyms, even if the client has not requested them
+     */
+    public static void brokerConfigDescribed(DescribeConfigsResourceResult entry, boolean includeSynonyms, boolean includeDocumentation) {
+        var synonyms = entry.synonyms();
+        if (!includeSynonyms) {
+            entry.setSynonyms(List.of());
         }
+        ConfigDef.ConfigKey key = ConfigAdvice.keys().get(entry.name());
+        if (key == null) {
+            return;
+        }
+        if (!synonyms.isEmpty()) {
+            entry.setValue(synonyms.get(0).value());
+        }
+        entry.setReadOnly(BrokerProperties.isStatic(entry.name()));
+        entry.setDocumentation(includeDocumentation ? key.documentation : null);
     }
 
     /** Marks the topic configuration as read-only, so that MirrorMaker 2 does not copy it to a cluster that rejects it. */
