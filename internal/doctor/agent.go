@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walbridge/walbridge/internal/shell"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -34,7 +35,7 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, isRelayConnected bool
 	}
 	for _, name := range s.GetIgnoredProperties() {
 		ck.warn("broker", "delete it with kafka-configs.sh --delete-config, and find out who has set it; "+
-			"a static property belongs in server.properties", "the agent ignores the dynamic value of %q", name)
+			"a static property belongs in server.properties", "the agent ignores the dynamic value of %s", shell.Name(name))
 	}
 	ck.checkSyncBackup(s)
 	ck.checkBackupReport(s, isRelayConnected)

@@ -17,6 +17,7 @@ func TestRemediesAreShellScripts(t *testing.T) {
 		ck.checkBroker(&walbridgev1.AgentStatus{IgnoredProperties: []string{"walbridge." + name}}, false)
 		require.Len(t, ck.findings, 1)
 		require.Equal(t, backends.Warning, ck.findings[0].Verdict)
+		require.NotRegexp(t, "[$`;&|<>()\n]", ck.findings[0].Detail)
 		ck.warn("other", "set "+name, "detail")
 
 		for _, finding := range ck.findings {

@@ -3,6 +3,9 @@
 package shell
 
 import (
+	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 	"unicode"
 )
@@ -18,4 +21,20 @@ func Comment(text string) string {
 		}
 		return ' '
 	}, text)
+}
+
+var (
+	// plainName matches a name that is unambiguous without quotes.
+	plainName = regexp.MustCompile(`^[A-Za-z0-9._@-]+$`)
+	// syntax matches the characters with which a name could run a command.
+	syntax = regexp.MustCompile("[$`!;&|<>()']")
+)
+
+// Name returns an untrusted name for prose or a table, without control characters or shell syntax. It adds quotes if necessary.
+func Name(name string) string {
+	if plainName.MatchString(name) {
+		return name
+	}
+	escape := func(character string) string { return fmt.Sprintf(`\x%02x`, character) }
+	return syntax.ReplaceAllStringFunc(strconv.Quote(name), escape)
 }

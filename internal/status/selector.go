@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
+	"github.com/walbridge/walbridge/internal/shell"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
@@ -59,7 +59,8 @@ func (v *statusView) addSelectorEvents(statuses map[int32]*walbridgev1.SelectorS
 	}
 	slices.SortStableFunc(events, func(a, b brokerEvent) int { return cmp.Compare(a.GetSecondsAgo(), b.GetSecondsAgo()) })
 
-	t := v.addTable("CONSUMER\tLIBRARY\tZONE\tTOPIC\tBROKER\tWHEN\tREASON", maxListed)
+	// No row begins with a name, which would be a command if the row were pasted along with its remedy.
+	t := v.addTable("WHEN\tCONSUMER\tLIBRARY\tZONE\tTOPIC\tBROKER\tREASON", maxListed)
 	for _, event := range events {
 		library := event.GetSoftware()
 		if library == "unknown unknown" { // Kafka's placeholders for the name and the version of a client's software.
@@ -67,9 +68,7 @@ func (v *statusView) addSelectorEvents(statuses map[int32]*walbridgev1.SelectorS
 		}
 		age := time.Duration(event.GetSecondsAgo()) * time.Second
 		reason := cmp.Or(selectorReasons[event.GetReason()], event.GetReason().String())
-		clientID := cmp.Or(event.GetClientId(), "-")
-		zone := strconv.Quote(event.GetZone()) // The quotes reveal a stray space in a rack.
-		t.Add(clientID, library, zone, event.GetTopic(), event.broker, age.String()+" ago", reason)
+		t.Add(age.String()+" ago", shell.Name(event.GetClientId()), library, shell.Name(event.GetZone()), event.GetTopic(), event.broker, reason)
 		v.addRemedyOnce(t, reason, selectorRemedies[event.GetReason()])
 	}
 }

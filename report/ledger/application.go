@@ -2,10 +2,10 @@ package ledger
 
 import (
 	"cmp"
-	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
+
+	"github.com/walbridge/walbridge/internal/shell"
 )
 
 // AnonymousPrincipal is the name that Kafka gives to a client that has not authenticated.
@@ -85,21 +85,6 @@ func ApplicationName(clientID string) string {
 	return strings.TrimSuffix(name, suffix) + words
 }
 
-// plainName matches a name that needs no quotes.
-var plainName = regexp.MustCompile(`^[A-Za-z0-9._@-]+$`)
-
-// shellSyntax matches the characters with which a name could run a command, if an operator pasted it into a shell.
-var shellSyntax = regexp.MustCompile("[$`!;&|<>()']")
-
-// quoteIfNeeded returns an untrusted name in a form without control characters or shell syntax.
-func quoteIfNeeded(name string) string {
-	if plainName.MatchString(name) {
-		return name
-	}
-	escape := func(character string) string { return fmt.Sprintf(`\x%02x`, character) }
-	return shellSyntax.ReplaceAllStringFunc(strconv.Quote(name), escape)
-}
-
 // String returns the name to show to an operator, with the principal in parentheses. The result has no control characters.
 func (a Application) String() string {
 	if a == OtherApplications {
@@ -109,12 +94,12 @@ func (a Application) String() string {
 		return "(unidentified producers)"
 	}
 	if a.IsGroup {
-		return "group " + quoteIfNeeded(a.Name)
+		return "group " + shell.Name(a.Name)
 	}
 	if a.Principal == "" {
-		return quoteIfNeeded(a.Name)
+		return shell.Name(a.Name)
 	}
-	return quoteIfNeeded(a.Name) + " (" + quoteIfNeeded(a.Principal) + ")"
+	return shell.Name(a.Name) + " (" + shell.Name(a.Principal) + ")"
 }
 
 // Compare orders applications by name, and then by principal.
