@@ -127,8 +127,11 @@ func (s *Sampler) Sample(ctx context.Context) (Activity, error) {
 // Load returns the sum of the samples so far.
 func (s *Sampler) Load() Load { return s.gaps.withGaps(s.meter.Load()) }
 
-// HasFailed reports whether a broker's logs are missing from the latest successful sample. There must be such a sample.
-func (s *Sampler) HasFailed(broker int32) bool { return s.latest.failures[broker] != nil }
+// HasFailed reports whether a broker's logs or its list of groups are missing from the latest successful sample. There must be
+// such a sample.
+func (s *Sampler) HasFailed(broker int32) bool {
+	return s.latest.failures[broker] != nil || s.gaps.lastGroups.failedBrokers[broker] != nil
+}
 
 // Gaps returns a sentence about each kind of topics and groups that the latest successful sample lacks. There must be such a sample.
 func (s *Sampler) Gaps() []string {
