@@ -2,8 +2,10 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -34,7 +36,7 @@ func versionCommand() *cobra.Command {
 	return cmd
 }
 
-// buildVersion returns the release version, or the commit of a development build.
+// buildVersion returns the version of a release build, or else the one in Go's build information.
 func buildVersion() string {
 	if version != "" {
 		return version
@@ -43,11 +45,21 @@ func buildVersion() string {
 	if !hasInfo {
 		return "dev"
 	}
-	const shortCommit = 12 // hexadecimal digits
-	for _, setting := range info.Settings {
-		if setting.Key == "vcs.revision" && len(setting.Value) >= shortCommit {
-			return "dev-" + setting.Value[:shortCommit]
-		}
+	return describeModuleVersion(info.Main.Version)
+}
+
+// untagged matches the end of a version that Go has derived from a commit without a tag, or from modified files.
+var untagged = regexp.MustCompile(`(\d{14}-[0-9a-f]{12}|\+dirty)$`)
+
+// describeModuleVersion returns a tag without its "v". All other results begin with "dev", so that doctor does not compare
+// them with the agent's version.
+func describeModuleVersion(moduleVersion string) string {
+	number, isKnown := strings.CutPrefix(moduleVersion, "v")
+	switch {
+	case !isKnown:
+		return "dev"
+	case untagged.MatchString(number):
+		return "dev-" + number
 	}
-	return "dev"
+	return number
 }
