@@ -22,6 +22,8 @@ type Stats struct {
 	Loaded uint64
 	// Acquired counts the items that Get has returned.
 	Acquired uint64
+	// AcquiredWarm is the part of Acquired that was ready, so that Get did not wait.
+	AcquiredWarm uint64
 	// DiscardedExpired counts the items that reached MaxItemAge.
 	DiscardedExpired uint64
 	// DiscardedClosed counts the items that were left over when Run ended.

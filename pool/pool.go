@@ -157,6 +157,7 @@ func (q *LoadingQueue[T]) enqueue(now time.Time) waiter[T] {
 	w <- q.ready[0].value
 	q.ready = slices.Delete(q.ready, 0, 1)
 	q.stats.Acquired++
+	q.stats.AcquiredWarm++
 	return w
 }
 

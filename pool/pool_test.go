@@ -441,7 +441,7 @@ func anySchedule(t *testing.T, random *rand.Rand) {
 	}
 	st := q.Stats()
 	require.Equal(t, pool.Stats{
-		Loaded: uint64(len(s.created)), Acquired: uint64(len(used)),
+		Loaded: uint64(len(s.created)), Acquired: uint64(len(used)), AcquiredWarm: st.AcquiredWarm,
 		DiscardedExpired: st.DiscardedExpired, DiscardedClosed: uint64(len(s.discarded)) - st.DiscardedExpired,
 		LoadErrors: st.LoadErrors, LastError: st.LastError,
 	}, st)
@@ -472,7 +472,7 @@ func TestMetrics(t *testing.T) {
 			"walbridge_pool_depth": 0, "walbridge_pool_wait_seconds": 1, "walbridge_pool_load_errors_total": 0,
 		}, got)
 		loaded := uint64(len(s.created))
-		require.Equal(t, pool.Stats{Loaded: loaded, Acquired: 1, DiscardedExpired: 4, DiscardedClosed: loaded - 5}, q.Stats())
+		require.Equal(t, pool.Stats{Loaded: loaded, Acquired: 1, AcquiredWarm: 1, DiscardedExpired: 4, DiscardedClosed: loaded - 5}, q.Stats())
 	})
 }
 

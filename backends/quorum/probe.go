@@ -30,6 +30,25 @@ func (b *Bucket) Run(ctx context.Context) error {
 	return nil
 }
 
+// Check reads from every zone now, and returns the errors of the zones that fail, by name. Status alone may not show an
+// idle zone's failure until its next probes. A zone that has not responded when ctx is done has failed.
+func (b *Bucket) Check(ctx context.Context) map[string]error {
+	errs := make([]error, len(b.zones))
+	var reads sync.WaitGroup
+	for i, z := range b.zones {
+		reads.Go(func() { errs[i] = z.probeWithRead(ctx, path.Join(probeDir, rand.Text())) })
+	}
+	reads.Wait()
+
+	failures := map[string]error{}
+	for i, z := range b.zones {
+		if errs[i] != nil && !isObjectError(errs[i]) {
+			failures[z.name] = errs[i]
+		}
+	}
+	return failures
+}
+
 // watch probes the zone whenever a probe is due, until ctx is done.
 func (z *zone) watch(ctx context.Context) {
 	p := prober{zone: z}
@@ -92,15 +111,20 @@ const maxLeftovers = 100
 func (p *prober) probe(ctx context.Context, kind probeKind) {
 	name := path.Join(probeDir, rand.Text())
 	if kind == readProbe {
-		_ = p.call(ctx, opRead, "probe "+name, p.opts.ReadTimeout, func(ctx context.Context) error {
-			return p.bucket.ReadAt(ctx, name, make([]byte, 1), 0)
-		})
+		_ = p.probeWithRead(ctx, name)
 	} else {
 		p.probeWithWrite(ctx, name)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lastActivity = time.Now() // Even if the probe could not start because the zone was at its MaxOps limit.
+}
+
+// probeWithRead reads the object name, which does not exist. A healthy zone returns backends.ErrNotFound.
+func (z *zone) probeWithRead(ctx context.Context, name string) error {
+	return z.call(ctx, opRead, "probe "+name, z.opts.ReadTimeout, func(ctx context.Context) error {
+		return z.bucket.ReadAt(ctx, name, make([]byte, 1), 0)
+	})
 }
 
 // probeWithWrite writes the object name, and then deletes it together with the leftovers of earlier probes.

@@ -100,7 +100,7 @@ func (o *statusOptions) queryDaemon(ctx context.Context) (*walbridgev1.GetStatus
 		return nil, err
 	}
 	defer conn.Close()
-	request := &walbridgev1.GetStatusRequest{Topics: o.output == "json"}
+	request := &walbridgev1.GetStatusRequest{Topics: o.output == "json", CheckBuckets: true}
 	current, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, request)
 	if err != nil {
 		err = o.daemon.Explain(err)

@@ -8,9 +8,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends/file"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/rpc"
 )
 
 func TestStatus(t *testing.T) {
@@ -76,7 +79,9 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	doctor.expect(t, 0, "broker: agent connected; backup active")
 
 	report.BrokerId = 2
-	_, err = d.Client().ReportAgent(t.Context(), report)
+	identity, err := proto.Marshal(&walbridgev1.BrokerIdentity{ClusterId: clusterID, BrokerId: report.GetBrokerId()})
+	require.NoError(t, err)
+	_, err = d.Client().ReportAgent(metadata.AppendToOutgoingContext(t.Context(), rpc.BrokerKey, string(identity)), report)
 	require.Error(t, err, "the daemon accepted another broker's report")
 	doctor.expect(t, 1, "problem  broker: ", "broker 2 of cluster", "broker_id is 1", "# correct the daemon")
 }

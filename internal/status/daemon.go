@@ -27,6 +27,7 @@ func (v *statusView) addDaemon(s *walbridgev1.GetStatusResponse) {
 	if usesBackup(s) {
 		v.addBackup(s)
 	}
+	v.addPool(s.GetPool())
 	v.addZones(s)
 	v.addGC(s)
 	v.addRelay(s.GetRelay())
@@ -43,11 +44,34 @@ func (v *statusView) addBackup(s *walbridgev1.GetStatusResponse) {
 	v.add("in flight", "%s of %s", console.FormatBytes(s.GetInflightBytes()), console.FormatBytes(s.GetMaxInflightBytes()))
 	writers := s.GetWriters()
 	v.add("writers", "%d of %d busy, %d uploads queued", writers.GetBusy(), writers.GetWriters(), writers.GetQueued())
-	pool := s.GetPool()
-	v.add("pool", "%d of %d writers ready, %d loading; %d created, %d acquired, %d discarded, %d failed",
-		pool.GetReady(), pool.GetTarget(), pool.GetLoading(),
-		pool.GetCreated(), pool.GetAcquired(), pool.GetDiscarded(), pool.GetFailed())
-	v.add("quorum", "%d of %d zones", s.GetQuorum(), len(s.GetZones()))
+	needed := fmt.Sprintf("%d of %d buckets must store each upload", s.GetQuorum(), len(s.GetZones()))
+	if hasQuorum(s) {
+		v.add("quorum", "%s; available: %d", needed, countHealthyZones(s))
+	} else {
+		v.add("quorum", "LOST: %s; available: %d", needed, countHealthyZones(s))
+	}
+}
+
+// hasQuorum reports whether enough buckets are healthy to store the backup.
+func hasQuorum(s *walbridgev1.GetStatusResponse) bool { return countHealthyZones(s) >= s.GetQuorum() }
+
+func countHealthyZones(s *walbridgev1.GetStatusResponse) uint32 {
+	var count uint32
+	for _, z := range s.GetZones() {
+		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_HEALTHY {
+			count++
+		}
+	}
+	return count
+}
+
+// addPool adds the pre-warmed writers, once the relay or the backup has tried to open one.
+func (v *statusView) addPool(pool *walbridgev1.PoolStatus) {
+	if pool.GetCreated() == 0 && pool.GetFailed() == 0 {
+		return
+	}
+	v.add("pool", "%d writers ready; %d of %d were ready when a write needed them; %d failed to open",
+		pool.GetReady(), pool.GetAcquiredWarm(), pool.GetAcquired(), pool.GetFailed())
 }
 
 // addZones adds the table of buckets. The backup and the relay track a bucket's health separately, and the table shows
@@ -68,6 +92,9 @@ func (v *statusView) addZones(s *walbridgev1.GetStatusResponse) {
 				state = "avoided by the relay since " + relayZone.GetSince().AsTime().Format(time.RFC3339)
 				lastError = relayZone.GetError()
 			}
+		}
+		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_FAILING {
+			state = "failing"
 		}
 		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
 			state = "down since " + z.GetDownSince().AsTime().Format(time.RFC3339)

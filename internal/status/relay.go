@@ -20,8 +20,8 @@ import (
 const (
 	// maxDirectTopics limits the table of direct topics in text output.
 	maxDirectTopics = 10
-	// minTopicRate is the lowest rate of a direct topic in text output, in bytes per second. It costs about $1 per month.
-	minTopicRate = 20e3
+	// minListedRate is the lowest rate for which the text output suggests a change, in bytes per second. It costs about $1 per month.
+	minListedRate = 20e3
 )
 
 func formatRate(bytesPerSecond float64) string { return fmt.Sprintf("%.2f MB/s", bytesPerSecond/1e6) }
@@ -121,7 +121,7 @@ func (v *statusView) addSelector(c *walbridgev1.ClientTraffic, price float64) {
 	if byKafka > 0 {
 		v.add("", "not included: %s that Kafka's own replica selector avoids", formatRate(byKafka))
 	}
-	if unknown > 0 {
+	if unknown >= minListedRate {
 		v.add("", "clients in unknown zones transfer %s", formatRate(unknown))
 		v.add("", "%s", shell.Comment("add their subnets to walbridge.subnets"))
 	}
@@ -133,7 +133,7 @@ func (v *statusView) addDirectTopics(h *walbridgev1.RelayHealth, setCommand func
 	topics := v.addTable("DIRECT TOPIC\tCROSS-AZ\tPER MONTH\tREASON", 0)
 	commands := v.addTable("", 0)
 	for i, t := range h.GetDirectTopics() {
-		if t.GetBytesPerSecond() < minTopicRate {
+		if t.GetBytesPerSecond() < minListedRate {
 			break
 		}
 		if i == maxDirectTopics {

@@ -93,7 +93,13 @@ func daemonFaults(s *walbridgev1.GetStatusResponse) []string {
 			break
 		}
 	}
+	if usesBackup(s) && !hasQuorum(s) {
+		faults = append(faults, "the backup has no quorum")
+	}
 	for _, z := range s.GetZones() {
+		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_FAILING {
+			faults = append(faults, "zone "+z.GetName()+" is failing")
+		}
 		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
 			faults = append(faults, "zone "+z.GetName()+" is down")
 		}

@@ -19,7 +19,7 @@ func (v *statusView) addSyncBackup(agent *walbridgev1.AgentStatus) {
 	}
 	t := v.addTable("SYNCHRONOUS\tSTATE", maxListed)
 	for _, p := range agent.GetReport().GetSyncPartitions() {
-		states := []string{"acks wait for a quorum of buckets"}
+		states := []string{"ok: a quorum stores each record before its ack"}
 		if p.GetStalled() {
 			states = []string{"STALLED"}
 		}
@@ -32,16 +32,10 @@ func (v *statusView) addSyncBackup(agent *walbridgev1.AgentStatus) {
 
 // stallCause returns what the daemon knows about the cause of a stalled synchronous backup.
 func stallCause(s *walbridgev1.GetStatusResponse) string {
-	healthyZones := 0
-	for _, z := range s.GetZones() {
-		if z.GetState() != walbridgev1.ZoneState_ZONE_STATE_DOWN {
-			healthyZones++
-		}
-	}
 	switch {
 	case s.GetWaitingFor() != "":
 		return "the daemon is waiting for " + s.GetWaitingFor()
-	case healthyZones < int(s.GetQuorum()):
+	case !hasQuorum(s):
 		return "there is no quorum of buckets"
 	case !slices.ContainsFunc(s.GetAgent().GetReport().GetSyncPartitions(), (*walbridgev1.SyncPartition).GetStalled):
 		return "the broker or its backup is not running"

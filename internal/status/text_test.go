@@ -43,7 +43,7 @@ func TestPrintStatus(t *testing.T) {
 			"agent loaded; relay and backup inactive unsupported relay: no hook unsupported synchronous backup: too old",
 		}},
 		{"synchronous partitions", `agent {report {sync_partitions {topic: "a"} sync_partitions {topic: "b" lacks_flush: true}}}`, []string{
-			"SYNCHRONOUS STATE a-0 acks wait for a quorum of buckets b-0", "needs flush.messages=1",
+			"SYNCHRONOUS STATE a-0 ok: a quorum stores each record before its ack b-0", "needs flush.messages=1",
 		}},
 		{"stalled", `quorum: 2 zones {name: "a" state: ZONE_STATE_DOWN} zones {name: "b"}
 			agent {sync_stalled: true report {sync_partitions {topic: "a" stalled: true}}}`, []string{
@@ -103,7 +103,13 @@ func TestPrintStatus(t *testing.T) {
 		}},
 		{"a change in the last minute", `relay {agent_connected: true health {seconds_since_change: 20 dollars_per_hour: -2}}`,
 			[]string{"a daemon net savings -$1,460 per month on this broker, at the rate of the last minute, which the latest change"}},
-		{"backup", `frames_written: 1 gc {retention {seconds: 60}}`, []string{"backup 1 frames", "pool", "gc retention 1m0s"}},
+		{"backup", `frames_written: 1 gc {retention {seconds: 60}}`, []string{"backup 1 frames", "gc retention 1m0s"}},
+		{"pool without the backup", `pool {ready: 6 created: 16 acquired: 10 acquired_warm: 9}`,
+			[]string{"pool 6 writers ready; 9 of 10 were ready when a write needed them"}},
+		{"quorum", `frames_written: 1 quorum: 1 zones {name: "a" state: ZONE_STATE_HEALTHY} zones {name: "b" state: ZONE_STATE_FAILING}`,
+			[]string{"verdict DEGRADED: zone b is failing", "quorum 1 of 2 buckets must store each upload; available: 1", "b failing"}},
+		{"no quorum", `frames_written: 1 quorum: 2 zones {name: "a" state: ZONE_STATE_HEALTHY} zones {name: "b" state: ZONE_STATE_DOWN}`,
+			[]string{"verdict DEGRADED: the backup has no quorum; zone b is down", "quorum LOST: 2 of 2 buckets"}},
 		{"GC halted without uploads", `gc {halt_reason: "superseded"}`, []string{"gc halted: superseded"}},
 		{"unknown prices", `relay {agent_connected: true savings {unknown_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"set relay.prices to a file with write_1000, read_gb"}},

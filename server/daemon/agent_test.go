@@ -2,6 +2,7 @@ package daemon_test
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"strings"
 	"testing"
@@ -65,18 +66,18 @@ func TestUnsupportedFeatures(t *testing.T) {
 	}
 }
 
-// Requests from another broker are rejected and make the daemon unhealthy. Each distinct mismatch is logged once.
+// Requests from another broker are rejected. Only those of an agent make the daemon unhealthy. Each distinct mismatch is logged once.
 func TestIdentityMismatch(t *testing.T) {
 	s := section(100)
-	for name, send := range map[string]func(r *testDaemon, cluster string, broker int32) error{
-		"copy": func(r *testDaemon, cluster string, broker int32) error {
+	for name, send := range map[string]func(ctx context.Context, r *testDaemon, cluster string, broker int32) error{
+		"copy": func(ctx context.Context, r *testDaemon, cluster string, broker int32) error {
 			h := header(s)
 			h.ClusterId, h.BrokerId = cluster, broker
-			_, err := r.copySections(t.Context(), h, 100, s)
+			_, err := r.copySections(ctx, h, 100, s)
 			return err
 		},
-		"report": func(r *testDaemon, cluster string, broker int32) error {
-			_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
+		"report": func(ctx context.Context, r *testDaemon, cluster string, broker int32) error {
+			_, err := r.client.ReportAgent(ctx, &walbridgev1.ReportAgentRequest{
 				ClusterId: cluster, BrokerId: broker, Report: &walbridgev1.AgentReport{},
 			})
 			return err
@@ -85,9 +86,11 @@ func TestIdentityMismatch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var log bytes.Buffer
 			r := start(t, func(o *daemon.Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+			wantError(t, send(t.Context(), r, "other", broker), codes.FailedPrecondition, "IDENTITY")
+			require.True(t, r.status(t).GetHealthy(), "a debugging client has sent a bad request")
 			for range 3 {
-				wantError(t, send(r, "other", broker), codes.FailedPrecondition, "IDENTITY")
-				wantError(t, send(r, cluster, broker+1), codes.FailedPrecondition, "IDENTITY")
+				wantError(t, send(asBroker(t, "other", broker, ""), r, "other", broker), codes.FailedPrecondition, "IDENTITY")
+				wantError(t, send(asBroker(t, cluster, broker+1, ""), r, cluster, broker+1), codes.FailedPrecondition, "IDENTITY")
 			}
 			st := r.status(t)
 			require.False(t, st.GetHealthy())

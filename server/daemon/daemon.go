@@ -25,6 +25,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/backup"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/format/frame"
@@ -293,7 +294,7 @@ func (d *instance) startUploads(claimed incarnations, features *rf1) error {
 	d.service.Open(rpc.Store{
 		Incarnation: claimed[incarnation.Unreplicated],
 		Copier:      w,
-		PoolStatus:  w.poolStatus,
+		PoolStatus:  func() *walbridgev1.PoolStatus { return d.poolStatus(w) },
 		GC:          collector,
 		Missing:     features.repairer.Missing,
 	})

@@ -44,7 +44,7 @@ func TestCopyErrors(t *testing.T) {
 	for name, change := range map[string]func(*walbridgev1.CopyHeader){
 		"other cluster":         func(h *walbridgev1.CopyHeader) { h.ClusterId = "other" },
 		"other broker":          func(h *walbridgev1.CopyHeader) { h.BrokerId++ },
-		"no id":                 func(h *walbridgev1.CopyHeader) { h.CombinedSegmentId = nil },
+		"short id":              func(h *walbridgev1.CopyHeader) { h.CombinedSegmentId = []byte{1} },
 		"no durability":         func(h *walbridgev1.CopyHeader) { h.Durability = walbridgev1.Durability_DURABILITY_UNSPECIFIED },
 		"unknown durability":    func(h *walbridgev1.CopyHeader) { h.Durability = 99 },
 		"backup with readers":   func(h *walbridgev1.CopyHeader) { h.Readers = []*walbridgev1.Readers{{Ids: []int32{1}}} },

@@ -156,16 +156,20 @@ func (w *writers) Stats() combine.Stats {
 	return total
 }
 
-// poolStatus returns the totals of both kinds' pools.
-func (w *writers) poolStatus() *walbridgev1.PoolStatus {
-	total := &walbridgev1.PoolStatus{}
+// poolStatus returns the totals of the backup's pools and the relay's pools.
+func (d *instance) poolStatus(w *writers) *walbridgev1.PoolStatus {
+	pools := d.relay.PoolStats()
 	for _, each := range w.all() {
-		stats := each.objects.Stats()
+		pools = append(pools, each.objects.Stats())
+	}
+	total := &walbridgev1.PoolStatus{}
+	for _, stats := range pools {
 		total.Ready += uint32(stats.Depth)
 		total.Target += uint32(stats.Target)
 		total.Loading += uint32(stats.Loading)
 		total.Created += stats.Loaded
 		total.Acquired += stats.Acquired
+		total.AcquiredWarm += stats.AcquiredWarm
 		total.Discarded += stats.DiscardedExpired + stats.DiscardedClosed
 		total.Failed += stats.LoadErrors
 	}

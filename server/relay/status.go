@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/walbridge/walbridge/pool"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/health"
@@ -97,6 +98,19 @@ func (r *Relay) peerStatus(md *metadata, id int32, fetched leaderStats) *walbrid
 		peer.FallbackReason = "both brokers are in the same rack"
 	}
 	return peer
+}
+
+// PoolStats describes the pre-warmed writers of each bucket. It returns nil unless the store is running.
+func (r *Relay) PoolStats() []pool.Stats {
+	store := r.store.Load()
+	if store == nil {
+		return nil
+	}
+	var stats []pool.Stats
+	for _, zone := range store.Status() {
+		stats = append(stats, zone.Pool)
+	}
+	return stats
 }
 
 // zoneStatuses describes the buckets in order of preference. It returns nil unless the store is running.

@@ -44,8 +44,7 @@ type agentState struct {
 	// problems is the latest request with unsupported features or ignored properties.
 	problems   *walbridgev1.ReportAgentRequest
 	problemsAt time.Time
-	// mismatch describes the last request that [Service.checkIdentity] rejected, because it came from a broker that this
-	// daemon does not serve.
+	// mismatch describes the last rejected call of an agent whose broker this daemon does not serve.
 	mismatch string
 	// rejectedAt has the time of the last rejection of each kind.
 	rejectedAt map[mismatchKind]time.Time

@@ -81,11 +81,14 @@ func (a *assembler) add(chunk []byte) error {
 	return nil
 }
 
-// finish returns the sections if all bytes have arrived and are correct. want has the sender's checksums.
+// finish returns the sections if all bytes have arrived and are correct. want has the sender's checksums, if any.
 func (a *assembler) finish(want []uint32) ([]frame.Section, error) {
 	if !a.isComplete() {
 		return nil, fmt.Errorf("%w: truncated in entry %d, missing %d of %d bytes", errInvalid, a.current, a.remaining,
 			a.sections[a.current].Entry.GetLength())
+	}
+	if len(want) == 0 {
+		want = a.crcs
 	}
 	if len(want) != len(a.sections) {
 		return nil, fmt.Errorf("%w: trailer with %d checksums for %d entries", errInvalid, len(want), len(a.sections))

@@ -167,6 +167,7 @@ func (s *Service) acceptBroker(ctx context.Context, value string) error {
 	}
 	s.identity.adopt(caller)
 	if err := s.checkIdentity("call", caller.ClusterID, caller.BrokerID); err != nil {
+		s.reportMismatch(caller, err)
 		return err
 	}
 	if err := s.awaitBind(ctx); err != nil {
@@ -219,13 +220,20 @@ func (id *Identity) compare(other *Identity) mismatchKind {
 	}
 }
 
-// checkIdentity rejects requests from another broker or cluster. The mismatch is logged and shown in the status, since
-// both sides would otherwise appear healthy while no data is uploaded or relayed.
+// reportMismatch logs that an agent was rejected, and shows that in the status. Both sides would otherwise appear healthy
+// while no data is uploaded or relayed. Other callers, such as grpcurl, only get the error.
+func (s *Service) reportMismatch(agent *Identity, err error) {
+	kind := s.identity.current.Load().compare(agent)
+	if s.agent.recordMismatch(kind, err.Error()) {
+		s.opts.Logger.Warn("broker rejected: its cluster id or node id differs from the daemon's", "err", err)
+	}
+}
+
+// checkIdentity rejects requests from another broker or cluster.
 func (s *Service) checkIdentity(operation, cluster string, broker int32) error {
 	caller := &Identity{ClusterID: cluster, BrokerID: broker}
 	current := s.identity.current.Load()
-	kind := current.compare(caller)
-	if kind.isMatch() {
+	if current.compare(caller).isMatch() {
 		return nil
 	}
 	var reason string
@@ -239,9 +247,5 @@ func (s *Service) checkIdentity(operation, cluster string, broker int32) error {
 		reason = fmt.Sprintf("the daemon serves broker %d of cluster %q, which connected first; "+
 			"if that broker was replaced, restart the daemon", current.BrokerID, current.ClusterID)
 	}
-	err := fmt.Errorf("%w: %s from broker %d of cluster %.100q, but %s", errIdentity, operation, broker, cluster, reason)
-	if s.agent.recordMismatch(kind, err.Error()) {
-		s.opts.Logger.Warn("broker rejected: its cluster id or node id differs from the daemon's", "err", err)
-	}
-	return err
+	return fmt.Errorf("%w: %s from broker %d of cluster %.100q, but %s", errIdentity, operation, broker, cluster, reason)
 }

@@ -57,6 +57,7 @@ type Copier interface {
 type Bucket interface {
 	catalog.Store
 	Status() quorum.Status
+	Check(ctx context.Context) map[string]error
 }
 
 // Options configures a Service. Fields without a default are required.
@@ -104,6 +105,7 @@ type Service struct {
 	waitingFor atomic.Pointer[string]
 	agent      agentState
 	identity   *identityState
+	check      bucketCheck
 
 	// These fields are set by Bind.
 	broker  Broker

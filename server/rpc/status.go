@@ -12,15 +12,19 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// GetStatus returns the daemon's health and counters without accessing the buckets.
+// GetStatus returns the daemon's health and counters. It accesses the buckets only if the request asks for a check.
 func (s *Service) GetStatus(
-	_ context.Context, request *walbridgev1.GetStatusRequest,
+	ctx context.Context, request *walbridgev1.GetStatusRequest,
 ) (*walbridgev1.GetStatusResponse, error) {
 	if !s.identity.isBound() {
 		return &walbridgev1.GetStatusResponse{
 			Version: s.opts.Version, BrokerId: -1, WaitingFor: waitingForAgent, Agent: s.agent.status(),
 			Started: timestamppb.New(s.started), Uptime: durationpb.New(time.Since(s.started)),
 		}, nil
+	}
+	var failures map[string]error
+	if request.GetCheckBuckets() {
+		failures = s.check.run(ctx, s.broker.Bucket)
 	}
 	zones := s.broker.Bucket.Status()
 	r := &walbridgev1.GetStatusResponse{
@@ -50,7 +54,7 @@ func (s *Service) GetStatus(
 		addStoreStatus(r, store)
 	}
 	for _, z := range zones.Zones {
-		r.Zones = append(r.Zones, s.zoneStatus(z, missing[z.Name]))
+		r.Zones = append(r.Zones, s.zoneStatus(z, missing[z.Name], failures[z.Name]))
 	}
 	r.Healthy = store != nil && !hasProblem(r)
 	return r, nil
@@ -69,14 +73,20 @@ func addStoreStatus(r *walbridgev1.GetStatusResponse, store *Store) {
 	r.Gc = gcStatus(store.GC.Status())
 }
 
-// zoneStatus describes one zone's bucket, which lacks missingObjects RF=1 objects.
-func (s *Service) zoneStatus(z quorum.ZoneStatus, missingObjects int) *walbridgev1.ZoneStatus {
+// zoneStatus describes one zone's bucket, which lacks missingObjects RF=1 objects. checkErr is nil unless the bucket has
+// just failed a check.
+func (s *Service) zoneStatus(z quorum.ZoneStatus, missingObjects int, checkErr error) *walbridgev1.ZoneStatus {
 	zone := &walbridgev1.ZoneStatus{
 		Name:           z.Name,
 		Url:            s.opts.URLs[z.Name],
 		Proxy:          s.opts.Proxies[z.Name],
 		State:          walbridgev1.ZoneState_ZONE_STATE_HEALTHY,
 		MissingObjects: uint64(missingObjects),
+	}
+	if checkErr != nil {
+		zone.State = walbridgev1.ZoneState_ZONE_STATE_FAILING
+		z.LastError = checkErr
+		z.LastErrorTime = time.Now()
 	}
 	if z.Down {
 		zone.State = walbridgev1.ZoneState_ZONE_STATE_DOWN
@@ -91,7 +101,7 @@ func (s *Service) zoneStatus(z quorum.ZoneStatus, missingObjects int) *walbridge
 
 // hasProblem reports whether a status shows any condition that makes the daemon unhealthy.
 func hasProblem(r *walbridgev1.GetStatusResponse) bool {
-	isDown := func(z *walbridgev1.ZoneStatus) bool { return z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN }
+	isUnhealthy := func(z *walbridgev1.ZoneStatus) bool { return z.GetState() != walbridgev1.ZoneState_ZONE_STATE_HEALTHY }
 	agent := r.GetAgent()
 	return r.GetRelay().GetHealth().GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING ||
 		agent.GetIdentityMismatch() != "" ||
@@ -99,5 +109,5 @@ func hasProblem(r *walbridgev1.GetStatusResponse) bool {
 		isSyncUnavailable(agent) ||
 		slices.ContainsFunc(agent.GetUnsupportedFeatures(), (*walbridgev1.UnsupportedFeature).GetEnabled) ||
 		r.GetGc().GetHaltReason() != "" ||
-		slices.ContainsFunc(r.GetZones(), isDown)
+		slices.ContainsFunc(r.GetZones(), isUnhealthy)
 }

@@ -18,6 +18,9 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
+// idBytes is the size of Kafka's UUIDs.
+const idBytes = 16
+
 type copyStream = grpc.ClientStreamingServer[walbridgev1.CopyLogSegmentDataRequest,
 	walbridgev1.CopyLogSegmentDataResponse]
 
@@ -217,24 +220,29 @@ func receiveNext(stream copyStream) (*rawRequest, error) {
 	return &request, nil
 }
 
-// checkHeader validates the header and returns the size of the upload.
+// checkHeader validates and completes the header, and returns the size of the upload.
 func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error) {
 	if h == nil {
 		return 0, fmt.Errorf("%w: an upload must start with a header", errInvalid)
 	}
-	if err := s.checkIdentity("upload", h.GetClusterId(), h.GetBrokerId()); err != nil {
-		return 0, err
+	if h.GetClusterId() != "" {
+		if err := s.checkIdentity("upload", h.GetClusterId(), h.GetBrokerId()); err != nil {
+			return 0, err
+		}
 	}
 	if err := checkDurability(h); err != nil {
 		return 0, err
 	}
 	switch {
-	case len(h.GetCombinedSegmentId()) != 16:
-		return 0, fmt.Errorf("%w: combined_segment_id has %d bytes, want 16", errInvalid, len(h.GetCombinedSegmentId()))
+	case len(h.GetCombinedSegmentId()) != 0 && len(h.GetCombinedSegmentId()) != idBytes:
+		return 0, fmt.Errorf("%w: combined_segment_id has %d bytes, want %d", errInvalid, len(h.GetCombinedSegmentId()), idBytes)
 	case len(h.GetEntries()) == 0:
 		return 0, fmt.Errorf("%w: an upload needs at least one entry", errInvalid)
 	}
 	for i, e := range h.GetEntries() {
+		if len(e.GetSegmentId()) == 0 && !e.GetRelayed() {
+			e.SegmentId = make([]byte, idBytes) // The format requires this id, but nothing depends on its value.
+		}
 		if err := frame.Validate(e); err != nil {
 			return 0, fmt.Errorf("%w: entry %d: %w", errInvalid, i, err)
 		}

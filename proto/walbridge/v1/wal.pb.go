@@ -88,6 +88,8 @@ const (
 	ZoneState_ZONE_STATE_HEALTHY ZoneState = 1
 	// The circuit breaker is open: the bucket receives no writes until a probe succeeds.
 	ZoneState_ZONE_STATE_DOWN ZoneState = 2
+	// The bucket has failed the check of this request, but its circuit breaker is not open yet.
+	ZoneState_ZONE_STATE_FAILING ZoneState = 3
 )
 
 // Enum value maps for ZoneState.
@@ -96,11 +98,13 @@ var (
 		0: "ZONE_STATE_UNSPECIFIED",
 		1: "ZONE_STATE_HEALTHY",
 		2: "ZONE_STATE_DOWN",
+		3: "ZONE_STATE_FAILING",
 	}
 	ZoneState_value = map[string]int32{
 		"ZONE_STATE_UNSPECIFIED": 0,
 		"ZONE_STATE_HEALTHY":     1,
 		"ZONE_STATE_DOWN":        2,
+		"ZONE_STATE_FAILING":     3,
 	}
 )
 
@@ -298,12 +302,14 @@ func (*CopyLogSegmentDataRequest_Trailer) isCopyLogSegmentDataRequest_Payload() 
 // CopyHeader is the first message of an upload. It describes the sections whose bytes follow.
 type CopyHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// cluster_id and broker_id must match the daemon's identity. Otherwise the call fails with FAILED_PRECONDITION.
+	// Optional. If cluster_id is set, it and broker_id must match the daemon's identity, or the call fails with
+	// FAILED_PRECONDITION.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId  int32  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
-	// The KIP's combinedSegmentId, 16 bytes; echoed in the response.
+	// Optional. The KIP's combinedSegmentId, 16 bytes; echoed in the response.
 	CombinedSegmentId []byte `protobuf:"bytes,3,opt,name=combined_segment_id,json=combinedSegmentId,proto3" json:"combined_segment_id,omitempty"`
 	// The sections. Leave `position` and `crc32c` unset: the daemon assigns positions, and the trailer has the checksums.
+	// An entry that is not restorable needs only topic, topic_id, partition and length.
 	//
 	// A restorable section must match its entry: complete v2 record batches with valid CRCs, ascending offsets from
 	// base_offset to last_offset, and leader epochs that agree with the lineage. Otherwise the call fails with INVALID.
@@ -448,7 +454,8 @@ func (x *Readers) GetIds() []int32 {
 // CopyTrailer ends the stream. A stream without one is considered truncated and is not stored.
 type CopyTrailer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The CRC-32C of each section, in header order, computed as it was read from the log.
+	// The CRC-32C of each section, in header order, computed as it was read from the log. The shim always sends them. A
+	// caller that omits them all relies on the checksums that the daemon computes on arrival.
 	Crc32C        []uint32 `protobuf:"fixed32,1,rep,packed,name=crc32c,proto3" json:"crc32c,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -964,8 +971,7 @@ func (x *ListCombinedSegmentsResponse) GetError() string {
 
 type ReportAgentRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// cluster_id and broker_id must match the daemon's identity. Otherwise the call fails with FAILED_PRECONDITION, and
-	// the status shows the mismatch.
+	// cluster_id and broker_id must match the daemon's identity. Otherwise the call fails with FAILED_PRECONDITION.
 	ClusterId string       `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId  int32        `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	Report    *AgentReport `protobuf:"bytes,3,opt,name=report,proto3" json:"report,omitempty"`
@@ -1688,7 +1694,9 @@ func (x *RunGCResponse) GetBrokerId() int32 {
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the response should include RelayStatus.topics.
-	Topics        bool `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
+	Topics bool `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
+	// Whether to read from each bucket first, with a timeout of 2 s. Otherwise the state of an idle bucket can be 15 s old.
+	CheckBuckets  bool `protobuf:"varint,2,opt,name=check_buckets,json=checkBuckets,proto3" json:"check_buckets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1726,6 +1734,13 @@ func (*GetStatusRequest) Descriptor() ([]byte, []int) {
 func (x *GetStatusRequest) GetTopics() bool {
 	if x != nil {
 		return x.Topics
+	}
+	return false
+}
+
+func (x *GetStatusRequest) GetCheckBuckets() bool {
+	if x != nil {
+		return x.CheckBuckets
 	}
 	return false
 }
@@ -2163,7 +2178,7 @@ func (x *GCZoneStatus) GetLastError() string {
 	return ""
 }
 
-// PoolStatus describes the pool of pre-warmed object writers.
+// PoolStatus describes the pre-warmed object writers of the relay and the backup together.
 type PoolStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of idle writers.
@@ -2173,10 +2188,12 @@ type PoolStatus struct {
 	// Writers being opened.
 	Loading uint32 `protobuf:"varint,3,opt,name=loading,proto3" json:"loading,omitempty"`
 	// The remaining fields count writers since the daemon's startup.
-	Created       uint64 `protobuf:"varint,4,opt,name=created,proto3" json:"created,omitempty"`
-	Acquired      uint64 `protobuf:"varint,5,opt,name=acquired,proto3" json:"acquired,omitempty"`
-	Discarded     uint64 `protobuf:"varint,6,opt,name=discarded,proto3" json:"discarded,omitempty"`
-	Failed        uint64 `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
+	Created   uint64 `protobuf:"varint,4,opt,name=created,proto3" json:"created,omitempty"`
+	Acquired  uint64 `protobuf:"varint,5,opt,name=acquired,proto3" json:"acquired,omitempty"`
+	Discarded uint64 `protobuf:"varint,6,opt,name=discarded,proto3" json:"discarded,omitempty"`
+	Failed    uint64 `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The part of `acquired` that was ready, so that the write did not wait for an object to open.
+	AcquiredWarm  uint64 `protobuf:"varint,8,opt,name=acquired_warm,json=acquiredWarm,proto3" json:"acquired_warm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2256,6 +2273,13 @@ func (x *PoolStatus) GetDiscarded() uint64 {
 func (x *PoolStatus) GetFailed() uint64 {
 	if x != nil {
 		return x.Failed
+	}
+	return 0
+}
+
+func (x *PoolStatus) GetAcquiredWarm() uint64 {
+	if x != nil {
+		return x.AcquiredWarm
 	}
 	return 0
 }
@@ -2553,9 +2577,10 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x18\n" +
 	"\aexpired\x18\x04 \x01(\bR\aexpired\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1b\n" +
-	"\tbroker_id\x18A \x01(\x05R\bbrokerId\"*\n" +
+	"\tbroker_id\x18A \x01(\x05R\bbrokerId\"O\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
-	"\x06topics\x18\x01 \x01(\bR\x06topics\"\x98\a\n" +
+	"\x06topics\x18\x01 \x01(\bR\x06topics\x12#\n" +
+	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\x98\a\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2599,7 +2624,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x0fdeleted_objects\x18\x02 \x01(\x04R\x0edeletedObjects\x12=\n" +
 	"\flast_success\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\vlastSuccess\x12\x1d\n" +
 	"\n" +
-	"last_error\x18\x04 \x01(\tR\tlastError\"\xc0\x01\n" +
+	"last_error\x18\x04 \x01(\tR\tlastError\"\xe5\x01\n" +
 	"\n" +
 	"PoolStatus\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\rR\x05ready\x12\x16\n" +
@@ -2608,7 +2633,8 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\acreated\x18\x04 \x01(\x04R\acreated\x12\x1a\n" +
 	"\bacquired\x18\x05 \x01(\x04R\bacquired\x12\x1c\n" +
 	"\tdiscarded\x18\x06 \x01(\x04R\tdiscarded\x12\x16\n" +
-	"\x06failed\x18\a \x01(\x04R\x06failed\"T\n" +
+	"\x06failed\x18\a \x01(\x04R\x06failed\x12#\n" +
+	"\racquired_warm\x18\b \x01(\x04R\facquiredWarm\"T\n" +
 	"\fWriterStatus\x12\x18\n" +
 	"\awriters\x18\x01 \x01(\rR\awriters\x12\x12\n" +
 	"\x04busy\x18\x02 \x01(\rR\x04busy\x12\x16\n" +
@@ -2629,11 +2655,12 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"Durability\x12\x1a\n" +
 	"\x16DURABILITY_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11DURABILITY_BACKUP\x10\x01\x12\x14\n" +
-	"\x10DURABILITY_RELAY\x10\x02*T\n" +
+	"\x10DURABILITY_RELAY\x10\x02*l\n" +
 	"\tZoneState\x12\x1a\n" +
 	"\x16ZONE_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12ZONE_STATE_HEALTHY\x10\x01\x12\x13\n" +
-	"\x0fZONE_STATE_DOWN\x10\x022\xb0\x04\n" +
+	"\x0fZONE_STATE_DOWN\x10\x02\x12\x16\n" +
+	"\x12ZONE_STATE_FAILING\x10\x032\xb0\x04\n" +
 	"\n" +
 	"WalService\x12i\n" +
 	"\x12CopyLogSegmentData\x12'.walbridge.v1.CopyLogSegmentDataRequest\x1a(.walbridge.v1.CopyLogSegmentDataResponse(\x01\x12`\n" +

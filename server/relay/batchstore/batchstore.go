@@ -26,6 +26,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/pool"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/health"
@@ -216,6 +217,8 @@ func (s *Store) ReportReadFailure() {
 // ZoneStatus holds a bucket's health and write counters.
 type ZoneStatus struct {
 	Name string
+	// Pool describes the bucket's pre-warmed writers.
+	Pool pool.Stats
 	// Err is why the circuit breaker is open, or nil while it is closed.
 	Err error
 	// Since is when the circuit breaker opened, or zero while it is closed.

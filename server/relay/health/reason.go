@@ -67,8 +67,8 @@ var reasons = map[Reason]explanation{
 		remedy:  "none: the check takes a few seconds",
 	},
 	BelowMinSize: {
-		summary: "sent inline: the uploads are too small to save money",
-		remedy:  "raise relay.latency_target on the leader",
+		summary: "sent inline: at this volume, bucket requests and pointers would cost more than sending the records",
+		remedy:  "none, unless the leader relays nearly the minimum rate in docs/guides/sizing.md; a higher relay.latency_target lowers that rate",
 	},
 	NoDaemon: {
 		isFault: true,
