@@ -1,7 +1,7 @@
 # Walbridge. Run `make` to list the targets; CONTRIBUTING.md describes the test tiers.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-integration check check-macos format bench benchstat fuzz mutate \
+.PHONY: help demo playground test test-integration check check-macos format bench benchstat fuzz mutate \
 	build agent package image vuln generate baseline tools ci-deps clean
 .NOTPARALLEL:
 MAKEFLAGS += --no-print-directory
@@ -11,6 +11,7 @@ buf                := @bufbuild/buf@1.75.0
 actionlint         := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 benchstat          := golang.org/x/perf/cmd/benchstat@v0.0.0-20260908200009-22c9c6c9d4da
 fake-gcs-server    := github.com/fsouza/fake-gcs-server@v1.56.1
+gojq               := github.com/itchyny/gojq/cmd/gojq@v0.12.17
 golangci-lint      := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 goreleaser         := goreleaser=2.11.2
 gotestsum          := gotest.tools/gotestsum@v1.13.0
@@ -68,14 +69,22 @@ help: ## list the targets
 	@echo "SUITE: $(SUITES) smoke"
 	@echo "KAFKA: $(KAFKAS) mixed"
 
-demo: ## show and cut the cross-AZ traffic of three stock brokers [ZONES=s3|gcs]
-	@tools/need go java javac mvn
-	@tools/stage $@/build $(MAKE) build
-	@tools/stage $@/agent $(MAKE) agent
-	@tools/stage $@/kafka $(HARNESS)/kafka/install $(lastword $(KAFKAS))
-	@$(if $(filter s3,$(ZONES)),tools/stage $@/versitygw $(HARNESS)/versitygw/install)
-	@go build -o bin/demo ./integration/demo
+demo: build-demo ## show and cut the cross-AZ traffic of three stock brokers [ZONES=s3|gcs]
+	@$(if $(filter s3,$(ZONES)),tools/stage demo/versitygw $(HARNESS)/versitygw/install)
 	@bin/demo $(if $(ZONES),-zones $(ZONES))
+
+playground: build-demo ## run three stock brokers, daemons and buckets until Ctrl-C, with commands to try
+	@tools/stage $@/kafka-tools $(HARNESS)/kafka/install-tools $(lastword $(KAFKAS))
+	@tools/stage $@/grpcurl $(MAKE) tools
+	@bin/demo -playground
+
+.PHONY: build-demo
+build-demo:
+	@tools/need go java javac mvn
+	@tools/stage build/daemon $(MAKE) build
+	@tools/stage build/agent $(MAKE) agent
+	@tools/stage build/kafka $(HARNESS)/kafka/install $(lastword $(KAFKAS))
+	@tools/stage build/demo go build -o bin/demo ./integration/demo
 
 UNIT = $(if $(FULL),tools/race) tools/gotest -short -p 4 $(if $(FULL),-race)
 
@@ -147,7 +156,7 @@ suite-deps:
 	@$(if $(call selected,relay compat),$(MAKE) install-upstream)
 	@$(if $(call selected,compat),$(MAKE) install-mskiam)
 	@$(if $(call selected,daemon packaging),$(MAKE) daemon-tools)
-	@$(if $(call selected,packaging),$(MAKE) package-tools)
+	@$(if $(call selected,packaging),$(MAKE) package-tools tools)
 	@$(if $(call selected,backends),echo $(patsubst %,$(HARNESS)/%/install,versitygw s3mock azurite) | xargs -n 1 -P 3 sh)
 
 test-tools: $(addprefix $(BIN)/,gotestsum testgate testselect testsummary)
@@ -243,7 +252,8 @@ generate: generators ## generate Go code from the .proto files
 baseline: generators ## accept the .proto files as the compatibility baseline; requires an ADR
 	@buf build --exclude-source-info -o proto/baseline.json
 
-tools: $(BIN)/grpcurl ## build grpcurl into .cache/bin
+tools: $(BIN)/grpcurl $(BIN)/gojq ## build grpcurl and jq into .cache/bin
+	@ln -sf gojq $(BIN)/jq
 
 ci-deps: ## install the Debian packages that CI needs; requires root
 	@.ci/install

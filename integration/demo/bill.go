@@ -27,12 +27,12 @@ func listPrices() (cost.Prices, error) {
 	return cloud.Prices[cost.Zonal], nil
 }
 
-// scaleRequestPrices divides the prices of requests by loadScale. The daemons and the report decide from the byte rate whether
+// scaleRequestPrices divides the prices of requests by a scale. The daemons and the report decide from the byte rate whether
 // the relay pays. With these prices, they decide as they would at the modeled load.
-func scaleRequestPrices(list cost.Prices) cost.Prices {
+func scaleRequestPrices(list cost.Prices, scale float64) cost.Prices {
 	prices := maps.Clone(list)
 	for _, item := range []cost.Item{cost.Writes, cost.Reads} {
-		prices[item] = cost.Price{USD: prices[item].USD / loadScale}
+		prices[item] = cost.Price{USD: prices[item].USD / scale}
 	}
 	return prices
 }

@@ -13,7 +13,7 @@ import (
 func TestMonthlyBill(t *testing.T) {
 	list, err := listPrices()
 	require.NoError(t, err)
-	require.NotEqual(t, list, scaleRequestPrices(list), "scaling must leave the list prices unchanged")
+	require.NotEqual(t, list, scaleRequestPrices(list, loadScale), "scaling must leave the list prices unchanged")
 
 	hour := sample{duration: time.Hour, crossAZ: [3]int64{1 << 30, 2 << 30, 3 << 30}, buckets: cost.Usage{cost.Writes: 1000, cost.Written: 1e9}}
 	got := monthlyBill(hour, list)

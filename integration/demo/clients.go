@@ -163,6 +163,8 @@ func (c *zonedClients) close() {
 	for _, consumer := range c.consumers {
 		_ = consumer.Close()
 	}
+	c.allProducers = nil
+	c.consumers = nil
 }
 
 // javaProducer runs Orders.java.

@@ -60,6 +60,8 @@ type cluster struct {
 	load    *load.Steady
 	clients zonedClients
 	orders  *javaProducer
+	// scale is the modeled load, divided by the load that runs; see loadScale.
+	scale float64
 	// prices are the list prices.
 	prices cost.Prices
 	// pricesFile has the prices for the daemons and the report; see scaleRequestPrices.
@@ -75,7 +77,6 @@ type cluster struct {
 
 // runDemo runs the demo on the named store, writes the chart and the report to workDir, and returns its summary line.
 func runDemo(ctx context.Context, workDir, store string) (summary string, err error) {
-	defer showf("")
 	if workDir, err = filepath.Abs(workDir); err != nil {
 		return "", err
 	}
@@ -86,17 +87,34 @@ func runDemo(ctx context.Context, workDir, store string) (summary string, err er
 	if err != nil {
 		return "", err
 	}
-	c := &cluster{}
-	defer func() {
-		if c.close(); err != nil && ctx.Err() == nil {
-			err = fmt.Errorf("%w\nthe logs are in %s", err, dir)
-		} else {
-			_ = os.RemoveAll(dir)
+	err = withCluster(ctx, dir, func(c *cluster) error {
+		c.scale = loadScale
+		if err := c.start(ctx, dir, stores[store]); err != nil {
+			return err
 		}
-	}()
-	if err := c.start(ctx, dir, store); err != nil {
-		return "", err
+		if err := c.startDemoLoad(ctx, dir); err != nil {
+			return err
+		}
+		summary, err = c.demonstrate(ctx, workDir)
+		return err
+	})
+	return summary, err
+}
+
+// withCluster passes a new cluster to use, and then stops all of its processes. It deletes dir, unless use has failed.
+func withCluster(ctx context.Context, dir string, use func(*cluster) error) error {
+	defer showf("")
+	c := &cluster{}
+	err := use(c)
+	c.close()
+	if err != nil && ctx.Err() == nil {
+		return fmt.Errorf("%w\nthe logs are in %s", err, dir)
 	}
+	return errors.Join(err, os.RemoveAll(dir))
+}
+
+// demonstrate runs all phases, writes the chart and the report to workDir, and returns the summary line.
+func (c *cluster) demonstrate(ctx context.Context, workDir string) (string, error) {
 	phases, err := c.runPhases(ctx, filepath.Join(workDir, "bill.html"))
 	if err != nil {
 		return "", err
@@ -115,39 +133,43 @@ func runDemo(ctx context.Context, workDir, store string) (summary string, err er
 	if err := c.verify(ctx); err != nil {
 		return "", err
 	}
+	c.clients.close()
+	restored, err := c.runBackupPhase(ctx)
+	if err != nil {
+		return "", fmt.Errorf("synchronous backup: %w", err)
+	}
 	logf("the chart and the report are %s and bill.html next to it", chart)
 	logf("a month at %d MB/s costs $%.0f on stock Kafka, and $%.0f with Walbridge: $%.0f of cross-AZ traffic and $%.0f for the buckets",
 		modeledMBps, result.before.total(), result.after.total(), result.after.crossAZ, result.after.buckets)
-	return fmt.Sprintf("%s records=%d lost=0 saved=%.0f%% net_saving=$%.0f/month", verdict, c.ackedRecords(),
+	return fmt.Sprintf("%s records=%d lost=0 saved=%.0f%% net_saving=$%.0f/month", verdict, c.ackedRecords()+restored,
 		result.savedPercent(), result.saved()), nil
 }
 
-// start starts the buckets, the daemons, the brokers and the load.
-func (c *cluster) start(ctx context.Context, dir, store string) (err error) {
+// start starts the buckets, the daemons, the brokers and the consumers.
+func (c *cluster) start(ctx context.Context, dir string, startStore storeStarter) (err error) {
 	showf("starting three buckets, three daemons and three brokers")
 	process.RaisePriority() // Otherwise the brokers would have a higher priority than the store's server.
-	if c.store, err = stores[store](ctx, dir); err != nil {
+	if c.store, err = startStore(ctx, dir); err != nil {
 		return err
 	}
 	if c.prices, err = listPrices(); err != nil {
 		return err
 	}
 	c.pricesFile = filepath.Join(dir, "scaled-prices.yaml")
-	if err = writePrices(c.pricesFile, scaleRequestPrices(c.prices)); err != nil {
+	if err = writePrices(c.pricesFile, scaleRequestPrices(c.prices, c.scale)); err != nil {
 		return err
 	}
 	relay := map[string]string{"prices": c.pricesFile}
 	maps.Copy(relay, c.store.relay)
 	c.bed, err = testbed.Start(ctx, testbed.Config{
-		Dir: dir, Latency: latency.Express, Buckets: c.store.urls, Env: c.store.env, Relay: relay,
+		Dir: dir, Latency: latency.Express, ZonesDir: c.store.dir, Buckets: c.store.urls, Env: c.store.env, Relay: relay,
 	})
 	if err != nil {
 		return err
 	}
 	c.clients.bed = c.bed
 	err = errors.Join(c.configure(ctx, "walbridge.subnets", c.bed.Subnets()),
-		c.bed.CreateTopic(ctx, bulkTopic, bulkPartitions, nil), c.bed.CreateTopic(ctx, ordersTopic, ordersPartitions, nil),
-		c.clients.setProducers(false), c.clients.startConsumers(ctx))
+		c.bed.CreateTopic(ctx, bulkTopic, bulkPartitions, nil), c.clients.setProducers(false), c.clients.startConsumers(ctx))
 	if err != nil {
 		return err
 	}
@@ -155,17 +177,31 @@ func (c *cluster) start(ctx context.Context, dir, store string) (err error) {
 	if c.store.assumption != "" {
 		logf("assumption: %s", c.store.assumption)
 	}
+	return nil
+}
+
+// startBulkLoad produces to the bulk topic, at the cluster's scale.
+func (c *cluster) startBulkLoad() (err error) {
+	c.load, err = load.StartSteady(load.SteadyConfig{
+		Client: c.bed.Client(), Produce: c.clients.produce, Topic: bulkTopic, Partitions: bulkPartitions, Producers: 12,
+		Bytes: bulkRecordBytes, Acks: kgo.LeaderAck(), Rate: modeledMBps / c.scale * 1e6 / bulkRecordBytes,
+	})
+	return err
+}
+
+// startDemoLoad starts the producers of the demo's two topics.
+func (c *cluster) startDemoLoad(ctx context.Context, dir string) (err error) {
+	showf("starting the producers")
+	if err := c.bed.CreateTopic(ctx, ordersTopic, ordersPartitions, nil); err != nil {
+		return err
+	}
 	if c.orders, err = startJavaProducer(ctx, dir, c.bed); err != nil {
 		return err
 	}
-	c.load, err = load.StartSteady(load.SteadyConfig{
-		Client: c.bed.Client(), Produce: c.clients.produce, Topic: bulkTopic, Partitions: bulkPartitions, Producers: 12,
-		Bytes: bulkRecordBytes, Acks: kgo.LeaderAck(), Rate: bulkMBps * 1e6 / bulkRecordBytes,
-	})
 	logf("%s: %g MB/s with acks=1 to three consumer groups that set no rack; %s: %d records/s from a default Java producer (acks=all)",
 		bulkTopic, bulkMBps, ordersTopic, ordersRate)
 	logf("scale: this is 1/%d of the modeled %d MB/s and of its uploads, so that two cores have headroom", loadScale, modeledMBps)
-	return err
+	return c.startBulkLoad()
 }
 
 func (c *cluster) configure(ctx context.Context, key, value string) error {

@@ -1,7 +1,9 @@
 // Command demo runs three stock Kafka brokers in three zones on one machine, with producers and three consumer groups. It
 // writes the report of `walbridge savings`, takes its actions, fails a bucket, and shows the cross-AZ traffic and the
-// latencies. It then verifies the replicas and every acknowledged record. The last line of its output is "demo: ok …" or
-// "demo: low saving …" with exit status 0, or "demo: failed: …" with exit status 1.
+// latencies. It then restores a lost disk from the synchronous backup, and verifies every acknowledged record. The last line
+// of its output is "demo: ok …" or "demo: low saving …" with exit status 0, or "demo: failed: …" with exit status 1.
+//
+// With -playground, it keeps the same cluster running until it is interrupted, and prints commands to try.
 package main
 
 import (
@@ -24,13 +26,21 @@ func main() {
 	dir := flag.String("work-dir", ".cache/demo", "`directory` for the chart, the report and temporary files")
 	zones := flag.String("zones", "express", "object `store`: express (simulated S3 Express One Zone), "+
 		"s3 (versitygw) or gcs (simulated GCS Rapid)")
+	isPlayground := flag.Bool("playground", false, "keep a cluster running until Ctrl-C, with directories as buckets")
 	flag.Parse()
-	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM) // It lives as long as the process.
+	// The context lives as long as the process.
+	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	if flag.NArg() > 0 {
 		fail(fmt.Errorf("unexpected argument %q", flag.Arg(0)))
 	}
 	if stores[*zones] == nil {
 		fail(fmt.Errorf("-zones %q: must be one of %v", *zones, slices.Sorted(maps.Keys(stores))))
+	}
+	if *isPlayground {
+		if err := runPlayground(ctx); err != nil && ctx.Err() == nil {
+			fail(err)
+		}
+		return
 	}
 	summary, err := runDemo(ctx, *dir, *zones)
 	if err != nil && ctx.Err() != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
@@ -25,6 +26,8 @@ type store struct {
 	// urls maps zones to bucket URLs, and env holds the daemons' credentials. Both are nil for the testbed's buckets.
 	urls map[string]string
 	env  []string
+	// dir is set if the buckets are its subdirectories.
+	dir string
 	// relay overrides keys in the daemons' relay section.
 	relay map[string]string
 	// lose makes a zone's bucket unavailable.
@@ -32,8 +35,11 @@ type store struct {
 	close func()
 }
 
-// stores maps each value of -zones to a function that starts the store, with its files in dir.
-var stores = map[string]func(ctx context.Context, dir string) (*store, error){
+// storeStarter starts a store, with its files in dir.
+type storeStarter func(ctx context.Context, dir string) (*store, error)
+
+// stores has the store for each value of -zones.
+var stores = map[string]storeStarter{
 	"express": startExpress,
 	"gcs":     startGCS,
 	"s3":      startS3,
@@ -54,6 +60,11 @@ func startExpress(context.Context, string) (*store, error) {
 		},
 		close: func() {},
 	}, nil
+}
+
+// useDirectories uses the daemon's file backend, whose objects the user can see.
+func useDirectories(_ context.Context, dir string) (*store, error) {
+	return &store{name: "directories", dir: filepath.Join(dir, "buckets"), close: func() {}}, nil
 }
 
 // startS3 starts versitygw, an S3 server backed by directories.

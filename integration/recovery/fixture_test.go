@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os/exec"
 	"slices"
 	"testing"
@@ -16,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
@@ -76,20 +74,7 @@ func stopAndVerify(t *testing.T, producers ...*load.Steady) {
 // awaitSessionExpiry waits until the controller has fenced a broker.
 func awaitSessionExpiry(t *testing.T, c *fixture.Cluster, b *kafka.Broker) {
 	t.Helper()
-	client, err := kafka.NewClient([]string{controller(c).Address()})
-	require.NoError(t, err)
-	defer client.Close()
-	seed := client.SeedBrokers()[0]
-	fixture.Eventually(t, "the broker's session expires", func(ctx context.Context) error {
-		metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, seed)
-		if err != nil {
-			return err
-		}
-		if slices.ContainsFunc(metadata.Brokers, func(m kmsg.MetadataResponseBroker) bool { return int(m.NodeID) == b.ID }) {
-			return fmt.Errorf("broker %d is not fenced", b.ID)
-		}
-		return nil
-	})
+	require.NoError(t, controller(c).AwaitFenced(t.Context(), b))
 }
 
 // exitCode returns -1 unless err is a process's exit status.
@@ -139,25 +124,7 @@ func runRestore(t *testing.T, c *fixture.Cluster, host *testbed.Zone) (report re
 // the broker has reported its new log directories. The documented procedure therefore triggers another election.
 func awaitLeaders(t *testing.T, c *fixture.Cluster, topics ...string) {
 	t.Helper()
-	admin := kadm.NewClient(newClient(t, c))
-	fixture.Eventually(t, "all partitions have a leader", func(ctx context.Context) error {
-		details, err := admin.ListTopics(ctx, topics...)
-		if err != nil {
-			return err
-		}
-		leaderless := kadm.TopicsSet{}
-		details.EachPartition(func(p kadm.PartitionDetail) {
-			if p.Leader < 0 {
-				leaderless.Add(p.Topic, p.Partition)
-			}
-		})
-		if len(leaderless) > 0 {
-			_, err = admin.ElectLeaders(ctx, kadm.ElectLiveReplica, leaderless)
-			return errors.Join(fmt.Errorf("leaderless: %v", leaderless), err)
-		}
-		ends, err := admin.ListEndOffsets(ctx, topics...)
-		return errors.Join(err, ends.Error())
-	})
+	require.NoError(t, controller(c).AwaitLeaders(t.Context(), topics...))
 }
 
 // endOffsets returns the high watermark of each partition.

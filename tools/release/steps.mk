@@ -137,6 +137,11 @@ step-restore: brokers
 step-demo: need-root brokers install-versitygw
 	$(call go-step,./integration/packaging,TestDemo TestDemoStores)
 
+# The commands that `make playground` prints, as an unprivileged user.
+step-playground: brokers tools
+	@$(HARNESS)/kafka/install-tools $(lastword $(KAFKAS))
+	$(call go-step,./integration/packaging,TestPlayground)
+
 # The release files are reproducible, and the packaged daemon passes its suite.
 step-packages: ci-deps brokers package-tools
 	$(call go-step,./integration/packaging,TestReproducibleRelease TestPackagedDaemon)

@@ -112,7 +112,7 @@ func KafkaLibs(version string) (string, error) {
 
 // KafkaTools returns the jar of Kafka's command-line tools, which also need KafkaLibs.
 func KafkaTools(version string) (string, error) {
-	return built("kafka-tools "+version, ".cache/kafka-tools/kafka-tools-"+version+".jar", "bench/clients/install "+version)
+	return built("kafka-tools "+version, ".cache/kafka-tools/kafka-tools-"+version+".jar", "integration/harness/kafka/install-tools "+version)
 }
 
 // Librdkafka returns the path of a Python interpreter with the librdkafka binding.

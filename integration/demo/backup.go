@@ -1,0 +1,216 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"time"
+
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+const (
+	ledgerTopic      = "ledger"
+	ledgerPartitions = 20
+	// ledgerRate is in records per second. The producer sends one record for each partition at a time.
+	ledgerRate    = 400
+	ledgerRecords = 5 * ledgerRate
+
+	// stepTimeout limits each wait of the backup's phase.
+	stepTimeout = 2 * time.Minute
+)
+
+// runBackupPhase writes to an RF=1 topic with the synchronous backup, while the first zone's bucket is lost. It then destroys
+// the disk of that zone's broker, and restores it. It returns the number of acknowledged records, which it has verified.
+func (c *cluster) runBackupPhase(ctx context.Context) (acked int, err error) {
+	zone := c.bed.Zones[0]
+	showf("enabling the synchronous backup")
+	replicas := slices.Repeat([][]int32{{zone.Daemon.BrokerID()}}, ledgerPartitions)
+	if err := c.bed.CreateTopicOn(ctx, ledgerTopic, nil, replicas...); err != nil {
+		return 0, err
+	}
+	if err := c.enableSyncBackup(ctx, ledgerTopic, ledgerPartitions); err != nil {
+		return 0, err
+	}
+
+	showf("writing to %s", ledgerTopic)
+	producer, err := load.StartSteady(load.SteadyConfig{
+		Client: c.bed.Client(), Topic: ledgerTopic, Partitions: ledgerPartitions, Rate: ledgerRate, Burst: ledgerPartitions, Bytes: 1000,
+	})
+	if err != nil {
+		return 0, err
+	}
+	defer producer.Close()
+	if err := producer.AwaitAcks(ctx, ledgerRecords); err != nil {
+		return 0, err
+	}
+	var ackLatencies latencies
+	for _, ack := range producer.Acks(c.startedAt) {
+		ackLatencies = append(ackLatencies, ack.Latency)
+	}
+	logf("%s: RF=1 with the synchronous backup; without one bucket, acks=all takes %v (p50 / p99)", ledgerTopic, ackLatencies)
+	if err := logJobs(ctx, zone); err != nil {
+		return 0, err
+	}
+
+	zone.Broker.Kill()
+	zone.Daemon.Kill()
+	producer.Close()
+	logf("killed broker %d under load, and deleted its disk", zone.Broker.ID)
+	if err := c.restore(ctx, zone); err != nil {
+		return 0, err
+	}
+	if err := producer.Verify(ctx); err != nil {
+		return 0, err
+	}
+	logf("restore has brought back all %d acknowledged records of %s, at their offsets", producer.Acked(), ledgerTopic)
+	return producer.Acked(), nil
+}
+
+// enableSyncBackup selects a topic whose partitions the first broker leads, and waits until they are synchronous.
+func (c *cluster) enableSyncBackup(ctx context.Context, topic string, partitions int) error {
+	if err := c.configure(ctx, "walbridge.backup.sync.topics", topic); err != nil {
+		return err
+	}
+	return await.Until(ctx, stepTimeout, topic+" is synchronous", func(ctx context.Context) error {
+		status, err := c.bed.Zones[0].Status(ctx)
+		synchronous := status.GetAgent().GetReport().GetSyncPartitions()
+		if err == nil && len(synchronous) < partitions {
+			err = fmt.Errorf("synchronous partitions: %v", synchronous)
+		}
+		return err
+	})
+}
+
+// restore deletes the disk of a zone's stopped broker, and follows the restore guide until the ledger has a leader again.
+func (c *cluster) restore(ctx context.Context, zone *testbed.Zone) error {
+	logDir := zone.Broker.LogDirs[0]
+	if err := errors.Join(os.RemoveAll(logDir), os.Mkdir(logDir, 0o755)); err != nil {
+		return err
+	}
+	survivor := c.bed.Zones[1].Broker
+	showf("waiting until the controller has fenced broker %d", zone.Broker.ID)
+	if err := survivor.AwaitFenced(ctx, zone.Broker); err != nil {
+		return err
+	}
+	showf("running walbridge backup restore")
+	_, err := zone.Daemon.Run(ctx, "backup", "restore", "--log-dir", logDir, "--bootstrap-server", survivor.Address())
+	if !isRestored(err) {
+		return err
+	}
+
+	showf("starting broker %d from the restored logs", zone.Broker.ID)
+	if err := zone.Daemon.Start(ctx); err != nil {
+		return err
+	}
+	if err := zone.Broker.Start(ctx); err != nil {
+		return err
+	}
+	return survivor.AwaitLeaders(ctx, ledgerTopic)
+}
+
+// logJobs prints one measured line for each of the daemon's four jobs.
+func logJobs(ctx context.Context, zone *testbed.Zone) error {
+	showf("measuring the daemon's four jobs")
+	status, err := zone.Status(ctx)
+	if err != nil {
+		return err
+	}
+	frames, err := listFrames(ctx, zone)
+	if err != nil {
+		return err
+	}
+	sections := 0
+	for _, frame := range frames {
+		sections += len(frame.GetIndex().GetEntries())
+	}
+	logf("  combining:     a write to the buckets held %.1f partitions on average", float64(sections)/float64(len(frames)))
+
+	pool := status.GetPool()
+	logf("  pre-warming:   %d of %d writers were open before a write needed them, which saves time on GCS Rapid",
+		pool.GetAcquiredWarm(), pool.GetAcquired())
+
+	logf("  quorum writes: each of %d writes was acknowledged by %d of %d buckets; %d never reached the third",
+		status.GetFramesWritten(), status.GetQuorum(), len(status.GetZones()), status.GetFramesUnderReplicated())
+
+	fullest := slices.MaxFunc(frames, func(a, b *walbridgev1.ListCombinedSegmentsResponse) int { return frameBytes(a) - frameBytes(b) })
+	read, err := readFirstSection(ctx, zone, fullest)
+	if err != nil {
+		return err
+	}
+	logf("  ranged reads:  reading one partition returned %d of the %d bytes of its write", read, frameBytes(fullest))
+	return nil
+}
+
+// listFrames returns the ledger's first frames. There is at least one.
+func listFrames(ctx context.Context, zone *testbed.Zone) ([]*walbridgev1.ListCombinedSegmentsResponse, error) {
+	const sampledFrames = 50
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	request := &walbridgev1.ListCombinedSegmentsRequest{BrokerId: new(zone.Daemon.BrokerID()), Topic: ledgerTopic}
+	stream, err := zone.Daemon.Client().ListCombinedSegments(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	var frames []*walbridgev1.ListCombinedSegmentsResponse
+	for len(frames) < sampledFrames {
+		frame, err := stream.Recv()
+		if err != nil {
+			return nil, fmt.Errorf("list the frames of %s: %w", ledgerTopic, err)
+		}
+		frames = append(frames, frame)
+	}
+	return frames, nil
+}
+
+// frameBytes returns the size of a frame up to the end of its last section.
+func frameBytes(frame *walbridgev1.ListCombinedSegmentsResponse) int {
+	end := 0
+	for _, entry := range frame.GetIndex().GetEntries() {
+		end = max(end, int(entry.GetPosition()+entry.GetLength()))
+	}
+	return end
+}
+
+// readFirstSection reads a frame's first section with the KIP's fetchLogSegment, and returns the number of bytes.
+func readFirstSection(ctx context.Context, zone *testbed.Zone, frame *walbridgev1.ListCombinedSegmentsResponse) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	entry := frame.GetIndex().GetEntries()[0]
+	stream, err := zone.Daemon.Client().FetchLogSegment(ctx, &walbridgev1.FetchLogSegmentRequest{
+		Extent: frame.GetExtent(),
+		Range: &walbridgev1.EntryRange{
+			Entry:       &walbridgev1.EntryLocation{Position: entry.GetPosition(), Length: entry.GetLength()},
+			EndPosition: int64(entry.GetLength()) - 1,
+		},
+	})
+	if err != nil {
+		return 0, err
+	}
+	read := 0
+	for {
+		response, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return read, nil
+		}
+		if err != nil {
+			return 0, err
+		}
+		read += len(response.GetChunk())
+	}
+}
+
+// isRestored reports whether `walbridge backup restore` has finished. It may have found a gap among the last uploads, which
+// were never acknowledged. The verification shows whether that is so.
+func isRestored(err error) bool {
+	const exitIncomplete = 3
+	var exit *exec.ExitError
+	return err == nil || (errors.As(err, &exit) && exit.ExitCode() == exitIncomplete)
+}
