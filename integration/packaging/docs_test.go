@@ -20,7 +20,7 @@ var (
 	shellBlock  = regexp.MustCompile("(?ms)^```((?:sh|bash|console)[^\n]*)\n(.*?)^```")
 	placeholder = regexp.MustCompile(`<[a-zA-Z][^>|]*>|…|\.\.\.(\s|$)`)
 	// ciCommand matches a blank line, a comment, or make with targets that CI covers.
-	ciCommand = regexp.MustCompile(`^(make( (demo|check|test|test-integration))+)?\s*(#.*)?\n$`)
+	ciCommand = regexp.MustCompile(`^(make( (demo|playground|check|test|test-integration))+)?\s*(#.*)?\n$`)
 )
 
 // Every shell block in README.md and under docs/ must work verbatim. Its info string selects how it is tested:
@@ -28,6 +28,7 @@ var (
 //	sh by-ci      contains only make targets that CI already covers
 //	sh build      runs in a built checkout
 //	sh installed  runs on a host with the deb installed; see TestSystemd
+//	sh tour       runs in a built checkout, and prints what the page shows; see TestDaemonTour
 //	sh kubernetes runs against a cluster, section by section; see TestKubernetesSteps
 //
 // A page's blocks of the same kind run in order, as one script. Use a text block for commands that cannot be tested.
@@ -37,7 +38,7 @@ func TestDocumentedCommands(t *testing.T) {
 	for _, path := range slices.Sorted(maps.Keys(pages)) {
 		for _, block := range shellBlock.FindAllStringSubmatch(pages[path], -1) {
 			kind, script := block[1], block[2]
-			assert.Contains(t, []string{"sh by-ci", "sh build", "sh installed", "sh kubernetes"}, kind, path)
+			assert.Contains(t, []string{"sh by-ci", "sh build", "sh installed", "sh tour", "sh kubernetes"}, kind, path)
 			assert.NotRegexp(t, placeholder, script, "%s: placeholder in a command", path)
 		}
 	}
