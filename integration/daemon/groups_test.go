@@ -56,6 +56,19 @@ func TestExporterWithHostileGroups(t *testing.T) {
 	}
 }
 
+// The ids of these groups exceed the limit of one response, so the exporter cannot list the groups of their coordinator.
+func TestExporterReportsUnlistedGroups(t *testing.T) {
+	cfg := fakekafka.Config{Racks: []string{"us-east-1a"}, Topics: map[string]float64{"orders": 3e6}}
+	for i := range 300 {
+		cfg.Groups = append(cfg.Groups, fakekafka.Group{ID: fmt.Sprint(i, strings.Repeat("g", 32_000)), Topic: "orders"})
+	}
+	kafka, err := fakekafka.Start(cfg)
+	require.NoError(t, err)
+	defer kafka.Close()
+	_, address := startExporterProcess(t, kafka.ListenAddrs()[0])
+	require.Regexp(t, `walbridge_exporter_brokers\{.*state="missing".*\} 1\n`, scrape(t, address))
+}
+
 func scrape(t *testing.T, address string) string {
 	response, err := http.Get("http://" + address + "/metrics")
 	require.NoError(t, err)
