@@ -150,8 +150,8 @@ func (c *cluster) restartDaemons(ctx context.Context) error {
 				continue
 			}
 			logf("the daemon of %s has exited; restarting it in %v", zone.Name, restartDelay)
-			if await.Sleep(ctx, restartDelay) != nil {
-				return nil
+			if err := await.Sleep(ctx, restartDelay); err != nil {
+				return err
 			}
 			// It becomes ready only when it has a quorum of buckets, which the user may have moved.
 			if err := errors.Join(zone.Daemon.Launch(), writePID(zone)); err != nil {
