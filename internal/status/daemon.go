@@ -135,7 +135,7 @@ func (v *statusView) addAgent(s *walbridgev1.GetStatusResponse) {
 		v.add("unsupported", "%s: %s", feature.GetName(), feature.GetReason())
 	}
 	v.addUnprotectedPartitions(agent)
-	v.addSyncBackup(agent)
+	v.addSyncBackup(s)
 }
 
 // addUnprotectedPartitions adds the partitions that the backup does not protect.

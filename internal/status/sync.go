@@ -8,7 +8,8 @@ import (
 )
 
 // addSyncBackup adds the partitions whose acks wait for the backup, and the selected topics whose acks do not.
-func (v *statusView) addSyncBackup(agent *walbridgev1.AgentStatus) {
+func (v *statusView) addSyncBackup(s *walbridgev1.GetStatusResponse) {
+	agent := s.GetAgent()
 	for _, p := range agent.GetReport().GetIneligiblePartitions() {
 		if p.GetSyncSelected() {
 			v.add("WARNING", "risk of data loss: topic %s is selected, but not synchronous: %s", p.GetTopic(), p.GetReason())
@@ -20,7 +21,7 @@ func (v *statusView) addSyncBackup(agent *walbridgev1.AgentStatus) {
 	t := v.addTable("SYNCHRONOUS\tSTATE", maxListed)
 	for _, p := range agent.GetReport().GetSyncPartitions() {
 		states := []string{"ok: a quorum stores each record before its ack"}
-		if p.GetStalled() {
+		if p.GetStalled() || !hasQuorum(s) {
 			states = []string{"STALLED"}
 		}
 		if p.GetLacksFlush() {

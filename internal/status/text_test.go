@@ -108,6 +108,7 @@ func TestPrintStatus(t *testing.T) {
 			[]string{"pool 6 writers ready; 9 of 10 were ready when a write needed them"}},
 		{"quorum", `frames_written: 1 quorum: 1 zones {name: "a" state: ZONE_STATE_HEALTHY} zones {name: "b" state: ZONE_STATE_FAILING}`,
 			[]string{"verdict DEGRADED: zone b is failing", "quorum 1 of 2 buckets must store each upload; available: 1", "b failing"}},
+		{"idle synchronous partition without a quorum", `quorum: 1 agent {report {sync_partitions {topic: "a"}}}`, []string{"a-0 STALLED"}},
 		{"no quorum", `frames_written: 1 quorum: 2 zones {name: "a" state: ZONE_STATE_HEALTHY} zones {name: "b" state: ZONE_STATE_DOWN}`,
 			[]string{"verdict DEGRADED: the backup has no quorum; zone b is down", "quorum LOST: 2 of 2 buckets"}},
 		{"GC halted without uploads", `gc {halt_reason: "superseded"}`, []string{"gc halted: superseded"}},
