@@ -310,9 +310,8 @@ func (r *Report) addMeasurementNotes(in Input, topicListErr error) {
 	if len(withoutRack) == len(in.Cluster.Brokers) {
 		r.Bill.Notes = slices.Insert(r.Bill.Notes, 0, Note{
 			Summary: fmt.Sprintf("The brokers have no broker.rack. The estimate spreads them and their clients evenly over three zones, "+
-				"with the prices of %s.", r.Cloud),
-			Detail: "If they run in one zone, nothing crosses zones. Otherwise, set broker.rack to each broker's AZ, which every action " +
-				"that keeps traffic in a zone needs. Pass --cloud for other prices.",
+				"with the prices of %s. Set broker.rack to get the actions that keep traffic in a zone.", r.Cloud),
+			Detail: "If they run in one zone, nothing crosses zones. Without racks, --subnets has no effect. Pass --cloud for other prices.",
 			ChangesTotal: true,
 		})
 	} else if len(withoutRack) > 0 {

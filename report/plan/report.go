@@ -145,6 +145,7 @@ func (r *Report) describeAssumptions(env *environment) []string {
 	crossAZPrice := r.Prices[cost.Zonal][cost.CrossZone]
 	assumptions := []string{
 		"The whole month is like the measured time. Amounts are US dollars per month, before discounts.",
+		"A GB has 2^30 bytes, as on the cloud's bill. A rate in MB/s counts 10^6 bytes.",
 		fmt.Sprintf("Cross-AZ traffic costs $%g per GB, for the sender and the receiver together (%s). A bill can list each GB twice, "+
 			"once for each of them.",
 			crossAZPrice.USD, describeSource(crossAZPrice)),
