@@ -311,7 +311,7 @@ func (r *Report) addMeasurementNotes(in Input, topicListErr error) {
 		r.Bill.Notes = slices.Insert(r.Bill.Notes, 0, Note{
 			Summary: fmt.Sprintf("The brokers have no broker.rack. The estimate spreads them and their clients evenly over three zones, "+
 				"with the prices of %s. Set broker.rack to get the actions that keep traffic in a zone.", r.Cloud),
-			Detail: "If they run in one zone, nothing crosses zones. Without racks, --subnets has no effect. Pass --cloud for other prices.",
+			Detail:       "If they run in one zone, nothing crosses zones. Without racks, --subnets has no effect. Pass --cloud for other prices.",
 			ChangesTotal: true,
 		})
 	} else if len(withoutRack) > 0 {
