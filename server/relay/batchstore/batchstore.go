@@ -233,7 +233,9 @@ type ZoneStatus struct {
 func (s *Store) Status() []ZoneStatus {
 	var statuses []ZoneStatus
 	for _, z := range s.zones {
-		statuses = append(statuses, z.status())
+		status := z.status()
+		status.Pool = z.objects.Stats()
+		statuses = append(statuses, status)
 	}
 	return statuses
 }

@@ -281,7 +281,7 @@ func isMereTimeout(err error) bool {
 func (z *zone) status() ZoneStatus {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	status := ZoneStatus{Name: z.name, Frames: z.frames, Bytes: z.bytes, Pool: z.objects.Stats()}
+	status := ZoneStatus{Name: z.name, Frames: z.frames, Bytes: z.bytes}
 	if z.breaker.IsOpen() {
 		status.Err = z.lastErr
 		status.Since = z.openedAt
