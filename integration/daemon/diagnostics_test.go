@@ -34,7 +34,7 @@ func TestStatus(t *testing.T) {
 	})
 	t.Run("bucket lost and replaced", func(t *testing.T) {
 		startUploads(t, d)
-		status.await(t, 0, "pool", "writers", "in flight", "quorum", "2 of 3 zones")
+		status.await(t, 0, "pool", "writers", "in flight", "quorum", "2 of 3 buckets")
 		loseBucket(t, d, "zone-c")
 		status.await(t, 1, "zone-c", "down", "directory does not exist")
 		require.NoError(t, file.Init(d.ZoneDir("zone-c")))

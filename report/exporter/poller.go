@@ -44,7 +44,9 @@ func (p *Poller) Start(ctx context.Context) (Poll, error) {
 		return Poll{}, err
 	}
 	first, err := p.poll(ctx)
-	if first.Reporting+first.Estimated == 0 {
+	// A broker whose groups cannot be listed counts as missing. Any tenant can cause that, so it must not prevent the start.
+	hasLogs := p.sampler != nil && err == nil && p.sampler.HasLogs()
+	if first.Reporting == 0 && !hasLogs {
 		return Poll{}, errors.Join(errors.New("no broker has returned its traffic or its logs"), err)
 	}
 	return first, nil
