@@ -74,7 +74,7 @@ demo: build-demo ## show and cut the cross-AZ traffic of three stock brokers [ZO
 	@bin/demo $(if $(ZONES),-zones $(ZONES))
 
 playground: build-demo ## run three stock brokers, daemons and buckets until Ctrl-C, with commands to try
-	@tools/stage $@/kafka-tools $(HARNESS)/kafka/install-tools $(lastword $(KAFKAS))
+	@tools/stage $@/kafka-tools $(MAKE) kafka-tools
 	@tools/stage $@/grpcurl $(MAKE) tools
 	@bin/demo -playground
 
@@ -163,6 +163,10 @@ test-tools: $(addprefix $(BIN)/,gotestsum testgate testselect testsummary)
 brokers: build agent install-kafka
 daemon-tools: need-prometheus need-promtool need-systemd-analyze need-curl need-dpkg-deb
 gcs-server: $(BIN)/fake-gcs-server
+
+.PHONY: kafka-tools
+kafka-tools:
+	@$(HARNESS)/kafka/install-tools $(lastword $(KAFKAS))
 
 # install-NAME runs the installer of a directory of the harness.
 install-%:

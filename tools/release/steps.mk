@@ -138,8 +138,7 @@ step-demo: need-root brokers install-versitygw
 	$(call go-step,./integration/packaging,TestDemo TestDemoStores)
 
 # The commands that `make playground` prints, as an unprivileged user.
-step-playground: brokers tools
-	@$(HARNESS)/kafka/install-tools $(lastword $(KAFKAS))
+step-playground: brokers tools kafka-tools
 	$(call go-step,./integration/packaging,TestPlayground)
 
 # The release files are reproducible, and the packaged daemon passes its suite.
