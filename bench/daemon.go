@@ -26,7 +26,7 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
@@ -149,7 +149,7 @@ func runRig(t *trial, w scale.Workload, pause time.Duration) (run rigRun) {
 			run.peakRSS = max(run.peakRSS, float64(status.VmHWM))
 		}
 	})
-	plan, _ := scale.Scenario{}.Policy().Forecast(inlinepolicy.NewLoad(w.Flows(), w.Fetchers), 1, latency.Express.Medians)
+	plan, _ := scale.Scenario{}.Policy().Forecast(costmodel.NewLoad(w.Flows(), w.Fetchers), 1, latency.Express.Medians)
 	logf("%d brokers: %.2f cores, against %.2f in the cost model", w.Brokers, run.cpu/run.seconds, plan.Cores())
 	return run
 }

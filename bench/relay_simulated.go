@@ -16,7 +16,7 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/scale"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 // tunedProducer has the settings of docs/guides/producers.md.
@@ -94,9 +94,9 @@ func simulatedRows(t *trial) []Row {
 }
 
 // uploadPlan returns the decision of the daemon's own policy for a leader with two followers, on S3 Express.
-func uploadPlan(partitions int, rate float64, target time.Duration) inlinepolicy.Plan {
+func uploadPlan(partitions int, rate float64, target time.Duration) costmodel.Plan {
 	flows := scale.Workload{Brokers: 3, Partitions: partitions, Rate: rate}.Flows()
-	plan, _ := scale.Scenario{Target: target}.Policy().Forecast(inlinepolicy.NewLoad(flows, 1), 1, latency.Express.Medians)
+	plan, _ := scale.Scenario{Target: target}.Policy().Forecast(costmodel.NewLoad(flows, 1), 1, latency.Express.Medians)
 	return plan
 }
 

@@ -23,7 +23,7 @@ import (
 	"github.com/walbridge/walbridge/report/plan/relaycost"
 	"github.com/walbridge/walbridge/report/render"
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 const (
@@ -91,7 +91,7 @@ The relay's estimate also depends on --latencies, --batch-size, --replica-fetche
 	flags.StringVar(&o.bucketClass, "bucket-class", "", "buckets for the relay: zonal or regional (default: compare both)")
 	flags.StringVar(&o.latencies, "latencies", "", "output of walbridge trial --output json, with the latencies of your buckets")
 	flags.IntVar(&o.assumed.BatchSize, "batch-size", 0, fmt.Sprintf(
-		"mean size of a record batch after compression, in bytes (default: from the agents, or %d)", inlinepolicy.DefaultBatchSize))
+		"mean size of a record batch after compression, in bytes (default: from the agents, or %d)", costmodel.DefaultBatchSize))
 	flags.IntVar(&o.assumed.Fetchers, "replica-fetchers", 0, "the brokers' num.replica.fetchers (default: from the agents, or 1)")
 	flags.StringVar(&o.from, "from", "", "JSON output of an earlier run, to render instead of measuring")
 	flags.Float64Var(&o.assumed.BurstFactor, "burst-factor", 1, "rate during bursts of under a second, relative to the mean rate")

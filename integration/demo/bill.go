@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 const (
@@ -56,7 +56,7 @@ func (c *cluster) bucketUsage(ctx context.Context) (usage cost.Usage, err error)
 		for _, bucket := range status.GetRelay().GetZones() {
 			usage[cost.Writes] += float64(bucket.GetFrames())
 			usage[cost.Written] += float64(bucket.GetBytes())
-			usage[cost.StoredMonth] += float64(bucket.GetBytes()) * inlinepolicy.DefaultRetention.Hours() / cost.Month.Hours()
+			usage[cost.StoredMonth] += float64(bucket.GetBytes()) * costmodel.DefaultRetention.Hours() / cost.Month.Hours()
 			usage[cost.Reads] += float64(bucket.GetReads())
 			usage[cost.Read] += float64(bucket.GetReadBytes())
 		}

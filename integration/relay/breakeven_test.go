@@ -16,8 +16,8 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 const (
@@ -39,9 +39,9 @@ func TestBreakEven(t *testing.T) {
 	cloud, err := cost.ListPrices().Cloud(priceList)
 	require.NoError(t, err)
 	prices := cloud.Prices[cost.Zonal]
-	policy := inlinepolicy.New(cost.Storage{Class: cost.Zonal, Prices: prices}, 0, inlinepolicy.DefaultRetention)
-	flow := inlinepolicy.Flow{Rate: 1, Partitions: 1, Followers: map[int32]int{2: 1, 3: 1}}
-	minRate := policy.MinRate(inlinepolicy.NewLoad([]inlinepolicy.Flow{flow}, 1))
+	policy := costmodel.New(cost.Storage{Class: cost.Zonal, Prices: prices}, 0, costmodel.DefaultRetention)
+	flow := costmodel.Flow{Rate: 1, Partitions: 1, Followers: map[int32]int{2: 1, 3: 1}}
+	minRate := policy.MinRate(costmodel.NewLoad([]costmodel.Flow{flow}, 1))
 
 	w := c.produceAtRate(t, minRate)
 	direct := w.measureCost(t, prices, minRate/2)
@@ -79,14 +79,14 @@ func TestBreakEven(t *testing.T) {
 
 // recordsIn returns the number of records of [cluster.produceAtRate] in a period.
 func recordsIn(period time.Duration, bytesPerSecond float64) int {
-	return int(period.Seconds() * bytesPerSecond / inlinepolicy.DefaultBatchSize)
+	return int(period.Seconds() * bytesPerSecond / costmodel.DefaultBatchSize)
 }
 
 // produceAtRate starts an acks=all load whose batches arrive at random times, so that the uploads vary in size.
 func (c cluster) produceAtRate(t *testing.T, bytesPerSecond float64) workload {
 	return c.produce(t, load.SteadyConfig{
 		Topic: breakEvenTopic, Partitions: breakEvenPartitions, Producers: 4, Pipelined: true, Poisson: true,
-		Bytes: inlinepolicy.DefaultBatchSize, Rate: bytesPerSecond / inlinepolicy.DefaultBatchSize,
+		Bytes: costmodel.DefaultBatchSize, Rate: bytesPerSecond / costmodel.DefaultBatchSize,
 	})
 }
 
@@ -112,7 +112,7 @@ func (c cluster) billableUsage() cost.Usage {
 		usage[cost.Written] += float64(bucket.Bytes(s3test.PutObject))
 		usage[cost.Read] += float64(bucket.Bytes(s3test.GetObject))
 	}
-	usage[cost.StoredMonth] = usage[cost.Written] * inlinepolicy.DefaultRetention.Hours() / cost.Month.Hours()
+	usage[cost.StoredMonth] = usage[cost.Written] * costmodel.DefaultRetention.Hours() / cost.Month.Hours()
 	return usage
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 // gigabyte is the GB that cloud providers bill, in bytes.
@@ -20,10 +20,10 @@ func (t *Trial) EstimatedCost() float64 {
 	for i := range int32(followerCount) {
 		followers[firstFollowerIndex+i] = partitionCount
 	}
-	flow := inlinepolicy.Flow{Rate: t.opts.Rate, Partitions: partitionCount, Followers: followers}
+	flow := costmodel.Flow{Rate: t.opts.Rate, Partitions: partitionCount, Followers: followers}
 	// A slow bucket makes the relay upload most often, which is the most expensive case.
-	slowBucket := inlinepolicy.Latency{Write: t.policy.Target}
-	plan := t.policy.Plan(slowBucket, inlinepolicy.NewLoad([]inlinepolicy.Flow{flow}, 1))
+	slowBucket := costmodel.Latency{Write: t.policy.Target}
+	plan := t.policy.Plan(slowBucket, costmodel.NewLoad([]costmodel.Flow{flow}, 1))
 	perSecond := t.policy.Usage(plan.Second)
 	perSecond[cost.CrossZone] = 0 // The modeled brokers are all in this process.
 
@@ -49,9 +49,9 @@ func byteMonths(bytes float64, kept time.Duration) float64 {
 func (t *Trial) dollarsPerGB(received traffic) float64 {
 	usage := t.relayRequests.totalUsage()
 	usage[cost.BucketCrossZone] = usage[cost.Read]
-	usage[cost.StoredMonth] = byteMonths(usage[cost.Written], inlinepolicy.DefaultRetention)
+	usage[cost.StoredMonth] = byteMonths(usage[cost.Written], costmodel.DefaultRetention)
 
-	stored := inlinepolicy.Upload{Fetched: received.storedBytes, Pointers: received.pointers, Reads: usage[cost.Reads]}
+	stored := costmodel.Upload{Fetched: received.storedBytes, Pointers: received.pointers, Reads: usage[cost.Reads]}
 	pointerBytes := t.policy.Usage(stored)[cost.CrossZone]
 	inlineBytes := received.totalBytes() - received.storedBytes
 	usage[cost.CrossZone] = pointerBytes + inlineBytes

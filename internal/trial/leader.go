@@ -18,8 +18,8 @@ import (
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
@@ -28,7 +28,7 @@ const (
 	// cluster of three brokers.
 	partitionCount = 32
 	// batchSize is the size of every record batch, in bytes.
-	batchSize = inlinepolicy.DefaultBatchSize
+	batchSize = costmodel.DefaultBatchSize
 	// maxSectionBatches limits the batches of one partition in an object. An object can then have 32 MiB, which is more
 	// than the relay ever requests.
 	maxSectionBatches = 64

@@ -28,7 +28,7 @@ import (
 	"github.com/walbridge/walbridge/internal/doctor"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 const (
@@ -82,7 +82,7 @@ func openBucket(ctx context.Context, bucketURL string) (backends.Bucket, error) 
 type Trial struct {
 	opts   Options
 	env    environment
-	policy inlinepolicy.Policy
+	policy costmodel.Policy
 	// dir is the directory of this trial's objects in every bucket. It also serves as the modeled cluster's id, because
 	// the relay's object names start with that id.
 	dir string
@@ -100,7 +100,7 @@ type Trial struct {
 func New(opts Options) *Trial {
 	t := &Trial{
 		opts:   opts,
-		policy: inlinepolicy.New(opts.Storage, time.Duration(opts.Config.Relay.LatencyTarget), inlinepolicy.DefaultRetention),
+		policy: costmodel.New(opts.Storage, time.Duration(opts.Config.Relay.LatencyTarget), costmodel.DefaultRetention),
 		dir:    newDir(),
 		zones:  slices.Clone(opts.Config.Zones),
 		env: environment{

@@ -9,7 +9,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 // Cluster is a cluster as it was measured, or as it would be after some recommended actions.
@@ -165,7 +165,7 @@ type Assumptions struct {
 // WithDefaults returns the assumptions with each zero replaced by its default.
 func (a Assumptions) WithDefaults() Assumptions {
 	return Assumptions{
-		BatchSize:   cmp.Or(a.BatchSize, inlinepolicy.DefaultBatchSize),
+		BatchSize:   cmp.Or(a.BatchSize, costmodel.DefaultBatchSize),
 		Fetchers:    cmp.Or(a.Fetchers, defaultFetchers),
 		BurstFactor: cmp.Or(a.BurstFactor, steadyLoad),
 	}

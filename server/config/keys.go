@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 // Key describes a configuration key.
@@ -100,7 +100,7 @@ var Keys = []Key{
 		Doc: "The median latency that the relay may add to replication: by default 25ms with zonal buckets and 250ms " +
 			"with regional ones. It determines the upload interval, the object size and the timeouts. A higher " +
 			"target costs less and saves money at lower rates. Use the same value on all hosts."},
-	{Path: "relay.buffer_size", Default: Bytes(inlinepolicy.DefaultBufferSize).String(), Valid: "16MiB or more",
+	{Path: "relay.buffer_size", Default: Bytes(costmodel.DefaultBufferSize).String(), Valid: "16MiB or more",
 		Doc: "The memory limit for the relay's writes and reads in progress. Above it, records are sent inline."},
 	{Path: "relay.prices", Valid: "a YAML file as for `walbridge savings --prices`, or empty",
 		Doc: "Price overrides for the relay's decisions and the reported savings. The relay assumes that an unknown " +

@@ -32,7 +32,7 @@ import (
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/rpc"
 	"github.com/walbridge/walbridge/server/write/combine"
 	"github.com/walbridge/walbridge/server/write/incarnation"
@@ -233,7 +233,7 @@ func (d *instance) closeBuckets() error {
 	return errors.Join(errs...)
 }
 
-// timeScale is the factor of [inlinepolicy.Policy.Scaled]. It is not a setting: `make bench` links a second binary with
+// timeScale is the factor of [costmodel.Policy.Scaled]. It is not a setting: `make bench` links a second binary with
 // another value.
 var timeScale = "1"
 
@@ -244,7 +244,7 @@ func (d *instance) startRelay() error {
 	if err != nil {
 		return fmt.Errorf("time scale: %w", err)
 	}
-	policy := inlinepolicy.New(d.opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c))
+	policy := costmodel.New(d.opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c))
 
 	d.clock = incarnation.NewClock(time.Now())
 	d.relay = relay.New(relay.Options{

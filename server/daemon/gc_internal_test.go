@@ -7,10 +7,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 // The estimates of `walbridge savings` and `walbridge trial` must assume the same storage time as the daemon.
 func TestDefaultRetention(t *testing.T) {
-	require.Equal(t, inlinepolicy.DefaultRetention, relayedLifetime(config.Default()).Round(time.Minute))
+	require.Equal(t, costmodel.DefaultRetention, relayedLifetime(config.Default()).Round(time.Minute))
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 // TestSimulatorConstants checks the golden file from which the simulator's model of the daemon takes its constants.
@@ -28,7 +28,7 @@ func TestSimulatorConstants(t *testing.T) {
 	file.set("heartbeat.idle", idleHeartbeat)
 	file.set("active.period", activePeriod)
 	file.set("bypass.delay", batchstore.BypassDelay)
-	file.set("max.cost.ratio", inlinepolicy.MaxCostRatio)
+	file.set("max.cost.ratio", costmodel.MaxCostRatio)
 	file.set("reason.below.min.size", health.BelowMinSize)
 	file.set("reason.buffer.full", health.BufferFull)
 	file.set("reason.store.unavailable", health.StoreUnavailable)
@@ -58,8 +58,8 @@ func (f *propertiesFile) set(key string, value any) {
 // describeClass adds the constants that depend on the class of the buckets.
 func (f *propertiesFile) describeClass(class cost.Class, buckets latency.Profile) {
 	set := func(key string, value any) { f.set(string(class)+"."+key, value) }
-	policy := inlinepolicy.New(cost.Storage{Class: class}, 0, inlinepolicy.DefaultRetention)
-	pacing := (&Relay{opts: Options{Policy: policy, BufferSize: inlinepolicy.DefaultBufferSize}}).pacing()
+	policy := costmodel.New(cost.Storage{Class: class}, 0, costmodel.DefaultRetention)
+	pacing := (&Relay{opts: Options{Policy: policy, BufferSize: costmodel.DefaultBufferSize}}).pacing()
 	f.WriteString("\n")
 	set("latency.target", policy.Target)
 	set("withhold", time.Duration(pacing.GetWithholdMillis())*time.Millisecond)
@@ -78,7 +78,7 @@ func (f *propertiesFile) describeClass(class cost.Class, buckets latency.Profile
 
 	shortest, longest := time.Duration(math.MaxInt64), time.Duration(0)
 	smallest, largest := math.MaxInt, 0
-	measured := inlinepolicy.Latency{Write: buckets.Put.Base, Round: buckets.Get.Base}
+	measured := costmodel.Latency{Write: buckets.Put.Base, Round: buckets.Get.Base}
 	for _, load := range typicalLoads() {
 		plan := policy.Plan(measured, load)
 		shortest, longest = min(shortest, plan.Interval), max(longest, plan.Interval)
@@ -92,17 +92,17 @@ func (f *propertiesFile) describeClass(class cost.Class, buckets latency.Profile
 }
 
 // typicalLoads returns loads from 100 KB/s to 1 GB/s with RF=3, in clusters of 3 and 30 brokers.
-func typicalLoads() []inlinepolicy.Load {
+func typicalLoads() []costmodel.Load {
 	const partitions = 100
-	var loads []inlinepolicy.Load
+	var loads []costmodel.Load
 	for _, brokersPerZone := range []int{1, 10} {
 		followers := map[int32]int{}
 		for id := range 2 * brokersPerZone {
 			followers[int32(id)] = partitions / brokersPerZone
 		}
 		for rate := 100e3; rate <= 1e9; rate *= 2 {
-			flow := inlinepolicy.Flow{Rate: rate, Partitions: partitions, Followers: followers}
-			loads = append(loads, inlinepolicy.NewLoad([]inlinepolicy.Flow{flow}, 1))
+			flow := costmodel.Flow{Rate: rate, Partitions: partitions, Followers: followers}
+			loads = append(loads, costmodel.NewLoad([]costmodel.Flow{flow}, 1))
 		}
 	}
 	return loads

@@ -21,7 +21,7 @@ import (
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 // TestRelayOnRapidInVirtualTime connects a leader and a follower through the real SDK and a fake Rapid bucket. With the
@@ -69,7 +69,7 @@ func startOnRapid(t *testing.T, server *gcstest.Server, broker int32, metrics pr
 		ClusterID:  "c",
 		BrokerID:   broker,
 		Zones:      []backends.Zone{{Name: "a", Bucket: bucket}},
-		Policy:     inlinepolicy.New(cost.Storage{}, 0, time.Hour),
+		Policy:     costmodel.New(cost.Storage{}, 0, time.Hour),
 		BufferSize: 64 << 20,
 		Logger:     slog.New(slog.NewTextHandler(t.Output(), nil)),
 		Registerer: metrics,

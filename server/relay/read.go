@@ -12,7 +12,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
@@ -68,7 +68,7 @@ func (r *Relay) recordReadFailure(leader int32, err error) {
 type reader struct {
 	cluster       string
 	bucketsByZone map[string]backends.Bucket
-	policy        inlinepolicy.Policy
+	policy        costmodel.Policy
 	stats         *stats
 	memory        *buffer.Budget
 	// partSize is the minimum size of a part of a ranged read that is split, in bytes.
@@ -80,8 +80,8 @@ type reader struct {
 
 	mu sync.Mutex
 	// latency is the time to read one part.
-	latency inlinepolicy.Median
-	hedges  inlinepolicy.HedgeBudget
+	latency costmodel.Median
+	hedges  costmodel.HedgeBudget
 }
 
 func newReader(opts Options, stats *stats, memory *buffer.Budget) *reader {

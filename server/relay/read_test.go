@@ -17,7 +17,7 @@ import (
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
@@ -57,7 +57,7 @@ func TestReadIsIndependentOfPartSize(t *testing.T) {
 				stored := storeBatches(t, bucket, batches)
 				opts := Options{
 					ClusterID: "c", Zones: []backends.Zone{{Name: "a", Bucket: bucket}},
-					Policy: inlinepolicy.New(cost.Storage{}, 0, time.Hour),
+					Policy: costmodel.New(cost.Storage{}, 0, time.Hour),
 				}
 				r := newReader(opts, &stats{}, buffer.NewBudget(16<<20))
 				defer r.stop()

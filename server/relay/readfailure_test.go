@@ -18,7 +18,7 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
@@ -74,7 +74,7 @@ func newFollower(t *testing.T) *follower {
 	f.Relay = New(Options{
 		ClusterID:  "c",
 		Zones:      []backends.Zone{{Name: "a", Bucket: bucket}},
-		Policy:     inlinepolicy.New(cost.Storage{}, 0, time.Hour),
+		Policy:     costmodel.New(cost.Storage{}, 0, time.Hour),
 		BufferSize: bufferSize,
 		Logger:     slog.New(slog.NewTextHandler(t.Output(), nil)),
 		Registerer: prometheus.NewRegistry(),

@@ -30,8 +30,8 @@ import (
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
@@ -42,7 +42,7 @@ type Options struct {
 	// Zones lists the buckets in order of preference, starting with the bucket in the broker's own AZ.
 	Zones   []backends.Zone
 	Objects batchstore.Objects
-	Policy  inlinepolicy.Policy
+	Policy  costmodel.Policy
 	// Prices is used to estimate savings. There is no estimate if a price is missing.
 	Prices cost.Prices
 	// BufferSize bounds the bytes of the writes and reads in progress. Records that do not fit are sent inline.
@@ -165,8 +165,8 @@ func (r *Relay) Write(sections []batchstore.Section) ([]pointer.Pointer, health.
 }
 
 // plan returns how to upload the topics that are relayed now, at the measured latency.
-func (r *Relay) plan() inlinepolicy.Plan {
-	var latency inlinepolicy.Latency
+func (r *Relay) plan() costmodel.Plan {
+	var latency costmodel.Latency
 	store := r.store.Load()
 	if store != nil {
 		latency = store.Latency()

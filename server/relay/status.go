@@ -11,8 +11,8 @@ import (
 	"github.com/walbridge/walbridge/pool"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 // Status returns a snapshot of the relay's health, peers, buckets, routes and savings.
@@ -145,13 +145,13 @@ func (r *Relay) sizing(md *metadata) *walbridgev1.RelaySizing {
 	if !r.opts.Policy.IsWorthStoring(plan.Second) {
 		return nil
 	}
-	var leadersInZone []inlinepolicy.Plan
+	var leadersInZone []costmodel.Plan
 	for id := range md.racks {
 		if md.isSameRack(id) {
 			leadersInZone = append(leadersInZone, plan)
 		}
 	}
-	sizing := r.opts.Policy.Sizing([][]inlinepolicy.Plan{leadersInZone}, r.opts.BufferSize)
+	sizing := r.opts.Policy.Sizing([][]costmodel.Plan{leadersInZone}, r.opts.BufferSize)
 	return &walbridgev1.RelaySizing{
 		Writes:     sizing.Writes,
 		Reads:      sizing.Reads,

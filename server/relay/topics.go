@@ -10,7 +10,7 @@ import (
 	"time"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 const (
@@ -38,7 +38,7 @@ type topicTable struct {
 	updated time.Time
 	topics  map[topicID]topic
 	// load is the traffic of the relayed topics.
-	load inlinepolicy.Load
+	load costmodel.Load
 }
 
 // topic is the agent's latest report of a topic, with the moving averages of its counts. The zero value is a direct topic
@@ -68,7 +68,7 @@ func (t *topicTracker) update(now time.Time, md *metadata, report *walbridgev1.T
 	intervalMillis := max(1, report.GetIntervalMillis()) // The rates divide by it.
 	interval := time.Duration(intervalMillis) * time.Millisecond
 	topics := make(map[topicID]topic, len(report.GetTopics()))
-	var relayed []inlinepolicy.Flow
+	var relayed []costmodel.Flow
 	for _, traffic := range report.GetTopics() {
 		if len(traffic.GetTopicId()) != len(topicID{}) {
 			return fmt.Errorf("topic %s: id of %d bytes, want 16", traffic.GetName(), len(traffic.GetTopicId()))
@@ -81,7 +81,7 @@ func (t *topicTracker) update(now time.Time, md *metadata, report *walbridgev1.T
 			relayed = append(relayed, next.flow(md))
 		}
 	}
-	load := inlinepolicy.NewLoad(relayed, int(report.GetReplicaFetchers()))
+	load := costmodel.NewLoad(relayed, int(report.GetReplicaFetchers()))
 	t.table.Store(&topicTable{updated: now, topics: topics, load: load})
 	return nil
 }
@@ -125,14 +125,14 @@ func (t topic) add(traffic *walbridgev1.TopicTraffic, interval time.Duration) to
 }
 
 // flow returns the traffic that the topic adds to the uploads if it is relayed.
-func (t topic) flow(md *metadata) inlinepolicy.Flow {
+func (t topic) flow(md *metadata) costmodel.Flow {
 	partitionsByFollower := map[int32]int{}
 	for _, follower := range t.GetFollowers() {
 		if md.isCrossAZ(follower.GetBrokerId()) {
 			partitionsByFollower[follower.GetBrokerId()] = int(max(1, follower.GetPartitions()))
 		}
 	}
-	return inlinepolicy.Flow{
+	return costmodel.Flow{
 		Rate:       t.eligibleBytesPerSecond,
 		Batches:    t.eligibleBatchesPerSecond,
 		Partitions: int(t.GetPartitions()),

@@ -10,8 +10,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 // The saving in the status and in the metrics is the price of this usage.
@@ -69,7 +69,7 @@ func TestReadStartsFrequentHeartbeats(t *testing.T) {
 func TestPacingReportsASuspensionAndFitsTheBuffer(t *testing.T) {
 	route := &walbridgev1.BucketRoute{State: walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_NAT}
 	r := Relay{opts: Options{
-		Policy:      inlinepolicy.New(cost.Storage{}, 0, time.Hour),
+		Policy:      costmodel.New(cost.Storage{}, 0, time.Hour),
 		BufferSize:  8 << 20,
 		BucketRoute: func() *walbridgev1.BucketRoute { return route },
 	}}

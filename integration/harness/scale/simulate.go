@@ -23,7 +23,7 @@ import (
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
@@ -52,20 +52,20 @@ func (s Scenario) Cloud() cost.Cloud {
 }
 
 // Policy returns the daemon's policy.
-func (s Scenario) Policy() inlinepolicy.Policy {
+func (s Scenario) Policy() costmodel.Policy {
 	storage := cost.Storage{Class: cost.Zonal}
 	if s.Profile == latency.Standard {
 		storage.Class = cost.Regional
 	}
 	storage.Prices = s.Cloud().Prices[storage.Class]
-	return inlinepolicy.New(storage, s.Target, 5*time.Minute)
+	return costmodel.New(storage, s.Target, 5*time.Minute)
 }
 
 // Simulation runs the real package relay, with encryption, as the daemon of the leader and of all its followers. CPU time
 // is not limited. Runs differ only in the order of simultaneous events.
 type Simulation struct {
 	*Leader
-	policy  inlinepolicy.Policy
+	policy  costmodel.Policy
 	relay   *relay.Relay
 	buckets []*bucket
 	batches []byte // enough for any section
@@ -113,7 +113,7 @@ func (s *Simulation) startRelay(t *testing.T, ctx context.Context, running *sync
 	profile := cmp.Or(scenario.Profile, latency.Express)
 	options := relay.Options{
 		ClusterID: ClusterID, BrokerID: LeaderID, Policy: s.policy, Prices: s.policy.Prices,
-		BufferSize: cmp.Or(scenario.BufferSize, inlinepolicy.DefaultBufferSize),
+		BufferSize: cmp.Or(scenario.BufferSize, costmodel.DefaultBufferSize),
 		Logger:     slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
 	}
 	for zone := 0; zone == 0 || zone < zones && profile != latency.Standard; zone++ {
@@ -173,7 +173,7 @@ type Period struct {
 	// BucketReads is Reads by bucket.
 	BucketReads [zones]float64
 
-	policy    inlinepolicy.Policy
+	policy    costmodel.Policy
 	followers float64
 }
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 // Shape is how the produce rate changes over time.
@@ -95,12 +95,12 @@ func (w Workload) shares() []float64 {
 }
 
 // Flows returns each partition's initial mean rate and its followers.
-func (w Workload) Flows() []inlinepolicy.Flow {
+func (w Workload) Flows() []costmodel.Flow {
 	w = w.withDefaults()
-	flows, shares := make([]inlinepolicy.Flow, w.Partitions), w.shares()
+	flows, shares := make([]costmodel.Flow, w.Partitions), w.shares()
 	for p, ids := range w.followers() {
 		rate := w.Rate * shares[p]
-		flows[p] = inlinepolicy.Flow{Rate: rate, Batches: rate / float64(w.BatchSize), Partitions: 1, Followers: map[int32]int{}}
+		flows[p] = costmodel.Flow{Rate: rate, Batches: rate / float64(w.BatchSize), Partitions: 1, Followers: map[int32]int{}}
 		for _, id := range ids {
 			flows[p].Followers[id] = 1
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 const (
@@ -64,7 +64,7 @@ func (c storageClass) latencyOn(cloud string) latency.Profile {
 type Setup struct {
 	class storageClass
 	// policy has the latency target and the prices. The daemon makes its decisions with the same code.
-	policy         inlinepolicy.Policy
+	policy         costmodel.Policy
 	assumedLatency latency.Profile
 	// measuredLatency replaces assumedLatency, unless it is nil.
 	measuredLatency *Latencies
@@ -82,7 +82,7 @@ func Setups(cloud cost.Cloud, measured *Latencies) []Setup {
 		for _, target := range class.targets {
 			setup := Setup{
 				class:          class,
-				policy:         inlinepolicy.New(cost.Storage{Class: class.name, Prices: prices}, target, inlinepolicy.DefaultRetention),
+				policy:         costmodel.New(cost.Storage{Class: class.name, Prices: prices}, target, costmodel.DefaultRetention),
 				assumedLatency: class.latencyOn(cloud.Name),
 			}
 			if measured != nil && measured.Class == class.name {
@@ -167,7 +167,7 @@ func (s Setup) Selected(c cluster.Cluster) Estimate {
 	}
 
 	isSelected := func(p crossAZPartition) bool { return p.routing.IsSelected() }
-	plansByZone := map[string][]inlinepolicy.Plan{}
+	plansByZone := map[string][]costmodel.Plan{}
 	var writtenBytesPerSecond, writesPerSecond float64
 	for _, leader := range groupByLeader(c, isSelected) {
 		plan, addedLatency := s.forecast(c, leader)
@@ -192,7 +192,7 @@ func (s Setup) Selected(c cluster.Cluster) Estimate {
 		e.ObjectBytes = int64(math.Round(writtenBytesPerSecond / writesPerSecond))
 	}
 
-	sizing := s.policy.Sizing(slices.Collect(maps.Values(plansByZone)), inlinepolicy.DefaultBufferSize)
+	sizing := s.policy.Sizing(slices.Collect(maps.Values(plansByZone)), costmodel.DefaultBufferSize)
 	e.Reads = sizing.Reads
 	e.Writes = sizing.Writes
 	e.ReadLimit = sizing.ReadLimit
@@ -206,7 +206,7 @@ func (s Setup) Selected(c cluster.Cluster) Estimate {
 
 // forecast returns one leader's uploads, and the median latency that they add. Both are zero if the leader would send its
 // records inline, because the buckets would save nothing.
-func (s Setup) forecast(c cluster.Cluster, leader leaderLoad) (inlinepolicy.Plan, time.Duration) {
+func (s Setup) forecast(c cluster.Cluster, leader leaderLoad) (costmodel.Plan, time.Duration) {
 	return s.policy.Forecast(leader.load, c.Assumptions.WithDefaults().BurstFactor, s.medianLatencies)
 }
 

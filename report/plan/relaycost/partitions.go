@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/walbridge/walbridge/report/cluster"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 // minTopicRate is the rate that a topic must have on one leader to be recommended for the relay, in bytes per second. A slower
@@ -74,7 +74,7 @@ type leaderLoad struct {
 	zone string
 	// topics has the topics in the load. Its values are always true.
 	topics map[string]bool
-	load   inlinepolicy.Load
+	load   costmodel.Load
 }
 
 // groupByLeader returns the load of each broker that leads a partition for which isIncluded holds, ordered by broker id.
@@ -90,9 +90,9 @@ func groupByLeader(c cluster.Cluster, isIncluded func(crossAZPartition) bool) []
 	var leaders []leaderLoad
 	for _, id := range slices.Sorted(maps.Keys(byLeader)) {
 		leader := leaderLoad{id: id, zone: c.Brokers[id].Zone, topics: map[string]bool{}}
-		var flows []inlinepolicy.Flow
+		var flows []costmodel.Flow
 		for _, partition := range byLeader[id] {
-			flow := inlinepolicy.Flow{
+			flow := costmodel.Flow{
 				Rate:       partition.Rate,
 				Batches:    partition.Rate / float64(assumed.BatchSize),
 				Partitions: 1,
@@ -104,7 +104,7 @@ func groupByLeader(c cluster.Cluster, isIncluded func(crossAZPartition) bool) []
 			flows = append(flows, flow)
 			leader.topics[partition.Topic] = true
 		}
-		leader.load = inlinepolicy.NewLoad(flows, assumed.Fetchers)
+		leader.load = costmodel.NewLoad(flows, assumed.Fetchers)
 		leaders = append(leaders, leader)
 	}
 	return leaders

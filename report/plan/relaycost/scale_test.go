@@ -17,7 +17,7 @@ import (
 	"github.com/walbridge/walbridge/internal/sim"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/plan/relaycost"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 // maxLag is the lag at which a follower would fall back. The simulation has no fallback, so it must stay below.
@@ -199,9 +199,9 @@ func checkCost(t *testing.T, sc scale.Scenario, s *scale.Simulation) {
 	assert.Less(t, s.Latency(0, s.Duration, 1), maxLag)
 
 	option := estimate(sc)
-	if option.FetcherFactor > 1 || option.BufferSize > inlinepolicy.DefaultBufferSize {
+	if option.FetcherFactor > 1 || option.BufferSize > costmodel.DefaultBufferSize {
 		t.Log(option.Warnings) // The estimate assumes their remedies.
-		sc.Fetchers, sc.BufferSize = s.Fetchers*option.FetcherFactor, max(option.BufferSize, inlinepolicy.DefaultBufferSize)
+		sc.Fetchers, sc.BufferSize = s.Fetchers*option.FetcherFactor, max(option.BufferSize, costmodel.DefaultBufferSize)
 		s = scale.Simulate(t, sc)
 		option = estimate(sc)
 	}
@@ -213,7 +213,7 @@ func checkCost(t *testing.T, sc scale.Scenario, s *scale.Simulation) {
 	estimated, simulated := option.Saved/option.Direct, p.Saved()/p.Stock()
 	t.Logf("saved %.0f %%, estimated %.0f %%", 100*simulated, 100*estimated)
 	tolerance := 0.15 * simulated
-	if sc.Rate < sc.Policy().MinRate(inlinepolicy.NewLoad(sc.Flows(), sc.Fetchers)) {
+	if sc.Rate < sc.Policy().MinRate(costmodel.NewLoad(sc.Flows(), sc.Fetchers)) {
 		tolerance = 0.15 // The saving approaches zero, so this is relative to the cost of stock Kafka.
 	}
 	assert.InDelta(t, simulated, estimated, tolerance)

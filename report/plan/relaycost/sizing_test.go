@@ -17,7 +17,7 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/chart"
 	"github.com/walbridge/walbridge/integration/harness/scale"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 // sizingRow is one simulation. Its minimum rate, in MB/s, and its cores come from the cost model.
@@ -36,7 +36,7 @@ func simulateRow(t *testing.T, profile latency.Profile, w scale.Workload) sizing
 	p := s.Between(1, int(w.Duration.Seconds()))
 	option := estimate(sc)
 	return sizingRow{
-		sc, p.DollarsPerGB(), sc.Policy().MinRate(inlinepolicy.NewLoad(w.Flows(), w.Fetchers)) / 1e6, p.Writes / p.Seconds,
+		sc, p.DollarsPerGB(), sc.Policy().MinRate(costmodel.NewLoad(w.Flows(), w.Fetchers)) / 1e6, p.Writes / p.Seconds,
 		p.Reads / p.Seconds, option.Cores, s.Latency(time.Second, w.Duration, 0.5),
 	}
 }

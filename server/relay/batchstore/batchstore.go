@@ -29,8 +29,8 @@ import (
 	"github.com/walbridge/walbridge/pool"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
@@ -50,7 +50,7 @@ type Options struct {
 	Objects  Objects
 	// Zones lists the buckets in order of preference. Followers must be able to read them. The caller closes them.
 	Zones  []backends.Zone
-	Policy inlinepolicy.Policy
+	Policy costmodel.Policy
 	// Memory bounds the bytes that are being written.
 	Memory *buffer.Budget
 	Logger *slog.Logger
@@ -71,27 +71,27 @@ type Store struct {
 	mu               sync.Mutex
 	isStopped        bool
 	writesInProgress int
-	hedges           inlinepolicy.HedgeBudget
+	hedges           costmodel.HedgeBudget
 	// lastWorthwhile is the time of the last upload that was worth storing.
 	lastWorthwhile time.Time
 	// isBypassed is set during the bypass, which the package comment describes.
 	isBypassed bool
 
 	// writeLatency is the duration of a successful Write.
-	writeLatency inlinepolicy.Median
+	writeLatency costmodel.Median
 	// roundLatency is the time from sending pointers to a follower until that follower's next fetch.
-	roundLatency inlinepolicy.Median
+	roundLatency costmodel.Median
 
 	// uploadedBytes measures the record batches of all uploads, whether or not they are stored.
-	uploadedBytes inlinepolicy.Meter
+	uploadedBytes costmodel.Meter
 	// fetchedBytes measures the same batches once for each of their readers.
-	fetchedBytes inlinepolicy.Meter
+	fetchedBytes costmodel.Meter
 	// storedFrames measures the successful Writes.
-	storedFrames inlinepolicy.Meter
+	storedFrames costmodel.Meter
 	// writeRequests measures the requests of Writes, including failed and hedged requests.
-	writeRequests inlinepolicy.Meter
+	writeRequests costmodel.Meter
 	// readRequests measures the requests with which followers are expected to read the stored frames.
-	readRequests inlinepolicy.Meter
+	readRequests costmodel.Meter
 }
 
 // New returns a Store. Writes succeed only while Run is running.
@@ -122,14 +122,14 @@ func (s *Store) Run(ctx context.Context) {
 
 // Latency returns the measured latency, or zero after about 15 s without a write. An old measurement must expire, because
 // nothing replaces it while no records are stored.
-func (s *Store) Latency() inlinepolicy.Latency {
+func (s *Store) Latency() costmodel.Latency {
 	const minWritesPerSecond = 0.05
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.storedFrames.Rate(time.Now()) < minWritesPerSecond {
-		return inlinepolicy.Latency{}
+		return costmodel.Latency{}
 	}
-	return inlinepolicy.Latency{Write: time.Duration(s.writeLatency), Round: time.Duration(s.roundLatency)}
+	return costmodel.Latency{Write: time.Duration(s.writeLatency), Round: time.Duration(s.roundLatency)}
 }
 
 // ObserveRound records the time from sending pointers to a follower until that follower's next fetch.

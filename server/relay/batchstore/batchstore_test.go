@@ -23,8 +23,8 @@ import (
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 const (
@@ -34,7 +34,7 @@ const (
 	large = 220_000
 )
 
-var express = inlinepolicy.New(cost.Storage{}, 0, time.Hour)
+var express = costmodel.New(cost.Storage{}, 0, time.Hour)
 
 // fixture is a Store with the default policy and the zones a and b, whose writes take writeTime.
 type fixture struct {
@@ -44,7 +44,7 @@ type fixture struct {
 }
 
 // startStore runs a Store until the test ends.
-func startStore(t *testing.T, p inlinepolicy.Policy, memory int64, zones ...backends.Zone) *batchstore.Store {
+func startStore(t *testing.T, p costmodel.Policy, memory int64, zones ...backends.Zone) *batchstore.Store {
 	s, err := batchstore.New(batchstore.Options{
 		Identity: frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 1}, Zones: zones, Policy: p,
 		Memory: buffer.NewBudget(memory), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
@@ -272,7 +272,7 @@ func TestSlowBucketsCostLittle(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					plan := faulty.NewPlan(1)
 					plan.Set(faults, faulty.Append)
-					policy := inlinepolicy.New(cost.Storage{}, 0, inlinepolicy.DefaultRetention)
+					policy := costmodel.New(cost.Storage{}, 0, costmodel.DefaultRetention)
 					var zones []backends.Zone
 					for _, name := range []string{"a", "b", "c"} {
 						// The bucket discards the frames, which would take hundreds of megabytes.

@@ -9,8 +9,8 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
+	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
@@ -69,8 +69,8 @@ func (s *Store) Write(sections []Section) ([]pointer.Pointer, health.Reason) {
 
 // describeUpload returns the input of the cost model: the bytes of the sections, and the requests that it takes to write
 // them and for the followers to read them.
-func (s *Store) describeUpload(sections []Section) inlinepolicy.Upload {
-	upload := inlinepolicy.Upload{Writes: 1, Sections: float64(len(sections))}
+func (s *Store) describeUpload(sections []Section) costmodel.Upload {
+	upload := costmodel.Upload{Writes: 1, Sections: float64(len(sections))}
 	pointersByReader := map[int32][]pointer.Pointer{}
 	position := 0
 	for _, section := range sections {
@@ -103,7 +103,7 @@ type admission struct {
 
 // admit decides whether to store an upload. It returns either the reason for sending the upload inline, or an admission
 // that the caller must release.
-func (s *Store) admit(now time.Time, upload inlinepolicy.Upload) (admission, health.Reason) {
+func (s *Store) admit(now time.Time, upload costmodel.Upload) (admission, health.Reason) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.uploadedBytes = s.uploadedBytes.Add(now, upload.Bytes)
@@ -138,7 +138,7 @@ func (s *Store) admit(now time.Time, upload inlinepolicy.Upload) (admission, hea
 }
 
 // isWorthwhile reports whether storing an upload is expected to save money. The caller holds mu.
-func (s *Store) isWorthwhile(now time.Time, upload inlinepolicy.Upload) bool {
+func (s *Store) isWorthwhile(now time.Time, upload costmodel.Upload) bool {
 	// Failed and hedged writes are billed too, so price the upload with the measured requests per stored frame. The
 	// added request per second pulls that ratio towards 1 when there are few writes.
 	expected := upload
@@ -154,12 +154,12 @@ func (s *Store) isWorthwhile(now time.Time, upload inlinepolicy.Upload) bool {
 
 // meanUpload returns the upload that the recent traffic would yield in the longest upload interval, which is the latency
 // target. The caller holds mu.
-func (s *Store) meanUpload(now time.Time) inlinepolicy.Upload {
+func (s *Store) meanUpload(now time.Time) costmodel.Upload {
 	// extraFramesPerSecond makes the measured reads per frame decay while nothing is stored. Otherwise an old, high ratio
 	// could prevent writes indefinitely.
 	const extraFramesPerSecond = 0.1
 	intervalSeconds := s.opts.Policy.Target.Seconds()
-	return inlinepolicy.Upload{
+	return costmodel.Upload{
 		Bytes:   s.uploadedBytes.Rate(now) * intervalSeconds,
 		Fetched: s.fetchedBytes.Rate(now) * intervalSeconds,
 		Writes:  1,
@@ -177,7 +177,7 @@ func (s *Store) release(admitted admission) {
 }
 
 // recordStored updates the measurements after a write that succeeded in time.
-func (s *Store) recordStored(start time.Time, upload inlinepolicy.Upload) {
+func (s *Store) recordStored(start time.Time, upload costmodel.Upload) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()

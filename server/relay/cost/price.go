@@ -2,7 +2,7 @@
 //
 // An [Item] is something that a cloud charges for, such as write requests. A [Usage] holds a quantity of each item, and
 // [Prices] a price for each item. [Prices.Dollars] multiplies the two. The clouds' list prices are in the embedded file
-// prices.yaml, which [ListPrices] returns. Package inlinepolicy predicts the usage that the relay causes.
+// prices.yaml, which [ListPrices] returns. Package costmodel predicts the usage that the relay causes.
 package cost
 
 import (

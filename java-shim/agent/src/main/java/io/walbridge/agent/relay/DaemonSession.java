@@ -22,7 +22,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class DaemonSession implements Storage {
     /** The daemon is unavailable after this long without a heartbeat. An idle daemon sends a heartbeat every second. */
     private static final Duration IDLE_TIMEOUT = Duration.ofSeconds(3);
-    /** The slowest transfer that the daemon allows for, as in Policy.Timeout of server/relay/inlinepolicy. */
+    /** The slowest transfer that the daemon allows for, as in Policy.Timeout of server/relay/costmodel. */
     private static final long MIN_BYTES_PER_MS = 33_000;
     /** How long to wait before reconnecting to a daemon that has rejected the session, such as the daemon of another broker. */
     private static final Duration REJECTION_BACKOFF = Duration.ofSeconds(10);

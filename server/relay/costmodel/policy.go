@@ -1,4 +1,4 @@
-package inlinepolicy
+package costmodel
 
 import (
 	"math"

@@ -1,4 +1,4 @@
-package inlinepolicy
+package costmodel
 
 import "github.com/walbridge/walbridge/server/relay/cost"
 

@@ -1,4 +1,4 @@
-// Package inlinepolicy is the relay's cost model. It decides whether a leader stores records in a bucket or sends them
+// Package costmodel is the relay's cost model. It decides whether a leader stores records in a bucket or sends them
 // inline, which means in the Fetch response as stock Kafka does, and it paces the uploads (ADR 24). The daemon acts on the
 // model, and `walbridge savings` and `walbridge doctor` use it to predict the daemon. All functions are pure.
 //
@@ -26,4 +26,4 @@
 //
 // Sizes are in bytes, rates are per second, and money is in US dollars. Most counts are expected values, and therefore
 // have the type float64. TestScale in report/plan/relaycost compares the model with a simulation of the daemon.
-package inlinepolicy
+package costmodel
