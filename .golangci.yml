@@ -54,11 +54,11 @@ linters:
           deny:
             - {pkg: github.com/walbridge/walbridge/server, desc: the report needs no daemon and no bucket; it shares only their prices and models}
             - {pkg: github.com/walbridge/walbridge/backends, desc: the report needs no daemon and no bucket; it shares only their prices and models}
-            - {pkg: github.com/walbridge/walbridge/internal/audit, desc: the report does not depend on other commands}
-            - {pkg: github.com/walbridge/walbridge/internal/cleanup, desc: the report does not depend on other commands}
-            - {pkg: github.com/walbridge/walbridge/internal/doctor, desc: the report does not depend on other commands}
-            - {pkg: github.com/walbridge/walbridge/internal/recovery, desc: the report does not depend on other commands}
-            - {pkg: github.com/walbridge/walbridge/internal/status, desc: the report does not depend on other commands}
+        commands:
+          list-mode: lax
+          files: ["${base-path}/{internal,report}/**", "!**/internal/command/**"]
+          deny:
+            - {pkg: github.com/walbridge/walbridge/internal/command, desc: the helpers and the report do not depend on a command}
         server-imports:
           list-mode: lax
           files: ["${base-path}/server/**"]

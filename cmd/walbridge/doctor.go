@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/command/doctor"
 	"github.com/walbridge/walbridge/internal/console"
-	"github.com/walbridge/walbridge/internal/doctor"
 )
 
 type doctorOptions struct {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/internal/recovery"
+	"github.com/walbridge/walbridge/internal/command/recovery"
 )
 
 func exportCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/internal/recovery"
+	"github.com/walbridge/walbridge/internal/command/recovery"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/restore"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/internal/cleanup"
+	"github.com/walbridge/walbridge/internal/command/cleanup"
 )
 
 func TestPurge(t *testing.T) { synctest.Test(t, testPurge) }

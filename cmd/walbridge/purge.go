@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/internal/cleanup"
+	"github.com/walbridge/walbridge/internal/command/cleanup"
 )
 
 type purgeOptions struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/internal/zonesync"
+	"github.com/walbridge/walbridge/internal/command/zonesync"
 	"github.com/walbridge/walbridge/report/exporter"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"

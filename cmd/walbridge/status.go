@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/walbridge/walbridge/internal/command/status"
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/daemonclient"
-	"github.com/walbridge/walbridge/internal/status"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 

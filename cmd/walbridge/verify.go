@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/internal/audit"
+	"github.com/walbridge/walbridge/internal/command/audit"
 	"github.com/walbridge/walbridge/server/config"
 )
 

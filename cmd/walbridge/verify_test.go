@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends/file"
-	"github.com/walbridge/walbridge/internal/audit"
+	"github.com/walbridge/walbridge/internal/command/audit"
 )
 
 // zonesWithObject returns three file zones with the same object, and their configuration.

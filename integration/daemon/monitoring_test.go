@@ -35,8 +35,8 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
+	"github.com/walbridge/walbridge/internal/command/zonesync"
 	"github.com/walbridge/walbridge/internal/subnets"
-	"github.com/walbridge/walbridge/internal/zonesync"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/walbridge/walbridge/internal/trial/cooldown"
+	"github.com/walbridge/walbridge/internal/command/trial/cooldown"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/health"

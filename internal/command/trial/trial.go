@@ -25,7 +25,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/registry"
-	"github.com/walbridge/walbridge/internal/doctor"
+	"github.com/walbridge/walbridge/internal/command/doctor"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/costmodel"
