@@ -27,7 +27,7 @@ func TestSimulatorConstants(t *testing.T) {
 	file.set("heartbeat.active", activeHeartbeat)
 	file.set("heartbeat.idle", idleHeartbeat)
 	file.set("active.period", activePeriod)
-	file.set("bypass.delay", batchstore.BypassDelay)
+	file.set("inline.delay", batchstore.InlineDelay)
 	file.set("max.cost.ratio", costmodel.MaxCostRatio)
 	file.set("reason.below.min.size", health.BelowMinSize)
 	file.set("reason.buffer.full", health.BufferFull)

@@ -10,8 +10,8 @@
 // back in time.
 //
 // Followers normally wait for an upload before they get its records. If no upload has been worth storing for a while, that
-// wait only adds latency. The Store then enters the bypass, in which the leader sends records inline at once. The uploads
-// continue, so that the first worthwhile upload can end the bypass.
+// wait only adds latency. The Store then tells the leader to send all records inline at once. The uploads continue, so
+// that the Store notices when they are worth storing again.
 package batchstore
 
 import (
@@ -74,8 +74,8 @@ type Store struct {
 	hedges           costmodel.HedgeBudget
 	// lastWorthwhile is the time of the last upload that was worth storing.
 	lastWorthwhile time.Time
-	// isBypassed is set during the bypass, which the package comment describes.
-	isBypassed bool
+	// isAllInline is set while the leader sends all records inline, because no recent upload was worth storing.
+	isAllInline bool
 
 	// writeLatency is the duration of a successful Write.
 	writeLatency costmodel.Median
@@ -146,7 +146,7 @@ func (s *Store) InlineReason() health.Reason {
 	switch {
 	case !s.hasUsableZone():
 		return health.StoreUnavailable
-	case s.isBypassed:
+	case s.isAllInline:
 		return health.BelowMinSize
 	}
 	return ""

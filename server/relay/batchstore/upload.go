@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// BypassDelay is how long all uploads may be too small to store before the bypass starts.
-	BypassDelay = 2 * time.Second
+	// InlineDelay is how long all uploads may be too small to store before followers stop waiting for them.
+	InlineDelay = 2 * time.Second
 	// maxAttempts is the number of requests for one frame: the first write, and a hedge.
 	maxAttempts = 2
 	// never is the hedge delay of a frame that is repeated only if its first write fails.
@@ -112,15 +112,15 @@ func (s *Store) admit(now time.Time, upload costmodel.Upload) (admission, health
 	if isWorthwhile {
 		s.lastWorthwhile = now
 	}
-	// During the bypass, the followers have already received these records inline.
-	wasBypassed := s.isBypassed
-	s.isBypassed = now.Sub(s.lastWorthwhile) > BypassDelay
+	// While all records are sent inline, the followers have already received this upload's records.
+	wasAllInline := s.isAllInline
+	s.isAllInline = now.Sub(s.lastWorthwhile) > InlineDelay
 
 	admitted := admission{zone: s.chooseZone(now, nil), bytes: int(upload.Bytes), hedgeDelay: never}
 	switch {
 	case admitted.zone == nil || s.isStopped:
 		return admission{}, health.StoreUnavailable
-	case !isWorthwhile || wasBypassed:
+	case !isWorthwhile || wasAllInline:
 		return admission{}, health.BelowMinSize
 	case s.writesInProgress >= maxParallelWrites:
 		return admission{}, health.BufferFull

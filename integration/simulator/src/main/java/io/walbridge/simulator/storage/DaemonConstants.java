@@ -28,7 +28,7 @@ public final class DaemonConstants {
     /** For how long after a request the frequent heartbeats continue. */
     static final Duration ACTIVE_PERIOD = duration("active.period");
     /** After this long without an upload that was worth storing, followers stop waiting for uploads. */
-    static final Duration BYPASS_DELAY = duration("bypass.delay");
+    static final Duration INLINE_DELAY = duration("inline.delay");
 
     private DaemonConstants() {}
 

@@ -17,7 +17,7 @@ final class DaemonPolicy {
     private static final Duration MAX_ROUTE_CHECK = Duration.ofSeconds(1);
     /** The load changes with one in this many of the agent's reports, which come twice a second. */
     private static final int LOAD_CHANGE_ODDS = 4;
-    /** The possible percentages of the uploads that are worth storing near the break-even rate. At 0, the bypass starts. */
+    /** The possible percentages of the uploads that are worth storing near the break-even rate. At 0, all are sent inline. */
     private static final int[] WORTHWHILE_PERCENTS = {0, 0, 2, 50, 90};
     /** Near the break-even rate, one in this many worthwhile uploads finds the daemon's buffer full. */
     private static final int BUFFER_FULL_ODDS = 20;
@@ -30,7 +30,7 @@ final class DaemonPolicy {
     /** When an upload was last worth storing, or null before the first such upload. */
     private Duration lastWorthwhile;
     /** Whether followers have stopped waiting for uploads. See the package comment of server/relay/batchstore. */
-    private boolean isBypassed;
+    private boolean isAllInline;
 
     DaemonPolicy(StorageKind kind, boolean mayCopyPerReader) {
         this.kind = kind;
@@ -70,8 +70,8 @@ final class DaemonPolicy {
         return VirtualTime.now().compareTo(routeCheckEnd) < 0;
     }
 
-    boolean isBypassed() {
-        return isBypassed;
+    boolean isAllInline() {
+        return isAllInline;
     }
 
     /** Decides about an upload as Store.admit in server/relay/batchstore does. Returns why it is declined, or "" if it is stored. */
@@ -81,9 +81,9 @@ final class DaemonPolicy {
         if (isWorthwhile) {
             lastWorthwhile = now;
         }
-        boolean wasBypassed = isBypassed;
-        isBypassed = lastWorthwhile == null || now.minus(lastWorthwhile).compareTo(DaemonConstants.BYPASS_DELAY) > 0;
-        if (!isWorthwhile || wasBypassed) {
+        boolean wasAllInline = isAllInline;
+        isAllInline = lastWorthwhile == null || now.minus(lastWorthwhile).compareTo(DaemonConstants.INLINE_DELAY) > 0;
+        if (!isWorthwhile || wasAllInline) {
             return DaemonConstants.BELOW_MIN_SIZE;
         }
         return isNearBreakEven && Entropy.nextLong(BUFFER_FULL_ODDS) == 0 ? DaemonConstants.BUFFER_FULL : "";

@@ -169,8 +169,8 @@ public final class StorageHost {
         if (pinnedObjectBytes > 0) {
             heartbeat.setObjectBytes(pinnedObjectBytes);
         }
-        boolean isOnlyBypassed = outage().isEmpty() && policy().isBypassed();
-        return heartbeat.setInlineReason(isOnlyBypassed ? DaemonConstants.BELOW_MIN_SIZE : outage()).build();
+        boolean isOnlyTooSmall = outage().isEmpty() && policy().isAllInline();
+        return heartbeat.setInlineReason(isOnlyTooSmall ? DaemonConstants.BELOW_MIN_SIZE : outage()).build();
     }
 
     void onReport() {
@@ -189,9 +189,9 @@ public final class StorageHost {
             return outage();
         }
         markActive();
-        boolean wasBypassed = policy().isBypassed();
+        boolean wasAllInline = policy().isAllInline();
         String declinedReason = policy().admit(breakEvenFaults > 0);
-        if (policy().isBypassed() != wasBypassed) {
+        if (policy().isAllInline() != wasAllInline) {
             changes.release();
         }
         return declinedReason;
