@@ -32,8 +32,17 @@ export PATH := $(BIN):$(CACHE)/npm/node_modules/.bin:$(PATH)
 # Everything except the race detector uses the release's flags (static, reproducible), and so shares one build cache.
 export CGO_ENABLED := 0
 export GOFLAGS += -trimpath -buildvcs=false
+# Half of a first run is compilation, which takes 18 % less CPU time with a larger heap. Tests keep the default GOGC.
+export GOFLAGS += '-toolexec=env GOGC=400'
+export LC_ALL := C.UTF-8
+
+# Options count only on the command line, because a shell may use names such as KAFKA for something else.
+$(foreach option,FULL KAFKA NIGHTLY ROUNDS RUN SEED STEP SUITE VERBOSE ZONES,$(eval $(option) :=))
 
 KAFKAS  := $(sort $(patsubst $(HARNESS)/kafka/%/pom.xml,%,$(wildcard $(HARNESS)/kafka/*/pom.xml)))
+NEWEST  := $(lastword $(KAFKAS))
+# The agent is compiled against this version, so some of its unit tests need that broker's classes.
+COMPILE_KAFKA = $(shell sed -n 's|.*<kafka.version>\(.*\)<.*|\1|p' java-shim/pom.xml)
 SUITES  := relay upload recovery daemon compat packaging backends
 # RUN is a regular expression: do not expand a `$` in it.
 export WALBRIDGE_RUN := $(value RUN)
@@ -48,6 +57,7 @@ validate = $(if $(filter-out $(2),$($(1)))$(word 2,$($(1))),$(error $(1)=$($(1))
 $(call validate,KAFKA,$(KAFKAS) mixed)
 $(call validate,SUITE,$(SUITES) smoke)
 $(call validate,ZONES,express s3 gcs)
+$(call validate,FULL,1)
 $(call validate,NIGHTLY,1)
 $(call validate,VERBOSE,1)
 $(if $(shell grep -xE '([1-9][0-9]*)?' <<<'$(ROUNDS)' >/dev/null || echo invalid),$(error ROUNDS=$(ROUNDS): must be a positive integer))
@@ -71,39 +81,49 @@ help: ## list the targets
 
 demo: build-demo ## show and cut the cross-AZ traffic of three stock brokers [ZONES=s3|gcs]
 	@$(if $(filter s3,$(ZONES)),tools/stage demo/versitygw $(HARNESS)/versitygw/install)
-	@bin/demo $(if $(ZONES),-zones $(ZONES))
+	@tools/isolate bin/demo $(if $(ZONES),-zones $(ZONES))
 
 playground: build-demo ## run three stock brokers, daemons and buckets until Ctrl-C, with commands to try
 	@tools/stage $@/kafka-tools $(MAKE) kafka-tools
 	@tools/stage $@/grpcurl $(MAKE) tools
-	@bin/demo -playground
+	@tools/isolate bin/demo -playground
 
 .PHONY: build-demo
 build-demo:
-	@tools/need go java javac mvn
+	@tools/need linux go java javac mvn
 	@tools/stage build/daemon $(MAKE) build
 	@tools/stage build/agent $(MAKE) agent
-	@tools/stage build/kafka $(HARNESS)/kafka/install $(lastword $(KAFKAS))
+	@tools/stage build/kafka $(HARNESS)/kafka/install $(NEWEST)
 	@tools/stage build/demo go build -o bin/demo ./integration/demo
 
-UNIT = $(if $(FULL),tools/race) tools/gotest -short -p 4 $(if $(FULL),-race)
+ISOLATED := -exec '"$(CURDIR)/tools/isolate"'
+UNIT = $(if $(FULL),tools/race) tools/gotest $(ISOLATED) -short -p 4 $(if $(FULL),-race)
 
-# FULL=1 is for CI. It adds the race detector, and repeats the shim's tests against the newest Kafka.
-test: ## run the Go and Java unit tests, three simulated clusters, and a smoke test on three brokers [RUN=regex: only these unit tests] [FULL=1]
-	@tools/need go $(if $(FULL),gcc) java javac mvn
+# FULL=1 is for CI. It adds the race detector, Error Prone, random seeds, the older Kafka versions and the slowest tests.
+# TestScale is too slow for the race detector, so test-integration runs it.
+ifeq ($(FULL),1)
+OMITTED_TESTS := TestScale
+MAVEN_TESTS   := -Pfull
+TESTED_KAFKAS  = $(KAFKAS)
+else
+OMITTED_TESTS := TestScale|TestPlans|TestTrial|TestRandomSchedules
+MAVEN_TESTS   := -P-simulator -DexcludedGroups=full
+TESTED_KAFKAS  = $(sort $(NEWEST) $(COMPILE_KAFKA))
+endif
+
+test: export WALBRIDGE_TIER := $(if $(FULL),full)
+test: ## run the Go and Java unit tests, and a smoke test on three brokers [RUN=regex: only these unit tests] [FULL=1]
+	@tools/need linux go $(if $(FULL),gcc) java javac mvn
 	@rm -rf $(LOGS)/$@
 	@tools/stage $@/tools $(MAKE) -s test-tools
 ifeq ($(WALBRIDGE_RUN),)
-	@# test-integration runs TestScale.
-	@tools/stage $@/go $(UNIT) -skip '^TestScale$$' ./...
-	@# The agent's hook tests load the jars of every supported version.
-	@tools/stage $@/kafka $(HARNESS)/kafka/install
-	@tools/stage $@/java tools/mvn -ntp $(if $(FULL),-Pintegration) verify
-	@# That has also built all jars, so neither `make agent` nor tools/simulate needs to run Maven again.
-	@touch $(JARS) integration/simulator/target/built
-	@tools/stage $@/simulate $(MAKE) simulate SEEDS=1-3 KAFKA=$(lastword $(KAFKAS))
 	@tools/stage $@/build $(MAKE) build
-	@tools/stage $@/smoke tools/gotest $(INTEGRATION) ./integration/smoke
+	@tools/stage $@/go $(UNIT) -skip '^($(OMITTED_TESTS))$$' ./...
+	@tools/stage $@/kafka $(HARNESS)/kafka/install $(TESTED_KAFKAS) $(patsubst mixed,$(KAFKAS),$(KAFKA))
+	@tools/stage $@/java tools/mvn -ntp $(MAVEN_TESTS) verify
+	@# That has also built the jars, so neither `make agent` nor tools/simulate needs to run Maven again.
+	@touch $(JARS) $(if $(FULL),integration/simulator/target/built)
+	@tools/stage $@/smoke tools/gotest $(ISOLATED) $(INTEGRATION) ./integration/smoke
 else
 	@tools/test-selected $(UNIT)
 endif
@@ -135,12 +155,12 @@ test-bucket: ## run the backends' conformance suite on a real bucket, below a ne
 	@$(if $(value BUCKET),,$(error BUCKET is required: the URL of a bucket, as in the daemon's zones))
 	@go test -count=1 -timeout 30m -v -run '^TestBucketConformance$$' ./backends/registry
 
-# The scenarios and 32 seeds, divided between the newest and the oldest Kafka, which run in parallel. `make test` runs seeds
-# 1 to 3. The first command builds the simulator.
+# The scenarios and 35 seeds, divided between the newest and the oldest Kafka, which run in parallel.
+# The first command builds the simulator.
 .PHONY: simulate-ci
 simulate-ci:
-	@tools/simulate $(lastword $(KAFKAS)) --help >/dev/null
-	@echo $(lastword $(KAFKAS)) --check-replay scenarios,4-11,sync-scenarios,sync-1-4 $(firstword $(KAFKAS)) --check-replay 12-31 | xargs -n 3 -P 2 tools/simulate
+	@tools/simulate $(NEWEST) --help >/dev/null
+	@echo $(NEWEST) --check-replay scenarios,1-11,sync-scenarios,sync-1-4 $(firstword $(KAFKAS)) --check-replay 12-31 | xargs -n 3 -P 2 tools/simulate
 
 test-release: ## run the release steps that have not passed on this code [NIGHTLY=1] [STEP=name [RUN=regex] [KAFKA=4.0.2] [ROUNDS=3] [SEED=1]]
 release-status: ## list the release steps, and whether they have passed on this code [NIGHTLY=1]
@@ -166,7 +186,7 @@ gcs-server: $(BIN)/fake-gcs-server
 
 .PHONY: kafka-tools
 kafka-tools:
-	@$(HARNESS)/kafka/install-tools $(lastword $(KAFKAS))
+	@$(HARNESS)/kafka/install-tools $(NEWEST)
 
 # install-NAME runs the installer of a directory of the harness.
 install-%:
@@ -182,7 +202,7 @@ debian-%:
 
 .PHONY: simulate
 simulate: ## run whole clusters in virtual time, under random faults [SEEDS=1-100|scenarios|sync-1-100] [KAFKA=4.4.0] [OUTPUT=json]
-	@tools/simulate '$(or $(KAFKA),$(lastword $(KAFKAS)))' --output '$(or $(OUTPUT),text)' '$(or $(SEEDS),1-100)'
+	@tools/simulate '$(or $(KAFKA),$(NEWEST))' --output '$(or $(OUTPUT),text)' '$(or $(SEEDS),1-100)'
 
 check: ## check formatting, lint, generated code and protobuf compatibility
 	@tools/need go npm java mvn
@@ -204,9 +224,9 @@ format: generators ## format the Go, Java and protobuf sources
 	@buf format -w
 
 bench: build ## measure against a baseline [ONLY=relay|cpu|stall|daemon|clients|gcs|core] [QUICK=1] [OUTPUT=json]
-	@$(if $(filter-out relay cpu stall clients,$(ONLY)),,$(MAKE) -s agent >&2 && $(HARNESS)/kafka/install $(lastword $(KAFKAS)) >&2)
+	@$(if $(filter-out relay cpu stall clients,$(ONLY)),,$(MAKE) -s agent >&2 && $(HARNESS)/kafka/install $(NEWEST) >&2)
 	@$(if $(filter-out daemon,$(ONLY)),,$(MAKE) -s bin/walbridge-x5)
-	@$(if $(filter-out clients,$(ONLY)),,bench/clients/install $(lastword $(KAFKAS)) >&2)
+	@$(if $(filter-out clients,$(ONLY)),,bench/clients/install $(NEWEST) >&2)
 	@go build -o bin/bench ./bench
 	@bin/bench $(if $(ONLY),-only $(ONLY)) $(if $(QUICK),-quick) $(if $(OUTPUT),-output $(OUTPUT))
 
@@ -235,7 +255,7 @@ SOURCES := java-shim/pom.xml $(wildcard java-shim/*/pom.xml) integration/verify/
 	$(shell find java-shim/*/src/main integration/verify/src/main proto/walbridge -type f)
 $(JARS) &: $(filter-out %.go,$(SOURCES))
 	@tools/need java javac mvn
-	@tools/mvn -q package -DskipTests
+	@tools/mvn -q package -DskipTests -Dmaven.test.skip
 	@touch $(JARS)
 
 package: package-tools agent ## build all release files into dist/: deb, rpm, archives, images and checksums [VERSION=1.2.3]

@@ -11,10 +11,14 @@ import (
 
 const seedVariable = "WALBRIDGE_SEED"
 
-// Seed logs and returns the value of WALBRIDGE_SEED (make's SEED variable), or a random seed if it is not set.
+// Seed logs and returns the value of WALBRIDGE_SEED (make's SEED variable). The default is random in CI and in the
+// release tier, which set WALBRIDGE_TIER. Elsewhere it is fixed, so that a rare failure does not hit an unrelated change.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
-	seed := rand.Uint64()
+	seed := uint64(1)
+	if os.Getenv("WALBRIDGE_TIER") != "" {
+		seed = rand.Uint64()
+	}
 	if value := os.Getenv(seedVariable); value != "" {
 		var err error
 		if seed, err = strconv.ParseUint(value, 10, 64); err != nil {
@@ -49,7 +53,7 @@ func Run(t *testing.T, n int, simulate func(t *testing.T, seed uint64)) (ranAll 
 	return !isReplay
 }
 
-// Size returns the size of a simulation: short with -short, and full otherwise (the release tier).
+// Size returns the size of a simulation: short with -short, and full otherwise (the nightly steps).
 func Size(short, full int) int {
 	if testing.Short() {
 		return short

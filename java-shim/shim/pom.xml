@@ -72,10 +72,6 @@
           <sourceDirectories>
             <sourceDirectory>${project.basedir}/../../proto</sourceDirectory>
           </sourceDirectories>
-          <excludes>
-            <!-- The daemon-to-daemon protocol. -->
-            <exclude>walbridge/relay/**</exclude>
-          </excludes>
           <binaryMavenPlugins>
             <binaryMavenPlugin>
               <groupId>io.grpc</groupId>
@@ -152,7 +148,7 @@
   <profiles>
     <!-- Runs the tests a second time, against the newest Kafka. -->
     <profile>
-      <id>integration</id>
+      <id>full</id>
       <properties>
         <kafka.newest.phase>test</kafka.newest.phase>
       </properties>

@@ -9,7 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -42,25 +42,17 @@ func Java() (string, error) {
 	return path, nil
 }
 
-// JDK returns the java command of a feature release, such as 25. It uses JAVA_HOME_<release> if set, and otherwise
-// searches /usr/lib/jvm.
+// JDK returns the java command of a feature release, such as 25, which tools/jdk finds.
 func JDK(release int) (string, error) {
-	variable := fmt.Sprintf("JAVA_HOME_%d", release)
-	homes, err := filepath.Glob("/usr/lib/jvm/*")
+	root, err := Root()
 	if err != nil {
 		return "", err
 	}
-	if home := os.Getenv(variable); home != "" {
-		homes = []string{home}
+	output, err := exec.Command(filepath.Join(root, "tools/jdk"), strconv.Itoa(release)).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("tools/jdk: %w: %s", err, output)
 	}
-	versionLine := regexp.MustCompile(fmt.Sprintf(`(?m)^JAVA_VERSION="%d\b`, release))
-	for _, home := range homes {
-		// A directory without a release file is not a JDK.
-		if metadata, _ := os.ReadFile(filepath.Join(home, "release")); versionLine.Match(metadata) {
-			return filepath.Join(home, "bin", "java"), nil
-		}
-	}
-	return "", missingError(fmt.Sprintf("JDK %d", release), "export "+variable+"=<directory>")
+	return filepath.Join(strings.TrimSpace(string(output)), "bin", "java"), nil
 }
 
 // InstallJDK21 returns the java command of a JDK 21 from conda-forge. The first call can take minutes, and logs to stderr.

@@ -34,7 +34,7 @@ class FeatureTest {
     private static final String GUARDED = "SELECTOR RELAY PRODUCE_PIPELINING SYNC_BACKUP";
     private static final Set<Feature> ALL = EnumSet.allOf(Feature.class);
     @AutoClose
-    private static final URLClassLoader KAFKA = StockKafka.cached().get(0).loader();
+    private static final URLClassLoader KAFKA = StockKafka.newest().loader();
 
     /** Returns the features that must not run on a Kafka whose hooks all match. */
     private static String refused(String version, Set<Feature> woven, Map<String, ?> properties) {
@@ -44,13 +44,13 @@ class FeatureTest {
 
     @Test
     void testedVersionsAreThoseOfTheHarness() {
-        assertEquals(StockKafka.cached().stream().map(kafka -> kafka.version().replaceFirst("\\.\\d+$", ""))
+        assertEquals(StockKafka.supported().stream().map(kafka -> kafka.version().replaceFirst("\\.\\d+$", ""))
                 .collect(Collectors.toSet()), Set.copyOf(KafkaVersion.TESTED));
     }
 
     @Test
     void mavenTestsTheNewestVersion() throws IOException {
-        String property = "<kafka.newest.version>" + StockKafka.cached().get(0).version() + "<";
+        String property = "<kafka.newest.version>" + StockKafka.newest().version() + "<";
         assertTrue(Files.readString(Path.of("../pom.xml")).contains(property), "java-shim/pom.xml must have " + property);
     }
 

@@ -22,6 +22,7 @@ import net.bytebuddy.dynamic.loading.ClassLoadingStrategy;
 import net.bytebuddy.implementation.FixedValue;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -55,12 +56,13 @@ class KafkaHooksTest {
 
     /** The page's first table must be what the agent decides on each version's jars. */
     @Test
+    @Tag("full")
     void documentsTheFeaturesOfEveryVersion() throws IOException {
         List<String> table = new ArrayList<>(List.of("| Kafka | "
                 + Stream.of(Feature.values()).map(Feature::toString).collect(joining(" | ")) + " |",
                 "|---".repeat(1 + Feature.values().length) + "|"));
         Map<String, Map<Feature, String>> reasons = new HashMap<>();
-        for (StockKafka kafka : StockKafka.cached()) {
+        for (StockKafka kafka : StockKafka.supported()) {
             try (var loader = kafka.loader()) {
                 // As an untested version, so that the check of the directly used members runs too, and must find nothing.
                 Map<Feature, String> unsupported = unsupported(loader, "9.9.0");
@@ -76,6 +78,7 @@ class KafkaHooksTest {
     }
 
     @ParameterizedTest
+    @Tag("full")
     @CsvSource({
         "kafka.server.AbstractFetcherThread, partitionMapCond, RELAY PRODUCE_PIPELINING",
         "kafka.network.Processor, tryUnmuteChannel, PRODUCE_PIPELINING",
@@ -90,7 +93,7 @@ class KafkaHooksTest {
         "org.apache.kafka.image.ClusterImage, brokers, ACCOUNTING SELECTOR RELAY PRODUCE_PIPELINING BACKUP SYNC_BACKUP",
     })
     void mismatchDisablesOnlyTheFeaturesThatNeedTheHook(String type, String member, String want) throws IOException {
-        try (var loader = StockKafka.cached().get(0).loaderWithout(type, member)) {
+        try (var loader = StockKafka.newest().loaderWithout(type, member)) {
             Map<Feature, String> unsupported = unsupported(loader);
             assertEquals(want, unsupported.keySet().stream().map(Feature::name).collect(joining(" ")));
             unsupported.values().forEach(reason -> assertTrue(reason.contains(type + "." + member), reason));
@@ -99,9 +102,8 @@ class KafkaHooksTest {
 
     /** Weaving fails if the advice does not match the method's signature. */
     @TestFactory
-    Stream<DynamicTest> everyCachedKafkaCanBeWoven() {
-        List<StockKafka> cached = StockKafka.cached();
-        return cached.stream().map(kafka -> DynamicTest.dynamicTest(kafka.version(), () -> {
+    Stream<DynamicTest> everyKafkaCanBeWoven() {
+        return StockKafka.underTest().stream().map(kafka -> DynamicTest.dynamicTest(kafka.version(), () -> {
             try (var loader = kafka.loader()) {
                 for (HookModule module : KafkaTransformer.modulesOf(EnumSet.allOf(Feature.class))) {
                     for (WovenMethod woven : module.methods()) {
@@ -123,7 +125,7 @@ class KafkaHooksTest {
     void anExpiredBackoffHasNoDelayLeft(long dueInMs, long wantDelayMs) throws Exception {
         WovenMethod hook = RelayAdvice.MODULE.methods().stream().filter(KafkaHooksTest::isBackoff).findAny().orElseThrow();
         String className = hook.method().owner().names().get(0);
-        try (var stock = StockKafka.cached().get(0).loader();
+        try (var stock = StockKafka.newest().loader();
              InputStream in = stock.getResourceAsStream(className.replace('.', '/') + ".class")) {
             byte[] woven = Weaver.weave(stock, className, in.readAllBytes(), List.of(hook));
             Class<?> type = new ByteArrayClassLoader.ChildFirst(stock, Map.of(className, woven)).loadClass(className);
@@ -139,7 +141,7 @@ class KafkaHooksTest {
     }
 
     /** Whether the advice ends up in the first of the method's classes that exists. */
-    static boolean canBeWoven(ClassLoader loader, WovenMethod woven) {
+    private static boolean canBeWoven(ClassLoader loader, WovenMethod woven) {
         for (String className : woven.method().owner().names()) {
             try (InputStream stock = loader.getResourceAsStream(className.replace('.', '/') + ".class")) {
                 if (stock != null) {
@@ -156,7 +158,7 @@ class KafkaHooksTest {
 
     @Test
     void namesTheHookThatAVersionLacks() throws Exception {
-        try (var loader = StockKafka.cached().get(0).loader()) {
+        try (var loader = StockKafka.newest().loader()) {
             DynamicType.Unloaded<?> other = new ByteBuddy().subclass(Object.class).name("kafka.server.ReplicaManager")
                     .defineMethod("config", long.class, Visibility.PUBLIC)
                     .intercept(FixedValue.value(1L))

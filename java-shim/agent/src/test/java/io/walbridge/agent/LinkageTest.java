@@ -43,7 +43,7 @@ class LinkageTest {
             }
         }
         assertTrue(used.stream().anyMatch(member -> member.owner.endsWith(".FetchRequest")), used.toString());
-        for (StockKafka kafka : StockKafka.cached()) {
+        for (StockKafka kafka : StockKafka.underTest()) {
             try (var loader = kafka.loader()) {
                 TypePool pool = TypePool.Default.of(ClassFileLocator.ForClassLoader.of(loader));
                 assertEquals(List.of(), used.stream().filter(member -> !pool.describe(member.owner).isResolved()

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import io.walbridge.agent.hook.StockKafka;
 import io.walbridge.agent.hook.Stubs;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 import java.util.List;
@@ -13,9 +14,10 @@ import java.util.Map;
 class KafkaLeaderPartitionTest {
     /** Kafka 3.9 drops the epoch cache when it renames a log for deletion. */
     @Test
+    @Tag("full")
     void aDeletedLogHasNoEpochHistory() throws Exception {
-        List<StockKafka> cached = StockKafka.cached();
-        try (var loader = cached.get(cached.size() - 1).loader()) {
+        List<StockKafka> supported = StockKafka.supported();
+        try (var loader = supported.get(supported.size() - 1).loader()) {
             Object log = Stubs.allocate(loader.loadClass("kafka.log.UnifiedLog"));
             log.getClass().getMethod("leaderEpochCache_$eq", loader.loadClass("scala.Option"))
                     .invoke(log, loader.loadClass("scala.None$").getField("MODULE$").get(null));

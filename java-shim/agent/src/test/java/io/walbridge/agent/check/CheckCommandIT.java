@@ -12,6 +12,7 @@ import net.bytebuddy.jar.asm.ClassWriter;
 import net.bytebuddy.jar.asm.Opcodes;
 import net.bytebuddy.jar.asm.commons.ClassRemapper;
 import net.bytebuddy.jar.asm.commons.SimpleRemapper;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -33,10 +34,11 @@ import java.util.zip.ZipFile;
 import java.util.zip.ZipOutputStream;
 
 /** Runs {@code java -jar} with the shaded jar, on copies of the newest Kafka that imitate other builds. */
+@Tag("full")
 @Timeout(300)
 class CheckCommandIT {
     private static final Path JAR = Path.of("target", "walbridge-agent.jar").toAbsolutePath();
-    private static final StockKafka NEWEST = StockKafka.cached().get(0);
+    private static final StockKafka NEWEST = StockKafka.newest();
     private static final String BROKER_JAR = "kafka_2.13-*.jar";
     private static final String CLIENTS_JAR = "kafka-clients-*.jar";
     private static final String DELAYED_FETCH = "kafka/server/DelayedFetch";

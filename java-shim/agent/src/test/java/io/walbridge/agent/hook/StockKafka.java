@@ -19,12 +19,11 @@ import java.nio.file.Path;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Locale;
-import java.util.Map;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
 
 /** A Kafka distribution installed by integration/harness/kafka. */
-public record StockKafka(String version, Path libs) {
+public record StockKafka(String version) {
     private static final Path CACHE = Path.of("..", "..", ".cache", "kafka");
     private static final Path POMS = Path.of("..", "..", "integration", "harness", "kafka");
 
@@ -33,14 +32,28 @@ public record StockKafka(String version, Path libs) {
         URLConnection.setDefaultUseCaches("jar", false);
     }
 
-    /** Returns the supported versions, newest first. Fails if one is not installed. */
-    public static List<StockKafka> cached() {
-        List<StockKafka> all = Stream.of(POMS.toFile().listFiles(File::isDirectory)).map(File::getName)
+    /** Returns the supported versions, newest first. Only {@code make test FULL=1} installs them all. */
+    public static List<StockKafka> supported() {
+        return Stream.of(POMS.toFile().listFiles(File::isDirectory)).map(File::getName)
                 .sorted(Comparator.comparing(ModuleDescriptor.Version::parse).reversed())
-                .map(version -> new StockKafka(version, CACHE.resolve(version).resolve("libs"))).toList();
-        all.forEach(kafka -> assertTrue(Files.isDirectory(kafka.libs),
-                "Kafka " + kafka.version + " is not installed; run integration/harness/kafka/install"));
-        return all;
+                .map(StockKafka::new).toList();
+    }
+
+    public static StockKafka newest() {
+        return supported().get(0);
+    }
+
+    /** Returns all supported versions in CI and in the release tier, and otherwise the newest. */
+    public static List<StockKafka> underTest() {
+        String tier = System.getenv().getOrDefault("WALBRIDGE_TIER", "");
+        return tier.isEmpty() ? List.of(newest()) : supported();
+    }
+
+    /** Returns the directory of the jars. Fails if this version is not installed. */
+    public Path libs() {
+        Path libs = CACHE.resolve(version).resolve("libs");
+        assertTrue(Files.isDirectory(libs), "Kafka " + version + " is not installed; run integration/harness/kafka/install");
+        return libs;
     }
 
     /** Returns an isolated loader that shares only the classes passed between the agent and the broker. */
@@ -53,36 +66,28 @@ public record StockKafka(String version, Path libs) {
      * It loads the version of Kafka that the agent is compiled against.
      */
     public static URLClassLoader loaderForRequests() {
-        StockKafka kafka = cached().stream().filter(each -> each.version.equals(AppInfoParser.getVersion())).findAny().orElseThrow();
+        StockKafka kafka = new StockKafka(AppInfoParser.getVersion());
         return new URLClassLoader(kafka.jars(),
                 new Shared(name -> name.startsWith("org.apache.kafka.common.") || name.startsWith("org.slf4j.")));
     }
 
     /** Like {@link #loader}, but one class lacks a member: its name is in upper case. */
     public URLClassLoader loaderWithout(String type, String member) {
-        return loaderWithout(Map.of(type, List.of(member)));
-    }
-
-    /** Like {@link #loader}, but the names of some members are in upper case, in the classes and in their class files. */
-    public URLClassLoader loaderWithout(Map<String, List<String>> membersByClass) {
         return new URLClassLoader(jars(), new Shared()) {
             @Override
             public InputStream getResourceAsStream(String path) {
                 InputStream stock = super.getResourceAsStream(path);
-                List<String> members = membersByClass.get(path.replace(".class", "").replace('/', '.'));
-                if (stock == null || members == null) {
+                if (stock == null || !path.equals(type.replace('.', '/') + ".class")) {
                     return stock;
                 }
                 String classFile = new String(assertDoesNotThrow(stock::readAllBytes), ISO_8859_1);
-                for (String member : members) {
-                    classFile = classFile.replace(constant(member), constant(member.toUpperCase(Locale.ROOT)));
-                }
+                classFile = classFile.replace(constant(member), constant(member.toUpperCase(Locale.ROOT)));
                 return new ByteArrayInputStream(classFile.getBytes(ISO_8859_1));
             }
 
             @Override
             protected Class<?> findClass(String name) throws ClassNotFoundException {
-                InputStream classFile = membersByClass.containsKey(name) ? getResourceAsStream(name.replace('.', '/') + ".class") : null;
+                InputStream classFile = name.equals(type) ? getResourceAsStream(name.replace('.', '/') + ".class") : null;
                 if (classFile == null) {
                     return super.findClass(name);
                 }
@@ -98,7 +103,7 @@ public record StockKafka(String version, Path libs) {
     }
 
     private URL[] jars() {
-        return Stream.of(libs.toFile().listFiles((directory, name) -> name.endsWith(".jar")))
+        return Stream.of(libs().toFile().listFiles((directory, name) -> name.endsWith(".jar")))
                 .map(jar -> assertDoesNotThrow(() -> jar.toURI().toURL())).toArray(URL[]::new);
     }
 
