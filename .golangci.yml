@@ -1,6 +1,6 @@
 version: "2"
 run:
-  build-tags: [integration, release, nightly, testbench]
+  build-tags: [integration, release, testbench]
 formatters:
   enable: [gofmt]
 issues:

@@ -13,11 +13,16 @@ jobs:
     timeout-minutes: 30
     strategy:
       fail-fast: false
-      matrix: {target: [check, check-macos, test, test FULL=1]}
+      matrix:
+        target: [check, check-macos, test FULL=1]
+        jdk: [17]
+        include: [{target: test, jdk: 25}]
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - uses: ./.github/actions/setup
-      - run: make ${{ matrix.target }}
+      - run: |
+          export JAVA_HOME=$JAVA_HOME_${{ matrix.jdk }}_X64
+          PATH=$JAVA_HOME/bin:$PATH make ${{ matrix.target }}
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
         with: {name: "report-${{ strategy.job-index }}", path: .cache/logs, include-hidden-files: true}

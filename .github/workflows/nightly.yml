@@ -1,4 +1,4 @@
-# Runs the release tier. A release requires a green run on its commit; see RELEASING.md.
+# Runs the soak tests and the rotation of Kafka versions, and checks the hooks on Kafka's trunk. It does not gate a release.
 name: nightly
 on:
   schedule: [{cron: "17 2 * * *"}]
@@ -25,8 +25,6 @@ jobs:
       fail-fast: false
       matrix:
         step: ${{ fromJSON(needs.list.outputs.steps) }}
-    # The kubernetes step needs cgroup v1, which GitHub's runners lack. RELEASING.md runs it by hand.
-    continue-on-error: ${{ matrix.step == 'kubernetes' }}
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - uses: ./.github/actions/setup
@@ -34,21 +32,16 @@ jobs:
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
         with: {name: "report-${{ matrix.step }}", path: .cache/logs, include-hidden-files: true}
-  other:
+  kafka-trunk:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    strategy:
-      fail-fast: false
-      matrix:
-        arguments:
-          - vuln
-          - test-integration KAFKA=4.0.2
-          - test-integration SUITE=relay KAFKA=3.9.2
-          - test-integration SUITE=relay KAFKA=mixed
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - uses: ./.github/actions/setup
-      - run: sudo -E env "PATH=$PATH" "JAVA_HOME_25=$JAVA_HOME_25_X64" make ${{ matrix.arguments }}
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
-        if: failure()
-        with: {name: "report-${{ strategy.job-index }}", path: .cache/logs, include-hidden-files: true}
+      - run: make agent
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with: {repository: apache/kafka, ref: trunk, path: kafka-trunk, persist-credentials: false}
+      - run: ./gradlew --no-daemon jar
+        working-directory: kafka-trunk
+      # Exit code 3 means that all hooks match but the version is untested, which trunk always is.
+      - run: java -jar java-shim/agent/target/walbridge-agent.jar check kafka-trunk || [ $? -eq 3 ]

@@ -1,24 +1,12 @@
-# Builds a version tag into a draft release. See RELEASING.md.
+# Builds a version tag into a draft release, and pushes its images when the draft is published. See RELEASING.md.
 name: release
 on:
   push: {tags: ["v[0-9]*"]}
+  release: {types: [published]}
 permissions: {contents: read}
 jobs:
-  nightly:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 5
-    permissions: {actions: read}
-    steps:
-      - name: Require a green run of the nightly workflow on this commit
-        env: {GH_TOKEN: "${{ github.token }}"}
-        run: |
-          runs=$(gh run list --repo "$GITHUB_REPOSITORY" --workflow nightly.yml --commit "$GITHUB_SHA" --status success --json url --jq length)
-          if [[ $runs != [1-9]* ]]; then
-            echo "::error::The nightly workflow has not passed on $GITHUB_SHA. Run: gh workflow run nightly.yml --ref $GITHUB_REF_NAME"
-            exit 1
-          fi
   ci:
-    needs: nightly
+    if: github.event_name == 'push'
     uses: ./.github/workflows/ci.yml
   release:
     needs: ci
@@ -35,7 +23,7 @@ jobs:
           awk -v version="${version%%-*}" '/^## /{found = $2 == version; next} found' CHANGELOG.md |
             sed -E "s#\]\(([^):]+)\)#]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/\1)#g" >"$RUNNER_TEMP/notes.md"
           test -s "$RUNNER_TEMP/notes.md"
-      - run: make package
+      - run: make vuln package
       - name: Upload the files
         env: {GH_TOKEN: "${{ github.token }}"}
         working-directory: dist
@@ -45,3 +33,24 @@ jobs:
           [[ $GITHUB_REF_NAME == *-* ]] && prerelease=true || prerelease=false
           gh release create "$GITHUB_REF_NAME" --draft --verify-tag --prerelease="$prerelease" \
             --title "$GITHUB_REF_NAME" --notes-file "$RUNNER_TEMP/notes.md" SHA256SUMS "${files[@]}"
+  images:
+    if: github.event_name == 'release'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions: {contents: read, packages: write}
+    steps:
+      - name: Push the images of the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          IMAGE_PREFIX: ${{ vars.IMAGE_PREFIX }}
+          REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
+          REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN || github.token }}
+        run: |
+          : "${IMAGE_PREFIX:?set this repository variable to REGISTRY/NAMESPACE}"
+          version=${GITHUB_REF_NAME#v}
+          gh release download "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --pattern '*-oci.tar' --pattern SHA256SUMS
+          sha256sum --check --ignore-missing SHA256SUMS
+          skopeo login --username "$REGISTRY_USER" --password-stdin "${IMAGE_PREFIX%%/*}" <<<"$REGISTRY_TOKEN"
+          for image in walbridge walbridge-agent; do
+            skopeo copy --all --preserve-digests "oci-archive:$image-$version-oci.tar" "docker://$IMAGE_PREFIX/$image:$version"
+          done

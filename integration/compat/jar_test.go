@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -32,17 +31,11 @@ func renameMember(from, to string) renamer {
 	}
 }
 
-// renameClass renames a class and its nested classes. Names are in internal form, with slashes.
-func renameClass(from, to string) renamer {
-	name := regexp.MustCompile(`(^|L)` + regexp.QuoteMeta(from) + `($|[;$])`)
-	return func(constant string) string { return name.ReplaceAllString(constant, "${1}"+to+"${2}") }
-}
-
 // kafkaLibs returns a copy of a Kafka version's libs directory with the renaming applied to the core jar.
 func (r renamer) kafkaLibs(t *testing.T, version string) string {
 	return rewriteLibs(t, version, "kafka/Kafka.class", func(name string, content []byte) (string, []byte) {
-		if class, isClass := strings.CutSuffix(name, ".class"); isClass {
-			return r(class) + ".class", r.apply(t, content)
+		if strings.HasSuffix(name, ".class") {
+			return name, r.apply(t, content)
 		}
 		return name, content
 	})

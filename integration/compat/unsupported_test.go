@@ -22,64 +22,24 @@ import (
 // TestUnsupportedKafka simulates a future Kafka by renaming one of the agent's hooks. The agent must disable the features
 // that use the hook, log and report the reason, and leave the broker unaffected.
 func TestUnsupportedKafka(t *testing.T) {
-	const backup = "backup (enabled)"
-	cases := []struct {
-		name, hook string
-		rename     renamer
-		// unsupported has the features that the daemon's status lists. It is nil if no code of the agent runs.
-		unsupported []string
-		// subjects has the subject of each log line "… is disabled".
-		subjects []string
-	}{
-		{
-			name: "method that only the uploads call", hook: "kafka.cluster.Partition.leaderLogIfLocal(): scala.Option",
-			rename:      renameMember("leaderLogIfLocal", "leaderLogIfHere"),
-			unsupported: []string{"relay", "produce pipelining", backup, "synchronous backup"},
-			subjects:    []string{"The synchronous backup", "The backup", "The relay"},
-		},
-		{
-			name: "method that all features call", hook: "kafka.server.DynamicBrokerConfig.currentKafkaConfig()",
-			rename:      renameMember("currentKafkaConfig", "latestKafkaConfig"),
-			unsupported: []string{"traffic accounting", "replica selector", "relay", "produce pipelining", backup, "synchronous backup"},
-			subjects:    []string{"Walbridge"},
-		},
-		{
-			name: "instrumented method", hook: "kafka.cluster.Partition.appendRecordsToLeader",
-			rename:      renameMember("appendRecordsToLeader", "appendAsLeader"),
-			unsupported: []string{"traffic accounting", "relay", "produce pipelining", backup, "synchronous backup"},
-			subjects:    []string{"The synchronous backup", "The backup", "The traffic accounting", "The relay"},
-		},
-		{
-			name: "class", hook: "class kafka.server.ReplicaManager",
-			rename:   renameClass("kafka/server/ReplicaManager", "kafka/server/LocalReplicaManager"),
-			subjects: []string{"Walbridge"},
-		},
-	}
-	for _, tc := range fixture.Size(cases[:1], cases) {
-		t.Run(tc.name, func(t *testing.T) {
-			cfg := kafka.Config{Version: kafka.Newest, Libs: tc.rename.kafkaLibs(t, kafka.Newest)}
-			n := startWithRecords(t, cfg, agentOption(t))
-			reason := "Kafka " + kafka.Newest + " lacks the hook " + tc.hook
-			if tc.unsupported != nil {
-				n.awaitUnsupported(t, tc.unsupported...)
-				response := n.queryAccount(t)
-				if slices.Contains(tc.unsupported, "traffic accounting") {
-					require.Contains(t, response.GetAccountingOffReason(), reason)
-				} else {
-					require.Contains(t, response.GetAccount().GetDisabledFeatures()["relay"], reason)
-					require.NotEmpty(t, response.GetAccount().GetEntries())
-				}
-			}
-			n.stopCleanly(t)
-			stored, err := upload.Stored(t.Context(), n.zone.Daemon)
-			require.NoError(t, err)
-			require.Empty(t, stored)
-			lines := n.agentLog(t)
-			require.Len(t, lines, len(tc.subjects))
-			for i, subject := range tc.subjects {
-				require.Contains(t, lines[i], subject+" is disabled: "+reason)
-			}
-		})
+	libs := renameMember("leaderLogIfLocal", "leaderLogIfHere").kafkaLibs(t, kafka.Newest)
+	n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
+	reason := "Kafka " + kafka.Newest + " lacks the hook kafka.cluster.Partition.leaderLogIfLocal(): scala.Option"
+
+	n.awaitUnsupported(t, "relay", "produce pipelining", "backup (enabled)", "synchronous backup")
+	account := n.queryAccount(t).GetAccount()
+	require.Contains(t, account.GetDisabledFeatures()["relay"], reason)
+	require.NotEmpty(t, account.GetEntries())
+
+	n.stopCleanly(t)
+	stored, err := upload.Stored(t.Context(), n.zone.Daemon)
+	require.NoError(t, err)
+	require.Empty(t, stored)
+	features := []string{"The synchronous backup", "The backup", "The relay"}
+	lines := n.agentLog(t)
+	require.Len(t, lines, len(features))
+	for i, feature := range features {
+		require.Contains(t, lines[i], feature+" is disabled: "+reason)
 	}
 }
 

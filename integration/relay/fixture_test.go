@@ -55,7 +55,7 @@ func withShortCooldown(properties map[string]string) map[string]string {
 }
 
 // mixedUnlessSelected returns the version that make's KAFKA variable selects. The default in CI is a different version
-// for each broker, which covers three versions with one cluster. The release tier has a step for each that it needs.
+// for each broker, which covers three versions with one cluster. The release tier uses the newest.
 func mixedUnlessSelected() string {
 	if fixture.KafkaVersion() != kafka.Newest {
 		return fixture.KafkaVersion()

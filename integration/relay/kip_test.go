@@ -23,21 +23,22 @@ func TestKIPSettings(t *testing.T) {
 	leader := c.Zones[0]
 	c.createTopic(t, "selected", 2, map[string]string{"remote.wal.storage.enable": "true"})
 	c.createTopic(t, "unselected", 2, nil)
-	// Each topic receives 0.5 MB/s from a producer that has several requests in flight.
-	produce := func(topic string, acks kgo.Acks) workload {
+	// Each producer has several requests in flight.
+	produce := func(topic string, acks kgo.Acks, recordBytes int) workload {
 		return c.produce(t, load.SteadyConfig{
-			Topic: topic, Partitions: 2, Rate: 100, Bytes: 5000, Pipelined: true, Acks: acks,
+			Topic: topic, Partitions: 2, Rate: 100, Bytes: recordBytes, Pipelined: true, Acks: acks,
 		})
 	}
 	// Requests with acks=1 are never pipelined, so any pipelined request would be one of the unselected topic.
-	selected := produce("selected", kgo.LeaderAck())
-	unselected := produce("unselected", kgo.AllISRAcks())
+	// The selected topic is the larger one, because the verdict is "working" only if half of all bytes use the buckets.
+	selected := produce("selected", kgo.LeaderAck(), 7500)
+	unselected := produce("unselected", kgo.AllISRAcks(), 2500)
 	unselectedStored := c.countStoredBytes(t, "unselected")
 
 	runStep(t, "selected topic", func(t *testing.T) {
 		awaitRoute(t, leader, "selected", true, topicKey+"=true")
 		// The route is decided before the storage manager exists, and a JVM that has just started misses upload deadlines.
-		awaitStatus(t, leader, 0, "working")
+		awaitStatus(t, leader, 0, "verdict working")
 		require.GreaterOrEqual(t, c.measureStoredShare(t, selected, 1000), 0.9)
 	})
 	runStep(t, "unselected topic", func(t *testing.T) {

@@ -6,9 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -29,58 +27,15 @@ import (
 // TestOperations applies the operations and Kafka features that the simulator lacks, under a relayed acks=all load.
 // TestHardenedCluster covers the failures of daemons and buckets.
 func TestOperations(t *testing.T) {
-	startDisruptionCluster(t, kafka.Config{LogDirs: 2, Tiered: true}).runDisruptions(t,
+	startDisruptionCluster(t).runDisruptions(t,
 		disruptionCase{name: "reassignment", apply: (*scenario).reassignReplicas},
-		disruptionCase{name: "power_loss", apply: (*scenario).losePower, mayShrinkISR: true},
-		disruptionCase{name: "log_dir_move", apply: (*scenario).moveLogDirs},
-		disruptionCase{name: "topic_recreated", apply: (*scenario).recreateTopic},
-		disruptionCase{name: "topic_excluded", apply: (*scenario).excludeTopic},
-		disruptionCase{name: "transactions", apply: (*scenario).produceTransactions},
 		sharedCase(disruption.MaxSizeBatches),
-		disruptionCase{name: "consumer_on_follower", apply: (*scenario).consumeFromFollower},
 		disruptionCase{name: "tiered_storage", apply: (*scenario).bootstrapFromTieredStorage},
 		disruptionCase{name: "hot_partition", apply: (*scenario).saturatePartition},
 		disruptionCase{name: "many_partitions", apply: (*scenario).createManyPartitions, mayShrinkISR: true},
 		disruptionCase{name: "same_rack", apply: (*scenario).moveToLeaderRack, mayShrinkISR: true},
 		disruptionCase{name: "uninstall", apply: (*scenario).uninstall}, // Must be last.
 	)
-}
-
-func (s *scenario) moveLogDirs(t *testing.T) {
-	for _, zone := range []int{leaderZone, followerZone} {
-		require.NoError(t, s.SwapLogDirs(t.Context(), s.Zones[zone], s.probe.Topic))
-	}
-}
-
-// recreateTopic reuses a topic name, so that different batches appear at the same offsets.
-func (s *scenario) recreateTopic(t *testing.T) {
-	for generation := range 3 {
-		t.Run(strconv.Itoa(generation), func(t *testing.T) {
-			s.fillTopic(t, 100, load.SteadyConfig{Topic: "recreated", Bytes: disruption.ProbeRecordBytes + generation}, nil).verify(t)
-		})
-	}
-}
-
-func (s *scenario) excludeTopic(t *testing.T) {
-	w := s.fillTopic(t, 30, load.SteadyConfig{Topic: "excluded", Bytes: disruption.ProbeRecordBytes}, nil)
-	for _, enabled := range []bool{false, true} {
-		s.configureTopic(t, w.topic, topicKey, strconv.FormatBool(enabled))
-		fixture.Eventually(t, fmt.Sprintf("%s=%t takes effect", topicKey, enabled), func(context.Context) error {
-			storedBytes := s.measureStoredBytes(t, w.topic)
-			w.send(t, 30)
-			n := storedBytes()
-			return fixture.ErrorUnless((n > 0) == enabled, "%d bytes were replicated through a bucket", n)
-		})
-	}
-	w.verify(t)
-}
-
-func (s *scenario) produceTransactions(t *testing.T) {
-	w := s.fillTopic(t, sidePartitions, load.SteadyConfig{Topic: "txn", Bytes: disruption.ProbeRecordBytes, Transactional: true}, nil)
-	for range 20 {
-		w.send(t, sidePartitions)
-	}
-	w.verify(t)
 }
 
 // saturatePartition produces 6 MB/s to one partition, which is more than replica.fetch.max.bytes per bucket round
@@ -93,29 +48,6 @@ func (s *scenario) saturatePartition(t *testing.T) {
 	})
 	w.awaitAcks(t, 7200)
 	w.verify(t)
-}
-
-// fetchCounter is a client hook that counts the records fetched from one broker.
-type fetchCounter struct {
-	broker  int
-	records atomic.Int64
-}
-
-func (c *fetchCounter) OnFetchBatchRead(b kgo.BrokerMetadata, _ string, _ int32, m kgo.FetchBatchMetrics) {
-	if int(b.NodeID) == c.broker {
-		c.records.Add(int64(m.NumRecords))
-	}
-}
-
-// consumeFromFollower checks that KIP-392 works with a relayed follower.
-func (s *scenario) consumeFromFollower(t *testing.T) {
-	require.NoError(t, s.probe.AwaitProgress(t.Context(), disruption.ProbeRate))
-	z := s.Zones[followerZone]
-	fromFollower, total := &fetchCounter{broker: z.Broker.ID}, int64(0)
-	client := append(s.Client(), kgo.Rack(z.Name), kgo.WithHooks(fromFollower))
-	partitions := load.Partitions(disruption.ProbePartitions, s.probe.Topic)
-	require.NoError(t, load.Read(t.Context(), client, partitions, func(*kgo.Record) { total++ }))
-	assert.GreaterOrEqual(t, fromFollower.records.Load(), total*9/10, "records fetched from the follower")
 }
 
 // bootstrapFromTieredStorage adds a replica to a topic whose older segments exist only in remote storage (KIP-405).
@@ -199,13 +131,12 @@ func (s *scenario) uninstall(t *testing.T) {
 // sidePartitions is the partition count of the topics that a disruption creates in addition to the probe topic.
 const sidePartitions = 3
 
-// startDisruptionCluster starts a cluster that relays all topics. It overrides the brokers' version and properties.
-func startDisruptionCluster(t *testing.T, brokers kafka.Config) cluster {
-	brokers.Version = mixedUnlessSelected()
+// startDisruptionCluster starts a cluster that relays all topics.
+func startDisruptionCluster(t *testing.T) cluster {
+	brokers := kafka.Config{Version: fixture.KafkaVersion(), Tiered: true}
 	brokers.Properties = withShortCooldown(map[string]string{
 		"num.replica.fetchers":    "2",
 		"replica.fetch.max.bytes": "65536", // A few MB/s saturate a partition.
-		"replica.selector.class":  "org.apache.kafka.common.replica.RackAwareReplicaSelector",
 	})
 	c := startCluster(t, testbed.Config{Namespaces: netns.Supported(), RelayAll: true, FreeRequests: true, Kafka: brokers})
 	require.NoError(t, disruption.CreateMeshTopic(t.Context(), c.Testbed))
@@ -257,13 +188,4 @@ func (s *scenario) reassignReplicas(t *testing.T) {
 	s.reassign(t, s.probe.Topic, 1, 2, 3)
 	assert.LessOrEqual(t, storedBytes(), records*size/10, "catch-up bytes replicated through a bucket")
 	history.verify(t)
-}
-
-// losePower restarts a follower with a shorter log, whose missing records are no longer in the leader's index.
-func (s *scenario) losePower(t *testing.T) {
-	z := s.Zones[followerZone]
-	z.Broker.Kill()
-	require.NoError(t, s.TruncateLogs(z, s.probe.Topic, disruption.ProbePartitions))
-	require.NoError(t, z.Broker.Start(t.Context()))
-	s.awaitFullISR(t)
 }

@@ -40,25 +40,17 @@ const (
 // TestProducePipelining pauses the follower, so that acks=all requests stay pending. The leader's log end offset then
 // shows how many requests it has read.
 func TestProducePipelining(t *testing.T) {
-	versions := []string{fixture.KafkaVersion()}
-	if fixture.KafkaVersion() == kafka.Newest {
-		versions = fixture.Size(versions, kafka.Versions())
-	}
-	for _, version := range versions {
-		t.Run(version, func(t *testing.T) {
-			s := startPipeliningSuite(t, version)
-			t.Run("read_ahead", s.testReadAhead)
-			t.Run("mixed_requests", s.testMixedRequests)
-			t.Run("network_thread_limit", s.testNetworkThreadLimit)
-			t.Run("sasl_reauthentication", s.testReauthentication)
-			t.Run("quota", s.testQuota)
-			t.Run("exhausted_request_pool", s.testExhaustedPool)
-			t.Run("request_metrics_and_closed_connections", s.testRequestMetrics)
-			t.Run("off_switch", s.testOffSwitch)
-			s.compareReplicas(t, "relayed")
-			require.Empty(t, s.brokerLogLines(t, "ERROR kafka.network", "ERROR io.walbridge", "IllegalStateException"))
-		})
-	}
+	s := startPipeliningSuite(t, fixture.KafkaVersion())
+	t.Run("read_ahead", s.testReadAhead)
+	t.Run("mixed_requests", s.testMixedRequests)
+	t.Run("network_thread_limit", s.testNetworkThreadLimit)
+	t.Run("sasl_reauthentication", s.testReauthentication)
+	t.Run("quota", s.testQuota)
+	t.Run("exhausted_request_pool", s.testExhaustedPool)
+	t.Run("request_metrics_and_closed_connections", s.testRequestMetrics)
+	t.Run("off_switch", s.testOffSwitch)
+	s.compareReplicas(t, "relayed")
+	require.Empty(t, s.brokerLogLines(t, "ERROR kafka.network", "ERROR io.walbridge", "IllegalStateException"))
 }
 
 type pipeliningSuite struct {

@@ -1,4 +1,4 @@
-//go:build integration && nightly
+//go:build integration && release
 
 package relay_test
 

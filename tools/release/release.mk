@@ -1,10 +1,8 @@
 # Runs the steps of the release tier, which steps.mk defines. The Makefile includes this file.
 include tools/release/steps.mk
 
-ALL_STEPS := $(foreach step,$(shell sed -n 's/^step-\([^:]*\):[^=]*$$/\1/p' tools/release/steps.mk), \
-	$(if $(filter simulate-%,$(step)),$(addprefix simulate-,$(KAFKAS)),$(step)))
-STEPS     := $(or $(STEP),$(filter-out $(if $(NIGHTLY),,nightly-%),$(ALL_STEPS)))
-$(call validate,STEP,$(strip $(ALL_STEPS)))
+STEPS := $(or $(STEP),$(if $(NIGHTLY),$(NIGHTLY_STEPS),$(RELEASE_STEPS)))
+$(call validate,STEP,$(RELEASE_STEPS) $(NIGHTLY_STEPS))
 
 # A step that passes leaves a stamp file in this directory. Its name identifies the commit and the uncommitted changes,
 # including new files, so a pass never counts for other code.
@@ -15,7 +13,7 @@ STAMPS = $(CACHE)/release/$(shell { git rev-parse HEAD && git diff HEAD && \
 OVERRIDES := $(strip $(if $(WALBRIDGE_RUN),RUN) $(if $(KAFKA),KAFKA) $(if $(ROUNDS),ROUNDS) $(if $(WALBRIDGE_SEED),SEED))
 
 # The timeout only ends a test that hangs. It leaves room for a busy machine and for empty caches.
-STEP_TIMEOUT = 90m
+STEP_TIMEOUT = $(if $(filter $(@:step-%=%),$(NIGHTLY_STEPS)),210m,90m)
 step-%: export WALBRIDGE_TIER := release
 
 .PHONY: test-release release-status
@@ -40,10 +38,8 @@ release-status:
 # The recipes of the steps. The -run pattern has an alternative for each test, so that tools/testgate fails the step if a
 # test does not run.
 go-step = WALBRIDGE_KAFKA=$(KAFKA) WALBRIDGE_ROUNDS=$(ROUNDS) WALBRIDGE_RUN=$${WALBRIDGE_RUN:-'$(call run-pattern,$(2))'} \
-	tools/gotest -tags integration,release,nightly -count=1 -p 1 -timeout $(STEP_TIMEOUT) $(1)
+	tools/gotest -tags integration,release -count=1 -p 1 -timeout $(STEP_TIMEOUT) $(1)
 command-step = $(if $(filter-out SEED,$(OVERRIDES)),$(error RUN, KAFKA and ROUNDS do not apply to the step $(@:step-%=%)))$(1)
 
 # $(call run-pattern,TestA TestB/c) is ^TestA$|^TestB$/^c$.
 run-pattern = $(subst $() ,|,$(patsubst %,^%$$,$(subst /,$$/^,$(1))))
-# $(call seeds-of,KAFKA) is a range of 50 seeds that depends on the version's position in KAFKAS.
-seeds-of = $(shell printf '%s\n' $(KAFKAS) | awk '$$0 == "$(1)" {print 51 + 50 * NR "-" 100 + 50 * NR}')

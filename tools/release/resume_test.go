@@ -12,6 +12,8 @@ import (
 
 // standInSteps log their names, and the step `second` fails while the file `broken` exists.
 const standInSteps = `
+RELEASE_STEPS += first second third
+NIGHTLY_STEPS += long
 step-first:
 	$(call command-step,echo first >>ran)
 step-second:
@@ -19,7 +21,7 @@ step-second:
 step-third: ROUNDS = 3
 step-third:
 	$(call go-step,./pool,TestA TestB/c)
-step-nightly-long:
+step-long:
 	$(call command-step,echo long >>ran)
 `
 
@@ -94,7 +96,7 @@ func TestReleaseResumes(t *testing.T) {
 
 func TestReleaseRejectsInvalidArguments(t *testing.T) {
 	c := newCheckout(t)
-	require.Contains(t, c.release(t, "STEP=frist", false), "must be one of first second third nightly-long")
+	require.Contains(t, c.release(t, "STEP=frist", false), "must be one of first second third long")
 	require.Contains(t, c.release(t, "RUN=TestA", false), "RUN requires STEP")
 	require.Contains(t, c.release(t, "STEP=first RUN=TestA", false), "do not apply to the step first")
 }

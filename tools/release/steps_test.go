@@ -64,21 +64,24 @@ func listTests(t *testing.T, tags ...string) []gotests.Test {
 func TestEveryTaggedTestHasAStep(t *testing.T) {
 	steps := readSteps(t)
 	inCI := listTests(t, "integration")
-	inRelease := listTests(t, "integration", "release")
-	for _, test := range listTests(t, "integration", "release", "nightly") {
+	for _, test := range listTests(t, "integration", "release") {
 		if slices.Contains(inCI, test) {
 			continue
 		}
-		hasStep := slices.ContainsFunc(steps, func(s step) bool {
-			// A nightly step is not enough for a test that is tagged release.
-			return s.runs(test) && (!strings.HasPrefix(s.name, "nightly-") || !slices.Contains(inRelease, test))
-		})
+		hasStep := slices.ContainsFunc(steps, func(s step) bool { return s.runs(test) })
 		assert.True(t, hasStep, "no step runs %s of %s; add it to tools/release/steps.mk", test.Name, test.Package)
 	}
 }
 
+func TestEveryStepIsInATier(t *testing.T) {
+	makefile := readFile(t, "tools/release/steps.mk")
+	for _, target := range regexp.MustCompile(`(?m)^step-(\S+):`).FindAllStringSubmatch(makefile, -1) {
+		assert.True(t, strings.Contains(makefile, "_STEPS += "+target[1]+"\n"), "no tier runs the step %s", target[1])
+	}
+}
+
 func TestStepsNameExistingTests(t *testing.T) {
-	tests := listTests(t, "integration", "release", "nightly")
+	tests := listTests(t, "integration", "release")
 	for _, s := range readSteps(t) {
 		for _, name := range s.tests {
 			exists := slices.ContainsFunc(tests, func(test gotests.Test) bool { return test.Name == name && s.runs(test) })
@@ -89,7 +92,7 @@ func TestStepsNameExistingTests(t *testing.T) {
 
 func TestGuaranteesNameExistingTests(t *testing.T) {
 	const page = "docs/reference/guarantees.md"
-	tests := listTests(t, "integration", "release", "nightly")
+	tests := listTests(t, "integration", "release")
 	for _, match := range regexp.MustCompile("`(Test\\w+)`").FindAllStringSubmatch(readFile(t, page), -1) {
 		name := match[1]
 		if name == "TestGroupETL" || name == "TestTxnEtl" {

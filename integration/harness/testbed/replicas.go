@@ -41,27 +41,6 @@ func (t *Testbed) CompareReplicas(ctx context.Context, topic string) (size int64
 	return size, err
 }
 
-// TruncateLogs truncates up to 20 KiB from the zone's replicas of the topic, as a power failure would. The broker must be
-// stopped.
-func (t *Testbed) TruncateLogs(z *Zone, topic string, partitions int) error {
-	for id := range int32(partitions) {
-		segments, err := filepath.Glob(filepath.Join(t.partitionDir(int32(z.Broker.ID), topic, id), "*.log"))
-		if err != nil || len(segments) == 0 {
-			return fmt.Errorf("no segments of %s-%d in %s: %w", topic, id, z.Name, err)
-		}
-		last := segments[len(segments)-1]
-		info, err := os.Stat(last)
-		if err == nil {
-			const lost = 20 << 10
-			err = os.Truncate(last, max(0, info.Size()-lost))
-		}
-		if err != nil {
-			return fmt.Errorf("truncate log: %w", err)
-		}
-	}
-	return nil
-}
-
 // partitionDir returns the directory of a replica's segments.
 func (t *Testbed) partitionDir(broker int32, topic string, partition int32) (dir string) {
 	for _, logs := range t.Cluster.Brokers[broker-1].LogDirs {

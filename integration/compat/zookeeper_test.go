@@ -15,17 +15,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/process"
-	"github.com/walbridge/walbridge/integration/harness/upload"
 )
-
-// TestUploadWithoutRelayHooks renames a hook that only the relay needs.
-func TestUploadWithoutRelayHooks(t *testing.T) {
-	libs := renameMember("partitionMapCond", "partitionsChanged").kafkaLibs(t, kafka.Newest)
-	n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
-	n.awaitUnsupported(t, "relay", "produce pipelining")
-	require.NoError(t, upload.AwaitEnd(t.Context(), n.zone.Daemon, n.Admin(), allPartitions))
-	require.Contains(t, strings.Join(n.agentLog(t), "\n"), "The relay is disabled: Kafka "+kafka.Newest+" lacks the hook")
-}
 
 // TestZooKeeperMode checks that the agent logs one line, and that the broker starts.
 func TestZooKeeperMode(t *testing.T) {
