@@ -8,11 +8,11 @@ MAKEFLAGS += --no-print-directory
 
 # Pinned tools. Each is installed into .cache/ by the first target that needs it.
 buf                := @bufbuild/buf@1.75.0
-actionlint         := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+actionlint         := actionlint=1.7.12
 benchstat          := golang.org/x/perf/cmd/benchstat@v0.0.0-20260908200009-22c9c6c9d4da
 fake-gcs-server    := github.com/fsouza/fake-gcs-server@v1.56.1
 gojq               := github.com/itchyny/gojq/cmd/gojq@v0.12.17
-golangci-lint      := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+golangci-lint      := golangci-lint=2.12.2
 goreleaser         := goreleaser=2.11.2
 gotestsum          := gotest.tools/gotestsum@v1.13.0
 govulncheck        := golang.org/x/vuln/cmd/govulncheck@v1.9.0
@@ -205,7 +205,7 @@ simulate: ## run whole clusters in virtual time, under random faults [SEEDS=1-10
 	@tools/simulate '$(or $(KAFKA),$(NEWEST))' --output '$(or $(OUTPUT),text)' '$(or $(SEEDS),1-100)'
 
 check: ## check formatting, lint, generated code and protobuf compatibility
-	@tools/need go npm java mvn
+	@tools/need go npm java mvn micromamba
 	@tools/stage $@/tools $(MAKE) -s generators $(BIN)/golangci-lint $(BIN)/actionlint
 	@tools/stage $@/tidy go mod tidy -diff
 	@tools/stage $@/golangci-lint golangci-lint run
@@ -306,7 +306,8 @@ $(CACHE)/npm/node_modules/.bin/buf: Makefile
 	@npm install --silent --no-save --no-package-lock --prefix $(CACHE)/npm $(buf)
 	@touch $@
 
-$(BIN)/goreleaser $(BIN)/syft: $(BIN)/%: Makefile
+# These tools come from conda-forge, because they would take minutes to compile.
+$(addprefix $(BIN)/,actionlint golangci-lint goreleaser syft): $(BIN)/%: Makefile
 	@tools/need micromamba
 	@micromamba create --quiet --yes --override-channels --channel conda-forge --prefix $(CACHE)/$* $($*)
 	@install -D $(CACHE)/$*/bin/$* $@
