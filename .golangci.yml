@@ -79,7 +79,7 @@ linters:
         server:
           list-mode: lax
           files: ["${base-path}/server/**", "!**/*test/*.go", "!$test"]
-          allow: [github.com/walbridge/walbridge/backends/quorum, github.com/walbridge/walbridge/backends/metered]
+          allow: [github.com/walbridge/walbridge/backends/breaker, github.com/walbridge/walbridge/backends/quorum, github.com/walbridge/walbridge/backends/metered]
           deny:
             - {pkg: github.com/walbridge/walbridge/backends/, desc: the server depends on the Bucket interface; only cmd selects backends}
         server-tests:
@@ -109,6 +109,7 @@ linters:
           files: ["${base-path}/backends/**", "!**/backends/{registry,file/filetest}/**", "!$test"]
           allow:
             - github.com/walbridge/walbridge/backends$
+            - github.com/walbridge/walbridge/backends/breaker
             - github.com/walbridge/walbridge/backends/internal
             - github.com/walbridge/walbridge/backends/latency
           deny:

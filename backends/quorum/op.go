@@ -95,7 +95,7 @@ func (o *op) abandon() {
 	o.reported = true
 	o.zone.load.stuck++
 	if o.kind.countsAsFailure(err) {
-		o.zone.failed(err)
+		o.zone.breaker.RecordFailure(err)
 	}
 	o.zone.mu.Unlock()
 	o.report(err)
@@ -125,10 +125,10 @@ func (o *op) end(err error) {
 		o.zone.load.stuck--
 	case err != nil:
 		if !o.aborted && o.kind.countsAsFailure(err) {
-			o.zone.failed(err)
+			o.zone.breaker.RecordFailure(err)
 		}
 	case o.kind == opWrite || (o.kind == opRead && !o.zone.written):
-		o.zone.succeeded()
+		o.zone.breaker.Reset()
 	}
 	o.zone.mu.Unlock()
 	if !reported {

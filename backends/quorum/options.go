@@ -50,7 +50,7 @@ type Options struct {
 
 	// BreakerFailures is the number of consecutive failures after which a zone is down. Default 5.
 	BreakerFailures int
-	// ProbeInterval is the cooldown between attempts on a zone that is down. Default 1 s.
+	// ProbeInterval is the backoff between attempts on a zone that is down. Default 1 s.
 	ProbeInterval time.Duration
 
 	// Logger logs zone outages and recoveries. Default: no log.
@@ -119,8 +119,4 @@ func (o Options) check(zones []backends.Zone) error {
 		return fmt.Errorf("quorum: MaxStragglerBytes, MaxOps or BreakerFailures is negative")
 	}
 	return nil
-}
-
-func (o Options) breakerRule() breakerRule {
-	return breakerRule{failures: o.BreakerFailures, interval: o.ProbeInterval}
 }

@@ -24,7 +24,8 @@ const (
 func (b *Bucket) Run(ctx context.Context) error {
 	var probers sync.WaitGroup
 	for _, z := range b.zones {
-		probers.Go(func() { z.watch(ctx) })
+		p := &prober{zone: z}
+		probers.Go(func() { z.breaker.RunProbes(ctx, p.probe, z.routineProbeDelay) })
 	}
 	probers.Wait()
 	return nil
@@ -49,52 +50,14 @@ func (b *Bucket) Check(ctx context.Context) map[string]error {
 	return failures
 }
 
-// watch probes the zone whenever a probe is due, until ctx is done.
-func (z *zone) watch(ctx context.Context) {
-	p := prober{zone: z}
-	for ctx.Err() == nil {
-		wait, kind := z.nextProbe()
-		if wait <= 0 {
-			p.probe(ctx, kind)
-			continue
-		}
-		due := time.NewTimer(wait)
-		select {
-		case <-due.C:
-		case <-z.tripped: // The next probe is due sooner.
-		case <-ctx.Done():
-		}
-		due.Stop()
-	}
-}
-
-// probeKind is how a zone is probed.
-type probeKind int
-
-const (
-	// readProbe reads an object that does not exist. It checks idle zones, and is cheap: stores charge for requests.
-	readProbe probeKind = iota
-	// writeProbe writes and deletes an object. Only that proves that a zone which failed is healthy again.
-	writeProbe
-)
-
-// nextProbe returns the delay and the kind of the next probe.
-func (z *zone) nextProbe() (time.Duration, probeKind) {
+// routineProbeDelay returns the time until the next probe of a zone that is not down.
+func (z *zone) routineProbeDelay() time.Duration {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	now := time.Now()
-	rule := z.opts.breakerRule()
-	switch {
-	case z.breaker.state(now, rule) != closed:
-		return z.breaker.remainingCooldown(now, rule), writeProbe
-	case z.breaker.failures > 0:
-		return z.lastActivity.Add(z.opts.ProbeInterval).Sub(now), writeProbe
+	if z.breaker.State().Failures > 0 {
+		return time.Until(z.lastActivity.Add(z.opts.ProbeInterval))
 	}
-	kind := readProbe
-	if z.bucket.Caps().FreeRequests { // A read does not detect a full or read-only file system.
-		kind = writeProbe
-	}
-	return z.lastActivity.Add(idleInterval).Sub(now), kind
+	return time.Until(z.lastActivity.Add(idleInterval))
 }
 
 // prober probes a zone.
@@ -108,12 +71,13 @@ type prober struct {
 const maxLeftovers = 100
 
 // probe probes the zone and records the result.
-func (p *prober) probe(ctx context.Context, kind probeKind) {
+func (p *prober) probe(ctx context.Context) {
 	name := path.Join(probeDir, rand.Text())
-	if kind == readProbe {
-		_ = p.probeWithRead(ctx, name)
-	} else {
+	// A read is cheaper, but only a write proves that a zone has recovered, or detects a full or read-only file system.
+	if p.breaker.State().Failures > 0 || p.bucket.Caps().FreeRequests {
 		p.probeWithWrite(ctx, name)
+	} else {
+		_ = p.probeWithRead(ctx, name)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -129,8 +93,9 @@ func (z *zone) probeWithRead(ctx context.Context, name string) error {
 
 // probeWithWrite writes the object name, and then deletes it together with the leftovers of earlier probes.
 func (p *prober) probeWithWrite(ctx context.Context, name string) {
+	// If the zone is down, keep real writes away from it during the probe.
 	latestEnd := time.Now().Add(p.opts.ZoneTimeout + p.opts.Grace)
-	p.restartCooldown(latestEnd)
+	p.breaker.RestartBackoff(latestEnd)
 
 	// The backend call may outlive this function, so it gets its own slice, and reports through a channel.
 	oldestKept := max(0, len(p.leftovers)-maxLeftovers)
@@ -145,15 +110,7 @@ func (p *prober) probeWithWrite(ctx context.Context, name string) {
 		p.leftovers = nil
 	default:
 	}
-	p.restartCooldown(time.Now())
-}
-
-// restartCooldown keeps real writes away from a zone that is down for an interval from t, because a probe is in
-// progress.
-func (z *zone) restartCooldown(t time.Time) {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	z.breaker = z.breaker.restartCooldown(t)
+	p.breaker.RestartBackoff(time.Now())
 }
 
 // writeAndDelete writes a small object, then deletes it and any leftovers. Only a write proves health: a bucket that

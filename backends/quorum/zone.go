@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/breaker"
 )
 
 // zone is one store and its health. Every call into the store is an op.
@@ -18,24 +19,20 @@ type zone struct {
 	bucket  backends.Bucket
 	opts    *Options
 	metrics *zoneMetrics
-	// tripped wakes the prober when the zone goes down.
-	tripped chan struct{}
+	breaker *breaker.Breaker
+	// listings is a separate breaker, because failed listings do not imply failing writes. It limits how often a listing
+	// waits for a zone whose previous listings failed or timed out.
+	listings *breaker.Breaker
 	// running counts the zone's goroutines, including stuck ones.
 	running group
 	// completeID is the last ID with which the bucket was found to be complete, or nil.
 	completeID atomic.Pointer[string]
 
-	mu      sync.Mutex
-	breaker breaker
+	mu sync.Mutex
 	// written is true once the zone has been written to. Until then, a successful read closes the breaker.
-	written bool
-	// listings is a separate breaker, because failed listings do not imply failing writes.
-	listings     breaker
+	written      bool
 	lastActivity time.Time // when it last responded, failed, or was probed
 	load         load
-	lastErr      error // the last failure since the zone was last down, if any
-	lastErrTime  time.Time
-	downSince    time.Time // zero unless it is down
 }
 
 // load counts a zone's operations in progress.
@@ -47,7 +44,9 @@ type load struct {
 }
 
 func newZone(z backends.Zone, opts *Options, m *metrics) *zone {
-	zone := &zone{name: z.Name, bucket: z.Bucket, opts: opts, tripped: make(chan struct{}, 1)}
+	zone := &zone{name: z.Name, bucket: z.Bucket, opts: opts}
+	zone.breaker = breaker.New(breaker.Options{Threshold: opts.BreakerFailures, Backoff: opts.ProbeInterval, OnChange: zone.logChange})
+	zone.listings = breaker.New(breaker.Options{Threshold: 3, Backoff: 10 * time.Second})
 	zone.metrics = m.ofZone(zone)
 	return zone
 }
@@ -103,7 +102,7 @@ func (z *zone) skipReason(n int64) string {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	switch {
-	case z.breaker.state(time.Now(), z.opts.breakerRule()) == open:
+	case z.breaker.State().IsBackingOff():
 		return reasonBreaker
 	case z.load.stragglerBytes+n > z.opts.MaxStragglerBytes:
 		return reasonStragglerBytes
@@ -114,89 +113,53 @@ func (z *zone) skipReason(n int64) string {
 }
 
 // isDown reports whether the zone is down: it failed too often, and no write has succeeded since.
-func (z *zone) isDown() bool {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	return z.breaker.state(time.Now(), z.opts.breakerRule()) != closed
-}
+func (z *zone) isDown() bool { return z.breaker.State().IsOpen() }
 
-// try reports whether the zone may be contacted: it is up, or its cooldown has elapsed. In the second case, try
-// restarts the cooldown, so that only one caller contacts the zone.
+// try reports whether the zone may be contacted: it is up, or its backoff has elapsed. In the second case, try
+// restarts the backoff, so that only one caller contacts the zone.
 func (z *zone) try() bool {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	now := time.Now()
-	state := z.breaker.state(now, z.opts.breakerRule())
-	if state == halfOpen {
-		z.breaker = z.breaker.restartCooldown(now)
+	if z.breaker.State().IsBackingOff() {
+		return false
 	}
-	return state != open
+	z.breaker.RestartBackoff(time.Now())
+	return true
 }
-
-// listingRule limits how often listings wait for a zone whose previous listings failed or timed out.
-var listingRule = breakerRule{failures: 3, interval: 10 * time.Second}
 
 // isUnreachable reports whether the zone is down or, without Options.AwaitAll, has failed its recent listings. A
 // read-only command has no other sign of an outage than failed listings.
 func (z *zone) isUnreachable() bool {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	if z.breaker.state(time.Now(), z.opts.breakerRule()) != closed {
-		return true
-	}
-	return !z.opts.AwaitAll && z.listings.state(time.Now(), listingRule) == open
+	return z.isDown() || (!z.opts.AwaitAll && z.listings.State().IsBackingOff())
 }
 
 // listed records the result of a listing for which others waited.
 func (z *zone) listed(err error) {
-	z.mu.Lock()
-	defer z.mu.Unlock()
 	if err == nil {
-		z.listings = z.listings.succeeded()
+		z.listings.Reset()
 	} else {
-		z.listings = z.listings.failed(time.Now(), listingRule)
+		z.listings.RecordFailure(err)
 	}
 }
 
-// failed records a failure. The caller holds mu.
-func (z *zone) failed(err error) {
-	now := time.Now()
-	rule := z.opts.breakerRule()
-	before := z.breaker.state(now, rule)
-	z.breaker = z.breaker.failed(now, rule)
-	z.lastErr = err
-	z.lastErrTime = now
-	if before == closed && z.breaker.state(now, rule) != closed {
-		z.downSince = now
-		z.opts.Logger.Warn("bucket is down; circuit breaker open until a probe succeeds", "zone", z.name, "err", err,
-			"failures", z.breaker.failures)
-		select {
-		case z.tripped <- struct{}{}:
-		default:
-		}
+func (z *zone) logChange(state breaker.State) {
+	if state.IsOpen() {
+		z.opts.Logger.Warn("bucket is down; circuit breaker open until a probe succeeds", "zone", z.name, "err", state.Err)
+	} else {
+		z.opts.Logger.Info("bucket recovered", "zone", z.name)
 	}
-}
-
-// succeeded records a success and closes the breaker. The caller holds mu.
-func (z *zone) succeeded() {
-	if z.breaker.state(time.Now(), z.opts.breakerRule()) != closed {
-		z.opts.Logger.Info("bucket recovered", "zone", z.name, "down", time.Since(z.downSince).Round(time.Millisecond))
-		z.lastErr = nil
-		z.lastErrTime = time.Time{}
-		z.downSince = time.Time{}
-	}
-	z.breaker = z.breaker.succeeded()
 }
 
 func (z *zone) status() ZoneStatus {
 	z.mu.Lock()
 	defer z.mu.Unlock()
+	state := z.breaker.State()
 	return ZoneStatus{
 		Name:           z.name,
-		Down:           z.breaker.state(time.Now(), z.opts.breakerRule()) != closed,
-		DownSince:      z.downSince,
-		LastError:      z.lastErr,
-		LastErrorTime:  z.lastErrTime,
+		Down:           state.IsOpen(),
+		DownSince:      state.OpenedAt,
+		LastError:      state.Err,
+		LastErrorTime:  state.ErrAt,
 		StragglerOps:   z.load.stragglers,
 		StragglerBytes: z.load.stragglerBytes,
 		StuckOps:       z.load.stuck,

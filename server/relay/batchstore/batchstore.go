@@ -155,7 +155,7 @@ func (s *Store) InlineReason() health.Reason {
 // hasUsableZone reports whether any zone's circuit breaker is closed.
 func (s *Store) hasUsableZone() bool {
 	for _, z := range s.zones {
-		if !z.breakerState().IsOpen() {
+		if !z.breaker.State().IsOpen() {
 			return true
 		}
 	}
@@ -164,21 +164,21 @@ func (s *Store) hasUsableZone() bool {
 
 // chooseZone returns the zone for a write, or nil if all circuit breakers are open. It prefers a zone without recent
 // failures. It returns avoid, which may be nil, only if no other zone is usable.
-func (s *Store) chooseZone(now time.Time, avoid *zone) *zone {
-	var fallback *zone
+func (s *Store) chooseZone(avoid *zone) *zone {
+	var lastResort *zone
 	for z := range s.candidateZones() {
-		state := z.breakerState()
+		state := z.breaker.State()
 		if state.IsOpen() {
 			continue
 		}
-		if z != avoid && !state.IsSuspect(now) {
+		if z != avoid && !state.IsSuspect() {
 			return z
 		}
-		if fallback == nil || fallback == avoid {
-			fallback = z
+		if lastResort == nil || lastResort == avoid {
+			lastResort = z
 		}
 	}
-	return fallback
+	return lastResort
 }
 
 // candidateZones yields the preferred zone, and then its substitutes. The substitutes take turns at being first, so that
@@ -203,14 +203,12 @@ func (s *Store) candidateZones() iter.Seq[*zone] {
 // a probe of the buckets in use instead of counting as a failure.
 func (s *Store) ReportReadFailure() {
 	inUse := s.zones[1:]
-	isPreferredInUse := s.chooseZone(time.Now(), nil) == s.zones[0]
+	isPreferredInUse := s.chooseZone(nil) == s.zones[0]
 	if isPreferredInUse {
 		inUse = s.zones[:1]
 	}
 	for _, z := range inUse {
-		if !z.breakerState().IsOpen() {
-			z.markSuspect()
-		}
+		z.breaker.Suspect()
 	}
 }
 

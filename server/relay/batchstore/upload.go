@@ -20,7 +20,7 @@ const (
 	InlineDelay = 2 * time.Second
 	// maxAttempts is the number of requests for one frame: the first write, and a hedge.
 	maxAttempts = 2
-	// never is the hedge delay of a frame that is repeated only if its first write fails.
+	// never is a delay that does not end.
 	never = time.Duration(math.MaxInt64)
 )
 
@@ -97,7 +97,7 @@ type admission struct {
 	zone *zone
 	// bytes is the size of the frame's record batches.
 	bytes int
-	// hedgeDelay is how long the first request may take before a second request starts.
+	// hedgeDelay is how long the first request may take before a second request starts. A failure ends the delay.
 	hedgeDelay time.Duration
 }
 
@@ -116,7 +116,7 @@ func (s *Store) admit(now time.Time, upload costmodel.Upload) (admission, health
 	wasAllInline := s.isAllInline
 	s.isAllInline = now.Sub(s.lastWorthwhile) > InlineDelay
 
-	admitted := admission{zone: s.chooseZone(now, nil), bytes: int(upload.Bytes), hedgeDelay: never}
+	admitted := admission{zone: s.chooseZone(nil), bytes: int(upload.Bytes), hedgeDelay: never}
 	switch {
 	case admitted.zone == nil || s.isStopped:
 		return admission{}, health.StoreUnavailable
@@ -227,7 +227,7 @@ func (s *Store) writeHedged(admitted admission, f *frame.Frame, successes chan<-
 	hedgeDone.Add(1)
 	hedge := time.AfterFunc(admitted.hedgeDelay, func() {
 		defer hedgeDone.Done()
-		second := s.chooseZone(time.Now(), admitted.zone)
+		second := s.chooseZone(admitted.zone)
 		if second != nil && s.spendHedge() {
 			_ = writeTo(second) // The zone records the error.
 		}

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/breaker"
 	"github.com/walbridge/walbridge/pool"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/relay/breaker"
 	"github.com/walbridge/walbridge/server/write/combine"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
@@ -30,8 +30,6 @@ const (
 	minPooledObjects = 2
 	// longestTimeoutBytes is the size of a write from which the policy's timeout no longer grows.
 	longestTimeoutBytes = 8 << 20
-	// errorMemory is how long a bucket's error remains the reported cause, if only timeouts follow it.
-	errorMemory = time.Minute
 )
 
 // zone writes frames to one bucket, and tracks that bucket's health. It is safe for concurrent use.
@@ -41,19 +39,11 @@ type zone struct {
 	identity frame.Identity
 	// probeTimeout covers a small write and a small read.
 	probeTimeout time.Duration
-	logger       *slog.Logger
 	objects      *pool.LoadingQueue[combine.Object]
 	combiner     *combine.Combiner
-	// probeRequested wakes the goroutine that probes the bucket.
-	probeRequested chan struct{}
+	breaker      *breaker.Breaker
 
-	mu      sync.Mutex
-	breaker breaker.State
-	// openedAt is when the circuit breaker last opened.
-	openedAt time.Time
-	// lastErr is the best explanation of the recent failures. It is nil after a successful probe.
-	lastErr   error
-	lastErrAt time.Time
+	mu sync.Mutex
 	// frames counts all writes, whether or not they succeed.
 	frames uint64
 	// bytes is the total size of those frames' data.
@@ -96,15 +86,29 @@ func newZone(target backends.Zone, opts *Options) (*zone, error) {
 		return nil, err
 	}
 	return &zone{
-		name:           target.Name,
-		bucket:         target.Bucket,
-		identity:       opts.Identity,
-		probeTimeout:   2 * opts.Policy.Timeout(0),
-		logger:         logger,
-		objects:        objects,
-		combiner:       combiner,
-		probeRequested: make(chan struct{}, 1),
+		name:         target.Name,
+		bucket:       target.Bucket,
+		identity:     opts.Identity,
+		probeTimeout: 2 * opts.Policy.Timeout(0),
+		objects:      objects,
+		combiner:     combiner,
+		breaker:      newBreaker(logger),
 	}, nil
+}
+
+func newBreaker(logger *slog.Logger) *breaker.Breaker {
+	return breaker.New(breaker.Options{
+		Threshold:  3, // This tolerates a 1 % timeout rate.
+		Backoff:    100 * time.Millisecond,
+		MaxBackoff: 30 * time.Second,
+		OnChange: func(state breaker.State) {
+			if state.IsOpen() {
+				logger.Warn("relay: bucket is unhealthy; using another bucket or sending records inline", "err", state.Err)
+			} else {
+				logger.Info("relay: bucket recovered")
+			}
+		},
+	})
 }
 
 // run writes frames and probes the bucket until ctx is done.
@@ -113,53 +117,23 @@ func (z *zone) run(ctx context.Context) {
 	poolCtx, stopPool := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
 	running.Go(func() { z.objects.Run(poolCtx) })
-	running.Go(func() { z.runProbes(ctx) })
+	noRoutineProbes := func() time.Duration { return never }
+	running.Go(func() { z.breaker.RunProbes(ctx, z.probe, noRoutineProbes) })
 	z.combiner.Run(ctx)
 	stopPool()
 	running.Wait()
 }
 
-// runProbes probes the bucket once on request, and repeatedly while its circuit breaker is open. It returns when ctx is
-// done.
-func (z *zone) runProbes(ctx context.Context) {
-	for {
-		select {
-		case <-z.probeRequested:
-		case <-ctx.Done():
-			return
-		}
-		if !z.breakerState().IsOpen() {
-			z.recordProbe(ctx, z.probe(ctx))
-		}
-		for z.breakerState().IsOpen() {
-			// Back off even before the first probe, because small probes may succeed while real frames time out.
-			select {
-			case <-time.After(z.breakerState().Backoff()):
-			case <-ctx.Done():
-				return
-			}
-			z.recordProbe(ctx, z.probe(ctx))
-		}
-	}
-}
-
 // write stores the frame, and records the outcome in the circuit breaker.
 func (z *zone) write(ctx context.Context, f *frame.Frame) (combine.Result, error) {
 	result, err := z.store(ctx, f)
-	if errors.Is(err, combine.ErrClosed) {
-		return result, err // The daemon is shutting down, which is not the bucket's failure.
+	switch {
+	case err == nil:
+		z.breaker.RecordSuccess()
+	case errors.Is(err, combine.ErrClosed): // The daemon is shutting down, which is not the bucket's failure.
+	default:
+		z.breaker.RecordFailure(err)
 	}
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	if err == nil {
-		z.breaker = z.breaker.RecordSuccess()
-		return result, nil
-	}
-	if ctx.Err() != nil {
-		// The combiner reports a hidden timeout as a cancellation.
-		err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
-	}
-	z.setBreaker(z.breaker.RecordFailure(time.Now()), err)
 	return result, err
 }
 
@@ -172,8 +146,20 @@ func (z *zone) store(ctx context.Context, f *frame.Frame) (combine.Result, error
 	return z.combiner.Write(ctx, f)
 }
 
-// probe writes a small frame and reads it back. It fails unless both succeed within probeTimeout.
-func (z *zone) probe(ctx context.Context) error {
+// probe closes the circuit breaker if the bucket works, and otherwise opens it.
+func (z *zone) probe(ctx context.Context) {
+	err := z.writeAndRead(ctx)
+	switch {
+	case ctx.Err() != nil: // The shutdown has interrupted the probe.
+	case err == nil:
+		z.breaker.Reset()
+	default:
+		z.breaker.Trip(err)
+	}
+}
+
+// writeAndRead writes a small frame and reads it back. It fails unless both succeed within probeTimeout.
+func (z *zone) writeAndRead(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, z.probeTimeout)
 	defer cancel()
 	start := time.Now()
@@ -211,80 +197,14 @@ func (z *zone) probe(ctx context.Context) error {
 	return nil
 }
 
-func (z *zone) breakerState() breaker.State {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	return z.breaker
-}
-
-// markSuspect requests a probe, and makes writes prefer other zones meanwhile.
-func (z *zone) markSuspect() {
-	z.mu.Lock()
-	z.breaker = z.breaker.MarkSuspect(time.Now())
-	z.mu.Unlock()
-	z.requestProbe()
-}
-
-func (z *zone) requestProbe() {
-	select {
-	case z.probeRequested <- struct{}{}:
-	default: // A probe is already requested.
-	}
-}
-
-// recordProbe closes the circuit breaker after a successful probe, and opens it after a failed probe.
-func (z *zone) recordProbe(ctx context.Context, err error) {
-	if ctx.Err() != nil {
-		return // The shutdown has interrupted the probe.
-	}
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	if err == nil {
-		z.setBreaker(z.breaker.Reset(time.Now()), nil)
-	} else {
-		z.setBreaker(z.breaker.Trip(time.Now()), err)
-	}
-}
-
-// setBreaker updates the circuit breaker after a request that ended with err, and logs when the breaker opens or closes.
-// The caller holds mu.
-func (z *zone) setBreaker(state breaker.State, err error) {
-	wasOpen := z.breaker.IsOpen()
-	z.breaker = state
-	z.rememberError(err)
-	switch {
-	case !wasOpen && state.IsOpen():
-		z.openedAt = time.Now()
-		z.logger.Warn("relay: bucket is unhealthy; using another bucket or sending records inline", "err", z.lastErr)
-		z.requestProbe()
-	case wasOpen && !state.IsOpen():
-		z.logger.Info("relay: bucket recovered")
-	}
-}
-
-// rememberError replaces lastErr. A mere timeout does not replace a recent error that tells the operator more. The caller
-// holds mu.
-func (z *zone) rememberError(err error) {
-	hasBetterError := z.lastErr != nil && !isMereTimeout(z.lastErr) && time.Since(z.lastErrAt) < errorMemory
-	if isMereTimeout(err) && hasBetterError {
-		return
-	}
-	z.lastErr = err
-	z.lastErrAt = time.Now()
-}
-
-// isMereTimeout reports whether err is a timeout that does not also name denied access as its cause.
-func isMereTimeout(err error) bool {
-	return errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, backends.ErrDenied)
-}
-
 func (z *zone) status() ZoneStatus {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	status := ZoneStatus{Name: z.name, Frames: z.frames, Bytes: z.bytes}
-	if z.breaker.IsOpen() {
-		status.Err = z.lastErr
-		status.Since = z.openedAt
+	state := z.breaker.State()
+	if state.IsOpen() {
+		status.Err = state.Err
+		status.Since = state.OpenedAt
 	}
 	return status
 }
