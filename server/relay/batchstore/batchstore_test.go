@@ -239,6 +239,21 @@ func (w probeOnlyWriter) Append(ctx context.Context, p []byte, crc uint32) error
 	return w.Writer.Append(ctx, p, crc)
 }
 
+// Neither the combiner nor the backend may reserve a part of the timeout for a retry.
+func TestAppendGetsTheWholeTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 4 << 20
+		bucket := probeOnlyBucket{mem.New(mem.Options{}), func(ctx context.Context) error {
+			deadline, _ := ctx.Deadline()
+			assert.Equal(t, express.Timeout(size), time.Until(deadline))
+			assert.False(t, backends.AllowsRetries(ctx))
+			return nil
+		}}
+		f := &fixture{Store: startStore(t, express, 16<<20, backends.Zone{Name: "a", Bucket: bucket})}
+		require.Equal(t, written{zone: "a"}, f.write(size))
+	})
+}
+
 func TestBackoffWhenOnlyProbesSucceed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bucket := probeOnlyBucket{mem.New(mem.Options{}), func(ctx context.Context) error {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
@@ -214,9 +215,9 @@ func (f storedFrame) pointers(key frame.Key) []pointer.Pointer {
 // request is not canceled, because its outcome determines its bucket's health.
 func (s *Store) writeHedged(admitted admission, f *frame.Frame, successes chan<- storedFrame) {
 	writeTo := func(z *zone) error {
-		ctx, cancel := withHiddenTimeout(s.opts.Policy.Timeout(admitted.bytes))
+		ctx, cancel := context.WithTimeout(context.Background(), s.opts.Policy.Timeout(admitted.bytes))
 		defer cancel()
-		result, err := z.write(ctx, f)
+		result, err := z.write(backends.WithoutRetries(ctx), f) // The hedge replaces the retry of a slow request.
 		s.countWriteRequest()
 		if err == nil {
 			successes <- storedFrame{Result: result, zoneName: z.name}
@@ -256,17 +257,6 @@ func (s *Store) spendHedge() (isAllowed bool) {
 	defer s.mu.Unlock()
 	s.hedges, isAllowed = s.hedges.Spend()
 	return isAllowed
-}
-
-// withHiddenTimeout returns a context that is canceled after the timeout, with the cause context.DeadlineExceeded, but
-// that has no deadline. Given a deadline, the combiner would abort an append after half of the time in order to retry.
-func withHiddenTimeout(timeout time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(context.Background())
-	timer := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
-	return ctx, func() {
-		timer.Stop()
-		cancel(nil)
-	}
 }
 
 // encode encrypts the sections, which have size bytes in total, into a new frame. The frame's own memory is never reused,

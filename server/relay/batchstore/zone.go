@@ -28,8 +28,6 @@ const (
 	maxFramesPerObject = 256
 	// minPooledObjects is the number of pre-warmed objects that an idle zone keeps ready.
 	minPooledObjects = 2
-	// longestTimeoutBytes is the size of a write from which the policy's timeout no longer grows.
-	longestTimeoutBytes = 8 << 20
 )
 
 // zone writes frames to one bucket, and tracks that bucket's health. It is safe for concurrent use.
@@ -66,21 +64,15 @@ func newZone(target backends.Zone, opts *Options) (*zone, error) {
 		MaxItemAge: opts.Objects.MaxItemAge,
 		Registerer: registerer,
 	})
-	// Each caller enforces its own timeout, so the combiner's timeouts only free the writer of a hung request. They must
-	// not end a request that its caller still awaits. The combiner gives an attempt half of the frame's time, and the
-	// backend gives its first request half of the attempt's time.
-	longestTimeout := opts.Policy.Timeout(longestTimeoutBytes)
 	combiner, err := combine.New(combine.Options{
-		Identity:       opts.Identity,
-		Objects:        objects,
-		Caps:           target.Bucket.Caps(),
-		Writers:        maxParallelWrites,
-		ShareObjects:   true,
-		Rotation:       combine.Rotation{Appends: maxFramesPerObject, Age: opts.Objects.Age},
-		AttemptTimeout: 2 * longestTimeout,
-		FrameTimeout:   4 * longestTimeout,
-		Logger:         logger,
-		Registerer:     registerer,
+		Identity:     opts.Identity,
+		Objects:      objects,
+		Caps:         target.Bucket.Caps(),
+		Writers:      maxParallelWrites,
+		ShareObjects: true,
+		Rotation:     combine.Rotation{Appends: maxFramesPerObject, Age: opts.Objects.Age},
+		Logger:       logger,
+		Registerer:   registerer,
 	})
 	if err != nil {
 		return nil, err

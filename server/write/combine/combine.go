@@ -138,6 +138,8 @@ func (c *Combiner) Copy(ctx context.Context, sections []frame.Section, waited ti
 
 // Write is like Copy for a frame that the caller has encoded with the Combiner's identity. It stores the frame as it
 // is, without lingering or copying. The frame must never change afterwards.
+//
+// If ctx is from [backends.WithoutRetries], an append may take until the deadline. Only an append that fails sooner is repeated.
 func (c *Combiner) Write(ctx context.Context, f *frame.Frame) (Result, error) {
 	if f.Size() > c.opts.Caps.MaxAppend {
 		return Result{}, fmt.Errorf("upload: frame of %d bytes, at most %d: %w",

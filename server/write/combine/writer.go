@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
@@ -65,6 +66,9 @@ func (w *writer) write(ctx context.Context, batch []*request) {
 	if err != nil {
 		w.fail(batch, err)
 		return
+	}
+	if !backends.AllowsRetries(batch[0].ctx) {
+		ctx = backends.WithoutRetries(ctx)
 	}
 	ctx, span := traceFrame(ctx, batch)
 	defer span.End()
@@ -170,7 +174,11 @@ func (w *writer) attempt(ctx, callersCtx context.Context, f *frame.Frame) (frame
 		return frame.Extent{}, err
 	}
 	w.setState(Appending)
-	ctx, cancel := context.WithTimeout(ctx, w.attemptTimeout(callersCtx))
+	deadline, _ := callersCtx.Deadline()
+	if backends.AllowsRetries(ctx) {
+		deadline = time.Now().Add(w.attemptTimeout(callersCtx))
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	start := time.Now()
 	err = object.Writer.Append(ctx, f.Bytes, f.CRC32C)
