@@ -185,15 +185,13 @@ func enableAdminSocket(t *testing.T, z *testbed.Zone) {
 // requireRelayedKind checks that GC expires exactly the relay's own objects within minutes.
 func requireRelayedKind(t *testing.T, bucket *s3test.Server) {
 	for _, key := range bucket.Keys() {
-		clusterID, id, err := frame.ParseName(key)
+		_, id, err := frame.ParseName(key)
 		if err != nil {
 			continue
 		}
 		content, _, _ := bucket.Object(key)
 		f, err := frame.Decode(content)
 		require.NoError(t, err, key)
-		claim, _, _ := bucket.Object(incarnation.ClaimName(clusterID, id.Broker, id.Incarnation))
-		require.Equal(t, f.Index.GetEntries()[0].GetRelayed(), bytes.Contains(claim, []byte(incarnation.Relayed)),
-			"%s has the claim %s", key, claim)
+		require.Equal(t, f.Index.GetEntries()[0].GetRelayed(), id.Incarnation == incarnation.Relay, key)
 	}
 }

@@ -55,7 +55,7 @@ var Keys = []Key{
 			"`broker.rack`, or else the first zone. It is an error if `broker.rack` matches a different zone."},
 	{Path: "quorum", Valid: "more than half of the zones and at most all, or empty for a majority",
 		Doc: "The number of buckets that must store an upload of the backup before it is acknowledged. The relay writes " +
-			"to one bucket, but a daemon needs a quorum to start writing. Default: a majority."},
+			"to one bucket, and needs no quorum. Default: a majority."},
 
 	{Path: "retention", Default: "1h", Valid: "1m or more",
 		Doc: "Backup only. The minimum time for which objects are retained. Those of RF=1 partitions are " +

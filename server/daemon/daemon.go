@@ -4,8 +4,8 @@
 // Run starts the components in this order:
 //
 //  1. The gRPC server and the route check. The status can then report what the daemon is waiting for.
-//  2. The quorum of buckets and the relay's reads, once the agent or the configuration has identified the broker.
-//  3. The backup's writers, repair, GC and the relay's writes, once a quorum of buckets has accepted the daemon's claims.
+//  2. The quorum of buckets and the relay, once the agent or the configuration has identified the broker.
+//  3. The backup's writers, repair and GC, once a quorum of buckets has accepted the daemon's claims.
 //
 // The gRPC server stops first, because its requests in flight depend on the other components.
 package daemon
@@ -28,7 +28,6 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/backup"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
@@ -64,7 +63,7 @@ type Options struct {
 
 	// OnListening is called when the gRPC server has started. It may be nil.
 	OnListening func()
-	// OnReady is called when the daemon accepts uploads. It may be nil.
+	// OnReady is called when the daemon accepts backup uploads. It may be nil.
 	OnReady func()
 	// OnStopping is called when the shutdown begins. It may be nil.
 	OnStopping func()
@@ -85,8 +84,8 @@ func (o Options) archiveZone() *backends.Zone {
 }
 
 // Run serves on l until ctx is canceled, drains in-flight requests, and closes l and the buckets. Uploads are rejected
-// until the identity is known and a quorum of buckets is available. If the broker is restored on another host, Run
-// stops with an error that wraps [backup.ErrFenced].
+// until the identity is known, and backup uploads also until a quorum of buckets is available. If the broker is restored on
+// another host, Run stops with an error that wraps [backup.ErrFenced].
 func Run(ctx context.Context, l net.Listener, opts Options) error {
 	defer l.Close()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -170,11 +169,7 @@ func (d *instance) start(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	if err := d.startUploads(claimed, features); err != nil {
-		return err
-	}
-	d.startRelayStore(claimed[incarnation.Relayed])
-	return nil
+	return d.startBackup(claimed, features)
 }
 
 // shutdown stops whatever has started, each component before those that it uses.
@@ -237,7 +232,7 @@ func (d *instance) closeBuckets() error {
 // another value.
 var timeScale = "1"
 
-// startRelay starts the relay's reads and its health monitoring. Records are sent inline until startRelayStore is called.
+// startRelay starts the relay. It does not wait for any bucket.
 func (d *instance) startRelay() error {
 	c := d.opts.Config
 	factor, err := strconv.Atoi(timeScale)
@@ -264,22 +259,16 @@ func (d *instance) startRelay() error {
 		Registerer:  d.opts.Registerer,
 	})
 	d.running.start(d.relay.Run)
-	return nil
-}
-
-// startRelayStore starts the relay's writes.
-func (d *instance) startRelayStore(relayedIncarnation uint32) {
-	c := d.opts.Config
-	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: relayedIncarnation}
 	d.running.start(func(ctx context.Context) {
-		if err := d.relay.RunStore(ctx, id); err != nil {
+		if err := d.relay.RunStore(ctx); err != nil {
 			d.opts.Logger.Error("relay: cannot open the buckets; sending all records inline", "err", err)
 		}
 	})
+	return nil
 }
 
-// startUploads starts the backup's writers, repair and GC, and then accepts uploads.
-func (d *instance) startUploads(claimed incarnations, features *rf1) error {
+// startBackup starts the backup's writers, repair and GC, and then accepts backup uploads.
+func (d *instance) startBackup(claimed incarnations, features *rf1) error {
 	w, err := d.newWriters(claimed, features.guard)
 	if err != nil {
 		return err

@@ -22,6 +22,12 @@ func relayedLifetime(c *config.Config) time.Duration {
 	return gc.RelayedRetention + maxOpenTime(c) + gc.Interval
 }
 
+// newRelayCollector returns a garbage collector for the relay's objects only.
+func (d *instance) newRelayCollector() *gc.Collector {
+	c := d.opts.Config
+	return gc.New(gc.Options{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: d.opts.Zones, Clock: d.clock, MaxOpenTime: maxOpenTime(c)})
+}
+
 // newCollector returns the garbage collector, which deletes the broker's expired objects.
 func (d *instance) newCollector(claimed incarnations, features *rf1) *gc.Collector {
 	c := d.opts.Config

@@ -16,7 +16,7 @@ import (
 )
 
 // grpcServer runs the gRPC server. The overall health status is SERVING while it runs (liveness); the status of
-// WalService is SERVING while uploads are accepted (readiness).
+// WalService is SERVING while backup uploads are accepted (readiness).
 type grpcServer struct {
 	opts    Options
 	service *rpc.Service
@@ -43,7 +43,7 @@ func startGRPC(l net.Listener, service *rpc.Service, opts Options, onExit func()
 	return g
 }
 
-// setReady reports that the daemon accepts uploads.
+// setReady reports that the daemon accepts backup uploads.
 func (g *grpcServer) setReady() {
 	g.setStatus(grpc_health_v1.HealthCheckResponse_SERVING)
 	callIfSet(g.opts.OnReady)

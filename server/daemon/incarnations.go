@@ -18,15 +18,20 @@ const (
 	claimLogInterval = time.Minute
 )
 
-// incarnations holds this daemon's incarnation for each kind of data. An incarnation is a number that no other daemon of
-// the broker has used. It is part of every object's name.
+// incarnations holds this daemon's incarnation for each kind of backup data. An incarnation is a number that no other
+// daemon of the broker has used. It is part of every object's name.
 type incarnations map[incarnation.Kind]uint32
 
-// claimIncarnations claims an incarnation for each kind of data. It returns false if ctx is canceled first.
+// claimIncarnations claims an incarnation for each kind of backup data. It returns false if ctx is canceled first.
 func (d *instance) claimIncarnations(ctx context.Context) (incarnations, bool) {
+	// The relay is already writing, and its objects must expire however long the claims take.
+	var relayGC components
+	relayGC.start(d.newRelayCollector().RunRelayed)
+	defer relayGC.stop()
+
 	// The unreplicated incarnation is claimed last, so that it is the highest. The status reports this incarnation, and
 	// doctor would take a higher one for that of a second daemon.
-	kinds := []incarnation.Kind{incarnation.Relayed, incarnation.Replicated, incarnation.Unreplicated}
+	kinds := []incarnation.Kind{incarnation.Replicated, incarnation.Unreplicated}
 	claimed := incarnations{}
 	for _, kind := range kinds {
 		number, ok := d.claimIncarnation(ctx, kind)
@@ -61,7 +66,7 @@ func (d *instance) claimIncarnation(ctx context.Context, kind incarnation.Kind) 
 		d.service.SetWaitReason(fmt.Sprintf("a quorum of buckets: %v", err))
 		if time.Since(loggedAt) >= claimLogInterval {
 			loggedAt = time.Now()
-			d.opts.Logger.Warn("waiting for a quorum of buckets; rejecting uploads", "err", err)
+			d.opts.Logger.Warn("waiting for a quorum of buckets; rejecting backup uploads", "err", err)
 		}
 		select {
 		case <-time.After(backoff):

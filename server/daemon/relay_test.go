@@ -29,15 +29,19 @@ type relayFixture struct {
 
 func withRelay(t *testing.T, test func(*testing.T, relayFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := relayFixture{testDaemon: startOn(t, bufconn.Listen(1<<20), nil)}
-		f.Agent = agenttest.Agent{Conn: f.conn, Cluster: cluster, Broker: broker}
-		var err error
-		f.session, err = walbridgev1.NewRelayServiceClient(f.conn).Session(t.Context())
-		require.NoError(t, err)
-		require.NoError(t, f.session.Send(f.Report(&walbridgev1.FollowerTraffic{BrokerId: 2})))
-		synctest.Wait()
-		test(t, f)
+		test(t, connectAgent(t, startOn(t, bufconn.Listen(1<<20), nil)))
 	})
+}
+
+func connectAgent(t *testing.T, d *testDaemon) relayFixture {
+	f := relayFixture{testDaemon: d}
+	f.Agent = agenttest.Agent{Conn: f.conn, Cluster: cluster, Broker: broker}
+	var err error
+	f.session, err = walbridgev1.NewRelayServiceClient(f.conn).Session(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, f.session.Send(f.Report(&walbridgev1.FollowerTraffic{BrokerId: 2})))
+	synctest.Wait()
+	return f
 }
 
 func (f relayFixture) store(t *testing.T, batches ...[]byte) *copyResponse {

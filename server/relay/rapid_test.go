@@ -77,7 +77,7 @@ func startOnRapid(t *testing.T, server *gcstest.Server, broker int32, metrics pr
 	var running sync.WaitGroup
 	running.Go(func() { r.Run(t.Context()) })
 	running.Go(func() {
-		assert.NoError(t, r.RunStore(t.Context(), frame.Identity{ClusterID: "c", BrokerID: broker, Incarnation: 1}))
+		assert.NoError(t, r.RunStore(t.Context()))
 	})
 	t.Cleanup(running.Wait)
 	return r

@@ -33,6 +33,7 @@ import (
 	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/pointer"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // Options configures a Relay. All fields are required, except BucketRoute.
@@ -109,17 +110,16 @@ func (r *Relay) Run(ctx context.Context) {
 	running.Wait()
 }
 
-// RunStore writes batches to objects owned by id until ctx is done. While it is not running, records are sent inline. It
-// is separate from Run, because a daemon can read before it has claimed an incarnation. It creates no object before the
-// broker has the relay enabled. Call it once.
-func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
+// RunStore writes batches to the buckets until ctx is done. While it is not running, records are sent inline. It creates no
+// object before the broker has the relay enabled. Call it once.
+func (r *Relay) RunStore(ctx context.Context) error {
 	select {
 	case <-r.needed:
 	case <-ctx.Done():
 		return nil
 	}
 	store, err := batchstore.New(batchstore.Options{
-		Identity:   id,
+		Identity:   frame.Identity{ClusterID: r.opts.ClusterID, BrokerID: r.opts.BrokerID, Incarnation: incarnation.Relay},
 		Objects:    r.opts.Objects,
 		Zones:      r.opts.Zones,
 		Policy:     r.opts.Policy,

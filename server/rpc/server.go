@@ -146,7 +146,7 @@ func New(opts Options) *Service {
 // SetWaitReason sets the reason that status and errors report until Open is called.
 func (s *Service) SetWaitReason(reason string) { s.waitingFor.Store(&reason) }
 
-// Open makes the service accept uploads.
+// Open makes the service accept backup uploads.
 func (s *Service) Open(store Store) { s.store.Store(&store) }
 
 // Stop ends listings and similar streams, which could otherwise run for hours. Uploads and fetches finish.

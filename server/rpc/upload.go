@@ -118,6 +118,7 @@ func (s *Service) trace(ctx context.Context, extent frame.Extent, entries int) {
 
 // upload is a received request or a receive error. The reservation must be released in both cases.
 type upload struct {
+	// store may be nil if the upload is for the relay.
 	store *Store
 	// id is the header's combined_segment_id, which the response repeats.
 	id         []byte
@@ -154,7 +155,7 @@ func (s *Service) receive(stream copyStream, u *upload, evict func(error)) error
 		return err
 	}
 	u.store = s.store.Load()
-	if u.store == nil {
+	if u.store == nil && header.GetDurability() != walbridgev1.Durability_DURABILITY_RELAY {
 		return fmt.Errorf("%w for %s", errNotReady, *s.waitingFor.Load())
 	}
 	u.reserved = s.inflight.reserve(connectionOf(stream.Context()), size, evict)

@@ -123,7 +123,7 @@ func (s *Simulation) startRelay(t *testing.T, ctx context.Context, running *sync
 	s.relay = relay.New(options)
 	running.Go(func() { s.relay.Run(ctx) })
 	running.Go(func() {
-		assert.NoError(t, s.relay.RunStore(ctx, frame.Identity{ClusterID: ClusterID, BrokerID: LeaderID, Incarnation: 1}))
+		assert.NoError(t, s.relay.RunStore(ctx))
 	})
 	running.Go(func() { _ = s.relay.Session(ctx, session{leader: s.Leader, ctx: ctx}) }) // It ends with ctx.
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/health"
@@ -114,7 +113,7 @@ func (t *Trial) startRelays(l *leader) (stop func() error) {
 
 	var storeErr, sessionErr error
 	running.Go(func() {
-		storeErr = l.relay.RunStore(ctx, frame.Identity{ClusterID: t.dir, BrokerID: leaderIndex, Incarnation: 1})
+		storeErr = l.relay.RunStore(ctx)
 	})
 	running.Go(func() {
 		err := l.relay.Session(ctx, &session{ctx: ctx, leader: l, clusterID: t.dir})

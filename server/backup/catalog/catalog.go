@@ -131,7 +131,7 @@ var errReplicated = errors.New("the incarnation contains only replicated data")
 // [incarnation.Claim]) is not sufficient, because a failed daemon start may have left a claim with the same number, so
 // an object must confirm the kind.
 type incarnationKind struct {
-	// isClaimReplicated is set if the claim's kind is Replicated or Relayed.
+	// isClaimReplicated is set if the claim's kind is Replicated, and for the relay's incarnation.
 	isClaimReplicated bool
 	// isConfirmed is set once an entry of the incarnation has confirmed such a claim.
 	isConfirmed atomic.Bool
@@ -176,6 +176,9 @@ func (c *Catalog) readWindows(parent context.Context) error {
 
 // isClaimReplicated reports whether an incarnation's claim rules out RF=1 data. A missing or unreadable claim does not.
 func (c *Catalog) isClaimReplicated(ctx context.Context, dir Dir, claimLength int64) bool {
+	if dir.Incarnation == incarnation.Relay {
+		return true
+	}
 	if claimLength <= 0 {
 		return false
 	}
@@ -183,7 +186,7 @@ func (c *Catalog) isClaimReplicated(ctx context.Context, dir Dir, claimLength in
 	if err != nil {
 		return false
 	}
-	return owner.Kind == incarnation.Replicated || owner.Kind == incarnation.Relayed
+	return owner.Kind == incarnation.Replicated
 }
 
 // readWindow indexes one window, unless its incarnation turns out to contain no RF=1 data and can be skipped.

@@ -73,6 +73,10 @@ func Decide(s State, windows []Window) []Decision {
 	estimators := map[incarnation.Kind]*ageEstimator{}
 	windows = slices.SortedFunc(slices.Values(windows), Window.Compare)
 	for i, w := range slices.Backward(windows) {
+		if w.Incarnation == incarnation.Relay {
+			decisions[i] = s.decideRelayed(w)
+			continue
+		}
 		kind := s.Kinds[w.Incarnation]
 		if estimators[kind] == nil {
 			estimators[kind] = &ageEstimator{}
@@ -83,20 +87,16 @@ func Decide(s State, windows []Window) []Decision {
 	return decisions
 }
 
-// decide returns the Decision for one window. kind is "" if it is unknown.
+// decide returns the Decision for a window of the backup. kind is "" if it is unknown.
 func (s State) decide(w Window, kind incarnation.Kind, age time.Duration) Decision {
 	d := Decision{Window: w, Kind: kind, Age: age}
 	if len(s.Incarnations) > 0 && w.Incarnation > slices.Max(s.Incarnations) {
 		d.Reason = "written by a newer daemon incarnation"
 		return d
 	}
-	retention := s.Retention
-	if kind == incarnation.Relayed {
-		retention = RelayedRetention
-	}
 	// An object that was opened at the end of the window accepts writes for another MaxOpenTime, so the window's newest
 	// data is that much younger than the window.
-	isOldEnough := age >= retention+s.MaxOpenTime
+	isOldEnough := age >= s.Retention+s.MaxOpenTime
 	wasPastRetention := !w.Time.After(s.PastRetention[w.Incarnation])
 	d.PastRetention = kind != "" && (isOldEnough || wasPastRetention)
 	d.Closed = d.PastRetention || age >= s.MaxOpenTime
@@ -106,7 +106,7 @@ func (s State) decide(w Window, kind incarnation.Kind, age time.Duration) Decisi
 	case !d.PastRetention:
 		newestDataAge := max(age-s.MaxOpenTime, 0)
 		d.Reason = fmt.Sprintf("within retention: data may be only %v old", newestDataAge.Round(time.Second))
-	case kind == incarnation.Replicated, kind == incarnation.Relayed:
+	case kind == incarnation.Replicated:
 		d.Expired = true
 		d.Reason = "retention expired"
 	default:

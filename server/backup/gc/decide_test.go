@@ -43,8 +43,12 @@ func TestDecide(t *testing.T) {
 			now: "13:33", windows: []Window{window(own, "12:30")}, expired: []bool{false}, reason: "only 59m0s old",
 		},
 		"relayed data expires within minutes": {
-			now: "12:35", kind: incarnation.Relayed, windows: []Window{window(own, "12:30"), window(own, "12:31")},
+			now: "12:35", windows: []Window{window(incarnation.Relay, "12:30"), window(incarnation.Relay, "12:31")},
 			expired: []bool{true, false}, reason: "retention expired",
+		},
+		"relayed data of a clock that was ahead expires alone": {
+			now: "12:35", pastRetention: map[uint32]time.Time{incarnation.Relay: at("15:00")},
+			windows: []Window{window(incarnation.Relay, "12:35"), window(incarnation.Relay, "15:00")}, expired: []bool{false, true},
 		},
 		"quick restart": {
 			now: "12:34", windows: []Window{window(before, "11:30"), window(before, "11:31"), window(before, "11:59")},

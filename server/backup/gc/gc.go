@@ -1,7 +1,7 @@
 // Package gc deletes objects whose retention has expired, and summarizes, compacts and archives RF=1 data (ADR 33).
 //
 // The unit of work is a window: the directory of the objects that one incarnation opened within one minute. A daemon
-// claims a separate incarnation number for each kind of data, so a window holds only relayed, only replicated or only
+// uses a separate incarnation number for each kind of data, so a window holds only relayed, only replicated or only
 // RF=1 data. Each pass has three steps:
 //
 //  1. Plan: list the buckets, and let [Decide] determine which windows are past their retention.
@@ -10,7 +10,7 @@
 //     Delete the window if nothing in it is pinned, and otherwise compact or archive it when that is due.
 //
 // GC stores no state except the pins and summaries. It fails closed: data is retained whenever its kind, its content,
-// its pins or the daemon's right to delete is unknown.
+// its pins or the daemon's right to delete is unknown. Only the relay's objects expire without a quorum (relayed.go).
 package gc
 
 import (
@@ -139,7 +139,7 @@ type brokerState struct {
 // nil for an adopted broker.
 func newBrokerState(id int32, started time.Time, running map[uint32]incarnation.Kind) *brokerState {
 	// The running daemon's kinds are not read from the buckets, as some backends briefly list a new claim with length 0.
-	kinds := map[uint32]incarnation.Kind{}
+	kinds := map[uint32]incarnation.Kind{incarnation.Relay: incarnation.Relayed}
 	maps.Copy(kinds, running)
 	return &brokerState{
 		id:            id,
@@ -189,6 +189,8 @@ func (c *Collector) Run(ctx context.Context) {
 		})
 		if err == nil {
 			c.startPass(ctx, &workers, plan)
+		} else if !errors.Is(err, ErrSuperseded) {
+			workers.Go(func() { c.collectRelayed(ctx) })
 		}
 		select {
 		case <-tick.C:

@@ -150,8 +150,8 @@ func (c *Collector) resolveKinds(ctx context.Context, b *brokerState, listings [
 }
 
 // readKind returns the kind of an incarnation, or "" if it cannot be determined now. A failed daemon start may have left
-// a different claim with the same number in some bucket, so the kind with the longest retention wins: Unreplicated,
-// then Replicated, then Relayed. An incarnation without claims is treated as Unreplicated.
+// a different claim with the same number in some bucket, so Unreplicated, which is retained longer, wins over
+// Replicated. An incarnation without claims is treated as Unreplicated.
 func (c *Collector) readKind(ctx context.Context, listings []listing, broker int32, number uint32) incarnation.Kind {
 	var kind incarnation.Kind
 	var hasUnreachableBucket, hasUnreadableClaim bool
@@ -167,10 +167,6 @@ func (c *Collector) readKind(ctx context.Context, listings []listing, broker int
 		switch {
 		case err != nil:
 			hasUnreadableClaim = true
-		case owner.Kind == incarnation.Relayed:
-			if kind == "" {
-				kind = incarnation.Relayed
-			}
 		case owner.Kind == incarnation.Replicated:
 			kind = incarnation.Replicated
 		default:

@@ -16,7 +16,6 @@ import (
 
 func TestReadKind(t *testing.T) {
 	const replicated, unreplicated, older = `{"kind":"replicated"}`, `{"kind":"single"}`, `{"host":"a"}`
-	const relayed = `{"kind":"relayed"}`
 	for name, tc := range map[string]struct {
 		claims      [zoneCount]string
 		unreachable bool // the last zone
@@ -27,9 +26,6 @@ func TestReadKind(t *testing.T) {
 		"one unreachable":      {claims: [...]string{"", replicated, ""}, unreachable: true, want: incarnation.Replicated},
 		"RF=1":                 {claims: [...]string{unreplicated, unreplicated, ""}, want: incarnation.Unreplicated},
 		"leftover claim":       {claims: [...]string{replicated, unreplicated, unreplicated}, want: incarnation.Unreplicated},
-		"relayed":              {claims: [...]string{relayed, relayed, ""}, want: incarnation.Relayed},
-		"leftover relayed":     {claims: [...]string{replicated, replicated, relayed}, want: incarnation.Replicated},
-		"relayed and RF=1":     {claims: [...]string{relayed, unreplicated, ""}, want: incarnation.Unreplicated},
 		"claim without a kind": {claims: [...]string{older, older, older}, want: incarnation.Unreplicated},
 		"no claim":             {want: incarnation.Unreplicated},
 		"no reachable claim":   {unreachable: true},

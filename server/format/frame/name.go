@@ -27,7 +27,7 @@ var maxTime = uint64(time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
 type ObjectID struct {
 	// Broker is the id of the broker whose daemon writes the object.
 	Broker int32
-	// Incarnation is the number that the daemon claimed at startup.
+	// Incarnation is the number that the daemon claimed at startup, or 0 for the relay's objects.
 	Incarnation uint32
 	// ULID makes the name unique. Its time is when the object was opened.
 	ULID ulid.ULID

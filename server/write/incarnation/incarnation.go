@@ -1,6 +1,6 @@
 // Package incarnation assigns increasing numbers, called incarnations, to the successive daemon processes of a broker. A
-// process has one incarnation for each [Kind] of data. The number is part of every object name, so two daemons with the
-// same broker ID never write the same object.
+// process has one incarnation for each [Kind] of backup data. The number is part of every object name, so two daemons with
+// the same broker ID never write the same object.
 //
 // A daemon reserves a number by creating a small object, the claim, in a quorum of buckets. The number is derived from
 // the clock, so numbers keep increasing even if the buckets are emptied.
@@ -18,6 +18,10 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
+// Relay is the incarnation of all the relay's objects. It has no claim, and [Claim] never returns it, so the relay can write
+// without a quorum. The random part of an object's name keeps the objects of different processes apart.
+const Relay uint32 = 0
+
 // maxAttempts limits the numbers that Claim tries after collisions with concurrent or interrupted claims.
 const maxAttempts = 100
 
@@ -32,7 +36,7 @@ const maxClockNumber = math.MaxUint32 - 1<<28
 type Kind string
 
 const (
-	// Relayed data is needed only until the followers have read it, and expires within minutes.
+	// Relayed data is needed only until the followers have read it, and expires within minutes. Only [Relay] has this kind.
 	Relayed Kind = "relayed"
 	// Replicated data also exists on other brokers, and expires after the retention period.
 	Replicated Kind = "replicated"

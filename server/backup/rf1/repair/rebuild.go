@@ -15,6 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
@@ -44,7 +45,7 @@ type rebuildState struct {
 }
 
 // Bootstrap marks the buckets as complete if all are reachable and no daemon of the cluster has used them. Call it
-// before the daemon's first write. If it has no effect, RunRebuilds marks them later.
+// before the daemon's first claim. If it has no effect, RunRebuilds marks them later.
 func (r *Repairer) Bootstrap(ctx context.Context) {
 	if len(r.buckets) == 1 {
 		return
@@ -63,13 +64,22 @@ func (r *Repairer) Bootstrap(ctx context.Context) {
 	_ = r.markComplete(ctx, incomplete)
 }
 
-// isUnused reports whether a bucket can be listed and has no broker's directory.
+// isUnused reports whether a bucket can be listed and its brokers' directories hold only the relay's objects.
 func (r *Repairer) isUnused(ctx context.Context, bucket *quorum.Bucket) bool {
 	err := catalog.Walk(ctx, bucket, catalog.Root(r.opts.ClusterID, nil), func(dir catalog.Dir) error {
-		if dir.Level == catalog.BrokerLevel {
-			return fs.ErrExist
+		if dir.Level == catalog.ClusterLevel {
+			return nil
 		}
-		return nil
+		names, err := bucket.Dirs(ctx, dir.Path)
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			if name != frame.IncarnationDir(dir.Cluster, dir.Broker, incarnation.Relay) {
+				return fs.ErrExist
+			}
+		}
+		return fs.SkipDir
 	})
 	return err == nil
 }
@@ -259,7 +269,7 @@ func (r *Repairer) planRebuild(ctx context.Context) (Plan, error) {
 				markers[dir.Path+"/epochs"] = true
 				claims, err = r.listClaims(ctx, dir.Broker)
 			case catalog.IncarnationLevel:
-				if r.isReplicated(ctx, dir, claims) {
+				if dir.Incarnation == incarnation.Relay || r.isReplicated(ctx, dir, claims) {
 					return fs.SkipDir
 				}
 			case catalog.WindowLevel:
@@ -307,7 +317,7 @@ func (r *Repairer) isReplicated(ctx context.Context, dir catalog.Dir, claims []c
 		if err != nil {
 			return false
 		}
-		if owner.Kind != incarnation.Replicated && owner.Kind != incarnation.Relayed {
+		if owner.Kind != incarnation.Replicated {
 			return false
 		}
 		hasClaim = true

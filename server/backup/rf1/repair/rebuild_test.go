@@ -35,6 +35,7 @@ func TestBootstrapRequiresAllBucketsAndNoData(t *testing.T) {
 		fx.start().Bootstrap(t.Context())
 		require.False(t, fx.isComplete(0), "the unreachable bucket may have data")
 		fx.plans[2].Recover()
+		require.NoError(t, backends.Write(t.Context(), fx.stores[0], cluster+"/9/0000000000/relayed", []byte("x")))
 		fx.start().Bootstrap(t.Context())
 		require.True(t, fx.isComplete(0) && fx.isComplete(1) && fx.isComplete(2))
 
