@@ -105,6 +105,9 @@ func (r *Repairer) RunRebuilds(ctx context.Context) {
 		r.reportIncomplete(incomplete)
 		if !maps.Equal(incomplete, state.incomplete) {
 			state = &rebuildState{incomplete: incomplete, notBefore: time.Now().Add(r.settleTime()), copied: map[string]bool{}}
+			for i := range incomplete {
+				r.logger.Info("bucket is new or was emptied; a rebuild is scheduled", "zone", r.names[i], "delay", r.settleTime())
+			}
 			r.mu.Lock()
 			clear(r.windows) // Every daemon repairs its own closed windows again.
 			r.mu.Unlock()
