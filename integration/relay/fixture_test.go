@@ -296,7 +296,7 @@ func awaitRoute(t *testing.T, leader *testbed.Zone, topic string, relayed bool, 
 				strings.Contains(r.GetReason()+"; "+r.GetRemedy(), reason)
 		})
 		pending := slices.ContainsFunc(status.GetPeers(), func(p *walbridgev1.RelayPeer) bool {
-			return (p.GetFetchers() > 0) != relayed || p.GetFallbackReason() != ""
+			return (p.GetFetchers() > 0) != relayed || p.GetDirectReason() != ""
 		})
 		return fixture.ErrorUnless(decided && !pending, "status: %v", status)
 	})

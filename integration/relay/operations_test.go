@@ -80,7 +80,7 @@ func (s *scenario) moveToLeaderRack(t *testing.T) {
 	require.NoError(t, restartIn(t.Context(), leader.Name))
 	s.awaitPeers(t, leader, "only the cross-AZ follower is relayed", func(p *walbridgev1.RelayPeer) bool {
 		isLocal := int(p.GetBrokerId()) == moved.Broker.ID
-		return isLocal == (p.GetFetchers() == 0) && isLocal == strings.Contains(p.GetFallbackReason(), "same rack")
+		return isLocal == (p.GetFetchers() == 0) && isLocal == strings.Contains(p.GetDirectReason(), "same rack")
 	})
 	s.repair = func(ctx context.Context) error { return restartIn(ctx, moved.Name) }
 }

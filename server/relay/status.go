@@ -95,7 +95,7 @@ func (r *Relay) peerStatus(md *metadata, id int32, fetched leaderStats) *walbrid
 	r.traffic.describeFetchers(peer)
 	peer.Rack = md.racks[id]
 	if md.isSameRack(id) {
-		peer.FallbackReason = "both brokers are in the same rack"
+		peer.DirectReason = "both brokers are in the same rack"
 	}
 	return peer
 }

@@ -194,7 +194,7 @@ func (t *traffic) describeFetchers(peer *walbridgev1.RelayPeer) {
 		return
 	}
 	peer.Fetchers = f.fetchers
-	peer.FallbackReason = cmp.Or(f.blocked.Detail, f.blocked.Reason.Summary())
+	peer.DirectReason = cmp.Or(f.blocked.Detail, f.blocked.Reason.Summary())
 }
 
 // observe returns the input of the verdict.

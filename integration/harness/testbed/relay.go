@@ -63,7 +63,7 @@ func (t *Testbed) checkFetchers(ctx context.Context, valid func(uint32) bool) er
 		for _, p := range status.GetRelay().GetPeers() {
 			if !valid(p.GetFetchers()) {
 				return fmt.Errorf("broker %d has %d relayed fetchers at broker %d; fallback reason: %q",
-					p.GetBrokerId(), p.GetFetchers(), z.Broker.ID, p.GetFallbackReason())
+					p.GetBrokerId(), p.GetFetchers(), z.Broker.ID, p.GetDirectReason())
 			}
 		}
 	}

@@ -2157,7 +2157,7 @@ type RelayPeer struct {
 	BrokerId int32                  `protobuf:"varint,1,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	Rack     string                 `protobuf:"bytes,2,opt,name=rack,proto3" json:"rack,omitempty"`
 	// Why the peer fetches all topics from this broker directly. Empty if it does not, or does not fetch.
-	FallbackReason string `protobuf:"bytes,3,opt,name=fallback_reason,json=fallbackReason,proto3" json:"fallback_reason,omitempty"`
+	DirectReason string `protobuf:"bytes,3,opt,name=direct_reason,json=directReason,proto3" json:"direct_reason,omitempty"`
 	// The number of the peer's replica fetchers that accept pointers from this broker.
 	Fetchers uint32 `protobuf:"varint,4,opt,name=fetchers,proto3" json:"fetchers,omitempty"`
 	// The record bytes that those fetchers received through object storage.
@@ -2220,9 +2220,9 @@ func (x *RelayPeer) GetRack() string {
 	return ""
 }
 
-func (x *RelayPeer) GetFallbackReason() string {
+func (x *RelayPeer) GetDirectReason() string {
 	if x != nil {
-		return x.FallbackReason
+		return x.DirectReason
 	}
 	return ""
 }
@@ -2558,11 +2558,11 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\btopic_id\x18\x01 \x01(\tR\atopicId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
 	"\fstored_bytes\x18\x03 \x01(\x04R\vstoredBytes\x12!\n" +
-	"\finline_bytes\x18\x04 \x01(\x04R\vinlineBytes\"\xc1\x03\n" +
+	"\finline_bytes\x18\x04 \x01(\x04R\vinlineBytes\"\xbd\x03\n" +
 	"\tRelayPeer\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12\x12\n" +
-	"\x04rack\x18\x02 \x01(\tR\x04rack\x12'\n" +
-	"\x0ffallback_reason\x18\x03 \x01(\tR\x0efallbackReason\x12\x1a\n" +
+	"\x04rack\x18\x02 \x01(\tR\x04rack\x12#\n" +
+	"\rdirect_reason\x18\x03 \x01(\tR\fdirectReason\x12\x1a\n" +
 	"\bfetchers\x18\x04 \x01(\rR\bfetchers\x12!\n" +
 	"\fstored_bytes\x18\x05 \x01(\x04R\vstoredBytes\x12K\n" +
 	"\finline_bytes\x18\x06 \x03(\v2(.walbridge.v1.RelayPeer.InlineBytesEntryR\vinlineBytes\x12\x14\n" +

@@ -130,11 +130,11 @@ func (r Reason) Summary() string { return reasons[r].summary }
 func (r Reason) Remedy() string { return reasons[r].remedy }
 
 // Parse returns the reason with the given name. An agent of a later release may send an unknown name, for which Parse
-// returns fallback.
-func Parse(name string, fallback Reason) Reason {
+// returns ifUnknown.
+func Parse(name string, ifUnknown Reason) Reason {
 	_, isKnown := reasons[Reason(name)]
 	if isKnown {
 		return Reason(name)
 	}
-	return fallback
+	return ifUnknown
 }
