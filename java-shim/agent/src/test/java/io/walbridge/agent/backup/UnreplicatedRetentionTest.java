@@ -112,6 +112,18 @@ class UnreplicatedRetentionTest extends UploadTest {
         assertEquals(1, pins.report(broker, WatermarkCap.NONE, 2 * grace).orElseThrow().getDeletedTopicIdsCount());
     }
 
+    @Test
+    void doesNotReportATopicThatHasReappearedAsDeleted() {
+        PinReporter pins = new PinReporter();
+        Uuid topic = lead(1).get(0).id().topicId();
+        pins.report(broker, WatermarkCap.NONE, 0);
+        broker.deletedTopics.add(topic);
+        pins.report(broker, WatermarkCap.NONE, 0);
+        broker.deletedTopics.remove(topic);
+        long grace = PinReporter.DELETION_GRACE.toNanos();
+        assertEquals(0, pins.report(broker, WatermarkCap.NONE, grace).orElseThrow().getDeletedTopicIdsCount());
+    }
+
     /** Simulates random log events and restarts, while GC immediately deletes every unpinned section. */
     @Test
     void gcNeverDeletesRetainedRecords() throws Exception {
