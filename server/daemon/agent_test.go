@@ -48,7 +48,8 @@ func TestAgentReports(t *testing.T) {
 		"lag_records": 1, "ineligible_partitions": 1, "unrestorable_partitions": 1,
 	})
 	_, err = r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{ClusterId: cluster, BrokerId: broker})
-	wantError(t, err, codes.InvalidArgument, "INVALID")
+	require.NoError(t, err)
+	require.Nil(t, r.status(t).GetAgent().GetReport(), "the backup has stopped")
 }
 
 // An unsupported feature makes the daemon unhealthy only if the broker enables it.
@@ -57,7 +58,7 @@ func TestUnsupportedFeatures(t *testing.T) {
 	for _, enabled := range []bool{true, false} {
 		features := []*walbridgev1.UnsupportedFeature{{Name: "relay", Reason: "no hook", Enabled: enabled}}
 		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
-			ClusterId: cluster, BrokerId: broker, UnsupportedFeatures: features,
+			ClusterId: cluster, BrokerId: broker, UnsupportedFeatures: features, Report: &walbridgev1.AgentReport{},
 		})
 		require.NoError(t, err)
 		st := r.status(t)

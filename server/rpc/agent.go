@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -20,10 +19,10 @@ const (
 	// maxReportAge is the longest gap between the reports of an agent with synchronous partitions. After a longer gap, they
 	// count as stalled, and the daemon counts as unhealthy.
 	maxReportAge = time.Minute
-	// mismatchTTL is how long the status shows an identity mismatch. Agents report every 10 seconds.
+	// mismatchTTL is how long the status shows an identity mismatch. A rejected agent retries within 10 seconds.
 	mismatchTTL = time.Minute
-	// problemsTTL is how long the status shows unsupported features and ignored properties. The agent repeats them every
-	// 10 seconds, and sends nothing if it has none. So only their expiry removes them from the status.
+	// problemsTTL is how long the status shows unsupported features and ignored properties. They must expire, because
+	// an agent that restarts with nothing to report sends no request.
 	problemsTTL = 30 * time.Second
 	// syncFeature is the name of the synchronous backup among the unsupported features.
 	syncFeature = "synchronous backup"
@@ -33,17 +32,14 @@ const (
 // backup, and its problems.
 type agentState struct {
 	mu sync.Mutex
-	// report is the latest report, without its retention pins. It is nil until the agent has reported.
-	report     *walbridgev1.AgentReport
+	// request is the latest request, without its retention pins. It is nil until the agent has reported.
+	request    *walbridgev1.ReportAgentRequest
 	reportedAt time.Time
 	// ineligibleCount is the number of ineligible partitions in the report, before it was cut to maxIneligible.
 	ineligibleCount int
 	// pins are the retention pins of the latest report that had any. A pin is the first offset of a partition that GC must
 	// retain (ADR 33).
 	pins *walbridgev1.RetentionPins
-	// problems is the latest request with unsupported features or ignored properties.
-	problems   *walbridgev1.ReportAgentRequest
-	problemsAt time.Time
 	// mismatch describes the last rejected call of an agent whose broker this daemon does not serve.
 	mismatch string
 	// rejectedAt has the time of the last rejection of each kind.
@@ -56,7 +52,7 @@ type mismatchKind struct{ cluster, broker bool }
 // isMatch reports whether no part differs.
 func (k mismatchKind) isMatch() bool { return !k.cluster && !k.broker }
 
-// ReportAgent records a request, which has either the agent's report or its problems. GetStatus and the
+// ReportAgent records the agent's state, which replaces the previous state. GetStatus and the
 // metrics show what was recorded, and GC uses the report's retention pins.
 func (s *Service) ReportAgent(
 	_ context.Context, r *walbridgev1.ReportAgentRequest,
@@ -64,14 +60,7 @@ func (s *Service) ReportAgent(
 	if err := s.checkIdentity("report", r.GetClusterId(), r.GetBrokerId()); err != nil {
 		return nil, toStatus(err)
 	}
-	switch {
-	case r.GetReport() != nil:
-		s.agent.recordReport(r.GetReport())
-	case len(r.GetUnsupportedFeatures()) > 0 || len(r.GetIgnoredProperties()) > 0:
-		s.agent.recordProblems(r)
-	default:
-		return nil, toStatus(fmt.Errorf("%w: no report", errInvalid))
-	}
+	s.agent.record(r)
 	return &walbridgev1.ReportAgentResponse{}, nil
 }
 
@@ -82,27 +71,21 @@ func (s *Service) RetentionPins() *walbridgev1.RetentionPins {
 	return s.agent.pins
 }
 
-// recordReport stores a report. It takes ownership of r, and removes the parts that the status does not show.
-func (a *agentState) recordReport(r *walbridgev1.AgentReport) {
+// record takes ownership of a request, and removes the parts that the status does not show.
+func (a *agentState) record(r *walbridgev1.ReportAgentRequest) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if r.RetentionPins != nil {
-		a.pins = r.RetentionPins
-		r.RetentionPins = nil
+	report := r.GetReport()
+	if report.GetRetentionPins() != nil {
+		a.pins = report.RetentionPins
+		report.RetentionPins = nil
 	}
-	a.ineligibleCount = len(r.IneligiblePartitions)
+	a.ineligibleCount = len(report.GetIneligiblePartitions())
 	if a.ineligibleCount > maxIneligible {
-		r.IneligiblePartitions = r.IneligiblePartitions[:maxIneligible]
+		report.IneligiblePartitions = report.IneligiblePartitions[:maxIneligible]
 	}
-	a.report = r
+	a.request = r
 	a.reportedAt = time.Now()
-}
-
-func (a *agentState) recordProblems(r *walbridgev1.ReportAgentRequest) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.problems = r
-	a.problemsAt = time.Now()
 }
 
 // recordMismatch records that a request was rejected for its cluster id or broker id. It reports whether this is the first
@@ -123,23 +106,23 @@ func (a *agentState) recordMismatch(kind mismatchKind, reason string) (first boo
 func (a *agentState) status() *walbridgev1.AgentStatus {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	st := &walbridgev1.AgentStatus{Report: a.report}
+	st := &walbridgev1.AgentStatus{Report: a.request.GetReport()}
 	for _, t := range a.rejectedAt {
 		if time.Since(t) <= mismatchTTL {
 			st.IdentityMismatch = a.mismatch
 		}
 	}
-	hasProblems := time.Since(a.problemsAt) <= problemsTTL
-	if hasProblems {
-		st.UnsupportedFeatures = a.problems.GetUnsupportedFeatures()
-		st.IgnoredProperties = a.problems.GetIgnoredProperties()
+	isRecent := time.Since(a.reportedAt) <= problemsTTL
+	if isRecent {
+		st.UnsupportedFeatures = a.request.GetUnsupportedFeatures()
+		st.IgnoredProperties = a.request.GetIgnoredProperties()
 	}
-	if a.report != nil {
+	if st.Report != nil {
 		st.Time = timestamppb.New(a.reportedAt)
-		synchronous := a.report.GetSyncPartitions()
+		synchronous := st.Report.GetSyncPartitions()
 		isReportOverdue := len(synchronous) > 0 && time.Since(a.reportedAt) > maxReportAge
 		st.SyncStalled = isReportOverdue || slices.ContainsFunc(synchronous, (*walbridgev1.SyncPartition).GetStalled)
-	} else if st.IdentityMismatch == "" && !hasProblems {
+	} else if st.IdentityMismatch == "" && !isRecent {
 		return nil
 	}
 	return st
@@ -169,13 +152,13 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 		}
 	}
 	gauge("lag_records", "Records of the selected partitions that are not uploaded yet.",
-		locked(func() float64 { return float64(a.report.GetLagRecords()) }))
+		locked(func() float64 { return float64(a.request.GetReport().GetLagRecords()) }))
 	gauge("ineligible_partitions", "Selected topics and partitions that the agent cannot upload.",
 		locked(func() float64 { return float64(a.ineligibleCount) }))
 	gauge("unrestorable_partitions", "RF=1 partitions whose logs are not fully uploaded yet.",
-		locked(func() float64 { return float64(len(a.report.GetUnrestorable())) }))
+		locked(func() float64 { return float64(len(a.request.GetReport().GetUnrestorable())) }))
 	gauge("sync_partitions", "Leader partitions whose acks wait for the synchronous backup.",
-		locked(func() float64 { return float64(len(a.report.GetSyncPartitions())) }))
+		locked(func() float64 { return float64(len(a.request.GetReport().GetSyncPartitions())) }))
 	gauge("sync_stalled", "1 if the upload of a synchronous partition is stalled, so that its acks time out.", func() float64 {
 		if a.status().GetSyncStalled() {
 			return 1
@@ -189,7 +172,7 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 		return 0
 	})
 	gauge("last_report_timestamp_seconds", "Unix time of the agent's last report, or 0.", locked(func() float64 {
-		if a.report == nil {
+		if a.request.GetReport() == nil {
 			return 0
 		}
 		return float64(a.reportedAt.UnixMilli()) / 1000

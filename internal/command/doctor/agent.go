@@ -15,7 +15,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// maxReportAge is the age at which an agent's report is stale. Agents report every 10 seconds.
+// maxReportAge is the age at which an agent's report is stale. Agents report every second.
 const maxReportAge = time.Minute
 
 // checkBroker checks what the daemon knows about the local broker's agent. isRelayConnected reports whether the agent has a

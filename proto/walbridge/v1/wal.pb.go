@@ -972,14 +972,14 @@ func (x *ListCombinedSegmentsResponse) GetError() string {
 type ReportAgentRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// cluster_id and broker_id must match the daemon's identity. Otherwise the call fails with FAILED_PRECONDITION.
-	ClusterId string       `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	BrokerId  int32        `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
-	Report    *AgentReport `protobuf:"bytes,3,opt,name=report,proto3" json:"report,omitempty"`
-	// The features that the agent cannot provide. If there are any, the agent sends them every 10 seconds, in a request
-	// without a report.
+	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	BrokerId  int32  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
+	// Unset while the backup is inactive. The previous retention pins then apply.
+	Report *AgentReport `protobuf:"bytes,3,opt,name=report,proto3" json:"report,omitempty"`
+	// The features that the agent cannot provide.
 	UnsupportedFeatures []*UnsupportedFeature `protobuf:"bytes,4,rep,name=unsupported_features,json=unsupportedFeatures,proto3" json:"unsupported_features,omitempty"`
-	// The broker's static or misspelled properties that have a dynamic value, which the agent ignores. They are sent like
-	// unsupported_features. The names are untrusted. There are at most 20, truncated to 128 characters.
+	// The broker's static or misspelled properties that have a dynamic value, which the agent ignores.
+	// The names are untrusted. There are at most 20, truncated to 128 characters.
 	IgnoredProperties []string `protobuf:"bytes,5,rep,name=ignored_properties,json=ignoredProperties,proto3" json:"ignored_properties,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache

@@ -58,8 +58,8 @@ type WalServiceClient interface {
 	ListCombinedSegments(ctx context.Context, in *ListCombinedSegmentsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListCombinedSegmentsResponse], error)
 	// Returns the daemon's health and counters.
 	GetStatus(ctx context.Context, in *GetStatusRequest, opts ...grpc.CallOption) (*GetStatusResponse, error)
-	// Records the agent's state for status, doctor and the metrics. The agent calls it at startup, after a change, and
-	// every 10 seconds.
+	// Records the agent's state for status, doctor and the metrics. Each request replaces the previous one. Once the
+	// agent has had something to report, it calls this method every second.
 	ReportAgent(ctx context.Context, in *ReportAgentRequest, opts ...grpc.CallOption) (*ReportAgentResponse, error)
 	// Runs a GC pass now, in addition to the one every minute, and returns the decision for each time window. Fails with
 	// UNAVAILABLE if some expired objects could not be deleted.
@@ -193,8 +193,8 @@ type WalServiceServer interface {
 	ListCombinedSegments(*ListCombinedSegmentsRequest, grpc.ServerStreamingServer[ListCombinedSegmentsResponse]) error
 	// Returns the daemon's health and counters.
 	GetStatus(context.Context, *GetStatusRequest) (*GetStatusResponse, error)
-	// Records the agent's state for status, doctor and the metrics. The agent calls it at startup, after a change, and
-	// every 10 seconds.
+	// Records the agent's state for status, doctor and the metrics. Each request replaces the previous one. Once the
+	// agent has had something to report, it calls this method every second.
 	ReportAgent(context.Context, *ReportAgentRequest) (*ReportAgentResponse, error)
 	// Runs a GC pass now, in addition to the one every minute, and returns the decision for each time window. Fails with
 	// UNAVAILABLE if some expired objects could not be deleted.

@@ -3,12 +3,10 @@ package io.walbridge.shim;
 
 import com.google.protobuf.ByteString;
 import io.walbridge.proto.frame.v1.Entry;
-import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.CopyHeader;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
 import io.walbridge.proto.v1.EntryRange;
 import io.walbridge.proto.v1.Readers;
-import io.walbridge.proto.v1.ReportAgentRequest;
 import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
@@ -19,7 +17,6 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import java.io.ByteArrayInputStream;
 import java.io.InputStream;
 import java.nio.ByteBuffer;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -42,7 +39,6 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
 
     /** Caps {@link #waitedMs}. It exceeds any linger of the daemon. */
     private static final long MAX_WAITED_MS = 60_000;
-    private static final Duration REPORT_TIMEOUT = Duration.ofSeconds(5);
 
     private GrpcRemoteWalStorageManagerConfig config;
     private WalClient client;
@@ -118,15 +114,6 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         } catch (RemoteStorageException e) {
             return CompletableFuture.failedFuture(e);
         }
-    }
-
-    /** Sends the agent's status, with a timeout of five seconds. */
-    public void report(AgentReport report) throws RemoteStorageException {
-        client.report(ReportAgentRequest.newBuilder()
-                .setClusterId(config.clusterId())
-                .setBrokerId(config.brokerId())
-                .setReport(report)
-                .build(), REPORT_TIMEOUT);
     }
 
     /** Lets running calls finish for at most five seconds, then cancels them. Idempotent. */

@@ -150,7 +150,9 @@ public final class WalClient implements AutoCloseable {
                 GetStatusRequest.getDefaultInstance(), timeout);
     }
 
-    public void report(ReportAgentRequest request, Duration timeout) throws RemoteStorageException {
+    /** Sends the agent's state, with the identity of the configured broker. */
+    public void report(ReportAgentRequest state, Duration timeout) throws RemoteStorageException {
+        ReportAgentRequest request = state.toBuilder().setClusterId(config.clusterId()).setBrokerId(config.brokerId()).build();
         unaryCall("report of broker " + request.getBrokerId(), WalServiceGrpc.getReportAgentMethod(), request, timeout);
     }
 

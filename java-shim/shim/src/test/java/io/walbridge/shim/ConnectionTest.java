@@ -98,7 +98,7 @@ class ConnectionTest extends DaemonTest {
     void reportCarriesTheConfiguredIdentity() throws Exception {
         configure("broker.rack", "a");
         AgentReport report = AgentReport.newBuilder().setAgentVersion("1").setLagRecords(5).build();
-        manager.report(report);
+        client.report(ReportAgentRequest.newBuilder().setReport(report).build(), TIMEOUT);
         assertEquals(BrokerIdentity.newBuilder().setClusterId("test-cluster").setBrokerId(Fixture.BROKER)
                 .setRack("a").build(), BrokerIdentity.parseFrom(daemon.lastBroker));
         assertEquals(ReportAgentRequest.newBuilder().setClusterId("test-cluster").setBrokerId(Fixture.BROKER)

@@ -12,8 +12,6 @@ import java.util.Map;
 final class ApplicationRewriter extends ClassVisitor {
     /** The void methods that start with these names are emptied. */
     private static final Map<String, String> EMPTIED_METHODS = Map.of(
-            // It would open a real gRPC connection, whose timing the scheduler does not control.
-            "io/walbridge/agent/FeatureReporter", "start",
             // These only feed metrics that nothing reads.
             "com/yammer/metrics/core/Histogram", "update",
             "com/yammer/metrics/core/Meter", "mark",

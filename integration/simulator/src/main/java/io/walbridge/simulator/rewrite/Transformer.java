@@ -29,6 +29,7 @@ final class Transformer implements ClassFileTransformer {
     /** The agent talks to the simulated daemon through classes with the same methods as the shim's. */
     private static final Map<String, String> DAEMON_CLIENTS = Map.of(
             "io/walbridge/shim/RelayClient", "io/walbridge/simulator/storage/DaemonClient",
+            "io/walbridge/shim/WalClient", "io/walbridge/simulator/storage/BackupClient",
             STORAGE_MANAGER, "io/walbridge/simulator/storage/DaemonStorageManager");
     /** The backup uses the real storage manager, with another connection. */
     private static final Map<String, String> BACKUP_CLIENT =

@@ -20,14 +20,14 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Takes the place of WalClient in the shim. It models the timing and the failures that wal.proto allows, and leaves the decisions to
+ * Takes the place of WalClient. It models the timing and the failures that wal.proto allows, and leaves the decisions to
  * the {@link BackupStore}. A call that fails may have taken effect, and an upload may still take effect later.
  */
 public final class BackupClient implements AutoCloseable {
     /** The frame of a failed upload arrives up to this late. That is longer than an election. */
     private static final Duration MAX_WRITE_DELAY = Duration.ofSeconds(8);
-    /** The daemon stores the pins of only some reports. One in this many is dropped. */
-    private static final int DROPPED_REPORT_ODDS = 4;
+    /** The daemon stores the pins of only some reports. One in this many is stored. */
+    private static final int STORED_REPORT_ODDS = 3;
 
     private final BackupStore store = BackupStore.current();
     private final StorageHost host = ObjectStorage.current().localHost();
@@ -40,6 +40,10 @@ public final class BackupClient implements AutoCloseable {
 
     public BackupClient(GrpcRemoteWalStorageManagerConfig config) {
         broker = config.getInt("broker.id");
+    }
+
+    public BackupClient(GrpcRemoteWalStorageManagerConfig config, String threadName) {
+        this(config);
     }
 
     /** Writes a frame, and then checks the fence. It omits the daemon's check before the write, on which safety must not depend. */
@@ -83,7 +87,7 @@ public final class BackupClient implements AutoCloseable {
 
     /** Runs a GC pass with the report's pins. */
     public void report(ReportAgentRequest request, Duration timeout) throws RemoteStorageException {
-        if (request.getReport().hasRetentionPins() && Entropy.nextLong(DROPPED_REPORT_ODDS) != 0) {
+        if (request.getReport().hasRetentionPins() && Entropy.nextLong(STORED_REPORT_ODDS) == 0) {
             call(daemon -> {
                 awaitRead(daemon);
                 return store.call(BackupStore.Operation.COLLECT, daemon, request.getReport().getRetentionPins().toByteString());

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.simulator.storage;
 
-import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.shim.CopyDeclinedException;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
@@ -75,9 +74,5 @@ public final class DaemonStorageManager extends SimulatedStorageManager {
     public InputStream fetchLogSegment(RemoteWalLogSegmentMetadata segment, int start, int end) throws RemoteStorageException {
         boolean isForBackup = Thread.currentThread().getName().startsWith("walbridge-resume-");
         return isForBackup ? backup.fetchLogSegment(segment, start, end) : super.fetchLogSegment(segment, start, end);
-    }
-
-    public void report(AgentReport report) throws RemoteStorageException {
-        backup.report(report);
     }
 }

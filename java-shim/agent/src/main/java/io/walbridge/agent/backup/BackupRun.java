@@ -14,10 +14,9 @@ import io.walbridge.agent.upload.UploadMetrics;
 import io.walbridge.agent.upload.UploadPolicy;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.Threads;
-import io.walbridge.agent.worker.WorkerLoop;
+import io.walbridge.proto.v1.AgentReport;
+import io.walbridge.proto.v1.IneligiblePartition;
 import io.walbridge.proto.v1.RetentionPins;
-import io.walbridge.proto.v1.SyncPartition;
-import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -33,9 +32,11 @@ import java.util.concurrent.ThreadFactory;
 
 /**
  * One run of the backup, from its start to its stop. It runs an {@link UploadEngine} with the {@link BackupPolicy}, and adds
- * checkpoints and status reports. Only {@link #flush} and {@link #close} block their callers.
+ * checkpoints and retention pins. Only {@link #flush} and {@link #close} block their callers.
  */
 final class BackupRun {
+    /** The maximum length of each list of names, so that a report fits into one message. */
+    static final int MAX_REPORTED_NAMES = 1_000;
     /** The minimum time between two warnings about the same subject. */
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
     /** The number of threads that verify checkpoints. */
@@ -61,8 +62,6 @@ final class BackupRun {
     private final UploadRegistry registry;
     private final UploadEngine engine;
     private final UploadStatus status;
-    /** Null with a third-party storage manager, because reports are not part of KIP-1176's interface. */
-    private final Reporter reporter;
 
     /**
      * The state that outlives a run, so that the next run can resume.
@@ -74,9 +73,6 @@ final class BackupRun {
             this(new UploadMetrics(), new UploadPositions(), new PinReporter());
         }
     }
-
-    /** The {@link AgentReporter}, its loop and its thread. The thread reads no log, so it may be interrupted. */
-    private record Reporter(AgentReporter step, WorkerLoop loop, Thread thread) {}
 
     /** @param storage must be configured; {@link #close} closes it */
     BackupRun(BackupConfig config, Broker broker, RemoteWalStorageManager storage, WatermarkCap cap, RetainedState retained) {
@@ -100,13 +96,6 @@ final class BackupRun {
                 throttle);
 
         status = new UploadStatus(registry, engine);
-        if (storage instanceof GrpcRemoteWalStorageManager daemon) {
-            AgentReporter step = new AgentReporter(daemon::report, this, retained.metrics());
-            WorkerLoop loop = new WorkerLoop(step, throttle);
-            reporter = new Reporter(step, loop, threadFactory("walbridge-report-").newThread(loop));
-        } else {
-            reporter = null;
-        }
     }
 
     private static UploadEngine.Limits limits(BackupConfig config) {
@@ -121,9 +110,6 @@ final class BackupRun {
     void start() {
         checkpointer.load(verifier);
         broker.onLeadershipChange(onLeadershipChange);
-        if (reporter != null) {
-            reporter.thread().start();
-        }
         engine.start();
         checkpointThread.start();
     }
@@ -138,13 +124,20 @@ final class BackupRun {
         return status;
     }
 
-    WatermarkCap cap() {
-        return cap;
-    }
-
-    /** See {@link WatermarkCap#describe}. */
-    List<SyncPartition> syncPartitions() {
-        return cap.describe(broker);
+    /** Returns the state of the uploads, and the retention pins if they are known. */
+    AgentReport.Builder report() {
+        AgentReport.Builder report = AgentReport.newBuilder().setPartitions(status.partitions()).setLagRecords(status.lagRecords());
+        status.ineligibleTopics().entrySet().stream()
+                .sorted(Map.Entry.comparingByKey())
+                .limit(MAX_REPORTED_NAMES)
+                .map(topic -> IneligiblePartition.newBuilder()
+                        .setTopic(topic.getKey())
+                        .setReason(topic.getValue())
+                        .setSyncSelected(cap.selects(topic.getKey())))
+                .forEach(report::addIneligiblePartitions);
+        status.unrestorable().limit(MAX_REPORTED_NAMES).forEach(report::addUnrestorable);
+        pins().ifPresent(report::setRetentionPins);
+        return report;
     }
 
     /** Returns the retention pins, or empty if they are unknown. */
@@ -203,10 +196,6 @@ final class BackupRun {
         long deadlineNanos = System.nanoTime() + timeout.toNanos();
         engine.stop();
         broker.removeOnLeadershipChange(onLeadershipChange);
-        if (reporter != null) {
-            reporter.loop().stop();
-            reporter.thread().interrupt();
-        }
         // The rest runs on a separate thread, because closing the storage manager may block indefinitely.
         Thread shutdownThread = threadFactory("walbridge-end-").newThread(() -> shutDown(deadlineNanos));
         shutdownThread.start();
@@ -218,15 +207,9 @@ final class BackupRun {
         try {
             engine.join(deadlineNanos);
             resumePool.shutdown();
-            if (reporter != null) {
-                Threads.join(reporter.thread(), deadlineNanos);
-            }
             registry.stop();
             checkpointer.stop();
             Threads.join(checkpointThread, deadlineNanos);
-            if (reporter != null) {
-                reporter.step().reportStop();
-            }
         } catch (InterruptedException e) {
             LOG.debug("Interrupted while stopping the upload", e);
         } finally {

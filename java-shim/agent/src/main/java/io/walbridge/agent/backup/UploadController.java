@@ -2,9 +2,11 @@
 package io.walbridge.agent.backup;
 
 import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.upload.StorageManagerLoader;
 import io.walbridge.agent.upload.UploadMetrics;
 import io.walbridge.agent.worker.Threads;
+import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.SyncPartition;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
@@ -14,6 +16,8 @@ import org.slf4j.LoggerFactory;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
@@ -38,6 +42,7 @@ public final class UploadController implements BackupMXBean {
 
     private final Broker broker;
     private final WatermarkCap cap;
+    private final String kafkaVersion = KafkaVersion.get();
     private final BackupRun.RetainedState retained = new BackupRun.RetainedState();
     private final UploadMetrics metrics = retained.metrics();
     private final ExecutorService executor = Threads.onDemand(1, UploadController::newThread);
@@ -92,6 +97,26 @@ public final class UploadController implements BackupMXBean {
         if (!executor.awaitTermination(timeout.toMillis(), TimeUnit.MILLISECONDS)) {
             LOG.warn("Timed out waiting for the backup to stop; continuing the broker's shutdown");
         }
+    }
+
+    /**
+     * Returns the report for the daemon, or empty if the backup is inactive or uses a third-party storage manager. Synchronous
+     * partitions are reported even while the upload is stopped, because their acks still wait for it.
+     */
+    public Optional<AgentReport> report() {
+        if (config == null || !config.storage().usesDaemon()) {
+            return Optional.empty();
+        }
+        BackupRun running = manager;
+        List<SyncPartition> synchronous = cap.describe(broker);
+        if (running == null && synchronous.isEmpty()) {
+            return Optional.empty();
+        }
+        AgentReport.Builder report = running == null ? AgentReport.newBuilder() : running.report();
+        synchronous.stream().limit(BackupRun.MAX_REPORTED_NAMES).forEach(report::addSyncPartitions);
+        report.setAgentVersion(Objects.requireNonNullElse(getClass().getPackage().getImplementationVersion(), "unknown"));
+        report.setKafkaVersion(kafkaVersion);
+        return Optional.of(report.build());
     }
 
     /** Returns the properties whose changes Kafka must deliver to {@link #reconfigure}. */

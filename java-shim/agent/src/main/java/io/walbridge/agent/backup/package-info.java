@@ -10,7 +10,7 @@
  *   <li>an engine of the package {@code upload}, with the {@code BackupPolicy};
  *   <li>the {@code UploadRegistry}, which keeps one {@code PartitionBackup} for each selected leader partition;
  *   <li>the package {@code checkpoint}, which lets the uploads resume after a restart;
- *   <li>the {@code AgentReporter}, which sends the status and the retention pins to the daemon.
+ *   <li>the {@code PinReporter}, which computes the retention pins for the agent's report to the daemon.
  * </ul>
  *
  * <p>This package only observes the broker. Clients wait for it only through the {@link io.walbridge.agent.backup.WatermarkCap},

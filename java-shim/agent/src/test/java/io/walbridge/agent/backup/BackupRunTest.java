@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.proto.v1.AgentReport;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -35,6 +36,28 @@ class BackupRunTest extends UploadTest {
         assertEquals(partition.batches().stream().mapToLong(batch -> batch.bytes().length).sum(), metrics.bytes());
         assertEquals(partition.end(), metrics.records());
         await(() -> status.bufferedBytes() == 0);
+    }
+
+    @Test
+    void reportsTheUploadStatus() {
+        FakePartition partition = lead(1).get(0);
+        FakePartition compacted = broker.create("t-compacted", 0);
+        compacted.compact();
+        compacted.lead(1);
+        storage.down = true;
+        append(partition, random, 3);
+        start();
+        await(() -> status.partitions() == 1 && !status.ineligibleTopics().isEmpty());
+        AgentReport report = manager.report().build();
+        assertEquals(1, report.getPartitions());
+        assertEquals(partition.end(), report.getLagRecords());
+        assertEquals("t-compacted", report.getIneligiblePartitions(0).getTopic());
+        assertTrue(report.getIneligiblePartitions(0).getReason().contains("compacted"));
+        assertEquals(List.of(partition.id().topicPartition().toString()), report.getUnrestorableList());
+        assertTrue(report.hasRetentionPins());
+        storage.down = false;
+        await(() -> status.lagRecords() == 0);
+        assertEquals(List.of(), manager.report().getUnrestorableList());
     }
 
     @Test

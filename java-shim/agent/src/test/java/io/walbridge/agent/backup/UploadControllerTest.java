@@ -20,6 +20,7 @@ import org.junit.jupiter.api.parallel.Isolated;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Collectors;
@@ -67,6 +68,13 @@ class UploadControllerTest {
         await(() -> upload.getRecords() >= partition.end());
         assertEquals(partition.end(), upload.getRecords(), "every record is stored once");
         assertEquals(11, CountingStorage.CREATED.get());
+    }
+
+    @Test
+    void hasNoReportWithAThirdPartyStorageManager() {
+        upload.configureInitial(config);
+        await(this::caughtUp);
+        assertEquals(Optional.empty(), upload.report());
     }
 
     @Test

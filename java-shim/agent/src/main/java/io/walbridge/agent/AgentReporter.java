@@ -7,7 +7,10 @@ import io.walbridge.agent.broker.ClientText;
 import io.walbridge.agent.broker.MetaProperties;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.upload.StorageConfig;
+import io.walbridge.agent.worker.LogThrottle;
+import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.agent.zones.Zones;
+import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.UnsupportedFeature;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
@@ -24,81 +27,92 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * Reports two kinds of problems to the daemon, for {@code walbridge status} and {@code doctor}: unsupported features, and dynamic
- * values that the agent ignores. It uses no hook and has its own connection, because the relay and the backup may be the ones that
- * cannot run. Failures are only logged at debug level: the broker's log already has the problems.
+ * Sends the agent's state to the daemon every second: unsupported features, dynamic values that the agent ignores, and the backup's
+ * status and retention pins. The broker may have no daemon, so the reports begin only once there is something to report.
+ *
+ * <p>It needs no hook and has its own connection, so it works if no feature can run, and it cannot delay the relay (ADR 8).
  */
-final class FeatureReporter {
+final class AgentReporter implements WorkerLoop.Step {
     private static final String THREAD = "walbridge-reporter";
-    private static final Duration REPORT_INTERVAL = Duration.ofSeconds(10);
-    private static final Duration CONFIG_CHECK_INTERVAL = Duration.ofSeconds(1);
+    private static final Duration INTERVAL = Duration.ofSeconds(1);
+    private static final Duration REPORT_TIMEOUT = Duration.ofSeconds(5);
+    private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
+    private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
     /** Everyone with AlterConfigs can choose the names of ignored properties, so their number and length are limited. */
     private static final int MAX_IGNORED = 20;
 
-    private static final Logger LOG = LoggerFactory.getLogger(FeatureReporter.class);
+    private static final Logger LOG = LoggerFactory.getLogger(AgentReporter.class);
 
     private final Map<Feature, String> reasons;
     private final AbstractConfig config;
+    private final Supplier<Optional<AgentReport>> backup;
+    private final WorkerLoop loop = new WorkerLoop(this, new LogThrottle(LOG_PERIOD));
+    private final Thread thread = new Thread(this::run, THREAD);
     private List<String> loggedNames = List.of();
+    /** Null until the first report. */
+    private WalClient daemon;
 
     /**
      * @param reasons why each unsupported feature cannot run
      * @param config the KafkaConfig
+     * @param backup returns the backup's report, or empty if the backup is inactive
      */
-    FeatureReporter(Map<Feature, String> reasons, AbstractConfig config) {
+    AgentReporter(Map<Feature, String> reasons, AbstractConfig config, Supplier<Optional<AgentReport>> backup) {
         this.reasons = reasons;
         this.config = config;
+        this.backup = backup;
     }
 
-    /** Starts a thread that runs until it is interrupted. The broker may have no daemon, so it connects only to report a problem. */
-    static Thread start(Map<Feature, String> reasons, AbstractConfig config) {
-        Thread thread = new Thread(new FeatureReporter(reasons, config)::run, THREAD);
+    void start() {
         thread.setDaemon(true);
         thread.start();
-        return thread;
+    }
+
+    /** Sends a last report, so that the daemon does not alert about synchronous partitions that have moved to other brokers. */
+    void close() throws InterruptedException {
+        loop.stop();
+        LockSupport.unpark(thread);
+        thread.join(STOP_TIMEOUT.toMillis());
     }
 
     private void run() {
-        while (!Thread.currentThread().isInterrupted()) {
-            try {
-                reportProblems();
-            } catch (IOException | RuntimeException | LinkageError e) {
-                LOG.debug("Cannot report to the daemon", e);
-            }
-            LockSupport.parkNanos(CONFIG_CHECK_INTERVAL.toNanos());
+        loop.run();
+        if (daemon != null) {
+            daemon.close();
         }
     }
 
-    /** Reports periodically. It closes its connection and returns once there is no problem, or the thread is interrupted. */
-    void reportProblems() throws IOException {
-        ReportAgentRequest problems = findProblems();
-        if (isEmpty(problems)) {
+    @Override
+    public void runOnce() {
+        LockSupport.parkNanos(INTERVAL.toNanos());
+        ReportAgentRequest.Builder state = findProblems();
+        backup.get().ifPresent(state::setReport);
+        send(state.build());
+    }
+
+    private void send(ReportAgentRequest state) {
+        if (daemon == null && state.equals(ReportAgentRequest.getDefaultInstance())) {
             return;
         }
-        Map<String, Object> properties = BrokerProperties.of(config);
-        ReportAgentRequest identity = ReportAgentRequest.newBuilder()
-                .setClusterId(MetaProperties.clusterId(properties))
-                .setBrokerId(MetaProperties.brokerId(properties))
-                .build();
-        try (WalClient daemon = new WalClient(clientConfig(identity, properties), THREAD)) {
-            while (!isEmpty(problems) && !Thread.currentThread().isInterrupted()) {
-                try {
-                    daemon.report(identity.toBuilder().mergeFrom(problems).build(), REPORT_INTERVAL);
-                } catch (RemoteStorageException e) {
-                    LOG.debug("Cannot report to the daemon", e);
-                }
-                LockSupport.parkNanos(REPORT_INTERVAL.toNanos());
-                problems = findProblems();
+        try {
+            if (daemon == null) {
+                daemon = new WalClient(clientConfig(BrokerProperties.of(config)), THREAD);
             }
+            daemon.report(state, REPORT_TIMEOUT);
+        } catch (IOException | RemoteStorageException | RuntimeException | LinkageError e) {
+            // The broker's log already has the problems, and failed uploads report an unreachable daemon.
+            LOG.debug("Cannot report to the daemon", e);
         }
     }
 
     /** Returns the ignored properties, and the unsupported features if the configuration enables any feature. */
-    private ReportAgentRequest findProblems() {
+    private ReportAgentRequest.Builder findProblems() {
         List<String> ignored = BrokerProperties.ignored(config).stream().limit(MAX_IGNORED).map(ClientText::truncate).toList();
         logIfChanged(ignored);
         ReportAgentRequest.Builder problems = ReportAgentRequest.newBuilder().addAllIgnoredProperties(ignored);
@@ -106,7 +120,7 @@ final class FeatureReporter {
         if (isAnyEnabled(properties)) {
             problems.addAllUnsupportedFeatures(describe(reasons, properties));
         }
-        return problems.build();
+        return problems;
     }
 
     private void logIfChanged(List<String> ignored) {
@@ -116,20 +130,16 @@ final class FeatureReporter {
         loggedNames = ignored;
     }
 
-    private static boolean isEmpty(ReportAgentRequest problems) {
-        return problems.equals(ReportAgentRequest.getDefaultInstance());
-    }
-
     /** Returns only the settings that are needed to reach the daemon, so that another invalid setting cannot prevent the report. */
-    private static GrpcRemoteWalStorageManagerConfig clientConfig(ReportAgentRequest identity, Map<String, ?> properties) {
-        Object target = properties.get(StorageConfig.DEFAULT_IMPL_PREFIX + GrpcRemoteWalStorageManagerConfig.TARGET);
+    private static GrpcRemoteWalStorageManagerConfig clientConfig(Map<String, ?> properties) throws IOException {
+        Object target = new StorageConfig(properties).storageManagerConfig().get(GrpcRemoteWalStorageManagerConfig.TARGET);
         Object daemonUser = properties.get(RelayClient.DAEMON_USER);
         String rack = Objects.toString(properties.get("broker.rack"), "").trim();
         Map<String, Object> settings = Map.of(
                 GrpcRemoteWalStorageManagerConfig.TARGET, Objects.toString(target, GrpcRemoteWalStorageManagerConfig.DEFAULT_TARGET),
                 GrpcRemoteWalStorageManagerConfig.DAEMON_USER, Objects.toString(daemonUser, RelayClient.DEFAULT_DAEMON_USER),
-                GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, identity.getClusterId(),
-                GrpcRemoteWalStorageManagerConfig.BROKER_ID, identity.getBrokerId(),
+                GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, MetaProperties.clusterId(properties),
+                GrpcRemoteWalStorageManagerConfig.BROKER_ID, MetaProperties.brokerId(properties),
                 GrpcRemoteWalStorageManagerConfig.BROKER_RACK, rack);
         boolean logsSettings = false;
         return new GrpcRemoteWalStorageManagerConfig(settings, logsSettings);
