@@ -37,7 +37,6 @@ zones:
 # limits:
 #   inflight_bytes: 128MiB       # all in-flight upload requests
 #   copy_bytes: 32MiB            # one upload request; at least the largest max.message.bytes
-#   connections: 32              # at most half of them for one user
 
 # The daemon combines the records of many partitions into a frame, which is one write to a bucket.
 # combine:
@@ -48,7 +47,6 @@ zones:
 # The daemon opens objects before it needs them, so that a write does not wait for an object to be created.
 # pool:
 #   min_depth: 4                 # backup only: pre-warmed writers kept even when idle
-#   max_item_age: 2m             # an unused writer of this age is discarded
 
 # Selected topics replicate through object storage between brokers in different racks that have
 # remote.log.wal.storage.system.enable=true.
@@ -60,9 +58,7 @@ zones:
 
 # timeouts:
 #   write: 2s                    # one create or append in one zone
-#   read: 1s                     # one read from one zone
 #   copy: 10s                    # one upload request
-#   drain: 20s                   # how long a shutdown waits for in-flight requests
 
 # tracing:
 #   endpoint: http://127.0.0.1:4317  # OTLP over gRPC; none by default

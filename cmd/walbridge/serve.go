@@ -29,7 +29,7 @@ func serveCommand() *cobra.Command {
 		Long: `Run the daemon. It learns the cluster id, node id and rack from the first agent that connects. Uploads
 are rejected until a quorum of buckets is available.
 
-SIGTERM and SIGINT shut it down gracefully, waiting up to timeouts.drain for in-flight requests.
+SIGTERM and SIGINT shut it down gracefully, waiting up to 20 seconds for in-flight requests.
 SIGHUP reloads the configuration. If WALBRIDGE_STOP_AT_EOF is set, the daemon also shuts down when its
 standard input is closed; the agent sets it when it runs the daemon as a child process.
 

@@ -36,7 +36,6 @@ const (
 // archiveConfig moves objects to the archive as early as the daemon allows.
 const archiveConfig = `archive: file://%s
 retention: 1m
-pool: {max_item_age: 1s}
 combine: {object_age: 1s}
 timeouts: {copy: 5s}
 `

@@ -33,13 +33,11 @@ import (
 
 const (
 	gcInterval = time.Minute
-	// maxOpenTime is how long an object can accept appends: the sum of the three durations in retentionYAML.
-	maxOpenTime   = 15 * time.Second
+	// maxOpenTime is how long an object can accept appends: three times combine.object_age, plus timeouts.copy.
+	maxOpenTime   = 14 * time.Second
 	retentionYAML = `retention: %v
-pool:
-  max_item_age: 5s
 combine:
-  object_age: 5s
+  object_age: 3s
 timeouts:
   copy: 5s
 `

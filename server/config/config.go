@@ -47,8 +47,11 @@ func (c *Config) Buckets() []Zone {
 // MaxObjectOpenTime bounds the time from an object's creation to its last append. Objects are named after their
 // creation time, so an object can contain data that is this much newer than its name.
 func (c *Config) MaxObjectOpenTime() time.Duration {
-	return time.Duration(c.Pool.MaxItemAge + c.Combine.ObjectAge)
+	return c.MaxItemAge() + time.Duration(c.Combine.ObjectAge)
 }
+
+// MaxItemAge returns the age at which the pool discards an unused writer.
+func (c *Config) MaxItemAge() time.Duration { return 2 * time.Duration(c.Combine.ObjectAge) }
 
 // ArchiveName is the zone name reserved for the archive bucket.
 const ArchiveName = "archive"
@@ -60,11 +63,10 @@ type Socket struct {
 	BrokerUser string `yaml:"broker_user"`
 }
 
-// Limits bounds the daemon's memory and connections.
+// Limits bounds the memory of upload requests.
 type Limits struct {
 	InflightBytes Bytes `yaml:"inflight_bytes"`
 	CopyBytes     Bytes `yaml:"copy_bytes"`
-	Connections   int   `yaml:"connections"`
 }
 
 // StragglerBytes returns the memory limit, per bucket, for writes that are still in progress after a quorum of other
@@ -80,8 +82,7 @@ type Combine struct {
 
 // Pool configures the pre-warmed writers.
 type Pool struct {
-	MinDepth   int      `yaml:"min_depth"`
-	MaxItemAge Duration `yaml:"max_item_age"`
+	MinDepth int `yaml:"min_depth"`
 }
 
 // Relay configures replication through object storage.
@@ -92,12 +93,10 @@ type Relay struct {
 	AllowNATRoute bool     `yaml:"allow_nat_route"`
 }
 
-// Timeouts configures request and shutdown timeouts.
+// Timeouts configures the timeouts of requests.
 type Timeouts struct {
 	Write Duration `yaml:"write"`
-	Read  Duration `yaml:"read"`
 	Copy  Duration `yaml:"copy"`
-	Drain Duration `yaml:"drain"`
 }
 
 // Tracing configures OpenTelemetry traces.

@@ -188,7 +188,7 @@ func TestParseErrors(t *testing.T) {
 		{"list instead of scalar", add("log: {level: [debug]}"), []string{"w.yaml:3:14", "log.level", "debug, info"}},
 		{"list instead of scalar", add("socket: {broker_user: [a]}"),
 			[]string{"w.yaml:3:23", "socket.broker_user", "a user's name"}},
-		{"scalar instead of section", add("pool: 4"), []string{"w.yaml:3:7", "pool: must be a section", "min_depth, max_item_age"}},
+		{"scalar instead of section", add("log: 4"), []string{"w.yaml:3:6", "log: must be a section", "level, format"}},
 		{"a key without its section", replace("combine:\n", ""), []string{"w.yaml:11:3", "such as combine:"}},
 		{"duplicate key", add("broker_id: 2"), []string{"w.yaml:3:1", "broker_id"}},
 		{"negative broker", replace("broker_id: 1", "broker_id: -2"),

@@ -80,8 +80,6 @@ var Keys = []Key{
 	{Path: "limits.copy_bytes", Default: "32MiB", Valid: "64KiB to 1GiB",
 		Doc: "The maximum size of an upload request (`CopyLogSegmentData`). It must be at least the largest " +
 			"`max.message.bytes` of any topic."},
-	{Path: "limits.connections", Default: "32", Valid: "2 to 1024",
-		Doc: "The maximum number of connections to `listen`. A single user may use at most half of them."},
 
 	{Path: "combine.linger", Default: "10ms", Valid: "0s to 1s",
 		Doc: "Backup only. The maximum time that uploaded records wait to be batched into a frame, including their wait in the " +
@@ -89,12 +87,10 @@ var Keys = []Key{
 	{Path: "combine.max_frames_per_object", Default: "32", Valid: "1 to 10000",
 		Doc: "Backup only. The maximum number of frames in an object. It applies only if all buckets support appends."},
 	{Path: "combine.object_age", Default: "1m", Valid: "1s or more",
-		Doc: "The age at which an object is rolled."},
+		Doc: "The age at which an object is rolled. An unused pre-warmed writer is discarded at twice this age."},
 
 	{Path: "pool.min_depth", Default: "4", Valid: "1 to 256",
 		Doc: "Backup only. The minimum number of pre-warmed writers. The pool is empty until the first upload."},
-	{Path: "pool.max_item_age", Default: "2m", Valid: "1s or more",
-		Doc: "The age at which an unused writer is discarded."},
 
 	{Path: "relay.latency_target", Valid: "10ms to 500ms, or 0 for the default",
 		Doc: "The median latency that the relay may add to replication: by default 25ms with zonal buckets and 250ms " +
@@ -110,15 +106,10 @@ var Keys = []Key{
 			"gateway. At list prices, that costs more than the relay saves, and the reported savings omit the charge."},
 
 	{Path: "timeouts.write", Default: "2s", Valid: "1ms or more",
-		Doc: "The timeout for one create or append in one bucket. The relay's writes of records use " +
-			"`relay.latency_target` instead."},
-	{Path: "timeouts.read", Default: "1s", Valid: "1ms or more",
-		Doc: "The timeout for one read from one bucket. One second is added per 32 MiB. " +
-			"The relay's reads use `relay.latency_target` instead."},
+		Doc: "The timeout for one create or append in one bucket. A read gets half of it, plus one second per 32 MiB. " +
+			"The relay's writes and reads of records use `relay.latency_target` instead."},
 	{Path: "timeouts.copy", Default: "10s", Valid: "more than timeouts.write",
 		Doc: "The timeout for an upload request, even if the client's deadline is later."},
-	{Path: "timeouts.drain", Default: "20s", Valid: "a duration",
-		Doc: "The time that a graceful shutdown waits for in-flight requests."},
 
 	{Path: "tracing.endpoint", Valid: "http://host:port or https://host:port, or empty to disable traces",
 		Doc: "The OTLP/gRPC endpoint of an OpenTelemetry collector. The http scheme disables TLS."},

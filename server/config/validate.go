@@ -70,7 +70,6 @@ func (v *validator) checkConfig(c *Config) {
 	v.checkCombine(c)
 	v.checkRelay(c)
 	v.require(c.Timeouts.Write >= Duration(time.Millisecond), "$.timeouts.write", c.Timeouts.Write)
-	v.require(c.Timeouts.Read >= Duration(time.Millisecond), "$.timeouts.read", c.Timeouts.Read)
 	v.require(c.Timeouts.Copy > c.Timeouts.Write, "$.timeouts.copy", c.Timeouts.Copy,
 		fmt.Sprintf("more than timeouts.write, %v, so that a failed append can be retried", c.Timeouts.Write))
 	v.checkTracing(c.Tracing)
@@ -187,7 +186,6 @@ func (v *validator) checkLimits(c *Config) {
 	v.require(c.Limits.CopyBytes >= 64<<10 && c.Limits.CopyBytes <= maxSize, "$.limits.copy_bytes", c.Limits.CopyBytes)
 	v.require(c.Limits.InflightBytes >= c.Limits.CopyBytes, "$.limits.inflight_bytes",
 		c.Limits.InflightBytes, fmt.Sprintf("at least limits.copy_bytes, %v", c.Limits.CopyBytes))
-	v.require(c.Limits.Connections >= 2 && c.Limits.Connections <= 1024, "$.limits.connections", c.Limits.Connections)
 }
 
 func (v *validator) checkCombine(c *Config) {
@@ -196,7 +194,6 @@ func (v *validator) checkCombine(c *Config) {
 		"$.combine.max_frames_per_object", c.Combine.MaxFramesPerObject)
 	v.require(c.Combine.ObjectAge >= Duration(time.Second), "$.combine.object_age", c.Combine.ObjectAge)
 	v.require(c.Pool.MinDepth >= 1 && c.Pool.MinDepth <= 256, "$.pool.min_depth", c.Pool.MinDepth)
-	v.require(c.Pool.MaxItemAge >= Duration(time.Second), "$.pool.max_item_age", c.Pool.MaxItemAge)
 }
 
 func (v *validator) checkRelay(c *Config) {

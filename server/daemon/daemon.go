@@ -188,7 +188,7 @@ func (d *instance) openBuckets() (err error) {
 		Quorum:            c.Quorum,
 		Local:             c.LocalZone,
 		ZoneTimeout:       time.Duration(c.Timeouts.Write),
-		ReadTimeout:       time.Duration(c.Timeouts.Read),
+		ReadTimeout:       time.Duration(c.Timeouts.Write) / 2,
 		MaxStragglerBytes: int64(c.Limits.StragglerBytes()),
 		Logger:            d.opts.Logger,
 		Registerer:        d.opts.Registerer,
@@ -248,7 +248,7 @@ func (d *instance) startRelay() error {
 		Zones:     quorum.LocalFirst(d.opts.Zones, c.LocalZone),
 		Objects: batchstore.Objects{
 			Clock:      d.clock,
-			MaxItemAge: time.Duration(c.Pool.MaxItemAge),
+			MaxItemAge: c.MaxItemAge(),
 			Age:        time.Duration(c.Combine.ObjectAge),
 		},
 		Policy:      policy.Scaled(factor),

@@ -89,7 +89,7 @@ func launch(t *testing.T, l net.Listener, change func(*daemon.Options)) *testDae
 	c.Limits.InflightBytes, c.Limits.CopyBytes = 1<<20, 512<<10
 	c.Combine.Linger, c.Combine.MaxFramesPerObject = config.Duration(time.Millisecond), 1
 	const long = config.Duration(time.Minute) // Tests of a timeout override it.
-	c.Timeouts = config.Timeouts{Write: long, Read: long, Copy: long, Drain: long}
+	c.Timeouts = config.Timeouts{Write: long, Copy: long}
 	opts := daemon.Options{
 		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
 		OnListening: func() { close(r.listening) }, OnReady: func() { close(r.ready) },

@@ -54,13 +54,16 @@ func (g *grpcServer) setStatus(s grpc_health_v1.HealthCheckResponse_ServingStatu
 	g.health.SetServingStatus(walbridgev1.WalService_ServiceDesc.ServiceName, s)
 }
 
-// stop drains in-flight requests for up to timeouts.drain and returns the error of Serve, if any.
+// drainTimeout limits a graceful shutdown. It is below the time after which systemd or Kubernetes kills the daemon.
+const drainTimeout = 20 * time.Second
+
+// stop drains in-flight requests for up to drainTimeout and returns the error of Serve, if any.
 func (g *grpcServer) stop() error {
 	callIfSet(g.opts.OnStopping)
 	g.opts.Logger.Info("stopping", "inflight_bytes", g.service.InflightBytes())
 	g.health.Shutdown()
 	g.service.Stop()
-	drain, cancel := context.WithTimeout(context.Background(), time.Duration(g.opts.Config.Timeouts.Drain))
+	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	stopTimer := context.AfterFunc(drain, func() {
 		g.opts.Logger.Warn("drain timeout: canceling the remaining requests")

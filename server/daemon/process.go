@@ -20,6 +20,9 @@ import (
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
+// maxConnections limits the connections to the gRPC socket. The agent needs only a few, and each command needs one.
+const maxConnections = 32
+
 // ErrConfig is wrapped by startup errors that require a configuration change, such as an unknown user.
 var ErrConfig = errors.New("invalid configuration")
 
@@ -81,7 +84,7 @@ func Main(ctx context.Context, c *config.Config, env Environment) error {
 	}
 	listener := socketauth.Listen(socket, socketauth.Options{
 		BrokerUID:  brokerUID,
-		Max:        c.Limits.Connections,
+		Max:        maxConnections,
 		Logger:     logger,
 		Registerer: env.Registry,
 	})

@@ -58,7 +58,7 @@ func (d *instance) newWriter(kind incarnation.Kind, claimed incarnations) (*writ
 	opener := &combine.Opener{Bucket: d.zones, Identity: id, Clock: d.clock, Logger: d.opts.Logger}
 	objects := pool.New(pool.Options[combine.Object]{
 		MinDepth:   c.Pool.MinDepth,
-		MaxItemAge: time.Duration(c.Pool.MaxItemAge),
+		MaxItemAge: c.MaxItemAge(),
 		Load:       opener.Open,
 		Discard:    opener.Discard,
 		OnDemand:   true, // Most brokers upload at most one kind.

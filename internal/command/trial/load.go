@@ -92,7 +92,7 @@ func (t *Trial) newRelay(broker int) *relay.Relay {
 		ClusterID:  t.dir,
 		BrokerID:   int32(broker),
 		Zones:      zones,
-		Objects:    batchstore.Objects{MaxItemAge: time.Duration(c.Pool.MaxItemAge), Age: time.Duration(c.Combine.ObjectAge)},
+		Objects:    batchstore.Objects{MaxItemAge: c.MaxItemAge(), Age: time.Duration(c.Combine.ObjectAge)},
 		Policy:     t.policy,
 		Prices:     t.policy.Prices,
 		BufferSize: int64(c.Relay.BufferSize),
