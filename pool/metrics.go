@@ -56,10 +56,6 @@ func (q *LoadingQueue[T]) registerMetrics() {
 		Name: "walbridge_pool_depth",
 		Help: "Idle object writers in the pool.",
 	}, func() float64 { return float64(q.Stats().Depth) })
-	factory.NewCounterFunc(prometheus.CounterOpts{
-		Name: "walbridge_pool_load_errors_total",
-		Help: "Failures to open an object writer.",
-	}, func() float64 { return float64(q.Stats().LoadErrors) })
 	q.waitSeconds = factory.NewHistogram(prometheus.HistogramOpts{
 		Name:    "walbridge_pool_wait_seconds",
 		Help:    "Time spent waiting for an object writer.",

@@ -469,7 +469,7 @@ func TestMetrics(t *testing.T) {
 			}
 		}
 		require.Equal(t, map[string]float64{
-			"walbridge_pool_depth": 0, "walbridge_pool_wait_seconds": 1, "walbridge_pool_load_errors_total": 0,
+			"walbridge_pool_depth": 0, "walbridge_pool_wait_seconds": 1,
 		}, got)
 		loaded := uint64(len(s.created))
 		require.Equal(t, pool.Stats{Loaded: loaded, Acquired: 1, AcquiredWarm: 1, DiscardedExpired: 4, DiscardedClosed: loaded - 5}, q.Stats())

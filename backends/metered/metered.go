@@ -1,7 +1,6 @@
 // Package metered is a decorator that measures the operations of a zone's store.
 //
 //	walbridge_backends_operation_seconds{zone,op,result}  histogram
-//	walbridge_backends_operations_in_flight{zone,op}      gauge; the first sign of a hung zone
 //	walbridge_backends_appended_bytes_total{zone}         bytes of successful Appends
 //
 // op is create, append, close, read, list or delete. result is ok, or the error: exists, not_found, range, checksum,

@@ -138,23 +138,3 @@ func TestCounters(t *testing.T) {
 	require.Contains(t, got, "appended_bytes_total{zone=b}")
 	require.Zero(t, got["appended_bytes_total{zone=b}"].value)
 }
-
-// A hung store shows in the gauge before any deadline ends.
-func TestInFlight(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		reg, plan := prometheus.NewRegistry(), faulty.NewPlan(1)
-		b := metered.Wrap(faulty.Wrap(mem.New(mem.Options{}), plan), "a", reg)
-		plan.Set(faulty.Faults{Hang: 1}, faulty.Read)
-		ctx, cancel := context.WithCancel(t.Context())
-		for range 3 {
-			go func() { _ = b.ReadAt(ctx, "dir/0", make([]byte, 1), 0) }()
-		}
-		synctest.Wait()
-		require.Equal(t, 3.0, gather(t, reg)["operations_in_flight{op=read,zone=a}"].value)
-		cancel()
-		synctest.Wait()
-		got := gather(t, reg)
-		require.Zero(t, got["operations_in_flight{op=read,zone=a}"].value)
-		require.EqualValues(t, 3, got["operation_seconds{op=read,result=canceled,zone=a}"].count)
-	})
-}

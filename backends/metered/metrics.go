@@ -14,14 +14,12 @@ var buckets = []float64{.0005, .001, .002, .003, .005, .0075, .01, .015, .02, .0
 // metrics are shared by all zones of a registry.
 type metrics struct {
 	seconds  *prometheus.HistogramVec
-	inFlight *prometheus.GaugeVec
 	appended *prometheus.CounterVec
 }
 
 // zone has the metrics of one zone.
 type zone struct {
 	seconds  prometheus.ObserverVec
-	inFlight *prometheus.GaugeVec
 	appended prometheus.Counter
 }
 
@@ -35,10 +33,6 @@ func newMetrics(reg prometheus.Registerer) metrics {
 			NativeHistogramMaxBucketNumber:  160,
 			NativeHistogramMinResetDuration: time.Hour,
 		}, []string{"zone", "op", "result"})),
-		inFlight: register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Namespace: "walbridge", Subsystem: "backends", Name: "operations_in_flight",
-			Help: "Bucket operations in progress.",
-		}, []string{"zone", "op"})),
 		appended: register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "walbridge", Subsystem: "backends", Name: "appended_bytes_total",
 			Help: "Bytes durably written to the bucket.",
@@ -59,31 +53,23 @@ func register[C prometheus.Collector](reg prometheus.Registerer, c C) C {
 	return c
 }
 
-// of returns the zone's metrics, and exposes them at 0.
+// of returns the zone's metrics, and exposes its counter at 0.
 func (m metrics) of(name string) zone {
 	labels := prometheus.Labels{"zone": name}
-	z := zone{
+	return zone{
 		seconds:  m.seconds.MustCurryWith(labels),
-		inFlight: m.inFlight.MustCurryWith(labels),
 		appended: m.appended.WithLabelValues(name),
 	}
-	for _, op := range []string{"create", "append", "close", "read", "list", "delete"} {
-		z.inFlight.WithLabelValues(op)
-	}
-	return z
 }
 
-// start counts an operation as in flight; call the returned function when it ends.
+// start starts to time an operation; call the returned function when it ends.
 func (z zone) start(op string) func(error) { return z.startExcluding(op, new(time.Duration)) }
 
 // startExcluding is like start, but subtracts *excluded from the operation's duration. It reads that value when the
 // operation ends.
 func (z zone) startExcluding(op string, excluded *time.Duration) func(error) {
-	inFlight := z.inFlight.WithLabelValues(op)
-	inFlight.Inc()
 	started := time.Now()
 	return func(err error) {
-		inFlight.Dec()
 		elapsed := time.Since(started) - *excluded
 		z.seconds.WithLabelValues(op, result(err)).Observe(elapsed.Seconds())
 	}

@@ -45,7 +45,7 @@ func TestAgentReports(t *testing.T) {
 		got[strings.TrimPrefix(f.GetName(), "walbridge_agent_")] = f.GetMetric()[0].GetGauge().GetValue()
 	}
 	require.Subset(t, got, map[string]float64{
-		"lag_records": 1, "ineligible_partitions": 1, "unrestorable_partitions": 1,
+		"lag_records": 1, "unrestorable_partitions": 1,
 	})
 	_, err = r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{ClusterId: cluster, BrokerId: broker})
 	require.NoError(t, err)

@@ -83,10 +83,9 @@ func Main(ctx context.Context, c *config.Config, env Environment) error {
 		return err
 	}
 	listener := socketauth.Listen(socket, socketauth.Options{
-		BrokerUID:  brokerUID,
-		Max:        maxConnections,
-		Logger:     logger,
-		Registerer: env.Registry,
+		BrokerUID: brokerUID,
+		Max:       maxConnections,
+		Logger:    logger,
 	})
 
 	reloads := &reloader{load: env.ReloadConfig, running: *c, level: level, listener: listener, logger: logger}

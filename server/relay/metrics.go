@@ -13,9 +13,6 @@ var (
 	recordBytesDesc = prometheus.NewDesc("walbridge_relay_record_bytes_total",
 		"Record bytes sent to followers on the relayed route, by path (store or inline) and, if inline, by reason.",
 		[]string{"path", "reason"}, nil)
-	clientDesc = prometheus.NewDesc("walbridge_client_bytes_total",
-		"Record bytes of this broker's clients, by path: produced_cross_az, consumed_cross_az, consumed_avoided or unknown_zone.",
-		[]string{"path"}, nil)
 	failingDesc = prometheus.NewDesc("walbridge_relay_failing",
 		"1 if failures caused cross-AZ replication in three of the last ten seconds, or a routing property is invalid.",
 		nil, nil)
@@ -59,7 +56,7 @@ type trafficCollector struct{ *Relay }
 // Describe implements prometheus.Collector.
 func (trafficCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{
-		recordBytesDesc, clientDesc, failingDesc, agentDesc, enabledDesc, replicatedDesc, crossAZDesc, directDesc,
+		recordBytesDesc, failingDesc, agentDesc, enabledDesc, replicatedDesc, crossAZDesc, directDesc,
 	} {
 		ch <- desc
 	}
@@ -93,12 +90,6 @@ func (c trafficCollector) Collect(ch chan<- prometheus.Metric) {
 		bytes := total[counterKey{path: pathDirect, reason: reason}]
 		count(directDesc, float64(bytes), string(reason))
 	}
-
-	clients := c.clients.Load().GetTotal()
-	count(clientDesc, clients.GetProducedCrossAz(), "produced_cross_az")
-	count(clientDesc, clients.GetConsumedCrossAz(), "consumed_cross_az")
-	count(clientDesc, clients.GetConsumedAvoided(), "consumed_avoided")
-	count(clientDesc, clients.GetUnknownZone(), "unknown_zone")
 }
 
 func booleanGauge(desc *prometheus.Desc, isSet bool) prometheus.Metric {

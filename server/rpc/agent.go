@@ -35,8 +35,6 @@ type agentState struct {
 	// request is the latest request, without its retention pins. It is nil until the agent has reported.
 	request    *walbridgev1.ReportAgentRequest
 	reportedAt time.Time
-	// ineligibleCount is the number of ineligible partitions in the report, before it was cut to maxIneligible.
-	ineligibleCount int
 	// pins are the retention pins of the latest report that had any. A pin is the first offset of a partition that GC must
 	// retain (ADR 33).
 	pins *walbridgev1.RetentionPins
@@ -80,8 +78,7 @@ func (a *agentState) record(r *walbridgev1.ReportAgentRequest) {
 		a.pins = report.RetentionPins
 		report.RetentionPins = nil
 	}
-	a.ineligibleCount = len(report.GetIneligiblePartitions())
-	if a.ineligibleCount > maxIneligible {
+	if len(report.GetIneligiblePartitions()) > maxIneligible {
 		report.IneligiblePartitions = report.IneligiblePartitions[:maxIneligible]
 	}
 	a.request = r
@@ -153,8 +150,6 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 	}
 	gauge("lag_records", "Records of the selected partitions that are not uploaded yet.",
 		locked(func() float64 { return float64(a.request.GetReport().GetLagRecords()) }))
-	gauge("ineligible_partitions", "Selected topics and partitions that the agent cannot upload.",
-		locked(func() float64 { return float64(a.ineligibleCount) }))
 	gauge("unrestorable_partitions", "RF=1 partitions whose logs are not fully uploaded yet.",
 		locked(func() float64 { return float64(len(a.request.GetReport().GetUnrestorable())) }))
 	gauge("sync_partitions", "Leader partitions whose acks wait for the synchronous backup.",
@@ -171,10 +166,4 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 		}
 		return 0
 	})
-	gauge("last_report_timestamp_seconds", "Unix time of the agent's last report, or 0.", locked(func() float64 {
-		if a.request.GetReport() == nil {
-			return 0
-		}
-		return float64(a.reportedAt.UnixMilli()) / 1000
-	}))
 }

@@ -122,8 +122,6 @@ type Collector struct {
 	haltErr error
 	// windowErr is the error of the last inspection of windows.
 	windowErr error
-	// oldest is the oldest window of the last complete plan.
-	oldest time.Time
 }
 
 // brokerState is the part of a broker's State that is kept between passes.

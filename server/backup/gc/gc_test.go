@@ -209,7 +209,6 @@ func TestPinnedPartitionDoesNotRetainOthers(t *testing.T) {
 			require.Equal(t, map[int32][]int64{0: {0, 1, 2, 3}}, fx.offsets())
 			stored = c.inspector.totals()
 			require.Less(t, stored.zonalBytes+stored.archivedBytes, int64(1<<10))
-			require.Equal(t, catalogtest.Window, c.oldest)
 
 			fx.report.Pins = pins(0, 4, 4)
 			runFor(t, c, 70*time.Minute)

@@ -74,15 +74,11 @@ func (n *inspector) totals() totals {
 	return sum
 }
 
-// recordPlan drops the inspections of windows that no longer exist, and records the oldest window.
+// recordPlan drops the inspections of windows that no longer exist.
 func (c *Collector) recordPlan(plan *Plan) {
 	isListed := make(map[string]bool, len(plan.Windows))
-	var oldest time.Time
 	for _, d := range plan.Windows {
 		isListed[d.Dir] = true
-		if oldest.IsZero() || d.Time.Before(oldest) {
-			oldest = d.Time
-		}
 	}
 	// Without a listing of the archive, the plan lacks the archived windows although they still exist.
 	archive := plan.zones[len(plan.zones)-1]
@@ -94,12 +90,6 @@ func (c *Collector) recordPlan(plan *Plan) {
 		return !isListed[dir] && !mayBeInArchive
 	})
 	c.inspector.mu.Unlock()
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !isArchiveUnknown || c.oldest.IsZero() {
-		c.oldest = oldest
-	}
 }
 
 func (z *zone) Status() ZoneStatus {
@@ -154,23 +144,11 @@ func (c *Collector) registerMetrics(r prometheus.Registerer) {
 		func() float64 { return float64(c.inspector.totals().zonalBytes) })
 	gauge("stored_bytes", storedHelp, prometheus.Labels{"tier": "archive"},
 		func() float64 { return float64(c.inspector.totals().archivedBytes) })
-	gauge("oldest_object_age_seconds", "Age of the oldest time window that this daemon collects, or 0.", nil,
-		func() float64 { return c.oldestAge().Seconds() })
 	for _, z := range c.zones {
 		labels := prometheus.Labels{"zone": z.Name}
 		counter("failed_deletes_total", "Delete requests of GC that the bucket failed.", labels,
 			func() uint64 { return z.Status().FailedDeletes })
 	}
-}
-
-// oldestAge returns the age of the oldest window, or 0 if there is none.
-func (c *Collector) oldestAge() time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.oldest.IsZero() {
-		return 0
-	}
-	return c.opts.Clock.Now().Sub(c.oldest)
 }
 
 func oneIfFailed(err error) float64 {

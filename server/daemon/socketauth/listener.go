@@ -7,8 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Options configure a Listener. All are required.
@@ -16,12 +14,11 @@ type Options struct {
 	// BrokerUID is the user that may change data, in addition to root and the daemon's own user.
 	BrokerUID uint32
 	// Max is the maximum number of connections. One user gets at most half of them, and so do all read-only users together.
-	Max        int
-	Logger     *slog.Logger
-	Registerer prometheus.Registerer
+	Max    int
+	Logger *slog.Logger
 }
 
-// rejection is the reason for closing a new connection. Its values appear in the log and in a metric.
+// rejection is the reason for closing a new connection. Its values appear in the log.
 type rejection string
 
 const (
@@ -41,7 +38,6 @@ type Listener struct {
 	opts      Options
 	daemonUID uint32
 	brokerUID atomic.Uint32
-	rejected  *prometheus.CounterVec
 
 	mu sync.Mutex
 	// total counts all open connections.
@@ -54,15 +50,10 @@ type Listener struct {
 	notLogged int
 }
 
-// Listen wraps inner with the rules of opts, and registers a metric.
+// Listen wraps inner with the rules of opts.
 func Listen(inner net.Listener, opts Options) *Listener {
 	l := &Listener{Listener: inner, opts: opts, daemonUID: uint32(os.Getuid()), perQuota: map[string]int{}}
 	l.SetBrokerUID(opts.BrokerUID)
-	l.rejected = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "walbridge_server_connections_rejected_total",
-		Help: "Connections rejected as unidentified or over the limit.",
-	}, []string{"reason"})
-	opts.Registerer.MustRegister(l.rejected)
 	return l
 }
 
@@ -81,7 +72,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 			release := sync.OnceFunc(func() { l.release(peer) })
 			return &conn{Conn: c, peer: peer, release: release}, nil
 		}
-		l.recordRejection(peer, reason)
+		l.logRejection(peer, reason)
 		_ = c.Close()
 	}
 }
@@ -128,8 +119,7 @@ func (l *Listener) release(peer Peer) {
 	}
 }
 
-func (l *Listener) recordRejection(peer Peer, reason rejection) {
-	l.rejected.WithLabelValues(string(reason)).Inc()
+func (l *Listener) logRejection(peer Peer, reason rejection) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.loggedAt) < logInterval {

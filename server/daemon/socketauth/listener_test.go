@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,7 +18,6 @@ func listen(t *testing.T, opts Options) (l *Listener, dial func() net.Conn) {
 	path := filepath.Join(t.TempDir(), "s")
 	inner, err := net.Listen("unix", path)
 	require.NoError(t, err)
-	opts.Registerer = prometheus.NewRegistry()
 	l = Listen(inner, opts)
 	t.Cleanup(func() { l.Close() })
 	return l, func() net.Conn {
@@ -57,7 +54,6 @@ func TestFlood(t *testing.T) {
 	for range 50 {
 		requireClosed(t, dial())
 	}
-	require.EqualValues(t, 50, testutil.ToFloat64(l.rejected))
 	l.mu.Lock()
 	lines := strings.Count(log.String(), "connection rejected")
 	l.mu.Unlock()

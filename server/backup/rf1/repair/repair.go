@@ -76,7 +76,6 @@ type Repairer struct {
 	// lastErr is the error with which the current failure began, or nil. Only Run's goroutine uses it.
 	lastErr error
 
-	sampled    *prometheus.CounterVec
 	incomplete *prometheus.GaugeVec
 
 	mu sync.Mutex
@@ -432,10 +431,6 @@ func (r *Repairer) Missing() map[string]int {
 
 func (r *Repairer) registerMetrics(registerer prometheus.Registerer) {
 	auto := promauto.With(registerer)
-	r.sampled = auto.NewCounterVec(prometheus.CounterOpts{
-		Name: "walbridge_repair_sampled_frames_total",
-		Help: "RF=1 frames read back for verification, by result: ok, corrupt or error.",
-	}, []string{"zone", "result"})
 	r.incomplete = auto.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "walbridge_repair_bucket_incomplete",
 		Help: "1 while the bucket awaits a rebuild, as of the last check that reached all buckets.",

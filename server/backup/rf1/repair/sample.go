@@ -32,19 +32,11 @@ func (r *Repairer) sample(ctx context.Context, p Plan) {
 		}
 		err = r.verifyFrame(ctx, zone, picked)
 	}
-	var result string
-	switch {
-	case err == nil:
-		result = "ok"
-	case errors.Is(err, backends.ErrChecksum):
-		result = "corrupt"
+	if errors.Is(err, backends.ErrChecksum) { // Other errors say nothing about the replica.
 		r.logger.Warn("found a corrupt object replica; repairing it from another bucket", "zone", r.names[zone],
 			"object", picked.object.Name, "offset", picked.position, "err", err)
 		r.recordDamage(dir, damage{zone: zone, object: picked.object.Name, length: picked.position})
-	default:
-		result = "error"
 	}
-	r.sampled.WithLabelValues(r.names[zone], result).Inc()
 }
 
 // recordDamage remembers a corrupt replica, and makes the next pass repair its window.
