@@ -27,19 +27,15 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.zone }} is unavailable for writes from {{ $labels.instance }}"}
 
-      # Fires if failures cause more than a tenth of the relayed topics' bytes to be sent inline.
-      - alert: WalbridgeHighInlineRatio
-        expr: |
-          sum by (kafka_cluster) (rate(walbridge_relay_record_bytes_total{reason=~"upload_timeout|store_unavailable|read_failed|buffer_full"}[10m]))
-            > 0.1 * sum by (kafka_cluster) (rate(walbridge_relay_record_bytes_total[10m]))
-        for: 15m
-        labels: {severity: warning}
-        annotations: {summary: "{{ $value | humanize }}B/s sent inline (cross-AZ) instead of through object storage"}
-
-      # A failing relay retries after a cooldown, which resets the metric for a moment. The average ignores those moments.
+      # Fires if the relay fails most of the time, or if failures send more than a tenth of the relayed bytes inline.
+      # A failing relay retries after a cooldown, which resets the first metric for a moment. The average ignores those moments.
       - alert: WalbridgeRelayFailing
-        expr: avg_over_time(walbridge_relay_failing[10m]) > 0.5
-        for: 5m
+        expr: |
+          avg_over_time(walbridge_relay_failing[10m]) > 0.5
+          or sum without (path, reason) (
+              rate(walbridge_relay_record_bytes_total{reason=~"upload_timeout|store_unavailable|read_failed|buffer_full"}[10m]))
+            > 0.1 * sum without (path, reason) (rate(walbridge_relay_record_bytes_total[10m]))
+        for: 15m
         labels: {severity: warning}
         annotations: {summary: "The relay at {{ $labels.instance }} is failing; run walbridge status there"}
 
@@ -149,29 +145,16 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The bucket of {{ $labels.zone }} has not been rebuilt"}
 
+      # Each of these conditions lets the zonal buckets grow. None of them loses data.
       - alert: WalbridgeGCStalled
-        expr: walbridge_gc_halted == 1
-        for: 15m
-        labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} has stopped deleting expired objects"}
-
-      - alert: WalbridgeDeletesFailing
-        expr: increase(walbridge_gc_failed_deletes_total[10m]) > 0
-        for: 30m
-        labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} cannot delete expired objects in {{ $labels.zone }}"}
-
-      - alert: WalbridgeRetentionFailing
-        expr: walbridge_gc_unreplicated_failing == 1
+        expr: |
+          walbridge_gc_halted == 1
+          or walbridge_gc_unreplicated_failing == 1
+          or walbridge_gc_archive_pending_windows > 60
+          or sum without (zone) (increase(walbridge_gc_failed_deletes_total[10m])) > 0
         for: 90m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} cannot expire or compact RF=1 data"}
-
-      - alert: WalbridgeArchiveBacklog
-        expr: walbridge_gc_archive_pending_windows > 60
-        for: 1h
-        labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} has {{ $value }} minutes of data waiting to be archived"}
+        annotations: {summary: "{{ $labels.instance }} does not delete or archive old objects; run walbridge status there"}
 
       # This metric comes from Kafka. The JMX exporter gives it the first name by default, and the second with Strimzi's example rules.
       - alert: KafkaFailedPartitions

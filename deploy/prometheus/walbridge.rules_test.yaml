@@ -8,8 +8,8 @@ tests:
       - {series: 'up{job="walbridge", instance="b"}', values: '1x120'}
       - {series: 'walbridge_quorum_breaker_open{instance="a", zone="zone-a"}', values: '1x120'}
       - {series: 'walbridge_quorum_breaker_open{instance="a", zone="zone-b"}', values: '0x120'}
-      - {series: 'walbridge_relay_record_bytes_total{path="store"}', values: '0+48000x120'}
-      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="store_unavailable"}', values: '0+12000x120'}
+      - {series: 'walbridge_relay_record_bytes_total{instance="inline", path="store"}', values: '0+48000x120'}
+      - {series: 'walbridge_relay_record_bytes_total{instance="inline", path="inline", reason="store_unavailable"}', values: '0+12000x120'}
       - {series: 'walbridge_relay_replicated_bytes_total{instance="a"}', values: '0+1000x120'}
       - {series: 'walbridge_relay_cross_az_bytes_total{instance="a"}', values: '0+10x80 1800+1000x39'}
       - {series: 'walbridge_relay_replicated_bytes_total{instance="b"}', values: '0+1000x120'}
@@ -37,11 +37,11 @@ tests:
       - {series: 'walbridge_agent_unrestorable_partitions{instance="a"}', values: '1x120'}
       - {series: 'walbridge_gc_halted{instance="a"}', values: '1x120'}
       - {series: 'walbridge_gc_halted{instance="b"}', values: '0x120'}
-      - {series: 'walbridge_gc_failed_deletes_total{instance="a", zone="zone-a"}', values: '0+1x120'}
-      - {series: 'walbridge_gc_failed_deletes_total{instance="a", zone="zone-b"}', values: '3x120'}
-      - {series: 'walbridge_gc_unreplicated_failing{instance="a"}', values: '1x120'}
+      - {series: 'walbridge_gc_failed_deletes_total{instance="deletes", zone="zone-a"}', values: '0+1x120'}
+      - {series: 'walbridge_gc_failed_deletes_total{instance="b", zone="zone-b"}', values: '3x120'}
+      - {series: 'walbridge_gc_unreplicated_failing{instance="retention"}', values: '1x120'}
       - {series: 'walbridge_gc_unreplicated_failing{instance="b"}', values: '0x120'}
-      - {series: 'walbridge_gc_archive_pending_windows{instance="a"}', values: '1+1x120'}
+      - {series: 'walbridge_gc_archive_pending_windows{instance="archive"}', values: '61+1x120'}
       - {series: 'walbridge_gc_archive_pending_windows{instance="b"}', values: '2x120'}
       - {series: 'kafka_server_ReplicaFetcherManager_Value{instance="a", name="FailedPartitionsCount"}', values: '2x120'}
       - {series: 'kafka_server_ReplicaFetcherManager_Value{instance="a", name="MaxLag"}', values: '9x120'}
@@ -56,16 +56,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, zone: zone-a}
             exp_annotations: {summary: "zone-a is unavailable for writes from a"}
-      - alertname: WalbridgeHighInlineRatio
-        eval_time: 2h
-        exp_alerts:
-          - exp_labels: {severity: warning}
-            exp_annotations: {summary: "200B/s sent inline (cross-AZ) instead of through object storage"}
       - alertname: WalbridgeRelayFailing
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations: {summary: "The relay at a is failing; run walbridge status there"}
+          - exp_labels: {severity: warning, instance: inline}
+            exp_annotations: {summary: "The relay at inline is failing; run walbridge status there"}
       - alertname: WalbridgeNoAgent
         eval_time: 2h
         exp_alerts:
@@ -114,22 +111,13 @@ tests:
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: "a has stopped deleting expired objects"}
-      - alertname: WalbridgeDeletesFailing
-        eval_time: 2h
-        exp_alerts:
-          - exp_labels: {severity: warning, instance: a, zone: zone-a}
-            exp_annotations: {summary: "a cannot delete expired objects in zone-a"}
-      - alertname: WalbridgeRetentionFailing
-        eval_time: 2h
-        exp_alerts:
-          - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: "a cannot expire or compact RF=1 data"}
-      - alertname: WalbridgeArchiveBacklog
-        eval_time: 2h
-        exp_alerts:
-          - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: "a has 121 minutes of data waiting to be archived"}
+            exp_annotations: {summary: "a does not delete or archive old objects; run walbridge status there"}
+          - exp_labels: {severity: warning, instance: deletes}
+            exp_annotations: {summary: "deletes does not delete or archive old objects; run walbridge status there"}
+          - exp_labels: {severity: warning, instance: retention}
+            exp_annotations: {summary: "retention does not delete or archive old objects; run walbridge status there"}
+          - exp_labels: {severity: warning, instance: archive}
+            exp_annotations: {summary: "archive does not delete or archive old objects; run walbridge status there"}
       - alertname: KafkaFailedPartitions
         eval_time: 2h
         exp_alerts:
@@ -141,14 +129,14 @@ tests:
     input_series:
       - {series: 'up{job="walbridge", instance="a"}', values: '1 0 0 0 1x116'}
       - {series: 'walbridge_relay_failing{instance="b"}', values: '0 1 1 1 0x116'}
-      - {series: 'walbridge_relay_record_bytes_total{path="store"}', values: '0+60000x120'}
-      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="store_unavailable"}', values: '0+600x120'}
-      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="below_min_size"}', values: '0+60000x120'}
-      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="catch_up"}', values: '0+60000x120'}
+      - {series: 'walbridge_relay_record_bytes_total{instance="inline", path="store"}', values: '0+60000x120'}
+      - {series: 'walbridge_relay_record_bytes_total{instance="inline", path="inline", reason="store_unavailable"}', values: '0+600x120'}
+      - {series: 'walbridge_relay_record_bytes_total{instance="inline", path="inline", reason="below_min_size"}', values: '0+60000x120'}
+      - {series: 'walbridge_relay_record_bytes_total{instance="inline", path="inline", reason="catch_up"}', values: '0+60000x120'}
     alert_rule_test:
       - {alertname: WalbridgeDown, eval_time: 10m, exp_alerts: []}
       - {alertname: WalbridgeRelayFailing, eval_time: 7m, exp_alerts: []}
-      - {alertname: WalbridgeHighInlineRatio, eval_time: 2h, exp_alerts: []}
+      - {alertname: WalbridgeRelayFailing, eval_time: 2h, exp_alerts: []}
 
   # Only a NAT route that the operator has not allowed causes an alert.
   - interval: 1m
