@@ -18,7 +18,7 @@ class AgentKeysTest {
             walbridge.subnets                     | ::1/8=a   | has host bits set
             walbridge.racks                       | a/1       | is not RACK=ZONE
             walbridge.selector.enable             | on        | true or false
-            walbridge.relay.cooldown.ms           | 1         | server.properties
+            walbridge.relay.cooldown.max.ms       | 1         | server.properties
             walbridge.racks                       | a=${f:k}  | config provider
             walbridge.relay.topics                | a,*-pii   | regular expression
             walbridge.backup.topics               | a(b       | regular expression

@@ -24,17 +24,11 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
     public static final String DEFAULT_TARGET = "unix:///run/walbridge/walbridge.sock";
     public static final String COPY_TIMEOUT_MS = "copy.timeout.ms";
     public static final String FETCH_TIMEOUT_MS = "fetch.timeout.ms";
-    public static final String MAX_MESSAGE_BYTES = "max.message.bytes";
     public static final String TRACE_SAMPLE = "trace.sample";
     public static final String DAEMON_USER = "daemon.user";
     public static final String CLUSTER_ID = "cluster.id";
     public static final String BROKER_ID = "broker.id";
     public static final String BROKER_RACK = "broker.rack";
-
-    /** The preferred size of a chunk of records. It bounds the memory of a copy that reads FileRecords. */
-    private static final int MAX_CHUNK_BYTES = 256 << 10;
-    /** An upper bound of the bytes that a message adds to its chunk. */
-    private static final int CHUNK_OVERHEAD = 1024;
 
     public static final ConfigDef DEFINITION = new ConfigDef()
             .define(TARGET, Type.STRING, DEFAULT_TARGET,
@@ -47,10 +41,6 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
                             + "buckets.")
             .define(FETCH_TIMEOUT_MS, Type.LONG, 30_000L, ConfigDef.Range.between(1, 3_600_000), Importance.MEDIUM,
                     "The timeout of a fetch, until its last byte is read. It also cancels abandoned streams.")
-            .define(MAX_MESSAGE_BYTES, Type.INT, 4 * 1024 * 1024, ConfigDef.Range.between(8192, 1 << 30),
-                    Importance.LOW,
-                    "The maximum gRPC message size, which must not exceed the daemon's limit. The header of an upload "
-                            + "request is one message, with about 200 bytes per partition.")
             .define(TRACE_SAMPLE, Type.DOUBLE, 0.0, ConfigDef.Range.between(0, 1), Importance.LOW,
                     "The fraction of uploads and fetches that are traced. Their errors include the trace id.")
             .define(CLUSTER_ID, Type.STRING, ConfigDef.NO_DEFAULT_VALUE, new ConfigDef.NonEmptyString(),
@@ -96,15 +86,6 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
 
     Duration fetchTimeout() {
         return Duration.ofMillis(getLong(FETCH_TIMEOUT_MS));
-    }
-
-    /** The maximum number of record bytes in one message to the daemon. */
-    int chunkBytes() {
-        return Math.min(MAX_CHUNK_BYTES, maxMessageBytes() - CHUNK_OVERHEAD);
-    }
-
-    int maxMessageBytes() {
-        return getInt(MAX_MESSAGE_BYTES);
     }
 
     double traceSample() {

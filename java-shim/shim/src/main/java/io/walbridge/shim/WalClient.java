@@ -45,6 +45,10 @@ public final class WalClient implements AutoCloseable {
     private static final long MAX_SHORT_COPY_BYTES = 1 << 20;
     /** An upper bound of the bytes that a message adds to its header. */
     private static final int HEADER_OVERHEAD = 8;
+    /** The daemon's limit for a gRPC message. The header of an upload is one message, with about 200 bytes per partition. */
+    private static final int MAX_MESSAGE_BYTES = 4 << 20;
+    /** The record bytes in one message to the daemon. This bounds the memory of a copy that reads FileRecords. */
+    private static final int CHUNK_BYTES = 256 << 10;
 
     /** Names the daemon in error messages. */
     private final String daemon;
@@ -59,7 +63,7 @@ public final class WalClient implements AutoCloseable {
     /** @param threadName the name of the connection's event loop thread */
     public WalClient(GrpcRemoteWalStorageManagerConfig config, String threadName) {
         daemon = "daemon at " + config.target();
-        channel = new DaemonChannel(config, config.maxMessageBytes(), threadName);
+        channel = new DaemonChannel(config, MAX_MESSAGE_BYTES, threadName);
         this.config = config;
     }
 
@@ -94,7 +98,7 @@ public final class WalClient implements AutoCloseable {
         }
         var method = bytes > MAX_SHORT_COPY_BYTES ? COPY : SHORT_COPY;
         try (var call = new BlockingCall<>(channel, method, config.copyTimeout(), trace)) {
-            boolean isComplete = new CopySender(call, config.chunkBytes()).send(header, sections);
+            boolean isComplete = new CopySender(call, CHUNK_BYTES).send(header, sections);
             if (isComplete) {
                 call.halfClose();
             }
@@ -197,9 +201,9 @@ public final class WalClient implements AutoCloseable {
                         + Integer.toUnsignedLong(header.getEntries(i).getLength()));
             }
         }
-        if (header.getSerializedSize() > config.maxMessageBytes() - HEADER_OVERHEAD) {
+        if (header.getSerializedSize() > MAX_MESSAGE_BYTES - HEADER_OVERHEAD) {
             throw new IllegalArgumentException("the header of " + sections.size() + " sections has "
-                    + header.getSerializedSize() + " bytes, more than max.message.bytes = " + config.maxMessageBytes());
+                    + header.getSerializedSize() + " bytes, more than the limit of " + MAX_MESSAGE_BYTES);
         }
     }
 }

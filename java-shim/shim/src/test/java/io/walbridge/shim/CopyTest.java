@@ -178,9 +178,8 @@ class CopyTest extends DaemonTest {
 
     @Test
     void rejectsAnOversizedHeader() throws Exception {
-        configure("max.message.bytes", 8192);
-        Object[] records = Collections.nCopies(100, inMemory(new byte[10])).toArray();
-        assertThrowsWith(IllegalArgumentException.class, "max.message.bytes", () -> copy(records));
+        Object[] records = Collections.nCopies(60_000, inMemory(new byte[10])).toArray();
+        assertThrowsWith(IllegalArgumentException.class, "more than the limit", () -> copy(records));
     }
 
     @Test

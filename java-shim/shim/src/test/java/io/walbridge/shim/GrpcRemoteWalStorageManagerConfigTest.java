@@ -22,8 +22,6 @@ class GrpcRemoteWalStorageManagerConfigTest {
         assertEquals("/run/walbridge/walbridge.sock", config.target().path());
         assertEquals(Duration.ofSeconds(10), config.copyTimeout());
         assertEquals(Duration.ofSeconds(30), config.fetchTimeout());
-        assertEquals(256 * 1024, config.chunkBytes());
-        assertEquals(4 * 1024 * 1024, config.maxMessageBytes());
         assertEquals(0, config.traceSample());
         assertEquals("c", config.clusterId());
         assertEquals(1, config.brokerId());
@@ -49,7 +47,6 @@ class GrpcRemoteWalStorageManagerConfigTest {
         "copy.timeout.ms, 0",
         "copy.timeout.ms, soon",
         "fetch.timeout.ms, -1",
-        "max.message.bytes, 8191",
         "trace.sample, -0.1",
         "trace.sample, 2",
         "trace.sample, NaN",

@@ -25,10 +25,8 @@ public final class BackupConfig extends AbstractConfig {
     public static final String ENABLE = "walbridge.backup.enable";
     public static final String TOPICS = "walbridge.backup.topics";
     public static final String SYNC_TOPICS = "walbridge.backup.sync.topics";
-    static final String MAX_REQUEST_BYTES = "walbridge.backup.max.request.bytes";
     static final String BUFFER_BYTES = "walbridge.backup.buffer.bytes";
     static final String MAX_BACKLOG_BYTES = "walbridge.backup.max.backlog.bytes";
-    static final String LINGER_MS = "walbridge.backup.linger.ms";
     static final String SHUTDOWN_TIMEOUT_MS = "walbridge.backup.shutdown.timeout.ms";
 
     /** The size of one read of a log. Each part of the buffer must have room for one. */
@@ -44,8 +42,6 @@ public final class BackupConfig extends AbstractConfig {
                     "The topics to back up synchronously, in the same syntax: `acks=all` producers and consumers wait until "
                             + "a quorum of buckets has the records. The backup runs while this list is not empty, even if `"
                             + ENABLE + "` is false.")
-            .define(MAX_REQUEST_BYTES, Type.INT, 4 * 1024 * 1024, Range.atLeast(1), Importance.MEDIUM,
-                    "The maximum size of an upload request. A larger section is uploaded on its own.")
             .define(BUFFER_BYTES, Type.LONG, 64L * 1024 * 1024, Range.atLeast(4L * READ_BYTES),
                     Importance.MEDIUM, "The memory for records that were read from the logs but are not yet uploaded. "
                             + "A quarter is reserved for partitions without a backlog. Reading pauses when it is full.")
@@ -53,9 +49,6 @@ public final class BackupConfig extends AbstractConfig {
                     "The maximum upload backlog of all replicated partitions together. Above it, those with the largest "
                             + "backlog skip it, leaving a gap in the backup. A synchronous partition skips only the records "
                             + "that were committed before its upload began.")
-            .define(LINGER_MS, Type.LONG, 10L, Range.between(1, 1_000), Importance.MEDIUM,
-                    "How long to collect appends into one upload request. It counts towards the daemon's "
-                            + "`combine.linger`. An append does not linger if the upload is idle.")
             .define(SHUTDOWN_TIMEOUT_MS, Type.LONG, 3_000L, Range.between(0, 60_000), Importance.LOW,
                     "How long broker shutdown waits for the upload to catch up, before it gives up leadership and "
                             + "again before it closes the logs. It does not wait while upload requests are failing.");
@@ -100,20 +93,12 @@ public final class BackupConfig extends AbstractConfig {
         return selection;
     }
 
-    int maxRequestBytes() {
-        return getInt(MAX_REQUEST_BYTES);
-    }
-
     long bufferBytes() {
         return getLong(BUFFER_BYTES);
     }
 
     long maxBacklogBytes() {
         return getLong(MAX_BACKLOG_BYTES);
-    }
-
-    Duration linger() {
-        return Duration.ofMillis(getLong(LINGER_MS));
     }
 
     Duration shutdownTimeout() {

@@ -20,6 +20,9 @@ import java.util.List;
  * exceed the backlog limit. All methods run on the scanner's thread.
  */
 final class BackupPolicy implements UploadPolicy {
+    /** How long appends are collected into one upload request. It counts towards the daemon's combine.linger. */
+    private static final Duration LINGER = Duration.ofMillis(10);
+
     private static final Duration IDLE_INTERVAL = Duration.ofSeconds(1);
     /** A periodic refresh detects changes that have no event, such as a log directory move or a new cleanup policy. */
     private static final Duration REFRESH_INTERVAL = Duration.ofSeconds(5);
@@ -33,7 +36,6 @@ final class BackupPolicy implements UploadPolicy {
     private final UploadRegistry registry;
     private final DirtyPartitions dirtyPartitions;
     private final long maxBacklogBytes;
-    private final Duration linger;
     private final UploadMetrics metrics;
     private final LogThrottle throttle;
     private long lastRefreshNanos = System.nanoTime();
@@ -45,7 +47,6 @@ final class BackupPolicy implements UploadPolicy {
         this.registry = registry;
         this.dirtyPartitions = dirtyPartitions;
         this.maxBacklogBytes = config.maxBacklogBytes();
-        this.linger = config.linger();
         this.metrics = metrics;
         this.throttle = throttle;
     }
@@ -75,7 +76,7 @@ final class BackupPolicy implements UploadPolicy {
 
     @Override
     public void linger(long scanStartNanos) {
-        dirtyPartitions.linger(linger);
+        dirtyPartitions.linger(LINGER);
     }
 
     @Override

@@ -43,6 +43,8 @@ final class BackupRun {
     private static final int RESUME_THREADS = 4;
     /** Limits a task, so that the reader threads share a large scan. */
     private static final int TASK_PARTITIONS = 128;
+    /** The maximum size of an upload request. A larger section is uploaded on its own. */
+    private static final int REQUEST_BYTES = 4 << 20;
     /** The partitions that are caught up get one of this many parts of walbridge.backup.buffer.bytes. */
     private static final int TAIL_BUFFER_DIVISOR = 4;
     private static final Duration FLUSH_POLL_INTERVAL = Duration.ofMillis(5);
@@ -103,7 +105,7 @@ final class BackupRun {
         long tailBufferBytes = config.bufferBytes() / TAIL_BUFFER_DIVISOR;
         long backlogBufferBytes = config.bufferBytes() - tailBufferBytes;
         return new UploadEngine.Limits(pools.readers(), pools.backupCombiners(), TASK_PARTITIONS, BackupConfig.READ_BYTES,
-                config.maxRequestBytes(), pools.queuedSections(), tailBufferBytes, backlogBufferBytes);
+                REQUEST_BYTES, pools.queuedSections(), tailBufferBytes, backlogBufferBytes);
     }
 
     /** Loads the checkpoints and starts the threads. If this throws, the caller must call {@link #close}. */

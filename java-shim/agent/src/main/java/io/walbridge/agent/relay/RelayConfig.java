@@ -25,8 +25,9 @@ import java.util.stream.Stream;
 public final class RelayConfig {
     public static final String ENABLE = "remote.log.wal.storage.system.enable";
     public static final String PIPELINING = "walbridge.relay.produce.pipelining.enable";
-    static final String COOLDOWN_MS = "walbridge.relay.cooldown.ms";
     static final String COOLDOWN_MAX_MS = "walbridge.relay.cooldown.max.ms";
+
+    private static final Duration INITIAL_COOLDOWN = Duration.ofSeconds(1);
 
     public static final ConfigDef DEFINITION = new ConfigDef()
             .define(ENABLE, Type.BOOLEAN, false, Importance.HIGH,
@@ -39,13 +40,9 @@ public final class RelayConfig {
             .define(PIPELINING, Type.BOOLEAN, true, Importance.MEDIUM,
                     "Whether the broker reads a connection's next request while an `acks=all` request to a relayed "
                             + "topic waits for replication.")
-            .define(COOLDOWN_MS, Type.INT, 1_000, Range.atLeast(1), Importance.LOW,
-                    "How long fetches from a leader stay direct after three recent failed reads, or a lagging "
-                            + "partition. The cooldown doubles with each further failure and resets after one minute "
-                            + "without failures.")
             .define(COOLDOWN_MAX_MS, Type.INT, 60_000, Range.atLeast(1), Importance.LOW,
-                    "The maximum cooldown. It also caps `" + COOLDOWN_MS + "`, and the time for which a leader stops "
-                            + "uploading after timeouts.");
+                    "The maximum time for which a follower fetches directly after failures, and for which a leader stops "
+                            + "uploading after timeouts. A follower's cooldown starts at one second, and doubles with each failure.");
 
     /** The properties whose changes reconfigure the relay: its own, and those that it shares with the backup. */
     static final Set<String> NAMES = Stream.of(DEFINITION.names(), StorageConfig.DEFINITION.names(), PoolConfig.DEFINITION.names())
@@ -66,9 +63,8 @@ public final class RelayConfig {
     }
 
     static Backoff cooldown(Map<String, ?> properties) {
-        int initialMs = (Integer) parse(properties, COOLDOWN_MS);
         int maxMs = (Integer) parse(properties, COOLDOWN_MAX_MS);
-        return new Backoff(Duration.ofMillis(initialMs), Duration.ofMillis(maxMs));
+        return new Backoff(INITIAL_COOLDOWN, Duration.ofMillis(maxMs));
     }
 
     /** @throws ConfigException if a property with one of the relay's prefixes is misspelled */

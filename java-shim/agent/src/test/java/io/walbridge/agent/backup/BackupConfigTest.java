@@ -58,7 +58,6 @@ class BackupConfigTest {
         "remote.wal.log.manager.combiner.thread.pool.size, many",
         "remote.wal.log.manager.combiner.thread.pool.size, 0",
         "remote.wal.log.manager.combiner.queue.size, 0",
-        "walbridge.backup.max.request.bytes, 0",
         "walbridge.backup.buffer.bytes, 1",
         "walbridge.backup.max.backlog.bytes, -1",
         "remote.wal.log.manager.combiner.linger.ms, 5",

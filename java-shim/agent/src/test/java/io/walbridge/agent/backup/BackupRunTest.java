@@ -144,19 +144,18 @@ class BackupRunTest extends UploadTest {
 
     @Test
     void memoryIsBoundedDuringAnOutage() {
-        config.put("walbridge.backup.buffer.bytes", String.valueOf(4 << 20));
-        config.put("walbridge.backup.max.request.bytes", String.valueOf(2 << 20));
+        config.put("walbridge.backup.buffer.bytes", String.valueOf(8 << 20));
         List<FakePartition> partitions = lead(8);
         storage.down = true;
         partitions.forEach(partition -> append(partition, random, 20, 300_000));
         start();
-        await(() -> status.bufferedBytes() > 2 << 20);
+        await(() -> status.bufferedBytes() > 4 << 20);
         await(() -> metrics.failures() > 10);
-        assertTrue(status.bufferedBytes() <= 4 << 20, status.bufferedBytes() + " bytes");
+        assertTrue(status.bufferedBytes() <= 8 << 20, status.bufferedBytes() + " bytes");
         storage.down = false;
         await(() -> status.lagRecords() == 0);
         partitions.forEach(this::assertLogUploaded);
-        assertTrue(storage.largestCopy.get() <= 2 << 20, storage.largestCopy + " bytes");
+        assertTrue(storage.largestCopy.get() <= 4 << 20, storage.largestCopy + " bytes");
         await(() -> status.bufferedBytes() == 0);
     }
 
@@ -190,7 +189,6 @@ class BackupRunTest extends UploadTest {
 
     @Test
     void uploadsAnOversizedBatch() {
-        config.put("walbridge.backup.max.request.bytes", "1000");
         FakePartition partition = lead(1).get(0);
         partition.append(random, 5 << 20);
         start();

@@ -127,17 +127,15 @@ class RoutingTest {
 
     @Test
     void cooldownIsConfigurable() {
-        Backoff backoff =
-                RelayConfig.cooldown(Map.of(RelayConfig.COOLDOWN_MS, "250", RelayConfig.COOLDOWN_MAX_MS, "600"));
+        Backoff backoff = RelayConfig.cooldown(Map.of(RelayConfig.COOLDOWN_MAX_MS, "250"));
         assertEquals("fallback with a 0.25 s cooldown: test",
                 Cooldown.after(null, backoff, Reasons.SLOW, "test", 0).describe());
-        assertEquals(500, backoff.delay(2).toMillis());
-        assertEquals(600, backoff.delay(Integer.MAX_VALUE).toMillis());
+        assertEquals(250, backoff.delay(Integer.MAX_VALUE).toMillis());
     }
 
     @Test
     void invalidPropertiesAreRejectedIndividually() {
-        Map<String, String> properties = Map.of(RelayConfig.COOLDOWN_MS, "0", "remote.log.wal.storage.system.enabled", "true");
+        Map<String, String> properties = Map.of(RelayConfig.COOLDOWN_MAX_MS, "0", "remote.log.wal.storage.system.enabled", "true");
         assertThrows(ConfigException.class, () -> RelayConfig.cooldown(properties));
         assertThrows(ConfigException.class, () -> RelayConfig.checkKeys(properties));
         assertFalse(RelayConfig.isEnabled(properties));
