@@ -149,7 +149,7 @@ func runRig(t *trial, w scale.Workload, pause time.Duration) (run rigRun) {
 			run.peakRSS = max(run.peakRSS, float64(status.VmHWM))
 		}
 	})
-	plan, _ := scale.Scenario{}.Policy().Forecast(costmodel.NewLoad(w.Flows(), w.Fetchers), 1, latency.Express.Medians)
+	plan, _ := scale.Scenario{}.Policy().Forecast(costmodel.NewLoad(w.Flows(), w.Fetchers), latency.Express.Medians)
 	logf("%d brokers: %.2f cores, against %.2f in the cost model", w.Brokers, run.cpu/run.seconds, plan.Cores())
 	return run
 }

@@ -96,7 +96,7 @@ func simulatedRows(t *trial) []Row {
 // uploadPlan returns the decision of the daemon's own policy for a leader with two followers, on S3 Express.
 func uploadPlan(partitions int, rate float64, target time.Duration) costmodel.Plan {
 	flows := scale.Workload{Brokers: 3, Partitions: partitions, Rate: rate}.Flows()
-	plan, _ := scale.Scenario{Target: target}.Policy().Forecast(costmodel.NewLoad(flows, 1), 1, latency.Express.Medians)
+	plan, _ := scale.Scenario{Target: target}.Policy().Forecast(costmodel.NewLoad(flows, 1), latency.Express.Medians)
 	return plan
 }
 

@@ -11,11 +11,6 @@ import (
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// cloudHelp is the part of a command's help that explains --cloud.
-const cloudHelp = `The price list is detected from broker.rack, and Amazon MSK from the brokers' host names. --cloud overrides
-both. It takes a price list, and what is known about the platform: msk, free-replication if replication is
-not billed, or no-agent if the brokers cannot load the agent. An example is --cloud gcp,no-agent.`
-
 // cloudFlag is the flag --cloud. It implements pflag.Value.
 type cloudFlag struct {
 	text string

@@ -63,22 +63,16 @@ func checkConfig(w io.Writer, path string, output outputFormat) error {
 }
 
 func configReferenceCommand() *cobra.Command {
-	var output outputFormat
-	cmd := &cobra.Command{
+	return &cobra.Command{
 		Use:     "reference",
 		Short:   "Print the documentation of all configuration keys",
 		Example: "  walbridge config reference | less",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if output == "json" {
-				return console.PrintJSON(cmd.OutOrStdout(), config.Keys)
-			}
 			_, err := io.WriteString(cmd.OutOrStdout(), config.Reference())
 			return err
 		},
 	}
-	output.addFlag(cmd)
-	return cmd
 }
 
 // loadConfig reads and validates the daemon's configuration. Its errors are usage errors.

@@ -48,10 +48,7 @@ is estimated as in walbridge savings, which also needs Describe on all topics an
 The largest topics and applications get a series of their own, up to --max-series, and the rest is
 labeled "(other)". The metrics have no authentication, and reveal the names of topics and principals.
 
-` + cloudHelp + `
-To override the price, pass a YAML file with an entry such as "cross_az_gb: 0.012".
-
-The exporter logs a line when a broker stops or resumes reporting. --output sets the format of the log.`,
+--cloud and --prices work as in walbridge savings. --output sets the format of the log.`,
 		Example: `  walbridge exporter --bootstrap-server broker-1:9092
   walbridge exporter --bootstrap-server broker-1:9093 --command-config client.properties --listen :9478`,
 		Args: exactArgs(0),

@@ -29,9 +29,8 @@ import (
 const (
 	// minBatchSize is the lowest --batch-size, in bytes. It is about the size of a record batch with one small record.
 	minBatchSize = 100
-	// maxFetchers and maxBurstFactor are the highest values of --replica-fetchers and --burst-factor.
-	maxFetchers    = 128
-	maxBurstFactor = 20
+	// maxFetchers is the highest --replica-fetchers.
+	maxFetchers = 128
 )
 
 type savingsOptions struct {
@@ -56,21 +55,17 @@ func savingsCommand() *cobra.Command {
 		Long: `Measure a cluster's cross-AZ traffic, and show its monthly cost by direction, topic and application. Then
 list the actions that reduce it, each with its saving, its owners, its steps and its undo.
 
-The command only reads, and needs nothing on the brokers, so it also works on Amazon MSK. It estimates
-the traffic from log sizes and consumer groups; --subnets improves that estimate. On brokers that run the
-agent, it measures every client instead. It requires Describe and DescribeConfigs on the cluster and on
-all topics, and Describe on all groups. If permissions are missing or brokers do not respond, the report
-is marked as partial and the exit code is 1.
+The command only reads, and needs nothing on the brokers. It requires Describe and DescribeConfigs on the
+cluster and on all topics, and Describe on all groups. Exit code 1 with a report means that it is partial.
 
 Measure under typical load, because the result is extrapolated to a month. Ctrl-C stops measuring early.
-Save the report with --output json. --from renders that file in any format without measuring again.
-With any format but text, the total and the actions also go to standard error.
 
-` + cloudHelp + `
+The price list is detected from broker.rack, and Amazon MSK from the brokers' host names. --cloud overrides
+both. It takes a price list, and what is known about the platform: msk, free-replication if replication is
+not billed, or no-agent if the brokers cannot load the agent. An example is --cloud gcp,no-agent.
 
 To override list prices, pass a YAML file with entries such as "cross_az_gb: 0.012". The other prices are
-those of the relay's buckets. They apply to zonal buckets, unless you pass --bucket-class regional.
-The relay's estimate also depends on --latencies, --batch-size, --replica-fetchers and --burst-factor.`,
+those of the relay's buckets. They apply to zonal buckets, unless you pass --bucket-class regional.`,
 		Example: `  walbridge savings --bootstrap-server broker-1:9092 --for 1m
   walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output json >bill.json
   walbridge savings --from bill.json --output html >bill.html`,
@@ -94,14 +89,12 @@ The relay's estimate also depends on --latencies, --batch-size, --replica-fetche
 		"mean size of a record batch after compression, in bytes (default: from the agents, or %d)", costmodel.DefaultBatchSize))
 	flags.IntVar(&o.assumed.Fetchers, "replica-fetchers", 0, "the brokers' num.replica.fetchers (default: from the agents, or 1)")
 	flags.StringVar(&o.from, "from", "", "JSON output of an earlier run, to render instead of measuring")
-	flags.Float64Var(&o.assumed.BurstFactor, "burst-factor", 1, "rate during bursts of under a second, relative to the mean rate")
 	flags.StringVar(&o.output, "output", "text", "output format: text, json, csv or html")
 	return cmd
 }
 
 func (o *savingsOptions) validate(cmd *cobra.Command) error {
 	isSet := cmd.Flags().Changed
-	isValidBurstFactor := o.assumed.BurstFactor >= 1 && o.assumed.BurstFactor <= maxBurstFactor // It is false for NaN.
 	switch {
 	case render.Formats[o.output] == nil:
 		return usageErrorf("--output %q: must be text, json, csv or html", o.output)
@@ -115,8 +108,6 @@ func (o *savingsOptions) validate(cmd *cobra.Command) error {
 		return usageErrorf("--batch-size %d: must be %d bytes or more", o.assumed.BatchSize, minBatchSize)
 	case isSet("replica-fetchers") && (o.assumed.Fetchers < 1 || o.assumed.Fetchers > maxFetchers):
 		return usageErrorf("--replica-fetchers %d: must be 1 to %d", o.assumed.Fetchers, maxFetchers)
-	case !isValidBurstFactor:
-		return usageErrorf("--burst-factor %v: must be 1 to %d", o.assumed.BurstFactor, maxBurstFactor)
 	case o.duration < time.Second:
 		return usageErrorf("--for %v: must be 1s or more", o.duration)
 	}

@@ -135,7 +135,6 @@ func TestSavingsUsage(t *testing.T) {
 		"--bootstrap-server b:1 --output xml":            "text, json, csv or html",
 		"--bootstrap-server b:1 --batch-size 0":          "100 bytes or more",
 		"--bootstrap-server b:1 --replica-fetchers 1000": "1 to 128",
-		"--bootstrap-server b:1 --burst-factor NaN":      "1 to 20",
 		"--bootstrap-server b:1 --bucket-class cold":     "zonal or regional",
 		"--bootstrap-server b:1 --cloud aws-mars-1":      `"aws-mars-1": must be one of aws-us-east-1`,
 	} {

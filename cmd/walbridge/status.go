@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/internal/command/status"
-	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/daemonclient"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
@@ -20,7 +19,6 @@ type statusOptions struct {
 	kafka   kafkaFlags
 	output  outputFormat
 	cluster bool
-	watch   bool
 	timeout time.Duration
 }
 
@@ -32,17 +30,13 @@ func statusCommand() *cobra.Command {
 		Long: `Show the verdict, the share of cross-AZ replication that the relay avoids, the net savings, and what
 the replica selector avoids. Features that are not in use are omitted.
 
-Tables list the traffic between brokers, and the topics that stay direct with their cost and the
-command that selects them. They are followed by the daemon's buckets, the backup, and the counters
-since the daemon started.
-
 The figures come from the Fetch responses of the last 10 seconds. They cover the partitions that this
 broker leads. With --cluster, they cover all brokers instead. The command then queries the brokers'
 agents over Kafka's own protocol, so it needs Describe on the cluster, but no local daemon.
 
 Exit code 1 means that the relay is enabled but failing, that the daemon is unreachable or degraded,
 or, with --cluster, that no agent has responded.`,
-		Example: `  walbridge status --watch
+		Example: `  walbridge status
   walbridge status --cluster --bootstrap-server broker-1:9092
   walbridge status --output json`,
 		Args: exactArgs(0),
@@ -53,28 +47,18 @@ or, with --cluster, that no agent has responded.`,
 			if o.timeout <= 0 {
 				return usageErrorf("--timeout must be positive")
 			}
-			return o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return o.run(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
 	addTargetFlag(cmd, &o.daemon, defaultTarget)
 	o.kafka.addFlags(cmd)
 	o.output.addFlag(cmd)
 	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "show the traffic between all brokers")
-	cmd.Flags().BoolVar(&o.watch, "watch", false, "refresh every 2 seconds until interrupted")
-	cmd.Flags().DurationVar(&o.timeout, "timeout", 5*time.Second, "timeout for one report")
+	cmd.Flags().DurationVar(&o.timeout, "timeout", 5*time.Second, "timeout for the whole command")
 	return cmd
 }
 
-func (o *statusOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
-	if !o.watch {
-		return o.report(ctx, stdout)
-	}
-	isUsageError := func(err error) bool { return errors.As(err, new(exitError)) }
-	return console.Watch(ctx, stdout, stderr, o.report, isUsageError)
-}
-
-// report prints the current status. It connects anew, so that --watch notices a restarted daemon at once.
-func (o *statusOptions) report(ctx context.Context, w io.Writer) error {
+func (o *statusOptions) run(ctx context.Context, w io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
 	query := o.queryDaemon

@@ -15,13 +15,15 @@ import (
 	"github.com/walbridge/walbridge/internal/subnets"
 )
 
+// syncInterval is the time between two syncs.
+const syncInterval = 30 * time.Second
+
 type syncZonesOptions struct {
 	kafka      kafkaFlags
 	fixed      subnetsFlag
 	selector   string
 	useZoneIDs bool
 	listen     listenFlag
-	interval   time.Duration
 	output     outputFormat
 }
 
@@ -43,11 +45,8 @@ age. /metrics has the time of the last successful sync. --output sets the format
   walbridge sync-zones --bootstrap-server kafka:9092 --selector pool=applications --subnets 10.0.48.0/24=unknown`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			switch {
-			case o.kafka.bootstrap == "":
+			if o.kafka.bootstrap == "" {
 				return usageErrorf("--bootstrap-server is required")
-			case o.interval < time.Second:
-				return usageErrorf("--interval %v: must be 1s or more", o.interval)
 			}
 			return o.run(cmd.Context(), cmd.ErrOrStderr())
 		},
@@ -58,7 +57,6 @@ age. /metrics has the time of the last successful sync. --output sets the format
 	flags.Var(&o.fixed, "subnets", "entries to add to those of the nodes: SUBNET=ZONE,..., or a file with that list")
 	flags.StringVar(&o.selector, "selector", "", "label selector for the nodes, as for kubectl (default: all nodes)")
 	flags.BoolVar(&o.useZoneIDs, "zone-ids", false, "use AWS's AZ IDs, such as use1-az4, instead of AZ names, such as us-east-1a")
-	flags.DurationVar(&o.interval, "interval", 30*time.Second, "time between two syncs")
 	o.output.addFlag(cmd)
 	return cmd
 }
@@ -93,7 +91,7 @@ func (o *syncZonesOptions) run(ctx context.Context, stderr io.Writer) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return serveHTTP(ctx, listener, mux) })
 	group.Go(func() error {
-		syncer.Run(ctx, o.interval)
+		syncer.Run(ctx, syncInterval)
 		return nil
 	})
 	return group.Wait()

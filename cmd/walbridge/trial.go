@@ -53,13 +53,8 @@ needs no broker and no daemon. It prints its estimated cost, checks the network 
 storage semantics, and then generates load. It does not start if a check finds a problem, such as a
 route through a NAT gateway.
 
-The report has latency percentiles, errors, the share of records that would have crossed AZs, the
-cost per GB, and the lines to expect on the bill. The JSON output is the input of savings --latencies.
-It has no account, bucket, key, host or endpoint name, so it can be published. The messages on
-standard error do contain such names.
-
-The trial writes to a new directory in each bucket, which daemons ignore. It deletes its objects, also
-if it is interrupted. If the process is killed, --delete removes what remains.
+The JSON output is the input of savings --latencies. Unlike the messages on standard error, it has no
+account, bucket or host name. The trial deletes its objects; if it is killed, --delete removes them.
 
 Exit codes: 0 the trial completed, 1 it failed, was interrupted or left objects, 2 invalid usage.`,
 		Example: `  walbridge trial --bucket 's3://walbridge--use1-az4--x-s3?region=us-east-1' --for 1m

@@ -13,11 +13,9 @@ type verifyOptions struct {
 	config configFlags
 	broker int32
 	since  timeFlag
-	until  timeFlag
 	// rate is in bytes per second.
-	rate      config.Bytes
-	indexOnly bool
-	output    outputFormat
+	rate   config.Bytes
+	output outputFormat
 }
 
 func verifyCommand() *cobra.Command {
@@ -26,8 +24,7 @@ func verifyCommand() *cobra.Command {
 		Use:   "verify [BUCKET-URL|OBJECT-URL]",
 		Short: "Verify the integrity of stored data",
 		Long: `Read the objects in all buckets and the archive, verify their checksums and record batches, and compare
-their replicas. No daemon is needed. The relay's encrypted sections are checked without their keys,
-which are never stored.
+their replicas. No daemon is needed.
 
 With a URL, read only that bucket or object, verify its checksums, and list its frames and entries.
 This needs no configuration. The URL is that of a bucket, optionally followed by an object name. JSON
@@ -35,7 +32,7 @@ output then has one line per object. Empty objects were pre-warmed but never wri
 
 Exit codes: 0 verified, 1 some data could not be read, 3 data is corrupt.`,
 		Example: `  walbridge backup verify --since 30m
-  walbridge backup verify --since 2026-12-17T10:00:00Z --until 2026-12-17T11:00:00Z --rate 200MiB --output json
+  walbridge backup verify --since 2026-12-17T10:00:00Z --rate 200MiB --output json
   walbridge backup verify --output json file:///srv/walbridge/zone-a | jq .frames[].entries[].topic`,
 		Args: usageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -54,9 +51,7 @@ Exit codes: 0 verified, 1 some data could not be read, 3 data is corrupt.`,
 	flags := cmd.Flags()
 	flags.Int32Var(&o.broker, "broker", unknownBroker, "verify only this broker's objects (default: all brokers)")
 	flags.Var(&o.since, "since", "verify only data written since this time or duration, such as 30m")
-	flags.Var(&o.until, "until", "verify only data written until this time or duration")
 	flags.Var(&o.rate, "rate", "read limit per second across all buckets; 0B disables it")
-	flags.BoolVar(&o.indexOnly, "index-only", false, "with a URL: read only headers and indexes; do not verify records")
 	hideDefaults(cmd, "broker")
 	o.config.addFlags(cmd)
 	o.output.addFlag(cmd)
@@ -64,12 +59,6 @@ Exit codes: 0 verified, 1 some data could not be read, 3 data is corrupt.`,
 }
 
 func (o *verifyOptions) verify(cmd *cobra.Command) error {
-	if o.indexOnly {
-		return usageErrorf("--index-only requires the URL of a bucket or an object")
-	}
-	if !o.since.IsZero() && !o.until.IsZero() && o.until.Before(o.since.Time) {
-		return usageErrorf("--until %v is before --since %v", &o.until, &o.since)
-	}
 	c, err := o.config.load(cmd.Context())
 	if err != nil {
 		return err
@@ -77,7 +66,6 @@ func (o *verifyOptions) verify(cmd *cobra.Command) error {
 	verification := audit.Verification{
 		Broker:         o.broker,
 		Since:          o.since.Time,
-		Until:          o.until.Time,
 		BytesPerSecond: int64(o.rate),
 		JSON:           o.output == "json",
 	}
@@ -85,15 +73,15 @@ func (o *verifyOptions) verify(cmd *cobra.Command) error {
 }
 
 func (o *verifyOptions) inspect(cmd *cobra.Command, url string) error {
-	for _, name := range []string{"broker", "since", "until", "rate", "config", "cluster-id", "meta-properties"} {
+	for _, name := range []string{"broker", "since", "rate", "config", "cluster-id", "meta-properties"} {
 		if cmd.Flags().Changed(name) {
-			return usageErrorf("--%s cannot be used with a URL; only --index-only and --output can", name)
+			return usageErrorf("--%s cannot be used with a URL; only --output can", name)
 		}
 	}
 	location, err := audit.ParseLocation(url)
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
-	inspection := audit.Inspection{Location: location, IndexOnly: o.indexOnly, JSON: o.output == "json"}
+	inspection := audit.Inspection{Location: location, JSON: o.output == "json"}
 	return inspection.Run(cmd.Context(), cmd.OutOrStdout())
 }

@@ -74,12 +74,10 @@ func TestVerify(t *testing.T) {
 func TestVerifyUsage(t *testing.T) {
 	config, _, _ := zonesWithObject(t)
 	for args, want := range map[string]string{
-		"--since yesterday":     "must be a time, such as",
-		"--since 1h --until 2h": "is before --since",
-		"--rate 10":             "is not a size",
-		"--index-only":          "requires the URL",
-		"file:///srv/a":         "--config cannot be used with a URL",
-		"--output xml":          "text or json",
+		"--since yesterday": "must be a time, such as",
+		"--rate 10":         "is not a size",
+		"file:///srv/a":     "--config cannot be used with a URL",
+		"--output xml":      "text or json",
 	} {
 		expect(t, exitUsage, want, append([]string{"backup", "verify", "--config", config}, strings.Fields(args)...)...)
 	}
@@ -113,5 +111,4 @@ func TestVerifyCorruptURL(t *testing.T) {
 	dir, name := zoneWithObject(t)
 	flipLastBit(t, filepath.Join(dir, name))
 	require.Contains(t, expect(t, exitCorrupt, name, "backup", "verify", "file://"+dir), "offset")
-	expect(t, exitOK, "0 corrupt", "backup", "verify", "--index-only", "file://"+dir)
 }

@@ -136,9 +136,8 @@ func TestZonesFromEC2(t *testing.T) {
 func TestSyncZonesRejectsBadInput(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
 	for args, want := range map[string]string{
-		"":                                      "--bootstrap-server is required",
-		"--bootstrap-server b:1":                "run this command in a pod",
-		"--bootstrap-server b:1 --interval 1ms": "1s or more",
+		"":                       "--bootstrap-server is required",
+		"--bootstrap-server b:1": "run this command in a pod",
 		"--bootstrap-server b:1 --subnets 10.0.0.0/8": "is not SUBNET=ZONE",
 	} {
 		expect(t, exitUsage, want, strings.Fields("sync-zones "+args)...)

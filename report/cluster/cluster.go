@@ -147,8 +147,6 @@ func (c Cluster) UnknownBrokers(ids []int32) []int32 {
 const (
 	// defaultFetchers is Kafka's default for num.replica.fetchers.
 	defaultFetchers = 1
-	// steadyLoad is the burst factor of a load without bursts.
-	steadyLoad = 1
 )
 
 // Assumptions are the inputs of the relay's estimate that do not come from the samples of the logs. They come from flags
@@ -158,15 +156,12 @@ type Assumptions struct {
 	BatchSize int `json:"batch_size"`
 	// Fetchers is the brokers' num.replica.fetchers.
 	Fetchers int `json:"replica_fetchers"`
-	// BurstFactor is the rate during short bursts, divided by the mean rate.
-	BurstFactor float64 `json:"burst_factor"`
 }
 
 // WithDefaults returns the assumptions with each zero replaced by its default.
 func (a Assumptions) WithDefaults() Assumptions {
 	return Assumptions{
-		BatchSize:   cmp.Or(a.BatchSize, costmodel.DefaultBatchSize),
-		Fetchers:    cmp.Or(a.Fetchers, defaultFetchers),
-		BurstFactor: cmp.Or(a.BurstFactor, steadyLoad),
+		BatchSize: cmp.Or(a.BatchSize, costmodel.DefaultBatchSize),
+		Fetchers:  cmp.Or(a.Fetchers, defaultFetchers),
 	}
 }

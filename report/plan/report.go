@@ -159,8 +159,8 @@ func (r *Report) describeAssumptions(env *environment) []string {
 		if option.IsRecommended {
 			assumed := env.cluster.Assumptions
 			assumptions = append(assumptions,
-				fmt.Sprintf("The relay's estimate uses %s bucket latencies, and --batch-size %d --replica-fetchers %d --burst-factor %g. "+
-					"On AWS, it assumes a gateway VPC endpoint.", option.BucketLatency, assumed.BatchSize, assumed.Fetchers, assumed.BurstFactor),
+				fmt.Sprintf("The relay's estimate uses %s bucket latencies, and --batch-size %d --replica-fetchers %d. "+
+					"It assumes a steady load and, on AWS, a gateway VPC endpoint.", option.BucketLatency, assumed.BatchSize, assumed.Fetchers),
 				describeBucketPrices(option.Class, r.Prices[option.Class]))
 		}
 	}

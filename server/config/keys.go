@@ -10,19 +10,19 @@ import (
 // Key describes a configuration key.
 type Key struct {
 	// Path is the key's full path, such as combine.linger. [] stands for any item of a list, as in zones[].url.
-	Path string `json:"key"`
+	Path string
 	// Default is the default value as YAML; empty if there is none.
-	Default string `json:"default,omitempty"`
+	Default string
 	// Valid describes the valid values. Error messages print it after "must be".
-	Valid string `json:"valid_values"`
+	Valid string
 	// Doc explains the key.
-	Doc string `json:"description"`
+	Doc string
 	// Reload reports whether SIGHUP applies a change.
-	Reload bool `json:"reloadable"`
+	Reload bool
 	// Env is the environment variable that overrides the value, if any.
-	Env string `json:"env,omitempty"`
+	Env string
 	// Secret reports whether the value must not be shown.
-	Secret bool `json:"secret"`
+	Secret bool
 }
 
 // bucketURL describes the valid values of the keys that hold a bucket's URL.

@@ -24,8 +24,8 @@ const (
 	Falling Shape = "falling"
 )
 
-// BurstFactor is the rate of a Bursty load during its bursts, relative to its mean.
-const BurstFactor = 5
+// burstFactor is the rate of a Bursty load during its bursts, relative to its mean.
+const burstFactor = 5
 
 // The leader is in the first of three zones. Broker ids are assigned to the zones in turn.
 const (
@@ -119,11 +119,11 @@ func (w Workload) arrivals() (all []arrival) {
 	for p := 1; p < len(cumulative); p++ {
 		cumulative[p] += cumulative[p-1]
 	}
-	const burst = time.Second / BurstFactor
+	const burst = time.Second / burstFactor
 	for at := time.Duration(0); ; {
 		rate := w.Rate
 		if w.Shape == Bursty {
-			rate *= BurstFactor
+			rate *= burstFactor
 		} else if w.Shape == Falling && at > w.Duration/3 {
 			rate /= 10
 		}

@@ -63,8 +63,6 @@ type entryReport struct {
 // Inspection lists the frames of one object, or of all objects in one bucket. It needs no configuration.
 type Inspection struct {
 	Location Location
-	// IndexOnly skips the records, whose checksums are then not verified.
-	IndexOnly bool
 	// JSON selects one line of JSON for each object, instead of text.
 	JSON bool
 }
@@ -81,10 +79,7 @@ func (i Inspection) Run(ctx context.Context, w io.Writer) error {
 	zone := backends.Zone{Name: backends.RedactURL(location.bucketURL), Bucket: bucket}
 	go daemonconfig.WatchBucket(ctx, zone) // It prints a warning if the bucket does not respond.
 
-	run := lister{zone: zone, depth: frame.Whole, isJSON: i.JSON, w: w}
-	if i.IndexOnly {
-		run.depth = frame.IndexOnly
-	}
+	run := lister{zone: zone, isJSON: i.JSON, w: w}
 	if location.name != "" {
 		err = run.reportObject(ctx, location.name)
 	} else {
@@ -99,7 +94,6 @@ func (i Inspection) Run(ctx context.Context, w io.Writer) error {
 // lister has the state of a running [Inspection].
 type lister struct {
 	zone   backends.Zone
-	depth  frame.Depth
 	isJSON bool
 	w      io.Writer
 	// objects counts the reported objects, of which corrupt are corrupt.
@@ -108,7 +102,7 @@ type lister struct {
 }
 
 func (n *lister) reportObject(ctx context.Context, name string) error {
-	report, err := inspectObject(ctx, n.zone.Bucket, name, n.depth)
+	report, err := inspectObject(ctx, n.zone.Bucket, name)
 	if err != nil {
 		return err
 	}
@@ -196,10 +190,10 @@ func splitObject(target string) (Location, error) {
 }
 
 // inspectObject reads an object's frames. Corruption is a state in the report, and not an error.
-func inspectObject(ctx context.Context, b backends.Bucket, name string, depth frame.Depth) (objectReport, error) {
+func inspectObject(ctx context.Context, b backends.Bucket, name string) (objectReport, error) {
 	r := objectReport{Object: name, State: "empty", Frames: []frameReport{}}
 	readAt := func(p []byte, off int64, _ func([]byte) error) error { return b.ReadAt(ctx, name, p, off) }
-	for f, err := range frame.Scan(name, readAt, depth) {
+	for f, err := range frame.Scan(name, readAt, frame.Whole) {
 		if corrupt, isCorrupt := errors.AsType[*frame.CorruptError](err); isCorrupt {
 			r.State = "corrupt"
 			r.Error = corrupt.Error()

@@ -22,8 +22,8 @@ var ErrCorrupt = errors.New("stored data is corrupt")
 type Verification struct {
 	// Broker is negative for all brokers.
 	Broker int32
-	// Since and Until limit the time at which the data was written. Each may be zero.
-	Since, Until time.Time
+	// Since excludes the data that was written before it. It may be zero.
+	Since time.Time
 	// BytesPerSecond limits the reads of all buckets together. Zero means no limit.
 	BytesPerSecond int64
 	// JSON selects a [Result] instead of text.
@@ -51,7 +51,6 @@ func (v Verification) Run(ctx context.Context, c *config.Config, stdout, stderr 
 		Cluster:        c.ClusterID,
 		Zones:          buckets[:len(c.Zones)],
 		Quorum:         c.Quorum,
-		To:             v.Until,
 		BytesPerSecond: v.BytesPerSecond,
 	}
 	if v.Broker >= 0 {

@@ -170,7 +170,7 @@ func (s Setup) Selected(c cluster.Cluster) Estimate {
 	plansByZone := map[string][]costmodel.Plan{}
 	var writtenBytesPerSecond, writesPerSecond float64
 	for _, leader := range groupByLeader(c, isSelected) {
-		plan, addedLatency := s.forecast(c, leader)
+		plan, addedLatency := s.forecast(leader)
 		plansByZone[leader.zone] = append(plansByZone[leader.zone], plan)
 		e.AddedMS = max(e.AddedMS, addedLatency.Seconds()*1000)
 
@@ -206,8 +206,8 @@ func (s Setup) Selected(c cluster.Cluster) Estimate {
 
 // forecast returns one leader's uploads, and the median latency that they add. Both are zero if the leader would send its
 // records inline, because the buckets would save nothing.
-func (s Setup) forecast(c cluster.Cluster, leader leaderLoad) (costmodel.Plan, time.Duration) {
-	return s.policy.Forecast(leader.load, c.Assumptions.WithDefaults().BurstFactor, s.medianLatencies)
+func (s Setup) forecast(leader leaderLoad) (costmodel.Plan, time.Duration) {
+	return s.policy.Forecast(leader.load, s.medianLatencies)
 }
 
 // Recommended estimates the relay for the topics that are selected or worth selecting. A topic is worth selecting if it is

@@ -197,6 +197,9 @@ func checkCost(t *testing.T, sc scale.Scenario, s *scale.Simulation) {
 		assert.GreaterOrEqual(t, s.Between(from, to).Saved(), 0.0, "dollars saved in seconds %d to %d", from, to)
 	}
 	assert.Less(t, s.Latency(0, s.Duration, 1), maxLag)
+	if sc.Shape == scale.Bursty {
+		return // The estimate is for a steady load.
+	}
 
 	option := estimate(sc)
 	if option.FetcherFactor > 1 || option.BufferSize > costmodel.DefaultBufferSize {
@@ -225,9 +228,6 @@ func estimate(sc scale.Scenario) relaycost.Estimate {
 	c := cluster.Cluster{
 		Brokers: map[int32]cluster.Broker{}, Routing: map[string]cluster.Routing{},
 		Assumptions: cluster.Assumptions{BatchSize: leader.BatchSize, Fetchers: leader.Fetchers},
-	}
-	if sc.Shape == scale.Bursty {
-		c.Assumptions.BurstFactor = scale.BurstFactor
 	}
 	for i := range int32(sc.Brokers) {
 		c.Brokers[scale.LeaderID+i] = cluster.Broker{Zone: scale.Rack(scale.LeaderID + i)}

@@ -22,9 +22,9 @@ type Options struct {
 	Cluster string
 	// Broker selects one broker's objects; nil selects all.
 	Broker *int32
-	// From and To select windows, inclusively. A zero Time is unbounded.
-	From, To time.Time
-	Zones    []backends.Zone
+	// From excludes the windows that end before it. It may be zero.
+	From  time.Time
+	Zones []backends.Zone
 	// Quorum is the number of replicas expected of an acknowledged frame. Relayed frames have only one replica.
 	Quorum int
 	// BytesPerSecond limits the total read rate; 0 is unlimited.

@@ -159,7 +159,7 @@ func TestRunFilters(t *testing.T) {
 	for want, opts := range map[int]verify.Options{
 		4: {},
 		3: {Broker: &one},
-		2: {From: now.Add(90 * time.Second), To: now.Add(time.Minute)},
+		2: {From: now.Add(90 * time.Second), Broker: &one},
 		1: {From: now.Add(2 * time.Minute)},
 	} {
 		report, err := fx.run(opts)

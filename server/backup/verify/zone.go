@@ -69,13 +69,9 @@ func (v *Verifier) listWindows(ctx context.Context) []string {
 	})
 }
 
-// isSelected reports whether the window that starts at the given time overlaps the period from Options.From to
-// Options.To.
+// isSelected reports whether the window that starts at the given time ends after Options.From.
 func (v *Verifier) isSelected(windowStart time.Time) bool {
-	if windowStart.Before(v.opts.From.Truncate(time.Minute)) {
-		return false
-	}
-	return v.opts.To.IsZero() || !windowStart.After(v.opts.To)
+	return !windowStart.Before(v.opts.From.Truncate(time.Minute))
 }
 
 // absent is the size of a replica that does not exist.

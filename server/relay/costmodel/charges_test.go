@@ -50,7 +50,7 @@ func TestChargesOfOtherServices(t *testing.T) {
 	} {
 		table += "| " + row.label + " |"
 		for _, brokers := range []int{3, 12, 90} {
-			plan, _ := row.policy.Forecast(loadOf(rate, 2, brokers/3), 1, row.profile.Medians)
+			plan, _ := row.policy.Forecast(loadOf(rate, 2, brokers/3), row.profile.Medians)
 			brokerSeconds := float64(brokers) * cost.Month.Seconds()
 			requests := (plan.Second.Writes + plan.Second.Reads) * brokerSeconds
 			gigabytes := rate * brokerSeconds / (1 << 30)

@@ -56,33 +56,23 @@ func (p Policy) savesEnoughAt(rate float64, load Load) bool {
 // Medians returns a bucket's median latencies for requests of a size in bytes.
 type Medians func(bytes int) (write, read time.Duration)
 
-// Forecast predicts what a daemon would do with a load, on a bucket with the given latencies. It returns the daemon's plan,
+// Forecast predicts what a daemon would do with a steady load, on a bucket with the given latencies. It returns the daemon's plan,
 // and the median latency that the relay would add. Both are zero if the daemon would send the records inline.
-//
-// burstFactor is 1 for a steady load. A factor of 4 means that the load arrives in short bursts of four times its mean
-// rate, during a quarter of the time.
-func (p Policy) Forecast(load Load, burstFactor float64, medians Medians) (Plan, time.Duration) {
+func (p Policy) Forecast(load Load, medians Medians) (Plan, time.Duration) {
 	// The plan depends on the latency, which depends on the size of the requests, which depends on the plan. To start, assume
 	// a full object. At a low rate, assume what arrives in the longest interval instead.
 	assumedSize := min(float64(p.ObjectSize(load.Followers)), load.Rate*p.Target.Seconds())
-	meanRatePlan := p.Plan(p.latencyOf(medians, assumedSize, assumedSize), load)
-
-	// The daemon plans for the mean rate, but it applies that plan to the bursts.
-	burst := load
-	burst.Rate *= burstFactor
-	plan := p.predict(burst, meanRatePlan.Interval, float64(meanRatePlan.ObjectSize), meanRatePlan.layout())
+	plan := p.Plan(p.latencyOf(medians, assumedSize, assumedSize), load)
 	if p.Saved(plan.Second) <= 0 {
 		return Plan{}, 0
 	}
 
-	// storingShare is the share of the time in which the daemon has records and stores them.
-	storingShare := 1 / burstFactor
 	if !p.IsWorthStoring(plan.Second) {
 		// The mean upload is just too small to be stored. Sizes vary, so assume that the larger half is stored.
-		storingShare /= 2
+		const storedShare = 0.5
+		plan.Second = plan.Second.scaledBy(storedShare)
+		plan.Fetches *= storedShare
 	}
-	plan.Second = plan.Second.scaledBy(storingShare)
-	plan.Fetches *= storingShare
 
 	// Reads includes the hedged requests, so the number of different ranges is Reads / Attempts.
 	bytesPerRead := plan.Second.Fetched * plan.Second.Attempts / plan.Second.Reads

@@ -64,7 +64,7 @@ type Plan struct {
 	// Fetches is the expected number of Fetch responses with pointers per second, summed over all followers.
 	Fetches float64
 
-	// The remaining fields are for [Policy.Sizing]. In a forecast, their rates are those during a burst.
+	// The remaining fields are for [Policy.Sizing].
 
 	// fetcherRate is the bytes per second that one replica fetcher reads.
 	fetcherRate float64
@@ -74,13 +74,6 @@ type Plan struct {
 	fetchersPerBroker float64
 	// partitions is the number of partitions with traffic.
 	partitions float64
-}
-
-func (p Plan) layout() layout {
-	if p.PerReader {
-		return copyPerReader
-	}
-	return sharedCopy
 }
 
 // Plan returns the plan for a load, given the bucket's current latency. It starts with the interval that the latency

@@ -72,7 +72,7 @@ public final class WalClient implements AutoCloseable {
      * unless the response has an inline reason. After an exception they must be treated as not stored.
      * A retry gets a new extent.
      *
-     * @throws IllegalArgumentException if the header does not match the sections or exceeds max.message.bytes
+     * @throws IllegalArgumentException if the header does not match the sections or exceeds 4 MiB
      */
     public CopyLogSegmentDataResponse copy(CopyHeader header, List<? extends Section> sections)
             throws RemoteStorageException {
