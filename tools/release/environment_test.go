@@ -22,11 +22,17 @@ func TestIsolateHidesTheCallersVariables(t *testing.T) {
 	require.Contains(t, output, "WALBRIDGE_SEED=7\n")
 }
 
-// Maven would use this JDK, although the one on the PATH is recent enough.
-func TestNeedRejectsAnOldJavaHome(t *testing.T) {
-	jdk := checkout{t.TempDir()}
-	jdk.write(t, "bin/javac", "#!/bin/sh\necho javac 11.0.2\n")
-	output, err := checkout{root}.shell("JAVA_HOME=" + jdk.dir + " tools/need java javac")
-	require.Error(t, err, output)
-	require.Contains(t, output, jdk.dir+"/bin/javac is not from JDK 17 or later")
+func TestNeedRejectsOldTools(t *testing.T) {
+	for _, c := range []struct{ tool, version, environment, want string }{
+		{"go", "go1.19.8", "PATH=$old/bin:$PATH", "too old: go1.19.8"},
+		{"mvn", "Apache Maven 3.6.3", "PATH=$old/bin:$PATH", "is not Maven 3.8 or later"},
+		{"java", "openjdk 11.0.2", "PATH=$old/bin:$PATH", "java is not from JDK 17 or later"},
+		{"javac", "javac 11.0.2", "JAVA_HOME=$old", "/bin/javac is not from JDK 17 or later"},
+	} {
+		old := checkout{t.TempDir()}
+		old.write(t, "bin/"+c.tool, "#!/bin/sh\necho "+c.version+"\n")
+		output, err := checkout{root}.shell("old=" + old.dir + "; " + c.environment + " tools/need go java javac mvn")
+		require.Error(t, err, output)
+		require.Contains(t, output, c.want)
+	}
 }
