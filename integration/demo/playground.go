@@ -106,6 +106,7 @@ func (c *cluster) writeEnvironment(dir string) (string, error) {
 
 	path := strings.Join([]string{bin, filepath.Join(root, "bin"), filepath.Join(root, ".cache", "bin")}, ":")
 	lines := []string{
+		`unset $(env | grep -o '^WALBRIDGE_[A-Z0-9_]*') KAFKA_OPTS`, // They would override the daemons' files.
 		"export PATH=" + shell.Quote(path) + `:"$PATH"`,
 		"export BOOTSTRAP_SERVER=" + c.bed.Cluster.Addresses()[0],
 		"export DAEMON=" + shell.Quote(c.bed.Zones[0].Daemon.Target()),

@@ -27,7 +27,7 @@ func (ck *checker) checkDaemonIdentity(s *walbridgev1.GetStatusResponse) {
 	hasOtherCluster := c.ClusterID != "" && c.ClusterID != s.GetClusterId()
 	hasOtherBroker := c.BrokerID >= 0 && c.BrokerID != s.GetBrokerId()
 	if hasOtherCluster || hasOtherBroker {
-		ck.fail("daemon", "restart the daemon to apply the configuration",
+		ck.fail("daemon", "restart the daemon if its file has changed; WALBRIDGE_BROKER_ID and WALBRIDGE_CLUSTER_ID override that file",
 			"serving broker %d of cluster %s, which differs from the configuration", s.GetBrokerId(), s.GetClusterId())
 		return
 	}

@@ -217,7 +217,7 @@ func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
 
 // addBucketRequests adds the relay's writes to each bucket, and its reads from each bucket.
 func (v *statusView) addBucketRequests(r *walbridgev1.RelayStatus) {
-	writes := v.addTable("WRITTEN TO ZONE\tWRITES\tSIZE\tAVG SIZE", 0)
+	writes := v.addTable("SENT TO ZONE\tWRITE ATTEMPTS\tSIZE\tAVG SIZE", 0)
 	reads := v.addTable("READ FROM ZONE\tREADS\tSIZE", 0)
 	for _, z := range r.GetZones() {
 		if z.GetFrames() > 0 {

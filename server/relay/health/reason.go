@@ -68,7 +68,7 @@ var reasons = map[Reason]explanation{
 	},
 	BelowMinSize: {
 		summary: "sent inline: at this volume, bucket requests and pointers would cost more than sending the records",
-		remedy:  "none, unless the leader relays nearly the minimum rate in docs/guides/sizing.md; a higher relay.latency_target lowers that rate",
+		remedy:  "relay more topics, or raise relay.latency_target; docs/guides/sizing.md has the minimum rate",
 	},
 	NoDaemon: {
 		isFault: true,
