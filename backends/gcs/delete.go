@@ -30,7 +30,7 @@ func (b *Bucket) deleteOne(ctx context.Context, name string) error {
 	defer b.handles.remove(name)
 	object := b.reads.Object(b.fullName(name))
 	err := object.Delete(ctx)
-	if status.Code(err) == codes.FailedPrecondition && b.isZonal && !b.opts.KeepUnfinalized {
+	if status.Code(err) == codes.FailedPrecondition && b.isZonal {
 		// The service may refuse to delete an object that is not finalized. Delete again even if finalizing fails, because
 		// another client may have finalized or deleted the object.
 		finalizeErr := b.finalize(ctx, object)

@@ -73,9 +73,6 @@ type Options struct {
 	Prefix string
 	// Mode is the expected kind of the bucket; Open fails if the bucket is of the other kind. Default: any.
 	Mode Mode
-	// KeepUnfinalized makes Delete fail if the service refuses to delete an object that is not finalized. By default
-	// Delete finalizes such an object first, which takes two more calls.
-	KeepUnfinalized bool
 
 	// MaxWriters is the maximum number of open Writers: at the limit, Create waits for a Close. It also determines the
 	// number of connections for writers. Default 512.

@@ -60,19 +60,18 @@ func TestOpenDenied(t *testing.T) {
 
 func TestParseURL(t *testing.T) {
 	for url, want := range map[string]gcs.Options{
-		"gs://b":                                {Bucket: "b"},
-		"gs://b/":                               {Bucket: "b"},
-		"gs://b.example-1/wal/prod/":            {Bucket: "b.example-1", Prefix: "wal/prod"},
-		"gs://b/p?mode=zonal":                   {Bucket: "b", Prefix: "p", Mode: gcs.Zonal},
-		"gs://b?mode=regional&unfinalized=keep": {Bucket: "b", Mode: gcs.Regional, KeepUnfinalized: true},
-		"gs:///p":                               {},
-		"s3://b/p":                              {},
-		"gs://user@b/p":                         {},
-		"gs://b:80/p":                           {},
-		"gs://b/../p":                           {},
-		"gs://b/p?mode=fast":                    {},
-		"gs://b/p?unfinalized=finalize":         {},
-		"gs://b/p?region=us":                    {},
+		"gs://b":                     {Bucket: "b"},
+		"gs://b/":                    {Bucket: "b"},
+		"gs://b.example-1/wal/prod/": {Bucket: "b.example-1", Prefix: "wal/prod"},
+		"gs://b/p?mode=zonal":        {Bucket: "b", Prefix: "p", Mode: gcs.Zonal},
+		"gs://b?mode=regional":       {Bucket: "b", Mode: gcs.Regional},
+		"gs:///p":                    {},
+		"s3://b/p":                   {},
+		"gs://user@b/p":              {},
+		"gs://b:80/p":                {},
+		"gs://b/../p":                {},
+		"gs://b/p?mode=fast":         {},
+		"gs://b/p?region=us":         {},
 		"gs://b/" + strings.Repeat("p", 1000) + "": {},
 	} {
 		got, err := gcs.ParseURL(url)
@@ -81,29 +80,21 @@ func TestParseURL(t *testing.T) {
 	}
 }
 
-// Finalized, unfinalized and empty objects can be deleted, even if the service refuses to delete unfinalized ones,
-// unless KeepUnfinalized is set.
+// Finalized, unfinalized and empty objects can be deleted, even if the service refuses to delete unfinalized ones.
 func TestDeleteUnfinalized(t *testing.T) {
 	for _, refuses := range []bool{false, true} {
-		for _, keep := range []bool{false, true} {
-			s := start(t, gcstest.Options{KeepUnfinalized: refuses})
-			b := open(t, s, gcs.Options{Bucket: "zonal", KeepUnfinalized: keep})
-			backendtest.MustClose(t, backendtest.MustCreate(t, b, "empty"))
-			full := backendtest.MustCreate(t, b, "full")
-			backendtest.MustAppend(t, full, "x") // It stays open.
-			deleted, err := b.Delete(deadline(t), []string{"empty", "full", "missing"})
-			if refuses && keep {
-				require.Error(t, err)
-				require.LessOrEqual(t, len(deleted), 1)
-			} else {
-				require.NoError(t, err)
-				require.Len(t, deleted, 3)
-			}
-			if refuses && !keep {
-				require.Equal(t, 2, s.Count(gcstest.Finalize))
-			}
-			_ = full.Close(deadline(t)) // This may fail because the object is gone.
+		s := start(t, gcstest.Options{KeepUnfinalized: refuses})
+		b := open(t, s, gcs.Options{Bucket: "zonal"})
+		backendtest.MustClose(t, backendtest.MustCreate(t, b, "empty"))
+		full := backendtest.MustCreate(t, b, "full")
+		backendtest.MustAppend(t, full, "x") // It stays open.
+		deleted, err := b.Delete(deadline(t), []string{"empty", "full", "missing"})
+		require.NoError(t, err)
+		require.Len(t, deleted, 3)
+		if refuses {
+			require.Equal(t, 2, s.Count(gcstest.Finalize))
 		}
+		_ = full.Close(deadline(t)) // This may fail because the object is gone.
 	}
 }
 

@@ -11,10 +11,9 @@ import (
 
 // ParseURL parses a zone's URL:
 //
-//	gs://bucket/prefix?mode=zonal&unfinalized=keep
+//	gs://bucket/prefix?mode=zonal
 //
-// The prefix and the parameters are optional. mode sets [Options.Mode], and unfinalized=keep sets
-// [Options.KeepUnfinalized].
+// The prefix and the parameter are optional. mode sets [Options.Mode].
 func ParseURL(zoneURL string) (Options, error) {
 	o, err := parse(zoneURL)
 	if err != nil {
@@ -39,14 +38,10 @@ func parse(zoneURL string) (Options, error) {
 	}
 	for key, values := range query {
 		value := values[len(values)-1]
-		switch {
-		case key == "mode":
-			o.Mode = Mode(value)
-		case key == "unfinalized" && value == "keep":
-			o.KeepUnfinalized = true
-		default:
-			return Options{}, fmt.Errorf("parameter %s=%s: must be mode=zonal, mode=regional or unfinalized=keep", key, value)
+		if key != "mode" {
+			return Options{}, fmt.Errorf("parameter %s=%s: must be mode=zonal or mode=regional", key, value)
 		}
+		o.Mode = Mode(value)
 	}
 	_, err = o.withDefaults() // Only validate: the caller may still change the options.
 	return o, err
