@@ -197,4 +197,23 @@ func (c *configCluster) testInvalidValues(t *testing.T) {
 	for _, change := range []kadm.AlterConfig{kafka.Setting("log.retention.ms", "5000000"), kafka.Setting(relayEnable, "")} {
 		require.NoError(t, kafka.Configure(t.Context(), c.admin, []kadm.AlterConfig{change}), "a stored value blocks no change")
 	}
+	c.testStoredInvalidValue(t)
+}
+
+// testStoredInvalidValue requires the agent to ignore an invalid value that a stock controller has accepted, and Kafka to
+// apply the rest of the same request.
+func (c *configCluster) testStoredInvalidValue(t *testing.T) {
+	const key = "walbridge.backup.topics"
+	const ignored = "keeping the previous one: Invalid value *-pii for configuration " + key
+	out, err := kafkaConfigs(t, kafka.Newest, "--bootstrap-controller", c.controller.ControllerAddress(),
+		"--alter", "--add-config", key+"=*-pii,num.replica.fetchers=2")
+	require.NoError(t, err, out)
+	var log string
+	fixture.Eventually(t, "the broker applies only the valid value", func(context.Context) error {
+		log = fixture.ReadFile(t, c.broker.LogFile())
+		isApplied := strings.Contains(log, "Resizing fetcher thread pool size from 1 to 2")
+		return fixture.ErrorUnless(isApplied && strings.Contains(log, ignored), "see %s", c.broker.LogFile())
+	})
+	require.Equal(t, 1, strings.Count(log, ignored))
+	require.NotContains(t, log, "could not be applied")
 }

@@ -49,7 +49,6 @@ func TestNoHarm(t *testing.T) {
 	s.run(t, "toggle_by_jmx", s.testToggleByJMX)
 	s.run(t, "toggle_by_config", s.testToggleByConfig)
 	s.run(t, "dynamic_topics", s.testDynamicTopics)
-	s.run(t, "invalid_config", s.testInvalidConfig)
 	s.run(t, "no_leak", s.testNoLeak)
 	s.run(t, "daemon_crash_under_load", s.testDaemonCrashUnderLoad)
 	s.run(t, "shutdown_with_hung_daemon", s.testShutdownWithHungDaemon)
@@ -157,23 +156,6 @@ func (s *noHarmSuite) testDynamicTopics(t *testing.T) {
 	s.awaitUploaded(t, topic, rf1Topic)
 	s.alterConfig(t, topicsKey)
 	require.Equal(t, []string{"wal-.*"}, awaitIdle(t, s.Cluster, rf1Topic, rf2Topic).Topics)
-}
-
-// testInvalidConfig requires the agent to ignore an invalid value, and Kafka to apply the rest of the same request. A
-// value that refers to a config provider is not validated in advance.
-func (s *noHarmSuite) testInvalidConfig(t *testing.T) {
-	const message = "keeping the previous one: Invalid value ${a(b for configuration " + topicsKey
-	s.alterConfig(t, topicsKey+"=${a(b", "log.cleaner.threads=2")
-	defer s.alterConfig(t, topicsKey, "log.cleaner.threads")
-	awaitLogLines(t, s.leader, message, 1)
-	produce(t, s.Cluster, rf1Topic)
-	s.awaitUploaded(t, rf1Topic)
-	require.Len(t, logLines(t, s.leader, message), 1)
-	require.Empty(t, logLines(t, s.leader, "could not be applied"))
-	fixture.Eventually(t, "Kafka runs two log cleaners", func(context.Context) error {
-		cleaners := s.threads(t, "kafka-log-clean")
-		return fixture.ErrorUnless(len(cleaners) == 2, "threads: %q", cleaners)
-	})
 }
 
 // resumeTimeout is the deadline for the upload to resume once the daemon is reachable.
