@@ -205,6 +205,9 @@ func (c *configCluster) testInvalidValues(t *testing.T) {
 func (c *configCluster) testStoredInvalidValue(t *testing.T) {
 	const key = "walbridge.backup.topics"
 	const ignored = "keeping the previous one: Invalid value *-pii for configuration " + key
+	// The backup must run to have a previous configuration. The override from testReadModifyWrite would hide the invalid default.
+	overrides := []kadm.AlterConfig{kafka.Setting("walbridge.backup.enable", "true"), kafka.Setting(key, "")}
+	require.NoError(t, kafka.Configure(t.Context(), c.admin, overrides, int32(c.broker.ID)))
 	out, err := kafkaConfigs(t, kafka.Newest, "--bootstrap-controller", c.controller.ControllerAddress(),
 		"--alter", "--add-config", key+"=*-pii,num.replica.fetchers=2")
 	require.NoError(t, err, out)
