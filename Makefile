@@ -96,8 +96,7 @@ build-demo:
 	@tools/stage build/kafka $(HARNESS)/kafka/install $(NEWEST)
 	@tools/stage build/demo go build -o bin/demo ./integration/demo
 
-ISOLATED := -exec '"$(CURDIR)/tools/isolate"'
-UNIT = $(if $(FULL),tools/race) tools/gotest $(ISOLATED) -short -p 4 $(if $(FULL),-race)
+UNIT = $(if $(FULL),tools/race) tools/isolate tools/gotest -short -p 4 $(if $(FULL),-race)
 
 # FULL=1 is for CI. It adds the race detector, Error Prone, random seeds, the older Kafka versions and the slowest tests.
 # TestScale is too slow for the race detector, so test-integration runs it.
@@ -116,6 +115,8 @@ test: ## run the Go and Java unit tests, and a smoke test on three brokers [RUN=
 	@tools/need linux go $(if $(FULL),gcc) java javac mvn
 	@rm -rf $(LOGS)/$@
 	@tools/stage $@/tools $(MAKE) -s test-tools
+	@# Listing the packages downloads their modules, which the isolated stages may be unable to do.
+	@tools/stage $@/modules go list -test -deps -tags integration ./...
 ifeq ($(WALBRIDGE_RUN),)
 	@tools/stage $@/build $(MAKE) build
 	@tools/stage $@/go $(UNIT) -skip '^($(OMITTED_TESTS))$$' ./...
@@ -123,7 +124,7 @@ ifeq ($(WALBRIDGE_RUN),)
 	@tools/stage $@/java tools/mvn -ntp $(MAVEN_TESTS) verify
 	@# That has also built the jars, so neither `make agent` nor tools/simulate needs to run Maven again.
 	@touch $(JARS) $(if $(FULL),integration/simulator/target/built)
-	@tools/stage $@/smoke tools/gotest $(ISOLATED) $(INTEGRATION) ./integration/smoke
+	@tools/stage $@/smoke tools/isolate tools/gotest $(INTEGRATION) ./integration/smoke
 else
 	@tools/test-selected $(UNIT)
 endif

@@ -15,7 +15,7 @@ func TestMakeIgnoresOptionsInTheEnvironment(t *testing.T) {
 }
 
 func TestIsolateHidesTheCallersVariables(t *testing.T) {
-	const variables = "AWS_PROFILE=leak https_proxy=leak LANG=leak KAFKA_OPTS=leak JAVA_TOOL_OPTIONS=leak WALBRIDGE_BROKER_ID=leak"
+	const variables = "AWS_PROFILE=leak GOOGLE_CLOUD_PROJECT=leak https_proxy=leak LANG=leak KAFKA_OPTS=leak JAVA_TOOL_OPTIONS=leak WALBRIDGE_BROKER_ID=leak"
 	output, err := checkout{root}.shell(variables + " WALBRIDGE_SEED=7 tools/isolate env")
 	require.NoError(t, err, output)
 	require.NotContains(t, output, "leak")
