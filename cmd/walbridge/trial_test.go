@@ -55,7 +55,7 @@ func newTrialStore(t *testing.T, bucketURL string) trialStore {
 }
 
 func (s trialStore) args(duration string) []string {
-	return []string{"trial", "--config", s.config, "--rate", "3", "--for", duration, "--output", "json"}
+	return []string{"trial", "--config", s.config, "--rate", "1", "--for", duration, "--output", "json"}
 }
 
 func (s trialStore) objects(t *testing.T) []string {
