@@ -80,6 +80,9 @@ func (v *statusView) addZones(s *walbridgev1.GetStatusResponse) {
 	t := v.addTable("ZONE\tSTATE\tBUCKET\tLAST ERROR", 0)
 	for _, z := range s.GetZones() {
 		state := "healthy"
+		if s.GetWaitingFor() != "" {
+			state = "unknown" // A bucket that passes the read check may still reject the claims.
+		}
 		lastError := "-"
 		if z.GetLastError() != "" {
 			lastError = z.GetLastErrorTime().AsTime().Format(time.RFC3339) + ": " + z.GetLastError()

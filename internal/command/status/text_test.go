@@ -54,7 +54,7 @@ func TestPrintStatus(t *testing.T) {
 			"verdict DEGRADED", "topic a is selected, but not synchronous: it is compacted",
 		}},
 		{"not ready", `waiting_for: "a quorum of buckets" zones {name: "a"}`,
-			[]string{"verdict DEGRADED: the daemon is not ready", "a healthy"}},
+			[]string{"verdict DEGRADED: the daemon is not ready", "a unknown"}},
 		{"bucket refuses writes", `zones {name: "a" proxy: "squid:3128"} relay {zones {name: "a" error: "denied"}}`,
 			[]string{"a avoided by the relay since", "denied", "zone a uses the HTTP proxy squid:3128"}},
 		{"failing", `relay {agent_connected: true savings {dollars_per_hour: -0.02} health {
