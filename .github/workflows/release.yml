@@ -52,5 +52,5 @@ jobs:
           sha256sum --check --ignore-missing SHA256SUMS
           skopeo login --username "$REGISTRY_USER" --password-stdin "${IMAGE_PREFIX%%/*}" <<<"$REGISTRY_TOKEN"
           for image in walbridge walbridge-agent; do
-            skopeo copy --all --preserve-digests "oci-archive:$image-$version-oci.tar" "docker://$IMAGE_PREFIX/$image:$version"
+            skopeo copy --all "oci-archive:$image-$version-oci.tar" "docker://$IMAGE_PREFIX/$image:$version"
           done
