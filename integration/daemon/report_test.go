@@ -42,7 +42,7 @@ func TestReportInBrowser(t *testing.T) {
 	require.Empty(t, requests)
 	require.NotContains(t, output, "CONSOLE")
 	require.NotRegexp(t, "<(script|img|iframe)|ZgotmplZ", output)
-	for _, want := range []string{"Walbridge", "after the actions", "&lt;script&gt;console.error(1)", "walbridge.selector.enable=true", "Assumptions"} {
+	for _, want := range []string{"Walbridge", "after the actions", `\x3cscript\x3econsole.error\x281\x29`, "walbridge.selector.enable=true", "Assumptions"} {
 		require.Contains(t, output, want)
 	}
 
