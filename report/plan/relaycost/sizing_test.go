@@ -28,8 +28,10 @@ type sizingRow struct {
 }
 
 func simulateRow(t *testing.T, profile latency.Profile, w scale.Workload) sizingRow {
-	if w.Duration = 4 * time.Second; profile == latency.Standard {
-		w.Duration *= 2
+	w.Duration = 4 * time.Second
+	if profile == latency.Standard {
+		// It gets a tenth as many writes per second, so a few slow ones would decide the result of a short run.
+		w.Duration = time.Minute
 	}
 	sc := scale.Scenario{Workload: w, Profile: profile}
 	s := scale.Simulate(t, sc)
