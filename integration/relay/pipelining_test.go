@@ -40,7 +40,7 @@ const (
 // TestProducePipelining pauses the follower, so that acks=all requests stay pending. The leader's log end offset then
 // shows how many requests it has read.
 func TestProducePipelining(t *testing.T) {
-	s := startPipeliningSuite(t, fixture.KafkaVersion())
+	s := startPipeliningSuite(t)
 	t.Run("read_ahead", s.testReadAhead)
 	t.Run("mixed_requests", s.testMixedRequests)
 	t.Run("network_thread_limit", s.testNetworkThreadLimit)
@@ -61,11 +61,10 @@ type pipeliningSuite struct {
 	produceVersion   int16
 }
 
-func startPipeliningSuite(t *testing.T, version string) *pipeliningSuite {
+func startPipeliningSuite(t *testing.T) *pipeliningSuite {
 	s := &pipeliningSuite{ca: testca.New(t), produceVersion: 13} // Version 13 has topic IDs instead of names.
 	security := fixture.Security{CA: s.ca, Mechanism: "PLAIN"}
 	brokers := security.Kafka(t)
-	brokers.Version = version
 	maps.Copy(brokers.Properties, map[string]string{
 		topicsKey:                   "relayed",
 		"connections.max.reauth.ms": "3600000",

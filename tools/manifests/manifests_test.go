@@ -274,7 +274,7 @@ func checkConfiguration(t *testing.T, configuration string) {
 // validateStrimzi validates a manifest against the schema in Strimzi's CRD.
 func validateStrimzi(t *testing.T, kind string, manifest []byte) error {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), "./strimzi", findJava21(t)).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "./strimzi").CombinedOutput()
 	require.NoError(t, err, "./strimzi: %s", out)
 	content, err := os.ReadFile(filepath.Join("../../.cache/strimzi", kind+".yaml"))
 	require.NoError(t, err)
@@ -312,19 +312,4 @@ func disallowUnknownFields(schema map[string]any) {
 	if properties != nil && !open && schema["x-kubernetes-preserve-unknown-fields"] != true {
 		schema["additionalProperties"] = false
 	}
-}
-
-// findJava21 returns the launcher of a JDK 21 or later, which Strimzi's CRD generator requires.
-func findJava21(t *testing.T) string {
-	t.Helper()
-	homes, err := filepath.Glob("/usr/lib/jvm/*")
-	require.NoError(t, err)
-	version := regexp.MustCompile(`(?m)^JAVA_VERSION="(2[1-9]|[3-9]\d)`)
-	for _, home := range append(homes, os.Getenv("JAVA_HOME_25"), os.Getenv("JAVA_HOME")) {
-		if release, _ := os.ReadFile(filepath.Join(home, "release")); version.Match(release) {
-			return filepath.Join(home, "bin", "java")
-		}
-	}
-	t.Fatal("Java 21 or later is missing; run: apt-get install openjdk-21-jdk-headless, or set JAVA_HOME_25")
-	return ""
 }
