@@ -35,6 +35,8 @@ export GOFLAGS += -trimpath -buildvcs=false
 # Half of a first run is compilation, which takes 18 % less CPU time with a larger heap. Tests keep the default GOGC.
 export GOFLAGS += '-toolexec=env GOGC=400'
 export LC_ALL := C.UTF-8
+# This cache holds file paths, so sharing it would report the findings of another checkout.
+export GOLANGCI_LINT_CACHE := $(CACHE)/lint
 
 # Options count only on the command line, because a shell may use names such as KAFKA for something else.
 $(foreach option,FULL KAFKA NIGHTLY ROUNDS RUN SEED STEP SUITE VERBOSE ZONES,$(eval $(option) :=))
