@@ -158,12 +158,14 @@ test-bucket: ## run the backends' conformance suite on a real bucket, below a ne
 	@$(if $(value BUCKET),,$(error BUCKET is required: the URL of a bucket, as in the daemon's zones))
 	@go test -count=1 -timeout 30m -v -run '^TestBucketConformance$$' ./backends/registry
 
-# The scenarios and 35 seeds, divided between the newest and the oldest Kafka, which run in parallel.
-# The first command builds the simulator.
+# The scenarios run on one core, and 35 seeds on the other. The first command builds the simulator.
 .PHONY: simulate-ci
 simulate-ci:
 	@tools/simulate $(NEWEST) --help >/dev/null
-	@echo $(NEWEST) --check-replay scenarios,1-11,sync-scenarios,sync-1-4 $(firstword $(KAFKAS)) --check-replay 12-31 | xargs -n 3 -P 2 tools/simulate
+	@printf '%s --check-replay %s\n' \
+		$(NEWEST) scenarios,sync-scenarios \
+		$(firstword $(KAFKAS)) 12-31 \
+		$(NEWEST) 1-11,sync-1-4 | xargs -L 1 -P 2 tools/simulate
 
 test-release: ## run the release steps that have not passed on this code [NIGHTLY=1] [STEP=name [RUN=regex] [KAFKA=4.0.2] [ROUNDS=3] [SEED=1]]
 release-status: ## list the release steps, and whether they have passed on this code [NIGHTLY=1]
