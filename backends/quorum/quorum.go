@@ -75,7 +75,7 @@ func New(zones []backends.Zone, opts Options) (*Bucket, error) {
 		return nil, fmt.Errorf("quorum: register metrics: %w", err)
 	}
 	if n := len(zones); n > 1 && opts.Quorum == n {
-		opts.Logger.Warn("the quorum requires every bucket: if one is down, writes fail", "zones", n, "quorum", opts.Quorum)
+		opts.Logger.Warn("the quorum requires every bucket: if one is down, backup uploads fail", "zones", n, "quorum", opts.Quorum)
 	}
 	return b, nil
 }

@@ -61,7 +61,7 @@ func TestNew(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, n/2+1, b.Status().Quorum)
 		require.Equal(t, backends.Caps{Appends: 10 - n + 1, MaxAppend: 100}, b.Caps())
-		require.Equal(t, n == 2, strings.Contains(log.String(), "if one is down, writes fail"), "%d zones: %q", n, &log)
+		require.Equal(t, n == 2, strings.Contains(log.String(), "if one is down, backup uploads fail"), "%d zones: %q", n, &log)
 		require.NoError(t, b.Close())
 	}
 	registry := prometheus.NewRegistry()

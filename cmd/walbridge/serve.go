@@ -26,8 +26,8 @@ func serveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run the daemon next to a broker",
-		Long: `Run the daemon. It learns the cluster id, node id and rack from the first agent that connects. Uploads
-are rejected until a quorum of buckets is available.
+		Long: `Run the daemon. It learns the cluster id, node id and rack from the first agent that connects. Backup
+uploads are rejected until a quorum of buckets is available.
 
 SIGTERM and SIGINT shut it down gracefully, waiting up to 20 seconds for in-flight requests.
 SIGHUP reloads the configuration. If WALBRIDGE_STOP_AT_EOF is set, the daemon also shuts down when its

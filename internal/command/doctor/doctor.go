@@ -35,7 +35,7 @@ func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding
 	ck.pass("configuration", "%d zones, quorum %d", len(c.Zones), c.Quorum)
 	if len(c.Zones) == c.Quorum && !isOneRegionalBucket(c.Zones) {
 		ck.warn("configuration", "add a zone to tolerate an outage",
-			"the quorum requires all %d zones: writes fail if one is down", len(c.Zones))
+			"the quorum requires all %d zones: backup uploads fail if one is down", len(c.Zones))
 	}
 	ck.checkHost()
 	ck.checkSocket()
