@@ -69,7 +69,7 @@ func useDirectories(_ context.Context, dir string) (*store, error) {
 
 // startS3 starts versitygw, an S3 server backed by directories.
 func startS3(ctx context.Context, dir string) (*store, error) {
-	server, err := versitygw.Start(ctx, dir, zones...)
+	server, err := versitygw.Start(ctx, filepath.Join(dir, "buckets"), zones...)
 	if err != nil {
 		return nil, err
 	}
