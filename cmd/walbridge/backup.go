@@ -16,6 +16,6 @@ walbridge.backup.sync.topics also wait for that upload. These commands work with
 	rejectUnknownSubcommands(cmd)
 	addGroup(cmd, "Read the backup:", verifyCommand(), exportCommand())
 	addGroup(cmd, "Recover from a lost broker:", restoreCommand())
-	addGroup(cmd, "Delete objects:", gcCommand(), purgeCommand())
+	addGroup(cmd, "Delete objects:", gcCommand())
 	return cmd
 }

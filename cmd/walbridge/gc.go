@@ -25,8 +25,7 @@ func gcCommand() *cobra.Command {
 		Short: "Delete expired objects now, and show why the others are retained",
 		Long: `Run a garbage collection pass in the daemon. The daemon also runs one every minute.
 
-For each one-minute window of stored data, gc prints whether it is retained or expired, and why.
-To delete data regardless of its retention, use purge.`,
+For each one-minute window of stored data, gc prints whether it is retained or expired, and why.`,
 		Example: "  walbridge backup gc --dry-run",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -18,14 +18,13 @@ func TestOfflineIdentity(t *testing.T) {
 		t.Helper()
 		expect(t, code, want, append([]string{command, "--config", minimal}, args...)...)
 	}
-	const verified, isLocal = "1 objects, 2 frames", "is the local broker"
+	const verified = "1 objects, 2 frames"
 
 	run(exitUsage, "the daemon is not running", "backup", "verify")
 	run(exitUsage, "pass --cluster-id or --meta-properties", "backup", "export", "--topic", "t", "--dir", t.TempDir())
 	run(exitOK, verified, "backup", "verify", "--cluster-id", "cluster")
 	run(exitOK, verified, "backup", "verify", "--meta-properties", meta)
-	run(exitUsage, isLocal, "backup", "purge", "--meta-properties", meta, "--broker", "1")
-	run(exitUsage, "pass --broker", "backup", "restore", "--cluster-id", "cluster", "--log-dir", t.TempDir(), "--dry-run")
+	run(exitUsage, "pass --broker", "backup", "restore", "--cluster-id", "cluster", "--log-dir", t.TempDir(), "--bootstrap-server", "x:1")
 	run(exitUsage, "must be 1 to 64", "backup", "verify", "--cluster-id", "../cluster")
 	run(exitUsage, "differs from", "backup", "verify", "--cluster-id", "other", "--meta-properties", meta)
 	run(exitUsage, "no valid node.id", "backup", "verify", "--meta-properties", minimal)
@@ -38,8 +37,6 @@ func TestOfflineIdentity(t *testing.T) {
 		return daemon.Main(ctx, c, daemonEnvironment(explicit))
 	})
 	run(exitOK, verified, "backup", "verify")
-	run(exitUsage, isLocal, "backup", "purge", "--broker", "1")
-	run(exitOK, "No objects found", "backup", "purge", "--cluster-id", "other", "--broker", "1")
 	_, stdout, _ := walbridge(t, "doctor", "--verbose", "--config", minimal)
 	require.Contains(t, stdout, "identity: broker 1 of cluster cluster")
 }

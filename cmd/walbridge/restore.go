@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -18,10 +17,9 @@ import (
 
 type restoreOptions struct {
 	recovery.RestoreOptions
-	job        recoveryFlags
-	kafka      kafkaFlags
-	onlyBroker bool
-	output     outputFormat
+	job    recoveryFlags
+	kafka  kafkaFlags
+	output outputFormat
 }
 
 func restoreCommand() *cobra.Command {
@@ -47,7 +45,6 @@ restores the earlier leader's log instead.
 WARNING: risk of data loss.
   - Records that had not been uploaded are lost. This includes records acknowledged with acks=all,
     unless walbridge.backup.sync.topics selected their topic.
-  - --only-broker does not fence the old broker. Make sure that its host is powered off.
   - With --partition, the broker recreates all other RF=1 partitions as empty logs.
 
 Exit code 3 means that the restore completed, but records or transaction markers are missing or
@@ -61,9 +58,8 @@ corrupt; the output lists them.`,
 			switch {
 			case len(o.LogDirs) == 0:
 				return usageErrorf("--log-dir is required for each directory in the broker's log.dirs")
-			case o.kafka.bootstrap == "" && !o.onlyBroker && !o.DryRun:
-				return usageErrorf("--bootstrap-server is required to fence the old broker and to prevent data loss " +
-					"in replicated partitions; in a single-broker cluster, use --only-broker")
+			case o.kafka.bootstrap == "":
+				return usageErrorf("--bootstrap-server is required: a restore needs a surviving cluster")
 			}
 			return o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
@@ -72,7 +68,6 @@ corrupt; the output lists them.`,
 	flags.StringArrayVar(&o.LogDirs, "log-dir", nil, "a directory in the broker's log.dirs (required, repeatable)")
 	flags.StringArrayVar(&o.Partitions, "partition", nil, "restore only this partition, such as orders-3 (repeatable)")
 	flags.Int32Var(&o.BrokerID, "broker", unknownBroker, "node.id of the broker (default: that of this host's broker, if known)")
-	flags.BoolVar(&o.onlyBroker, "only-broker", false, "single-broker cluster: skip the safety checks and fencing")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "list the partitions without fencing or writing")
 	hideDefaults(cmd, "broker")
 	o.job.addFlags(cmd)
@@ -90,20 +85,14 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 	if o.BrokerID < 0 {
 		o.BrokerID = job.Config.BrokerID
 	}
-	switch {
-	case o.BrokerID < 0:
+	if o.BrokerID < 0 {
 		return usageErrorf("the node id is unknown: pass --broker")
-	case o.kafka.bootstrap != "":
-		o.Kafka, err = o.kafka.newClient()
-		if err != nil {
-			return err
-		}
-		defer o.Kafka.Close()
-	case o.onlyBroker:
-		fmt.Fprintln(stderr, "WARNING: risk of data loss: --only-broker does not fence the old broker. Keep it off.")
-	default: // Only a dry run gets here, because RunE otherwise requires one of the two flags.
-		fmt.Fprintln(stderr, "This list may include reassigned partitions; to restore, pass --bootstrap-server.")
 	}
+	o.Kafka, err = o.kafka.newClient()
+	if err != nil {
+		return err
+	}
+	defer o.Kafka.Close()
 	report, err := job.Restore(ctx, o.RestoreOptions)
 	return finishRecovery(stdout, o.output, report, err)
 }

@@ -1,5 +1,4 @@
-// Package cleanup implements the commands that delete stored objects. [GC] has a daemon delete those that have expired,
-// and [Purge] deletes a broker's objects regardless of their retention.
+// Package cleanup implements the command `backup gc`, which has a daemon delete the objects that have expired.
 package cleanup
 
 import (

@@ -22,8 +22,7 @@ type RestoreOptions struct {
 	LogDirs []string
 	// Partitions restricts the restore to these names, such as orders-3. Empty means all.
 	Partitions []string
-	// Kafka connects to the surviving brokers. If it is nil, the old broker is not fenced, and the restore includes all
-	// stored RF=1 partitions that the broker led last.
+	// Kafka connects to the surviving brokers.
 	Kafka *kgo.Client
 	// Owner is recorded in the fence marker.
 	Owner incarnation.Owner
@@ -42,14 +41,9 @@ func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
 	if err := broker.Check(); err != nil {
 		return nil, UsageError{err}
 	}
-	// assigned holds the RF=1 partitions that the cluster assigns to the broker. It is nil without a Kafka client.
-	var assigned map[catalog.Partition]bool
-	if o.Kafka != nil {
-		var err error
-		assigned, err = j.takeOver(ctx, o)
-		if err != nil {
-			return nil, err
-		}
+	assigned, err := j.takeOver(ctx, o)
+	if err != nil {
+		return nil, err
 	}
 
 	store, err := j.openStore()
@@ -64,10 +58,6 @@ func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
 
 	report := newReport(stored.catalog)
 	logs := stored.logs
-	if assigned == nil {
-		logs = broker.LastLedLogs(logs)
-		assigned = pinnedPartitions(stored.catalog.Pins.TrimmedLogs(o.BrokerID), logs)
-	}
 	for _, p := range partitionsWithoutLog(assigned, stored.logs) {
 		if !o.includes(p) {
 			continue
@@ -98,8 +88,7 @@ func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
 	return report, err
 }
 
-// readAssignedLogs returns the stored logs that are both selected and assigned. If assigned is nil, it returns all
-// selected RF=1 logs.
+// readAssignedLogs returns the stored logs that are both selected and assigned.
 //
 // It fails if the Kafka client may not describe a stored topic. Such a topic is missing from assigned, so its
 // partitions would silently not be restored.
@@ -112,36 +101,16 @@ func (j Job) readAssignedLogs(
 			return false
 		}
 		storedTopics[p.Topic] = true
-		return assigned == nil || assigned[p]
+		return assigned[p]
 	}
 	stored, err := j.readLogs(ctx, store, logSelection{unreplicatedOnly: true, includes: includes})
 	if err != nil {
 		return storedLogs{}, err
 	}
-	if o.Kafka != nil {
-		topics := slices.Sorted(maps.Keys(storedTopics))
-		if err := checkDescribeAccess(ctx, o.Kafka, topics); err != nil {
-			return storedLogs{}, err
-		}
+	if err := checkDescribeAccess(ctx, o.Kafka, slices.Sorted(maps.Keys(storedTopics))); err != nil {
+		return storedLogs{}, err
 	}
 	return stored, nil
-}
-
-// pinnedPartitions stands in for the cluster's assignment, so that a log whose records have all expired keeps its offsets.
-// A directory has room for only one topic ID, so it omits the partitions whose names are taken.
-func pinnedPartitions(pinned []catalog.Partition, logs []restore.Log) map[catalog.Partition]bool {
-	isTaken := map[string]bool{}
-	for _, l := range logs {
-		isTaken[l.String()] = true
-	}
-	partitions := map[catalog.Partition]bool{}
-	for _, p := range pinned {
-		if !isTaken[p.String()] {
-			isTaken[p.String()] = true
-			partitions[p] = true
-		}
-	}
-	return partitions
 }
 
 // partitionsWithoutLog returns the assigned partitions that have none of the logs, sorted.

@@ -168,11 +168,8 @@ func (l *Log) Bytes(offsets storedlog.Range) (bytes int64) {
 	return bytes
 }
 
-// NewestObject returns the object that contains the newest section.
-func (l *Log) NewestObject() frame.ObjectID {
+// StoredAt returns the time at which the object with the newest section was opened.
+func (l *Log) StoredAt() time.Time {
 	_, id, _ := frame.ParseName(l.Newest.Object) // The catalog contains only valid names.
-	return id
+	return ulid.Time(id.ULID.Time())
 }
-
-// StoredAt returns the time at which NewestObject was opened.
-func (l *Log) StoredAt() time.Time { return ulid.Time(l.NewestObject().ULID.Time()) }

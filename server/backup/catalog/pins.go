@@ -169,17 +169,6 @@ func keepLatest(pins map[partitionKey]*framev1.Pin, pin *framev1.Pin) {
 	}
 }
 
-// TrimmedLogs returns the partitions that a broker led last, and whose log start offset is above 0.
-func (p *Pins) TrimmedLogs(broker int32) (partitions []Partition) {
-	for _, pin := range p.sets[broker].GetPartitions() {
-		key := keyOfPin(pin)
-		if pin.GetTopic() != "" && p.latest[key] == pin && !p.deleted[key.topic] {
-			partitions = append(partitions, Partition{Topic: pin.GetTopic(), ID: key.id, TopicID: key.topic})
-		}
-	}
-	return partitions
-}
-
 // Of returns the pin of the partition's latest leader, or nil.
 func (p *Pins) Of(topic TopicID, partition int32) *framev1.Pin {
 	return p.latest[partitionKey{topic, partition}]

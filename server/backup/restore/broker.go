@@ -107,26 +107,6 @@ func (b *Broker) checkContent(dir string, isInterrupted bool) error {
 	return nil
 }
 
-// LastLedLogs returns the logs whose latest leader was this broker, sorted by partition. If a topic was recreated, only
-// the most recently stored topic ID is considered, because the others can no longer exist.
-func (b *Broker) LastLedLogs(logs []Log) []Log {
-	newestByName := map[string]Log{}
-	for _, l := range logs {
-		other, ok := newestByName[l.String()]
-		if !ok || l.StoredAt().After(other.StoredAt()) {
-			newestByName[l.String()] = l
-		}
-	}
-	var lastLed []Log
-	for _, l := range newestByName {
-		if l.NewestObject().Broker == b.ID {
-			lastLed = append(lastLed, l)
-		}
-	}
-	slices.SortFunc(lastLed, func(x, y Log) int { return x.Compare(y.Partition) })
-	return lastLed
-}
-
 // AssignDirs sets each log's Dir. It balances the bytes by assigning the logs, largest first, to the directory with the
 // fewest bytes so far. A log that an earlier run has begun to restore keeps its directory.
 func (b *Broker) AssignDirs(logs []Log) {
