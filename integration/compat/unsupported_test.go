@@ -26,7 +26,7 @@ func TestUnsupportedKafka(t *testing.T) {
 	n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
 	reason := "Kafka " + kafka.Newest + " lacks the hook kafka.cluster.Partition.leaderLogIfLocal(): scala.Option"
 
-	n.awaitUnsupported(t, "relay", "produce pipelining", "backup (enabled)", "synchronous backup")
+	n.awaitUnsupported(t, "relay", "backup (enabled)", "synchronous backup")
 	account := n.queryAccount(t).GetAccount()
 	require.Contains(t, account.GetDisabledFeatures()["relay"], reason)
 	require.NotEmpty(t, account.GetEntries())
@@ -35,11 +35,12 @@ func TestUnsupportedKafka(t *testing.T) {
 	stored, err := upload.Stored(t.Context(), n.zone.Daemon)
 	require.NoError(t, err)
 	require.Empty(t, stored)
-	features := []string{"The synchronous backup", "The backup", "The relay"}
+	disabled := " is disabled: " + reason
+	messages := []string{"The synchronous backup" + disabled, "The backup" + disabled, "Produce pipelining is enabled", "The relay" + disabled}
 	lines := n.agentLog(t)
-	require.Len(t, lines, len(features))
-	for i, feature := range features {
-		require.Contains(t, lines[i], feature+" is disabled: "+reason)
+	require.Len(t, lines, len(messages))
+	for i, message := range messages {
+		require.Contains(t, lines[i], message)
 	}
 }
 

@@ -44,7 +44,7 @@ func TestKIPSettings(t *testing.T) {
 	runStep(t, "unselected topic", func(t *testing.T) {
 		require.Positive(t, unselected.Acked())
 		require.Zero(t, unselectedStored())
-		require.Zero(t, pipelinedRequests(t, leader))
+		require.Zero(t, fixture.PipelinedRequests(t, leader.Broker))
 		require.Equal(t, "not selected", findRoute(relayStatus(t, leader), "unselected").GetReason())
 	})
 	runStep(t, "topic switch", func(t *testing.T) {
@@ -61,10 +61,10 @@ func TestKIPSettings(t *testing.T) {
 			awaitStatus(t, z, 0, "disabled: "+relayKey+" is false")
 		}
 		require.NoError(t, c.AwaitDirect(t.Context()))
-		fetched := readRelayMBean(t, c.Zones[1]).FetchedBytes
+		fetched := fetchedBytes(t, c.Zones[1])
 		selected.awaitAcks(t, 100)
 		selected.awaitHighWatermark(t)
-		require.Equal(t, fetched, readRelayMBean(t, c.Zones[1]).FetchedBytes)
+		require.Equal(t, fetched, fetchedBytes(t, c.Zones[1]))
 		require.Zero(t, unselectedStored())
 	})
 	// This is the control: the same producer is relayed and pipelined once its topic is selected.
@@ -73,7 +73,7 @@ func TestKIPSettings(t *testing.T) {
 		c.configureBrokers(t, setting(relayKey, "true"), setting(topicsKey, ".*selected"))
 		awaitRoute(t, leader, "unselected", true, "matches "+topicsKey)
 		require.Positive(t, c.measureStoredShare(t, unselected, 200))
-		require.Positive(t, pipelinedRequests(t, leader))
+		require.Positive(t, fixture.PipelinedRequests(t, leader.Broker))
 		require.False(t, findRoute(relayStatus(t, leader), "selected").GetRelayed(), "false overrides the list")
 	})
 	selected.verify(t)
@@ -103,18 +103,10 @@ func (c cluster) measureStoredShare(t *testing.T, w workload, records int) float
 	return share
 }
 
-// relayMBean has attributes of the agent's RelayMXBean.
-type relayMBean struct {
-	FetchedBytes      int64
-	PipelinedRequests int64
-}
-
-func readRelayMBean(t *testing.T, z *testbed.Zone) (attributes relayMBean) {
+// fetchedBytes returns the record bytes that a broker's followers have read from the storage manager.
+func fetchedBytes(t *testing.T, z *testbed.Zone) int64 {
 	t.Helper()
+	var attributes struct{ FetchedBytes int64 }
 	fixture.ReadMBean(t, z.Broker, "walbridge:type=Relay", &attributes)
-	return attributes
-}
-
-func pipelinedRequests(t *testing.T, z *testbed.Zone) int64 {
-	return readRelayMBean(t, z).PipelinedRequests
+	return attributes.FetchedBytes
 }

@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	pipeliningKey   = "walbridge.relay.produce.pipelining.enable"
+	pipeliningKey   = "walbridge.produce.pipelining.enable"
 	requestPoolSize = 2 << 20
 	// settleTime lets the broker read a request that it should not. A slow machine cannot make a check fail.
 	settleTime = 200 * time.Millisecond

@@ -5,6 +5,7 @@ import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.config.BrokerKeys;
 import io.walbridge.agent.hook.KafkaVersion;
+import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.SelectorConfig;
 import io.walbridge.agent.upload.PoolConfig;
@@ -29,7 +30,7 @@ final class AgentKeys {
                 ConfigDef.Importance.LOW, "Whether all features may run on an untested Kafka version.");
         List<ConfigDef> definitions = List.of(versionGuard, DaemonProcess.DEFINITION, BackupConfig.DEFINITION,
                 StorageConfig.DEFINITION, PoolConfig.DEFINITION, Zones.DEFINITION,
-                SelectorConfig.DEFINITION, RelayConfig.DEFINITION);
+                SelectorConfig.DEFINITION, RelayConfig.DEFINITION, ProducePipelining.DEFINITION);
         Map<String, ConfigDef.ConfigKey> keys = new HashMap<>();
         for (ConfigDef definition : definitions) {
             keys.putAll(definition.configKeys());

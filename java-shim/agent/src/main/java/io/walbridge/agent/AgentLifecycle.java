@@ -6,6 +6,7 @@ import io.walbridge.agent.broker.BrokerProperties;
 import io.walbridge.agent.config.ConfigAdvice;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.KafkaVersion;
+import io.walbridge.agent.pipelining.PipelineEvents;
 import io.walbridge.agent.sync.SyncEvents;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.metrics.Metrics;
@@ -68,13 +69,18 @@ final class AgentLifecycle implements BrokerLifecycle {
         return features;
     }
 
-    /** Caps the high watermarks, and starts the features on another thread. */
+    /** Installs what must precede the broker's first partition, and starts the features on another thread. */
     @Override
     public void created(Object replicaManager, Object[] arguments) {
         if (hasFailed.get()) {
             return;
         }
-        installWatermarkCap(replicaManager, findArgument(arguments, AbstractConfig.class));
+        AbstractConfig config = findArgument(arguments, AbstractConfig.class);
+        // A moment later, a leader could already have committed records that are not stored.
+        installEarly(Feature.SYNC_BACKUP, replicaManager, config, () -> SyncEvents.install(replicaManager, BrokerProperties.of(config)));
+        // A moment later, a log could already have forgotten batches.
+        installEarly(Feature.PRODUCE_PIPELINING, replicaManager, config,
+                () -> PipelineEvents.install(replicaManager.getClass().getClassLoader()));
         CompletableFuture<Optional<AgentRuntime>> starting = new CompletableFuture<>();
         runtime = starting;
         Thread thread = new Thread(() -> starting.complete(start(replicaManager, arguments)), "walbridge-start");
@@ -82,17 +88,14 @@ final class AgentLifecycle implements BrokerLifecycle {
         thread.start();
     }
 
-    /**
-     * Installs the cap of the synchronous backup before the broker has a partition. A moment later, a leader could already have
-     * committed records that are not stored. {@link AgentRuntime} reports the feature as disabled if there is no cap.
-     */
-    private void installWatermarkCap(Object replicaManager, AbstractConfig config) {
+    /** Installs a part of a feature, if that feature is supported. {@link AgentRuntime} reports it as disabled if the part is missing. */
+    private void installEarly(Feature feature, Object replicaManager, AbstractConfig config, FeatureSupport.HookCheck install) {
         try {
-            if (config != null && FeatureSupport.ofBroker(replicaManager, config, wovenFeatures).check(Feature.SYNC_BACKUP).isSupported()) {
-                SyncEvents.install(replicaManager, BrokerProperties.of(config));
+            if (config != null && FeatureSupport.ofBroker(replicaManager, config, wovenFeatures).check(feature).isSupported()) {
+                install.run();
             }
         } catch (HookMismatchException | RuntimeException | Error e) {
-            LoggerFactory.getLogger(AgentLifecycle.class).error("The {} is disabled: it failed to start", Feature.SYNC_BACKUP, e);
+            LoggerFactory.getLogger(AgentLifecycle.class).error("The {} is disabled: it failed to start", feature, e);
         }
     }
 

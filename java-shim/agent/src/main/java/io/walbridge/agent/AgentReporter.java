@@ -5,6 +5,7 @@ import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.BrokerProperties;
 import io.walbridge.agent.broker.ClientText;
 import io.walbridge.agent.broker.MetaProperties;
+import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.worker.LogThrottle;
@@ -166,8 +167,9 @@ final class AgentReporter implements WorkerLoop.Step {
             case SELECTOR -> isTrue(properties.get(Zones.SELECTOR));
             case RELAY -> isTrue(properties.get(RelayConfig.ENABLE));
             case PRODUCE_PIPELINING -> {
-                Object pipelining = properties.get(RelayConfig.PIPELINING); // The default is true.
-                yield isEnabled(Feature.RELAY, properties) && (pipelining == null || isTrue(pipelining));
+                Object pipelining = properties.get(ProducePipelining.ENABLE); // The default is true.
+                boolean isNeeded = isEnabled(Feature.RELAY, properties) || isEnabled(Feature.SYNC_BACKUP, properties);
+                yield isNeeded && (pipelining == null || isTrue(pipelining));
             }
             case BACKUP -> isTrue(properties.get(BackupConfig.ENABLE));
             case SYNC_BACKUP -> !Objects.toString(properties.get(BackupConfig.SYNC_TOPICS), "").isBlank();

@@ -16,6 +16,7 @@ import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.HookResolver;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.hook.Linkage;
+import io.walbridge.agent.pipelining.ForgottenBatchHooks;
 import io.walbridge.agent.pipelining.PipelineHooks;
 import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.query.QueryHooks;
@@ -129,9 +130,7 @@ final class FeatureSupport {
     }
 
     private void checkHooks(Feature feature) throws HookMismatchException {
-        if (feature == Feature.PRODUCE_PIPELINING) {
-            checkHooks(Feature.RELAY); // The relay runs the pipelining, and only for relayed topics.
-        } else if (feature == Feature.SYNC_BACKUP) {
+        if (feature == Feature.SYNC_BACKUP) {
             checkHooks(Feature.BACKUP); // The high watermark waits for the backup's upload.
         }
         resolveHooks(feature);
@@ -147,7 +146,8 @@ final class FeatureSupport {
             case ACCOUNTING -> List.of(new BrokerHooks(loader), new QueryHooks(loader), new AccountingHooks(loader));
             case SELECTOR -> List.of(new PartitionHooks(loader), new Requests(loader), new SelectorHooks(loader));
             case RELAY -> List.of(new LogHooks(loader), new AuthorizedRequests(loader), new RelayHooks(loader));
-            case PRODUCE_PIPELINING -> List.of(new Requests(loader), new PipelineHooks(loader));
+            case PRODUCE_PIPELINING ->
+                    List.of(new BrokerHooks(loader), new Requests(loader), new PipelineHooks(loader), new ForgottenBatchHooks(loader));
             case BACKUP -> List.of(new LogHooks(loader));
             case SYNC_BACKUP -> List.of(new LogHooks(loader), new SyncHooks(loader));
         };

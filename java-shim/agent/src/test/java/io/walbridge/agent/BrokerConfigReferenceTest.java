@@ -7,6 +7,7 @@ import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.BrokerProperties;
 import io.walbridge.agent.config.ConfigEvents;
 import io.walbridge.agent.hook.KafkaVersion;
+import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.SelectorConfig;
 import io.walbridge.agent.upload.PoolConfig;
@@ -53,6 +54,9 @@ class BrokerConfigReferenceTest {
             ## Backup
 
             %s
+            ## Produce pipelining
+
+            %s
             ## Pools and queues
 
             The relay and the backup each have their own threads and queue, of these sizes.
@@ -82,7 +86,7 @@ class BrokerConfigReferenceTest {
         ConfigEvents.topicConfigsDefined(topic);
         String page = TEMPLATE.formatted(dynamicTable(), table("", Zones.DEFINITION), table("", SelectorConfig.DEFINITION),
                 table("", RelayConfig.DEFINITION),
-                table("", BackupConfig.DEFINITION),
+                table("", BackupConfig.DEFINITION), table("", ProducePipelining.DEFINITION),
                 table("", PoolConfig.DEFINITION), table("", StorageConfig.DEFINITION),
                 table("rwsm.config.", GrpcRemoteWalStorageManagerConfig.DEFINITION),
                 table("", DaemonProcess.DEFINITION), KafkaVersion.ALLOW_UNTESTED, table("", topic));

@@ -80,16 +80,18 @@ class KafkaHooksTest {
     @ParameterizedTest
     @Tag("full")
     @CsvSource({
-        "kafka.server.AbstractFetcherThread, partitionMapCond, RELAY PRODUCE_PIPELINING",
+        "kafka.server.AbstractFetcherThread, partitionMapCond, RELAY",
         "kafka.network.Processor, tryUnmuteChannel, PRODUCE_PIPELINING",
+        "org.apache.kafka.storage.internals.log.ProducerStateManager, loadFromSnapshot, PRODUCE_PIPELINING",
+        "org.apache.kafka.storage.internals.log.ProducerStateEntry, batchMetadata, PRODUCE_PIPELINING",
         "kafka.server.ReplicaManager, findPreferredReadReplica, SELECTOR",
         "com.github.luben.zstd.Zstd, compress, ACCOUNTING",
         "kafka.cluster.Partition, maybeIncrementLeaderHW, SYNC_BACKUP",
-        "org.apache.kafka.image.ConfigurationsImage, configMapForResource, RELAY PRODUCE_PIPELINING SYNC_BACKUP",
-        "kafka.server.KafkaApis, authHelper, ACCOUNTING RELAY PRODUCE_PIPELINING",
-        "kafka.server.ReplicaManager, applyDelta, RELAY PRODUCE_PIPELINING BACKUP SYNC_BACKUP",
-        "org.apache.kafka.storage.internals.log.LogOffsetMetadata, segmentBaseOffset, RELAY PRODUCE_PIPELINING BACKUP SYNC_BACKUP",
-        "kafka.cluster.Partition, getLeaderEpoch, SELECTOR RELAY PRODUCE_PIPELINING BACKUP SYNC_BACKUP",
+        "org.apache.kafka.image.ConfigurationsImage, configMapForResource, RELAY SYNC_BACKUP",
+        "kafka.server.KafkaApis, authHelper, ACCOUNTING RELAY",
+        "kafka.server.ReplicaManager, applyDelta, RELAY BACKUP SYNC_BACKUP",
+        "org.apache.kafka.storage.internals.log.LogOffsetMetadata, segmentBaseOffset, RELAY BACKUP SYNC_BACKUP",
+        "kafka.cluster.Partition, getLeaderEpoch, SELECTOR RELAY BACKUP SYNC_BACKUP",
         "org.apache.kafka.image.ClusterImage, brokers, ACCOUNTING SELECTOR RELAY PRODUCE_PIPELINING BACKUP SYNC_BACKUP",
     })
     void mismatchDisablesOnlyTheFeaturesThatNeedTheHook(String type, String member, String want) throws IOException {

@@ -45,8 +45,8 @@ class PackagesTest {
             Map.entry("backup", Set.of("hook", "broker", "checkpoint", "upload", "worker")),
             Map.entry("sync", Set.of("hook", "broker", "backup", "upload", "worker")),
             Map.entry("pipelining", Set.of("hook", "broker")),
-            Map.entry("relay.hooks", Set.of("hook", "broker", "pipelining")),
-            Map.entry("relay", Set.of("broker", "ledger", "pipelining", "relay.hooks", "upload", "worker")));
+            Map.entry("relay.hooks", Set.of("hook", "broker")),
+            Map.entry("relay", Set.of("broker", "ledger", "relay.hooks", "upload", "worker")));
 
     /** The dependencies that must not exist, not even through other packages. */
     private static final List<Rule> FORBIDDEN = List.of(

@@ -7,7 +7,7 @@ import java.util.Map;
 public final class Settings {
     public static final String RELAY_ENABLE = "remote.log.wal.storage.system.enable";
     public static final String RELAY_TOPICS = "walbridge.relay.topics";
-    public static final String PIPELINING = "walbridge.relay.produce.pipelining.enable";
+    public static final String PIPELINING = "walbridge.produce.pipelining.enable";
     public static final String COOLDOWN_MAX_MS = "walbridge.relay.cooldown.max.ms";
     public static final String TOPIC_RELAY_ENABLE = "remote.wal.storage.enable";
 

@@ -49,6 +49,15 @@ public class BrokerMetadata {
         });
     }
 
+    public boolean hasTopic(String name) throws Throwable {
+        return topicImage(name) != null;
+    }
+
+    /** Returns Kafka's TopicImage, or null if the topic is unknown. */
+    private Object topicImage(String name) throws Throwable {
+        return (Object) hooks.topicByName.invokeExact(topics(), (Object) name);
+    }
+
     /**
      * Returns the rack of each registered broker by its id, with "" for a broker without a rack. The map is empty until the
      * broker has loaded the metadata.
@@ -75,8 +84,7 @@ public class BrokerMetadata {
 
     /** Returns Kafka's PartitionRegistration, or null if the partition is unknown. */
     protected Object registration(String topic, int partition) throws Throwable {
-        Object topics = (Object) hooks.topics.invokeExact(image());
-        Object topicImage = (Object) hooks.topicByName.invokeExact(topics, (Object) topic);
+        Object topicImage = topicImage(topic);
         if (topicImage == null) {
             return null;
         }

@@ -4,6 +4,10 @@ package io.walbridge.agent.broker;
 import static io.walbridge.agent.hook.KafkaNames.CONFIGURATIONS_IMAGE;
 import static io.walbridge.agent.hook.KafkaNames.FETCH_DATA_INFO;
 import static io.walbridge.agent.hook.KafkaNames.LOG_OFFSET_METADATA;
+import static io.walbridge.agent.hook.KafkaNames.LOG_SEGMENTS;
+import static io.walbridge.agent.hook.KafkaNames.READ_RECORDS_INTO;
+import static io.walbridge.agent.hook.KafkaNames.SEGMENT_BASE_OFFSET;
+import static io.walbridge.agent.hook.KafkaNames.SEGMENT_SIZE;
 
 import io.walbridge.agent.hook.HookMismatchException;
 import org.apache.kafka.common.metrics.Metrics;
@@ -65,13 +69,12 @@ public final class LogHooks extends PartitionHooks {
     public final MethodHandle positionInSegment = getter(logOffset, "relativePositionInSegment", int.class);
 
     // Log segments and their records.
-    private final Class<?> logSegment = type("org.apache.kafka.storage.internals.log.LogSegment");
-    public final Class<?> fileRecords = recordType("FileRecords");
-    public final MethodHandle logSegments = method(unifiedLog, "logSegments", Collection.class);
-    public final MethodHandle baseOffset = method(logSegment, "baseOffset", long.class);
-    public final MethodHandle segmentSize = method(logSegment, "size", int.class);
+    public final Class<?> fileRecords = type(READ_RECORDS_INTO.owner());
+    public final MethodHandle logSegments = method(LOG_SEGMENTS, Collection.class);
+    public final MethodHandle baseOffset = method(SEGMENT_BASE_OFFSET, long.class);
+    public final MethodHandle segmentSize = method(SEGMENT_SIZE, int.class);
     public final MethodHandle sizeInBytes = method(fileRecords, "sizeInBytes", int.class);
-    public final MethodHandle readInto = method(fileRecords, "readInto", void.class, ByteBuffer.class, int.class);
+    public final MethodHandle readInto = method(READ_RECORDS_INTO, void.class, ByteBuffer.class, int.class);
 
     // Reading the log as a fetch request does. FetchIsolation moved in Kafka 4.0.
     private final Class<?> fetchDataInfo = type(FETCH_DATA_INFO);

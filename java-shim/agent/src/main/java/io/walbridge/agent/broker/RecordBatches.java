@@ -12,6 +12,9 @@ import java.util.List;
  * method changes the position of its argument, and the buffers that they return share its content.
  */
 public final class RecordBatches {
+    /** The size of a batch's header, in bytes. */
+    public static final int HEADER_SIZE = 61;
+
     // The positions of the fields in a batch's header, in bytes. See "Record Batch" in Kafka's documentation.
     private static final int BASE_OFFSET = 0;
     private static final int LENGTH = 8;
@@ -19,11 +22,13 @@ public final class RecordBatches {
     private static final int MAGIC = 16;
     private static final int LAST_OFFSET_DELTA = 23;
     private static final int MAX_TIMESTAMP = 35;
+    private static final int PRODUCER_ID = 43;
+    private static final int PRODUCER_EPOCH = 51;
+    private static final int BASE_SEQUENCE = 53;
     private static final int RECORD_COUNT = 57;
 
     /** The size of the base offset and the length field, which the length does not include. */
     private static final int LOG_OVERHEAD = 12;
-    private static final int HEADER_SIZE = 61;
     /** The only batch format that has the header above. */
     private static final byte MAGIC_V2 = 2;
 
@@ -40,15 +45,70 @@ public final class RecordBatches {
                       long records) {}
 
     /**
+     * The header of one batch. Its sequence numbers wrap around from Integer.MAX_VALUE to 0.
+     *
+     * @param size of the whole batch, in bytes
+     * @param maxTimestamp in Unix milliseconds, or -1
+     */
+    public record Header(long baseOffset, int lastOffsetDelta, int size, long maxTimestamp, long producerId, short producerEpoch,
+                         int baseSequence) {
+        public long lastOffset() {
+            return baseOffset + lastOffsetDelta;
+        }
+
+        /** It is false for a producer without idempotence, and for a transaction marker. */
+        public boolean hasSequence() {
+            return producerId >= 0 && baseSequence >= 0;
+        }
+
+        public int lastSequence() {
+            return wrap(baseSequence + lastOffsetDelta);
+        }
+
+        /** Returns the base sequence of the producer's next batch. */
+        public int nextSequence() {
+            return wrap(lastSequence() + 1);
+        }
+
+        /** Whether this batch starts before a sequence number, by less than half of their range. */
+        public boolean precedes(int sequence) {
+            int distance = wrap(sequence - baseSequence);
+            return distance > 0 && distance <= Integer.MAX_VALUE / 2;
+        }
+
+        private static int wrap(int sequence) {
+            return sequence & Integer.MAX_VALUE;
+        }
+    }
+
+    /**
+     * Returns the header of the first batch. The bytes need not have the rest of that batch.
+     *
+     * @throws CorruptRecordException if it is not a v2 record batch
+     * @throws IndexOutOfBoundsException if the header is incomplete
+     */
+    public static Header header(ByteBuffer bytes) {
+        int start = bytes.position();
+        return new Header(bytes.getLong(start + BASE_OFFSET), bytes.getInt(start + LAST_OFFSET_DELTA), sizeOfFirst(bytes),
+                bytes.getLong(start + MAX_TIMESTAMP), bytes.getLong(start + PRODUCER_ID), bytes.getShort(start + PRODUCER_EPOCH),
+                bytes.getInt(start + BASE_SEQUENCE));
+    }
+
+    /**
      * Returns the first batch, or null if it is incomplete.
      *
      * @throws CorruptRecordException if it is not a v2 record batch
      */
     public static ByteBuffer first(ByteBuffer bytes) {
-        int start = bytes.position();
         if (bytes.remaining() < HEADER_SIZE) {
             return null;
         }
+        int size = sizeOfFirst(bytes);
+        return size > bytes.remaining() ? null : bytes.slice(bytes.position(), size);
+    }
+
+    private static int sizeOfFirst(ByteBuffer bytes) {
+        int start = bytes.position();
         int size = LOG_OVERHEAD + bytes.getInt(start + LENGTH);
         long baseOffset = bytes.getLong(start + BASE_OFFSET);
         byte magic = bytes.get(start + MAGIC);
@@ -60,7 +120,7 @@ public final class RecordBatches {
             throw new CorruptRecordException("record batch at offset " + baseOffset + " has an invalid size of " + size
                     + " bytes");
         }
-        return size > bytes.remaining() ? null : bytes.slice(start, size);
+        return size;
     }
 
     /** Returns the number of records in a result of {@link #first}. */

@@ -4,9 +4,11 @@ package io.walbridge.agent.pipelining;
 import static io.walbridge.agent.hook.KafkaClass.named;
 import static io.walbridge.agent.hook.KafkaNames.KAFKA_APIS;
 import static io.walbridge.agent.hook.KafkaNames.REQUEST_CHANNEL;
+import static io.walbridge.agent.hook.KafkaNames.UNIFIED_LOG;
 
 import io.walbridge.agent.hook.HookModule;
 import io.walbridge.agent.hook.KafkaClass;
+import io.walbridge.agent.hook.KafkaMember;
 import io.walbridge.agent.hook.WovenMethod;
 import net.bytebuddy.asm.Advice;
 import org.apache.kafka.common.network.KafkaChannel;
@@ -17,6 +19,9 @@ import java.util.List;
 
 /** The advice for produce pipelining. */
 public final class PipelineAdvice {
+    static final KafkaClass PRODUCER_STATE = named("org.apache.kafka.storage.internals.log.ProducerStateManager");
+    static final KafkaMember VALIDATE_SEQUENCE = UNIFIED_LOG.member("analyzeAndValidateProducerState");
+
     private static final KafkaClass PROCESSOR = named("kafka.network.Processor");
 
     public static final HookModule MODULE = new HookModule("produce pipelining", "io.walbridge.agent.pipelining.PipelineEvents", List.of(
@@ -29,7 +34,10 @@ public final class PipelineAdvice {
             new WovenMethod(PROCESSOR.member("dequeueResponse"), ResponseDequeued.class),
             // Kafka mutes a connection, which means that it stops reading from it, while a request is pending.
             new WovenMethod(PROCESSOR.member("handleChannelMuteEvent"), MuteEvent.class),
-            new WovenMethod(PROCESSOR.member("tryUnmuteChannel"), Unmuting.class)));
+            new WovenMethod(PROCESSOR.member("tryUnmuteChannel"), Unmuting.class),
+            // A log forgets batches of its producers, and receives their retries.
+            new WovenMethod(PRODUCER_STATE.member("loadFromSnapshot"), SnapshotLoaded.class),
+            new WovenMethod(VALIDATE_SEQUENCE, ValidatingSequence.class)));
 
     private PipelineAdvice() {}
 
@@ -94,6 +102,22 @@ public final class PipelineAdvice {
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class)
         static boolean enter(@Advice.Argument(0) String connectionId) {
             return PipelineEvents.staysMuted(connectionId);
+        }
+    }
+
+    /** Runs after ProducerStateManager.loadFromSnapshot. Kafka then replays the batches from the snapshot's offset on. */
+    static final class SnapshotLoaded {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.This Object producers, @Advice.FieldValue("lastMapOffset") long offset) {
+            PipelineEvents.snapshotLoaded(producers, offset);
+        }
+    }
+
+    /** Runs under the log's lock, before UnifiedLog.analyzeAndValidateProducerState checks whether a batch is a duplicate. */
+    static final class ValidatingSequence {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.This Object log, @Advice.Argument(1) Object records, @Advice.Argument(2) Object origin) {
+            PipelineEvents.validatingSequence(log, records, origin);
         }
     }
 }

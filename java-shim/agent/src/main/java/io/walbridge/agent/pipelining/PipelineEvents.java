@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.pipelining;
 
+import io.walbridge.agent.hook.HookMismatchException;
 import org.apache.kafka.common.network.KafkaChannel.ChannelMuteEvent;
 import org.apache.kafka.common.network.Selector;
 
@@ -8,17 +9,45 @@ import java.util.Deque;
 import java.util.List;
 
 /**
- * The entry points for {@link PipelineAdvice}. Until they are activated, each of them only reads a field. Afterwards they stay active
- * even if pipelining is disabled, because the pending responses must still be ordered. They are public because the advice is inlined
- * into Kafka's classes.
+ * The entry points for {@link PipelineAdvice}. They are public because the advice is inlined into Kafka's classes.
+ *
+ * <p>Until the entry points for requests are activated, each of them only reads a field. Afterwards they stay active even if pipelining
+ * is disabled, because the pending responses must still be ordered. The entry points for logs are active from the installation on,
+ * because a retry can belong to a request that was pipelined before a restart, or by another leader.
  */
 public final class PipelineEvents {
     /** The pipeline of the current thread, if it is a network thread that has polled since the activation. */
     private static final ThreadLocal<ProcessorPipeline> PROCESSOR = new ThreadLocal<>();
     /** Null until the activation. */
     private static volatile ProducePipelining pipelining;
+    /** Null if the broker cannot pipeline requests. */
+    private static volatile ForgottenBatches forgottenBatches;
 
     private PipelineEvents() {}
+
+    /** Recognizes the retries of forgotten batches from now on. Call it before the broker loads its logs. */
+    public static void install(ClassLoader loader) throws HookMismatchException {
+        forgottenBatches = new ForgottenBatches(new ForgottenBatchHooks(loader));
+    }
+
+    /** Whether {@link #install} has succeeded. Otherwise no request may be pipelined. */
+    public static boolean isInstalled() {
+        return forgottenBatches != null;
+    }
+
+    /** See {@link ForgottenBatches#onSnapshotLoaded}. */
+    public static void snapshotLoaded(Object producers, long offset) {
+        if (isInstalled()) {
+            forgottenBatches.onSnapshotLoaded(producers, offset);
+        }
+    }
+
+    /** See {@link ForgottenBatches#beforeAppend}. */
+    public static void validatingSequence(Object log, Object records, Object origin) {
+        if (isInstalled()) {
+            forgottenBatches.beforeAppend(log, records, origin);
+        }
+    }
 
     /** A network thread starts an iteration of its loop. */
     public static void beforePoll(Selector selector, Deque<Object> responseQueue) {

@@ -8,7 +8,7 @@ import org.apache.kafka.common.Uuid;
 import java.lang.invoke.MethodHandle;
 import java.util.Map;
 
-/** The members of Kafka that only produce pipelining uses. It also needs the Requests. */
+/** The members of Kafka that read and answer pipelined requests. Pipelining also needs the Requests. */
 public final class PipelineHooks extends HookResolver {
     // The entries of a network thread's response queue that start and end the throttling of a connection. They send nothing.
     final Class<?> startThrottling = networkType("StartThrottlingResponse");

@@ -26,10 +26,10 @@ final class PipelinedConnection {
 
     /** The kinds of requests, as far as pipelining is concerned. */
     enum Kind {
-        /** A non-transactional acks=all produce request that includes a relayed topic. */
-        RELAYED_PRODUCE,
-        /** A non-transactional acks=all produce request with only direct topics. It is pipelined only behind a relayed request. */
-        DIRECT_PRODUCE,
+        /** A non-transactional acks=all produce request that includes a relayed or a synchronous topic. */
+        SLOW_PRODUCE,
+        /** A non-transactional acks=all produce request without such a topic. It is pipelined only behind a slow request. */
+        FAST_PRODUCE,
         /** Any other request. The next request is read after this request's response, as in stock Kafka. */
         OTHER
     }
@@ -65,11 +65,11 @@ final class PipelinedConnection {
     boolean addRequest(Object request, Kind kind, int bytes, long now) {
         pending.add(new PendingRequest(request, kind, bytes));
         pendingBytes += bytes;
-        return kind != Kind.OTHER && !isThrottledOrCoolingDown(now) && hasRelayedRequest();
+        return kind != Kind.OTHER && !isThrottledOrCoolingDown(now) && hasSlowRequest();
     }
 
-    private boolean hasRelayedRequest() {
-        return pending.stream().anyMatch(request -> request.kind == Kind.RELAYED_PRODUCE);
+    private boolean hasSlowRequest() {
+        return pending.stream().anyMatch(request -> request.kind == Kind.SLOW_PRODUCE);
     }
 
     /** Records that a request is in the leader's log, or has failed. Its response may already have been sent. */

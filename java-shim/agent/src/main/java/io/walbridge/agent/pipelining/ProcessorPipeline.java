@@ -26,7 +26,7 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 
 /**
  * Applies the decisions of {@link PipelinedConnection} to the connections of one network thread, which Kafka calls a processor. A
- * connection is <em>tracked</em> from its first relayed produce request until it is idle. Kafka handles all other connections alone.
+ * connection is <em>tracked</em> from its first slow produce request until it is idle. Kafka handles all other connections alone.
  *
  * <p>Only {@link #onAppended} may be called from other threads.
  */
@@ -67,7 +67,7 @@ final class ProcessorPipeline {
 
         PipelinedConnection connection = connections.get(context.connectionId);
         if (connection == null) {
-            if (kind != Kind.RELAYED_PRODUCE) {
+            if (kind != Kind.SLOW_PRODUCE) {
                 return;
             }
             connection = new PipelinedConnection(System.nanoTime());

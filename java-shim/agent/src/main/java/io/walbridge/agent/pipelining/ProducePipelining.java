@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.pipelining;
 
+import io.walbridge.agent.broker.BrokerMetadata;
+import io.walbridge.agent.broker.DynamicSettings;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.hook.HookMismatchException;
-import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.pipelining.PipelinedConnection.Kind;
 import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.common.message.ProduceRequestData.TopicProduceData;
 import org.apache.kafka.common.requests.AbstractRequest;
 import org.apache.kafka.common.requests.ProduceRequest;
@@ -13,17 +16,23 @@ import org.apache.kafka.common.requests.RequestContext;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-import java.util.HashSet;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.LongAdder;
+import java.util.function.Predicate;
 
 /**
  * Switches produce pipelining on and off, decides which requests qualify for it, and holds the state that all network threads share.
  * The package comment explains pipelining. Thread-safe.
  */
-public final class ProducePipelining {
+public final class ProducePipelining extends DynamicSettings implements PipeliningMXBean {
+    public static final String ENABLE = "walbridge.produce.pipelining.enable";
+    public static final ConfigDef DEFINITION = new ConfigDef().define(ENABLE, ConfigDef.Type.BOOLEAN, true, ConfigDef.Importance.MEDIUM,
+            "Whether the broker reads a connection's next request while an `acks=all` request to a relayed or a synchronous topic "
+                    + "waits for its response.");
+
     /** The value that stands for acks=all in a Produce request. */
     private static final short ACKS_ALL = -1;
 
@@ -33,57 +42,67 @@ public final class ProducePipelining {
     final Map<RequestContext, ProcessorPipeline> awaitingAppend = new ConcurrentHashMap<>();
     final LongAdder pipelinedRequests = new LongAdder();
     final Requests requests;
-    /** Null until pipelining is first enabled. */
-    volatile PipelineHooks hooks;
+    final PipelineHooks hooks;
 
-    private final ClassLoader loader;
+    private final BrokerMetadata metadata;
+    private final SyncSelection sync;
     private volatile boolean isEnabled;
-    /** Has both the name and the Uuid of each relayed topic, because Produce uses ids from version 13, in Kafka 4.1. */
-    private volatile Set<Object> relayedTopics = Set.of();
-
-    public ProducePipelining(ClassLoader loader, Requests requests) {
-        this.requests = requests;
-        this.loader = loader;
-    }
-
-    /** Applies to subsequent requests. If a hook is missing, logs an error and stays disabled. */
-    public synchronized void setEnabled(boolean enable) {
-        if (enable == isEnabled) {
-            return;
-        }
-        try {
-            if (hooks == null) {
-                hooks = new PipelineHooks(loader);
-            }
-            PipelineEvents.prepare();
-            isEnabled = enable;
-            activateIfNeeded();
-            LOG.info("Produce pipelining is {}", isEnabled ? "enabled" : "disabled");
-        } catch (HookMismatchException | LinkageError e) {
-            LOG.error("Produce pipelining is not supported on Kafka {}", KafkaVersion.get(), e);
-        }
-    }
+    private volatile boolean hasSyncTopics;
+    private volatile Set<String> relayedTopics = Set.of();
 
     /**
-     * Replaces the relayed topics that this broker leads. The hooks are inactive until there is such a topic.
+     * The topics with the synchronous backup.
      *
-     * @param names the name of each topic, by id
+     * @param property the broker property that lists them
+     * @param selects tests a topic's name, on a network thread
      */
-    public synchronized void setTopics(Map<Uuid, String> names) {
-        Set<Object> topics = new HashSet<>(names.keySet());
-        topics.addAll(names.values());
-        relayedTopics = topics;
+    public record SyncSelection(String property, Predicate<String> selects) {}
+
+    /** Pipelining is disabled until it is configured. */
+    public ProducePipelining(ClassLoader loader, BrokerMetadata metadata, SyncSelection sync) throws HookMismatchException {
+        super(Set.of(ENABLE, sync.property()));
+        this.metadata = metadata;
+        this.sync = sync;
+        requests = new Requests(loader);
+        hooks = new PipelineHooks(loader);
+        PipelineEvents.prepare();
+    }
+
+    /** A change applies to subsequent requests. */
+    @Override
+    protected void apply(Map<String, ?> properties) {
+        hasSyncTopics = !Objects.toString(properties.get(sync.property()), "").isBlank();
+        try {
+            Object value = properties.get(ENABLE);
+            setEnabled((Boolean) DEFINITION.parse(value == null ? Map.of() : Map.of(ENABLE, value)).get(ENABLE));
+        } catch (ConfigException e) {
+            LOG.error("Ignoring invalid pipelining configuration: {}", e.getMessage());
+        }
         activateIfNeeded();
     }
 
+    private void setEnabled(boolean enable) {
+        if (enable != isEnabled) {
+            isEnabled = enable;
+            LOG.info("Produce pipelining is {}", enable ? "enabled" : "disabled");
+        }
+    }
+
+    /** Replaces the names of the relayed topics that this broker leads. */
+    public synchronized void setRelayedTopics(Set<String> names) {
+        relayedTopics = names;
+        activateIfNeeded();
+    }
+
+    /** Kafka handles all requests alone until a topic is relayed or synchronous. */
     private void activateIfNeeded() {
-        if (isEnabled && !relayedTopics.isEmpty()) {
+        if (isEnabled && (hasSyncTopics || !relayedTopics.isEmpty())) {
             PipelineEvents.activate(this);
         }
     }
 
-    /** Returns how many requests were read while their connection had a pending request. */
-    public long pipelinedRequests() {
+    @Override
+    public long getPipelinedRequests() {
         return pipelinedRequests.sum();
     }
 
@@ -102,19 +121,25 @@ public final class ProducePipelining {
             return Kind.OTHER;
         }
         for (TopicProduceData topic : produce.data().topicData()) {
-            if (relayedTopics.contains(nameOrId(topic))) {
-                return Kind.RELAYED_PRODUCE;
+            String name = nameOf(topic);
+            if (relayedTopics.contains(name) || isSynchronous(name)) {
+                return Kind.SLOW_PRODUCE;
             }
         }
-        return Kind.DIRECT_PRODUCE;
+        return Kind.FAST_PRODUCE;
     }
 
-    /** Returns the topic's name or Uuid, whichever the request has. */
-    private Object nameOrId(TopicProduceData topic) throws Throwable {
+    /** Produce has ids instead of names from version 13, in Kafka 4.1. */
+    private String nameOf(TopicProduceData topic) throws Throwable {
         if (topic.name().isEmpty() && hooks.topicId != null) {
-            return (Object) hooks.topicId.invokeExact((Object) topic);
+            return metadata.topicName((Uuid) (Object) hooks.topicId.invokeExact((Object) topic));
         }
         return topic.name();
+    }
+
+    /** The request is not authorized yet, and can have any text as a name. The selection would match and remember each of them. */
+    private boolean isSynchronous(String name) throws Throwable {
+        return hasSyncTopics && metadata.hasTopic(name) && sync.selects().test(name);
     }
 
     /** Called on a request handler after it has appended or rejected any produce request. */

@@ -87,9 +87,9 @@ record LeaderRoutes(Map<Uuid, Topic> topics, Map<Integer, Routes> byFollower) {
         return rule == TopicRule.TOPIC_RULE_TOPIC_ENABLED || rule == TopicRule.TOPIC_RULE_LISTED;
     }
 
-    /** Returns the name of each relayed topic, by id. */
-    Map<Uuid, String> names() {
-        return mapValues(topics, Topic::name);
+    /** Returns the names of the relayed topics. */
+    Set<String> names() {
+        return Set.copyOf(mapValues(topics, Topic::name).values());
     }
 
     /** Returns the direct partitions of each relayed topic, by id. */

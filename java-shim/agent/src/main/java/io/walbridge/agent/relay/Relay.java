@@ -5,7 +5,6 @@ import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.DynamicSettings;
 import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.ledger.Ledger;
-import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.hooks.ClusterView;
 import io.walbridge.agent.relay.hooks.FetchPath;
 import io.walbridge.agent.relay.hooks.FetcherEvents;
@@ -31,6 +30,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.Semaphore;
 import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
@@ -66,7 +66,6 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
     private final Router router;
     private final FetchPath fetchPath;
     private final LeaderTraffic traffic;
-    private final ProducePipelining pipelining;
 
     // The parts of the follower.
     private final RoutingTable routing;
@@ -79,10 +78,11 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
      * @param properties the broker's configuration at startup
      * @param clients returns the traffic of producers and consumers, which the daemon shows in its status and metrics
      * @param zonesOfRacks translates the racks of brokers to their zones
+     * @param onRelayedTopics receives the names of the relayed topics that this broker leads, whenever they change
      * @throws ConfigException if a static property is invalid
      */
     public Relay(Broker broker, ClusterView view, Map<String, ?> properties, Ledger ledger,
-            Supplier<ClientTraffic> clients, UnaryOperator<Map<Integer, String>> zonesOfRacks) {
+            Supplier<ClientTraffic> clients, UnaryOperator<Map<Integer, String>> zonesOfRacks, Consumer<Set<String>> onRelayedTopics) {
         super(RelayConfig.NAMES);
         this.broker = broker;
         StorageConfig storageConfig = new StorageConfig(properties);
@@ -98,12 +98,11 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         index.setMaxSuspension(cooldown.max());
         upload = new RelayUpload(broker, storageConfig, poolConfig, index);
         followers = new Followers(index, ledger, progressTimeout, maxLag, System::nanoTime);
-        pipelining = view.newProducePipelining();
         traffic = view.newLeaderTraffic(upload::endInterval);
         SessionRequest identity = SessionRequest.newBuilder().setClusterId(broker.clusterId()).setBrokerId(broker.id()).build();
         Supplier<SessionRequest.Builder> newReport = () -> identity.toBuilder().setClients(clients.get());
         Supplier<Map<Integer, String>> brokerZones = () -> zonesOfRacks.apply(view.racks());
-        router = new Router(newReport, brokerZones, view, storage, upload, followers, traffic, pipelining, progressTimeout,
+        router = new Router(newReport, brokerZones, view, storage, upload, followers, traffic, onRelayedTopics, progressTimeout,
                 routerWakeup);
         fetchPath = view.newFetchPath(followers);
 
@@ -154,7 +153,6 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
     protected void apply(Map<String, ?> properties) {
         selectTopics(properties);
         applyIfValid(() -> setEnabled(RelayConfig.isEnabled(properties)));
-        applyIfValid(() -> pipelining.setEnabled(RelayConfig.isPipeliningEnabled(properties)));
         applyIfValid(() -> RelayConfig.checkKeys(properties));
     }
 
@@ -235,7 +233,6 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
     public void close() {
         FetcherEvents.setFollowerHooks(null);
         FetcherEvents.disableLeaderHooks();
-        pipelining.setEnabled(false);
         workers.values().forEach(WorkerLoop::stop);
         wakeRouterAndMover();
         index.wake();
@@ -264,10 +261,5 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
     @Override
     public long getFailedFetches() {
         return fetchers.failedFetches();
-    }
-
-    @Override
-    public long getPipelinedRequests() {
-        return pipelining.pipelinedRequests();
     }
 }

@@ -24,7 +24,6 @@ import java.util.stream.Stream;
  */
 public final class RelayConfig {
     public static final String ENABLE = "remote.log.wal.storage.system.enable";
-    public static final String PIPELINING = "walbridge.relay.produce.pipelining.enable";
     static final String COOLDOWN_MAX_MS = "walbridge.relay.cooldown.max.ms";
 
     private static final Duration INITIAL_COOLDOWN = Duration.ofSeconds(1);
@@ -37,9 +36,6 @@ public final class RelayConfig {
                     "The topics to relay in addition to those with `" + TopicRules.TOPIC_KEY + "=true`: regular "
                             + "expressions that match whole names. A topic with `" + TopicRules.TOPIC_KEY
                             + "=false` is never relayed.")
-            .define(PIPELINING, Type.BOOLEAN, true, Importance.MEDIUM,
-                    "Whether the broker reads a connection's next request while an `acks=all` request to a relayed "
-                            + "topic waits for replication.")
             .define(COOLDOWN_MAX_MS, Type.INT, 60_000, Range.atLeast(1), Importance.LOW,
                     "The maximum time for which a follower fetches directly after failures, and for which a leader stops "
                             + "uploading after timeouts. A follower's cooldown starts at one second, and doubles with each failure.");
@@ -56,10 +52,6 @@ public final class RelayConfig {
 
     static boolean isEnabled(Map<String, ?> properties) {
         return (Boolean) parse(properties, ENABLE);
-    }
-
-    static boolean isPipeliningEnabled(Map<String, ?> properties) {
-        return (Boolean) parse(properties, PIPELINING);
     }
 
     static Backoff cooldown(Map<String, ?> properties) {

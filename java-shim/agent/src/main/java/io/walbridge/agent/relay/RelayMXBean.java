@@ -11,7 +11,4 @@ public interface RelayMXBean {
 
     /** The Fetch responses whose pointers a replica fetcher could not read, so that it fetched the records again, inline. */
     long getFailedFetches();
-
-    /** The client requests that were read while an earlier request of the same connection was pending. */
-    long getPipelinedRequests();
 }

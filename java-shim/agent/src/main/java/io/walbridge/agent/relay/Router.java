@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.Storage.Failure;
 import io.walbridge.agent.relay.hooks.ClusterView;
 import io.walbridge.agent.relay.hooks.LeaderTraffic;
@@ -22,6 +21,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
@@ -47,7 +47,7 @@ final class Router implements WorkerLoop.Step {
     private final RelayUpload upload;
     private final Followers followers;
     private final LeaderTraffic traffic;
-    private final ProducePipelining pipelining;
+    private final Consumer<Set<String>> onRelayedTopics;
     private final Duration maxLag;
     private final Semaphore wakeup;
 
@@ -77,7 +77,7 @@ final class Router implements WorkerLoop.Step {
      * @param wakeup a permit makes the router apply the routes before the next report is due
      */
     Router(Supplier<SessionRequest.Builder> newReport, Supplier<Map<Integer, String>> brokerZones, ClusterView view,
-            Storage storage, RelayUpload upload, Followers followers, LeaderTraffic traffic, ProducePipelining pipelining,
+            Storage storage, RelayUpload upload, Followers followers, LeaderTraffic traffic, Consumer<Set<String>> onRelayedTopics,
             Duration maxLag, Semaphore wakeup) {
         this.newReport = newReport;
         this.brokerZones = brokerZones;
@@ -86,7 +86,7 @@ final class Router implements WorkerLoop.Step {
         this.upload = upload;
         this.followers = followers;
         this.traffic = traffic;
-        this.pipelining = pipelining;
+        this.onRelayedTopics = onRelayedTopics;
         this.maxLag = maxLag;
         this.wakeup = wakeup;
     }
@@ -216,7 +216,7 @@ final class Router implements WorkerLoop.Step {
     private void apply(LeaderRoutes routes) {
         if (!routes.topics().equals(applied.topics())) {
             upload.setTopics(routes.directPartitions());
-            pipelining.setTopics(routes.names());
+            onRelayedTopics.accept(routes.names());
         }
         followers.setRoutes(routes.byFollower());
         applied = routes;

@@ -102,7 +102,7 @@ class CheckCommandIT {
                 Map.of(DELAYED_FETCH, MOVED_DELAYED_FETCH, DELAYED_FETCH + ".params", "parameters"));
         Result result = java("check", "--output", "json", home.toString());
         assertEquals(1, result.exitCode, result.toString());
-        assertEquals(List.of("relay", "produce pipelining"), result.features("mismatch"));
+        assertEquals(List.of("relay"), result.features("mismatch"));
         assertTrue(result.stdout.contains("for the relay in org.apache.kafka.server.purgatory.DelayedFetch"), result.stdout);
     }
 

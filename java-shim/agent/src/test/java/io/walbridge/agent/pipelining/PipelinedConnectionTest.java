@@ -69,7 +69,7 @@ class PipelinedConnectionTest {
         for (int round = 0; round < 100; round++) {
             while (connection.mayRead() && connection.pendingRequests() <= depth) {
                 Object request = new Object();
-                connection.addRequest(request, Kind.RELAYED_PRODUCE, requestBytes, 0);
+                connection.addRequest(request, Kind.SLOW_PRODUCE, requestBytes, 0);
                 connection.onAppended(request);
             }
             assertEquals(depth, connection.pendingRequests(), "round " + round);
@@ -89,8 +89,8 @@ class PipelinedConnectionTest {
         long minute = 60_000_000_000L;
         assertFalse(connection.isIdle(minute, true));
         assertTrue(connection.isIdle(minute, false));
-        assertFalse(connection.addRequest("first", Kind.RELAYED_PRODUCE, 1, minute));
+        assertFalse(connection.addRequest("first", Kind.SLOW_PRODUCE, 1, minute));
         connection.onResponseSent();
-        assertTrue(connection.addRequest("second", Kind.RELAYED_PRODUCE, 1, minute + 1));
+        assertTrue(connection.addRequest("second", Kind.SLOW_PRODUCE, 1, minute + 1));
     }
 }

@@ -5,11 +5,11 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.broker.Requests;
+import io.walbridge.agent.broker.BrokerMetadata;
 import io.walbridge.agent.hook.StockKafka;
 import io.walbridge.agent.hook.Stubs;
 import io.walbridge.agent.pipelining.PipelinedConnection.Kind;
-import org.apache.kafka.common.Uuid;
+import io.walbridge.agent.pipelining.ProducePipelining.SyncSelection;
 import org.apache.kafka.common.message.ProduceRequestData;
 import org.apache.kafka.common.network.ClientInformation;
 import org.apache.kafka.common.network.KafkaChannel;
@@ -45,6 +45,7 @@ import java.util.Set;
 class ProcessorPipelineTest {
     private static final String CONNECTION = "connection";
     private static final String RELAYED = "relayed";
+    private static final String SYNC_TOPICS = "sync.topics";
     private static final short PRODUCE_VERSION = 9;
     @AutoClose
     private static final URLClassLoader KAFKA = StockKafka.loaderForRequests();
@@ -63,9 +64,11 @@ class ProcessorPipelineTest {
 
     @BeforeEach
     void enable() throws Exception {
-        pipelining = new ProducePipelining(KAFKA, new Requests(KAFKA));
-        pipelining.setEnabled(true);
-        pipelining.setTopics(Map.of(Uuid.randomUuid(), RELAYED));
+        Object metadata = Stubs.withAnswers(BrokerMetadata.class, Map.of("hasTopic", arguments -> !arguments[0].equals("sync-unknown")));
+        SyncSelection sync = new SyncSelection(SYNC_TOPICS, topic -> topic.startsWith("sync-"));
+        pipelining = new ProducePipelining(KAFKA, (BrokerMetadata) metadata, sync);
+        pipelining.configureInitial(Map.of());
+        pipelining.setRelayedTopics(Set.of(RELAYED));
         channel = Stubs.withMethods(KafkaChannel.class, Set.of("serverAuthenticationSessionExpired"), method -> isSessionExpired);
         Selector selector = (Selector) Stubs.withMethods(Selector.class, Set.of("wakeup", "mute", "unmute", "channel", "closingChannel"),
                 this::callSelector);
@@ -88,9 +91,9 @@ class ProcessorPipelineTest {
     void anAppendWakesTheNetworkThreadAndUnmutesTheConnection() throws Throwable {
         produce(RELAYED);
         assertEquals(List.of("wakeup", "unmute"), selectorCalls);
-        assertEquals(0, pipelining.pipelinedRequests());
+        assertEquals(0, pipelining.getPipelinedRequests());
         produce(RELAYED);
-        assertEquals(1, pipelining.pipelinedRequests());
+        assertEquals(1, pipelining.getPipelinedRequests());
     }
 
     @Test
@@ -126,12 +129,20 @@ class ProcessorPipelineTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"true, -1, , RELAYED_PRODUCE", "false, -1, , OTHER", "true, 1, , OTHER", "true, -1, transaction, OTHER"})
+    @CsvSource({"true, -1, , SLOW_PRODUCE", "false, -1, , OTHER", "true, 1, , OTHER", "true, -1, transaction, OTHER"})
     void pipelinesOnlyAcksAllOutsideTransactions(boolean isEnabled, short acks, String transactionalId, Kind kind) throws Throwable {
-        pipelining.setEnabled(isEnabled);
+        pipelining.reconfigure(Map.of(ProducePipelining.ENABLE, isEnabled));
         ProduceRequestData data = new ProduceRequestData().setAcks(acks).setTransactionalId(transactionalId);
         data.topicData().add(new ProduceRequestData.TopicProduceData().setName(RELAYED));
         assertEquals(kind, pipelining.classify(new ProduceRequest(data, PRODUCE_VERSION)));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"sync-orders, SLOW_PRODUCE", "direct, FAST_PRODUCE", "sync-unknown, FAST_PRODUCE"})
+    void pipelinesTheExistingSynchronousTopicsWithoutTheRelay(String topic, Kind kind) throws Throwable {
+        pipelining.setRelayedTopics(Set.of());
+        pipelining.reconfigure(Map.of(SYNC_TOPICS, "sync-.*"));
+        assertEquals(kind, pipelining.classify(pipelining.requests.body(produceRequest(topic))));
     }
 
     /** Kafka would write the handshake's response, or close the connection, ahead of the pending response. */

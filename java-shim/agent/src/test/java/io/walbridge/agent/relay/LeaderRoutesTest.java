@@ -79,6 +79,6 @@ class LeaderRoutesTest {
         assertEquals(List.of(route.toBuilder().addLaggingPartitions(5).build()), routes.byFollower().get(2).getTopicsList());
         assertEquals(List.of(route), routes.byFollower().get(3).getTopicsList());
         assertEquals(Map.of(ID, Set.of(7)), routes.directPartitions());
-        assertEquals(Map.of(ID, "t"), routes.names());
+        assertEquals(Set.of("t"), routes.names());
     }
 }

@@ -5,7 +5,6 @@ import io.walbridge.agent.broker.AuthorizedRequests;
 import io.walbridge.agent.broker.BrokerMetadata;
 import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.hook.HookMismatchException;
-import io.walbridge.agent.pipelining.ProducePipelining;
 import org.apache.kafka.common.TopicPartition;
 
 import java.time.Duration;
@@ -37,10 +36,6 @@ public final class ClusterView extends BrokerMetadata {
         Duration imbalanceCheck = Duration.ofSeconds(config().getLong("leader.imbalance.check.interval.seconds"));
         Duration maxImbalance = imbalanceCheck.plusMinutes(1);
         return new LeaderTraffic(hooks, relay, replicaManager, maxImbalance, onTransactionMarker);
-    }
-
-    public ProducePipelining newProducePipelining() {
-        return new ProducePipelining(replicaManager.getClass().getClassLoader(), requests);
     }
 
     public FollowerLog newFollowerLog() {
