@@ -28,10 +28,12 @@ step-unsupported-kafka: brokers
 	$(call go-step,./integration/compat ./integration/harness/kafka,TestUntestedKafka TestBrokenAgentJar TestZooKeeperMode \
 		TestStartupFailureIncludesLog)
 
-# Every supported Kafka version, JDK 21 and 25, and other Java agents.
+# Every supported Kafka version, JDK 21 and 25, and other Java agents. On each version, the simulator also runs the scenarios
+# of the synchronous backup, and of the retries after a restart. With RUN, only the Go tests run.
 RELEASE_STEPS += kafka-versions
 step-kafka-versions: brokers install-javaagents
 	$(call go-step,./integration/compat,TestKafkaVersions)
+	$(if $(WALBRIDGE_RUN),,printf '%s all-replicas-crash,sync-scenarios\n' $(or $(filter $(KAFKA),$(KAFKAS)),$(KAFKAS)) | xargs -L 1 tools/simulate)
 
 # Kafka's configuration tools and MirrorMaker 2.
 RELEASE_STEPS += config-tools

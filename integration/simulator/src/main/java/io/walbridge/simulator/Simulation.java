@@ -224,9 +224,8 @@ final class Simulation {
         }
     }
 
-    /** Stock Kafka is no reference for the stalls of these plans, so everything must recover, except from KAFKA-9199. */
+    /** Stock Kafka is no reference for the stalls of these plans, so everything must recover. */
     private void runWithSyncBackup() throws IOException, InterruptedException, RemoteStorageException {
-        workload.excuseForgottenBatches(log::isRetryingOutOfOrder);
         PromiseCheck promise = new PromiseCheck(cluster, workload.history(), backup, violations);
         launcher.startThread(Scheduler.node(), "exports", () -> {
             while (true) {

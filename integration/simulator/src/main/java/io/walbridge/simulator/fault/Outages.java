@@ -37,6 +37,29 @@ public final class Outages {
         }
     }
 
+    /**
+     * Kills all brokers with SIGKILL, and restarts them. The last one outlives the others, so it keeps leading its partitions, and
+     * their logs end with batches that are not acknowledged.
+     */
+    public record CrashAll(int last) implements Outage {
+        /** It exceeds the heartbeat interval, so that the controller fences the other brokers first. */
+        private static final Duration LAST_BROKER_DELAY = Duration.ofMillis(600);
+
+        @Override
+        public void inject(Injection injection) throws IOException, InterruptedException {
+            Cluster cluster = injection.cluster();
+            List<KafkaNode> others = cluster.brokers().stream().filter(broker -> broker.id() != last).toList();
+            for (KafkaNode broker : others) {
+                broker.kill();
+            }
+            VirtualTime.sleep(LAST_BROKER_DELAY);
+            new Crash(last).inject(injection);
+            for (KafkaNode broker : others) {
+                cluster.restart(broker.id());
+            }
+        }
+    }
+
     /** Crashes the broker that currently leads a partition. */
     public record CrashLeader(TopicPartition partition) implements Outage {
         @Override

@@ -9,22 +9,17 @@ import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.List;
-import java.util.Map;
 import java.util.logging.Handler;
 import java.util.logging.Level;
 import java.util.logging.LogRecord;
 import java.util.logging.Logger;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 
 /** Collects the log of all nodes with virtual timestamps, and finds the messages that the invariants depend on. */
 public final class LogCapture extends Handler {
     /** Kafka catches these failures, and only logs them. */
     private static final List<String> CRASH_MESSAGES = List.of("fatal fault", "Offset mismatch", "Uncaught error",
             "Unexpected error handling request", "Exception when handling request");
-    private static final Pattern PRODUCE_RETRY = Pattern.compile("clientId=([^\\],]+)] Got error produce response .*?Error: (\\w+)");
     private static final Logger ROOT = Logger.getLogger("");
     /** These log at INFO. The list also keeps them from being garbage collected, which would reset their level. */
     private static final List<Logger> DETAILED = List.of(Logger.getLogger("io.walbridge"), Logger.getLogger("kafka.cluster.Partition"));
@@ -32,8 +27,6 @@ public final class LogCapture extends Handler {
     private final StringBuilder text = new StringBuilder();
     private final List<Entry> isrShrinks = new ArrayList<>();
     private final List<Entry> agentMessages = new ArrayList<>();
-    /** The error that caused each producer's latest retry, by client id. */
-    private final Map<String, String> retryErrors = new HashMap<>();
     private final Violations violations;
 
     public record Entry(Duration time, String host, String message) {
@@ -66,10 +59,6 @@ public final class LogCapture extends Handler {
         }
         String message = String.valueOf(record.getMessage());
         append(record.getLevel() + " " + record.getLoggerName() + ": " + message, record.getThrown());
-        Matcher retry = PRODUCE_RETRY.matcher(message);
-        if (retry.find()) {
-            retryErrors.put(retry.group(1), retry.group(2));
-        }
         Entry entry = new Entry(VirtualTime.now(), Scheduler.node().address(), message);
         boolean isFromAgent = record.getLoggerName().startsWith("io.walbridge");
         boolean isError = record.getLevel() == Level.SEVERE && !isExpiredAdminRequest(message, record.getThrown());
@@ -100,11 +89,6 @@ public final class LogCapture extends Handler {
 
     public String text() {
         return text.toString();
-    }
-
-    /** Whether the latest retry of a producer followed OUT_OF_ORDER_SEQUENCE_NUMBER. */
-    public boolean isRetryingOutOfOrder(String clientId) {
-        return "OUT_OF_ORDER_SEQUENCE_NUMBER".equals(retryErrors.get(clientId));
     }
 
     public List<Entry> isrShrinks() {

@@ -206,6 +206,9 @@ final class RandomFaults {
         if (hasSeveralDisks() && dice.oneIn(4)) {
             return step(new DiskFaults.FailDisk(broker(), relayedPartition()), 3000);
         }
+        if (dice.oneIn(8)) {
+            return step(new Outages.CrashAll(broker()), 1000);
+        }
         return switch (dice.between(1, 15)) {
             case 1 -> step(new Outages.Crash(broker()), 2000);
             case 2 -> step(new Outages.PowerLoss(broker(), dice.pick(100, 100_000)), 2000);

@@ -135,7 +135,11 @@ final class RandomSyncPlan {
             Failure failure = dice.pick(Failure.SHUTDOWN, Failure.CRASH, Failure.CRASH, Failure.FREEZE, Failure.ZOMBIE);
             boolean staysAlive = failure == Failure.FREEZE || failure == Failure.ZOMBIE;
             Duration duration = staysAlive ? dice.millis(2200, 6000) : dice.millis(0, 3000);
-            plan.fault(pause, new SyncFaults.LeaderFailure(drawPartition(), failure), duration);
+            if (failure == Failure.CRASH && dice.oneIn(4)) {
+                plan.fault(pause, new Outages.CrashAll(dice.between(1, 3)), duration);
+            } else {
+                plan.fault(pause, new SyncFaults.LeaderFailure(drawPartition(), failure), duration);
+            }
         }
     }
 
@@ -174,7 +178,9 @@ final class RandomSyncPlan {
                     dice.pick(StorageHost.BucketState.FAILING, StorageHost.BucketState.FLAKY, StorageHost.BucketState.SLOW));
             Fault daemonFault = new RelayFaults.DaemonFault(broker, dice.pick(StorageHost.ProcessState.EXITED, StorageHost.ProcessState.HUNG));
             Fault metadataFault = new SyncFaults.StaleMetadata(dice.between(1, 3));
-            plan.fault(dice.millis(0, 2500), dice.pick(bucketFault, bucketFault, bucketFault, daemonFault, metadataFault), dice.millis(300, 3000));
+            // A long fault outlasts several of the producers' request timeouts.
+            Duration duration = dice.oneIn(DEPENDENCY_FAULTS) ? dice.millis(4000, 7000) : dice.millis(300, 3000);
+            plan.fault(dice.millis(0, 2500), dice.pick(bucketFault, bucketFault, bucketFault, daemonFault, metadataFault), duration);
         }
     }
 }

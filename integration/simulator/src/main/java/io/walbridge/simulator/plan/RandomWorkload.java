@@ -34,12 +34,10 @@ final class RandomWorkload {
     }
 
     WorkloadSpec draw() {
-        ProducerSpec synchronous =
-                producer("synchronous", Topics.EVENTS, true, ProducerSpec.Style.SYNCHRONOUS, pause(100, 300), 1, SMALL_RECORD);
-        producers.add(profile == RandomFaults.Profile.ALL && !dice.oneIn(3) ? synchronous.withShortTimeout() : synchronous);
+        addImpatient(producer("synchronous", Topics.EVENTS, true, ProducerSpec.Style.SYNCHRONOUS, pause(100, 300), 1, SMALL_RECORD));
         add("direct", Topics.DIRECT, true, ProducerSpec.Style.SYNCHRONOUS, pause(150, 400), 2, SMALL_RECORD);
         if (!isQuiet && !dice.oneIn(3)) {
-            add("pipelined", Topics.EVENTS, true, ProducerSpec.Style.PIPELINED, dice.millis(30, 150), 4, SMALL_RECORD);
+            addImpatient(producer("pipelined", Topics.EVENTS, true, ProducerSpec.Style.PIPELINED, dice.millis(30, 150), 4, SMALL_RECORD));
         }
         // Only a steady stream of acks=1 records reveals how many a leader change loses.
         if (profile == RandomFaults.Profile.PLANNED || !isQuiet && dice.oneIn(2)) {
@@ -70,6 +68,11 @@ final class RandomWorkload {
         }
         consumers.addAll(drawConsumers());
         return new WorkloadSpec(producers, consumers);
+    }
+
+    /** In most plans with outages, the producer has a request timeout that is shorter than their stalls. */
+    private void addImpatient(ProducerSpec producer) {
+        producers.add(profile == RandomFaults.Profile.ALL && !dice.oneIn(3) ? producer.withShortTimeout() : producer);
     }
 
     private Duration pause(int minMillis, int maxMillis) {

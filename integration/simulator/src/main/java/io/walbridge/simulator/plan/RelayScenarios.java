@@ -6,6 +6,7 @@ import io.walbridge.simulator.cluster.Settings;
 import io.walbridge.simulator.cluster.Zone;
 import io.walbridge.simulator.fault.DiskFaults;
 import io.walbridge.simulator.fault.Fault;
+import io.walbridge.simulator.fault.Outages;
 import io.walbridge.simulator.fault.RelayFaults;
 import io.walbridge.simulator.storage.DaemonConstants;
 import io.walbridge.simulator.storage.StorageHost.BucketState;
@@ -25,7 +26,7 @@ final class RelayScenarios {
     private RelayScenarios() {}
 
     static List<Plan> all() {
-        return List.of(logMoveWithBlockedScanner(), breakEven(), suspendedRelay(),
+        return List.of(logMoveWithBlockedScanner(), breakEven(), suspendedRelay(), allReplicasCrash(),
                 longFault("slow-uploads", new RelayFaults.DaemonFault(1, ProcessState.STARVED)),
                 longFault("slow-reads", new RelayFaults.DaemonFault(2, ProcessState.STARVED),
                         new RelayFaults.BucketFault(3, Operation.READ, BucketState.SLOW)));
@@ -47,6 +48,15 @@ final class RelayScenarios {
                 .fault(Duration.ZERO, new RelayFaults.SuspendAgentThread(1, "walbridge-relay-scan", 0), Duration.ofSeconds(12))
                 .concurrently()
                 .fault(Duration.ofSeconds(2), new DiskFaults.MoveLog(1, new TopicPartition(TOPIC, 0)), Duration.ofSeconds(2))
+                .build();
+    }
+
+    /** A restarted leader gets the retries of several pipelined batches, of which its snapshot has only the last. */
+    private static Plan allReplicasCrash() {
+        return new PlanBuilder("all-replicas-crash", StorageKind.EXPRESS)
+                .topic(TOPIC, true)
+                .producer(new ProducerSpec("producer", Zone.A, TOPIC, true, ProducerSpec.Style.PIPELINED, Duration.ofMillis(50), 1, 200))
+                .fault(Duration.ZERO, new Outages.CrashAll(1), Duration.ofMillis(100))
                 .build();
     }
 

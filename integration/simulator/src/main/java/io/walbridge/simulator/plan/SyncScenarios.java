@@ -32,7 +32,7 @@ final class SyncScenarios {
     private SyncScenarios() {}
 
     static List<Plan> all() {
-        return List.of(noDaemon(), quickRestart(), election(), deselection(), logMove(), idleLogMove(), expiry());
+        return List.of(noDaemon(), quickRestart(), stalledRestart(), election(), deselection(), logMove(), idleLogMove(), expiry());
     }
 
     /** Returns a plan with one partition, an idempotent producer and a consumer. The topic is not selected yet. */
@@ -67,6 +67,18 @@ final class SyncScenarios {
                 .fault(SECOND, NO_DAEMONS, Duration.ofSeconds(9))
                 .concurrently()
                 .fault(Duration.ofSeconds(2), new Outages.Crash(1), Duration.ofMillis(100))
+                .build();
+    }
+
+    /** An operator restarts a broker that has stalled for longer than the request timeout. It must recognize the producer's retries. */
+    private static Plan stalledRestart() {
+        ProducerSpec impatient = new ProducerSpec("impatient", Zone.A, TOPIC, true, ProducerSpec.Style.PIPELINED, SECOND, 1, 200);
+        return newPlan("stalled-restart")
+                .brokerProperty(Settings.SYNC_TOPICS, TOPIC)
+                .producer(impatient.withShortTimeout())
+                .fault(Duration.ZERO, NO_DAEMONS, Duration.ofSeconds(8))
+                .concurrently()
+                .fault(Duration.ofSeconds(5), new SyncFaults.LeaderFailure(PARTITION, SyncFaults.Failure.SHUTDOWN), Duration.ZERO)
                 .build();
     }
 

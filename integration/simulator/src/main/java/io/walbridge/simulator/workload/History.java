@@ -9,11 +9,9 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 import java.util.function.BiConsumer;
 
 /** Everything that the clients have sent and received. */
@@ -74,22 +72,6 @@ public final class History {
         if (!start.equals(VirtualTime.now())) {
             stalls.add(new Stall(client, partition, new Interval(start, VirtualTime.now())));
         }
-    }
-
-    /** Whether a producer waits for the acknowledgement of a record, although it has that of a later record in the same partition. */
-    boolean hasOvertakenRecord(String producer) {
-        Set<TopicPartition> waiting = new HashSet<>();
-        for (SentRecord record : sent) {
-            if (!record.producer().name().equals(producer)) {
-                continue;
-            }
-            if (record.acknowledgedAt() == null) {
-                waiting.add(record.partition());
-            } else if (waiting.contains(record.partition())) {
-                return true;
-            }
-        }
-        return false;
     }
 
     /** Returns all records, in the order of their ids. */

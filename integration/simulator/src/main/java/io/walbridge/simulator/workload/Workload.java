@@ -12,7 +12,6 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.SplittableRandom;
-import java.util.function.Predicate;
 
 /** The running clients of a simulation, each on its own host. */
 public final class Workload {
@@ -23,7 +22,6 @@ public final class Workload {
     private final List<Thread> stoppable = new ArrayList<>();
     /** It has one element for each pause that has not ended. */
     private final List<String> pausedTopics = new ArrayList<>();
-    private Predicate<String> isRetryingOutOfOrder = producer -> false;
     private boolean isStopped;
 
     /** Starts the clients. */
@@ -45,29 +43,10 @@ public final class Workload {
         return history;
     }
 
-    /**
-     * From now on, {@link #pause} and {@link #stop} excuse a producer that KAFKA-9199 blocks: it retries a batch although a later
-     * one is acknowledged, and the leader answers OUT_OF_ORDER_SEQUENCE_NUMBER because it has forgotten that batch. Stock Kafka
-     * does that until the delivery timeout (docs/limits.md).
-     *
-     * @param isRetryingOutOfOrder whether that was the latest error of a producer, by its name
-     */
-    public void excuseForgottenBatches(Predicate<String> isRetryingOutOfOrder) {
-        this.isRetryingOutOfOrder = isRetryingOutOfOrder;
-    }
-
-    private boolean isExcused(String client) {
-        return isRetryingOutOfOrder.test(client) && history.hasOvertakenRecord(client);
-    }
-
-    private boolean isAwaited(SentRecord record) {
-        return record.acknowledgedAt() == null && !isExcused(record.producer().name());
-    }
-
     /** Stops the producers of a topic until {@link #resume}, and waits until their records are acknowledged. */
     public void pause(String topic) throws InterruptedException {
         pausedTopics.add(topic);
-        while (history.sent().stream().anyMatch(record -> record.partition().topic().equals(topic) && isAwaited(record))) {
+        while (history.sent().stream().anyMatch(record -> record.partition().topic().equals(topic) && record.acknowledgedAt() == null)) {
             VirtualTime.sleep(PAUSE_POLL);
         }
     }
@@ -82,7 +61,7 @@ public final class Workload {
         List<String> waiting = new ArrayList<>();
         Duration deadline = VirtualTime.now().plus(timeout);
         for (Thread thread : stoppable) {
-            if (!VirtualTime.join(thread, deadline.minus(VirtualTime.now())) && !isExcused(thread.getName())) {
+            if (!VirtualTime.join(thread, deadline.minus(VirtualTime.now()))) {
                 waiting.add(thread.getName());
             }
         }
