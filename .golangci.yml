@@ -87,11 +87,6 @@ linters:
           files: ["${base-path}/server/**"]
           deny:
             - {pkg: github.com/walbridge/walbridge/integration, desc: the harness depends on the server; the server and its tests must not depend on it}
-        rf1:
-          list-mode: lax
-          files: ["${base-path}/server/**", "!**/server/backup/rf1/**", "!**/server/daemon/rf1.go", "!$test"]
-          deny:
-            - {pkg: github.com/walbridge/walbridge/server/backup/rf1, desc: only server/daemon/rf1.go and cmd wire the RF=1 features}
         frame:
           list-mode: lax
           files: ["${base-path}/server/format/frame/**", "!$test"]

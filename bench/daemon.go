@@ -250,7 +250,7 @@ func (r *rig) Copy(ctx context.Context, sections []scale.Section) (pointers []po
 		header.Entries = append(header.Entries, &framev1.Entry{
 			TopicId: id, Topic: topic, Partition: int32(s.Partition), SegmentId: anyID, LogDirId: anyID, Restorable: true,
 			Lineage: []*framev1.EpochStart{{}}, BaseOffset: int64(s.From), LastOffset: int64(s.To - 1),
-			Length: uint32((s.To - s.From) * r.BatchSize), Replicated: true, SegmentBytes: 1 << 30,
+			Length: uint32((s.To - s.From) * r.BatchSize), SegmentBytes: 1 << 30,
 		})
 	}
 	stream, err := r.daemons[0].Client().CopyLogSegmentData(ctx)

@@ -73,7 +73,7 @@ func (d *diagnosis) checkExpiration(ruleID string, expiration *types.LifecycleEx
 			ruleID, age, d.retention)
 		return
 	}
-	d.add(backends.Warning, "lifecycle", "rule %q deletes objects after %v, including RF=1 data that may be the only copy: "+
+	d.add(backends.Warning, "lifecycle", "rule %q deletes objects after %v, including the backup of records that Kafka still retains: "+
 		"remove it to avoid data loss; the daemon's GC deletes expired objects", ruleID, age)
 }
 

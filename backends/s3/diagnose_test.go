@@ -64,11 +64,11 @@ func TestDiagnoseExpress(t *testing.T) {
 		},
 		"expires, retention not known": {
 			server:   s3test.Options{Lifecycle: rules(`<Prefix/>` + oneDay)},
-			severity: backends.Warning, want: `lifecycle: rule "tidy" deletes objects after 24h0m0s, including RF=1`,
+			severity: backends.Warning, want: `lifecycle: rule "tidy" deletes objects after 24h0m0s, including the backup`,
 		},
 		"expires later": {
 			server:    s3test.Options{Lifecycle: rules(`<Prefix/><Expiration><Days>3</Days></Expiration>`)},
-			retention: twoDays, severity: backends.Warning, want: `lifecycle: rule "tidy" deletes objects after 72h0m0s, including RF=1`,
+			retention: twoDays, severity: backends.Warning, want: `lifecycle: rule "tidy" deletes objects after 72h0m0s, including the backup`,
 		},
 		"expires elsewhere": {
 			server:    s3test.Options{Lifecycle: rules(`<Filter><Prefix>logs/</Prefix></Filter>` + oneDay)},

@@ -8,8 +8,8 @@ func backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",
 		Short: "Verify, restore and delete the backup of topics",
-		Long: `The backup is optional, and independent of the relay. Brokers with walbridge.backup.enable=true upload
-the topics in walbridge.backup.topics to a quorum of buckets. The acks of the topics in
+		Long: `The backup is optional, and independent of the relay. Brokers upload the topics in
+walbridge.backup.topics to a quorum of buckets. The acks of the topics in
 walbridge.backup.sync.topics also wait for that upload. These commands work with the uploaded data.`,
 		Example: "  walbridge backup verify --since 30m",
 	}

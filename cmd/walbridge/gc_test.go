@@ -24,7 +24,7 @@ func TestGC(t *testing.T) {
 	stdout := expect(t, exitOK, "", "backup", "gc", "--dry-run", "--target", c.Listen, "--output", "json")
 	var m cleanup.Window
 	require.NoError(t, json.NewDecoder(strings.NewReader(stdout)).Decode(&m), stdout)
-	require.Equal(t, cleanup.Window{Start: m.Start, Broker: 1, Incarnation: 1, Kind: "unreplicated", Reason: m.Reason}, m)
+	require.Equal(t, cleanup.Window{Start: m.Start, Broker: 1, Incarnation: 1, Kind: "backup", Reason: m.Reason}, m)
 	require.Contains(t, m.Reason, "within retention")
 	expect(t, exitOK, "0 expired", "backup", "gc", "--target", c.Listen)
 	require.FileExists(t, filepath.Join(zones[0], name))

@@ -24,7 +24,6 @@ const (
 	exitFailed  = 1
 	exitUsage   = 2
 	exitCorrupt = 3
-	exitFenced  = 4
 )
 
 // exitError is an error with a specific exit code.
@@ -73,7 +72,7 @@ You can stop after any of these steps, and undo each one.
    serve next to each broker, and select topics with walbridge.relay.topics.
 
 Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 corrupt or
-missing data, 4 fenced because the broker was restored on another host.`,
+missing data.`,
 		Example: `  walbridge savings --bootstrap-server broker-1:9092
   walbridge status --cluster --bootstrap-server broker-1:9092`,
 		Version:       buildVersion(),

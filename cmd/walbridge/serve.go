@@ -13,7 +13,6 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/registry"
-	"github.com/walbridge/walbridge/server/backup"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
 )
@@ -33,8 +32,7 @@ SIGTERM and SIGINT shut it down gracefully, waiting up to 20 seconds for in-flig
 SIGHUP reloads the configuration. If WALBRIDGE_STOP_AT_EOF is set, the daemon also shuts down when its
 standard input is closed; the agent sets it when it runs the daemon as a child process.
 
-Exit codes: 0 graceful shutdown, 1 failure or a new broker.rack (restart it), 2 invalid configuration,
-4 fenced because the broker was restored on another host.`,
+Exit codes: 0 graceful shutdown, 1 failure or a new broker.rack (restart it), 2 invalid configuration.`,
 		Example: "  walbridge serve --config /etc/walbridge/walbridge.yaml",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -52,10 +50,7 @@ Exit codes: 0 graceful shutdown, 1 failure or a new broker.rack (restart it), 2 
 				ctx = untilEOF(ctx, cmd.InOrStdin())
 			}
 			err = daemon.Main(ctx, c, daemonEnvironment(path))
-			switch {
-			case errors.Is(err, backup.ErrFenced):
-				return exitError{exitFenced, err}
-			case errors.Is(err, daemon.ErrConfig):
+			if errors.Is(err, daemon.ErrConfig) {
 				return exitError{exitUsage, err}
 			}
 			return err

@@ -59,7 +59,7 @@ resource "azurerm_storage_account" "walbridge" {
   # Leave soft delete disabled: it would retain, and bill for, the expired blobs that the daemon deletes.
 
   lifecycle {
-    prevent_destroy = true # The account may hold the only copy of RF=1 data.
+    prevent_destroy = true # The account may hold the only copy of some records.
   }
 }
 

@@ -35,7 +35,7 @@ resource "google_storage_bucket" "walbridge" {
   public_access_prevention    = "enforced"
 
   # Soft delete would bill for the expired objects that the daemon deletes. Do not add an age-based lifecycle rule: it
-  # could delete the only copy of RF=1 data.
+  # could delete the only copy of some records.
   soft_delete_policy {
     retention_duration_seconds = 0
   }

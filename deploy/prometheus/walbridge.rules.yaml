@@ -137,7 +137,7 @@ groups:
         expr: walbridge_agent_unrestorable_partitions > 0
         for: 1h
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} has RF=1 logs that are not fully uploaded"}
+        annotations: {summary: "{{ $labels.instance }} has logs that are not fully uploaded"}
 
       - alert: WalbridgeBucketIncomplete
         expr: max by (kafka_cluster, zone) (walbridge_repair_bucket_incomplete) > 0
@@ -149,7 +149,7 @@ groups:
       - alert: WalbridgeGCStalled
         expr: |
           walbridge_gc_halted == 1
-          or walbridge_gc_unreplicated_failing == 1
+          or walbridge_gc_backup_failing == 1
           or walbridge_gc_archive_pending_windows > 60
           or sum without (zone) (increase(walbridge_gc_failed_deletes_total[10m])) > 0
         for: 90m

@@ -39,8 +39,8 @@ tests:
       - {series: 'walbridge_gc_halted{instance="b"}', values: '0x120'}
       - {series: 'walbridge_gc_failed_deletes_total{instance="deletes", zone="zone-a"}', values: '0+1x120'}
       - {series: 'walbridge_gc_failed_deletes_total{instance="b", zone="zone-b"}', values: '3x120'}
-      - {series: 'walbridge_gc_unreplicated_failing{instance="retention"}', values: '1x120'}
-      - {series: 'walbridge_gc_unreplicated_failing{instance="b"}', values: '0x120'}
+      - {series: 'walbridge_gc_backup_failing{instance="retention"}', values: '1x120'}
+      - {series: 'walbridge_gc_backup_failing{instance="b"}', values: '0x120'}
       - {series: 'walbridge_gc_archive_pending_windows{instance="archive"}', values: '61+1x120'}
       - {series: 'walbridge_gc_archive_pending_windows{instance="b"}', values: '2x120'}
       - {series: 'kafka_server_ReplicaFetcherManager_Value{instance="a", name="FailedPartitionsCount"}', values: '2x120'}
@@ -106,7 +106,7 @@ tests:
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: "a has RF=1 logs that are not fully uploaded"}
+            exp_annotations: {summary: "a has logs that are not fully uploaded"}
       - alertname: WalbridgeGCStalled
         eval_time: 2h
         exp_alerts:

@@ -206,7 +206,7 @@ func (c *configCluster) testStoredInvalidValue(t *testing.T) {
 	const key = "walbridge.backup.topics"
 	const ignored = "keeping the previous one: Invalid value *-pii for configuration " + key
 	// The backup must run to have a previous configuration. The override from testReadModifyWrite would hide the invalid default.
-	overrides := []kadm.AlterConfig{kafka.Setting("walbridge.backup.enable", "true"), kafka.Setting(key, "")}
+	overrides := []kadm.AlterConfig{kafka.Setting("walbridge.backup.sync.topics", "other"), kafka.Setting(key, "")}
 	require.NoError(t, kafka.Configure(t.Context(), c.admin, overrides, int32(c.broker.ID)))
 	out, err := kafkaConfigs(t, kafka.Newest, "--bootstrap-controller", c.controller.ControllerAddress(),
 		"--alter", "--add-config", key+"=*-pii,num.replica.fetchers=2")

@@ -78,7 +78,7 @@ func testDynamicConfigCannotRunCode(t *testing.T, version string) {
 	require.NoError(t, zone.Broker.Start(t.Context()))
 
 	// Each of these features loads the storage manager.
-	require.NoError(t, configure(ops, kafka.Setting("walbridge.backup.enable", "true"), kafka.Setting(relayEnable, "true")))
+	require.NoError(t, configure(ops, kafka.Setting("walbridge.backup.topics", "orders"), kafka.Setting(relayEnable, "true")))
 	fixture.Eventually(t, "the backup starts with the shim", func(context.Context) error {
 		requireNothingRan()
 		log := fixture.ReadFile(t, zone.Broker.LogFile())

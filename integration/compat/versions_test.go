@@ -52,7 +52,7 @@ func TestUntestedKafka(t *testing.T) {
 	libs := relabeledLibs(t, version)
 	t.Run("default", func(t *testing.T) {
 		n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
-		n.awaitUnsupported(t, "replica selector", "relay", "produce pipelining", "synchronous backup")
+		n.awaitUnsupported(t, "replica selector", "relay", "produce pipelining")
 		require.NoError(t, upload.AwaitEnd(t.Context(), n.zone.Daemon, n.Admin(), allPartitions))
 		require.Contains(t, strings.Join(n.agentLog(t), "\n"), "The relay is disabled: Kafka "+version+" is untested")
 

@@ -74,6 +74,9 @@ func TestSyncBackup(t *testing.T) {
 		require.NoError(t, synchronous.Verify(fixture.Deadline(t, time.Minute)))
 	})
 
+	t.Run("power loss warning", func(t *testing.T) { testFlushWarning(t, c, c.Zones[1]) })
+	t.Run("forged markers", func(t *testing.T) { testForgedMarkers(t, c, c.Zones[1]) })
+
 	t.Run("compacted topic", func(t *testing.T) {
 		other := c.Zones[1]
 		require.NoError(t, c.CreateTopicOn(ctx, compactedTopic, map[string]string{"cleanup.policy": "compact"}, []int32{2}))
@@ -86,7 +89,6 @@ func TestSyncBackup(t *testing.T) {
 
 // testFrozenBroker freezes a host, restores its broker on another one, and resumes the first with a produce request waiting.
 func testFrozenBroker(t *testing.T, c *fixture.Cluster, zombie *testbed.Zone) {
-	const exitFenced = 4 // systemd does not restart the daemon after this status.
 	ctx := t.Context()
 	createTopic(t, c, zombieTopic, 1)
 	selectSyncTopics(t, c, syncTopic, zombieTopic)
@@ -106,15 +108,19 @@ func testFrozenBroker(t *testing.T, c *fixture.Cluster, zombie *testbed.Zone) {
 	result := make(chan error, 1)
 	client.Produce(ctx, &kgo.Record{Topic: zombieTopic}, func(_ *kgo.Record, err error) { result <- err })
 	require.NoError(t, errors.Join(zombie.Broker.Resume(), zombie.Daemon.Resume()))
-	// The daemon exits only when it gets an upload, which shows that the zombie has appended the record.
-	fixture.Eventually(t, "the zombie's daemon and broker exit", func(context.Context) error {
-		return fixture.ErrorUnless(zombie.Daemon.ExitErr() != nil && zombie.Broker.ExitErr() != nil, "still running")
+	awaitFencedUpload(t, zombie)
+	require.NoError(t, errors.Join(zombie.Daemon.ExitErr(), zombie.Broker.ExitErr()), "a fence only rejects uploads")
+
+	// The replacement can register only while the zombie sends no heartbeats.
+	require.NoError(t, zombie.Broker.Pause())
+	require.NoError(t, replacement.Broker.Start(ctx))
+	require.NoError(t, zombie.Broker.Resume())
+	fixture.Eventually(t, "the zombie's broker halts", func(context.Context) error {
+		return fixture.ErrorUnless(zombie.Broker.ExitErr() != nil, "still running")
 	})
-	require.Equal(t, exitFenced, exitCode(zombie.Daemon.ExitErr()), zombie.Daemon.ExitErr())
 	client.Close()
 	require.Error(t, <-result, "the zombie has acknowledged a record")
 
-	require.NoError(t, replacement.Broker.Start(ctx))
 	awaitLeaders(t, c, syncTopic, zombieTopic)
 	require.Equal(t, map[int32]int64{0: 1}, endOffsets(t, c, zombieTopic))
 }

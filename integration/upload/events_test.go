@@ -157,9 +157,9 @@ func (s *eventSuite) testLeaderFailover(t *testing.T, topic string) {
 // leader during the restart.
 func (s *eventSuite) testRestart(t *testing.T, prefix string, crash bool) {
 	const id = 2
-	unreplicated, replicated := prefix+".rf1", prefix+".rf2"
-	topics := []string{unreplicated, replicated}
-	s.startTopic(t, unreplicated, nil, []int32{id})
+	alone, replicated := prefix+".rf1", prefix+".rf2"
+	topics := []string{alone, replicated}
+	s.startTopic(t, alone, nil, []int32{id})
 	s.startTopic(t, replicated, nil, []int32{id, 1})
 	uploadedEnd, oldEpoch := map[string]int64{}, int64(0)
 	for _, topic := range topics {

@@ -85,14 +85,13 @@ type mbean struct {
 	SkippedRecords   int64
 	LagRecords       int64
 	Partitions       int64
-	StoredStarts     map[string]int64
 	StoredEnds       map[string]int64
 }
 
-// readMBean reads the agent's MBean. With an argument, "true" or "false", it first sets the Enabled attribute.
-func readMBean(t *testing.T, b *kafka.Broker, setEnabled ...string) (m mbean) {
+// readMBean reads the agent's MBean.
+func readMBean(t *testing.T, b *kafka.Broker) (m mbean) {
 	t.Helper()
-	fixture.ReadMBean(t, b, "walbridge:type=Backup", &m, setEnabled...)
+	fixture.ReadMBean(t, b, "walbridge:type=Backup", &m)
 	return m
 }
 

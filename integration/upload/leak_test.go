@@ -50,17 +50,16 @@ func (s *noHarmSuite) testNoLeak(t *testing.T) {
 		return err
 	})
 	t.Logf("after the last round: %v", s.resources(t))
-	readMBean(t, s.leader, "false")
-	defer readMBean(t, s.leader, "true")
-	s.awaitUploadReleased(t)
+	s.switchOff(t)
+	s.switchOn(t)
 }
 
 func (s *noHarmSuite) churn(t *testing.T, round int) {
 	topic := churnTopicPrefix + strconv.Itoa(round)
 	createTopic(t, s.Cluster, topic, nil, 1)
 	require.NoError(t, load.Run(t.Context(), mixedLoad(s.Cluster, recordsPerLoad/4, topic)))
-	readMBean(t, s.leader, "false")
-	readMBean(t, s.leader, "true")
+	s.switchOff(t)
+	s.switchOn(t)
 	s.daemon.Kill()
 	require.NoError(t, load.Run(t.Context(), mixedLoad(s.Cluster, recordsPerLoad/4, topic)))
 	require.NoError(t, s.daemon.Start(t.Context()))

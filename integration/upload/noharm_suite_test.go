@@ -30,8 +30,6 @@ import (
 const (
 	rf1Topic = "wal-rf1"
 	rf2Topic = "wal-rf2"
-	// maxBacklogBytes is the backlog above which replicated partitions skip ahead.
-	maxBacklogBytes = 4 << 20
 )
 
 // noHarmSuite is the state shared by the subtests of [TestNoHarm]: two brokers that require SASL, for which the agent has
@@ -66,12 +64,11 @@ func startNoHarmSuite(t *testing.T) *noHarmSuite {
 			s.connectDaemon(t)
 			maps.Copy(z.Broker.Properties, upload.Settings("unix://"+s.socket.path, "wal-.*"))
 			maps.Copy(z.Broker.Properties, map[string]string{
-				"walbridge.backup.max.backlog.bytes": strconv.Itoa(maxBacklogBytes),
-				"walbridge.backup.buffer.bytes":      strconv.Itoa(4 << 20),
-				"rwsm.config.copy.timeout.ms":        "2000",
-				"metric.reporters":                   "io.walbridge.verify.MetricsFile",
-				"verify.metrics.file":                s.metricsFile,
-				"log.segment.delete.delay.ms":        "100",
+				"walbridge.backup.buffer.bytes": strconv.Itoa(4 << 20),
+				"rwsm.config.copy.timeout.ms":   "2000",
+				"metric.reporters":              "io.walbridge.verify.MetricsFile",
+				"verify.metrics.file":           s.metricsFile,
+				"log.segment.delete.delay.ms":   "100",
 			})
 			return nil
 		},
@@ -94,13 +91,13 @@ func (s *noHarmSuite) run(t *testing.T, name string, test func(*testing.T)) {
 
 func (s *noHarmSuite) connectDaemon(t *testing.T) { s.socket.serve(t, proxyTo(s.daemon.Socket(), 0)) }
 
-// awaitRecovery connects the real daemon, and waits until no partition lags and the RF=1 topic has no gap in the backup.
+// awaitRecovery connects the real daemon, and waits until no partition lags and the backup has no gap.
 func (s *noHarmSuite) awaitRecovery(t *testing.T) {
 	s.connectDaemon(t)
 	require.NoError(t, s.AwaitInSync(t.Context(), rf2Topic))
 	s.awaitMetric(t, "lag-records", equals(0))
 	s.baseline = awaitIdle(t, s.Cluster, rf1Topic, rf2Topic)
-	s.awaitUploaded(t, rf1Topic)
+	s.awaitUploaded(t, rf1Topic, rf2Topic)
 }
 
 func (s *noHarmSuite) awaitUploaded(t *testing.T, topics ...string) {

@@ -12,9 +12,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
@@ -42,12 +44,10 @@ func TestNoHarm(t *testing.T) {
 	}
 	s.run(t, "slow_daemon", s.testSlowDaemon)
 	s.run(t, "daemon_restart_loop", s.testDaemonRestartLoop)
-	s.run(t, "skip_ahead", s.testSkipAhead)
 	s.run(t, "metrics_reporter", s.testMetricsReporter)
 	s.run(t, "compacted_topic", s.testCompactedTopic)
 	s.run(t, "sasl_listener", s.testSASLListener)
-	s.run(t, "toggle_by_jmx", s.testToggleByJMX)
-	s.run(t, "toggle_by_config", s.testToggleByConfig)
+	s.run(t, "toggle", s.testToggle)
 	s.run(t, "dynamic_topics", s.testDynamicTopics)
 	s.run(t, "no_leak", s.testNoLeak)
 	s.run(t, "daemon_crash_under_load", s.testDaemonCrashUnderLoad)
@@ -56,7 +56,6 @@ func TestNoHarm(t *testing.T) {
 }
 
 const (
-	enableKey           = "walbridge.backup.enable"
 	topicsKey           = "walbridge.backup.topics"
 	failedUploadsMetric = "failed-upload-requests-total"
 )
@@ -81,32 +80,6 @@ func (s *noHarmSuite) testDaemonRestartLoop(t *testing.T) {
 	s.requireServes(t, 3*recordsPerLoad)
 }
 
-// testSkipAhead exceeds the backlog limit. Only replicated partitions may skip records, and the offset ranges that the
-// agent reports must exclude the gap.
-func (s *noHarmSuite) testSkipAhead(t *testing.T) {
-	skippedBytes := s.metric(t, "skipped-bytes-total")
-	s.socket.close()
-	for loads := 0; s.metric(t, "skipped-records-total") <= float64(s.baseline.SkippedRecords); loads++ {
-		require.Less(t, loads, 20, "the backlog is unbounded")
-		produce(t, s.Cluster, rf2Topic)
-	}
-	produce(t, s.Cluster, rf1Topic)
-	s.awaitMetric(t, "skipped-bytes-total", exceeds(skippedBytes+maxBacklogBytes/partitionsPerTopic))
-	s.connectDaemon(t)
-	produce(t, s.Cluster, rf2Topic)
-
-	reported := awaitIdle(t, s.Cluster, rf1Topic, rf2Topic)
-	index, err := upload.Stored(t.Context(), s.daemon)
-	require.NoError(t, err)
-	skipped := false
-	for _, p := range load.Partitions(partitionsPerTopic, rf2Topic) {
-		name := partitionName(p.Topic, p.ID)
-		require.Equal(t, reported.StoredEnds[name], upload.End(reported.StoredStarts[name], index[p]), "stored end of %s", name)
-		skipped = skipped || reported.StoredStarts[name] > s.baseline.StoredStarts[name]
-	}
-	require.True(t, skipped, "no stored start offset advanced")
-}
-
 func (s *noHarmSuite) testMetricsReporter(t *testing.T) {
 	require.Positive(t, s.baseline.Records)
 	s.awaitMetric(t, "records-total", equals(s.baseline.Records))
@@ -128,23 +101,26 @@ func (s *noHarmSuite) testSASLListener(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func (s *noHarmSuite) testToggleByJMX(t *testing.T) {
-	disabled := readMBean(t, s.leader, "false")
-	require.False(t, disabled.Enabled)
-	require.Equal(t, s.baseline.Records, disabled.Records)
-	s.awaitUploadReleased(t)
+func (s *noHarmSuite) testToggle(t *testing.T) {
+	s.switchOff(t)
+	require.Equal(t, s.baseline.Records, readMBean(t, s.leader).Records)
 	produce(t, s.Cluster, rf1Topic)
-	readMBean(t, s.leader, "true")
+	s.switchOn(t)
 	awaitMBean(t, s.leader, "each new record is uploaded exactly once", func(m mbean) bool {
 		return m.LagRecords == 0 && m.Records-s.baseline.Records == s.appendedRecords(t)
 	})
 }
 
-func (s *noHarmSuite) testToggleByConfig(t *testing.T) {
-	s.alterConfig(t, enableKey+"=false")
+// switchOff overrides the static list of topics with an empty one.
+func (s *noHarmSuite) switchOff(t *testing.T) {
+	empty := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: topicsKey, Value: kadm.StringPtr("")}}
+	require.NoError(t, kafka.Configure(t.Context(), s.Admin(), empty, int32(s.leader.ID)))
 	s.awaitMetric(t, "enabled", equals(0))
-	produce(t, s.Cluster, rf1Topic)
-	s.alterConfig(t, enableKey)
+	s.awaitUploadReleased(t)
+}
+
+func (s *noHarmSuite) switchOn(t *testing.T) {
+	s.alterConfig(t, topicsKey)
 	s.awaitMetric(t, "enabled", equals(1))
 }
 

@@ -29,6 +29,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 const (
@@ -43,16 +44,16 @@ timeouts:
 `
 )
 
-// TestRetention kills daemons at random under load. GC must bound the size of the buckets, retain RF=1 data while it is
+// TestRetention kills daemons at random under load. GC must bound the size of the buckets, retain the backup while it is
 // in the log, and eventually delete everything else.
 func TestRetention(t *testing.T) {
 	t.Parallel()
 	const (
-		replicated   = "replicated"
-		unreplicated = "unreplicated"
-		partitions   = 3
-		zones        = 3
-		retention    = time.Minute
+		relayed    = "relayed"
+		backedUp   = "backed-up"
+		partitions = 3
+		zones      = 3
+		retention  = time.Minute
 		// duration must exceed the three minutes of bucketUsage.maxAge by enough to violate the size bound without GC.
 		duration = 5 * time.Minute
 	)
@@ -60,17 +61,17 @@ func TestRetention(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(buckets)) })
 	c := fixture.Start(t, testbed.Config{
-		Zones: zones, ZonesDir: buckets, Upload: replicated + "," + unreplicated,
+		Zones: zones, ZonesDir: buckets, Upload: backedUp,
 		DaemonYAML: fmt.Sprintf(retentionYAML, retention),
 		// Make the relay write objects too, despite the low volume.
 		RelayAll: true, FreeRequests: true,
 	})
-	require.NoError(t, c.CreateTopic(t.Context(), replicated, partitions, nil))
-	require.NoError(t, c.CreateTopicOn(t.Context(), unreplicated, nil, []int32{1}, []int32{2}, []int32{zones}))
+	require.NoError(t, c.CreateTopic(t.Context(), relayed, partitions, nil))
+	require.NoError(t, c.CreateTopicOn(t.Context(), backedUp, nil, []int32{1}, []int32{2}, []int32{zones}))
 	require.NoError(t, c.Relay(t.Context(), true))
 	deleteOldest := func(percent int64) {
 		var offsets kadm.Offsets
-		listOffsets(t, c.Admin().ListEndOffsets, unreplicated).Each(func(o kadm.ListedOffset) {
+		listOffsets(t, c.Admin().ListEndOffsets, backedUp).Each(func(o kadm.ListedOffset) {
 			offsets.AddOffset(o.Topic, o.Partition, o.Offset*percent/100, -1)
 		})
 		deleteRecords(t, c, offsets)
@@ -78,8 +79,8 @@ func TestRetention(t *testing.T) {
 
 	loadStart := time.Now()
 	producers := []*load.Steady{
-		c.Produce(t, load.SteadyConfig{Topic: replicated, Partitions: partitions, Rate: 60, Bytes: 4000, Producers: 4}),
-		c.Produce(t, load.SteadyConfig{Topic: unreplicated, Partitions: partitions, Rate: 5}),
+		c.Produce(t, load.SteadyConfig{Topic: relayed, Partitions: partitions, Rate: 60, Bytes: 4000, Producers: 4}),
+		c.Produce(t, load.SteadyConfig{Topic: backedUp, Partitions: partitions, Rate: 5}),
 	}
 	usage := bucketUsage{dir: buckets, maxAge: retention + 2*gcInterval}
 	random := rand.New(rand.NewPCG(sim.Seed(t), 0))
@@ -110,11 +111,11 @@ func TestRetention(t *testing.T) {
 	timeout := time.Minute + maxOpenTime + retention + 2*gcInterval
 	awaitDeletion(t, c, timeout, func() []string {
 		return slices.DeleteFunc(objectsOpenedBefore(t, buckets, loadEnd), func(name string) bool {
-			return !isReplicatedData(t, buckets, name)
+			return !isRelayed(name)
 		})
 	})
-	// The RF=1 data is now older than the retention too.
-	requireFullyStored(t, c, buckets, unreplicated, partitions)
+	// The backup is now older than the retention too.
+	requireFullyStored(t, c, buckets, backedUp, partitions)
 	deleteOldest(100)
 	// GC inspects a pinned window again after an eighth of its age. The oldest window begins up to a minute before the load.
 	oldestAge := time.Since(loadStart) + time.Minute
@@ -280,11 +281,7 @@ func objectsOpenedBefore(t *testing.T, buckets string, cutoff time.Time) (names 
 	return names
 }
 
-// isReplicatedData reports whether the object's incarnation was claimed for partitions with RF>1.
-func isReplicatedData(t *testing.T, buckets, object string) bool {
-	broker, incarnation := filepath.Split(filepath.Dir(filepath.Dir(object)))
-	return slices.ContainsFunc(glob(t, buckets, "*", broker, "incarnations", incarnation), func(path string) bool {
-		claim, err := os.ReadFile(path)
-		return err == nil && strings.Contains(string(claim), `"kind":"replicated"`)
-	})
+func isRelayed(object string) bool {
+	_, id, err := frame.ParseName(object)
+	return err == nil && id.Incarnation == incarnation.Relay
 }

@@ -35,7 +35,7 @@ func TestThirdPartyStorageManager(t *testing.T) {
 	runJDKTool(t, "javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", agentJar+":"+libs+"/*", "-d", classes,
 		"testdata/FileStorage.java")
 	properties := map[string]string{
-		enableKey: "true", topicsKey: "wal-.*", classNameKey: "com.example.FileStorage",
+		topicsKey: "wal-.*", classNameKey: "com.example.FileStorage",
 		"remote.log.wal.storage.manager.class.path": classes + "/", "rwsm.config.dir": storage,
 		"walbridge.backup.shutdown.timeout.ms": "60000", // A busy host can exceed the default of 3 s.
 	}

@@ -58,13 +58,11 @@ var Keys = []Key{
 			"to one bucket, and needs no quorum. Default: a majority."},
 
 	{Path: "retention", Default: "1h", Valid: "1m or more",
-		Doc: "Backup only. The minimum time for which objects are retained. Those of RF=1 partitions are " +
-			"retained for as long as they are needed to restore the log. The relay's own objects are deleted after " +
-			"about five minutes."},
+		Doc: "Backup only. The minimum time for which objects are retained. They are also retained for as long as a " +
+			"partition's log contains their records. The relay's own objects are deleted after about five minutes."},
 	{Path: "archive", Valid: bucketURL + ", or empty for none", Env: envArchive, Secret: true,
-		Doc: "Backup only. A regional bucket to which RF=1 data is moved after `retention` (experimental). Without it, the data " +
-			"stays in zonal storage, which costs about ten times as much. It must be the same on all brokers and " +
-			"differ from the zones' buckets."},
+		Doc: "Backup only. A regional bucket to which objects are moved after `retention`. Without it, they stay in " +
+			"zonal storage. It must be the same on all brokers and differ from the zones' buckets."},
 
 	{Path: "socket.mode", Default: "\"0660\"", Valid: "an octal file mode without access for others, such as \"0660\"",
 		Doc: "The file mode of the `listen` socket. With socket activation, it must equal the unit's `SocketMode=`."},

@@ -5,7 +5,7 @@
 //
 //  1. The gRPC server and the route check. The status can then report what the daemon is waiting for.
 //  2. The quorum of buckets and the relay, once the agent or the configuration has identified the broker.
-//  3. The backup's writers, repair and GC, once a quorum of buckets has accepted the daemon's claims.
+//  3. The backup's writers, repair and GC, once a quorum of buckets has accepted the daemon's claim.
 //
 // The gRPC server stops first, because its requests in flight depend on the other components.
 package daemon
@@ -25,8 +25,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/backup"
+	"github.com/walbridge/walbridge/server/backup/archive"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
@@ -43,7 +42,7 @@ type Options struct {
 	Version string
 	// Zones holds the bucket of each availability zone.
 	Zones []backends.Zone
-	// Archive is the regional bucket for old RF=1 data, or nil.
+	// Archive is the regional bucket for the backup's old data, or nil.
 	Archive backends.Bucket
 	// Proxies maps zones to their HTTP proxies, for the status.
 	Proxies map[string]string
@@ -84,16 +83,14 @@ func (o Options) archiveZone() *backends.Zone {
 }
 
 // Run serves on l until ctx is canceled, drains in-flight requests, and closes l and the buckets. Uploads are rejected
-// until the identity is known, and backup uploads also until a quorum of buckets is available. If the broker is restored on
-// another host, Run stops with an error that wraps [backup.ErrFenced].
+// until the identity is known, and backup uploads also until a quorum of buckets is available.
 func Run(ctx context.Context, l net.Listener, opts Options) error {
 	defer l.Close()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	d := &instance{opts: opts, cancel: cancel}
 	if opts.HeartbeatInterval > 0 {
-		heartbeats := func() []combine.Heartbeat { return d.writers.Load().heartbeats() }
-		d.watchdog.start(func(ctx context.Context) { runWatchdog(ctx, heartbeats, opts) })
+		d.watchdog.start(func(ctx context.Context) { runWatchdog(ctx, d.heartbeats, opts) })
 	}
 	d.routes = newRouteMonitor(opts)
 	d.running.start(d.routes.run)
@@ -103,7 +100,9 @@ func Run(ctx context.Context, l net.Listener, opts Options) error {
 	err := d.start(ctx)
 	if err == nil {
 		<-ctx.Done()
-		err = stopReason(ctx, opts.Logger)
+		if cause := context.Cause(ctx); errors.Is(cause, errRackChanged) {
+			err = cause
+		}
 	}
 	return errors.Join(err, d.shutdown())
 }
@@ -135,8 +134,8 @@ type instance struct {
 	// clock provides the times in object names.
 	clock incarnation.Clock
 	relay *relay.Relay
-	// writers is atomic because the watchdog, which starts earlier, reads it.
-	writers atomic.Pointer[writers]
+	// combiner is the backup's combiner. It is atomic because the watchdog, which starts earlier, reads it.
+	combiner atomic.Pointer[combine.Combiner]
 }
 
 // start starts the components in the order of their dependencies. If ctx is canceled, it returns nil early.
@@ -160,16 +159,7 @@ func (d *instance) start(ctx context.Context) error {
 	racks := rackChecker{loaded: loaded, localZone: identified.LocalZone, logger: d.opts.Logger, restart: d.cancel}
 	d.service.Bind(rpc.Broker{Bucket: d.stored, Relay: d.relay, LocalZone: identified.LocalZone, CheckRack: racks.check})
 
-	features, err := newRF1(d.opts, d.strictZones)
-	if err != nil {
-		return err
-	}
-	features.repairer.Bootstrap(ctx)
-	claimed, ok := d.claimIncarnations(ctx)
-	if !ok {
-		return nil
-	}
-	return d.startBackup(claimed, features)
+	return d.startBackup(ctx)
 }
 
 // shutdown stops whatever has started, each component before those that it uses.
@@ -203,7 +193,7 @@ func (d *instance) openBuckets() (err error) {
 		if err != nil {
 			return err
 		}
-		d.stored = withArchive(d.strictZones, d.archive)
+		d.stored = &archive.TieredBucket{Bucket: d.strictZones, Archive: d.archive}
 	}
 	d.running.start(func(ctx context.Context) { _ = d.zones.Run(ctx) })
 	return nil
@@ -265,45 +255,6 @@ func (d *instance) startRelay() error {
 		}
 	})
 	return nil
-}
-
-// startBackup starts the backup's writers, repair and GC, and then accepts backup uploads.
-func (d *instance) startBackup(claimed incarnations, features *rf1) error {
-	w, err := d.newWriters(claimed, features.guard)
-	if err != nil {
-		return err
-	}
-	w.start(&d.running)
-	d.writers.Store(w)
-	d.running.start(features.repairer.Run)
-	d.running.start(features.repairer.RunRebuilds)
-	collector := d.newCollector(claimed, features)
-	d.running.start(collector.Run)
-
-	d.service.Open(rpc.Store{
-		Incarnation: claimed[incarnation.Unreplicated],
-		Copier:      w,
-		PoolStatus:  func() *walbridgev1.PoolStatus { return d.poolStatus(w) },
-		GC:          collector,
-		Missing:     features.repairer.Missing,
-	})
-	d.server.setReady()
-	return nil
-}
-
-// stopReason returns the error that made the daemon cancel ctx, or nil after a normal shutdown.
-func stopReason(ctx context.Context, logger *slog.Logger) error {
-	cause := context.Cause(ctx)
-	switch {
-	case errors.Is(cause, backup.ErrFenced):
-		logger.Error("stopping: fenced because the broker was restored on another host. "+
-			"Stop the broker on this host to prevent data loss", "err", cause)
-		return cause
-	case errors.Is(cause, errRackChanged):
-		return cause
-	default:
-		return nil
-	}
 }
 
 func newService(opts Options) *rpc.Service {

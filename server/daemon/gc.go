@@ -5,9 +5,10 @@ import (
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/backup/compact"
 	"github.com/walbridge/walbridge/server/backup/gc"
+	"github.com/walbridge/walbridge/server/backup/repair"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // maxOpenTime bounds the time from an object's creation until its last append has completed.
@@ -29,32 +30,32 @@ func (d *instance) newRelayCollector() *gc.Collector {
 }
 
 // newCollector returns the garbage collector, which deletes the broker's expired objects.
-func (d *instance) newCollector(claimed incarnations, features *rf1) *gc.Collector {
+func (d *instance) newCollector(claimed uint32, repairer *repair.Repairer) (*gc.Collector, error) {
 	c := d.opts.Config
-	kinds := map[uint32]incarnation.Kind{}
-	for kind, number := range claimed {
-		kinds[number] = kind
+	compactor, err := compact.New(d.opts.Zones, c.LocalZone, d.opts.archiveZone())
+	if err != nil {
+		return nil, err
 	}
 	return gc.New(gc.Options{
-		ClusterID:    c.ClusterID,
-		BrokerID:     c.BrokerID,
-		Zones:        d.opts.Zones,
-		Archive:      d.opts.archiveZone(),
-		Quorum:       c.Quorum,
-		Store:        d.stored,
-		Compactor:    features.compactor,
-		OnRetained:   features.scheduleRepair,
-		Clock:        d.clock,
-		Incarnations: kinds,
-		Retention:    time.Duration(c.Retention),
-		MaxOpenTime:  maxOpenTime(c),
-		Report:       func() gc.Report { return gcReport(d.service.RetentionPins()) },
-		Logger:       d.opts.Logger,
-		Registerer:   d.opts.Registerer,
-	})
+		ClusterID:   c.ClusterID,
+		BrokerID:    c.BrokerID,
+		Zones:       d.opts.Zones,
+		Archive:     d.opts.archiveZone(),
+		Quorum:      c.Quorum,
+		Store:       d.stored,
+		Compactor:   compactor,
+		OnRetained:  func(r gc.Retained) { repairer.Submit(repair.Plan(r)) },
+		Clock:       d.clock,
+		Incarnation: claimed,
+		Retention:   time.Duration(c.Retention),
+		MaxOpenTime: maxOpenTime(c),
+		Report:      func() gc.Report { return gcReport(d.service.RetentionPins()) },
+		Logger:      d.opts.Logger,
+		Registerer:  d.opts.Registerer,
+	}), nil
 }
 
-// gcReport converts the agent's retention pins, which mark the RF=1 records that GC must keep. If pins is nil, the report
+// gcReport converts the agent's retention pins, which mark the records that GC must keep. If pins is nil, the report
 // has no pin set, which tells GC that the pins are unknown.
 func gcReport(pins *walbridgev1.RetentionPins) gc.Report {
 	if pins == nil {

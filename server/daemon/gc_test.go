@@ -1,44 +1,36 @@
 package daemon_test
 
 import (
-	"fmt"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
-// GC deletes an earlier incarnation's expired replicated data, and retains its RF=1 data.
+// GC deletes the relay's expired data, and retains an earlier incarnation's backup, which has no pin.
 func TestGC(t *testing.T) {
-	var names []string
-	origin := time.Now().Add(-5 * time.Hour)
+	started := time.Now().Add(-5 * time.Hour)
+	old, recent := objectAt(started, time.Minute), objectAt(started, 4*time.Hour)
+	relayed := old
+	relayed.Incarnation = incarnation.Relay
 	d := start(t, func(o *daemon.Options) {
 		r := beforeStart(o)
-		for i, kind := range []incarnation.Kind{incarnation.Replicated, incarnation.Unreplicated} {
-			started := origin.Add(time.Duration(i) * time.Second)
-			first, last := objectAt(started, time.Minute), objectAt(started, 4*time.Hour)
-			claim := incarnation.ClaimName(cluster, broker, first.Incarnation)
-			for _, z := range r.zones {
-				require.NoError(t, backends.Write(t.Context(), z, claim, fmt.Appendf(nil, `{"kind":%q}`, kind)))
-			}
-			r.put(t, first)
-			r.put(t, last)
-			names = append(names, first.Name(cluster), last.Name(cluster))
-		}
+		r.put(t, relayed)
+		r.put(t, old)
+		r.put(t, recent)
 	})
-	slices.Sort(names)
-	eventually(t, "only the first object is deleted", func() bool {
-		return slices.Equal(names[1:], d.list(t, &walbridgev1.ListCombinedSegmentsRequest{}))
+	var windows []*walbridgev1.RunGCResponse
+	eventually(t, "only the relay's window is deleted", func() bool {
+		var err error
+		windows, err = receiveAll(d.client.RunGC(t.Context(), &walbridgev1.RunGCRequest{}))
+		return err == nil && len(windows) == 2
 	})
-	windows, err := receiveAll(d.client.RunGC(t.Context(), &walbridgev1.RunGCRequest{DryRun: true}))
-	require.NoError(t, err)
-	for i, want := range []string{"within retention", "the only copy", "within retention"} {
+	for i, want := range []string{"pinned", "within retention"} {
+		require.Equal(t, "backup", windows[i].GetKind())
 		require.False(t, windows[i].GetExpired())
 		require.Contains(t, windows[i].GetReason(), want)
 	}

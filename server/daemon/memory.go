@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 
 	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/compact"
 	"github.com/walbridge/walbridge/server/config"
 )
 
@@ -40,7 +41,7 @@ func limitMemory(c *config.Config) {
 	limit += catalog.FetchMemory
 	limit += int64(len(c.Zones)) * int64(c.Limits.StragglerBytes())
 	if c.Archive != "" {
-		limit += compactionMemory
+		limit += compact.Memory
 	}
 	debug.SetMemoryLimit(limit)
 }

@@ -150,7 +150,7 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 	}
 	gauge("lag_records", "Records of the selected partitions that are not uploaded yet.",
 		locked(func() float64 { return float64(a.request.GetReport().GetLagRecords()) }))
-	gauge("unrestorable_partitions", "RF=1 partitions whose logs are not fully uploaded yet.",
+	gauge("unrestorable_partitions", "Selected partitions whose logs are not fully uploaded yet.",
 		locked(func() float64 { return float64(len(a.request.GetReport().GetUnrestorable())) }))
 	gauge("sync_partitions", "Leader partitions whose acks wait for the synchronous backup.",
 		locked(func() float64 { return float64(len(a.request.GetReport().GetSyncPartitions())) }))

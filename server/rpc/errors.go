@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/server/backup"
 	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/fence"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/write/combine"
@@ -39,7 +39,7 @@ type statusMapping struct {
 // first match wins.
 var statusMappings = []statusMapping{
 	{errInvalid, codes.InvalidArgument, "INVALID"},
-	{backup.ErrFenced, codes.FailedPrecondition, "FENCED"},
+	{fence.ErrFenced, codes.FailedPrecondition, "FENCED"},
 	{errIdentity, codes.FailedPrecondition, "IDENTITY"},
 	{errStopping, codes.Unavailable, "UNAVAILABLE"},
 	{errNotReady, codes.Unavailable, "UNAVAILABLE"},

@@ -7,6 +7,7 @@ import (
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/backup/gc"
+	"github.com/walbridge/walbridge/server/write/combine"
 )
 
 // RunGC runs one GC pass, or only plans it for a dry run, and streams the decision for each window.
@@ -28,7 +29,7 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 			BrokerId:    window.Broker,
 			Incarnation: window.Incarnation,
 			Window:      timestamppb.New(window.Time),
-			Kind:        window.Kind.Label(),
+			Kind:        kindOf(window.Window),
 			Expired:     window.Expired,
 			Reason:      window.Reason,
 		})
@@ -60,4 +61,11 @@ func gcStatus(s gc.Status) *walbridgev1.GCStatus {
 		st.Zones = append(st.Zones, zone)
 	}
 	return st
+}
+
+func kindOf(w gc.Window) string {
+	if w.IsRelayed() {
+		return combine.Relayed
+	}
+	return combine.Backup
 }

@@ -88,7 +88,7 @@ type Store struct {
 	// PoolStatus describes the pre-warmed writers.
 	PoolStatus func() *walbridgev1.PoolStatus
 	GC         *gc.Collector
-	// Missing returns the number of missing RF=1 objects by zone name.
+	// Missing returns the number of missing objects by zone name.
 	Missing func() map[string]int
 }
 

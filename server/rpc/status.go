@@ -73,7 +73,7 @@ func addStoreStatus(r *walbridgev1.GetStatusResponse, store *Store) {
 	r.Gc = gcStatus(store.GC.Status())
 }
 
-// zoneStatus describes one zone's bucket, which lacks missingObjects RF=1 objects. checkErr is nil unless the bucket has
+// zoneStatus describes one zone's bucket, which lacks missingObjects objects. checkErr is nil unless the bucket has
 // just failed a check.
 func (s *Service) zoneStatus(z quorum.ZoneStatus, missingObjects int, checkErr error) *walbridgev1.ZoneStatus {
 	zone := &walbridgev1.ZoneStatus{

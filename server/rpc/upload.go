@@ -247,9 +247,6 @@ func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error)
 		if err := frame.Validate(e); err != nil {
 			return 0, fmt.Errorf("%w: entry %d: %w", errInvalid, i, err)
 		}
-		if e.GetReplicated() != h.GetEntries()[0].GetReplicated() {
-			return 0, fmt.Errorf("%w: an upload must not mix replicated and RF=1 entries", errInvalid)
-		}
 		size += int64(e.GetLength())
 	}
 	if size > s.opts.MaxCopyBytes {

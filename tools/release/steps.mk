@@ -146,7 +146,7 @@ NIGHTLY_STEPS += fuzz
 step-fuzz:
 	$(call command-step,tools/fuzz 100000x)
 
-# GC bounds the size of the buckets, and keeps RF=1 data, while daemons are killed at random.
+# GC bounds the size of the buckets, and keeps pinned records, while daemons are killed at random.
 NIGHTLY_STEPS += retention
 step-retention: brokers
 	$(call go-step,./integration/upload,TestRetention)

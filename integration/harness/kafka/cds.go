@@ -59,7 +59,7 @@ func (a ClassArchive) build(ctx context.Context, version string) error {
 	c, err := New(ctx, Config{
 		Dir: dir, Version: version, ClassPath: []string{a.agentJar},
 		Options:    []string{"-XX:TieredStopAtLevel=1", "-XX:DumpLoadedClassList=" + list, "-javaagent:" + a.agentJar},
-		Properties: map[string]string{"remote.log.wal.storage.system.enable": "true", "walbridge.backup.enable": "true"},
+		Properties: map[string]string{"remote.log.wal.storage.system.enable": "true", "walbridge.backup.topics": ".*"},
 	})
 	if err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 // Settings returns broker properties that upload the topics, a list of regular expressions, to the daemon at target.
 func Settings(target, topics string) map[string]string {
 	return map[string]string{
-		"walbridge.backup.enable":                   "true",
 		"remote.log.wal.storage.manager.class.name": "io.walbridge.shim.GrpcRemoteWalStorageManager",
 		"rwsm.config.target":                        target,
 		"walbridge.backup.topics":                   topics,

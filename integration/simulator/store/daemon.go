@@ -15,8 +15,8 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/fence"
 	"github.com/walbridge/walbridge/server/backup/restore"
-	"github.com/walbridge/walbridge/server/backup/rf1/fence"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/segment"
 )
@@ -133,11 +133,11 @@ func (d *daemon) fetch(ctx context.Context, r request) (results [][]byte, err er
 	return results, err
 }
 
-// export reads partition 0 of a topic ID, like `walbridge backup export`, or like `restore` if the second argument is
-// "true". It returns the log end offset in decimal, and the record batches.
+// export reads partition 0 of a topic ID, like `walbridge backup export` and `restore`. It returns the log end offset in
+// decimal, and the record batches.
 func (d *daemon) export(ctx context.Context, r request) ([][]byte, error) {
-	topic, unreplicatedOnly := catalog.TopicID(r.arguments[0]), string(r.arguments[1]) == "true"
-	c := catalog.New(cluster, d.buckets, unreplicatedOnly, func(e *framev1.Entry) bool { return catalog.TopicID(e.GetTopicId()) == topic })
+	topic := catalog.TopicID(r.arguments[0])
+	c := catalog.New(cluster, d.buckets, func(e *framev1.Entry) bool { return catalog.TopicID(e.GetTopicId()) == topic })
 	if err := c.Read(ctx); err != nil {
 		return nil, err
 	}

@@ -170,7 +170,7 @@ func (ck *checker) checkGCSRules(check string, r gcs.Rules) {
 			ck.fail(check, remove, "risk of data loss: a lifecycle rule deletes objects after %v, but retention is %v",
 				age, retention)
 		} else {
-			ck.warn(check, remove, "risk of data loss for RF=1 topics: a lifecycle rule deletes objects after %v", age)
+			ck.warn(check, remove, "risk of data loss for the backup: a lifecycle rule deletes objects after %v", age)
 		}
 	}
 	if r.SoftDeleteRetention > 0 {

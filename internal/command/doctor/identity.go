@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/registry"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/backup/rf1/fence"
+	"github.com/walbridge/walbridge/server/backup/fence"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )

@@ -16,9 +16,9 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/archive"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/restore"
-	"github.com/walbridge/walbridge/server/backup/rf1/archive"
 	"github.com/walbridge/walbridge/server/config"
 )
 
@@ -110,9 +110,7 @@ func (j Job) openStore() (catalog.Store, error) {
 
 // logSelection selects the logs that readLogs returns.
 type logSelection struct {
-	// unreplicatedOnly skips the objects of replicated partitions without reading them.
-	unreplicatedOnly bool
-	includes         func(catalog.Partition) bool
+	includes func(catalog.Partition) bool
 }
 
 // storedLogs is the result of readLogs.
@@ -130,7 +128,7 @@ func (j Job) readLogs(ctx context.Context, store catalog.Store, selection logSel
 		isTooNew := hasLastEpoch && int(entry.GetLeaderEpoch()) > lastEpoch
 		return selection.includes(partition) && !isTooNew
 	}
-	c := catalog.New(j.Config.ClusterID, store, selection.unreplicatedOnly, includesEntry)
+	c := catalog.New(j.Config.ClusterID, store, includesEntry)
 	stopProgress := j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })
 	defer stopProgress()
 	if err := c.Read(ctx); err != nil {

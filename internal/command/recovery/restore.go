@@ -10,8 +10,8 @@ import (
 
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/fence"
 	"github.com/walbridge/walbridge/server/backup/restore"
-	"github.com/walbridge/walbridge/server/backup/rf1/fence"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
@@ -103,7 +103,7 @@ func (j Job) readAssignedLogs(
 		storedTopics[p.Topic] = true
 		return assigned[p]
 	}
-	stored, err := j.readLogs(ctx, store, logSelection{unreplicatedOnly: true, includes: includes})
+	stored, err := j.readLogs(ctx, store, logSelection{includes: includes})
 	if err != nil {
 		return storedLogs{}, err
 	}

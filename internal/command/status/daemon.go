@@ -106,7 +106,7 @@ func (v *statusView) addZones(s *walbridgev1.GetStatusResponse) {
 				z.GetName(), z.GetProxy())
 		}
 		if z.GetMissingObjects() > 0 {
-			v.add("WARNING", "reduced durability: %d RF=1 objects await re-replication to zone %s",
+			v.add("WARNING", "reduced durability: %d objects await re-replication to zone %s",
 				z.GetMissingObjects(), z.GetName())
 		}
 	}
@@ -181,7 +181,7 @@ func (v *statusView) addGC(s *walbridgev1.GetStatusResponse) {
 	archive := gc.GetArchive()
 	if archive.GetPendingWindows() > 0 || archive.GetLastError() != "" {
 		state := cmp.Or(archive.GetLastError(), "in progress")
-		v.add("RF=1 data", "%d windows to archive; %s", archive.GetPendingWindows(), state)
+		v.add("archive", "%d windows to archive; %s", archive.GetPendingWindows(), state)
 	}
 }
 

@@ -31,7 +31,7 @@ func TestPrintStatus(t *testing.T) {
 		{"waiting", `waiting_for: "a quorum of buckets"`, []string{"waiting for a quorum of buckets"}},
 		{"identity mismatch", `agent {identity_mismatch: "broker 2"}`, []string{"mismatch broker 2", "not reported"}},
 		{"zone down", `zones {name: "a" url: "s3://a" state: ZONE_STATE_DOWN last_error: "denied" missing_objects: 2}`,
-			[]string{"a down since", "s3://a", "denied", "WARNING reduced durability: 2 RF=1 objects"}},
+			[]string{"a down since", "s3://a", "denied", "WARNING reduced durability: 2 objects"}},
 		{"agent report", `agent {report {agent_version: "1.2" kafka_version: "4.0.2" partitions: 12 lag_records: 34
 			unrestorable: ["clicks-1", "clicks-2"]` + ineligible + `}}`, []string{
 			"1.2 on Kafka 4.0.2", "12 partitions, lag 34 records", "risk of data loss", "completes: clicks-1, clicks-2",

@@ -32,7 +32,7 @@ type Durability int32
 const (
 	// The daemon rejects the upload with INVALID.
 	Durability_DURABILITY_UNSPECIFIED Durability = 0
-	// The sections are written to a quorum of buckets, and kept for the backup's retention.
+	// The sections are written to a quorum of buckets, and kept for as long as the retention pins require.
 	Durability_DURABILITY_BACKUP Durability = 1
 	// The sections are encrypted and written to one bucket, if that saves money. RelayService.FetchLogSegments reads them
 	// for a few minutes. They cannot be restored: Kafka's replicas make them durable.
@@ -314,8 +314,6 @@ type CopyHeader struct {
 	// A restorable section must match its entry: complete v2 record batches with valid CRCs, ascending offsets from
 	// base_offset to last_offset, and leader epochs that agree with the lineage. Otherwise the call fails with INVALID.
 	// The daemon computes max_timestamp_ms from the batches.
-	//
-	// All entries must agree on `replicated`: replicated and RF=1 data expire differently and never share an object.
 	Entries []*v1.Entry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
 	// How long the oldest byte was queued in the broker. It counts towards the frame's linger time.
 	WaitedMs uint32 `protobuf:"varint,5,opt,name=waited_ms,json=waitedMs,proto3" json:"waited_ms,omitempty"`
@@ -1163,8 +1161,7 @@ type AgentReport struct {
 	IneligiblePartitions []*IneligiblePartition `protobuf:"bytes,6,rep,name=ineligible_partitions,json=ineligiblePartitions,proto3" json:"ineligible_partitions,omitempty"`
 	// Unset while the broker's metadata may be stale; the previous pins then apply. GetStatus omits them.
 	RetentionPins *RetentionPins `protobuf:"bytes,7,opt,name=retention_pins,json=retentionPins,proto3" json:"retention_pins,omitempty"`
-	// Selected RF=1 partitions, as topic-partition, whose logs are not fully uploaded yet. A disk loss now would lose
-	// some of their records. At most 1,000.
+	// Selected partitions, as topic-partition, whose logs are not fully uploaded yet. At most 1,000.
 	Unrestorable []string `protobuf:"bytes,8,rep,name=unrestorable,proto3" json:"unrestorable,omitempty"`
 	// The leader partitions that walbridge.backup.sync.topics selects, except the ineligible ones. At most 1,000; the
 	// stalled ones come first.
@@ -1330,7 +1327,7 @@ func (x *SyncPartition) GetLacksFlush() bool {
 	return false
 }
 
-// RetentionPins tells GC which RF=1 records are still needed.
+// RetentionPins tells GC which records are still needed.
 type RetentionPins struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The partitions that the broker leads.
@@ -1608,7 +1605,7 @@ type RunGCResponse struct {
 	Incarnation uint32 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// The start of the minute in which the daemon opened the objects.
 	Window *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=window,proto3" json:"window,omitempty"`
-	// "relayed", "replicated", or "unreplicated" for RF=1 data. Empty if unknown.
+	// "relayed" or "backup".
 	Kind    string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
 	Expired bool   `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
 	// Why the window has expired or is retained.
@@ -2051,7 +2048,7 @@ func (x *GCStatus) GetArchive() *ArchiveStatus {
 	return nil
 }
 
-// ArchiveStatus describes the summarizing, compaction and archiving of RF=1 data.
+// ArchiveStatus describes the summarizing, compaction and archiving of the backup.
 type ArchiveStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Time windows that are due but not archived yet.
@@ -2358,7 +2355,7 @@ type ZoneStatus struct {
 	LastErrorTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_error_time,json=lastErrorTime,proto3" json:"last_error_time,omitempty"`
 	// Set, together with last_error, while the bucket is down.
 	DownSince *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=down_since,json=downSince,proto3" json:"down_since,omitempty"`
-	// RF=1 objects that are missing from the bucket, or may be while it is down. They are re-replicated when it recovers.
+	// The backup's objects that are missing from the bucket, or may be while it is down. They are re-replicated when it recovers.
 	MissingObjects uint64 `protobuf:"varint,7,opt,name=missing_objects,json=missingObjects,proto3" json:"missing_objects,omitempty"`
 	// The host and port of the HTTP proxy that the daemon's requests use, if any.
 	Proxy         string `protobuf:"bytes,40,opt,name=proxy,proto3" json:"proxy,omitempty"`

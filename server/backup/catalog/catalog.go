@@ -19,6 +19,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -82,11 +83,10 @@ type Store interface {
 // Catalog is an in-memory index of stored offsets. Its size depends on the number of partitions and time windows, not
 // on the number of sections. Do not access its fields while Read runs.
 type Catalog struct {
-	cluster          string
-	store            Store
-	unreplicatedOnly bool
-	filter           func(*framev1.Entry) bool
-	objects          atomic.Int64
+	cluster string
+	store   Store
+	filter  func(*framev1.Entry) bool
+	objects atomic.Int64
 
 	mu         sync.Mutex
 	partitions map[Partition]*partitionIndex
@@ -98,16 +98,12 @@ type Catalog struct {
 	Problems []Problem
 }
 
-// New returns an empty Catalog that indexes the restorable entries that filter accepts. If unreplicatedOnly is set,
-// only RF=1 data is indexed.
+// New returns an empty Catalog that indexes the restorable entries that filter accepts.
 //
 // Calls to filter are serialized. The filter must not depend on offsets, because it sees only one entry for all
 // sections of a window that have the same partition and leader state.
-func New(cluster string, store Store, unreplicatedOnly bool, filter func(*framev1.Entry) bool) *Catalog {
-	return &Catalog{
-		cluster: cluster, store: store, unreplicatedOnly: unreplicatedOnly, filter: filter,
-		partitions: map[Partition]*partitionIndex{},
-	}
+func New(cluster string, store Store, filter func(*framev1.Entry) bool) *Catalog {
+	return &Catalog{cluster: cluster, store: store, filter: filter, partitions: map[Partition]*partitionIndex{}}
 }
 
 // Objects returns the number of objects indexed so far. It may be called concurrently with Read.
@@ -124,49 +120,16 @@ func (c *Catalog) Read(ctx context.Context) error {
 	return err
 }
 
-// errReplicated stops the scan of an incarnation that contains no RF=1 data.
-var errReplicated = errors.New("the incarnation contains only replicated data")
-
-// incarnationKind tracks whether an incarnation contains only replicated data and can be skipped. Its claim (see
-// [incarnation.Claim]) is not sufficient, because a failed daemon start may have left a claim with the same number, so
-// an object must confirm the kind.
-type incarnationKind struct {
-	// isClaimReplicated is set if the claim's kind is Replicated, and for the relay's incarnation.
-	isClaimReplicated bool
-	// isConfirmed is set once an entry of the incarnation has confirmed such a claim.
-	isConfirmed atomic.Bool
-}
-
-// check returns errReplicated if the entry confirms the claim.
-func (k *incarnationKind) check(e *framev1.Entry) error {
-	if k.isClaimReplicated && (e.GetRelayed() || e.GetReplicated()) {
-		k.isConfirmed.Store(true)
-		return errReplicated
-	}
-	return nil
-}
-
-// readWindows indexes the windows of all brokers.
+// readWindows indexes the backup's windows of all brokers.
 func (c *Catalog) readWindows(parent context.Context) error {
 	group, ctx := errgroup.WithContext(parent)
 	group.SetLimit(windowConcurrency)
-	// Walk is depth first, so these variables describe the broker and the incarnation of the current directory.
-	var claimLengths map[uint32]int64
-	var currentKind *incarnationKind
 	walkErr := Walk(ctx, c.store, Root(c.cluster, nil), func(dir Dir) error {
-		switch dir.Level {
-		case BrokerLevel:
-			var err error
-			claimLengths, err = incarnation.Claims(ctx, c.store, c.cluster, dir.Broker)
-			return err
-		case IncarnationLevel:
-			currentKind = &incarnationKind{}
-			if c.unreplicatedOnly {
-				currentKind.isClaimReplicated = c.isClaimReplicated(ctx, dir, claimLengths[dir.Incarnation])
-			}
-		case WindowLevel:
-			kind := currentKind
-			group.Go(func() error { return c.readWindow(ctx, kind, dir.Path) })
+		if dir.Level == IncarnationLevel && dir.Incarnation == incarnation.Relay {
+			return fs.SkipDir
+		}
+		if dir.Level == WindowLevel {
+			group.Go(func() error { return c.readWindow(ctx, dir.Path) })
 		}
 		return nil
 	})
@@ -174,34 +137,13 @@ func (c *Catalog) readWindows(parent context.Context) error {
 	return errors.Join(readErr, walkErr)
 }
 
-// isClaimReplicated reports whether an incarnation's claim rules out RF=1 data. A missing or unreadable claim does not.
-func (c *Catalog) isClaimReplicated(ctx context.Context, dir Dir, claimLength int64) bool {
-	if dir.Incarnation == incarnation.Relay {
-		return true
-	}
-	if claimLength <= 0 {
-		return false
-	}
-	owner, err := incarnation.Read(ctx, c.store, c.cluster, dir.Broker, dir.Incarnation, claimLength)
-	if err != nil {
-		return false
-	}
-	return owner.Kind == incarnation.Replicated
-}
-
-// readWindow indexes one window, unless its incarnation turns out to contain no RF=1 data and can be skipped.
-func (c *Catalog) readWindow(ctx context.Context, kind *incarnationKind, dir string) error {
-	if kind.isConfirmed.Load() {
-		return nil
-	}
+// readWindow indexes one window.
+func (c *Catalog) readWindow(ctx context.Context, dir string) error {
 	w, err := ListWindow(ctx, c.store, dir)
 	if err != nil {
 		return err
 	}
-	summary, err := w.summarize(ctx, c.store, kind.check)
-	if errors.Is(err, errReplicated) {
-		return nil
-	}
+	summary, err := w.Summarize(ctx, c.store)
 	if err != nil {
 		return err
 	}
@@ -222,7 +164,7 @@ func (c *Catalog) addSummary(window string, summary *Summary) {
 	}
 	for _, group := range summary.Groups {
 		entry := group.GetLastEntry()
-		if !c.shouldIndex(entry) {
+		if !entry.GetRestorable() || !c.filter(entry) {
 			continue
 		}
 		partition := PartitionOf(entry)
@@ -231,14 +173,4 @@ func (c *Catalog) addSummary(window string, summary *Summary) {
 		}
 		c.partitions[partition].add(window, group)
 	}
-}
-
-func (c *Catalog) shouldIndex(e *framev1.Entry) bool {
-	if !e.GetRestorable() {
-		return false
-	}
-	if c.unreplicatedOnly && e.GetReplicated() {
-		return false
-	}
-	return c.filter(e)
 }

@@ -27,7 +27,7 @@ var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{0,249}$`)
 // first offset that its partition still requires. Each broker stores its pins in one object, and writes every change
 // as a new object with the next sequence number.
 //
-// The zero value has no pins, and so retains all RF=1 sections.
+// The zero value has no pins, and so retains all sections of the backup.
 type Pins struct {
 	cluster string
 	// latest has each partition's pin with the highest leader epoch.
@@ -174,11 +174,11 @@ func (p *Pins) Of(topic TopicID, partition int32) *framev1.Pin {
 	return p.latest[partitionKey{topic, partition}]
 }
 
-// Retains reports whether a section that is past the retention period must be kept. An RF=1 section is kept unless its
+// Retains reports whether a section that is past the retention period must be kept. A section of the backup is kept unless its
 // topic was deleted, or a durable pin proves that its offsets are no longer required.
 func (p *Pins) Retains(e *framev1.Entry) bool {
 	topic := TopicID(e.GetTopicId())
-	if e.GetReplicated() || e.GetRelayed() || p.deleted[topic] {
+	if e.GetRelayed() || p.deleted[topic] {
 		return false
 	}
 	pin := p.Of(topic, e.GetPartition())

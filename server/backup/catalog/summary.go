@@ -28,7 +28,7 @@ const (
 	checksumBytes = 4
 )
 
-// Summary describes the sections of a window. GC stores the summary of each closed RF=1 window, so that readers need
+// Summary describes the sections of a window. GC stores the summary of each closed window, so that readers need
 // not read the index of every frame (ADR 33).
 type Summary struct {
 	// Groups has one element for each set of sections that share a partition and leader state.
@@ -59,12 +59,6 @@ func (w *Window) SummaryName() string {
 // Summarize returns the stored summary of the window. If that is missing, stale or unreadable, it reads the index of
 // every frame instead.
 func (w *Window) Summarize(ctx context.Context, store Store) (*Summary, error) {
-	return w.summarize(ctx, store, func(*framev1.Entry) error { return nil })
-}
-
-// summarize implements Summarize. If it must scan the window, it passes the first entry of each frame to check, and
-// aborts if check fails.
-func (w *Window) summarize(ctx context.Context, store Store, check func(*framev1.Entry) error) (*Summary, error) {
 	if stored := w.readStoredSummary(ctx, store); stored != nil {
 		return stored, nil
 	}
@@ -74,7 +68,7 @@ func (w *Window) summarize(ctx context.Context, store Store, check func(*framev1
 	}
 	result, err := w.scan(ctx, store, func(o backends.Object, f frame.Scanned) error {
 		builder.addFrame(o, f)
-		return check(f.Index.GetEntries()[0])
+		return nil
 	})
 	summary := &Summary{
 		Groups:   builder.finish(),
@@ -202,7 +196,7 @@ func endOfOffsetRuns(runs []int64) (endOffset int64, ok bool) {
 // groupKey has the fields that the sections of a group share.
 type groupKey struct {
 	Partition
-	restorable, replicated, durable       bool
+	restorable, durable                   bool
 	leaderEpoch, batchEpoch, segmentBytes int32
 	// lineage is the leader epoch history, encoded as a string so that the key is comparable.
 	lineage string
@@ -217,7 +211,6 @@ func keyOf(e *framev1.Entry, isDurable bool) groupKey {
 	return groupKey{
 		Partition:    PartitionOf(e),
 		restorable:   e.GetRestorable(),
-		replicated:   e.GetReplicated(),
 		durable:      isDurable,
 		leaderEpoch:  e.GetLeaderEpoch(),
 		batchEpoch:   frame.BatchEpoch(e),

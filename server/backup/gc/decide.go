@@ -16,6 +16,9 @@ type Window struct {
 	Time time.Time
 }
 
+// IsRelayed reports whether the window belongs to the relay. All other windows belong to the backup.
+func (w Window) IsRelayed() bool { return w.Incarnation == incarnation.Relay }
+
 func (w Window) end() time.Time { return w.Time.Add(time.Minute) }
 
 // Compare orders windows by incarnation, then time. Clocks of different incarnations are not comparable.
@@ -30,14 +33,12 @@ type State struct {
 	// Started is the daemon's start time by the same clock. For a broker that is not live, it is the time at which this
 	// daemon took over the broker's data.
 	Started time.Time
-	// Incarnations lists the incarnations of the running daemon. It is empty for a broker that is not live.
-	Incarnations []uint32
+	// Incarnation is the incarnation of the running daemon. It is 0 for a broker that is not live.
+	Incarnation uint32
 	// Retention is the minimum lifetime of data that is not relayed.
 	Retention time.Duration
 	// MaxOpenTime is how long an object accepts writes after it is opened.
 	MaxOpenTime time.Duration
-	// Kinds maps incarnations to their kind. Incarnations of unknown kind are retained.
-	Kinds map[uint32]incarnation.Kind
 	// PastRetention holds each incarnation's newest window that an earlier pass found to be past retention. The result
 	// stays valid after the windows it was derived from are deleted.
 	PastRetention map[uint32]time.Time
@@ -49,7 +50,6 @@ type Decision struct {
 	// Broker and Dir are set by the Collector.
 	Broker int32
 	Dir    string
-	Kind   incarnation.Kind
 	// Age is a lower bound for the time since the end of the window.
 	Age time.Duration
 	// Closed reports whether the window's objects accept no more writes.
@@ -57,40 +57,34 @@ type Decision struct {
 	// PastRetention reports whether all data in the window is older than its retention period.
 	PastRetention bool
 	// Expired reports whether the window may be deleted, because it is past retention and not pinned. Only an inspection
-	// of its content can expire an RF=1 window.
+	// of its content can expire a window of the backup.
 	Expired bool
 	// Reason explains the decision to an operator.
 	Reason string
 }
 
 // dependsOnPins reports whether only the retention pins can keep the window from being deleted.
-func (d Decision) dependsOnPins() bool { return d.Kind == incarnation.Unreplicated && d.PastRetention }
+func (d Decision) dependsOnPins() bool { return !d.IsRelayed() && d.PastRetention }
 
 // Decide returns a Decision for each of a broker's windows, oldest first. It is a pure function.
 func Decide(s State, windows []Window) []Decision {
 	decisions := make([]Decision, len(windows))
-	// A daemon runs one incarnation of each kind at the same time. Only those of one kind follow each other.
-	estimators := map[incarnation.Kind]*ageEstimator{}
+	var estimator ageEstimator
 	windows = slices.SortedFunc(slices.Values(windows), Window.Compare)
 	for i, w := range slices.Backward(windows) {
-		if w.Incarnation == incarnation.Relay {
+		if w.IsRelayed() {
 			decisions[i] = s.decideRelayed(w)
-			continue
+		} else {
+			decisions[i] = s.decide(w, estimator.age(s, w))
 		}
-		kind := s.Kinds[w.Incarnation]
-		if estimators[kind] == nil {
-			estimators[kind] = &ageEstimator{}
-		}
-		age := estimators[kind].age(s, w)
-		decisions[i] = s.decide(w, kind, age)
 	}
 	return decisions
 }
 
-// decide returns the Decision for a window of the backup. kind is "" if it is unknown.
-func (s State) decide(w Window, kind incarnation.Kind, age time.Duration) Decision {
-	d := Decision{Window: w, Kind: kind, Age: age}
-	if len(s.Incarnations) > 0 && w.Incarnation > slices.Max(s.Incarnations) {
+// decide returns the Decision for a window of the backup.
+func (s State) decide(w Window, age time.Duration) Decision {
+	d := Decision{Window: w, Age: age}
+	if s.Incarnation != 0 && w.Incarnation > s.Incarnation {
 		d.Reason = "written by a newer daemon incarnation"
 		return d
 	}
@@ -98,20 +92,14 @@ func (s State) decide(w Window, kind incarnation.Kind, age time.Duration) Decisi
 	// data is that much younger than the window.
 	isOldEnough := age >= s.Retention+s.MaxOpenTime
 	wasPastRetention := !w.Time.After(s.PastRetention[w.Incarnation])
-	d.PastRetention = kind != "" && (isOldEnough || wasPastRetention)
+	d.PastRetention = isOldEnough || wasPastRetention
 	d.Closed = d.PastRetention || age >= s.MaxOpenTime
-	switch {
-	case kind == "":
-		d.Reason = "kind unknown: the incarnation's claim cannot be read"
-	case !d.PastRetention:
-		newestDataAge := max(age-s.MaxOpenTime, 0)
-		d.Reason = fmt.Sprintf("within retention: data may be only %v old", newestDataAge.Round(time.Second))
-	case kind == incarnation.Replicated:
-		d.Expired = true
-		d.Reason = "retention expired"
-	default:
-		d.Reason = "RF=1 data, may be the only copy: not compared with the retention pins yet"
+	if d.PastRetention {
+		d.Reason = "not compared with the retention pins yet"
+		return d
 	}
+	newestDataAge := max(age-s.MaxOpenTime, 0)
+	d.Reason = fmt.Sprintf("within retention: data may be only %v old", newestDataAge.Round(time.Second))
 	return d
 }
 
@@ -134,7 +122,7 @@ type ageEstimator struct {
 
 // age returns a lower bound for the time since the end of a window.
 func (e *ageEstimator) age(s State, w Window) time.Duration {
-	if slices.Contains(s.Incarnations, w.Incarnation) {
+	if w.Incarnation == s.Incarnation {
 		return s.Now.Sub(w.end())
 	}
 	if e.incarnation != w.Incarnation {

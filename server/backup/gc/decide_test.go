@@ -1,7 +1,6 @@
 package gc
 
 import (
-	"cmp"
 	"testing"
 	"time"
 
@@ -29,75 +28,65 @@ func TestDecide(t *testing.T) {
 	window := func(n uint32, clock string) Window { return Window{n, at(clock)} }
 	for name, tc := range map[string]struct {
 		now           string
-		kind          incarnation.Kind // Default: replicated.
 		pastRetention map[uint32]time.Time
 		windows       []Window
-		expired       []bool
+		past          []bool // whether each window is past retention
 		reason        string // of the first
 	}{
 		"retention expired": {
-			now: "13:34", windows: []Window{window(own, "12:30"), window(own, "12:31")}, expired: []bool{true, false},
-			reason: "retention expired",
+			now: "13:34", windows: []Window{window(own, "12:30"), window(own, "12:31")}, past: []bool{true, false},
+			reason: "not compared with the retention pins",
 		},
 		"an object may have been open for three minutes": {
-			now: "13:33", windows: []Window{window(own, "12:30")}, expired: []bool{false}, reason: "only 59m0s old",
+			now: "13:33", windows: []Window{window(own, "12:30")}, past: []bool{false}, reason: "only 59m0s old",
 		},
 		"relayed data expires within minutes": {
 			now: "12:35", windows: []Window{window(incarnation.Relay, "12:30"), window(incarnation.Relay, "12:31")},
-			expired: []bool{true, false}, reason: "retention expired",
+			past: []bool{true, false}, reason: "retention expired",
 		},
 		"relayed data of a clock that was ahead expires alone": {
 			now: "12:35", pastRetention: map[uint32]time.Time{incarnation.Relay: at("15:00")},
-			windows: []Window{window(incarnation.Relay, "12:35"), window(incarnation.Relay, "15:00")}, expired: []bool{false, true},
+			windows: []Window{window(incarnation.Relay, "12:35"), window(incarnation.Relay, "15:00")}, past: []bool{false, true},
 		},
 		"quick restart": {
 			now: "12:34", windows: []Window{window(before, "11:30"), window(before, "11:31"), window(before, "11:59")},
-			expired: []bool{true, false, false},
+			past: []bool{true, false, false},
 		},
 		"an outage does not count": {
-			now: "12:34", windows: []Window{window(before, "10:30"), window(before, "11:00")}, expired: []bool{true, false},
+			now: "12:34", windows: []Window{window(before, "10:30"), window(before, "11:00")}, past: []bool{true, false},
 		},
 		"a forward clock step does not count": {
-			now: "12:10", windows: []Window{window(before, "10:30"), window(before, "11:00")}, expired: []bool{false, false},
+			now: "12:10", windows: []Window{window(before, "10:30"), window(before, "11:00")}, past: []bool{false, false},
 		},
 		"a clock that was ahead": {
-			now: "12:10", windows: []Window{window(before, "11:00"), window(before, "15:00")}, expired: []bool{true, false},
+			now: "12:10", windows: []Window{window(before, "11:00"), window(before, "15:00")}, past: []bool{true, false},
 		},
 		"a clock that was ahead, when this daemon has run for the retention": {
-			now: "13:03", windows: []Window{window(before, "15:00")}, expired: []bool{true},
+			now: "13:03", windows: []Window{window(before, "15:00")}, past: []bool{true},
 		},
 		"a clock that was years behind for a while": {
 			now: "13:05", windows: []Window{window(earlier, "09:58"), {before, at("00:00").AddDate(-20, 0, 0)}},
-			expired: []bool{true, true},
+			past: []bool{true, true},
 		},
 		"past retention is remembered": {
 			now: "12:34", pastRetention: map[uint32]time.Time{before: at("10:50")},
-			windows: []Window{window(before, "10:50"), window(before, "10:51")}, expired: []bool{true, false},
+			windows: []Window{window(before, "10:50"), window(before, "10:51")}, past: []bool{true, false},
 		},
 		"newer incarnation": {
-			now: "15:00", windows: []Window{window(own+1, "12:00")}, expired: []bool{false}, reason: "newer daemon",
-		},
-		"unreadable claim": {
-			now: "15:00", windows: []Window{window(1, "12:30")}, expired: []bool{false}, reason: "cannot be read",
-		},
-		"RF=1 does not expire by age": {
-			now: "15:00", kind: incarnation.Unreplicated, windows: []Window{window(own, "12:30")},
-			expired: []bool{false}, reason: "may be the only copy",
+			now: "15:00", windows: []Window{window(own+1, "12:00")}, past: []bool{false}, reason: "newer daemon",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := State{
-				Now: at(tc.now), Started: at("12:00"), Incarnations: []uint32{own}, Retention: time.Hour,
+				Now: at(tc.now), Started: at("12:00"), Incarnation: own, Retention: time.Hour,
 				MaxOpenTime:   3 * time.Minute,
-				PastRetention: tc.pastRetention, Kinds: map[uint32]incarnation.Kind{},
-			}
-			for _, n := range []uint32{own, before, earlier} {
-				f.Kinds[n] = cmp.Or(tc.kind, incarnation.Replicated)
+				PastRetention: tc.pastRetention,
 			}
 			got := Decide(f, tc.windows)
 			for i, d := range got {
 				require.Equal(t, tc.windows[i], d.Window)
-				require.Equal(t, tc.expired[i], d.Expired, "%v: %s", d.Window, d.Reason)
+				require.Equal(t, tc.past[i], d.PastRetention, "%v: %s", d.Window, d.Reason)
+				require.Equal(t, tc.past[i] && d.IsRelayed(), d.Expired, "only the pins can expire the backup")
 			}
 			require.Contains(t, got[0].Reason, tc.reason)
 		})
@@ -126,7 +115,7 @@ func TestCheckNotSuperseded(t *testing.T) {
 		"two failed claims":       {[]listing{withClaims(8, 9), withClaims(8, 10), withClaims(8)}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := checkNotSuperseded(tc.listings, []uint32{7, 8}, 2)
+			err := checkNotSuperseded(tc.listings, 8, 2)
 			if tc.want == "" {
 				require.NoError(t, err)
 			} else {

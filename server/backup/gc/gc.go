@@ -1,15 +1,14 @@
-// Package gc deletes objects whose retention has expired, and summarizes, compacts and archives RF=1 data (ADR 33).
+// Package gc deletes objects whose retention has expired, and summarizes, compacts and archives the backup (ADR 33).
 //
-// The unit of work is a window: the directory of the objects that one incarnation opened within one minute. A daemon
-// uses a separate incarnation number for each kind of data, so a window holds only relayed, only replicated or only
-// RF=1 data. Each pass has three steps:
+// The unit of work is a window: the directory of the objects that one incarnation opened within one minute. The relay
+// has its own incarnation number, so a window belongs either to the relay or to the backup. Each pass has three steps:
 //
 //  1. Plan: list the buckets, and let [Decide] determine which windows are past their retention.
-//  2. Delete: remove the expired windows of relayed and replicated data from each bucket, without reading them.
-//  3. Inspect: compare each RF=1 window with the retention pins, which state the offsets that partitions still require.
-//     Delete the window if nothing in it is pinned, and otherwise compact or archive it when that is due.
+//  2. Delete: remove the relay's expired windows from each bucket, without reading them.
+//  3. Inspect: compare each of the backup's windows with the retention pins, which state the offsets that partitions still
+//     require. Delete the window if nothing in it is pinned, and otherwise compact or archive it when that is due.
 //
-// GC stores no state except the pins and summaries. It fails closed: data is retained whenever its kind, its content,
+// GC stores no state except the pins and summaries. It fails closed: data is retained whenever its content,
 // its pins or the daemon's right to delete is unknown. Only the relay's objects expire without a quorum (relayed.go).
 package gc
 
@@ -61,8 +60,8 @@ type Options struct {
 	Quorum int
 	// Clock is the clock with which the running daemon names its objects.
 	Clock incarnation.Clock
-	// Incarnations maps the running daemon's incarnations to their kinds.
-	Incarnations map[uint32]incarnation.Kind
+	// Incarnation is the running daemon's incarnation.
+	Incarnation uint32
 	// Retention is the minimum lifetime of data that is not relayed.
 	Retention time.Duration
 	// MaxOpenTime is how long an object accepts writes after it is opened.
@@ -87,7 +86,7 @@ type Compactor interface {
 
 // Retained is the data that should be in every zonal bucket.
 type Retained struct {
-	// Windows lists the directories of RF=1 data that are closed to writes.
+	// Windows lists the directories of the backup that are closed to writes.
 	Windows []string
 	// Markers lists the directories of fence markers and pins.
 	Markers []string
@@ -126,26 +125,15 @@ type Collector struct {
 
 // brokerState is the part of a broker's State that is kept between passes.
 type brokerState struct {
-	id            int32
-	started       time.Time
-	incarnations  []uint32
-	kinds         map[uint32]incarnation.Kind
+	id      int32
+	started time.Time
+	// incarnation is that of the broker's running daemon, or 0 for an adopted broker.
+	incarnation   uint32
 	pastRetention map[uint32]time.Time
 }
 
-// newBrokerState returns the initial state of a broker. running holds the incarnations of the broker's daemon, and is
-// nil for an adopted broker.
-func newBrokerState(id int32, started time.Time, running map[uint32]incarnation.Kind) *brokerState {
-	// The running daemon's kinds are not read from the buckets, as some backends briefly list a new claim with length 0.
-	kinds := map[uint32]incarnation.Kind{incarnation.Relay: incarnation.Relayed}
-	maps.Copy(kinds, running)
-	return &brokerState{
-		id:            id,
-		started:       started,
-		incarnations:  slices.Collect(maps.Keys(running)),
-		kinds:         kinds,
-		pastRetention: map[uint32]time.Time{},
-	}
+func newBrokerState(id int32, started time.Time, running uint32) *brokerState {
+	return &brokerState{id: id, started: started, incarnation: running, pastRetention: map[uint32]time.Time{}}
 }
 
 // New returns a Collector. Call Run to start it.
@@ -154,7 +142,7 @@ func New(opts Options) *Collector {
 	c := &Collector{
 		opts:      opts,
 		inspector: inspector{windows: map[string]inspection{}},
-		own:       newBrokerState(opts.BrokerID, opts.Clock.Started(), opts.Incarnations),
+		own:       newBrokerState(opts.BrokerID, opts.Clock.Started(), opts.Incarnation),
 	}
 	for _, z := range opts.Zones {
 		c.zones = append(c.zones, newZone(z, deletesPerSecond))
@@ -170,7 +158,7 @@ func New(opts Options) *Collector {
 func (c *Collector) isArchive(zoneIndex int) bool { return zoneIndex >= len(c.opts.Zones) }
 
 // Run starts a pass immediately and then every Interval until ctx is canceled. A slow bucket does not delay deletes of
-// replicated data in the others.
+// relayed data in the others.
 func (c *Collector) Run(ctx context.Context) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
@@ -221,8 +209,8 @@ func (c *Collector) startPass(ctx context.Context, workers *sync.WaitGroup, plan
 		// The returned error omits the windows that are backing off after a failure, but the totals include them.
 		_ = c.inspectWindows(ctx, plan, dueWindows)
 		err := cmp.Or(plan.pinsErr, c.inspector.totals().err)
-		c.setError(ctx, &c.windowErr, err, "GC of RF=1 data resumed", func() {
-			c.opts.Logger.Warn("GC of RF=1 data failed; it is retained", "err", err)
+		c.setError(ctx, &c.windowErr, err, "GC of the backup resumed", func() {
+			c.opts.Logger.Warn("GC of the backup failed; it is retained", "err", err)
 		})
 	})
 }
@@ -270,7 +258,7 @@ type Plan struct {
 	Windows []Decision
 	// zones is indexed like Collector.zones.
 	zones []bucketPlan
-	// pins are the stored pins. They are empty, and so retain all RF=1 data, if they were not read or pinsErr is set.
+	// pins are the stored pins. They are empty, and so retain the whole backup, if they were not read or pinsErr is set.
 	pins     *catalog.Pins
 	pinsErr  error
 	retained Retained
@@ -280,7 +268,7 @@ type Plan struct {
 type bucketPlan struct {
 	// windows lists the directories of the expired windows.
 	windows []string
-	// claims lists the names of the claims of incarnations without remaining data.
+	// claims lists the names of the claims of earlier incarnations.
 	claims []string
 	// err is set if the bucket could not be listed.
 	err error
@@ -288,7 +276,7 @@ type bucketPlan struct {
 	skipped bool
 }
 
-// Plan lists all buckets and computes a pass without executing it. The reasons for RF=1 windows are those of their last
+// Plan lists all buckets and computes a pass without executing it. The reasons for the backup's windows are those of their last
 // inspection. It fails if this daemon is or may be superseded.
 func (c *Collector) Plan(ctx context.Context) (*Plan, error) { return c.plan(ctx, zonesAndArchive) }
 
@@ -297,7 +285,7 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 	defer c.planMu.Unlock()
 	ownListings := c.listBuckets(ctx, c.own.id, scope)
 	zonalListings := ownListings[:len(c.opts.Zones)]
-	if err := checkNotSuperseded(zonalListings, c.own.incarnations, c.opts.Quorum); err != nil {
+	if err := checkNotSuperseded(zonalListings, c.own.incarnation, c.opts.Quorum); err != nil {
 		return nil, err
 	}
 
@@ -309,9 +297,9 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.adopted)) {
 		listings := c.listBuckets(ctx, id, scope)
-		c.planBroker(ctx, plan, c.adopted[id], listings)
+		c.planBroker(plan, c.adopted[id], listings)
 	}
-	c.planBroker(ctx, plan, c.own, ownListings)
+	c.planBroker(plan, c.own, ownListings)
 	c.planClaims(plan, ownListings)
 	for _, z := range plan.zones[:len(c.opts.Zones)] {
 		plan.retained.Unreachable = append(plan.retained.Unreachable, z.err != nil)
@@ -328,17 +316,14 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 	return plan, nil
 }
 
-// planClaims plans the deletion of this broker's claims for earlier incarnations that have no data left.
+// planClaims plans the deletion of the claims of this broker's earlier incarnations. Only the latest claim is needed.
 func (c *Collector) planClaims(plan *Plan, listings []listing) {
-	// Writes of an earlier incarnation may still be in flight, so keep its claim for one retention period.
-	uptime := c.opts.Clock.Now().Sub(c.own.started)
-	if uptime <= c.opts.Retention+c.opts.MaxOpenTime {
-		return
-	}
 	for i, l := range listings {
-		for _, number := range unusedClaims(l, listings, slices.Min(c.own.incarnations)) {
-			name := incarnation.ClaimName(c.opts.ClusterID, c.own.id, number)
-			plan.zones[i].claims = append(plan.zones[i].claims, name)
+		for _, number := range slices.Sorted(maps.Keys(l.claims)) {
+			if number < c.own.incarnation {
+				name := incarnation.ClaimName(c.opts.ClusterID, c.own.id, number)
+				plan.zones[i].claims = append(plan.zones[i].claims, name)
+			}
 		}
 	}
 }
@@ -367,8 +352,7 @@ func (c *Collector) syncPins(ctx context.Context, report *framev1.PinSet) (*cata
 }
 
 // planBroker adds a broker's windows to the plan.
-func (c *Collector) planBroker(ctx context.Context, plan *Plan, broker *brokerState, listings []listing) {
-	c.resolveKinds(ctx, broker, listings)
+func (c *Collector) planBroker(plan *Plan, broker *brokerState, listings []listing) {
 	// zonesOf has the ascending indexes of the buckets that contain each window.
 	zonesOf := map[Window][]int{}
 	for i, l := range listings {
@@ -385,10 +369,9 @@ func (c *Collector) planBroker(ctx context.Context, plan *Plan, broker *brokerSt
 	state := State{
 		Now:           c.opts.Clock.Now(),
 		Started:       broker.started,
-		Incarnations:  broker.incarnations,
+		Incarnation:   broker.incarnation,
 		Retention:     c.opts.Retention,
 		MaxOpenTime:   c.opts.MaxOpenTime,
-		Kinds:         broker.kinds,
 		PastRetention: broker.pastRetention,
 	}
 	for _, d := range Decide(state, slices.Collect(maps.Keys(zonesOf))) {
@@ -415,7 +398,7 @@ func (c *Collector) planWindow(plan *Plan, d Decision, zoneIndexes []int) {
 		d.apply(last)
 	}
 	isInZonalBucket := !c.isArchive(zoneIndexes[0])
-	if d.Kind == incarnation.Unreplicated && d.Closed && isInZonalBucket {
+	if !d.IsRelayed() && d.Closed && isInZonalBucket {
 		plan.retained.Windows = append(plan.retained.Windows, d.Dir)
 	}
 	plan.Windows = append(plan.Windows, d)

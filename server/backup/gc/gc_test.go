@@ -15,11 +15,11 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/archive"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
-	"github.com/walbridge/walbridge/server/backup/rf1/archive"
-	"github.com/walbridge/walbridge/server/backup/rf1/compact"
+	"github.com/walbridge/walbridge/server/backup/compact"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/write/incarnation"
@@ -51,8 +51,8 @@ func unwrapped(b backends.Bucket) backends.Bucket { return b }
 func (fx *fixture) options(wrap func(backends.Bucket) backends.Bucket) Options {
 	opts := Options{
 		ClusterID: cluster, BrokerID: broker, Zones: fx.Zones(), Quorum: 2, Clock: fx.clock, Retention: time.Hour,
-		Incarnations: map[uint32]incarnation.Kind{catalogtest.Incarnation: incarnation.Unreplicated},
-		Report:       func() Report { return fx.report },
+		Incarnation: catalogtest.Incarnation,
+		Report:      func() Report { return fx.report },
 	}
 	for i := range opts.Zones {
 		opts.Zones[i].Bucket = wrap(opts.Zones[i].Bucket)
@@ -91,9 +91,9 @@ func pins(leaderEpoch int32, offsets ...int64) *framev1.PinSet {
 	return set
 }
 
-// readOffsets returns the base offsets of the readable RF=1 batches by partition.
+// readOffsets returns the base offsets of the readable batches by partition.
 func readOffsets(t *testing.T, store catalog.Store) map[int32][]int64 {
-	c := catalog.New(cluster, store, true, func(*framev1.Entry) bool { return true })
+	c := catalog.New(cluster, store, func(*framev1.Entry) bool { return true })
 	require.NoError(t, c.Read(t.Context()))
 	var all []catalog.Selection
 	for _, l := range c.Logs() {
@@ -136,7 +136,7 @@ func (b listFailure) Dirs(ctx context.Context, dir string) ([]string, error) {
 	return b.Bucket.Dirs(ctx, dir)
 }
 
-// Every object is RF=1 data past its retention, so only pins and errors protect it.
+// Every object is past its retention, so only pins and errors protect it.
 func TestPins(t *testing.T) {
 	all, none := []int64{0, 1, 2, 3}, []int64(nil)
 	released, live := Report{Pins: pins(0, 4, 4)}, Report{Pins: pins(0, 4, 4), LiveBrokers: []int32{1, 3}}
@@ -244,21 +244,20 @@ func TestCompactionFailures(t *testing.T) {
 	}
 }
 
-// A retained RF=1 window is summarized and repaired once it is closed to writes.
+// A retained window is summarized and repaired once it is closed to writes.
 func TestClosedWindows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := newFixture(t, false)
 		fx.putMinutes(3)
-		fx.Incarnation++
+		fx.Incarnation = incarnation.Relay
 		fx.putMinutes(3)
 		var last Retained
 		opts := fx.options(unwrapped)
-		opts.Incarnations[fx.Incarnation] = incarnation.Replicated
 		opts.MaxOpenTime, opts.OnRetained = 3*time.Minute, func(p Retained) { last = p }
 		runFor(t, New(opts), 5*time.Minute)
 		closed := []string{"c/1/0000000007/20261201T1200", "c/1/0000000007/20261201T1201"}
 		require.Equal(t, Retained{Windows: closed, Markers: []string{"c/1/epochs"}, Unreachable: make([]bool, 3)}, last)
-		for _, dir := range append(closed, "c/1/0000000007/20261201T1202", "c/1/0000000008/20261201T1200") {
+		for _, dir := range append(closed, "c/1/0000000007/20261201T1202") {
 			w, err := catalog.ListWindow(t.Context(), opts.Store, dir)
 			require.NoError(t, err)
 			summary, err := w.Summarize(t.Context(), opts.Store)

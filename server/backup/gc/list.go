@@ -14,9 +14,9 @@ import (
 
 // Timeouts per bucket. A bucket that times out is treated as unreachable for this pass.
 const (
-	// claimsTimeout bounds the listing or reading of claims, and the update of the retention pins.
+	// claimsTimeout bounds the listing of claims, and the update of the retention pins.
 	claimsTimeout = 20 * time.Second
-	// windowsTimeout bounds the listing of windows. An RF=1 log that is retained for years has a million of them.
+	// windowsTimeout bounds the listing of windows. A log that is retained for years has a million of them.
 	windowsTimeout = 5 * time.Minute
 )
 
@@ -32,7 +32,7 @@ const (
 var ErrSuperseded = errors.New("superseded by a newer daemon for this broker")
 
 // listing holds a broker's claims and windows in one bucket. A claim is the object with which a daemon reserves an
-// incarnation number. Its content states the incarnation's kind.
+// incarnation number.
 type listing struct {
 	// claims maps each incarnation to the length of its claim in bytes.
 	claims  map[uint32]int64
@@ -94,7 +94,7 @@ func (c *Collector) adoptBrokers(ctx context.Context, live []int32) (isLowest bo
 		if !slices.Contains(live, dir.Broker) {
 			state := c.adopted[dir.Broker]
 			if state == nil {
-				state = newBrokerState(dir.Broker, c.opts.Clock.Now(), nil)
+				state = newBrokerState(dir.Broker, c.opts.Clock.Now(), 0)
 			}
 			adopted[dir.Broker] = state
 		}
@@ -108,7 +108,7 @@ func (c *Collector) adoptBrokers(ctx context.Context, live []int32) (isLowest bo
 
 // checkNotSuperseded returns nil only if no newer incarnation can have a claim in a quorum. Unreachable buckets are
 // assumed to have the claim. A claim below quorum belongs to a failed daemon start.
-func checkNotSuperseded(listings []listing, own []uint32, quorum int) error {
+func checkNotSuperseded(listings []listing, own uint32, quorum int) error {
 	var unreachable []error
 	// newerClaims counts the buckets that have the claim of each newer incarnation.
 	newerClaims := map[uint32]int{}
@@ -117,7 +117,7 @@ func checkNotSuperseded(listings []listing, own []uint32, quorum int) error {
 			unreachable = append(unreachable, l.err)
 		}
 		for number := range l.claims {
-			if number > slices.Max(own) {
+			if number > own {
 				newerClaims[number]++
 			}
 		}
@@ -128,79 +128,8 @@ func checkNotSuperseded(listings []listing, own []uint32, quorum int) error {
 	}
 	for number, zones := range newerClaims {
 		if zones+len(unreachable) >= quorum {
-			return fmt.Errorf("%w: found incarnation %d, running %d", ErrSuperseded, number, slices.Max(own))
+			return fmt.Errorf("%w: found incarnation %d, running %d", ErrSuperseded, number, own)
 		}
 	}
 	return nil
-}
-
-// resolveKinds reads the claims of the listed incarnations whose kind is still unknown.
-func (c *Collector) resolveKinds(ctx context.Context, b *brokerState, listings []listing) {
-	ctx, cancel := context.WithTimeout(ctx, claimsTimeout) // After a timeout, the next pass continues.
-	defer cancel()
-	attempted := map[uint32]bool{}
-	for _, l := range listings {
-		for _, w := range l.windows {
-			if b.kinds[w.Incarnation] == "" && !attempted[w.Incarnation] {
-				b.kinds[w.Incarnation] = c.readKind(ctx, listings[:len(c.opts.Zones)], b.id, w.Incarnation)
-				attempted[w.Incarnation] = true
-			}
-		}
-	}
-}
-
-// readKind returns the kind of an incarnation, or "" if it cannot be determined now. A failed daemon start may have left
-// a different claim with the same number in some bucket, so Unreplicated, which is retained longer, wins over
-// Replicated. An incarnation without claims is treated as Unreplicated.
-func (c *Collector) readKind(ctx context.Context, listings []listing, broker int32, number uint32) incarnation.Kind {
-	var kind incarnation.Kind
-	var hasUnreachableBucket, hasUnreadableClaim bool
-	for i, l := range listings {
-		if l.err != nil {
-			hasUnreachableBucket = true
-		}
-		length := l.claims[number]
-		if length == 0 {
-			continue
-		}
-		owner, err := incarnation.Read(ctx, c.zones[i].Bucket, c.opts.ClusterID, broker, number, length)
-		switch {
-		case err != nil:
-			hasUnreadableClaim = true
-		case owner.Kind == incarnation.Replicated:
-			kind = incarnation.Replicated
-		default:
-			return incarnation.Unreplicated
-		}
-	}
-	switch {
-	case hasUnreadableClaim:
-		return ""
-	case kind != "":
-		return kind
-	case hasUnreachableBucket:
-		return ""
-	default:
-		return incarnation.Unreplicated
-	}
-}
-
-// unusedClaims returns the incarnations below firstRunning that have a claim in l, but no data in any bucket. It returns
-// nil unless all listings are complete.
-func unusedClaims(l listing, all []listing, firstRunning uint32) (claims []uint32) {
-	hasData := map[uint32]bool{}
-	for _, other := range all {
-		if other.err != nil || other.skipped {
-			return nil
-		}
-		for _, w := range other.windows {
-			hasData[w.Incarnation] = true
-		}
-	}
-	for number := range l.claims {
-		if number < firstRunning && !hasData[number] {
-			claims = append(claims, number)
-		}
-	}
-	return claims
 }

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -70,7 +68,7 @@ type model struct {
 	mu     sync.Mutex
 	random *rand.Rand
 	frames []*ackedFrame
-	// starts has the first required offset of each RF=1 partition. A frame's offset is its index in frames.
+	// starts has the first required offset of each partition. A frame's offset is its index in frames.
 	starts  [2]int64
 	deleted int
 	kept    int
@@ -78,11 +76,10 @@ type model struct {
 
 // ackedFrame is a frame that was acknowledged.
 type ackedFrame struct {
-	object       string
-	at           time.Time
-	unreplicated bool
-	partition    int32
-	steps        int
+	object    string
+	at        time.Time
+	partition int32
+	steps     int
 }
 
 // checkedBucket validates every delete against the model.
@@ -142,19 +139,19 @@ func (m *model) run() {
 }
 
 func (m *model) isPinned(offset int) bool {
-	return m.frames[offset].unreplicated && int64(offset) >= m.starts[m.frames[offset].partition]
+	return int64(offset) >= m.starts[m.frames[offset].partition]
 }
 
 func (m *model) checkPinned() {
 	stored := m.fixture.offsets()
 	for offset, f := range m.frames {
 		if m.isPinned(offset) {
-			assert.Contains(m.t, stored[f.partition], int64(offset), "pinned RF=1 data of %s was deleted", f.object)
+			assert.Contains(m.t, stored[f.partition], int64(offset), "pinned data of %s was deleted", f.object)
 		}
 	}
 }
 
-// finish clears all faults and pins, and checks that only the current claims remain.
+// finish clears all faults and pins, and checks that only the current claim remains.
 func (m *model) finish() {
 	m.delayed.Wait()
 	for _, p := range m.plans {
@@ -174,49 +171,38 @@ func (m *model) finish() {
 	time.Sleep(2*Interval + time.Second)
 	m.daemon.stop()
 	for _, z := range m.zones {
-		require.Subset(m.t, m.daemon.claims(), names(m.t, z, frame.Dir(cluster, broker)))
+		require.Subset(m.t, []string{m.claim()}, names(m.t, z, frame.Dir(cluster, broker)))
 	}
 }
 
 // daemon is one daemon process.
 type daemon struct {
-	m       *model
-	clock   incarnation.Clock
-	numbers map[bool]uint32 // incarnations, keyed by whether they hold RF=1 data
-	stop    func()
-	open    []*object
+	m     *model
+	clock incarnation.Clock
+	stop  func()
+	open  []*object
 
 	pins atomic.Pointer[framev1.PinSet]
 }
 
-func (d *daemon) claims() (names []string) {
-	for _, n := range d.numbers {
-		names = append(names, incarnation.ClaimName(cluster, broker, n))
-	}
-	return names
-}
+// claim returns the name of the running daemon's claim.
+func (m *model) claim() string { return incarnation.ClaimName(cluster, broker, m.lastIncarnation) }
 
 func (m *model) start() {
 	wall := time.Now().Add(m.skew)
-	d := &daemon{m: m, clock: incarnation.NewClock(wall), numbers: map[bool]uint32{}}
-	own := map[uint32]incarnation.Kind{}
-	for _, unreplicated := range []bool{false, true} {
-		// As incarnation.Claim does, but by the model's clock.
-		m.lastIncarnation = max(m.lastIncarnation+1, uint32(wall.Sub(incarnation.Time(0))/time.Second))
-		d.numbers[unreplicated] = m.lastIncarnation
-		kind := map[bool]incarnation.Kind{false: incarnation.Replicated, true: incarnation.Unreplicated}[unreplicated]
-		own[m.lastIncarnation] = kind
-		skipZone := m.intN(2 * zoneCount) // A quorum has the claim, and perhaps all.
-		for i, z := range m.zones {
-			if i != skipZone {
-				z.put(m.t, incarnation.ClaimName(cluster, broker, m.lastIncarnation), fmt.Sprintf(`{"kind":%q}`, kind))
-			}
+	d := &daemon{m: m, clock: incarnation.NewClock(wall)}
+	// As incarnation.Claim does, but by the model's clock.
+	m.lastIncarnation = max(m.lastIncarnation+1, uint32(wall.Sub(incarnation.Time(0))/time.Second))
+	skipZone := m.intN(2 * zoneCount) // A quorum has the claim, and perhaps all.
+	for i, z := range m.zones {
+		if i != skipZone {
+			z.put(m.t, m.claim(), "{}")
 		}
 	}
 	opts := m.fixture.options(func(b backends.Bucket) backends.Bucket {
 		return faulty.Wrap(b, m.plans[slices.Index(m.zones, b.(*checkedBucket))])
 	})
-	opts.Clock, opts.Incarnations, opts.Retention, opts.MaxOpenTime = d.clock, own, retention, maxOpenTime
+	opts.Clock, opts.Incarnation, opts.Retention, opts.MaxOpenTime = d.clock, m.lastIncarnation, retention, maxOpenTime
 	opts.Report = func() Report { return Report{Pins: d.pins.Load()} }
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var running sync.WaitGroup
@@ -230,10 +216,9 @@ func (m *model) start() {
 
 // object is open for appends until its deadline.
 type object struct {
-	id           frame.ObjectID
-	unreplicated bool
-	until        time.Time
-	in           []backends.Writer
+	id    frame.ObjectID
+	until time.Time
+	in    []backends.Writer
 }
 
 // write stores a frame, in an open object or a new one. Some objects are never used.
@@ -241,14 +226,10 @@ func (m *model) write() {
 	d, now := m.daemon, time.Now()
 	d.open = slices.DeleteFunc(d.open, func(o *object) bool { return now.After(o.until) })
 	if len(d.open) < 3 || m.intN(3) == 0 {
-		o := &object{unreplicated: m.intN(2) == 0, until: now.Add(maxOpenTime)}
-		o.id = frame.ObjectID{Broker: broker, Incarnation: d.numbers[o.unreplicated]}
+		o := &object{until: now.Add(maxOpenTime)}
+		o.id = frame.ObjectID{Broker: broker, Incarnation: m.lastIncarnation}
 		o.id.ULID = ulid.MustNew(ulid.Timestamp(d.clock.Now()), ulid.DefaultEntropy())
-		zone := m.intN(zoneCount)
-		for i, z := range m.zones {
-			if !o.unreplicated && i != zone {
-				continue // Relayed batches have one replica.
-			}
+		for _, z := range m.zones {
 			w, err := z.Create(m.t.Context(), o.id.Name(cluster))
 			require.NoError(m.t, err)
 			o.in = append(o.in, w)
@@ -260,7 +241,6 @@ func (m *model) write() {
 	// Expired batches of partition 1 are large enough to make a compaction worthwhile.
 	batch := segmenttest.BatchOf(make([]byte, 1+partition<<17), offset, 1, 0, 5)
 	section := m.fixture.Section(partition, batch, offset, offset)
-	section.Entry.Replicated = !o.unreplicated
 	writer := frame.Identity{ClusterID: cluster, BrokerID: broker, Incarnation: o.id.Incarnation}
 	f, err := frame.Encode(writer, []frame.Section{section})
 	require.NoError(m.t, err)
@@ -274,7 +254,7 @@ func (m *model) write() {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.frames = append(m.frames, &ackedFrame{o.id.Name(cluster), now, o.unreplicated, partition, m.steps})
+	m.frames = append(m.frames, &ackedFrame{o.id.Name(cluster), now, partition, m.steps})
 }
 
 // delayWrite completes an abandoned write at a random later time.
@@ -320,16 +300,6 @@ func (m *model) release() {
 // report sends the agent's current pins to the daemon.
 func (m *model) report() { m.daemon.pins.Store(pins(0, m.starts[:]...)) }
 
-// checkEmpty checks that an incarnation has no data, the precondition for deleting its claim.
-func (m *model) checkEmpty(number string) {
-	for _, z := range m.zones {
-		dirs, err := z.Bucket.Dirs(m.t.Context(), frame.Dir(cluster, broker)+"/"+number)
-		if err != nil || len(dirs) > 0 {
-			m.t.Errorf("the claim of %s is deleted before %q, %v", number, dirs, err)
-		}
-	}
-}
-
 // Delete fails the test if an object is within retention.
 func (z *checkedBucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	z.m.mu.Lock()
@@ -340,11 +310,6 @@ func (z *checkedBucket) Delete(ctx context.Context, names []string) ([]string, e
 			if minAge := retention - time.Duration(z.m.steps-f.steps)*time.Minute; age < minAge {
 				z.m.t.Errorf("%s is deleted after %v, want %v", name, age, minAge)
 			}
-		}
-	}
-	for _, name := range names {
-		if n, claim := strings.CutPrefix(name, frame.Dir(cluster, broker)+"/incarnations/"); claim {
-			z.m.checkEmpty(n)
 		}
 	}
 	z.m.deleted += len(names)

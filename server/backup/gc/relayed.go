@@ -5,13 +5,12 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // decideRelayed returns the Decision for a window of the relay. Unlike decide, it trusts the clocks of earlier daemons. An
 // early deletion loses no records, because the leader still has them.
 func (s State) decideRelayed(w Window) Decision {
-	d := Decision{Window: w, Kind: incarnation.Relayed, Age: s.Now.Sub(w.end()), Reason: "within retention"}
+	d := Decision{Window: w, Age: s.Now.Sub(w.end()), Reason: "within retention"}
 	if w.Time.Sub(s.Now) > time.Minute { // An earlier daemon's clock was ahead.
 		d.Age = s.Now.Sub(s.Started)
 	}
@@ -24,7 +23,7 @@ func (s State) decideRelayed(w Window) Decision {
 	return d
 }
 
-// RunRelayed replaces Run while the daemon has no incarnations. It deletes only the relay's expired objects, every Interval
+// RunRelayed replaces Run while the daemon has no incarnation. It deletes only the relay's expired objects, every Interval
 // until ctx is canceled. It requires only the options ClusterID, BrokerID, Zones, Clock and MaxOpenTime.
 func (c *Collector) RunRelayed(ctx context.Context) {
 	tick := time.NewTicker(Interval)
@@ -48,7 +47,7 @@ func (c *Collector) collectRelayed(ctx context.Context) {
 	_ = c.forEachZone(func(i int, z *zone) error { // The daemon already reports the missing quorum, and the next pass retries.
 		var plan bucketPlan
 		for _, w := range listings[i].windows {
-			if w.Incarnation == incarnation.Relay && state.decideRelayed(w).Expired {
+			if w.IsRelayed() && state.decideRelayed(w).Expired {
 				plan.windows = append(plan.windows, frame.WindowDir(c.opts.ClusterID, c.own.id, w.Incarnation, w.Time))
 			}
 		}

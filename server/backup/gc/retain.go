@@ -11,7 +11,6 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
-	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 const (
@@ -89,10 +88,10 @@ func (c *Collector) inspectWindows(ctx context.Context, plan *Plan, scope window
 	var firstErr error
 	startTime := time.Now()
 	for i, d := range slices.Backward(plan.Windows) {
-		last := c.inspector.get(d.Dir)
-		if !d.needsInspection(last) {
+		if d.IsRelayed() || !d.Closed {
 			continue
 		}
+		last := c.inspector.get(d.Dir)
 		if scope == dueWindows {
 			if !last.isDue(d) {
 				continue
@@ -113,16 +112,6 @@ func (c *Collector) inspectWindows(ctx context.Context, plan *Plan, scope window
 		c.inspector.set(d.Dir, result)
 	}
 	return firstErr
-}
-
-// needsInspection reports whether a window is subject to inspections. An RF=1 window is inspected repeatedly, and a
-// window of replicated data only until its size is known.
-func (d *Decision) needsInspection(last inspection) bool {
-	if !d.Closed || d.Expired {
-		return false
-	}
-	isUnmeasured := d.Kind == incarnation.Replicated && last.zonalBytes == 0
-	return d.Kind == incarnation.Unreplicated || isUnmeasured
 }
 
 // isDue reports whether the window must be inspected again now.
@@ -151,7 +140,7 @@ func (r *inspection) complete(d Decision, last inspection, err error) {
 	r.next = r.at.Add(delay)
 }
 
-// apply completes the decision for an RF=1 window that is past retention with the result of an inspection.
+// apply completes the decision for a window that is past retention with the result of an inspection.
 func (d *Decision) apply(result inspection) {
 	if d.PastRetention && !d.Expired && result.pastRetention {
 		d.Expired = result.expired
@@ -159,7 +148,7 @@ func (d *Decision) apply(result inspection) {
 	}
 }
 
-// inspect measures a window. If it is an RF=1 window, inspect also deletes it, compacts it or stores its summary. The
+// inspect measures a window of the backup, and then deletes it, compacts it or stores its summary. The
 // result is valid even with an error.
 func (c *Collector) inspect(ctx context.Context, plan *Plan, d Decision, last inspection) (inspection, error) {
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
@@ -168,9 +157,6 @@ func (c *Collector) inspect(ctx context.Context, plan *Plan, d Decision, last in
 	w, err := c.measure(ctx, d, &result)
 	if err != nil {
 		return result, err
-	}
-	if d.Kind != incarnation.Unreplicated {
-		return result, nil
 	}
 	summary, err := c.summarizeExactly(ctx, w.Window)
 	if err != nil {
@@ -243,7 +229,7 @@ func classifyContent(summary *catalog.Summary, pins *catalog.Pins) windowContent
 			continue
 		}
 		content.pinnedBytes += float64(group.GetBytes())
-		content.reason = fmt.Sprintf("may be the only copy of %s at offset %d",
+		content.reason = fmt.Sprintf("pinned: the log of %s may still have offset %d",
 			catalog.PartitionOf(entry), entry.GetLastOffset())
 	}
 	return content

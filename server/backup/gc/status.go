@@ -135,7 +135,7 @@ func (c *Collector) registerMetrics(r prometheus.Registerer) {
 	}
 	gauge("halted", "1 if GC is halted: a newer incarnation exists, or too few buckets are reachable to rule that out.",
 		nil, func() float64 { return oneIfFailed(c.Status().HaltErr) })
-	gauge("unreplicated_failing", "1 if RF=1 data cannot be summarized, compacted or deleted.",
+	gauge("backup_failing", "1 if the backup's objects cannot be summarized, compacted or deleted.",
 		nil, func() float64 { return oneIfFailed(c.Status().WindowErr) })
 	gauge("archive_pending_windows", "One-minute time windows that are due but not archived yet.",
 		nil, func() float64 { return float64(c.Status().PendingWindows) })

@@ -148,7 +148,6 @@ func newIndex(id Identity, sections []Section) *framev1.FrameIndex {
 			Length:         s.Entry.GetLength(),
 			Crc32C:         s.Entry.GetCrc32C(),
 			Relayed:        s.Entry.GetRelayed(),
-			Replicated:     s.Entry.GetReplicated(),
 			Encrypted:      s.Entry.GetEncrypted(),
 		}
 		pointers[i] = &entries[i]

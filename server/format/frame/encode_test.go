@@ -43,7 +43,7 @@ func TestRoundTrip(t *testing.T) {
 func TestEveryFieldIsStored(t *testing.T) {
 	// It cannot be restorable, but the sample is.
 	relayed := relayedSection([]byte("batches"))
-	relayed.Entry.Replicated, relayed.Entry.Encrypted = true, true
+	relayed.Entry.Encrypted = true
 	e, r := sampleFrame(t).Index.Entries[0].ProtoReflect(), encode(t, relayed).Index.Entries[0].ProtoReflect()
 	fields := e.Descriptor().Fields()
 	for i := range fields.Len() {

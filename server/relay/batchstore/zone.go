@@ -15,7 +15,6 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/write/combine"
-	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 const (
@@ -50,7 +49,7 @@ type zone struct {
 
 func newZone(target backends.Zone, opts *Options) (*zone, error) {
 	logger := opts.Logger.With("zone", target.Name)
-	registerer := combine.WithLabels(opts.Registerer, incarnation.Relayed, target.Name)
+	registerer := combine.WithLabels(opts.Registerer, combine.Relayed, target.Name)
 	opener := &combine.Opener{Bucket: target.Bucket, Identity: opts.Identity, Clock: opts.Objects.Clock, Logger: logger}
 	// An object's name has 80 random bits and is used once: a retry or a hedge takes another object from a pool.
 	// Followers authenticate what they read, so they would also detect an overwritten object.

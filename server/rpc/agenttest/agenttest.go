@@ -76,7 +76,7 @@ func (a Agent) upload(
 		}
 		header.Entries = append(header.Entries, &framev1.Entry{
 			TopicId: id, Topic: Topic, Partition: int32(i), SegmentId: id, LeaderEpoch: 4, BaseOffset: 100, LastOffset: 109,
-			Lineage: []*framev1.EpochStart{{Epoch: 4}}, LogDirId: id, Length: uint32(len(b)), Replicated: !isRelayed,
+			Lineage: []*framev1.EpochStart{{Epoch: 4}}, LogDirId: id, Length: uint32(len(b)),
 		})
 		trailer.Crc32C = append(trailer.Crc32C, backends.Checksum(b))
 		requests = append(requests, &request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: b}})

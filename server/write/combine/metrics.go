@@ -5,17 +5,21 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
-
-	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
-// AllZones is the zone label of a Combiner that writes to a quorum of buckets. Prometheus omits an empty label.
-const AllZones = ""
+// Label values for WithLabels.
+const (
+	// Relayed and Backup are the kinds of data.
+	Relayed = "relayed"
+	Backup  = "backup"
+	// AllZones is the zone of a Combiner that writes to a quorum of buckets. Prometheus omits an empty label.
+	AllZones = ""
+)
 
 // WithLabels returns the Registerer for one Combiner and for its pool of objects. A daemon has several of each, and the
 // labels kind and zone tell their metrics apart. If reg is nil, the result registers nothing.
-func WithLabels(reg prometheus.Registerer, kind incarnation.Kind, zone string) prometheus.Registerer {
-	return prometheus.WrapRegistererWith(prometheus.Labels{"kind": kind.Label(), "zone": zone}, reg)
+func WithLabels(reg prometheus.Registerer, kind, zone string) prometheus.Registerer {
+	return prometheus.WrapRegistererWith(prometheus.Labels{"kind": kind, "zone": zone}, reg)
 }
 
 type metrics struct{ appendSeconds *prometheus.HistogramVec }

@@ -1,6 +1,5 @@
-// Package incarnation assigns increasing numbers, called incarnations, to the successive daemon processes of a broker. A
-// process has one incarnation for each [Kind] of backup data. The number is part of every object name, so two daemons with
-// the same broker ID never write the same object.
+// Package incarnation assigns increasing numbers, called incarnations, to the successive daemon processes of a broker. The
+// number is part of every object name, so two daemons with the same broker ID never write the same object.
 //
 // A daemon reserves a number by creating a small object, the claim, in a quorum of buckets. The number is derived from
 // the clock, so numbers keep increasing even if the buckets are emptied.
@@ -32,37 +31,15 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 // counter, so that a clock far in the future cannot use up all numbers.
 const maxClockNumber = math.MaxUint32 - 1<<28
 
-// Kind classifies an incarnation's data for GC. The values are part of the storage format.
-type Kind string
-
-const (
-	// Relayed data is needed only until the followers have read it, and expires within minutes. Only [Relay] has this kind.
-	Relayed Kind = "relayed"
-	// Replicated data also exists on other brokers, and expires after the retention period.
-	Replicated Kind = "replicated"
-	// Unreplicated (RF=1) data may be the only copy, and is also retained while the agent pins it. A claim without a
-	// kind is treated as Unreplicated.
-	Unreplicated Kind = "single"
-)
-
-// Label returns the name of k in metrics and RPCs, which differs from the stored name for RF=1 data.
-func (k Kind) Label() string {
-	if k == Unreplicated {
-		return "unreplicated"
-	}
-	return string(k)
-}
-
-// Owner is the content of a claim. All fields except Kind are informational.
+// Owner is the content of a claim. It is only informational.
 type Owner struct {
-	Kind    Kind   `json:"kind,omitempty"`
 	Host    string `json:"host"`
 	PID     int    `json:"pid"`
 	Version string `json:"version"`
 	Started string `json:"started"`
 }
 
-// Self returns the Owner for this process, with Kind unset.
+// Self returns the Owner for this process.
 func Self(version string) Owner {
 	host, err := os.Hostname()
 	if err != nil {

@@ -137,9 +137,6 @@ type Entry struct {
 	// Set on the relay's short-lived entries. They have topic_id, partition, leader_epoch, base_offset and last_offset,
 	// but no topic name or segment_id, and are not restorable.
 	Relayed bool `protobuf:"varint,18,opt,name=relayed,proto3" json:"relayed,omitempty"`
-	// Whether the partition had RF>1 when the entry was stored, so that it expires after the retention. Otherwise this
-	// may be the only copy, and it is retained until the agent releases its retention pin.
-	Replicated bool `protobuf:"varint,19,opt,name=replicated,proto3" json:"replicated,omitempty"`
 	// Whether each record batch is encrypted with AES-GCM. It requires relayed. length and crc32c describe the stored
 	// bytes. The key is never stored.
 	Encrypted     bool `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
@@ -299,13 +296,6 @@ func (x *Entry) GetCrc32C() uint32 {
 func (x *Entry) GetRelayed() bool {
 	if x != nil {
 		return x.Relayed
-	}
-	return false
-}
-
-func (x *Entry) GetReplicated() bool {
-	if x != nil {
-		return x.Replicated
 	}
 	return false
 }
@@ -673,7 +663,7 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\rR\vincarnation\x123\n" +
-	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\"\x92\x05\n" +
+	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\"\xf8\x04\n" +
 	"\x05Entry\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
@@ -699,11 +689,8 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\bposition\x18\x0f \x01(\aR\bposition\x12\x16\n" +
 	"\x06length\x18\x10 \x01(\aR\x06length\x12\x16\n" +
 	"\x06crc32c\x18\x11 \x01(\aR\x06crc32c\x12\x18\n" +
-	"\arelayed\x18\x12 \x01(\bR\arelayed\x12\x1e\n" +
-	"\n" +
-	"replicated\x18\x13 \x01(\bR\n" +
-	"replicated\x12\x1c\n" +
-	"\tencrypted\x18\x14 \x01(\bR\tencrypted\"E\n" +
+	"\arelayed\x18\x12 \x01(\bR\arelayed\x12\x1c\n" +
+	"\tencrypted\x18\x14 \x01(\bR\tencryptedJ\x04\b\x13\x10\x14\"E\n" +
 	"\n" +
 	"EpochStart\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12!\n" +

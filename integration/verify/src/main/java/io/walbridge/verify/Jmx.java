@@ -5,7 +5,6 @@ import com.sun.tools.attach.VirtualMachine;
 
 import java.util.Map;
 import java.util.TreeMap;
-import javax.management.Attribute;
 import javax.management.MBeanAttributeInfo;
 import javax.management.MBeanServerConnection;
 import javax.management.ObjectName;
@@ -13,7 +12,7 @@ import javax.management.remote.JMXConnector;
 import javax.management.remote.JMXConnectorFactory;
 import javax.management.remote.JMXServiceURL;
 
-/** {@code Jmx PID MBEAN [true|false]} optionally sets the attribute Enabled of a broker's MBean, then prints it as JSON. */
+/** {@code Jmx PID MBEAN} prints the attributes of a broker's MBean as JSON. */
 @SuppressWarnings("BanJNDI") // It connects only to the tests' own brokers.
 public final class Jmx {
     private Jmx() {}
@@ -24,9 +23,6 @@ public final class Jmx {
                      JMXConnectorFactory.connect(new JMXServiceURL(broker.startLocalManagementAgent()))) {
             MBeanServerConnection server = connector.getMBeanServerConnection();
             ObjectName name = new ObjectName(args[1]);
-            if (args.length > 2) {
-                server.setAttribute(name, new Attribute("Enabled", Boolean.valueOf(args[2])));
-            }
             Map<String, Object> attributes = new TreeMap<>();
             for (MBeanAttributeInfo attribute : server.getMBeanInfo(name).getAttributes()) {
                 attributes.put(attribute.getName(), server.getAttribute(name, attribute.getName()));

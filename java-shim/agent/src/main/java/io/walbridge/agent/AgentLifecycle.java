@@ -62,7 +62,7 @@ final class AgentLifecycle implements BrokerLifecycle {
         boolean mayChangeBehaviour = KafkaVersion.isTested(kafkaVersion) || Agent.mayBeEnabled(command, KafkaVersion.ALLOW_UNTESTED);
         Set<Feature> features = EnumSet.noneOf(Feature.class);
         for (Feature feature : Feature.values()) {
-            if (feature.isReadOnly() || mayChangeBehaviour) {
+            if (feature.runsOnUntestedKafka() || mayChangeBehaviour) {
                 features.add(feature);
             }
         }

@@ -171,9 +171,13 @@ final class AgentReporter implements WorkerLoop.Step {
                 boolean isNeeded = isEnabled(Feature.RELAY, properties) || isEnabled(Feature.SYNC_BACKUP, properties);
                 yield isNeeded && (pipelining == null || isTrue(pipelining));
             }
-            case BACKUP -> isTrue(properties.get(BackupConfig.ENABLE));
-            case SYNC_BACKUP -> !Objects.toString(properties.get(BackupConfig.SYNC_TOPICS), "").isBlank();
+            case BACKUP -> hasPatterns(properties.get(BackupConfig.TOPICS));
+            case SYNC_BACKUP -> hasPatterns(properties.get(BackupConfig.SYNC_TOPICS));
         };
+    }
+
+    private static boolean hasPatterns(Object list) {
+        return !Objects.toString(list, "").isBlank();
     }
 
     private static boolean isTrue(Object value) {

@@ -27,7 +27,6 @@ final class BrokerMetrics implements AutoCloseable {
             add("records-total", "Records uploaded", backup::getRecords);
             add("bytes-total", "Bytes of record batches uploaded", backup::getBytes);
             add("skipped-records-total", "Records skipped and missing from the backup", backup::getSkippedRecords);
-            add("skipped-bytes-total", "Bytes skipped and missing from the backup", backup::getSkippedBytes);
             add("buffered-bytes", "Bytes read from the logs but not yet uploaded", backup::getBufferedBytes);
             add("lag-records", "Records not yet uploaded", backup::getLagRecords);
             add("partitions", "Partitions being uploaded", backup::getPartitions);

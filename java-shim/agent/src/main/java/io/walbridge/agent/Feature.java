@@ -17,11 +17,12 @@ enum Feature {
     }
 
     /**
-     * Whether the feature only observes the broker. It then cannot harm the broker if a hook has changed its meaning, so it
-     * also runs on an untested Kafka version.
+     * Whether the feature also runs on an untested Kafka version, where a hook may have changed its meaning. The accounting and
+     * the backup only observe the broker. The synchronous backup can only delay the topics that the operator has selected, and
+     * disabling it would acknowledge their records without a backup.
      */
-    boolean isReadOnly() {
-        return this == ACCOUNTING || this == BACKUP;
+    boolean runsOnUntestedKafka() {
+        return this == ACCOUNTING || this == BACKUP || this == SYNC_BACKUP;
     }
 
     /** Returns the name in the status and the documentation. The CLI identifies a feature by this name. */

@@ -106,7 +106,7 @@ final class FeatureSupport {
         if (hasKafkaOwnKipClasses()) {
             return new Verdict(Status.MISMATCH, "Kafka " + kafkaVersion + " ships its own KIP-1176 classes");
         }
-        if (!feature.isReadOnly() && !KafkaVersion.isTested(kafkaVersion) && !KafkaVersion.allowsUntested(properties)) {
+        if (!feature.runsOnUntestedKafka() && !KafkaVersion.isTested(kafkaVersion) && !KafkaVersion.allowsUntested(properties)) {
             return new Verdict(Status.UNTESTED, describeUntestedVersion());
         }
         // The agent selects the advice before Kafka parses its configuration, and may have read other values.

@@ -30,7 +30,7 @@ class AgentTest {
         Set<Feature> features = AgentLifecycle.selectFeatures("kafka.Kafka " + file + overrides, version);
         assertEquals(want, features.contains(Feature.RELAY));
         assertEquals(want, features.contains(Feature.SELECTOR));
-        assertEquals(want, features.contains(Feature.SYNC_BACKUP));
+        assertEquals(features.contains(Feature.BACKUP), features.contains(Feature.SYNC_BACKUP));
         assertEquals(!(line + overrides).contains("controller"), features.contains(Feature.ACCOUNTING));
     }
 }

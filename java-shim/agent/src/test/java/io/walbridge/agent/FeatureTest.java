@@ -13,6 +13,7 @@ import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.hook.StockKafka;
 import io.walbridge.agent.query.QueryAdvice;
 import io.walbridge.agent.selector.SelectorAdvice;
+import io.walbridge.agent.sync.SyncAdvice;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -31,7 +32,7 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 class FeatureTest {
-    private static final String GUARDED = "SELECTOR RELAY PRODUCE_PIPELINING SYNC_BACKUP";
+    private static final String GUARDED = "SELECTOR RELAY PRODUCE_PIPELINING";
     private static final Set<Feature> ALL = EnumSet.allOf(Feature.class);
     @AutoClose
     private static final URLClassLoader KAFKA = StockKafka.newest().loader();
@@ -77,7 +78,7 @@ class FeatureTest {
 
     @Test
     void featuresNeverRunWithoutTheirHooks() {
-        assertEquals(GUARDED, refused("4.4.0", Set.of(Feature.ACCOUNTING, Feature.BACKUP), Map.of()));
+        assertEquals(GUARDED, refused("4.4.0", Set.of(Feature.ACCOUNTING, Feature.BACKUP, Feature.SYNC_BACKUP), Map.of()));
     }
 
     /** Advice changes Kafka's behaviour by skipping or repeating a method, by writing a value, or by throwing. */
@@ -85,10 +86,11 @@ class FeatureTest {
     void theAdviceForAnUntestedVersionOnlyObserves() {
         Set<Feature> features = AgentLifecycle.selectFeatures("kafka.Kafka /dev/null --override "
                 + KafkaVersion.ALLOW_UNTESTED + "=false", "9.9.0");
-        assertEquals(Set.of(Feature.ACCOUNTING, Feature.BACKUP), features);
+        assertEquals(Set.of(Feature.ACCOUNTING, Feature.BACKUP, Feature.SYNC_BACKUP), features);
         List<HookModule> modules = KafkaTransformer.modulesOf(features);
         assertTrue(modules.containsAll(List.of(AccountingAdvice.MODULE, QueryAdvice.MODULE)));
         modules.remove(ConfigAdvice.MODULE); // It defines and validates Walbridge's own settings, on every version.
+        modules.remove(SyncAdvice.MODULE); // It only lowers the high watermarks of the topics that the operator has selected.
         for (HookModule module : modules) {
             module.methods().forEach(woven -> assertTrue(onlyObserves(woven.advice()), woven.toString()));
         }

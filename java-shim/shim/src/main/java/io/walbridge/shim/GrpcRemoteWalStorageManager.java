@@ -83,7 +83,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 throw new IllegalArgumentException("copy of " + combined.combinedSegmentId() + ": entry " + i + " is "
                         + id + " but its segment is " + segments.get(i).remoteLogSegmentId());
             }
-            entries.add(ProtoMapping.entry(segments.get(i), sections.get(i).sizeInBytes(), combined.replicated()));
+            entries.add(ProtoMapping.entry(segments.get(i), sections.get(i).sizeInBytes()));
         }
         return copy(combined, entries, sections);
     }

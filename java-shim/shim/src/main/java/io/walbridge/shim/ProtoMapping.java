@@ -63,15 +63,10 @@ public final class ProtoMapping {
                 .setLength(length);
     }
 
-    /**
-     * Builds an entry with the offsets and epochs that a restore needs.
-     *
-     * @param replicated whether the partition has RF&gt;1, so that the section expires regardless of retention pins
-     */
-    static Entry entry(RemoteWalLogSegmentMetadata segment, int length, boolean replicated) {
+    /** Builds an entry with the offsets and epochs that a restore needs. */
+    static Entry entry(RemoteWalLogSegmentMetadata segment, int length) {
         Entry.Builder entry = entry(segment.remoteLogSegmentId(), length)
                 .setRestorable(true)
-                .setReplicated(replicated)
                 .setBrokerEpoch(segment.brokerEpoch())
                 .setLeaderEpoch(segment.leaderEpoch())
                 .setBaseOffset(segment.startOffset())

@@ -87,7 +87,6 @@ class CopyTest extends DaemonTest {
                 .setLogDirId(ProtoMapping.bytes(segment.logDirId()))
                 .setSegmentBytes(1 << 30)
                 .setLength(9)
-                .setReplicated(true)
                 .build(), daemon.lastHeader.getEntries(0));
     }
 
@@ -97,7 +96,6 @@ class CopyTest extends DaemonTest {
         assertArrayEquals(bytes, fetch(copyWithKipMethod(inMemory(bytes)), 0, 4999));
         Entry entry = daemon.lastHeader.getEntries(0);
         assertFalse(entry.getRestorable());
-        assertFalse(entry.getReplicated());
         assertEquals("orders", entry.getTopic());
         assertEquals(0, entry.getLineageCount());
     }

@@ -72,7 +72,7 @@ final class Fixture {
     static RemoteWalCombinedLogSegmentMetadata combined(List<RemoteWalLogSegmentMetadata> segments, long timestamp) {
         List<RemoteLogSegmentMetadataEntry> entries = segments.stream()
                 .map(s -> new RemoteLogSegmentMetadataEntry(s.remoteLogSegmentId(), -1, -1)).toList();
-        return new RemoteWalCombinedLogSegmentMetadata(Uuid.randomUuid(), entries, BROKER, timestamp, true);
+        return new RemoteWalCombinedLogSegmentMetadata(Uuid.randomUuid(), entries, BROKER, timestamp);
     }
 
     /** Applies the positions from an upload response to the segments. */

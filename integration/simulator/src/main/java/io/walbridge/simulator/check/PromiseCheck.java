@@ -73,21 +73,20 @@ public final class PromiseCheck {
                 broker.replicaOf(partition).ifPresent(replica -> expiredBelow.merge(partition, replica.logStartOffset(), Math::max));
             }
             Uuid topicId = cluster.topics().idOf(partition.topic());
-            checkExport("an export", partition, store.export(topicId, /* isRestore= */ false));
-            checkExport("a restore", partition, store.export(topicId, /* isRestore= */ true));
+            checkExport(partition, store.export(topicId));
         }
     }
 
-    private void checkExport(String command, TopicPartition partition, BackupStore.Export export) {
+    private void checkExport(TopicPartition partition, BackupStore.Export export) {
         NavigableMap<Long, SentRecord> records = promised.get(partition);
         if (export.endOffset() <= records.lastKey()) {
-            violations.addNow(Invariant.SYNC_EXPORT, command + " ends " + partition + " at offset " + export.endOffset()
+            violations.addNow(Invariant.SYNC_EXPORT, "an export ends " + partition + " at offset " + export.endOffset()
                     + ", but offset " + records.lastKey() + " is promised");
         }
         Set<History.Received> exported = new HashSet<>(new PartitionLog(export.batches()).records(false));
         records.tailMap(expiredBelow.getOrDefault(partition, 0L)).forEach((offset, record) -> {
             if (!exported.contains(new History.Received(offset, record.id()))) {
-                violations.addNow(Invariant.SYNC_EXPORT, command + " lacks " + record + " at offset " + offset);
+                violations.addNow(Invariant.SYNC_EXPORT, "an export lacks " + record + " at offset " + offset);
             }
         });
     }

@@ -87,10 +87,7 @@ final class RandomSyncPlan {
         plan.brokerProperty(Settings.RELAY_ENABLE, Boolean.toString(isRelayed));
         plan.brokerProperty(Settings.SELECTOR_ENABLE, Boolean.toString(dice.oneIn(2)));
         if (dice.oneIn(2)) { // A deselected topic then continues with the asynchronous backup.
-            plan.brokerProperties(Map.of("walbridge.backup.enable", "true", "walbridge.backup.topics", TOPIC + "," + OTHER_TOPIC));
-        }
-        if (dice.oneIn(3)) { // Replicated partitions then skip whatever they may.
-            plan.brokerProperty("walbridge.backup.max.backlog.bytes", "0");
+            plan.brokerProperty("walbridge.backup.topics", TOPIC + "," + OTHER_TOPIC);
         }
         for (String topic : List.of(TOPIC, OTHER_TOPIC)) {
             plan.topic(topic, isRelayed, drawReplicas());

@@ -46,7 +46,7 @@ public final class BackupClient implements AutoCloseable {
         this(config);
     }
 
-    /** Writes a frame, and then checks the fence. It omits the daemon's check before the write, on which safety must not depend. */
+    /** Writes a frame, and then checks the fence. */
     public CopyLogSegmentDataResponse copy(CopyHeader header, List<? extends Section> sections) throws RemoteStorageException {
         return call(daemon -> {
             List<ByteString> frame = new ArrayList<>(List.of(header.toByteString()));

@@ -128,14 +128,9 @@ public final class BackupStore {
         quorumListener = listener;
     }
 
-    /**
-     * Reads partition 0 of a topic from a random quorum of buckets.
-     *
-     * @param isRestore whether to ignore the sections that were uploaded as replicated, as a restore does
-     */
-    public Export export(Uuid topicId, boolean isRestore) throws RemoteStorageException {
-        List<ByteString> results =
-                call(Operation.EXPORT, OUTSIDER, ProtoMapping.bytes(topicId), ByteString.copyFromUtf8(Boolean.toString(isRestore)));
+    /** Reads partition 0 of a topic from a random quorum of buckets. */
+    public Export export(Uuid topicId) throws RemoteStorageException {
+        List<ByteString> results = call(Operation.EXPORT, OUTSIDER, ProtoMapping.bytes(topicId));
         return new Export(Long.parseLong(results.get(0).toStringUtf8()), results.get(1).asReadOnlyByteBuffer());
     }
 

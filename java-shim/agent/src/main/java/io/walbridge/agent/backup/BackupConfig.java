@@ -22,33 +22,24 @@ import java.util.stream.Stream;
 
 /** The backup's broker properties. */
 public final class BackupConfig extends AbstractConfig {
-    public static final String ENABLE = "walbridge.backup.enable";
     public static final String TOPICS = "walbridge.backup.topics";
     public static final String SYNC_TOPICS = "walbridge.backup.sync.topics";
     static final String BUFFER_BYTES = "walbridge.backup.buffer.bytes";
-    static final String MAX_BACKLOG_BYTES = "walbridge.backup.max.backlog.bytes";
     static final String SHUTDOWN_TIMEOUT_MS = "walbridge.backup.shutdown.timeout.ms";
 
     /** The size of one read of a log. Each part of the buffer must have room for one. */
     static final int READ_BYTES = 1 << 20;
 
     public static final ConfigDef DEFINITION = new ConfigDef()
-            .define(ENABLE, Type.BOOLEAN, false, Importance.HIGH,
-                    "Whether this broker backs up the selected topics to a quorum of buckets.")
             .define(TOPICS, Type.LIST, List.of(), Importance.HIGH,
-                    "The topics to back up: regular expressions that match whole names. Internal and compacted topics "
-                            + "are ineligible.")
+                    "The topics to back up to a quorum of buckets: regular expressions that match whole names. "
+                            + "Internal and compacted topics are ineligible.")
             .define(SYNC_TOPICS, Type.LIST, List.of(), Importance.HIGH,
                     "The topics to back up synchronously, in the same syntax: `acks=all` producers and consumers wait until "
-                            + "a quorum of buckets has the records. The backup runs while this list is not empty, even if `"
-                            + ENABLE + "` is false.")
+                            + "a quorum of buckets has the records.")
             .define(BUFFER_BYTES, Type.LONG, 64L * 1024 * 1024, Range.atLeast(4L * READ_BYTES),
                     Importance.MEDIUM, "The memory for records that were read from the logs but are not yet uploaded. "
                             + "A quarter is reserved for partitions without a backlog. Reading pauses when it is full.")
-            .define(MAX_BACKLOG_BYTES, Type.LONG, 1024L * 1024 * 1024, Range.atLeast(0), Importance.MEDIUM,
-                    "The maximum upload backlog of all replicated partitions together. Above it, those with the largest "
-                            + "backlog skip it, leaving a gap in the backup. A synchronous partition skips only the records "
-                            + "that were committed before its upload began.")
             .define(SHUTDOWN_TIMEOUT_MS, Type.LONG, 3_000L, Range.between(0, 60_000), Importance.LOW,
                     "How long broker shutdown waits for the upload to catch up, before it gives up leadership and "
                             + "again before it closes the logs. It does not wait while upload requests are failing.");
@@ -77,8 +68,9 @@ public final class BackupConfig extends AbstractConfig {
         selection = new TopicSelection(patterns);
     }
 
+    /** The backup runs while either list has a pattern. */
     boolean enabled() {
-        return getBoolean(ENABLE) || !getList(SYNC_TOPICS).isEmpty();
+        return !topicPatterns().isEmpty();
     }
 
     StorageConfig storage() {
@@ -95,10 +87,6 @@ public final class BackupConfig extends AbstractConfig {
 
     long bufferBytes() {
         return getLong(BUFFER_BYTES);
-    }
-
-    long maxBacklogBytes() {
-        return getLong(MAX_BACKLOG_BYTES);
     }
 
     Duration shutdownTimeout() {

@@ -11,14 +11,6 @@ import java.util.Map;
 public interface BackupMXBean {
     boolean isEnabled();
 
-    /**
-     * Resumes the upload, or stops it without flushing, and waits for the change. The override lasts until the broker
-     * restarts, or its configuration enables or disables the backup. The acks of synchronous topics wait while it is stopped.
-     *
-     * @throws IllegalStateException if the upload cannot start
-     */
-    void setEnabled(boolean enabled);
-
     /** The patterns in walbridge.backup.topics and walbridge.backup.sync.topics. */
     List<String> getTopics();
 
@@ -46,11 +38,8 @@ public interface BackupMXBean {
     /** Bytes of record batches uploaded. */
     long getBytes();
 
-    /** Offsets missing from the backup because the backlog was too large, or retention deleted them before the upload. */
+    /** Offsets missing from the backup because retention deleted them before the upload. */
     long getSkippedRecords();
-
-    /** Bytes skipped because the backlog was too large. */
-    long getSkippedBytes();
 
     /** Bytes read from the logs but not yet uploaded. */
     long getBufferedBytes();
@@ -62,8 +51,8 @@ public interface BackupMXBean {
     long getLagRecords();
 
     /**
-     * The stored start offset by topic-partition: the offset at which the upload began in this leader epoch, or resumed
-     * after it last skipped records. It does not advance when expired objects are deleted.
+     * The stored start offset by topic-partition: the offset at which the upload began in this leader epoch. It does
+     * not advance when expired objects are deleted.
      */
     Map<String, Long> getStoredStarts();
 

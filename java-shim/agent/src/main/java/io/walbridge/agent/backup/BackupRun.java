@@ -93,7 +93,7 @@ final class BackupRun {
         // These parts determine what is uploaded, and when.
         registry = new UploadRegistry(broker, config.selection(), dirtyPartitions, retained.stoppedUploads(), verifier,
                 retained.pins(), cap);
-        UploadPolicy policy = new BackupPolicy(config, registry, dirtyPartitions, retained.metrics(), throttle);
+        UploadPolicy policy = new BackupPolicy(registry, dirtyPartitions);
         engine = new UploadEngine("walbridge-", policy, limits(config), dirtyPartitions, broker, storage, retained.metrics(),
                 throttle);
 

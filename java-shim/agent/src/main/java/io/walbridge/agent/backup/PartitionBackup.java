@@ -57,11 +57,6 @@ final class PartitionBackup {
         return cursor.leader();
     }
 
-    /** Whether the records of the first cursor expire regardless of the retention pins. Those of the second one never do. */
-    boolean replicated() {
-        return cursor.replicated();
-    }
-
     boolean isStopped() {
         return cursor.isStopped();
     }
@@ -110,7 +105,7 @@ final class PartitionBackup {
             return null;
         }
         if (lastStored != null) {
-            return new UploadPosition(lastStored, leading.storedEnd(), replicated());
+            return new UploadPosition(lastStored, leading.storedEnd());
         }
         return resumedFrom == null ? null : resumedFrom.position();
     }

@@ -19,9 +19,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Computes the retention pins. A <em>pin</em> is the first offset of a partition that the daemon's GC must retain in RF=1
- * objects (ADR 33). Every partition that this broker leads has a pin, because any of them may have been uploaded with RF=1
- * earlier, or by another broker. Thread-safe.
+ * Computes the retention pins. A <em>pin</em> is the first offset of a partition that the daemon's GC must retain
+ * (ADR 33). Every partition that this broker leads has a pin, because any of them may have been uploaded earlier, or by
+ * another broker. Thread-safe.
  */
 final class PinReporter {
     /** How long a topic must be missing from the cluster's metadata to count as deleted. */

@@ -19,16 +19,13 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
 
 /**
- * Starts and stops the backup at runtime, through dynamic configuration or JMX; the latest change wins. It keeps the
+ * Starts and stops the backup as its topic lists change. It keeps the
  * counters, positions and retention pins across restarts of the backup. A disabled backup has no threads, connections or buffers.
  *
  * <p>Thread-safe: all changes run on a single-threaded executor.
@@ -36,7 +33,6 @@ import java.util.function.Function;
 public final class UploadController implements BackupMXBean {
     /** The time that a run has to stop its threads and its storage manager, after which they are abandoned. */
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
-    private static final Duration JMX_TIMEOUT = Duration.ofSeconds(30);
 
     private static final Logger LOG = LoggerFactory.getLogger(UploadController.class);
 
@@ -134,14 +130,16 @@ public final class UploadController implements BackupMXBean {
         }
     }
 
-    /** Applies the broker's properties, unless they are invalid. It does not undo a change that was made over JMX. */
+    /** Applies the broker's properties, unless they are invalid. */
     private void apply(Map<String, ?> properties) {
         BackupConfig previous = config;
         try {
             BackupConfig updated = new BackupConfig(properties);
             config = updated;
-            if (previous == null || previous.enabled() != updated.enabled()) {
-                applyEnabled();
+            if (!updated.enabled()) {
+                stopUpload(Duration.ZERO);
+            } else if (manager == null) {
+                startUpload();
             } else {
                 applyTopics(previous);
             }
@@ -153,31 +151,16 @@ public final class UploadController implements BackupMXBean {
         }
     }
 
-    private void applyEnabled() throws InterruptedException {
-        if (config.enabled()) {
-            startUpload();
-        } else {
-            stopUpload(Duration.ZERO);
-            LOG.info("Backup is disabled: {} is not true", BackupConfig.ENABLE);
-        }
-    }
-
     /** Refreshes even if the patterns are the same, because one may have moved to or from the synchronous topics. */
     private void applyTopics(BackupConfig previous) {
-        if (manager == null) {
-            return;
-        }
         manager.select(config.selection());
         if (!previous.topicPatterns().equals(config.topicPatterns())) {
             LOG.info("Backup topics changed to {}", config.topicPatterns());
         }
     }
 
-    /** Starts a run, unless there is one. If this throws, all threads and the storage manager have been released. */
+    /** Starts a run. If this throws, all threads and the storage manager have been released. */
     private void startUpload() throws InterruptedException {
-        if (manager != null) {
-            return;
-        }
         RemoteWalStorageManager storage = StorageManagerLoader.create(config.storage(), broker);
         BackupRun starting = null;
         try {
@@ -201,46 +184,13 @@ public final class UploadController implements BackupMXBean {
         manager = null;
         if (stopping != null) {
             stopping.close(flushTimeout, STOP_TIMEOUT);
+            LOG.info("Backup stopped");
         }
     }
 
     @Override
     public boolean isEnabled() {
         return manager != null;
-    }
-
-    @Override
-    public void setEnabled(boolean enabled) {
-        // The exceptions have no causes, because the JMX client may lack their classes.
-        try {
-            Future<Void> change = executor.submit(() -> {
-                applyJmxChange(enabled);
-                return null;
-            });
-            change.get(JMX_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS);
-        } catch (ExecutionException e) {
-            LOG.error("Cannot enable or disable the backup over JMX", e.getCause());
-            throw new IllegalStateException("Cannot enable or disable the backup: " + e.getCause());
-        } catch (TimeoutException e) {
-            throw new IllegalStateException("The backup is still starting or stopping after " + JMX_TIMEOUT);
-        } catch (RejectedExecutionException e) {
-            throw new IllegalStateException("the broker is shutting down");
-        } catch (InterruptedException e) {
-            Thread.currentThread().interrupt();
-            throw new IllegalStateException("interrupted");
-        }
-    }
-
-    private void applyJmxChange(boolean enabled) throws InterruptedException {
-        if (config == null) {
-            throw new IllegalStateException("the broker's configuration is not valid");
-        }
-        if (enabled) {
-            startUpload();
-        } else {
-            stopUpload(Duration.ZERO);
-            LOG.info("Backup is disabled over JMX");
-        }
     }
 
     @Override
@@ -282,11 +232,6 @@ public final class UploadController implements BackupMXBean {
     @Override
     public long getSkippedRecords() {
         return metrics.skippedRecords();
-    }
-
-    @Override
-    public long getSkippedBytes() {
-        return metrics.skippedBytes();
     }
 
     @Override

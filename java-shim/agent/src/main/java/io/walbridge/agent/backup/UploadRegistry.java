@@ -154,15 +154,14 @@ final class UploadRegistry {
             return;
         }
         PartitionBackup existing = uploads.get(leader.id());
-        boolean replicated = countsAsReplicated(leader, existing);
         if (existing != null) {
-            if (existing.isSynchronous() == isSynchronous && canContinue(existing, leader, replicated)) {
+            if (existing.isSynchronous() == isSynchronous && canContinue(existing, leader)) {
                 findings.uploaded.add(leader.id());
                 return;
             }
             stopAndSavePosition(existing);
         }
-        if (begin(leader, replicated, isSynchronous)) {
+        if (begin(leader, isSynchronous)) {
             findings.uploaded.add(leader.id());
         }
     }
@@ -185,54 +184,32 @@ final class UploadRegistry {
         return false;
     }
 
-    /**
-     * Whether to upload the partition as replicated, which lets its sections expire. An RF=1 partition counts as replicated
-     * only once an added replica has joined the ISR. A replicated partition remains so when its ISR shrinks.
-     *
-     * @param existing the partition's current upload, or null
-     */
-    private boolean countsAsReplicated(LeaderPartition leader, PartitionBackup existing) {
-        boolean wasUnreplicated;
-        if (existing != null) {
-            wasUnreplicated = !existing.replicated();
-        } else {
-            ResumePoint resumePoint = resumePoint(leader);
-            wasUnreplicated = resumePoint != null && !resumePoint.position().replicated();
-        }
-        return leader.hasReplicaInSync() || (leader.isReplicated() && !wasUnreplicated);
-    }
-
     /** Whether a running upload still matches the partition, and the backup has the records below its start. */
-    private boolean canContinue(PartitionBackup upload, LeaderPartition leader, boolean replicated) {
-        if (upload.isStopped() || !upload.leader().equals(leader) || upload.replicated() != replicated) {
+    private boolean canContinue(PartitionBackup upload, LeaderPartition leader) {
+        if (upload.isStopped() || !upload.leader().equals(leader)) {
             return false;
         }
         if (upload.resumedFrom() != null && upload.resumedFrom().isInvalid()) {
             return false;
         }
-        return replicated || !pins.needsReupload(leader);
+        return !pins.needsReupload(leader);
     }
 
-    /** Returns the position of the partition's last upload, in this process or in an earlier one, or null. */
+    /**
+     * Returns the position of the partition's last upload, in this process or in an earlier one. It returns null if there is
+     * none, or if GC may have deleted records below it.
+     */
     private ResumePoint resumePoint(LeaderPartition leader) {
+        if (pins.needsReupload(leader)) {
+            return null;
+        }
         UploadPosition position = stoppedUploads.get(leader.id());
         return position != null ? ResumePoint.verified(position) : verifier.get(leader.id());
     }
 
-    /** Like {@link #resumePoint}, but returns null for an RF=1 upload if GC may have deleted records below the position. */
-    private ResumePoint usableResumePoint(LeaderPartition leader, boolean replicated) {
-        ResumePoint resumePoint = resumePoint(leader);
-        if (replicated) {
-            return resumePoint;
-        }
-        boolean wasUnpinned = pins.needsReupload(leader);
-        boolean wasNeverPinned = resumePoint != null && resumePoint.position().replicated();
-        return wasUnpinned || wasNeverPinned ? null : resumePoint;
-    }
-
     /** Starts an upload, from an earlier position as far as the log still matches it. Returns false after a leader change. */
-    private boolean begin(LeaderPartition leader, boolean replicated, boolean isSynchronous) {
-        ResumePoint resumePoint = usableResumePoint(leader, replicated);
+    private boolean begin(LeaderPartition leader, boolean isSynchronous) {
+        ResumePoint resumePoint = resumePoint(leader);
         // The view is copied because TreeMap.headMap caches its size, which makes even concurrent reads unsafe.
         NavigableMap<Integer, Long> epochHistory = new TreeMap<>(leader.epochHistory().headMap(leader.leaderEpoch(), true));
         long startOffset = leader.firstRequiredOffset();
@@ -249,11 +226,11 @@ final class UploadRegistry {
             stoppedUploads.remove(leader.id());
             verifier.remove(leader.id());
         }
-        UploadCursor cursor = new UploadCursor(leader, replicated, epochHistory, dirtyPartitions, startOffset);
+        UploadCursor cursor = new UploadCursor(leader, epochHistory, dirtyPartitions, startOffset);
         PartitionBackup upload = new PartitionBackup(cursor, resumePoint);
         if (isSynchronous) {
-            // This cursor trusts no earlier upload. Its sections count as RF=1 data, which is pinned, fenced and never skipped.
-            UploadCursor syncCursor = new UploadCursor(leader, /* replicated= */ false, epochHistory, dirtyPartitions, highWatermark);
+            // This cursor trusts no earlier upload.
+            UploadCursor syncCursor = new UploadCursor(leader, epochHistory, dirtyPartitions, highWatermark);
             upload.makeSynchronous(syncCursor);
             cap.follow(syncCursor);
         }
@@ -269,7 +246,7 @@ final class UploadRegistry {
 
     private void verifyResumePoint(PartitionBackup upload) {
         if (upload.resumedFrom() != null) {
-            verifier.check(upload.leader(), upload.replicated(), upload.resumedFrom());
+            verifier.check(upload.leader(), upload.resumedFrom());
         }
     }
 

@@ -47,10 +47,10 @@ record UploadStatus(UploadRegistry registry, UploadEngine engine) {
                 .orElse(NOT_UPLOADED);
     }
 
-    /** Returns the sorted names of the RF=1 partitions that cannot currently be restored from the backup. */
+    /** Returns the sorted names of the partitions that cannot currently be restored from the backup. */
     Stream<String> unrestorable() {
         return active()
-                .filter(upload -> !upload.replicated() && !upload.isRestorable())
+                .filter(upload -> !upload.isRestorable())
                 .map(UploadStatus::name)
                 .sorted();
     }

@@ -27,6 +27,9 @@ public interface Broker {
      */
     boolean hasStarted();
 
+    /** Whether the cluster metadata shows that another process has registered with this broker's id after this one. */
+    boolean isReplaced();
+
     /**
      * Returns a number that increases whenever a leader or a configuration may have changed. A caller lists the partitions again only
      * after it has increased. It does not increase when a log moves to another log directory.

@@ -39,8 +39,7 @@ public final class BrokerProperties {
             Map.entry("remote.log.wal.storage.system.enable", "it is the relay's off switch"),
             Map.entry("walbridge.relay.topics", "the relay is rolled out topic by topic"),
             Map.entry("walbridge.produce.pipelining.enable", "it is the off switch for produce pipelining"),
-            Map.entry("walbridge.backup.enable", "it is the asynchronous backup's off switch"),
-            Map.entry("walbridge.backup.topics", "new topics need a backup"),
+            Map.entry("walbridge.backup.topics", "new topics need a backup, and an empty list is the off switch"),
             Map.entry("walbridge.backup.sync.topics", "deselecting a topic releases its waiting acks"));
 
     private static final List<String> PREFIXES = List.of("walbridge.", "remote.log.wal.", "remote.wal.", "rwsm.config.");

@@ -50,6 +50,14 @@ public class BrokerState extends BrokerMetadata {
         return (long) hooks.registrationEpoch.invokeExact(registration) == epoch();
     }
 
+    /** See {@link Broker#isReplaced}. */
+    public boolean isReplaced() {
+        return hasStarted() && HookCallException.call(() -> {
+            Object registration = brokerRegistration(brokerId());
+            return registration != null && (long) hooks.registrationEpoch.invokeExact(registration) > epoch();
+        });
+    }
+
     /** Returns the kafka.cluster.Partition of each partition that this broker leads. */
     public List<Object> leaderPartitions() {
         return HookCallException.call(() -> {

@@ -79,6 +79,11 @@ public final class KafkaBroker implements Broker {
     }
 
     @Override
+    public boolean isReplaced() {
+        return metadata.isReplaced();
+    }
+
+    @Override
     public synchronized long leadershipVersion() {
         Object configs = metadata.configs();
         if (configs != seenConfigs) {

@@ -9,7 +9,6 @@ import org.apache.kafka.common.config.TopicConfig;
 
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.util.Collection;
 import java.util.NavigableMap;
 import java.util.Objects;
 import java.util.TreeMap;
@@ -119,35 +118,10 @@ public final class KafkaLeaderPartition implements LeaderPartition {
     }
 
     @Override
-    public long bytesFrom(long offset) {
-        return HookCallException.call(() -> {
-            Object location = (Object) hooks.offsetMetadata.invokeExact(log, offset);
-            // The segment and the position are -1 if the offset is not in the log.
-            long firstSegment = (long) hooks.segmentBaseOffset.invokeExact(location);
-            int bytesBefore = Math.max(0, (int) hooks.positionInSegment.invokeExact(location));
-            long segmentBytes = 0;
-            for (Object segment : (Collection<?>) (Object) hooks.logSegments.invokeExact(log)) {
-                if ((long) hooks.baseOffset.invokeExact(segment) >= firstSegment) {
-                    segmentBytes += (int) hooks.segmentSize.invokeExact(segment);
-                }
-            }
-            return Math.max(0, segmentBytes - bytesBefore);
-        });
-    }
-
-    @Override
     public boolean isReplicated() {
         return HookCallException.call(() -> {
             Object followers = (Object) hooks.remoteReplicas.invokeExact(partition);
             return !(boolean) hooks.isEmpty.invokeExact(followers);
-        });
-    }
-
-    @Override
-    public boolean hasReplicaInSync() {
-        return HookCallException.call(() -> {
-            Object isr = (Object) hooks.inSyncReplicaIds.invokeExact(partition);
-            return (int) hooks.size.invokeExact(isr) > 1;
         });
     }
 

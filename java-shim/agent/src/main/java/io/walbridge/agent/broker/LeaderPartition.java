@@ -37,14 +37,8 @@ public interface LeaderPartition {
      */
     long firstRequiredOffset();
 
-    /** Returns the bytes from an offset to the log end, or the size of the whole log if the log starts after the offset. */
-    long bytesFrom(long offset);
-
     /** Whether another replica is assigned, in the ISR or not. */
     boolean isReplicated();
-
-    /** Whether the ISR contains a follower. */
-    boolean hasReplicaInSync();
 
     /**
      * Copies up to maxBytes, but at least one complete batch, starting with the batch that contains offset. The last

@@ -4,10 +4,7 @@ package io.walbridge.agent.broker;
 import static io.walbridge.agent.hook.KafkaNames.CONFIGURATIONS_IMAGE;
 import static io.walbridge.agent.hook.KafkaNames.FETCH_DATA_INFO;
 import static io.walbridge.agent.hook.KafkaNames.LOG_OFFSET_METADATA;
-import static io.walbridge.agent.hook.KafkaNames.LOG_SEGMENTS;
 import static io.walbridge.agent.hook.KafkaNames.READ_RECORDS_INTO;
-import static io.walbridge.agent.hook.KafkaNames.SEGMENT_BASE_OFFSET;
-import static io.walbridge.agent.hook.KafkaNames.SEGMENT_SIZE;
 
 import io.walbridge.agent.hook.HookMismatchException;
 import org.apache.kafka.common.metrics.Metrics;
@@ -15,7 +12,6 @@ import org.apache.kafka.common.metrics.Metrics;
 import java.lang.invoke.MethodHandle;
 import java.lang.reflect.Method;
 import java.nio.ByteBuffer;
-import java.util.Collection;
 import java.util.Map;
 import java.util.NavigableMap;
 
@@ -27,7 +23,6 @@ public final class LogHooks extends PartitionHooks {
     // Scala's Iterable and Function0.
     private final Class<?> function = type("scala.Function0");
     public final MethodHandle isEmpty = method(iterable, "isEmpty", boolean.class);
-    public final MethodHandle size = method(iterable, "size", int.class);
     public final MethodHandle apply = method(function, "apply", Object.class);
 
     // The brokers' registrations.
@@ -45,7 +40,6 @@ public final class LogHooks extends PartitionHooks {
     public final MethodHandle topicId = method(partition, "topicId", option);
     public final MethodHandle leaderLogIfLocal = method(partition, "leaderLogIfLocal", option);
     public final MethodHandle logDirectoryId = method(partition, "logDirectoryId", option);
-    public final MethodHandle inSyncReplicaIds = method(partition, "inSyncReplicaIds", iterable);
 
     // The part of a log that is in tiered storage.
     public final MethodHandle remoteLogEnabled = method(unifiedLog, "remoteLogEnabled", boolean.class);
@@ -68,11 +62,8 @@ public final class LogHooks extends PartitionHooks {
     public final MethodHandle segmentBaseOffset = getter(logOffset, "segmentBaseOffset", long.class);
     public final MethodHandle positionInSegment = getter(logOffset, "relativePositionInSegment", int.class);
 
-    // Log segments and their records.
+    // The records of a log segment.
     public final Class<?> fileRecords = type(READ_RECORDS_INTO.owner());
-    public final MethodHandle logSegments = method(LOG_SEGMENTS, Collection.class);
-    public final MethodHandle baseOffset = method(SEGMENT_BASE_OFFSET, long.class);
-    public final MethodHandle segmentSize = method(SEGMENT_SIZE, int.class);
     public final MethodHandle sizeInBytes = method(fileRecords, "sizeInBytes", int.class);
     public final MethodHandle readInto = method(READ_RECORDS_INTO, void.class, ByteBuffer.class, int.class);
 

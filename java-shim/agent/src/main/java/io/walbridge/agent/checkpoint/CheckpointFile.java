@@ -28,7 +28,7 @@ import java.util.TreeMap;
 final class CheckpointFile {
     static final String NAME = "walbridge-checkpoint";
 
-    private static final int VERSION = 2;
+    private static final int VERSION = 3;
     /** The number of leader epochs that a position keeps. Dropping older epochs causes at worst a duplicate upload. */
     private static final int MAX_EPOCHS = 64;
 
@@ -79,7 +79,6 @@ final class CheckpointFile {
         writeUuid(out, position.id().topicId());
         out.writeInt(position.id().partition());
         out.writeLong(position.offset());
-        out.writeBoolean(position.replicated());
         writeUuid(out, section.remoteLogSegmentId().id());
         out.writeLong(section.startOffset());
         out.writeLong(section.endOffset());
@@ -103,7 +102,6 @@ final class CheckpointFile {
         Uuid topicId = readUuid(in);
         int partition = in.readInt();
         long offset = in.readLong();
-        boolean replicated = in.readBoolean();
         Uuid sectionId = readUuid(in);
         long startOffset = in.readLong();
         long endOffset = in.readLong();
@@ -126,7 +124,7 @@ final class CheckpointFile {
                 brokerId, brokerEpoch, eventTimestampMs, leaderEpoch, epochHistory, logStartOffset, logDirId, segmentBytes,
                 customMetadata, RemoteLogSegmentState.COPY_SEGMENT_FINISHED, Optional.of(combinedSegmentId),
                 startFilePosition, endFilePosition);
-        return new UploadPosition(section, offset, replicated);
+        return new UploadPosition(section, offset);
     }
 
     private static void writeEpochHistory(DataOutputStream out, NavigableMap<Integer, Long> epochHistory) throws IOException {

@@ -77,26 +77,22 @@ public final class CheckpointVerifier {
         return invalidCount.get();
     }
 
-    /**
-     * Verifies a resume point asynchronously, unless that is done or in progress.
-     *
-     * @param replicated whether the partition is now being uploaded as replicated
-     */
-    public void check(LeaderPartition leader, boolean replicated, ResumePoint resumePoint) {
+    /** Verifies a resume point asynchronously, unless that is done or in progress. */
+    public void check(LeaderPartition leader, ResumePoint resumePoint) {
         if (!resumePoint.tryBeginCheck()) {
             return;
         }
         try {
-            executor.execute(() -> verify(leader, replicated, resumePoint));
+            executor.execute(() -> verify(leader, resumePoint));
         } catch (RuntimeException | Error e) {
             resumePoint.abortCheck(); // The thread could not be created.
             throw e;
         }
     }
 
-    private void verify(LeaderPartition leader, boolean replicated, ResumePoint resumePoint) {
+    private void verify(LeaderPartition leader, ResumePoint resumePoint) {
         try {
-            boolean isValid = isValid(leader, replicated, resumePoint.position());
+            boolean isValid = isValid(leader, resumePoint.position());
             if (!leader.isStillLeader()) {
                 resumePoint.abortCheck(); // The log may have been truncated during the comparison.
             } else if (isValid) {
@@ -117,15 +113,15 @@ public final class CheckpointVerifier {
         }
     }
 
-    private boolean isValid(LeaderPartition leader, boolean replicated, UploadPosition position)
+    private boolean isValid(LeaderPartition leader, UploadPosition position)
             throws IOException, RemoteStorageException {
         RemoteWalLogSegmentMetadata section = position.section();
         ByteBuffer stored;
         try (InputStream in = storage.fetchLogSegment(section, 0, Integer.MAX_VALUE)) {
             stored = ByteBuffer.wrap(in.readAllBytes());
         } catch (RemoteResourceNotFoundException e) {
-            // Replicated sections expire. An RF=1 section may only be gone once the log no longer requires it.
-            return replicated || position.offset() <= leader.firstRequiredOffset();
+            // A section may only be gone once the log no longer requires it.
+            return position.offset() <= leader.firstRequiredOffset();
         }
         if (!matchesMetadata(stored, section)) {
             return false;

@@ -11,10 +11,9 @@ import java.util.NavigableMap;
  * The progress of a partition's upload. The local log may have been truncated since.
  *
  * @param section an uploaded section, which carries the log's leader epoch history at that time
- * @param offset the offset after the uploaded records. There may be skipped ranges below it.
- * @param replicated whether the records were uploaded as replicated, so that they expire regardless of retention pins
+ * @param offset the offset after the uploaded records.
  */
-public record UploadPosition(RemoteWalLogSegmentMetadata section, long offset, boolean replicated) {
+public record UploadPosition(RemoteWalLogSegmentMetadata section, long offset) {
     public TopicIdPartition id() {
         return section.topicIdPartition();
     }

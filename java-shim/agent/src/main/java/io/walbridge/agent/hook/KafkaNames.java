@@ -54,10 +54,6 @@ public final class KafkaNames {
     public static final KafkaClass UNIFIED_LOG = named("kafka.log.UnifiedLog").or("org.apache.kafka.storage.internals.log.UnifiedLog");
     public static final KafkaMember INCREMENT_HIGH_WATERMARK = UNIFIED_LOG.member("maybeIncrementHighWatermark");
     public static final KafkaClass LOG_OFFSET_METADATA = named("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
-    public static final KafkaMember LOG_SEGMENTS = UNIFIED_LOG.member("logSegments");
-    public static final KafkaClass LOG_SEGMENT = named("org.apache.kafka.storage.internals.log.LogSegment");
-    public static final KafkaMember SEGMENT_BASE_OFFSET = LOG_SEGMENT.member("baseOffset");
-    public static final KafkaMember SEGMENT_SIZE = LOG_SEGMENT.member("size");
     public static final KafkaMember READ_RECORDS_INTO = recordClass("FileRecords").member("readInto");
     public static final KafkaClass MEMORY_RECORDS = recordClass("MemoryRecords");
     public static final KafkaMember RECORDS_BUFFER = MEMORY_RECORDS.member("buffer");

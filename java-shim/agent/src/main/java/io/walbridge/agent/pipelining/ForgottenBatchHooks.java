@@ -2,13 +2,9 @@
 package io.walbridge.agent.pipelining;
 
 import static io.walbridge.agent.hook.KafkaNames.LOG_OFFSET_METADATA;
-import static io.walbridge.agent.hook.KafkaNames.LOG_SEGMENT;
-import static io.walbridge.agent.hook.KafkaNames.LOG_SEGMENTS;
 import static io.walbridge.agent.hook.KafkaNames.MEMORY_RECORDS;
 import static io.walbridge.agent.hook.KafkaNames.READ_RECORDS_INTO;
 import static io.walbridge.agent.hook.KafkaNames.RECORDS_BUFFER;
-import static io.walbridge.agent.hook.KafkaNames.SEGMENT_BASE_OFFSET;
-import static io.walbridge.agent.hook.KafkaNames.SEGMENT_SIZE;
 import static io.walbridge.agent.hook.KafkaNames.UNIFIED_LOG;
 
 import io.walbridge.agent.hook.HookMismatchException;
@@ -47,14 +43,15 @@ public final class ForgottenBatchHooks extends HookResolver {
     // Log segments and their offset indexes.
     private final Class<?> offsetIndex = type(LOG_PACKAGE + "OffsetIndex");
     private final Class<?> indexEntry = type(LOG_PACKAGE + "OffsetPosition");
-    final MethodHandle segments = method(LOG_SEGMENTS, Collection.class);
-    final MethodHandle baseOffset = method(SEGMENT_BASE_OFFSET, long.class);
-    final MethodHandle segmentSize = method(SEGMENT_SIZE, int.class);
-    final MethodHandle indexOf = method(type(LOG_SEGMENT), "offsetIndex", offsetIndex);
+    private final Class<?> segment = type("org.apache.kafka.storage.internals.log.LogSegment");
+    final MethodHandle segments = method(type(UNIFIED_LOG), "logSegments", Collection.class);
+    final MethodHandle baseOffset = method(segment, "baseOffset", long.class);
+    final MethodHandle segmentSize = method(segment, "size", int.class);
+    final MethodHandle indexOf = method(segment, "offsetIndex", offsetIndex);
     /** Returns the last index entry at or below an offset, or the start of the segment. */
     final MethodHandle lookup = method(offsetIndex, "lookup", indexEntry, long.class);
     final MethodHandle position = getter(indexEntry, "position", int.class);
-    final MethodHandle recordsOf = method(type(LOG_SEGMENT), "log", type(READ_RECORDS_INTO.owner()));
+    final MethodHandle recordsOf = method(segment, "log", type(READ_RECORDS_INTO.owner()));
     final MethodHandle readInto = method(READ_RECORDS_INTO, void.class, ByteBuffer.class, int.class);
 
     /** @throws HookMismatchException naming the first hook that is not as expected */

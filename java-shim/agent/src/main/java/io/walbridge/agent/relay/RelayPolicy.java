@@ -133,8 +133,7 @@ final class RelayPolicy implements UploadPolicy {
         long logEnd = leader.logEndOffset();
         // The upload starts at the log end, so all of its batches have the current leader epoch.
         NavigableMap<Integer, Long> epochHistory = new TreeMap<>(Map.of(leader.leaderEpoch(), logEnd));
-        boolean replicated = true;
-        UploadCursor upload = new UploadCursor(leader, replicated, epochHistory, dirtyPartitions, logEnd);
+        UploadCursor upload = new UploadCursor(leader, epochHistory, dirtyPartitions, logEnd);
         index.begin(leader, logEnd);
         upload.begin();
         return upload;

@@ -3,7 +3,6 @@ package io.walbridge.agent.upload;
 
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.WorkerLoop;
-import io.walbridge.shim.BrokerFencedException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
 import java.time.Duration;
@@ -93,8 +92,6 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
                 section.partition().sectionStored(section.from(), section.to(), stored.metadata());
             }
             metrics.recordSuccess(storedSections);
-        } catch (BrokerFencedException e) {
-            FencedBroker.halt(e);
         } catch (RemoteStorageException | RuntimeException | Error e) {
             if (Thread.interrupted()) {
                 throw new InterruptedException();
@@ -116,7 +113,8 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         if (request.size() > 1) {
             splitInHalf(request);
         } else if (attempts >= MAX_ATTEMPTS) {
-            abandon(request.get(0));
+            PendingSection section = request.get(0);
+            section.partition().abandon(section, REREAD_DELAY);
             finish(request);
         }
         failureLog.failed(request, failure);
@@ -130,13 +128,6 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         requests.push(secondHalf);
         requests.push(firstHalf);
         attempts = 0;
-    }
-
-    private void abandon(PendingSection section) {
-        long skippedRecords = section.partition().abandon(section, REREAD_DELAY);
-        if (skippedRecords > 0) {
-            metrics.recordSkipped(skippedRecords, section.sizeInBytes());
-        }
     }
 
     /** Removes the first pending request, and frees its memory. */

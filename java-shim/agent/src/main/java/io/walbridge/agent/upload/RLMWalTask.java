@@ -100,7 +100,7 @@ final class RLMWalTask implements Runnable {
         LeaderPartition leader = partition.leader();
         long firstRequired = leader.firstRequiredOffset();
         long lostRecords = partition.advanceLogStart(firstRequired);
-        metrics.recordSkipped(lostRecords, 0);
+        metrics.recordSkipped(lostRecords);
         if (lostRecords > 0 && throttle.allows(leader.id())) {
             LOG.warn("Backup gap, possible data loss: {} records of {} below offset {} were deleted from the log or moved "
                     + "to tiered storage before they were uploaded, and cannot be restored from the backup", lostRecords,

@@ -13,16 +13,14 @@ import java.util.function.LongUnaryOperator;
  * The bounded queue between the tasks that read Kafka's logs ({@link RLMWalTask}) and the combiners, which upload what those
  * tasks have read ({@link RLMWalCombinerTask}). Each element is a section: a run of record batches of one partition.
  *
- * <p>Replicated and RF=1 sections are never taken together, because they go to separate objects. The sections for which clients
- * wait are also kept apart, so that they do not queue behind a backlog. Thread-safe.
+ * <p>The sections for which clients wait are kept apart, so that they do not queue behind a backlog. Thread-safe.
  */
 final class SectionQueue {
     private final int capacity;
-    private final Queue<PendingSection> replicated = new ArrayDeque<>();
-    private final Queue<PendingSection> unreplicated = new ArrayDeque<>();
+    private final Queue<PendingSection> background = new ArrayDeque<>();
     private final Queue<PendingSection> awaited = new ArrayDeque<>();
     /** The queues take turns, so that none starves. The first one is next. */
-    private final Queue<Queue<PendingSection>> turns = new ArrayDeque<>(List.of(replicated, unreplicated, awaited));
+    private final Queue<Queue<PendingSection>> turns = new ArrayDeque<>(List.of(background, awaited));
     /** The combiners that wait for sections. The latest arrival is woken first, because its CPU cache is still warm. */
     private final Deque<Thread> idleCombiners = new ArrayDeque<>();
     /** The number of sections that are queued or being uploaded. */
@@ -86,12 +84,8 @@ final class SectionQueue {
         return taken;
     }
 
-    /** Returns the queue for a partition's sections. An upload with a waiter is never replicated. */
     private Queue<PendingSection> queueOf(UploadCursor partition) {
-        if (partition.hasWaiter()) {
-            return awaited;
-        }
-        return partition.replicated() ? replicated : unreplicated;
+        return partition.hasWaiter() ? awaited : background;
     }
 
     /** Returns the next queue that is not empty. There must be one. */
@@ -110,7 +104,7 @@ final class SectionQueue {
     }
 
     private int size() {
-        return replicated.size() + unreplicated.size() + awaited.size();
+        return background.size() + awaited.size();
     }
 
     /** Counts sections as uploaded or abandoned. Returns true if no section is queued or being uploaded any more. */

@@ -4,6 +4,7 @@ package io.walbridge.agent.upload;
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.RecordBatches;
+import io.walbridge.shim.BrokerFencedException;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
@@ -15,6 +16,8 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMet
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadataUpdate;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 import java.util.ArrayList;
 import java.util.List;
@@ -27,6 +30,8 @@ public final class SectionUploader {
     private static final long NO_LINGER = 0;
     /** The file position of a section that has not been stored yet. */
     private static final long NO_POSITION = -1;
+
+    private static final Logger LOG = LoggerFactory.getLogger(SectionUploader.class);
 
     private final Broker broker;
     private final RemoteWalStorageManager storage;
@@ -55,12 +60,29 @@ public final class SectionUploader {
      * Stores the sections durably, except those of partitions that this broker no longer leads. After an exception, the
      * outcome is unknown.
      *
-     * @param sections must not mix replicated and RF=1 partitions
      * @return the sections that are now durable
      */
     List<StoredSection> upload(List<PendingSection> sections) throws RemoteStorageException {
         List<Entry> entries = sections.stream().map(section -> new Entry(section, List.of())).toList();
-        return send(entries, Durability.BACKUP);
+        try {
+            return send(entries, Durability.BACKUP);
+        } catch (BrokerFencedException e) {
+            haltIfReplaced(e);
+            throw e;
+        }
+    }
+
+    /**
+     * Halts the JVM if another process has registered with this broker's id. The fence alone is no reason, because anyone who
+     * can write to a bucket can forge it. A controlled shutdown would wait minutes for the controllers, which no longer accept
+     * this broker epoch.
+     */
+    private void haltIfReplaced(BrokerFencedException cause) {
+        if (broker.isReplaced()) {
+            LOG.error("This broker is fenced because it was restored on another host; halting. Do not restart it on "
+                    + "this host: {}", cause.getMessage());
+            Runtime.getRuntime().halt(1);
+        }
     }
 
     /** Like {@link #upload}, but the copy is not durable, and several entries may have the same section. */
@@ -111,9 +133,8 @@ public final class SectionUploader {
         if (entries.isEmpty()) {
             return null;
         }
-        boolean replicated = entries.get(0).section().partition().replicated();
         long lingerStartMs = lingerStartMs(entries, nowMs);
-        var combined = new RemoteWalCombinedLogSegmentMetadata(combinedId, locations, broker.id(), lingerStartMs, replicated);
+        var combined = new RemoteWalCombinedLogSegmentMetadata(combinedId, locations, broker.id(), lingerStartMs);
         if (durability == Durability.RELAY) {
             combined = combined.forRelay(entries.stream().map(Entry::readers).toList());
         }

@@ -20,7 +20,6 @@ public final class UploadCursor {
     private static final long NO_END = Long.MAX_VALUE;
 
     private final LeaderPartition leader;
-    private final boolean replicated;
     private final NavigableMap<Integer, Long> epochHistory;
     private final DirtyPartitions dirtyPartitions;
     private final Runnable onAppend = this::markDirty;
@@ -52,14 +51,12 @@ public final class UploadCursor {
     }
 
     /**
-     * @param replicated false if the log is the only copy of its records, whose sections then go to separate objects
      * @param epochHistory the start offset of each leader epoch, up to the current one
      * @param startOffset the first offset to upload
      */
-    public UploadCursor(LeaderPartition leader, boolean replicated, NavigableMap<Integer, Long> epochHistory,
+    public UploadCursor(LeaderPartition leader, NavigableMap<Integer, Long> epochHistory,
             DirtyPartitions dirtyPartitions, long startOffset) {
         this.leader = leader;
-        this.replicated = replicated;
         this.epochHistory = epochHistory;
         this.dirtyPartitions = dirtyPartitions;
         this.storedRange = new DurableRange(startOffset);
@@ -102,10 +99,6 @@ public final class UploadCursor {
 
     public LeaderPartition leader() {
         return leader;
-    }
-
-    public boolean replicated() {
-        return replicated;
     }
 
     NavigableMap<Integer, Long> epochHistory() {
@@ -244,18 +237,15 @@ public final class UploadCursor {
     /**
      * Rewinds the cursor to a section that was not uploaded, so that it is read again after the delay. Offsets that the
      * partition has skipped in the meantime are not read again.
-     *
-     * @return the number of the section's offsets that are not read again
      */
-    synchronized long abandon(PendingSection section, Duration delay) {
+    synchronized void abandon(PendingSection section, Duration delay) {
         long rereadFrom = Math.max(section.from(), skippedTo);
         if (rereadFrom >= section.to()) {
-            return section.to() - section.from();
+            return;
         }
         nextOffset = Math.min(nextOffset, rereadFrom);
         backOff(delay);
         markDirty();
-        return rereadFrom - section.from();
     }
 
     /**
@@ -270,20 +260,14 @@ public final class UploadCursor {
         return neverRead;
     }
 
-    /**
-     * Moves the cursor forward, and restarts the stored range there. It has no effect if the cursor is already that far.
-     *
-     * @return the number of offsets that were skipped
-     */
-    public synchronized long skipTo(long offset) {
+    /** Moves the cursor forward, and restarts the stored range there. It has no effect if the cursor is already that far. */
+    public synchronized void skipTo(long offset) {
         if (offset <= nextOffset) {
-            return 0;
+            return;
         }
-        long skipped = offset - nextOffset;
         nextOffset = offset;
         skippedTo = offset;
         storedRange.restart(offset);
-        return skipped;
     }
 
     @Override

@@ -12,7 +12,6 @@ public final class UploadMetrics {
     private final LongAdder records = new LongAdder();
     private final LongAdder bytes = new LongAdder();
     private final LongAdder skippedRecords = new LongAdder();
-    private final LongAdder skippedBytes = new LongAdder();
     private volatile boolean isFailing;
 
     void recordSuccess(List<StoredSection> storedSections) {
@@ -31,14 +30,9 @@ public final class UploadMetrics {
         isFailing = true;
     }
 
-    /**
-     * Counts records that will never be uploaded.
-     *
-     * @param byteCount their size, or 0 if it is unknown because they were deleted from the log
-     */
-    public void recordSkipped(long recordCount, long byteCount) {
+    /** Counts records that left the log before they were uploaded. */
+    void recordSkipped(long recordCount) {
         skippedRecords.add(recordCount);
-        skippedBytes.add(byteCount);
     }
 
     /** Whether the most recently completed request failed. */
@@ -70,9 +64,5 @@ public final class UploadMetrics {
 
     public long skippedRecords() {
         return skippedRecords.sum();
-    }
-
-    public long skippedBytes() {
-        return skippedBytes.sum();
     }
 }

@@ -28,7 +28,6 @@ class BackupConfigTest {
     @Test
     void readsItsOwnKeysAndThoseOfTheStorageManager() {
         BackupConfig config = new BackupConfig(Map.of(
-                "walbridge.backup.enable", "true",
                 "walbridge.backup.topics", "orders, log-.*",
                 "remote.log.wal.storage.system.enable", "ignored by the backup",
                 "walbridge.relay.topics", "ignored(",
@@ -51,7 +50,7 @@ class BackupConfigTest {
 
     @ParameterizedTest
     @CsvSource({
-        "walbridge.backup.enable, yes",
+        "walbridge.backup.enable, true",
         "walbridge.backup.topics, a(b",
         "remote.log.wal.storage.manager.class.name, ''",
         "remote.wal.log.manager.thread.pool.size, 0",
@@ -59,7 +58,6 @@ class BackupConfigTest {
         "remote.wal.log.manager.combiner.thread.pool.size, 0",
         "remote.wal.log.manager.combiner.queue.size, 0",
         "walbridge.backup.buffer.bytes, 1",
-        "walbridge.backup.max.backlog.bytes, -1",
         "remote.wal.log.manager.combiner.linger.ms, 5",
         "remote.log.wal.storage.manager.class, x",
         "walbridge.backup.topic, orders",

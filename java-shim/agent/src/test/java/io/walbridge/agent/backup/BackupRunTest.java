@@ -160,34 +160,6 @@ class BackupRunTest extends UploadTest {
     }
 
     @Test
-    void replicatedPartitionsSkipAnExcessiveBacklog() {
-        config.put("walbridge.backup.max.backlog.bytes", String.valueOf(4 << 20));
-        config.put("walbridge.backup.buffer.bytes", String.valueOf(4 << 20));
-        FakePartition unreplicated = lead(1).get(0);
-        storage.down = true;
-        // The RF=1 partition fills the buffer, so the other partition's backlog stays in its log.
-        append(unreplicated, random, 60, 300_000);
-        start();
-        await(() -> status.bufferedBytes() > 2 << 20);
-        FakePartition replicated = broker.create("t", 1);
-        replicated.replicate();
-        replicated.follow(1);
-        append(replicated, random, 60, 300_000);
-        replicated.lead(2);
-        await(() -> metrics.skippedRecords() > 0);
-        long skippedTo = replicated.end();
-        assertEquals(skippedTo, status.storedStarts().get("t-1"));
-        assertEquals(skippedTo, status.storedEnd("t", 1));
-        storage.down = false;
-        append(replicated, random, 5);
-        await(() -> status.lagRecords() == 0);
-        assertStoredRangeUploaded(replicated);
-        assertEquals(skippedTo, status.storedStarts().get("t-1"), "the stored range must exclude the gap");
-        assertTrue(metrics.skippedRecords() <= skippedTo && metrics.skippedBytes() > 4 << 20);
-        assertLogUploaded(unreplicated);
-    }
-
-    @Test
     void uploadsAnOversizedBatch() {
         FakePartition partition = lead(1).get(0);
         partition.append(random, 5 << 20);

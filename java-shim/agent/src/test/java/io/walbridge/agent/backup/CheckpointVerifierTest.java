@@ -26,6 +26,7 @@ import org.junit.jupiter.api.Test;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Random;
 import java.util.TreeMap;
 import java.util.regex.Pattern;
 
@@ -48,34 +49,38 @@ class CheckpointVerifierTest {
         verifier.add(end);
         ResumePoint resumePoint = verifier.get(partition.id());
         for (int i = 0; i < 5; i++) {
-            verifier.check(partition.leader(), false, resumePoint);
+            verifier.check(partition.leader(), resumePoint);
             assertFalse(resumePoint.isValid() || resumePoint.isInvalid());
         }
         assertEquals(List.of(end), verifier.positions());
     }
 
     @Test
-    void missingUnreplicatedSectionIsInvalid() {
-        ResumePoint resumePoint = checked(false);
+    void missingSectionIsInvalid() {
+        ResumePoint resumePoint = checked();
         assertTrue(resumePoint.isInvalid());
         assertNull(verifier.get(partition.id()));
         assertEquals(List.of(), verifier.positions());
         assertEquals(1, verifier.invalidCount());
     }
 
-    /** The last section of an idle replicated partition expires normally. */
+    /** GC deletes the last section once the log no longer has its records. */
     @Test
-    void missingReplicatedSectionIsValid() {
-        ResumePoint resumePoint = checked(true);
+    void missingExpiredSectionIsValid() {
+        while (partition.end() < 10) {
+            partition.append(new Random(1), 10);
+        }
+        partition.deleteRecords(10);
+        ResumePoint resumePoint = checked();
         assertTrue(resumePoint.isValid());
         assertSame(resumePoint, verifier.get(partition.id()));
     }
 
     /** Verifies a resume point whose section is missing. */
-    private ResumePoint checked(boolean replicated) {
+    private ResumePoint checked() {
         verifier.add(end(partition.id(), 1, 10));
         ResumePoint resumePoint = verifier.get(partition.id());
-        verifier.check(partition.leader(), replicated, resumePoint);
+        verifier.check(partition.leader(), resumePoint);
         return resumePoint;
     }
 
@@ -85,7 +90,7 @@ class CheckpointVerifierTest {
         ResumePoint resumePoint = verifier.get(partition.id());
         LeaderPartition leader = partition.leader();
         partition.follow(2);
-        verifier.check(leader, false, resumePoint);
+        verifier.check(leader, resumePoint);
         assertFalse(resumePoint.isValid() || resumePoint.isInvalid());
     }
 
@@ -119,7 +124,6 @@ class CheckpointVerifierTest {
     }
 
     private static UploadPosition end(TopicIdPartition id, int leaderEpoch, long offset) {
-        return new UploadPosition(Sections.stored(id, new TreeMap<>(Map.of(leaderEpoch, 0L)), 0, offset - 1), offset,
-                true);
+        return new UploadPosition(Sections.stored(id, new TreeMap<>(Map.of(leaderEpoch, 0L)), 0, offset - 1), offset);
     }
 }

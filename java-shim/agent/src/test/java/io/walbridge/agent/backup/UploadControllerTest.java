@@ -4,7 +4,6 @@ package io.walbridge.agent.backup;
 import static io.walbridge.agent.backup.UploadTest.await;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.broker.FakeBroker;
@@ -31,7 +30,6 @@ class UploadControllerTest {
     private final FakeBroker broker = new FakeBroker();
     private final Random random = Simulation.random();
     private final Map<String, String> config = new HashMap<>(Map.of(
-            BackupConfig.ENABLE, "true",
             BackupConfig.TOPICS, "t",
             StorageConfig.CLASS_NAME, CountingStorage.class.getName()));
     private final UploadController upload = new UploadController(broker, WatermarkCap.NONE);
@@ -57,12 +55,12 @@ class UploadControllerTest {
         upload.configureInitial(config);
         await(this::caughtUp);
         for (int i = 0; i < 10; i++) {
-            upload.setEnabled(false);
+            upload.reconfigure(configured(BackupConfig.TOPICS, ""));
             await(() -> CountingStorage.CLOSED.get() == CountingStorage.CREATED.get());
             assertFalse(upload.isEnabled());
             assertEquals(0, upload.getPartitions());
             append(5);
-            upload.setEnabled(true);
+            upload.reconfigure(config);
             await(this::caughtUp);
         }
         await(() -> upload.getRecords() >= partition.end());
@@ -81,29 +79,15 @@ class UploadControllerTest {
     void disablingRemovesThreadsAndListeners() {
         upload.configureInitial(config);
         await(this::caughtUp);
-        upload.setEnabled(false);
+        upload.reconfigure(configured(BackupConfig.TOPICS, ""));
         await(() -> threads().isEmpty());
         assertFalse(partition.hasListener());
     }
 
     @Test
-    void latestConfigOrJmxChangeWins() {
-        upload.configureInitial(configured(BackupConfig.ENABLE, "false"));
-        upload.reconfigure(configured(BackupConfig.ENABLE, "true"));
-        await(this::caughtUp);
-        upload.setEnabled(false);
-        upload.reconfigure(configured(BackupConfig.TOPICS, "t,u"));
-        await(() -> upload.getTopics().equals(List.of("t", "u")));
-        assertFalse(upload.isEnabled(), "an unrelated change enabled the upload");
-        upload.setEnabled(true);
-        upload.reconfigure(configured(BackupConfig.ENABLE, "false"));
-        await(() -> !upload.isEnabled());
-    }
-
-    @Test
     void initialConfigDoesNotOverrideADynamicUpdate() {
-        upload.reconfigure(configured(BackupConfig.ENABLE, "true"));
-        upload.configureInitial(configured(BackupConfig.ENABLE, "false"));
+        upload.reconfigure(config);
+        upload.configureInitial(configured(BackupConfig.TOPICS, ""));
         await(this::caughtUp);
     }
 
@@ -125,35 +109,40 @@ class UploadControllerTest {
     }
 
     @Test
-    void ignoresInvalidValues() {
-        upload.configureInitial(config);
+    void runsWhileEitherListHasAPattern() throws InterruptedException {
+        upload.configureInitial(Map.of(BackupConfig.SYNC_TOPICS, "t", StorageConfig.CLASS_NAME, CountingStorage.class.getName()));
         await(this::caughtUp);
+        upload.reconfigure(configured(BackupConfig.SYNC_TOPICS, ""));
+        upload.close(); // Waits for the reconfiguration.
+        assertEquals(1, CountingStorage.CREATED.get(), "the backup was restarted");
+    }
+
+    @Test
+    void ignoresInvalidValues() throws InterruptedException {
+        upload.reconfigure(config);
         upload.reconfigure(configured(BackupConfig.TOPICS, "a(b"));
-        upload.reconfigure(configured(BackupConfig.ENABLE, "perhaps"));
-        upload.setEnabled(true); // Waits for both reconfigurations.
+        upload.close(); // Waits for the reconfiguration.
         assertEquals(List.of("t"), upload.getTopics());
-        append(5);
-        await(this::caughtUp);
     }
 
     @Test
     void failedStartReleasesItsResources() {
         CountingStorage.failToConfigure = true;
         upload.configureInitial(config);
-        assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
+        await(() -> CountingStorage.CLOSED.get() == 1);
         assertFalse(upload.isEnabled());
         CountingStorage.failToConfigure = false;
-        upload.setEnabled(true);
+        upload.reconfigure(config);
         await(this::caughtUp);
     }
 
     @Test
-    void staysDisabledIfTheConfigOrStorageClassIsInvalid() {
+    void staysDisabledIfTheConfigOrStorageClassIsInvalid() throws InterruptedException {
         for (String key : List.of(PoolConfig.THREADS, StorageConfig.CLASS_NAME)) {
             upload.reconfigure(configured(key, "invalid"));
-            assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
-            assertFalse(upload.isEnabled());
         }
+        upload.close(); // Waits for the reconfigurations.
+        assertEquals(0, CountingStorage.CREATED.get());
     }
 
     @Test

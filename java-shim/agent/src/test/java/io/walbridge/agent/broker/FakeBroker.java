@@ -115,6 +115,11 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
+    public boolean isReplaced() {
+        return false;
+    }
+
+    @Override
     public Object records(ByteBuffer batches) {
         return batches;
     }
@@ -131,7 +136,6 @@ public final class FakeBroker implements Broker {
         private long logStart;
         private boolean compacted;
         private boolean replicated;
-        private boolean replicaInSync;
         private long tierEnd;
         private long highWatermark;
         /** Whether the high watermark rises only with {@link #acknowledge}. */
@@ -167,20 +171,12 @@ public final class FakeBroker implements Broker {
         }
 
         public synchronized void replicate() {
-            addReplica();
-            replicaInSync = true;
-            leadershipChanged.run();
-        }
-
-        /** Adds a replica that is not yet in the ISR. */
-        public synchronized void addReplica() {
             replicated = true;
             leadershipChanged.run();
         }
 
         public synchronized void removeReplicas() {
             replicated = false;
-            replicaInSync = false;
             leadershipChanged.run();
         }
 
@@ -290,21 +286,6 @@ public final class FakeBroker implements Broker {
         public long firstRequiredOffset() {
             synchronized (partition) {
                 return Math.max(partition.logStart, partition.tierEnd);
-            }
-        }
-
-        @Override
-        public boolean hasReplicaInSync() {
-            synchronized (partition) {
-                return partition.replicaInSync;
-            }
-        }
-
-        @Override
-        public long bytesFrom(long offset) {
-            synchronized (partition) {
-                return partition.log.stream().filter(batch -> batch.lastOffset() >= offset)
-                        .mapToLong(batch -> batch.bytes().length).sum();
             }
         }
 

@@ -91,8 +91,8 @@ class CheckCommandIT {
         move(find(libs, CLIENTS_JAR), "clients/build/libs");
         Result result = java("check", home.toString(), "--output", "json");
         assertEquals(3, result.exitCode, result.toString());
-        assertEquals(List.of("traffic accounting", "backup", "config validation"), result.features("supported"));
-        assertEquals(List.of("replica selector", "relay", "produce pipelining", "synchronous backup"), result.features("untested"));
+        assertEquals(List.of("traffic accounting", "backup", "synchronous backup", "config validation"), result.features("supported"));
+        assertEquals(List.of("replica selector", "relay", "produce pipelining"), result.features("untested"));
     }
 
     /** Only the advice uses this field, so the test also shows that the moved class is instrumented. */

@@ -50,8 +50,7 @@ class UploadPositionTest {
 
     private static UploadPosition end(long offset, int... epochsAndStarts) {
         TopicIdPartition id = new TopicIdPartition(Uuid.randomUuid(), 0, "t");
-        return new UploadPosition(Sections.stored(id, epochHistory(epochsAndStarts), offset - 1, offset - 1), offset,
-                false);
+        return new UploadPosition(Sections.stored(id, epochHistory(epochsAndStarts), offset - 1, offset - 1), offset);
     }
 
     private static NavigableMap<Integer, Long> epochHistory(int... epochsAndStarts) {

@@ -27,7 +27,7 @@ class DirtyPartitionsTest {
     void lingerContinuesWhilePartitionsAreDirty() {
         dirtyPartitions.drainTo(new ArrayList<>());
         FakeBroker.FakePartition partition = new FakeBroker().create("t", 0);
-        dirtyPartitions.add(new UploadCursor(partition.leader(), false, new TreeMap<>(), dirtyPartitions, 0));
+        dirtyPartitions.add(new UploadCursor(partition.leader(), new TreeMap<>(), dirtyPartitions, 0));
         dirtyPartitions.onUploadsDrained();
         long began = System.nanoTime();
         dirtyPartitions.linger(Duration.ofMillis(50));

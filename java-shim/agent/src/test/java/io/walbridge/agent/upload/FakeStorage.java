@@ -27,7 +27,7 @@ import java.util.function.Supplier;
 
 /** In-memory storage that can be slow, fail before or after storing, and return invalid responses. */
 public class FakeStorage implements RemoteWalStorageManager {
-    public record Stored(RemoteWalLogSegmentMetadata metadata, byte[] bytes, boolean replicated) {}
+    public record Stored(RemoteWalLogSegmentMetadata metadata, byte[] bytes) {}
 
     public final ConcurrentLinkedQueue<Stored> stored = new ConcurrentLinkedQueue<>();
     public final AtomicInteger largestCopy = new AtomicInteger();
@@ -77,7 +77,7 @@ public class FakeStorage implements RemoteWalStorageManager {
             ByteBuffer from = ((ByteBuffer) records.get(i)).duplicate();
             byte[] bytes = new byte[from.remaining()];
             from.get(bytes);
-            stored.add(new Stored(segments.get(i), bytes, combined.replicated()));
+            stored.add(new Stored(segments.get(i), bytes));
             entries.add(new RemoteLogSegmentMetadataEntry(
                     combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId(), position,
                     position + bytes.length - 1));

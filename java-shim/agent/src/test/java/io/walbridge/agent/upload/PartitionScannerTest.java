@@ -72,7 +72,7 @@ class PartitionScannerTest {
     }
 
     private UploadCursor begin(FakePartition log) {
-        UploadCursor partition = new UploadCursor(log.leader(), false, log.leader().epochHistory(), dirtyPartitions, 0);
+        UploadCursor partition = new UploadCursor(log.leader(), log.leader().epochHistory(), dirtyPartitions, 0);
         partition.begin();
         return partition;
     }

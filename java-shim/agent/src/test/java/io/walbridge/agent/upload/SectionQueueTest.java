@@ -11,7 +11,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 import java.nio.ByteBuffer;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.TreeMap;
 import java.util.concurrent.FutureTask;
@@ -66,27 +65,8 @@ class SectionQueueTest {
         assertEquals(1, queue.take(queued -> 1000).size());
     }
 
-    @Test
-    void alternatesBetweenReplicatedAndUnreplicatedSections() throws Exception {
-        PendingSection[] unreplicated = {section(400), section(400), section(400)};
-        PendingSection[] replicated = {section(400, true), section(400, true), section(400, true)};
-        queue.offer(List.of(unreplicated[0], replicated[0], unreplicated[1], unreplicated[2], replicated[1],
-                replicated[2]));
-        List<List<PendingSection>> taken = new ArrayList<>();
-        for (int i = 0; i < 4; i++) {
-            taken.add(queue.take(queued -> 1000));
-        }
-        assertEquals(List.of(List.of(replicated[0], replicated[1]), List.of(unreplicated[0], unreplicated[1]),
-                List.of(replicated[2]), List.of(unreplicated[2])), taken);
-    }
-
     private static PendingSection section(int bytes) {
-        return section(bytes, false);
-    }
-
-    private static PendingSection section(int bytes, boolean replicated) {
-        UploadCursor partition =
-                new UploadCursor(null, replicated, new TreeMap<>(), new DirtyPartitions(), 0);
+        UploadCursor partition = new UploadCursor(null, new TreeMap<>(), new DirtyPartitions(), 0);
         return new PendingSection(partition, 0, new RecordBatches.Run(ByteBuffer.allocate(bytes), 0, 0, 0, 0, 1), null,
                 bytes, 0);
     }

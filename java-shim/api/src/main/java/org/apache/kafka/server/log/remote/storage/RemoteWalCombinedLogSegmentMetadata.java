@@ -25,12 +25,11 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
     }
 
     private final Fields fields;
-    private final boolean replicated;
     private final Durability durability;
     private final List<List<Integer>> readers;
 
     /**
-     * Describes a combined segment of RF=1 partitions, in any state.
+     * Describes a combined segment in any state.
      *
      * @param remoteLogSegmentMetadataEntries one entry for each section, and at least one
      * @param customMetadata see {@link #customMetadata()}
@@ -44,18 +43,12 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
                                                int brokerId,
                                                long eventTimestampMs) {
         this(new Fields(combinedSegmentId, remoteLogSegmentMetadataEntries, customMetadata, state, brokerId,
-                eventTimestampMs), false);
+                eventTimestampMs), Durability.BACKUP, List.of());
     }
 
-    private RemoteWalCombinedLogSegmentMetadata(Fields fields, boolean replicated) {
-        this(fields, replicated, Durability.BACKUP, List.of());
-    }
-
-    private RemoteWalCombinedLogSegmentMetadata(Fields fields, boolean replicated, Durability durability,
-                                                List<List<Integer>> readers) {
+    private RemoteWalCombinedLogSegmentMetadata(Fields fields, Durability durability, List<List<Integer>> readers) {
         super(fields.brokerId(), fields.eventTimestampMs());
         this.fields = fields;
-        this.replicated = replicated;
         this.durability = durability;
         this.readers = List.copyOf(readers);
     }
@@ -66,23 +59,13 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
      * @param remoteLogSegmentMetadataEntries one entry for each section, and at least one
      * @param brokerId the broker that makes the copy
      * @param eventTimestampMs when the records began to wait for the copy, in Unix milliseconds
-     * @param replicated see {@link #replicated()}
      */
     public RemoteWalCombinedLogSegmentMetadata(Uuid combinedSegmentId,
                                                List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries,
                                                int brokerId,
-                                               long eventTimestampMs,
-                                               boolean replicated) {
-        this(new Fields(combinedSegmentId, remoteLogSegmentMetadataEntries, Optional.empty(),
-                RemoteLogSegmentState.COPY_SEGMENT_STARTED, brokerId, eventTimestampMs), replicated);
-    }
-
-    /** Describes a combined segment of RF=1 partitions that is about to be copied. */
-    public RemoteWalCombinedLogSegmentMetadata(Uuid combinedSegmentId,
-                                               List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries,
-                                               int brokerId,
                                                long eventTimestampMs) {
-        this(combinedSegmentId, remoteLogSegmentMetadataEntries, brokerId, eventTimestampMs, false);
+        this(combinedSegmentId, remoteLogSegmentMetadataEntries, Optional.empty(), RemoteLogSegmentState.COPY_SEGMENT_STARTED,
+                brokerId, eventTimestampMs);
     }
 
     /** Returns the id of the combined segment. It is unique across all brokers. */
@@ -103,14 +86,6 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
     /** Returns how far the copy or the deletion has progressed. */
     public RemoteLogSegmentState state() {
         return fields.state();
-    }
-
-    /**
-     * Whether the partitions have other replicas. RF=1 data is retained longer, so a combined segment never mixes the two kinds.
-     * Not in the KIP.
-     */
-    public boolean replicated() {
-        return replicated;
     }
 
     /** Returns how the copy must be stored: {@link Durability#BACKUP}, unless {@link #forRelay} created this instance. */
@@ -136,7 +111,7 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
         if (readers.size() != entries) {
             throw new IllegalArgumentException(readers.size() + " lists of readers for " + entries + " entries");
         }
-        return new RemoteWalCombinedLogSegmentMetadata(fields, replicated, Durability.RELAY, readers);
+        return new RemoteWalCombinedLogSegmentMetadata(fields, Durability.RELAY, readers);
     }
 
     /** A combined log segment belongs to many partitions. Returns that of the first entry. */
@@ -155,25 +130,24 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
         if (!combinedSegmentId().equals(rwclsmUpdate.combinedSegmentId())) {
             throw new IllegalArgumentException("Given rwclsmUpdate does not have this instance's combinedSegmentId.");
         }
-        return new RemoteWalCombinedLogSegmentMetadata(rwclsmUpdate.fields, replicated, durability, readers);
+        return new RemoteWalCombinedLogSegmentMetadata(rwclsmUpdate.fields, durability, readers);
     }
 
     @Override
     public boolean equals(Object o) {
         return o instanceof RemoteWalCombinedLogSegmentMetadata that && getClass() == o.getClass()
-                && fields.equals(that.fields) && replicated == that.replicated && durability == that.durability
+                && fields.equals(that.fields) && durability == that.durability
                 && readers.equals(that.readers);
     }
 
     @Override
     public int hashCode() {
-        return Objects.hash(fields, replicated, durability, readers);
+        return Objects.hash(fields, durability, readers);
     }
 
     @Override
     public String toString() {
-        return "RemoteWalCombinedLogSegmentMetadata{" + fields + ", replicated=" + replicated + ", durability="
-                + durability + "}";
+        return "RemoteWalCombinedLogSegmentMetadata{" + fields + ", durability=" + durability + "}";
     }
 
     /**

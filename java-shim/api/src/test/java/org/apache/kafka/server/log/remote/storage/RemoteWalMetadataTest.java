@@ -91,7 +91,7 @@ class RemoteWalMetadataTest {
                 new RemoteWalCombinedLogSegmentMetadata(COMBINED, entries, none, FINISHED, 1, 100),
                 new RemoteWalCombinedLogSegmentMetadata(COMBINED, entries, none, STARTED, 2, 100),
                 new RemoteWalCombinedLogSegmentMetadata(COMBINED, entries, none, STARTED, 1, 101),
-                new RemoteWalCombinedLogSegmentMetadata(COMBINED, entries, 1, 100, true)));
+                new RemoteWalCombinedLogSegmentMetadata(COMBINED, entries, 1, 100).forRelay(List.of(List.of()))));
         assertAllDiffer(List.of(
                 new RemoteWalCombinedLogSegmentMetadataUpdate(COMBINED, entries, none, STARTED, 1, 100),
                 new RemoteWalCombinedLogSegmentMetadataUpdate(TOPIC, entries, none, STARTED, 1, 100),

@@ -15,10 +15,7 @@ import (
 // checkTimeout bounds a check for notices.
 const checkTimeout = 10 * time.Second
 
-// checkTTL is how long Admit relies on the previous check.
-const checkTTL = time.Second
-
-// Guard decides whether a daemon may acknowledge RF=1 uploads. It is safe for concurrent use.
+// Guard decides whether a daemon may acknowledge uploads of the backup. It is safe for concurrent use.
 type Guard struct {
 	Broker
 	// shared combines concurrent checks for notices.
@@ -26,9 +23,6 @@ type Guard struct {
 
 	mu   sync.Mutex
 	view *view // nil until the first upload
-	// lastCheck is when the view was last seen to be current. It is wall time, because the monotonic clock may stop
-	// during a suspend.
-	lastCheck time.Time
 }
 
 // view caches the markers that were read while all notices before nextNotice were in a quorum. The view is current until
@@ -39,38 +33,16 @@ type view struct {
 	lastRestore int64
 }
 
-// wallClock returns the current time without its monotonic reading.
-func wallClock() time.Time { return time.Now().Round(0) }
-
 // NewGuard returns a Guard for the daemon's local broker.
 func NewGuard(b Broker) *Guard { return &Guard{Broker: b} }
-
-// Admit must succeed before restorable entries are stored. It fails with the same errors as Confirm. Admit checks for
-// notices only if the last check is older than checkTTL. That usually stops a host that resumes after a suspend from
-// writing, but only Confirm is authoritative.
-func (g *Guard) Admit(ctx context.Context, entries []*framev1.Entry) error {
-	g.mu.Lock()
-	v := g.view
-	elapsed := wallClock().Sub(g.lastCheck)
-	g.mu.Unlock()
-	if elapsed >= 0 && elapsed < checkTTL {
-		return g.checkEntries(ctx, v, entries)
-	}
-	return g.check(ctx, "admit", entries)
-}
 
 // Confirm must succeed after the entries are stored and before they are acknowledged. It returns an *Error if the
 // broker epoch is fenced. Uploads in the same frame share one read per bucket.
 func (g *Guard) Confirm(ctx context.Context, entries []*framev1.Entry, stored frame.Extent) error {
 	// The key must identify the frame: a check that began before the frame was stored proves nothing about it.
 	frameKey := fmt.Sprint(stored.Object.ULID, stored.Position)
-	return g.check(ctx, frameKey, entries)
-}
-
-// check obtains the current view and checks the entries against it. Concurrent calls with the same key share the reads,
-// which therefore continue if one caller cancels.
-func (g *Guard) check(ctx context.Context, key string, entries []*framev1.Entry) error {
-	done := g.shared.DoChan(key, func() (any, error) {
+	// The callers share the reads, which therefore continue if one caller cancels.
+	done := g.shared.DoChan(frameKey, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
 		defer cancel()
 		return g.currentView(ctx)
@@ -91,7 +63,6 @@ func (g *Guard) currentView(ctx context.Context) (*view, error) {
 	for {
 		g.mu.Lock()
 		v := g.view
-		checkStart := wallClock()
 		g.mu.Unlock()
 
 		nextNotice := int64(1)
@@ -101,9 +72,6 @@ func (g *Guard) currentView(ctx context.Context) (*view, error) {
 				return nil, err
 			}
 			if !isPosted {
-				g.mu.Lock()
-				g.lastCheck = checkStart
-				g.mu.Unlock()
 				return v, nil
 			}
 			nextNotice = v.nextNotice + 1

@@ -1,5 +1,5 @@
 // Package archive reads the zonal buckets together with the archive. The archive is a regional bucket for long-lived
-// RF=1 data, where storage costs about a tenth of that in a zonal bucket. Package compact writes to it.
+// data, where storage costs about a tenth of that in a zonal bucket. Package compact writes to it.
 package archive
 
 import (

@@ -1,4 +1,4 @@
-// Package fence stops a broker that was restored on another host from acknowledging RF=1 uploads (ADR 45). It uses two
+// Package fence stops a broker that was restored on another host from acknowledging uploads (ADR 45). It uses two
 // kinds of markers, which are small objects that are never modified:
 //
 //   - A restore marker records that a broker was restored on another host, and fences its lower broker epochs.
@@ -17,13 +17,13 @@ package fence
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path"
 	"strconv"
 	"strings"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/server/backup"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
@@ -118,6 +118,9 @@ func (b Broker) Fence(ctx context.Context, epoch int64, owner incarnation.Owner)
 	return b.notify(ctx)
 }
 
+// ErrFenced is wrapped by every [Error].
+var ErrFenced = errors.New("the broker was restored on another host")
+
 // Error reports that a broker epoch was fenced by a restore.
 type Error struct {
 	Broker int32
@@ -132,7 +135,7 @@ func (e *Error) Error() string {
 		e.RestoredBy.Host, e.RestoredBy.Started, e.Epoch)
 }
 
-func (e *Error) Unwrap() error { return backup.ErrFenced }
+func (e *Error) Unwrap() error { return ErrFenced }
 
 // readOwner returns the process that wrote a marker. The result is informational, so errors are ignored.
 func readOwner(ctx context.Context, bucket backends.Bucket, marker string) (owner incarnation.Owner) {

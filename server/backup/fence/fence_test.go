@@ -19,8 +19,7 @@ import (
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/internal/sim"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/backup"
-	"github.com/walbridge/walbridge/server/backup/rf1/fence"
+	"github.com/walbridge/walbridge/server/backup/fence"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
@@ -69,9 +68,6 @@ func (p process) upload(ctx context.Context) (name string, err error) {
 	id := ulid.Make()
 	name = "data/" + id.String()
 	entries := []*framev1.Entry{{BrokerEpoch: p.brokerEpoch}}
-	if err := p.Admit(ctx, entries); err != nil {
-		return name, err
-	}
 	if err := backends.Write(ctx, p.Zones, name, []byte(name)); err != nil {
 		return name, err
 	}
@@ -133,7 +129,7 @@ func TestGuard(t *testing.T) {
 		_, err = old.upload(ctx)
 		require.EqualError(t, err, `broker 1 was restored on host "new" at today; broker epoch 10 is fenced`)
 		_, err = process{fx.guard(), 11}.upload(ctx)
-		require.ErrorIs(t, err, backup.ErrFenced, "a restarted daemon")
+		require.ErrorIs(t, err, fence.ErrFenced, "a restarted daemon")
 		restored := process{fx.guard(), 12}
 		_, err = restored.upload(ctx)
 		require.NoError(t, err)
@@ -143,6 +139,6 @@ func TestGuard(t *testing.T) {
 		}
 		_, err = restored.upload(ctx)
 		require.Error(t, err, "acknowledged without a check for notices")
-		require.NotErrorIs(t, err, backup.ErrFenced)
+		require.NotErrorIs(t, err, fence.ErrFenced)
 	})
 }

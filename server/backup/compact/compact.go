@@ -1,4 +1,4 @@
-// Package compact rewrites the RF=1 objects of a time window: it drops expired sections, and merges the others into
+// Package compact rewrites the objects of a time window: it drops expired sections, and merges the others into
 // large frames in the same directory.
 //
 // It never deletes. Package gc selects the windows, and deletes the source objects afterwards. Because the copy does
@@ -19,8 +19,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/archive"
 	"github.com/walbridge/walbridge/server/backup/catalog"
-	"github.com/walbridge/walbridge/server/backup/rf1/archive"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 

@@ -84,7 +84,7 @@ func (r *Repairer) isUnused(ctx context.Context, bucket *quorum.Bucket) bool {
 	return err == nil
 }
 
-// RunRebuilds detects buckets that are new or were emptied, copies the RF=1 data and markers of all brokers to them, and
+// RunRebuilds detects buckets that are new or were emptied, copies the backup and the markers of all brokers to them, and
 // marks them as complete. Every daemon runs it, and a lease selects the daemon that copies. It returns when ctx is
 // canceled. Call it once.
 func (r *Repairer) RunRebuilds(ctx context.Context) {
@@ -219,7 +219,7 @@ func (r *Repairer) rebuild(ctx context.Context, state *rebuildState) error {
 	}
 	if len(p.Windows) > 0 && !state.hasLoggedStart {
 		state.hasLoggedStart = true
-		r.logger.Warn("rebuilding a new or emptied bucket; until then, RF=1 partitions require all buckets", "zones", zones)
+		r.logger.Warn("rebuilding a new or emptied bucket; until then, the backup requires all other buckets", "zones", zones)
 	}
 	if err := r.copyAll(ctx, p, state); err != nil {
 		return err
@@ -259,26 +259,24 @@ func (r *Repairer) copyAll(ctx context.Context, p Plan, state *rebuildState) err
 	return errors.Join(firstErr, ctx.Err())
 }
 
-// planRebuild lists the marker directories and RF=1 windows of all brokers in every bucket.
+// planRebuild lists the marker directories and the backup's windows of all brokers in every bucket.
 func (r *Repairer) planRebuild(ctx context.Context) (Plan, error) {
 	cluster := r.opts.ClusterID
 	markers := map[string]bool{cluster + "/pins": true}
 	windows := map[string]bool{}
 	for _, bucket := range r.buckets {
-		var claims []claimLengths // of the broker that the walk is in
-		err := catalog.Walk(ctx, bucket, catalog.Root(cluster, nil), func(dir catalog.Dir) (err error) {
+		err := catalog.Walk(ctx, bucket, catalog.Root(cluster, nil), func(dir catalog.Dir) error {
 			switch dir.Level {
 			case catalog.BrokerLevel:
 				markers[dir.Path+"/epochs"] = true
-				claims, err = r.listClaims(ctx, dir.Broker)
 			case catalog.IncarnationLevel:
-				if dir.Incarnation == incarnation.Relay || r.isReplicated(ctx, dir, claims) {
+				if dir.Incarnation == incarnation.Relay {
 					return fs.SkipDir
 				}
 			case catalog.WindowLevel:
 				windows[dir.Path] = true
 			}
-			return err
+			return nil
 		})
 		if err != nil {
 			return Plan{}, err
@@ -289,43 +287,6 @@ func (r *Repairer) planRebuild(ctx context.Context) (Plan, error) {
 		Markers:     slices.Sorted(maps.Keys(markers)),
 		Unreachable: make([]bool, len(r.buckets)),
 	}, nil
-}
-
-// claimLengths maps the incarnations that a broker has claimed in one bucket to the lengths of the claims in bytes.
-type claimLengths map[uint32]int64
-
-// listClaims lists a broker's incarnation claims in each bucket.
-func (r *Repairer) listClaims(ctx context.Context, broker int32) ([]claimLengths, error) {
-	claims := make([]claimLengths, len(r.buckets))
-	for i, bucket := range r.buckets {
-		lengths, err := incarnation.Claims(ctx, bucket, r.opts.ClusterID, broker)
-		if err != nil {
-			return nil, err
-		}
-		claims[i] = lengths
-	}
-	return claims, nil
-}
-
-// isReplicated reports whether an incarnation certainly has no RF=1 data. A failed daemon start may have left another
-// claim with the same number, so the claims in all buckets must agree.
-func (r *Repairer) isReplicated(ctx context.Context, dir catalog.Dir, claims []claimLengths) bool {
-	hasClaim := false
-	for i, bucket := range r.buckets {
-		length, exists := claims[i][dir.Incarnation]
-		if !exists {
-			continue
-		}
-		owner, err := incarnation.Read(ctx, bucket, dir.Cluster, dir.Broker, dir.Incarnation, length)
-		if err != nil {
-			return false
-		}
-		if owner.Kind != incarnation.Replicated {
-			return false
-		}
-		hasClaim = true
-	}
-	return hasClaim
 }
 
 // rebuildWindow copies a window's missing objects to the incomplete buckets.

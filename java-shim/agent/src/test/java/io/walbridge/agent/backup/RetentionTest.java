@@ -3,7 +3,6 @@ package io.walbridge.agent.backup;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.broker.FakeBroker.Batch;
@@ -28,9 +27,9 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 
-/** The backup must retain the records of an RF=1 partition for as long as its log does. */
+/** The backup must retain the records of a partition for as long as its log does. */
 @Timeout(120)
-class UnreplicatedRetentionTest extends UploadTest {
+class RetentionTest extends UploadTest {
     @TempDir
     Path disk;
 
@@ -43,52 +42,16 @@ class UnreplicatedRetentionTest extends UploadTest {
     }
 
     @Test
-    void uploadsSeparatelyFromReplicatedPartitions() {
-        List<FakePartition> partitions = lead(4);
-        partitions.get(1).replicate();
-        partitions.get(3).replicate();
-        start();
-        for (int i = 0; i < 50; i++) {
-            partitions.forEach(partition -> partition.append(random, 1000));
-        }
-        await(() -> status.partitions() == 4 && status.lagRecords() == 0);
-        storage.stored.forEach(section ->
-                assertEquals(section.metadata().topicIdPartition().partition() % 2 == 1, section.replicated()));
-        partitions.forEach(this::assertLogUploaded);
-    }
-
-    /** A reassignment may take hours, or never complete. */
-    @Test
-    void staysUnreplicatedUntilAFollowerJoinsTheIsr() throws Exception {
+    void aChangeOfTheReplicationFactorUploadsNothingAgain() {
         FakePartition partition = uploaded();
-        partition.addReplica();
-        restart();
+        partition.replicate();
         append(partition, random, 10);
         awaitUploaded(partition);
-        assertTrue(storage.stored.stream().noneMatch(FakeStorage.Stored::replicated));
-        partition.replicate();
-        await(() -> status.partitions() == 1);
-        await(() -> {
-            append(partition, random, 1);
-            awaitUploaded(partition);
-            return storage.stored.stream().anyMatch(FakeStorage.Stored::replicated);
-        });
-        assertEquals(0, pins().getPartitions(0).getFirstRequiredOffset(), "the RF=1 objects must stay pinned");
-    }
-
-    /** The earlier, replicated uploads are not pinned. */
-    @Test
-    void reuploadsWhenTheReplicationFactorDropsToOne() {
-        FakePartition partition = lead(1).get(0);
-        partition.replicate();
-        append(partition, random, 20);
-        start();
-        awaitUploaded(partition);
         partition.removeReplicas();
-        await(() -> {
-            storage.stored.removeIf(FakeStorage.Stored::replicated);
-            return firstMissing(partition) == null;
-        });
+        append(partition, random, 10);
+        awaitUploaded(partition);
+        assertLogUploaded(partition);
+        await(() -> metrics.records() == partition.end());
     }
 
     @Test
@@ -145,14 +108,6 @@ class UnreplicatedRetentionTest extends UploadTest {
                 }
                 case 1 -> partition.lead(++epochs[i]);
                 case 2, 3, 4 -> partition.deleteRecords(partition.end() - random.nextInt(300));
-                case 5, 6, 7 -> {
-                    if (random.nextInt(3) == 0) {
-                        partition.replicate();
-                    } else {
-                        partition.removeReplicas();
-                    }
-                    kept = null; // Checkpoints are at most a few seconds stale.
-                }
                 case 8 -> {
                     stop();
                     Path file = disk.resolve("walbridge-checkpoint");
@@ -172,10 +127,9 @@ class UnreplicatedRetentionTest extends UploadTest {
             Thread.sleep(0, 500_000);
         }
         storage.failures = 0;
-        partitions.forEach(FakePartition::removeReplicas);
         await(() -> status.partitions() == partitions.size() && status.lagRecords() == 0);
         for (FakePartition partition : partitions) {
-            await(() -> firstMissingUnreplicated(partition, 0, Long.MAX_VALUE) == null);
+            await(() -> firstMissingIn(partition, 0, Long.MAX_VALUE) == null);
             runGc();
             assertKept(partition);
         }
@@ -191,33 +145,31 @@ class UnreplicatedRetentionTest extends UploadTest {
     }
 
     private void assertKept(FakePartition partition) {
-        if (!partition.leader().isReplicated()) {
-            await(() -> isStoredRangeRetained(partition)); // A change to RF=1 is detected asynchronously.
-        }
+        await(() -> isStoredRangeRetained(partition)); // A leader change is detected asynchronously.
     }
 
     private boolean isStoredRangeRetained(FakePartition partition) {
         synchronized (partition) {
             long storedEnd = status.storedEnd("t", partition.id().partition());
             long storedStart = status.storedStarts().getOrDefault("t-" + partition.id().partition(), storedEnd);
-            return firstMissingUnreplicated(partition, storedStart, storedEnd) == null;
+            return firstMissingIn(partition, storedStart, storedEnd) == null;
         }
     }
 
-    private Batch firstMissingUnreplicated(FakePartition partition, long from, long to) {
-        Set<ByteBuffer> unreplicated = new HashSet<>();
+    private Batch firstMissingIn(FakePartition partition, long from, long to) {
+        Set<ByteBuffer> retained = new HashSet<>();
         for (FakeStorage.Stored section : storage.stored) {
-            if (!section.replicated() && section.metadata().topicIdPartition().equals(partition.id())) {
+            if (section.metadata().topicIdPartition().equals(partition.id())) {
                 for (int at = 0; at < section.bytes().length; ) {
                     int size = ByteBuffer.wrap(section.bytes()).getInt(at + 8) + 12;
-                    unreplicated.add(ByteBuffer.wrap(section.bytes(), at, size).slice());
+                    retained.add(ByteBuffer.wrap(section.bytes(), at, size).slice());
                     at += size;
                 }
             }
         }
         return partition.batches().stream()
                 .filter(batch -> batch.baseOffset() >= from && batch.lastOffset() < to)
-                .filter(batch -> !unreplicated.contains(ByteBuffer.wrap(batch.bytes()))).findFirst().orElse(null);
+                .filter(batch -> !retained.contains(ByteBuffer.wrap(batch.bytes()))).findFirst().orElse(null);
     }
 
     private FakePartition uploaded() {

@@ -1,4 +1,4 @@
-// Package repair restores the redundancy of RF=1 data, for example after a bucket outage. It has three parts:
+// Package repair restores the redundancy of the backup, for example after a bucket outage. It has three parts:
 //
 //   - A repair pass copies the objects and markers that are missing from a bucket. GC supplies the directories to check.
 //   - Each pass also verifies one random frame, to detect corruption.
@@ -85,7 +85,7 @@ type Repairer struct {
 
 // Plan is the input of a repair pass.
 type Plan struct {
-	// Windows lists the directories of retained RF=1 data that are closed to writes.
+	// Windows lists the directories of retained data that are closed to writes.
 	Windows []string
 	// Markers lists the directories of fence markers and retention pins. They are small, and their content never
 	// changes.
@@ -201,7 +201,7 @@ func (r *Repairer) logStateChange(ctx context.Context, err error) {
 	}
 	r.lastErr = err
 	if isFailing {
-		r.logger.Warn("repair failed; some RF=1 objects remain under-replicated", "err", err)
+		r.logger.Warn("repair failed; some objects remain under-replicated", "err", err)
 	} else {
 		r.logger.Info("repair resumed")
 	}
@@ -416,7 +416,7 @@ func (r *Repairer) copyFrames(ctx context.Context, task copyTask, w backends.Wri
 	return nil
 }
 
-// Missing returns the number of missing RF=1 objects by zone name. For an unreachable bucket it is an upper bound.
+// Missing returns the number of missing objects by zone name. For an unreachable bucket it is an upper bound.
 func (r *Repairer) Missing() map[string]int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -439,7 +439,7 @@ func (r *Repairer) registerMetrics(registerer prometheus.Registerer) {
 		r.incomplete.WithLabelValues(name)
 		auto.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "walbridge_repair_missing_objects", ConstLabels: prometheus.Labels{"zone": name},
-			Help: "RF=1 objects that are missing from the bucket, or may be while it is unreachable.",
+			Help: "Objects of the backup that are missing from the bucket, or may be while it is unreachable.",
 		}, func() float64 { return float64(r.Missing()[name]) })
 	}
 }

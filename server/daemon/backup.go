@@ -1,0 +1,155 @@
+package daemon
+
+import (
+	"context"
+	"time"
+
+	"github.com/walbridge/walbridge/pool"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/backup/fence"
+	"github.com/walbridge/walbridge/server/backup/repair"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/rpc"
+	"github.com/walbridge/walbridge/server/write/combine"
+)
+
+// startBackup waits for an incarnation, starts the backup's writer, repair and GC, and then accepts backup uploads. If ctx
+// is canceled, it returns nil early.
+func (d *instance) startBackup(ctx context.Context) error {
+	repairer, err := d.newRepairer()
+	if err != nil {
+		return err
+	}
+	repairer.Bootstrap(ctx)
+	claimed, ok := d.claimIncarnation(ctx)
+	if !ok {
+		return nil
+	}
+	w, err := d.newWriter(claimed)
+	if err != nil {
+		return err
+	}
+	collector, err := d.newCollector(claimed, repairer)
+	if err != nil {
+		return err
+	}
+
+	d.running.start(w.objects.Run) // The pool starts before its combiner, so that the combiner stops first.
+	d.running.start(w.Run)
+	d.combiner.Store(w.Combiner)
+	d.running.start(repairer.Run)
+	d.running.start(repairer.RunRebuilds)
+	d.running.start(collector.Run)
+
+	d.service.Open(rpc.Store{
+		Incarnation: claimed,
+		Copier:      w,
+		PoolStatus:  func() *walbridgev1.PoolStatus { return d.poolStatus(w) },
+		GC:          collector,
+		Missing:     repairer.Missing,
+	})
+	d.server.setReady()
+	return nil
+}
+
+func (d *instance) newRepairer() (*repair.Repairer, error) {
+	c := d.opts.Config
+	return repair.New(repair.Options{
+		ClusterID:    c.ClusterID,
+		Zones:        d.opts.Zones,
+		Quorum:       c.Quorum,
+		WriteTimeout: time.Duration(c.Timeouts.Copy),
+		MaxOpenTime:  maxOpenTime(c),
+		Logger:       d.opts.Logger,
+		Registerer:   d.opts.Registerer,
+	})
+}
+
+// writer is the backup's write path: a combiner, the pool of open objects to which it appends frames, and the fence.
+type writer struct {
+	*combine.Combiner
+	objects *pool.LoadingQueue[combine.Object]
+	guard   *fence.Guard
+}
+
+func (d *instance) newWriter(claimed uint32) (*writer, error) {
+	c := d.opts.Config
+	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: claimed}
+	registerer := combine.WithLabels(d.opts.Registerer, combine.Backup, combine.AllZones)
+	opener := &combine.Opener{Bucket: d.zones, Identity: id, Clock: d.clock, Logger: d.opts.Logger}
+	objects := pool.New(pool.Options[combine.Object]{
+		MinDepth:   c.Pool.MinDepth,
+		MaxItemAge: c.MaxItemAge(),
+		Load:       opener.Open,
+		Discard:    opener.Discard,
+		OnDemand:   true, // Many brokers have no backup.
+		Registerer: registerer,
+	})
+
+	// An append to the quorum normally completes or fails within timeouts.write, so this longer timeout is only a backstop.
+	attemptTimeout := time.Duration(c.Timeouts.Write) * 3 / 2
+	combiner, err := combine.New(combine.Options{
+		Identity:       id,
+		Objects:        objects,
+		Caps:           d.zones.Caps(),
+		Writers:        d.opts.Writers,
+		Linger:         time.Duration(c.Combine.Linger),
+		MaxCopyBytes:   int64(c.Limits.CopyBytes),
+		FrameTimeout:   time.Duration(c.Timeouts.Copy),
+		AttemptTimeout: attemptTimeout,
+		Rotation:       combine.Rotation{Appends: c.Combine.MaxFramesPerObject, Age: time.Duration(c.Combine.ObjectAge)},
+		Logger:         d.opts.Logger,
+		Registerer:     registerer,
+	})
+	if err != nil {
+		return nil, err
+	}
+	guard := fence.NewGuard(fence.Broker{Zones: d.strictZones, Cluster: c.ClusterID, ID: c.BrokerID})
+	return &writer{Combiner: combiner, objects: objects, guard: guard}, nil
+}
+
+// Copy stores sections, and then checks that their broker is not fenced. waited is the time that their records have already
+// spent in the broker.
+func (w *writer) Copy(ctx context.Context, sections []frame.Section, waited time.Duration) (combine.Result, error) {
+	result, err := w.Combiner.Copy(ctx, sections, waited)
+	if err != nil {
+		return result, err
+	}
+	var entries []*framev1.Entry
+	for _, s := range sections {
+		if s.Entry.GetRestorable() { // A restore ignores other sections, so they need no fencing.
+			entries = append(entries, s.Entry)
+		}
+	}
+	if len(entries) == 0 {
+		return result, nil
+	}
+	return result, w.guard.Confirm(ctx, entries, result.Extent)
+}
+
+// heartbeats returns the state of the backup's frame writers. There are none until the backup has started.
+func (d *instance) heartbeats() []combine.Heartbeat {
+	combiner := d.combiner.Load()
+	if combiner == nil {
+		return nil
+	}
+	return combiner.Heartbeats()
+}
+
+// poolStatus returns the totals of the backup's pool and the relay's pools.
+func (d *instance) poolStatus(w *writer) *walbridgev1.PoolStatus {
+	pools := append(d.relay.PoolStats(), w.objects.Stats())
+	total := &walbridgev1.PoolStatus{}
+	for _, stats := range pools {
+		total.Ready += uint32(stats.Depth)
+		total.Target += uint32(stats.Target)
+		total.Loading += uint32(stats.Loading)
+		total.Created += stats.Loaded
+		total.Acquired += stats.Acquired
+		total.AcquiredWarm += stats.AcquiredWarm
+		total.Discarded += stats.DiscardedExpired + stats.DiscardedClosed
+		total.Failed += stats.LoadErrors
+	}
+	return total
+}
