@@ -19,6 +19,7 @@ import (
 	"github.com/walbridge/walbridge/server/backup/restore"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/segment"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // daemon is the state of one daemon process. Each operation's comment names its arguments and results.
@@ -46,6 +47,8 @@ func (d *daemon) execute(ctx context.Context, r request) (results [][]byte, err 
 		return d.write(ctx, r)
 	case "CONFIRM":
 		return nil, d.confirm(ctx, r)
+	case "FENCE":
+		return nil, d.fence(ctx)
 	case "FETCH":
 		return d.fetch(ctx, r)
 	case "EXPORT":
@@ -112,6 +115,15 @@ func (d *daemon) confirm(ctx context.Context, r request) error {
 		return err
 	}
 	return d.guard.Confirm(ctx, header.GetEntries(), extent)
+}
+
+// fence fences the broker epochs of all frames so far, like a restore of the daemon's broker.
+func (d *daemon) fence(ctx context.Context) error {
+	var lastEpoch int64
+	for _, f := range d.buckets.frames {
+		lastEpoch = max(lastEpoch, f.entries[0].GetBrokerEpoch())
+	}
+	return d.guard.Fence(ctx, lastEpoch+1, incarnation.Owner{})
 }
 
 // fetch returns the whole section that a FetchLogSegmentRequest refers to.

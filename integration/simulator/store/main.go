@@ -8,7 +8,7 @@
 //	STATUS RESULT...
 //
 // BUCKETS is a bit mask of the buckets that the step reaches. Arguments and results are in base64. STATUS is OK,
-// NOT_FOUND, or BUG for an error that no simulated fault can cause. The result of a failure is its message.
+// NOT_FOUND, FENCED, or BUG for an error that no simulated fault can cause. The result of a failure is its message.
 package main
 
 import (
@@ -23,6 +23,7 @@ import (
 	"strings"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/backup/fence"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
@@ -92,6 +93,8 @@ func statusOf(err error) string {
 		return "OK"
 	case errors.Is(err, backends.ErrNotFound):
 		return "NOT_FOUND"
+	case errors.Is(err, fence.ErrFenced):
+		return "FENCED"
 	default:
 		return "BUG"
 	}

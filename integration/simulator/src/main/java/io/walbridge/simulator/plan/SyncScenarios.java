@@ -32,7 +32,8 @@ final class SyncScenarios {
     private SyncScenarios() {}
 
     static List<Plan> all() {
-        return List.of(noDaemon(), quickRestart(), stalledRestart(), election(), deselection(), logMove(), idleLogMove(), expiry());
+        return List.of(noDaemon(), quickRestart(), stalledRestart(), election(), deselection(), logMove(), idleLogMove(), expiry(), restoreAfterShrink(),
+                secondLeadership());
     }
 
     /** Returns a plan with one partition, an idempotent producer and a consumer. The topic is not selected yet. */
@@ -94,13 +95,15 @@ final class SyncScenarios {
                 .build();
     }
 
-    /** Deselecting a topic releases its waiting acks without a daemon, and without another append. */
+    /** Deselecting a topic releases its waiting acks without a daemon, the backup's threads, or another append. */
     private static Plan deselection() {
         return newPlan("deselection")
                 .fault(Duration.ZERO, SELECT, Duration.ZERO)
                 .fault(SECOND, NO_DAEMONS, Duration.ofSeconds(4))
                 .concurrently()
-                .fault(Duration.ofSeconds(3), new SyncFaults.Select(List.of()), Duration.ZERO)
+                .fault(SECOND, new SyncFaults.StalledScanner(1), Duration.ofSeconds(4))
+                .concurrently()
+                .fault(Duration.ofSeconds(3), new SyncFaults.Select(List.of("other")), Duration.ZERO)
                 .fault(Duration.ZERO, new SyncFaults.ExpectAcks(), Duration.ofMillis(300))
                 .build();
     }
@@ -124,6 +127,39 @@ final class SyncScenarios {
                 .concurrently()
                 .fault(SECOND, new LeaderChanges.Restart(1), Duration.ZERO)
                 .fault(SECOND, new DiskFaults.MoveLog(1, PARTITION), SECOND)
+                .build();
+    }
+
+    /**
+     * A leader and its follower have records that no bucket has. The leader is then cut off, a reassignment removes the follower,
+     * and the partition is restored. The leader still has the follower in its ISR, so only the fence keeps it from acknowledging.
+     */
+    private static Plan restoreAfterShrink() {
+        Fault noDaemon = new RelayFaults.DaemonFault(1, StorageHost.ProcessState.EXITED);
+        return newPlan("restore-after-shrink", List.of(1, 2), ProducerSpec.Style.PIPELINED)
+                .brokerProperty(Settings.SYNC_TOPICS, TOPIC)
+                .fault(Duration.ZERO, noDaemon, Duration.ofSeconds(8))
+                .concurrently()
+                .fault(SECOND, new Outages.CutFromCluster(1), Duration.ofSeconds(12))
+                .concurrently()
+                .fault(Duration.ofMillis(1100), new SyncFaults.ReassignAtController(PARTITION, List.of(1)), Duration.ZERO)
+                .fault(Duration.ofMillis(2500), new SyncFaults.Restore(1, PARTITION), Duration.ofSeconds(8))
+                .build();
+    }
+
+    /**
+     * A leader stores records that its follower lacks, truncates them as a follower, and leads again before its backup has noticed.
+     * The stored end of its first leadership then says nothing about its log.
+     */
+    private static Plan secondLeadership() {
+        return newPlan("second-leadership", List.of(1, 2), ProducerSpec.Style.SYNCHRONOUS)
+                .brokerProperty(Settings.SYNC_TOPICS, TOPIC)
+                .producer(new ProducerSpec("acks-one", Zone.A, TOPIC, false, ProducerSpec.Style.PIPELINED, Duration.ofMillis(20), 3, 200))
+                .fault(Duration.ZERO, new Outages.CutFromCluster(1), Duration.ofSeconds(10))
+                .concurrently()
+                .fault(Duration.ofSeconds(9), new SyncFaults.StalledScanner(1), Duration.ofSeconds(8))
+                .concurrently()
+                .fault(Duration.ofSeconds(13), new LeaderChanges.Election(PARTITION, 0, false), Duration.ZERO)
                 .build();
     }
 

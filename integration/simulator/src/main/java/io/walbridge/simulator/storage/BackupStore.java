@@ -47,7 +47,7 @@ public final class BackupStore {
     /** A log as the buckets have it. */
     public record Export(long endOffset, ByteBuffer batches) {}
 
-    enum Operation { WRITE, CONFIRM, FETCH, EXPORT, COLLECT }
+    enum Operation { WRITE, CONFIRM, FENCE, FETCH, EXPORT, COLLECT }
 
     /** One process of a broker's daemon. */
     record Daemon(int broker, int incarnation) {}
@@ -87,7 +87,7 @@ public final class BackupStore {
     }
 
     /** Returns null unless the simulation has a backup. */
-    static BackupStore current() {
+    public static BackupStore current() {
         return current;
     }
 
@@ -126,6 +126,11 @@ public final class BackupStore {
     /** Sets the listener that receives the record batches of each section at the moment that a quorum has it. */
     public void onQuorum(Consumer<ByteBuffer> listener) {
         quorumListener = listener;
+    }
+
+    /** Fences the running process of a broker, as a restore does before it reads. */
+    public void fence(int broker) throws RemoteStorageException {
+        call(Operation.FENCE, new Daemon(broker, OUTSIDER.incarnation()));
     }
 
     /** Reads partition 0 of a topic from a random quorum of buckets. */
