@@ -177,7 +177,7 @@ suite-deps:
 	@# With RUN, the selected tests may not need root; if they do, they skip and the run fails.
 	@$(if $(WALBRIDGE_RUN),,$(if $(call selected,relay compat packaging),tools/need root))
 	@$(MAKE) test-tools $(if $(CLUSTER_SUITES),brokers)
-	@$(if $(call selected,relay),$(MAKE) install-librdkafka)
+	@$(if $(call selected,relay recovery),$(MAKE) install-librdkafka)
 	@$(if $(call selected,relay compat),$(MAKE) install-upstream)
 	@$(if $(call selected,compat),$(MAKE) install-mskiam)
 	@$(if $(call selected,daemon packaging),$(MAKE) daemon-tools)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
@@ -25,27 +26,62 @@ import (
 )
 
 const (
-	// syncTopic and zombieTopic are synchronous. asyncTopic is the control, with only the asynchronous backup.
-	syncTopic, zombieTopic, asyncTopic = "sync", "zombie", "async"
-	compactedTopic                     = "compacted"
-	syncPartitions                     = 3
+	// Each producer has its own synchronous topic, which matches producerTopics.
+	javaTopic, librdkafkaTopic, idempotentTopic = "sync-java", "sync-librdkafka", "sync-librdkafka-idempotent"
+	producerTopics                              = "sync-.*"
+	// asyncTopic is the control, with only the asynchronous backup.
+	asyncTopic                  = "async"
+	zombieTopic, compactedTopic = "zombie", "compacted"
+
+	javaPartitions, librdkafkaPartitions = 3, 1
+	syncPartitions                       = javaPartitions + 2*librdkafkaPartitions
 )
 
-// TestSyncBackup restores an RF=1 broker twice, while one of three buckets is lost: after the loss of its disk, and on
-// another host while it is frozen.
+// TestSyncBackup restarts a stalled RF=1 broker, and then restores it twice: after the loss of its disk, and on another
+// host while it is frozen. One of three buckets is lost meanwhile.
 func TestSyncBackup(t *testing.T) {
 	ctx := t.Context()
-	c := fixture.Start(t, testbed.Config{Zones: 2, BucketOnlyZones: 1, Upload: asyncTopic})
+	c := fixture.Start(t, testbed.Config{Zones: 2, BucketOnlyZones: 1, Upload: asyncTopic, Latency: latency.Rapid})
 	host := c.Zones[0]
-	createTopic(t, c, syncTopic, 1, 1, 1)
+	createTopic(t, c, javaTopic, 1, 1, 1)
+	createTopic(t, c, librdkafkaTopic, 1)
+	createTopic(t, c, idempotentTopic, 1)
 	createTopic(t, c, asyncTopic, 1, 1, 1)
-	selectSyncTopics(t, c, syncTopic)
+	selectSyncTopics(t, c, producerTopics)
 	awaitSyncStatus(t, host, syncPartitions, 0)
 
-	synchronous, control := startJavaProducer(t, c, syncTopic), startJavaProducer(t, c, asyncTopic)
-	awaitProgress(t, synchronous, control)
+	java, control := startJavaProducer(t, c, javaTopic), startJavaProducer(t, c, asyncTopic)
+	librdkafka, idempotent := startLibrdkafkaProducer(t, c, librdkafkaTopic, false), startLibrdkafkaProducer(t, c, idempotentTopic, true)
+	synchronous := []*load.Steady{java, librdkafka, idempotent}
+	awaitProgress(t, java, control)
 	c.Buckets[2].Inject(outage)
-	awaitProgress(t, synchronous, control)
+	awaitProgress(t, java, control)
+
+	// Without pipelining, each request waits for the previous one's write and read, and the backlog only grows.
+	t.Run("librdkafka keeps up", func(t *testing.T) {
+		require.NoError(t, librdkafka.AwaitAcks(ctx, 300))
+		fixture.Eventually(t, "the producer has no backlog", func(context.Context) error {
+			oldest := librdkafka.MaxLatency(time.Now())
+			return fixture.ErrorUnless(oldest < time.Second, "a record has been in flight for %v", oldest)
+		})
+		require.Positive(t, fixture.PipelinedRequests(t, host.Broker))
+	})
+
+	// The logs end with several batches of each producer that are not acknowledged. Kafka's snapshots have only the last.
+	require.True(t, t.Run("stalled restart", func(t *testing.T) {
+		host.Daemon.Kill()
+		awaitProgress(t, control)
+		require.NoError(t, host.Broker.Stop(fixture.Deadline(t, time.Minute)))
+		require.NoError(t, host.Daemon.Start(ctx))
+		require.NoError(t, host.Broker.Start(ctx))
+		awaitProgress(t, synchronous...)
+		for _, p := range synchronous {
+			release := p.Pause()
+			err := errors.Join(p.Err(), p.Verify(fixture.Deadline(t, time.Minute)))
+			release()
+			require.NoError(t, err)
+		}
+	}))
 
 	require.True(t, t.Run("lost disk", func(t *testing.T) {
 		// The daemon fails first, so that the broker certainly has records that no bucket has.
@@ -60,9 +96,10 @@ func TestSyncBackup(t *testing.T) {
 		runRestore(t, c, host)
 		require.NoError(t, host.Daemon.Start(ctx))
 		require.NoError(t, host.Broker.Start(ctx))
-		awaitLeaders(t, c, syncTopic, asyncTopic)
-		awaitProgress(t, synchronous) // The producer retries, and continues with its sequence numbers.
-		stopAndVerify(t, synchronous)
+		awaitLeaders(t, c, javaTopic, librdkafkaTopic, idempotentTopic, asyncTopic)
+		awaitProgress(t, synchronous...) // The producers retry, and continue with their sequence numbers.
+		stopAndVerify(t, synchronous...)
+		require.NoError(t, errors.Join(java.Err(), librdkafka.Err(), idempotent.Err()))
 
 		anomalies, err := control.Audit(fixture.Deadline(t, time.Minute))
 		require.NoError(t, err)
@@ -71,7 +108,7 @@ func TestSyncBackup(t *testing.T) {
 
 	t.Run("frozen broker", func(t *testing.T) {
 		testFrozenBroker(t, c, host)
-		require.NoError(t, synchronous.Verify(fixture.Deadline(t, time.Minute)))
+		require.NoError(t, java.Verify(fixture.Deadline(t, time.Minute)))
 	})
 
 	t.Run("power loss warning", func(t *testing.T) { testFlushWarning(t, c, c.Zones[1]) })
@@ -91,7 +128,7 @@ func TestSyncBackup(t *testing.T) {
 func testFrozenBroker(t *testing.T, c *fixture.Cluster, zombie *testbed.Zone) {
 	ctx := t.Context()
 	createTopic(t, c, zombieTopic, 1)
-	selectSyncTopics(t, c, syncTopic, zombieTopic)
+	selectSyncTopics(t, c, producerTopics, zombieTopic)
 	awaitSyncStatus(t, zombie, syncPartitions+1, 0)
 	// This client reaches only the zombie, as if it were on its side of a network partition.
 	client := newClient(t, c, kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -121,7 +158,7 @@ func testFrozenBroker(t *testing.T, c *fixture.Cluster, zombie *testbed.Zone) {
 	client.Close()
 	require.Error(t, <-result, "the zombie has acknowledged a record")
 
-	awaitLeaders(t, c, syncTopic, zombieTopic)
+	awaitLeaders(t, c, javaTopic, zombieTopic)
 	require.Equal(t, map[int32]int64{0: 1}, endOffsets(t, c, zombieTopic))
 }
 
@@ -159,6 +196,24 @@ func startJavaProducer(t *testing.T, c *fixture.Cluster, topic string) *load.Ste
 		fixture.RepoPath(t, "integration/relay/testdata/Produce.java"), strings.Join(c.Cluster.Addresses(), ","), topic,
 	}}
 	return c.Produce(t, load.SteadyConfig{
-		Topic: topic, Partitions: syncPartitions, Rate: 200, Burst: 10, Bytes: 1000, Program: program,
+		Topic: topic, Partitions: javaPartitions, Rate: 200, Burst: 10, Bytes: 1000, Pipelined: true, Program: program,
+	})
+}
+
+// startLibrdkafkaProducer is like startJavaProducer. The records are too far apart for librdkafka to batch them, so each is
+// a request. Its default is no idempotence.
+func startLibrdkafkaProducer(t *testing.T, c *fixture.Cluster, topic string, isIdempotent bool) *load.Steady {
+	t.Helper()
+	python, err := artifact.Librdkafka()
+	require.NoError(t, err)
+	program := &process.Spec{Name: topic, Log: filepath.Join(c.Dir, topic+".log"), Path: python, Args: []string{
+		fixture.RepoPath(t, "integration/relay/testdata/produce.py"), strings.Join(c.Cluster.Addresses(), ","), topic,
+	}}
+	if isIdempotent {
+		program.Args = append(program.Args, "enable.idempotence=true")
+	}
+	return c.Produce(t, load.SteadyConfig{
+		Topic: topic, Partitions: librdkafkaPartitions, Rate: 100, Pipelined: true, Program: program,
+		NonIdempotent: !isIdempotent, MayReorder: !isIdempotent,
 	})
 }
