@@ -47,7 +47,7 @@ func openGCS(t *trial, address string) *gcs.Bucket {
 func (g gcsWritePath) writeSequentially(t *trial, p []byte, n int) []float64 {
 	sections := gcsSections(p)
 	return timeSequential(t, n, func(int) error {
-		_, err := g.Copy(t.ctx, sections, 0)
+		_, err := g.Copy(t.ctx, sections, combine.Awaited)
 		return err
 	})
 }

@@ -40,7 +40,7 @@ zones:
 
 # The daemon combines the records of many partitions into a frame, which is one write to a bucket.
 # combine:
-#   linger: 10ms                 # backup only: how long a frame waits for more records
+#   linger: 25ms                 # synchronous backup: the minimum time between two writes
 #   max_frames_per_object: 32    # backup only, if all buckets support appends
 #   object_age: 1m               # roll an object at this age
 

@@ -139,7 +139,7 @@ func TestCopyTakesFreshWriter(t *testing.T) {
 			group.Go(func() { queue.Run(ctx) })
 			s.Inject(gcstest.Append, fault)
 			p := []byte(random(1000))
-			r, err := c.Copy(deadline(t), []frame.Section{section(p)}, 0)
+			r, err := c.Copy(deadline(t), []frame.Section{section(p)}, combine.Awaited)
 			require.NoError(t, err)
 			require.LessOrEqual(t, int(c.Stats().Retries), 1)
 			got := make([]byte, len(p))

@@ -79,9 +79,9 @@ var Keys = []Key{
 		Doc: "The maximum size of an upload request (`CopyLogSegmentData`). It must be at least the largest " +
 			"`max.message.bytes` of any topic."},
 
-	{Path: "combine.linger", Default: "10ms", Valid: "0s to 1s",
-		Doc: "Backup only. The maximum time that uploaded records wait to be batched into a frame, including their wait in the " +
-			"broker."},
+	{Path: "combine.linger", Default: "25ms", Valid: "0s to 1s",
+		Doc: "Backup only. The minimum time between two writes of records that a client waits for, unless 1 MB is waiting. " +
+			"Other records use 250 ms, or this value if it is longer. It sets the [price](../guides/backup.md#price)."},
 	{Path: "combine.max_frames_per_object", Default: "32", Valid: "1 to 10000",
 		Doc: "Backup only. The maximum number of frames in an object. It applies only if all buckets support appends."},
 	{Path: "combine.object_age", Default: "1m", Valid: "1s or more",

@@ -14,6 +14,9 @@ import (
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
+// minBackgroundInterval is the time between the writes of records for which nobody waits, unless combine.linger is longer.
+const minBackgroundInterval = 250 * time.Millisecond
+
 // startBackup waits for an incarnation, starts the backup's writer, repair and GC, and then accepts backup uploads. If ctx
 // is canceled, it returns nil early.
 func (d *instance) startBackup(ctx context.Context) error {
@@ -90,17 +93,18 @@ func (d *instance) newWriter(claimed uint32) (*writer, error) {
 	// An append to the quorum normally completes or fails within timeouts.write, so this longer timeout is only a backstop.
 	attemptTimeout := time.Duration(c.Timeouts.Write) * 3 / 2
 	combiner, err := combine.New(combine.Options{
-		Identity:       id,
-		Objects:        objects,
-		Caps:           d.zones.Caps(),
-		Writers:        d.opts.Writers,
-		Linger:         time.Duration(c.Combine.Linger),
-		MaxCopyBytes:   int64(c.Limits.CopyBytes),
-		FrameTimeout:   time.Duration(c.Timeouts.Copy),
-		AttemptTimeout: attemptTimeout,
-		Rotation:       combine.Rotation{Appends: c.Combine.MaxFramesPerObject, Age: time.Duration(c.Combine.ObjectAge)},
-		Logger:         d.opts.Logger,
-		Registerer:     registerer,
+		Identity:           id,
+		Objects:            objects,
+		Caps:               d.zones.Caps(),
+		Writers:            d.opts.Writers,
+		Interval:           time.Duration(c.Combine.Linger),
+		BackgroundInterval: max(time.Duration(c.Combine.Linger), minBackgroundInterval),
+		MaxCopyBytes:       int64(c.Limits.CopyBytes),
+		FrameTimeout:       time.Duration(c.Timeouts.Copy),
+		AttemptTimeout:     attemptTimeout,
+		Rotation:           combine.Rotation{Appends: c.Combine.MaxFramesPerObject, Age: time.Duration(c.Combine.ObjectAge)},
+		Logger:             d.opts.Logger,
+		Registerer:         registerer,
 	})
 	if err != nil {
 		return nil, err
@@ -109,10 +113,9 @@ func (d *instance) newWriter(claimed uint32) (*writer, error) {
 	return &writer{Combiner: combiner, objects: objects, guard: guard}, nil
 }
 
-// Copy stores sections, and then checks that their broker is not fenced. waited is the time that their records have already
-// spent in the broker.
-func (w *writer) Copy(ctx context.Context, sections []frame.Section, waited time.Duration) (combine.Result, error) {
-	result, err := w.Combiner.Copy(ctx, sections, waited)
+// Copy stores sections, and then checks that their broker is not fenced.
+func (w *writer) Copy(ctx context.Context, sections []frame.Section, urgency combine.Urgency) (combine.Result, error) {
+	result, err := w.Combiner.Copy(ctx, sections, urgency)
 	if err != nil {
 		return result, err
 	}

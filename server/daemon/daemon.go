@@ -271,6 +271,7 @@ func newService(opts Options) *rpc.Service {
 		MaxInflightBytes: int64(c.Limits.InflightBytes),
 		MaxCopyBytes:     int64(c.Limits.CopyBytes),
 		CopyTimeout:      time.Duration(c.Timeouts.Copy),
+		Prices:           opts.Storage.Prices,
 		GRPC:             opts.GRPC,
 		Logger:           opts.Logger,
 		Registerer:       opts.Registerer,

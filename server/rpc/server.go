@@ -34,6 +34,7 @@ import (
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/gc"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
@@ -49,7 +50,7 @@ const (
 
 // Copier stores sections durably. It is implemented by *combine.Combiner.
 type Copier interface {
-	Copy(ctx context.Context, sections []frame.Section, waited time.Duration) (combine.Result, error)
+	Copy(ctx context.Context, sections []frame.Section, urgency combine.Urgency) (combine.Result, error)
 	Stats() combine.Stats
 }
 
@@ -75,6 +76,8 @@ type Options struct {
 	MaxCopyBytes int64
 	// CopyTimeout limits an upload, from its header to its response.
 	CopyTimeout time.Duration
+	// Prices are those of the buckets. The status omits a price that is missing.
+	Prices cost.Prices
 	// GRPC holds additional server options, such as credentials and tracing.
 	GRPC       []grpc.ServerOption
 	Logger     *slog.Logger

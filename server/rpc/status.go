@@ -10,6 +10,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/quorum"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // GetStatus returns the daemon's health and counters. It accesses the buckets only if the request asks for a check.
@@ -52,6 +53,7 @@ func (s *Service) GetStatus(
 	} else {
 		missing = store.Missing()
 		addStoreStatus(r, store)
+		r.WriteDollarsPerMonth = monthlyPrice(r.GetWritesPerSecond()*float64(len(zones.Zones)), s.opts.Prices)
 	}
 	for _, z := range zones.Zones {
 		r.Zones = append(r.Zones, s.zoneStatus(z, missing[z.Name], failures[z.Name]))
@@ -66,11 +68,20 @@ func addStoreStatus(r *walbridgev1.GetStatusResponse, store *Store) {
 	r.Incarnation = store.Incarnation
 	r.Pool = store.PoolStatus()
 	r.FramesWritten = stats.Frames
+	r.WritesPerSecond = stats.FramesPerSecond
 	r.BytesWritten = stats.Bytes
 	r.Writers = &walbridgev1.WriterStatus{
 		Writers: uint32(stats.Writers), Busy: uint32(stats.Busy), Queued: uint32(stats.Queued),
 	}
 	r.Gc = gcStatus(store.GC.Status())
+}
+
+// monthlyPrice returns the dollars that a rate of write requests costs in a month, or nil if their price is unknown.
+func monthlyPrice(requestsPerSecond float64, prices cost.Prices) *float64 {
+	if _, isKnown := prices[cost.Writes]; !isKnown {
+		return nil
+	}
+	return new(prices.Dollars(cost.Usage{cost.Writes: requestsPerSecond * cost.Month.Seconds()}))
 }
 
 // zoneStatus describes one zone's bucket, which lacks missingObjects objects. checkErr is nil unless the bucket has
@@ -107,6 +118,7 @@ func hasProblem(r *walbridgev1.GetStatusResponse) bool {
 		agent.GetIdentityMismatch() != "" ||
 		agent.GetSyncStalled() ||
 		isSyncUnavailable(agent) ||
+		len(agent.GetReport().GetRejectedSections()) > 0 ||
 		slices.ContainsFunc(agent.GetUnsupportedFeatures(), (*walbridgev1.UnsupportedFeature).GetEnabled) ||
 		r.GetGc().GetHaltReason() != "" ||
 		slices.ContainsFunc(r.GetZones(), isUnhealthy)

@@ -16,6 +16,7 @@ import (
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/combine"
 )
 
 // idBytes is the size of Kafka's UUIDs.
@@ -82,7 +83,7 @@ func (s *Service) handleUpload(
 		defer u.free()
 		return s.writeRelayed(u)
 	}
-	result, err := u.store.Copier.Copy(ctx, u.sections, u.waited)
+	result, err := u.store.Copier.Copy(ctx, u.sections, u.urgency)
 	if err != nil {
 		return nil, err
 	}
@@ -125,8 +126,7 @@ type upload struct {
 	durability walbridgev1.Durability
 	readers    []*walbridgev1.Readers
 	sections   []frame.Section
-	// waited is how long the oldest byte was queued in the broker.
-	waited time.Duration
+	urgency    combine.Urgency
 	// chunks are gRPC's buffers that the sections refer to.
 	chunks mem.BufferSlice
 	// reserved is nil if the upload failed before it reserved memory.
@@ -166,7 +166,9 @@ func (s *Service) receive(stream copyStream, u *upload, evict func(error)) error
 	u.id = header.GetCombinedSegmentId()
 	u.durability = header.GetDurability()
 	u.readers = header.GetReaders()
-	u.waited = time.Duration(header.GetWaitedMs()) * time.Millisecond
+	if header.GetBackground() {
+		u.urgency = combine.Background
+	}
 
 	a := newAssembler(header.GetEntries())
 	trailer, err := u.receiveChunks(stream, a)

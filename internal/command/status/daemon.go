@@ -41,6 +41,11 @@ func usesBackup(s *walbridgev1.GetStatusResponse) bool {
 func (v *statusView) addBackup(s *walbridgev1.GetStatusResponse) {
 	v.add("backup", "%d frames, %s; %d frames under-replicated; %d uploads failed",
 		s.GetFramesWritten(), console.FormatBytes(s.GetBytesWritten()), s.GetFramesUnderReplicated(), s.GetUploadsFailed())
+	price := "their price is unknown"
+	if s.WriteDollarsPerMonth != nil {
+		price = fmt.Sprintf("their requests to %d buckets cost $%.0f a month", len(s.GetZones()), s.GetWriteDollarsPerMonth())
+	}
+	v.add("writes", "%.1f a second in the last minute; %s", s.GetWritesPerSecond(), price)
 	v.add("in flight", "%s of %s", console.FormatBytes(s.GetInflightBytes()), console.FormatBytes(s.GetMaxInflightBytes()))
 	writers := s.GetWriters()
 	v.add("writers", "%d of %d busy, %d uploads queued", writers.GetBusy(), writers.GetWriters(), writers.GetQueued())
@@ -135,6 +140,7 @@ func (v *statusView) addAgent(s *walbridgev1.GetStatusResponse) {
 		v.add("unsupported", "%s: %s", feature.GetName(), feature.GetReason())
 	}
 	v.addUnprotectedPartitions(agent)
+	v.addRejectedSections(report.GetRejectedSections())
 	v.addSyncBackup(s)
 }
 
@@ -157,6 +163,20 @@ func (v *statusView) addUnprotectedPartitions(agent *walbridgev1.AgentStatus) {
 			name = partitionName(p.GetTopic(), p.GetPartition())
 		}
 		ineligible.Add(name, p.GetReason())
+	}
+}
+
+// addRejectedSections adds the offsets at which the backup of a partition cannot continue.
+func (v *statusView) addRejectedSections(sections []*walbridgev1.RejectedSection) {
+	if len(sections) == 0 {
+		return
+	}
+	v.add("WARNING", "risk of data loss: the daemon rejects the offsets below. For a large batch, raise limits.copy_bytes. "+
+		"For a corrupt batch, elect another leader, or delete the records up to it with kafka-delete-records.sh")
+	t := v.addTable("REJECTED\tOFFSETS\tREASON", maxListed)
+	for _, s := range sections {
+		offsets := fmt.Sprintf("%d to %d", s.GetBaseOffset(), s.GetLastOffset())
+		t.Add(partitionName(s.GetTopic(), s.GetPartition()), offsets, s.GetReason())
 	}
 }
 

@@ -93,6 +93,9 @@ func daemonFaults(s *walbridgev1.GetStatusResponse) []string {
 			break
 		}
 	}
+	if len(s.GetAgent().GetReport().GetRejectedSections()) > 0 {
+		faults = append(faults, "the backup of a partition has stopped at records that the daemon rejects")
+	}
 	if usesBackup(s) && !hasQuorum(s) {
 		faults = append(faults, "the backup has no quorum")
 	}

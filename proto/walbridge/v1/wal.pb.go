@@ -315,12 +315,13 @@ type CopyHeader struct {
 	// base_offset to last_offset, and leader epochs that agree with the lineage. Otherwise the call fails with INVALID.
 	// The daemon computes max_timestamp_ms from the batches.
 	Entries []*v1.Entry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
-	// How long the oldest byte was queued in the broker. It counts towards the frame's linger time.
-	WaitedMs uint32 `protobuf:"varint,5,opt,name=waited_ms,json=waitedMs,proto3" json:"waited_ms,omitempty"`
 	// One list per entry with DURABILITY_RELAY, and none with DURABILITY_BACKUP.
 	Readers []*Readers `protobuf:"bytes,7,rep,name=readers,proto3" json:"readers,omitempty"`
 	// How the sections are stored. It is required.
-	Durability    Durability `protobuf:"varint,8,opt,name=durability,proto3,enum=walbridge.v1.Durability" json:"durability,omitempty"`
+	Durability Durability `protobuf:"varint,8,opt,name=durability,proto3,enum=walbridge.v1.Durability" json:"durability,omitempty"`
+	// Backup only. Whether no client waits for the sections. The daemon then combines them for longer, and writes them apart
+	// from the other uploads.
+	Background    bool `protobuf:"varint,9,opt,name=background,proto3" json:"background,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -383,13 +384,6 @@ func (x *CopyHeader) GetEntries() []*v1.Entry {
 	return nil
 }
 
-func (x *CopyHeader) GetWaitedMs() uint32 {
-	if x != nil {
-		return x.WaitedMs
-	}
-	return 0
-}
-
 func (x *CopyHeader) GetReaders() []*Readers {
 	if x != nil {
 		return x.Readers
@@ -402,6 +396,13 @@ func (x *CopyHeader) GetDurability() Durability {
 		return x.Durability
 	}
 	return Durability_DURABILITY_UNSPECIFIED
+}
+
+func (x *CopyHeader) GetBackground() bool {
+	if x != nil {
+		return x.Background
+	}
+	return false
 }
 
 // Readers identifies the replica fetchers in other racks that will read an entry.
@@ -1166,8 +1167,10 @@ type AgentReport struct {
 	// The leader partitions that walbridge.backup.sync.topics selects, except the ineligible ones. At most 1,000; the
 	// stalled ones come first.
 	SyncPartitions []*SyncPartition `protobuf:"bytes,9,rep,name=sync_partitions,json=syncPartitions,proto3" json:"sync_partitions,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The sections that the daemon has rejected as invalid, and that are still missing from the backup. At most 1,000.
+	RejectedSections []*RejectedSection `protobuf:"bytes,10,rep,name=rejected_sections,json=rejectedSections,proto3" json:"rejected_sections,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *AgentReport) Reset() {
@@ -1252,6 +1255,13 @@ func (x *AgentReport) GetUnrestorable() []string {
 func (x *AgentReport) GetSyncPartitions() []*SyncPartition {
 	if x != nil {
 		return x.SyncPartitions
+	}
+	return nil
+}
+
+func (x *AgentReport) GetRejectedSections() []*RejectedSection {
+	if x != nil {
+		return x.RejectedSections
 	}
 	return nil
 }
@@ -1391,6 +1401,85 @@ func (x *RetentionPins) GetLiveBrokers() []int32 {
 	return nil
 }
 
+// RejectedSection is a range of offsets at which the backup of a partition cannot continue.
+type RejectedSection struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The first and the last offset, inclusive.
+	BaseOffset int64 `protobuf:"varint,3,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
+	LastOffset int64 `protobuf:"varint,4,opt,name=last_offset,json=lastOffset,proto3" json:"last_offset,omitempty"`
+	// The daemon's error message.
+	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RejectedSection) Reset() {
+	*x = RejectedSection{}
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RejectedSection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RejectedSection) ProtoMessage() {}
+
+func (x *RejectedSection) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RejectedSection.ProtoReflect.Descriptor instead.
+func (*RejectedSection) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *RejectedSection) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *RejectedSection) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *RejectedSection) GetBaseOffset() int64 {
+	if x != nil {
+		return x.BaseOffset
+	}
+	return 0
+}
+
+func (x *RejectedSection) GetLastOffset() int64 {
+	if x != nil {
+		return x.LastOffset
+	}
+	return 0
+}
+
+func (x *RejectedSection) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // IneligiblePartition is a partition that cannot be uploaded, or a whole topic if `partition` is unset.
 type IneligiblePartition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1405,7 +1494,7 @@ type IneligiblePartition struct {
 
 func (x *IneligiblePartition) Reset() {
 	*x = IneligiblePartition{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1506,7 @@ func (x *IneligiblePartition) String() string {
 func (*IneligiblePartition) ProtoMessage() {}
 
 func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1519,7 @@ func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IneligiblePartition.ProtoReflect.Descriptor instead.
 func (*IneligiblePartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *IneligiblePartition) GetTopic() string {
@@ -1483,7 +1572,7 @@ type AgentStatus struct {
 
 func (x *AgentStatus) Reset() {
 	*x = AgentStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1495,7 +1584,7 @@ func (x *AgentStatus) String() string {
 func (*AgentStatus) ProtoMessage() {}
 
 func (x *AgentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1508,7 +1597,7 @@ func (x *AgentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentStatus.ProtoReflect.Descriptor instead.
 func (*AgentStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AgentStatus) GetReport() *AgentReport {
@@ -1563,7 +1652,7 @@ type RunGCRequest struct {
 
 func (x *RunGCRequest) Reset() {
 	*x = RunGCRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1664,7 @@ func (x *RunGCRequest) String() string {
 func (*RunGCRequest) ProtoMessage() {}
 
 func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1677,7 @@ func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCRequest.ProtoReflect.Descriptor instead.
 func (*RunGCRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RunGCRequest) GetDryRun() bool {
@@ -1618,7 +1707,7 @@ type RunGCResponse struct {
 
 func (x *RunGCResponse) Reset() {
 	*x = RunGCResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1630,7 +1719,7 @@ func (x *RunGCResponse) String() string {
 func (*RunGCResponse) ProtoMessage() {}
 
 func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1643,7 +1732,7 @@ func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCResponse.ProtoReflect.Descriptor instead.
 func (*RunGCResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RunGCResponse) GetIncarnation() uint32 {
@@ -1700,7 +1789,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1801,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1814,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetStatusRequest) GetTopics() bool {
@@ -1754,7 +1843,7 @@ type GetStatusResponse struct {
 	Started     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=started,proto3" json:"started,omitempty"`
 	Uptime      *durationpb.Duration   `protobuf:"bytes,6,opt,name=uptime,proto3" json:"uptime,omitempty"`
 	// True if the daemon is ready, all buckets are healthy, GC is not halted, there is no identity mismatch, the
-	// synchronous backup has no problem, and the relay is not failing.
+	// synchronous backup has no problem, no section is rejected, and the relay is not failing.
 	Healthy bool          `protobuf:"varint,7,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	Zones   []*ZoneStatus `protobuf:"bytes,8,rep,name=zones,proto3" json:"zones,omitempty"`
 	// The number of buckets that must store a frame before it is acknowledged.
@@ -1778,6 +1867,10 @@ type GetStatusResponse struct {
 	Relay      *RelayStatus `protobuf:"bytes,20,opt,name=relay,proto3" json:"relay,omitempty"`
 	// Unset until the daemon has an incarnation.
 	Gc *GCStatus `protobuf:"bytes,21,opt,name=gc,proto3" json:"gc,omitempty"`
+	// The backup's frames per second in the last minute. Each frame is one request to every bucket.
+	WritesPerSecond float64 `protobuf:"fixed64,22,opt,name=writes_per_second,json=writesPerSecond,proto3" json:"writes_per_second,omitempty"`
+	// The price of those requests for a month at that rate. It excludes bytes and storage. Unset if the price is unknown.
+	WriteDollarsPerMonth *float64 `protobuf:"fixed64,23,opt,name=write_dollars_per_month,json=writeDollarsPerMonth,proto3,oneof" json:"write_dollars_per_month,omitempty"`
 	// The broker's rack, as last reported by its agent.
 	Rack string `protobuf:"bytes,35,opt,name=rack,proto3" json:"rack,omitempty"`
 	// The zone whose bucket is local. If it is empty, the first bucket is preferred.
@@ -1788,7 +1881,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1800,7 +1893,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1813,7 +1906,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetStatusResponse) GetVersion() string {
@@ -1963,6 +2056,20 @@ func (x *GetStatusResponse) GetGc() *GCStatus {
 	return nil
 }
 
+func (x *GetStatusResponse) GetWritesPerSecond() float64 {
+	if x != nil {
+		return x.WritesPerSecond
+	}
+	return 0
+}
+
+func (x *GetStatusResponse) GetWriteDollarsPerMonth() float64 {
+	if x != nil && x.WriteDollarsPerMonth != nil {
+		return *x.WriteDollarsPerMonth
+	}
+	return 0
+}
+
 func (x *GetStatusResponse) GetRack() string {
 	if x != nil {
 		return x.Rack
@@ -1992,7 +2099,7 @@ type GCStatus struct {
 
 func (x *GCStatus) Reset() {
 	*x = GCStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2004,7 +2111,7 @@ func (x *GCStatus) String() string {
 func (*GCStatus) ProtoMessage() {}
 
 func (x *GCStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2017,7 +2124,7 @@ func (x *GCStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCStatus.ProtoReflect.Descriptor instead.
 func (*GCStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GCStatus) GetRetention() *durationpb.Duration {
@@ -2061,7 +2168,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2073,7 +2180,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2086,7 +2193,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ArchiveStatus) GetPendingWindows() uint32 {
@@ -2119,7 +2226,7 @@ type GCZoneStatus struct {
 
 func (x *GCZoneStatus) Reset() {
 	*x = GCZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2131,7 +2238,7 @@ func (x *GCZoneStatus) String() string {
 func (*GCZoneStatus) ProtoMessage() {}
 
 func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2144,7 +2251,7 @@ func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCZoneStatus.ProtoReflect.Descriptor instead.
 func (*GCZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GCZoneStatus) GetName() string {
@@ -2197,7 +2304,7 @@ type PoolStatus struct {
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2316,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2329,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PoolStatus) GetReady() uint32 {
@@ -2294,7 +2401,7 @@ type WriterStatus struct {
 
 func (x *WriterStatus) Reset() {
 	*x = WriterStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2413,7 @@ func (x *WriterStatus) String() string {
 func (*WriterStatus) ProtoMessage() {}
 
 func (x *WriterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2426,7 @@ func (x *WriterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterStatus.ProtoReflect.Descriptor instead.
 func (*WriterStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WriterStatus) GetWriters() uint32 {
@@ -2365,7 +2472,7 @@ type ZoneStatus struct {
 
 func (x *ZoneStatus) Reset() {
 	*x = ZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2484,7 @@ func (x *ZoneStatus) String() string {
 func (*ZoneStatus) ProtoMessage() {}
 
 func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2497,7 @@ func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneStatus.ProtoReflect.Descriptor instead.
 func (*ZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ZoneStatus) GetName() string {
@@ -2463,19 +2570,21 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x18.walbridge.v1.CopyHeaderH\x00R\x06header\x12\x16\n" +
 	"\x05chunk\x18\x02 \x01(\fH\x00R\x05chunk\x125\n" +
 	"\atrailer\x18\x03 \x01(\v2\x19.walbridge.v1.CopyTrailerH\x00R\atrailerB\t\n" +
-	"\apayload\"\xbb\x02\n" +
+	"\apayload\"\xc4\x02\n" +
 	"\n" +
 	"CopyHeader\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12.\n" +
 	"\x13combined_segment_id\x18\x03 \x01(\fR\x11combinedSegmentId\x123\n" +
-	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\x12\x1b\n" +
-	"\twaited_ms\x18\x05 \x01(\rR\bwaitedMs\x12/\n" +
+	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\x12/\n" +
 	"\areaders\x18\a \x03(\v2\x15.walbridge.v1.ReadersR\areaders\x128\n" +
 	"\n" +
 	"durability\x18\b \x01(\x0e2\x18.walbridge.v1.DurabilityR\n" +
-	"durabilityJ\x04\b\x06\x10\a\"\x1b\n" +
+	"durability\x12\x1e\n" +
+	"\n" +
+	"background\x18\t \x01(\bR\n" +
+	"backgroundJ\x04\b\x05\x10\x06J\x04\b\x06\x10\a\"\x1b\n" +
 	"\aReaders\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x05R\x03ids\"%\n" +
 	"\vCopyTrailer\x12\x16\n" +
@@ -2527,7 +2636,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
 	"\aenabled\x18\x03 \x01(\bR\aenabled\"\x15\n" +
-	"\x13ReportAgentResponse\"\xb6\x03\n" +
+	"\x13ReportAgentResponse\"\x82\x04\n" +
 	"\vAgentReport\x12#\n" +
 	"\ragent_version\x18\x01 \x01(\tR\fagentVersion\x12#\n" +
 	"\rkafka_version\x18\x02 \x01(\tR\fkafkaVersion\x12\x1e\n" +
@@ -2539,7 +2648,9 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x15ineligible_partitions\x18\x06 \x03(\v2!.walbridge.v1.IneligiblePartitionR\x14ineligiblePartitions\x12B\n" +
 	"\x0eretention_pins\x18\a \x01(\v2\x1b.walbridge.v1.RetentionPinsR\rretentionPins\x12\"\n" +
 	"\funrestorable\x18\b \x03(\tR\funrestorable\x12D\n" +
-	"\x0fsync_partitions\x18\t \x03(\v2\x1b.walbridge.v1.SyncPartitionR\x0esyncPartitionsJ\x04\b\x03\x10\x04J\x04\b2\x103J\x04\b3\x104J\x04\b<\x10=\"~\n" +
+	"\x0fsync_partitions\x18\t \x03(\v2\x1b.walbridge.v1.SyncPartitionR\x0esyncPartitions\x12J\n" +
+	"\x11rejected_sections\x18\n" +
+	" \x03(\v2\x1d.walbridge.v1.RejectedSectionR\x10rejectedSectionsJ\x04\b\x03\x10\x04J\x04\b2\x103J\x04\b3\x104J\x04\b<\x10=\"~\n" +
 	"\rSyncPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x18\n" +
@@ -2551,7 +2662,15 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"partitions\x18A \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
 	"partitions\x12*\n" +
 	"\x11deleted_topic_ids\x18B \x03(\fR\x0fdeletedTopicIds\x12!\n" +
-	"\flive_brokers\x18C \x03(\x05R\vliveBrokersJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03R\roldest_extentR\ffirst_extent\"\x99\x01\n" +
+	"\flive_brokers\x18C \x03(\x05R\vliveBrokersJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03R\roldest_extentR\ffirst_extent\"\x9f\x01\n" +
+	"\x0fRejectedSection\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1f\n" +
+	"\vbase_offset\x18\x03 \x01(\x03R\n" +
+	"baseOffset\x12\x1f\n" +
+	"\vlast_offset\x18\x04 \x01(\x03R\n" +
+	"lastOffset\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x99\x01\n" +
 	"\x13IneligiblePartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12!\n" +
 	"\tpartition\x18\x02 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12\x16\n" +
@@ -2577,7 +2696,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\tbroker_id\x18A \x01(\x05R\bbrokerId\"O\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\bR\x06topics\x12#\n" +
-	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\x98\a\n" +
+	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\x9c\b\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2602,10 +2721,13 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\vwaiting_for\x18\x13 \x01(\tR\n" +
 	"waitingFor\x12/\n" +
 	"\x05relay\x18\x14 \x01(\v2\x19.walbridge.v1.RelayStatusR\x05relay\x12&\n" +
-	"\x02gc\x18\x15 \x01(\v2\x16.walbridge.v1.GCStatusR\x02gc\x12\x12\n" +
+	"\x02gc\x18\x15 \x01(\v2\x16.walbridge.v1.GCStatusR\x02gc\x12*\n" +
+	"\x11writes_per_second\x18\x16 \x01(\x01R\x0fwritesPerSecond\x12:\n" +
+	"\x17write_dollars_per_month\x18\x17 \x01(\x01H\x00R\x14writeDollarsPerMonth\x88\x01\x01\x12\x12\n" +
 	"\x04rack\x18# \x01(\tR\x04rack\x12\x1d\n" +
 	"\n" +
-	"local_zone\x18$ \x01(\tR\tlocalZone\"\xcd\x01\n" +
+	"local_zone\x18$ \x01(\tR\tlocalZoneB\x1a\n" +
+	"\x18_write_dollars_per_month\"\xcd\x01\n" +
 	"\bGCStatus\x127\n" +
 	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tretention\x12\x1f\n" +
 	"\vhalt_reason\x18\x02 \x01(\tR\n" +
@@ -2681,7 +2803,7 @@ func file_walbridge_v1_wal_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_wal_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_walbridge_v1_wal_proto_goTypes = []any{
 	(Durability)(0),                      // 0: walbridge.v1.Durability
 	(ZoneState)(0),                       // 1: walbridge.v1.ZoneState
@@ -2703,77 +2825,79 @@ var file_walbridge_v1_wal_proto_goTypes = []any{
 	(*AgentReport)(nil),                  // 17: walbridge.v1.AgentReport
 	(*SyncPartition)(nil),                // 18: walbridge.v1.SyncPartition
 	(*RetentionPins)(nil),                // 19: walbridge.v1.RetentionPins
-	(*IneligiblePartition)(nil),          // 20: walbridge.v1.IneligiblePartition
-	(*AgentStatus)(nil),                  // 21: walbridge.v1.AgentStatus
-	(*RunGCRequest)(nil),                 // 22: walbridge.v1.RunGCRequest
-	(*RunGCResponse)(nil),                // 23: walbridge.v1.RunGCResponse
-	(*GetStatusRequest)(nil),             // 24: walbridge.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),            // 25: walbridge.v1.GetStatusResponse
-	(*GCStatus)(nil),                     // 26: walbridge.v1.GCStatus
-	(*ArchiveStatus)(nil),                // 27: walbridge.v1.ArchiveStatus
-	(*GCZoneStatus)(nil),                 // 28: walbridge.v1.GCZoneStatus
-	(*PoolStatus)(nil),                   // 29: walbridge.v1.PoolStatus
-	(*WriterStatus)(nil),                 // 30: walbridge.v1.WriterStatus
-	(*ZoneStatus)(nil),                   // 31: walbridge.v1.ZoneStatus
-	(*v1.Entry)(nil),                     // 32: walbridge.frame.v1.Entry
-	(*v1.FrameIndex)(nil),                // 33: walbridge.frame.v1.FrameIndex
-	(*v1.Pin)(nil),                       // 34: walbridge.frame.v1.Pin
-	(*timestamppb.Timestamp)(nil),        // 35: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),          // 36: google.protobuf.Duration
-	(*RelayStatus)(nil),                  // 37: walbridge.v1.RelayStatus
+	(*RejectedSection)(nil),              // 20: walbridge.v1.RejectedSection
+	(*IneligiblePartition)(nil),          // 21: walbridge.v1.IneligiblePartition
+	(*AgentStatus)(nil),                  // 22: walbridge.v1.AgentStatus
+	(*RunGCRequest)(nil),                 // 23: walbridge.v1.RunGCRequest
+	(*RunGCResponse)(nil),                // 24: walbridge.v1.RunGCResponse
+	(*GetStatusRequest)(nil),             // 25: walbridge.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),            // 26: walbridge.v1.GetStatusResponse
+	(*GCStatus)(nil),                     // 27: walbridge.v1.GCStatus
+	(*ArchiveStatus)(nil),                // 28: walbridge.v1.ArchiveStatus
+	(*GCZoneStatus)(nil),                 // 29: walbridge.v1.GCZoneStatus
+	(*PoolStatus)(nil),                   // 30: walbridge.v1.PoolStatus
+	(*WriterStatus)(nil),                 // 31: walbridge.v1.WriterStatus
+	(*ZoneStatus)(nil),                   // 32: walbridge.v1.ZoneStatus
+	(*v1.Entry)(nil),                     // 33: walbridge.frame.v1.Entry
+	(*v1.FrameIndex)(nil),                // 34: walbridge.frame.v1.FrameIndex
+	(*v1.Pin)(nil),                       // 35: walbridge.frame.v1.Pin
+	(*timestamppb.Timestamp)(nil),        // 36: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),          // 37: google.protobuf.Duration
+	(*RelayStatus)(nil),                  // 38: walbridge.v1.RelayStatus
 }
 var file_walbridge_v1_wal_proto_depIdxs = []int32{
 	4,  // 0: walbridge.v1.CopyLogSegmentDataRequest.header:type_name -> walbridge.v1.CopyHeader
 	6,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
-	32, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
+	33, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
 	5,  // 3: walbridge.v1.CopyHeader.readers:type_name -> walbridge.v1.Readers
 	0,  // 4: walbridge.v1.CopyHeader.durability:type_name -> walbridge.v1.Durability
 	8,  // 5: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
 	8,  // 6: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
 	9,  // 7: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
-	33, // 8: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	34, // 8: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
 	17, // 9: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
 	15, // 10: walbridge.v1.ReportAgentRequest.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
-	20, // 11: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
+	21, // 11: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
 	19, // 12: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
 	18, // 13: walbridge.v1.AgentReport.sync_partitions:type_name -> walbridge.v1.SyncPartition
-	34, // 14: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
-	17, // 15: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
-	35, // 16: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
-	15, // 17: walbridge.v1.AgentStatus.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
-	35, // 18: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	35, // 19: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
-	36, // 20: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
-	31, // 21: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
-	29, // 22: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
-	30, // 23: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
-	21, // 24: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
-	37, // 25: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
-	26, // 26: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
-	36, // 27: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
-	28, // 28: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	27, // 29: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
-	35, // 30: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
-	1,  // 31: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	35, // 32: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	35, // 33: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
-	3,  // 34: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
-	10, // 35: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
-	12, // 36: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
-	24, // 37: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	14, // 38: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	22, // 39: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	7,  // 40: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
-	11, // 41: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
-	13, // 42: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
-	25, // 43: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	16, // 44: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	23, // 45: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	40, // [40:46] is the sub-list for method output_type
-	34, // [34:40] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	20, // 14: walbridge.v1.AgentReport.rejected_sections:type_name -> walbridge.v1.RejectedSection
+	35, // 15: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
+	17, // 16: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
+	36, // 17: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
+	15, // 18: walbridge.v1.AgentStatus.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
+	36, // 19: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
+	36, // 20: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
+	37, // 21: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
+	32, // 22: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
+	30, // 23: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
+	31, // 24: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
+	22, // 25: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
+	38, // 26: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
+	27, // 27: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
+	37, // 28: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
+	29, // 29: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
+	28, // 30: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
+	36, // 31: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	1,  // 32: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
+	36, // 33: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	36, // 34: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	3,  // 35: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
+	10, // 36: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
+	12, // 37: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
+	25, // 38: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	14, // 39: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	23, // 40: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	7,  // 41: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
+	11, // 42: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
+	13, // 43: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
+	26, // 44: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	16, // 45: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	24, // 46: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	41, // [41:47] is the sub-list for method output_type
+	35, // [35:41] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_wal_proto_init() }
@@ -2788,14 +2912,15 @@ func file_walbridge_v1_wal_proto_init() {
 		(*CopyLogSegmentDataRequest_Trailer)(nil),
 	}
 	file_walbridge_v1_wal_proto_msgTypes[10].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[18].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[19].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_wal_proto_rawDesc), len(file_walbridge_v1_wal_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

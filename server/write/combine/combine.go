@@ -4,15 +4,15 @@
 //
 // An upload takes these steps:
 //
-//  1. It waits in a queue for other uploads, until its linger ends or the uploads fill a frame (queue.go). The uploads
-//     that leave the queue together are a batch, which is unrelated to Kafka's record batches. All writers share the
-//     queue. With a queue each, they would write more and smaller frames, and every frame costs one request per bucket.
-//  2. One of several writers encodes the batch as a frame (writer.go).
+//  1. It waits in a queue until one interval after the queue's previous write, or until the uploads fill a frame
+//     (queue.go). The uploads that leave the queue together are a batch, which is unrelated to Kafka's record batches.
+//     Each [Urgency] has its own queue and writers, so a waiting client never waits for the bytes of a backlog.
+//  2. One of the queue's writers encodes the batch as a frame (writer.go).
 //  3. The writer appends the frame to an open object. That is an idle object with room (idle.go), or a new one from a
 //     pool of pre-warmed objects (objects.go).
 //  4. If the append fails, the writer closes the object and retries with another object (retry.go).
 //
-// The relay encodes its own frames, so its uploads do not linger and are not combined.
+// The relay encodes its own frames, so its uploads are not combined.
 package combine
 
 import (
@@ -40,13 +40,24 @@ const (
 	closeTimeout = 5 * time.Second
 )
 
+// Urgency states whether anybody waits for an upload.
+type Urgency int
+
+const (
+	// Awaited uploads are written every [Options.Interval].
+	Awaited Urgency = iota
+	// Background uploads are written every [Options.BackgroundInterval].
+	Background
+)
+
 // Combiner packs uploads into frames and writes them. All methods are safe for concurrent use.
 type Combiner struct {
 	opts Options
 	// emptyFrameBytes is the size of a frame without sections.
 	emptyFrameBytes int64
-	queue           *queue
-	writers         []*writer
+	// queues is indexed by Urgency.
+	queues  []*queue
+	writers []*writer
 	// closeSlots is a semaphore that limits the objects that are being closed.
 	closeSlots chan struct{}
 	// unclosed counts the objects that writers have taken from the pool, until each is closed.
@@ -84,19 +95,28 @@ func New(opts Options) (*Combiner, error) {
 	c := &Combiner{
 		opts:            opts,
 		emptyFrameBytes: emptyFrameBytes,
-		queue:           newQueue(opts.MaxFrameBytes-emptyFrameBytes, opts.MaxQueued),
 		closeSlots:      make(chan struct{}, maxClosing),
 		metrics:         newMetrics(opts.Registerer),
 	}
-	// With ShareObjects, all writers use one list of idle objects. Otherwise each writer has its own list.
-	var idle *idleObjects
-	for range opts.Writers {
-		if idle == nil || !opts.ShareObjects {
-			idle = &idleObjects{closeObject: c.closeAsync}
-		}
-		c.writers = append(c.writers, &writer{Combiner: c, idle: idle, since: time.Now()})
+	c.addQueue(opts.Interval)
+	if opts.BackgroundInterval > 0 {
+		c.addQueue(opts.BackgroundInterval)
 	}
 	return c, nil
+}
+
+// addQueue adds the queue and the writers of the next Urgency.
+func (c *Combiner) addQueue(interval time.Duration) {
+	q := newQueue(interval, c.opts.MaxFrameBytes-c.emptyFrameBytes, c.opts.MaxQueued)
+	c.queues = append(c.queues, q)
+	// With ShareObjects, the writers use one list of idle objects. Otherwise each writer has its own list.
+	var idle *idleObjects
+	for range c.opts.Writers {
+		if idle == nil || !c.opts.ShareObjects {
+			idle = &idleObjects{closeObject: c.closeAsync}
+		}
+		c.writers = append(c.writers, &writer{Combiner: c, queue: q, idle: idle, since: time.Now()})
+	}
 }
 
 // Run writes uploads until ctx is done. Then it cancels the appends in progress, fails all remaining uploads with
@@ -107,8 +127,10 @@ func (c *Combiner) Run(ctx context.Context) {
 		writers.Go(func() { w.run(ctx) })
 	}
 	writers.Wait()
-	for _, r := range c.queue.close() {
-		r.complete(Result{}, ErrClosed)
+	for _, q := range c.queues {
+		for _, r := range q.close() {
+			r.complete(Result{}, ErrClosed)
+		}
 	}
 	c.unclosed.Wait()
 }
@@ -118,26 +140,22 @@ func (c *Combiner) Run(ctx context.Context) {
 // any other error, including ctx cancellation, it is unknown whether the sections are stored. Then upload them again:
 // duplicates are allowed.
 //
-// waited is the time that the upload has already waited at the broker; it counts towards the linger.
-//
 // The sections' bytes must never change afterwards, not even after an error.
 //
 // The name comes from KIP-1176, which calls an upload a copy.
-func (c *Combiner) Copy(ctx context.Context, sections []frame.Section, waited time.Duration) (Result, error) {
+func (c *Combiner) Copy(ctx context.Context, sections []frame.Section, urgency Urgency) (Result, error) {
+	if int(urgency) >= len(c.queues) {
+		return Result{}, errors.New("upload: the combiner has no BackgroundInterval")
+	}
 	size, err := c.checkSections(sections)
 	if err != nil {
 		return Result{}, fmt.Errorf("upload: %w", err)
 	}
-	return c.submit(ctx, &request{
-		sections:     sections,
-		sectionCount: len(sections),
-		size:         size,
-		lingerEnd:    time.Now().Add(c.opts.Linger - waited),
-	})
+	return c.queues[urgency].submit(ctx, &request{sections: sections, sectionCount: len(sections), size: size})
 }
 
-// Write is like Copy for a frame that the caller has encoded with the Combiner's identity. It stores the frame as it
-// is, without lingering or copying. The frame must never change afterwards.
+// Write is like an Awaited Copy for a frame that the caller has encoded with the Combiner's identity. It stores the
+// frame as it is, without copying. The frame must never change afterwards.
 //
 // If ctx is from [backends.WithoutRetries], an append may take until the deadline. Only an append that fails sooner is repeated.
 func (c *Combiner) Write(ctx context.Context, f *frame.Frame) (Result, error) {
@@ -145,36 +163,7 @@ func (c *Combiner) Write(ctx context.Context, f *frame.Frame) (Result, error) {
 		return Result{}, fmt.Errorf("upload: frame of %d bytes, at most %d: %w",
 			f.Size(), c.opts.Caps.MaxAppend, backends.ErrTooLarge)
 	}
-	return c.submit(ctx, &request{
-		encoded:      f,
-		sectionCount: len(f.Index.Entries),
-		// This size leaves no room for another request in the batch.
-		size:      c.opts.MaxFrameBytes,
-		lingerEnd: time.Now(),
-	})
-}
-
-// submit queues r and waits for its result.
-func (c *Combiner) submit(ctx context.Context, r *request) (Result, error) {
-	r.ctx = ctx
-	r.done = make(chan struct{})
-	if err := c.queue.put(r); err != nil {
-		return Result{}, fmt.Errorf("upload: %w", err)
-	}
-	select {
-	case <-r.done:
-	case <-ctx.Done():
-		c.queue.remove(r)
-		attemptErr := r.lastAttemptErr.Load()
-		if attemptErr != nil {
-			return Result{}, fmt.Errorf("upload: %w; last attempt: %w", ctx.Err(), *attemptErr)
-		}
-		return Result{}, fmt.Errorf("upload: %w", ctx.Err())
-	}
-	if r.err != nil {
-		return Result{}, fmt.Errorf("upload: %w", r.err)
-	}
-	return r.result, nil
+	return c.queues[Awaited].submit(ctx, &request{encoded: f, sectionCount: len(f.Index.Entries), size: f.Size()})
 }
 
 // checkSections validates the sections, and returns how many bytes they add to a frame. Valid sections can be encoded, so

@@ -16,8 +16,13 @@ import (
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
+// startInterval writes a frame, so that the following uploads wait for the end of the interval.
+func (fx *fixture) startInterval() { fx.upload(section(0, 50)) }
+
 func TestUploadsShareFrame(t *testing.T) {
-	withCombiner(t, combine.Options{Linger: 10 * ms}, func(t *testing.T, fx *fixture) {
+	withCombiner(t, combine.Options{Interval: 10 * ms}, func(t *testing.T, fx *fixture) {
+		fx.startInterval()
+		time.Sleep(3 * ms)
 		sections, results := make([][]frame.Section, 20), make([]combine.Result, 20)
 		for i := range sections {
 			sections[i] = []frame.Section{section(2*i, 100+i), section(2*i+1, 200)}
@@ -25,53 +30,65 @@ func TestUploadsShareFrame(t *testing.T) {
 			time.Sleep(ms / 4)
 		}
 		fx.callers.Wait()
-		require.Equal(t, 10*ms, fx.elapsed(), "the linger of the first upload")
+		require.Equal(t, 10*ms, fx.elapsed(), "one interval after the previous write")
 		for _, r := range results {
 			require.Equal(t, results[0].Extent, r.Extent)
 		}
-		require.Equal(t, 1, fx.appends())
-		synctest.Wait()
-		want := combine.Stats{Writers: 4, Frames: 1, Uploads: 20, Bytes: uint64(results[0].Extent.Length)}
-		require.Equal(t, want, fx.Stats())
+		require.Equal(t, 2, fx.appends())
+	})
+}
+
+func TestUploadAfterAQuietIntervalIsWrittenAtOnce(t *testing.T) {
+	withCombiner(t, combine.Options{Interval: 25 * ms}, func(t *testing.T, fx *fixture) {
+		fx.delayAppends(7 * ms)
+		for range 3 {
+			fx.started = time.Now()
+			fx.upload(section(0, 50))
+			require.Equal(t, 7*ms, fx.elapsed())
+			time.Sleep(18 * ms) // The interval counts from the beginning of the write.
+		}
 	})
 }
 
 // Idle writers must not take uploads that another writer is collecting.
-func TestIdleWritersDoNotSplitFrames(t *testing.T) {
-	withCombiner(t, combine.Options{Linger: 10 * ms, Writers: 16}, func(t *testing.T, fx *fixture) {
-		for i := range 1000 {
-			fx.callers.Go(func() { fx.upload(section(i, 50)) })
-			time.Sleep(ms)
-		}
-		fx.callers.Wait()
-		require.LessOrEqual(t, fx.appends(), 101, "appends in one second")
-	})
-}
+func TestSteadyUploadsCauseOneWritePerInterval(t *testing.T) {
+	for urgency, wantWrites := range map[combine.Urgency]int{combine.Awaited: 41, combine.Background: 5} {
+		opts := combine.Options{Interval: 25 * ms, BackgroundInterval: 250 * ms, Writers: 16}
+		withCombiner(t, opts, func(t *testing.T, fx *fixture) {
+			fx.delayAppends(7 * ms)
+			for i := range 1000 {
+				fx.callers.Go(func() { fx.uploadAs(urgency, section(i, 50)) })
+				time.Sleep(ms)
+			}
+			fx.callers.Wait()
+			require.Equal(t, wantWrites, fx.appends(), "from 0 to 1 s")
 
-func TestBrokerWaitCountsTowardLinger(t *testing.T) {
-	for waited, want := range map[time.Duration]time.Duration{4 * ms: 6 * ms, 10 * ms: 0, time.Hour: 0} {
-		withCombiner(t, combine.Options{Linger: 10 * ms}, func(t *testing.T, fx *fixture) {
-			_, err := fx.Copy(t.Context(), []frame.Section{section(0, 50)}, waited)
-			require.NoError(t, err)
-			require.Equal(t, want, fx.elapsed(), "after waiting %v at the broker", waited)
+			time.Sleep(58 * time.Second)
+			require.InDelta(t, float64(wantWrites)/60, fx.Stats().FramesPerSecond, 1e-9)
+			time.Sleep(2 * time.Second)
+			require.Zero(t, fx.Stats().FramesPerSecond)
 		})
 	}
 }
 
-// When the oldest upload's linger ends, all uploads before it are written, too.
-func TestEarliestDeadlineEndsLinger(t *testing.T) {
-	withCombiner(t, combine.Options{Linger: 10 * ms}, func(t *testing.T, fx *fixture) {
-		fx.startUploads(1)
-		time.Sleep(2 * ms)
-		_, err := fx.Copy(t.Context(), []frame.Section{section(1, 50)}, 7*ms)
-		require.NoError(t, err)
+// The awaited upload shares neither a frame, nor a writer, nor an interval with the backlog.
+func TestBacklogDoesNotDelayAnAwaitedUpload(t *testing.T) {
+	opts := combine.Options{Interval: 25 * ms, BackgroundInterval: 250 * ms, Writers: 1}
+	withCombiner(t, opts, func(t *testing.T, fx *fixture) {
+		fx.delayAppends(time.Second)
+		for i := range 3 {
+			fx.callers.Go(func() { fx.uploadAs(combine.Background, section(i, 1<<20)) })
+			synctest.Wait()
+		}
+		fx.delayAppends(7 * ms)
+		result := fx.upload(section(3, 50))
+		require.Equal(t, 7*ms, fx.elapsed())
+		require.Less(t, int(result.Extent.Length), 1000)
 		fx.callers.Wait()
-		require.Equal(t, 5*ms, fx.elapsed())
-		require.Equal(t, 1, fx.appends())
 	})
 }
 
-func TestZeroLinger(t *testing.T) {
+func TestZeroInterval(t *testing.T) {
 	withCombiner(t, combine.Options{Writers: 2}, func(t *testing.T, fx *fixture) {
 		fx.delayAppends(5 * ms)
 		fx.upload(section(0, 50))
@@ -83,27 +100,52 @@ func TestZeroLinger(t *testing.T) {
 	})
 }
 
-func TestFullFrameDoesNotLinger(t *testing.T) {
-	const limit = 4000
-	withCombiner(t, combine.Options{Linger: time.Second, MaxFrameBytes: limit}, func(t *testing.T, fx *fixture) {
-		fx.delayAppends(100 * ms)
-		for i := range 10 { // 3 in each frame, and one left for another writer.
-			fx.callers.Go(func() { assert.LessOrEqual(t, int(fx.upload(section(i, 1200)).Extent.Length), limit) })
+func TestFullFrameIsWrittenAtOnce(t *testing.T) {
+	withCombiner(t, combine.Options{Interval: time.Second}, func(t *testing.T, fx *fixture) {
+		fx.startInterval()
+		for i := range 7 { // Three fill a frame.
+			fx.callers.Go(func() { fx.upload(section(i, 400_000)) })
 			synctest.Wait()
 		}
-		require.Equal(t, 3, fx.appends(), "before the linger has passed")
-		fx.plan.Set(faulty.Faults{}, faulty.Append)
+		require.Equal(t, 1+2, fx.appends(), "before the interval has ended")
 		fx.callers.Wait()
-		require.Equal(t, time.Second, fx.elapsed(), "the linger of the last upload")
-		require.Equal(t, 4, fx.appends())
-		fx.upload(section(0, 2*limit))
-		require.Equal(t, time.Second, fx.elapsed(), "an upload that is larger than a frame must not linger")
+		require.Equal(t, time.Second, fx.elapsed(), "the last upload waits")
+	})
+}
+
+func TestFramesAreBounded(t *testing.T) {
+	const limit = 4000
+	withCombiner(t, combine.Options{Interval: 10 * ms, MaxFrameBytes: limit}, func(t *testing.T, fx *fixture) {
+		fx.startInterval()
+		for i := range 9 {
+			fx.callers.Go(func() { assert.LessOrEqual(t, int(fx.upload(section(i, 1200)).Extent.Length), limit) })
+		}
+		fx.callers.Wait()
+		require.Equal(t, 1+3, fx.appends())
+		fx.upload(section(0, 2*limit)) // A single upload may exceed the limit.
+	})
+}
+
+func TestEncodedFramesAreNotCombined(t *testing.T) {
+	withCombiner(t, combine.Options{Writers: 1}, func(t *testing.T, fx *fixture) {
+		fx.delayAppends(5 * ms)
+		for i := range 3 {
+			encoded, err := frame.Encode(identity, []frame.Section{section(i, 50)})
+			require.NoError(t, err)
+			fx.callers.Go(func() {
+				result, err := fx.Write(t.Context(), encoded)
+				assert.NoError(t, err)
+				fx.checkStored(result, section(i, 50))
+			})
+			fx.startUploads(1)
+		}
+		fx.callers.Wait()
 	})
 }
 
 func TestCopyRejectsInvalidSections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fx := start(t, mem.Options{MaxAppend: 5000}, combine.Options{Linger: 10 * ms, MaxCopyBytes: 8000})
+		fx := start(t, mem.Options{MaxAppend: 5000}, combine.Options{MaxCopyBytes: 8000})
 		fx.startUploads(1)
 		wrongLength := section(1, 100)
 		wrongLength.Chunks = wrongLength.Chunks[:1]
@@ -112,14 +154,14 @@ func TestCopyRejectsInvalidSections(t *testing.T) {
 		for desc, sections := range map[string][]frame.Section{
 			"no sections": nil, "a length that is not the chunks'": {wrongLength}, "no topic": {section(2, 10), noTopic},
 		} {
-			_, err := fx.Copy(t.Context(), sections, 0)
+			_, err := fx.Copy(t.Context(), sections, combine.Awaited)
 			require.Error(t, err, desc)
 		}
 		for _, sections := range [][]frame.Section{
 			{section(1, 4000), section(2, 4001)}, // More than an upload may have.
 			{section(1, 4950)},                   // With its index, more than the maximum append.
 		} {
-			_, err := fx.Copy(t.Context(), sections, 0)
+			_, err := fx.Copy(t.Context(), sections, combine.Awaited)
 			require.ErrorIs(t, err, backends.ErrTooLarge)
 		}
 		fx.callers.Wait()
@@ -138,9 +180,10 @@ func TestQueueIsBounded(t *testing.T) {
 }
 
 func TestCancelDoesNotAffectOtherUploads(t *testing.T) {
-	withCombiner(t, combine.Options{Writers: 1, Linger: 10 * ms}, func(t *testing.T, fx *fixture) {
+	withCombiner(t, combine.Options{Writers: 1, Interval: 110 * ms}, func(t *testing.T, fx *fixture) {
 		fx.delayAppends(100 * ms)
-		for _, timeout := range []time.Duration{5 * ms, 50 * ms} { // During the linger, and during the append.
+		fx.startInterval()
+		for _, timeout := range []time.Duration{5 * ms, 50 * ms} { // In the queue, and during the append.
 			fx.started = time.Now()
 			fx.startUploads(5)
 			require.ErrorIs(t, fx.tryFor(timeout), context.DeadlineExceeded)
@@ -148,7 +191,7 @@ func TestCancelDoesNotAffectOtherUploads(t *testing.T) {
 			fx.callers.Wait()
 			require.Equal(t, 110*ms, fx.elapsed())
 		}
-		require.Equal(t, 2, fx.appends())
+		require.Equal(t, 1+2, fx.appends())
 	})
 }
 
@@ -184,7 +227,8 @@ func TestWriterIsIdleAfterAllCallersCancel(t *testing.T) {
 		<-ctx.Done()
 		return combine.Object{}, ctx.Err()
 	})
-	withCombiner(t, combine.Options{Writers: 1, Linger: ms, Objects: objects}, func(t *testing.T, fx *fixture) {
+	withCombiner(t, combine.Options{Writers: 1, Interval: 2 * ms, Objects: objects}, func(t *testing.T, fx *fixture) {
+		require.Error(t, fx.tryFor(ms)) // It starts an interval.
 		var cancels [2]context.CancelFunc
 		for i := range cancels {
 			var ctx context.Context

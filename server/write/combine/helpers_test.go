@@ -98,7 +98,7 @@ func (fx *fixture) delayAppends(d time.Duration) {
 
 // try uploads a small section and returns the error.
 func (fx *fixture) try(ctx context.Context) error {
-	_, err := fx.Copy(ctx, []frame.Section{section(0, 50)}, 0)
+	_, err := fx.Copy(ctx, []frame.Section{section(0, 50)}, combine.Awaited)
 	return err
 }
 
@@ -119,7 +119,12 @@ func (fx *fixture) startUploads(n int) {
 // upload uploads the sections and checks that they can be read back. It may be called from any goroutine.
 func (fx *fixture) upload(sections ...frame.Section) combine.Result {
 	fx.t.Helper()
-	result, err := fx.Copy(fx.t.Context(), sections, 0)
+	return fx.uploadAs(combine.Awaited, sections...)
+}
+
+func (fx *fixture) uploadAs(urgency combine.Urgency, sections ...frame.Section) combine.Result {
+	fx.t.Helper()
+	result, err := fx.Copy(fx.t.Context(), sections, urgency)
 	if assert.NoError(fx.t, err) {
 		fx.checkStored(result, sections...)
 	}

@@ -20,17 +20,19 @@ type Options struct {
 	// Caps are the capabilities of the objects' bucket. Required.
 	Caps backends.Caps
 
-	// Writers is how many frames are written in parallel. Default 4.
+	// Writers is how many frames of each [Urgency] are written in parallel. Default 4.
 	Writers int
-	// Linger is how long the first upload of a frame waits for others to share it. Default 0: queued uploads are
-	// written as soon as a writer is free.
-	Linger time.Duration
-	// MaxFrameBytes is the size at which a frame is written without waiting. Only a single larger upload exceeds it.
-	// Default 4 MiB, and never more than the bucket accepts in one append.
+	// Interval is the minimum time between the beginnings of two writes of Awaited uploads, unless a frame is full.
+	// Default 0: queued uploads are written as soon as a writer is free.
+	Interval time.Duration
+	// BackgroundInterval is the same for Background uploads. By default they are not accepted.
+	BackgroundInterval time.Duration
+	// MaxFrameBytes is the maximum size of a frame. Only a single larger upload exceeds it. Default 4 MiB, and never more
+	// than the bucket accepts in one append.
 	MaxFrameBytes int64
 	// MaxCopyBytes is the maximum total size of an upload's sections. Default 64 MiB.
 	MaxCopyBytes int64
-	// MaxQueued is the maximum number of uploads that wait for a writer. Further uploads fail with ErrFull. The
+	// MaxQueued is the maximum number of uploads in each queue. Further uploads fail with ErrFull. The
 	// Combiner does not limit their total size, so the caller must. Default 4096.
 	MaxQueued int
 	// Rotation controls when a writer switches to a new object.

@@ -2,6 +2,7 @@ package combine
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,11 @@ import (
 
 	"github.com/walbridge/walbridge/server/format/frame"
 )
+
+// fullFrameBytes is the size of the waiting uploads at which they are written without waiting for the interval. Above it, the
+// bytes of a write cost more than its request. It is a little less than one read of the agent (BackupConfig.READ_BYTES), so
+// the uploads of a backlog do not wait.
+const fullFrameBytes = 1_000_000
 
 // request is one upload in progress: a call of Copy or Write.
 type request struct {
@@ -21,8 +27,6 @@ type request struct {
 	sectionCount int
 	// size is how many bytes the sections add to a frame, including their index entries.
 	size int64
-	// lingerEnd is when the request stops waiting for others to share its frame.
-	lingerEnd time.Time
 
 	// done is closed once result and err are set.
 	done   chan struct{}
@@ -42,28 +46,55 @@ func (r *request) complete(result Result, err error) {
 // queue has the uploads that no writer has taken yet, in FIFO order. It divides them into batches, each of which becomes
 // one frame. It is safe for concurrent use.
 type queue struct {
-	// batchBytes is the total size of the requests that fill a frame.
+	interval time.Duration
+	// batchBytes is the maximum total size of a batch with several requests.
 	batchBytes  int64
 	maxRequests int
 	// turn is a lock that can be awaited with a context. The writer that holds it collects the next batch, and the other
 	// idle writers wait in line.
 	turn chan struct{}
-	// changed wakes the writer that holds turn, if a batch may be ready sooner than that writer expects.
+	// changed wakes the writer that holds turn, if a batch may be due sooner than that writer expects.
 	changed chan struct{}
 
 	mu           sync.Mutex
 	waiting      []*request
 	waitingBytes int64
-	isClosed     bool
+	// lastWrite is when a writer took the previous batch.
+	lastWrite time.Time
+	isClosed  bool
 }
 
-func newQueue(batchBytes int64, maxRequests int) *queue {
+func newQueue(interval time.Duration, batchBytes int64, maxRequests int) *queue {
 	return &queue{
+		interval:    interval,
 		batchBytes:  batchBytes,
 		maxRequests: maxRequests,
 		turn:        make(chan struct{}, 1),
 		changed:     make(chan struct{}, 1),
 	}
+}
+
+// submit queues r and waits for its result.
+func (q *queue) submit(ctx context.Context, r *request) (Result, error) {
+	r.ctx = ctx
+	r.done = make(chan struct{})
+	if err := q.put(r); err != nil {
+		return Result{}, fmt.Errorf("upload: %w", err)
+	}
+	select {
+	case <-r.done:
+	case <-ctx.Done():
+		q.remove(r)
+		attemptErr := r.lastAttemptErr.Load()
+		if attemptErr != nil {
+			return Result{}, fmt.Errorf("upload: %w; last attempt: %w", ctx.Err(), *attemptErr)
+		}
+		return Result{}, fmt.Errorf("upload: %w", ctx.Err())
+	}
+	if r.err != nil {
+		return Result{}, fmt.Errorf("upload: %w", r.err)
+	}
+	return r.result, nil
 }
 
 // put adds a request without blocking. It fails with ErrClosed or ErrFull.
@@ -76,10 +107,9 @@ func (q *queue) put(r *request) error {
 	case len(q.waiting) >= q.maxRequests:
 		return ErrFull
 	}
-	isDueFirst := len(q.waiting) == 0 || r.lingerEnd.Before(q.firstLingerEnd())
 	q.waiting = append(q.waiting, r)
 	q.waitingBytes += r.size
-	if isDueFirst || q.waitingBytes >= q.batchBytes {
+	if len(q.waiting) == 1 || q.waitingBytes >= fullFrameBytes {
 		select {
 		case q.changed <- struct{}{}:
 		default: // A wakeup is already pending.
@@ -100,14 +130,17 @@ func (q *queue) remove(r *request) {
 	q.waitingBytes -= r.size
 }
 
-// firstLingerEnd returns the earliest end of a request's linger. The queue must not be empty. The caller holds mu.
-func (q *queue) firstLingerEnd() time.Time {
-	first := slices.MinFunc(q.waiting, func(a, b *request) int { return a.lingerEnd.Compare(b.lingerEnd) })
-	return first.lingerEnd
+// writeDelay is the rule that decides when uploads are written (ADR 48). It returns how much longer the waiting uploads are
+// held, given the time since the previous write began. After a quiet period they are not held at all, and a steady
+// stream causes one write per interval, unless it fills frames faster.
+func writeDelay(interval, sinceLastWrite time.Duration, waitingBytes int64) time.Duration {
+	if sinceLastWrite >= interval || waitingBytes >= fullFrameBytes {
+		return 0
+	}
+	return interval - sinceLastWrite
 }
 
-// nextBatch waits until a request's linger has ended or the requests fill a frame. It returns at least one request, or
-// the error of ctx.
+// nextBatch waits until a batch is due. It returns at least one request, or the error of ctx.
 func (q *queue) nextBatch(ctx context.Context) ([]*request, error) {
 	select {
 	case q.turn <- struct{}{}:
@@ -116,46 +149,51 @@ func (q *queue) nextBatch(ctx context.Context) ([]*request, error) {
 		return nil, ctx.Err()
 	}
 	for {
-		batch, readyAt := q.takeBatch(time.Now())
+		batch, delay := q.takeBatch(time.Now())
 		if batch != nil {
 			return batch, nil
 		}
-		var lingerEnded <-chan time.Time // It stays nil, and blocks forever, if the queue is empty.
-		if !readyAt.IsZero() {
-			lingerEnded = time.After(time.Until(readyAt))
+		var due <-chan time.Time // It stays nil, and blocks forever, if the queue is empty.
+		if delay > 0 {
+			due = time.After(delay)
 		}
 		select {
 		case <-q.changed:
-		case <-lingerEnded:
+		case <-due:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// takeBatch removes and returns the next batch if it is ready. Otherwise it returns when the batch will be ready, or the
-// zero time if the queue is empty.
-func (q *queue) takeBatch(now time.Time) (batch []*request, readyAt time.Time) {
+// takeBatch removes and returns the next batch if it is due. Otherwise it returns the time until then, or
+// zero if the queue is empty.
+func (q *queue) takeBatch(now time.Time) (batch []*request, delay time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.waiting) == 0 {
-		return nil, time.Time{}
+		return nil, 0
 	}
-	readyAt = q.firstLingerEnd()
-	if now.Before(readyAt) && q.waitingBytes < q.batchBytes {
-		return nil, readyAt
+	delay = writeDelay(q.interval, now.Sub(q.lastWrite), q.waitingBytes)
+	if delay > 0 {
+		return nil, delay
 	}
+	q.lastWrite = now
 	// The first request is always taken, even if it is larger than a frame should be.
 	count := 1
 	bytes := q.waiting[0].size
-	for count < len(q.waiting) && bytes+q.waiting[count].size <= q.batchBytes {
-		bytes += q.waiting[count].size
+	for _, next := range q.waiting[1:] {
+		isEncoded := q.waiting[0].encoded != nil || next.encoded != nil
+		if isEncoded || bytes+next.size > q.batchBytes {
+			break
+		}
+		bytes += next.size
 		count++
 	}
 	batch = slices.Clone(q.waiting[:count])
 	q.waiting = slices.Delete(q.waiting, 0, count)
 	q.waitingBytes -= bytes
-	return batch, readyAt
+	return batch, 0
 }
 
 // close rejects further requests, and returns the requests that were waiting.

@@ -126,8 +126,9 @@ func (s *schedule) start() (stop func()) {
 	})
 	s.Combiner, err = combine.New(combine.Options{
 		Identity: identity, Objects: objects, Caps: s.bucket.Caps(), ShareObjects: s.intN(2) == 0,
-		Writers: 1 + s.intN(4), Linger: s.duration(15 * ms), MaxFrameBytes: int64(500 + s.intN(5000)),
-		Rotation: combine.Rotation{Appends: 1 + s.intN(5), Bytes: int64(1 + s.intN(10_000)), Age: s.duration(time.Second) + 1},
+		Writers: 1 + s.intN(4), Interval: s.duration(15 * ms), BackgroundInterval: 1 + s.duration(250*ms),
+		MaxFrameBytes: int64(500 + s.intN(5000)),
+		Rotation:      combine.Rotation{Appends: 1 + s.intN(5), Bytes: int64(1 + s.intN(10_000)), Age: s.duration(time.Second) + 1},
 	})
 	require.NoError(s.t, err)
 	stopZones := run(s.t, func(ctx context.Context) { _ = s.bucket.Run(ctx) })
@@ -182,7 +183,7 @@ func (s *schedule) uploadOnce() {
 		defer time.AfterFunc(s.duration(100*ms), cancel).Stop()
 	}
 	sections := s.sections()
-	result, err := s.Copy(ctx, sections, 0)
+	result, err := s.Copy(ctx, sections, combine.Urgency(s.intN(2)))
 	deadline, _ := ctx.Deadline()
 	assert.LessOrEqual(s.t, time.Now(), deadline, "Copy returned after its deadline")
 	s.mu.Lock()
@@ -199,7 +200,7 @@ func (s *schedule) checkRecovery() {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 20*time.Second)
 	defer cancel()
 	sections := s.sections()
-	result, err := s.Copy(ctx, sections, 0)
+	result, err := s.Copy(ctx, sections, combine.Awaited)
 	if !assert.NoError(s.t, err, "upload after recovery") {
 		return
 	}

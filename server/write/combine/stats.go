@@ -1,13 +1,14 @@
 package combine
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
 // Stats is a snapshot of a Combiner. Its counters start at New.
 type Stats struct {
-	// Writers is the value of [Options.Writers].
+	// Writers is the number of writers of all queues.
 	Writers int
 	// Busy is the number of writers that are writing a frame.
 	Busy int
@@ -16,6 +17,8 @@ type Stats struct {
 
 	// Frames counts the durable frames.
 	Frames uint64
+	// FramesPerSecond is the rate of durable frames in the last minute.
+	FramesPerSecond float64
 	// Bytes is the total size of the durable frames.
 	Bytes uint64
 	// Uploads counts the uploads in the durable frames.
@@ -29,6 +32,38 @@ type Stats struct {
 // counters holds the counters of Stats, which the writers update concurrently.
 type counters struct {
 	frames, bytes, uploads, failedFrames, retries atomic.Uint64
+	recentFrames                                  minuteRate
+}
+
+// minuteRate measures the rate of events in the last minute. It is safe for concurrent use.
+type minuteRate struct {
+	mu sync.Mutex
+	// seconds is a ring with the number of events in each second.
+	seconds [60]secondCount
+}
+
+type secondCount struct{ unixSecond, events int64 }
+
+func (r *minuteRate) add(now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	second := &r.seconds[now.Unix()%int64(len(r.seconds))]
+	if second.unixSecond != now.Unix() {
+		*second = secondCount{unixSecond: now.Unix()}
+	}
+	second.events++
+}
+
+func (r *minuteRate) perSecond(now time.Time) float64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var events int64
+	for _, second := range r.seconds {
+		if now.Unix()-second.unixSecond < int64(len(r.seconds)) {
+			events += second.events
+		}
+	}
+	return float64(events) / float64(len(r.seconds))
 }
 
 // State is a writer's current activity.
@@ -66,13 +101,16 @@ func (c *Combiner) Heartbeats() []Heartbeat {
 // Stats returns the current counters.
 func (c *Combiner) Stats() Stats {
 	stats := Stats{
-		Writers:      len(c.writers),
-		Queued:       c.queue.length(),
-		Frames:       c.counters.frames.Load(),
-		Bytes:        c.counters.bytes.Load(),
-		Uploads:      c.counters.uploads.Load(),
-		FailedFrames: c.counters.failedFrames.Load(),
-		Retries:      c.counters.retries.Load(),
+		Writers:         len(c.writers),
+		Frames:          c.counters.frames.Load(),
+		FramesPerSecond: c.counters.recentFrames.perSecond(time.Now()),
+		Bytes:           c.counters.bytes.Load(),
+		Uploads:         c.counters.uploads.Load(),
+		FailedFrames:    c.counters.failedFrames.Load(),
+		Retries:         c.counters.retries.Load(),
+	}
+	for _, q := range c.queues {
+		stats.Queued += q.length()
 	}
 	for _, heartbeat := range c.Heartbeats() {
 		if heartbeat.State != Idle {

@@ -18,7 +18,7 @@ import (
 // A frame's span is a child of its first traced upload, and linked to the others. Uploads that are not traced are only
 // counted.
 func TestFrameSpan(t *testing.T) {
-	withCombiner(t, combine.Options{Linger: ms, Writers: 1}, func(t *testing.T, fx *fixture) {
+	withCombiner(t, combine.Options{Interval: ms, Writers: 1}, func(t *testing.T, fx *fixture) {
 		spans := tracetest.NewSpanRecorder()
 		tracer := sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("test")
 		uploadAll := func(contexts ...context.Context) {

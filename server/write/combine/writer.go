@@ -13,9 +13,10 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-// writer is a goroutine that takes batches from the queue, and writes one frame at a time.
+// writer is a goroutine that takes batches from a queue, and writes one frame at a time.
 type writer struct {
 	*Combiner
+	queue *queue
 	// idle holds the writer's open object between frames. With ShareObjects, all writers have the same stack.
 	idle *idleObjects
 
@@ -85,6 +86,7 @@ func (w *writer) write(ctx context.Context, batch []*request) {
 	}
 	span.recordExtent(w.opts.Identity.ClusterID, extent)
 	w.counters.frames.Add(1)
+	w.counters.recentFrames.add(time.Now())
 	w.counters.bytes.Add(uint64(f.Size()))
 	w.counters.uploads.Add(uint64(len(batch)))
 	completeBatch(batch, extent, f.Index.Entries)

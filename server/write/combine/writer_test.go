@@ -41,7 +41,7 @@ func TestFailedAppendIsRetriedOnNewObject(t *testing.T) {
 				defer cancel()
 				time.AfterFunc(ms, func() { fx.plan.Set(faulty.Faults{}, faulty.Append) })
 				s := section(1, 60)
-				result, err := fx.Copy(ctx, []frame.Section{s}, 0)
+				result, err := fx.Copy(ctx, []frame.Section{s}, combine.Awaited)
 				require.NoError(t, err)
 				fx.checkStored(result, s)
 				require.Zero(t, result.Extent.Position, "the frame must start another object")
@@ -82,7 +82,7 @@ func TestMemoryCorruptionIsNotRetried(t *testing.T) {
 	withCombiner(t, combine.Options{}, func(t *testing.T, fx *fixture) {
 		s := section(0, 50)
 		s.Chunks[0][3] ^= 1
-		_, err := fx.Copy(t.Context(), []frame.Section{s}, 0)
+		_, err := fx.Copy(t.Context(), []frame.Section{s}, combine.Awaited)
 		require.ErrorIs(t, err, backends.ErrChecksum)
 		require.Equal(t, 1, fx.appends())
 		fx.upload(section(0, 50))
@@ -217,7 +217,7 @@ func TestTakingTurnsKeepsASlowBucketInTheQuorum(t *testing.T) {
 			require.NoError(t, err)
 			defer run(t, c.Run)()
 			for range frames {
-				_, err = c.Copy(t.Context(), []frame.Section{section(0, 50)}, 0)
+				_, err = c.Copy(t.Context(), []frame.Section{section(0, 50)}, combine.Awaited)
 				require.NoError(t, err)
 				time.Sleep(10 * ms)
 			}

@@ -59,7 +59,7 @@ class BrokerConfigReferenceTest {
             %s
             ## Pools and queues
 
-            The relay and the backup each have their own threads and queue, of these sizes.
+            The relay, the synchronous backup and the asynchronous backup each have their own threads and queue, of these sizes.
 
             %s
             ## Storage manager

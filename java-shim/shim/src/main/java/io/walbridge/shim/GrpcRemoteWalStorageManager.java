@@ -37,9 +37,6 @@ import java.util.concurrent.Future;
  */
 public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManager {
 
-    /** Caps {@link #waitedMs}. It exceeds any linger of the daemon. */
-    private static final long MAX_WAITED_MS = 60_000;
-
     private GrpcRemoteWalStorageManagerConfig config;
     private WalClient client;
     private FileReads fileReads;
@@ -126,15 +123,6 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         }
     }
 
-    /** Returns how long the records have already lingered in the broker. It is clamped in case the clock has changed. */
-    private static int waitedMs(RemoteWalCombinedLogSegmentMetadata combined) {
-        long waited = System.currentTimeMillis() - combined.eventTimestampMs();
-        if (waited < 0) {
-            return 0;
-        }
-        return (int) Math.min(waited, MAX_WAITED_MS);
-    }
-
     /** @param recordsList not a {@code List<Records>}, because iterating over that would name a class that Kafka 4.3 lacks */
     private List<Section> sections(RemoteWalCombinedLogSegmentMetadata combined, List<?> recordsList) {
         if (recordsList.size() != combined.remoteLogSegmentMetadataEntries().size()) {
@@ -158,7 +146,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 .setCombinedSegmentId(ProtoMapping.bytes(combined.combinedSegmentId()))
                 .setDurability(ProtoMapping.durability(combined))
                 .addAllEntries(entries)
-                .setWaitedMs(waitedMs(combined))
+                .setBackground(combined.isBackground())
                 .addAllReaders(readers)
                 .build();
         CopyLogSegmentDataResponse response = client.copy(header, sections);

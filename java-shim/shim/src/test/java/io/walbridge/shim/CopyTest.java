@@ -31,17 +31,13 @@ import java.util.stream.IntStream;
 class CopyTest extends DaemonTest {
 
     @Test
-    void headerCarriesTheLingerTime() throws Exception {
+    void headerStatesWhetherAnybodyWaits() throws Exception {
         var segments = Fixture.segments(1);
         var records = TestRecords.list(inMemory(Fixture.bytes(10)));
-        long since = System.currentTimeMillis() - 20;
-        manager.copyLogSegmentData(Fixture.combined(segments, since), records, segments);
-        int waited = daemon.lastHeader.getWaitedMs();
-        assertTrue(waited >= 20 && waited <= System.currentTimeMillis() - since, "waited " + waited + " ms");
-        manager.copyLogSegmentData(Fixture.combined(segments, Long.MAX_VALUE), records, segments);
-        assertEquals(0, daemon.lastHeader.getWaitedMs());
-        manager.copyLogSegmentData(Fixture.combined(segments, 0), records, segments);
-        assertEquals(60_000, daemon.lastHeader.getWaitedMs());
+        manager.copyLogSegmentData(Fixture.combined(segments), records, segments);
+        assertFalse(daemon.lastHeader.getBackground());
+        manager.copyLogSegmentData(Fixture.combined(segments).inBackground(), records, segments);
+        assertTrue(daemon.lastHeader.getBackground());
     }
 
     @Test

@@ -66,13 +66,9 @@ final class Fixture {
     }
 
     static RemoteWalCombinedLogSegmentMetadata combined(List<RemoteWalLogSegmentMetadata> segments) {
-        return combined(segments, 1_700_000_000_002L);
-    }
-
-    static RemoteWalCombinedLogSegmentMetadata combined(List<RemoteWalLogSegmentMetadata> segments, long timestamp) {
         List<RemoteLogSegmentMetadataEntry> entries = segments.stream()
                 .map(s -> new RemoteLogSegmentMetadataEntry(s.remoteLogSegmentId(), -1, -1)).toList();
-        return new RemoteWalCombinedLogSegmentMetadata(Uuid.randomUuid(), entries, BROKER, timestamp);
+        return new RemoteWalCombinedLogSegmentMetadata(Uuid.randomUuid(), entries, BROKER, 1_700_000_000_002L);
     }
 
     /** Applies the positions from an upload response to the segments. */

@@ -29,13 +29,43 @@ public final class BackupClient implements AutoCloseable {
     /** The daemon stores the pins of only some reports. One in this many is stored. */
     private static final int STORED_REPORT_ODDS = 3;
 
+    /** The default of combine.linger. */
+    private static final Duration INTERVAL = Duration.ofMillis(25);
+    private static final Duration BACKGROUND_INTERVAL = Duration.ofMillis(250);
+
     private final BackupStore store = BackupStore.current();
     private final StorageHost host = ObjectStorage.current().localHost();
     private final int broker;
+    private final WriteSchedule awaitedWrites = new WriteSchedule(INTERVAL);
+    private final WriteSchedule backgroundWrites = new WriteSchedule(BACKGROUND_INTERVAL);
 
     /** The steps of one RPC, which one daemon process executes. */
     private interface Call<T> {
         T run(BackupStore.Daemon daemon) throws RemoteStorageException, IOException, InterruptedException;
+    }
+
+    /**
+     * The rule of the daemon's combiner (ADR 48), for loads that never fill a frame. The uploads of one write still become separate
+     * objects, which fail and complete independently. That allows more orders than the daemon does.
+     */
+    private static final class WriteSchedule {
+        private final long intervalNanos;
+        /** The beginning of the latest write. It is in the future while uploads wait for it. */
+        private long writeNanos;
+
+        WriteSchedule(Duration interval) {
+            intervalNanos = interval.toNanos();
+            writeNanos = VirtualTime.now().toNanos() - intervalNanos;
+        }
+
+        /** Returns the time until an upload that arrives now is written. */
+        synchronized Duration delay() {
+            long nowNanos = VirtualTime.now().toNanos();
+            if (writeNanos <= nowNanos) {
+                writeNanos = Math.max(nowNanos, writeNanos + intervalNanos);
+            }
+            return Duration.ofNanos(writeNanos - nowNanos);
+        }
     }
 
     public BackupClient(GrpcRemoteWalStorageManagerConfig config) {
@@ -53,6 +83,9 @@ public final class BackupClient implements AutoCloseable {
             for (Section section : sections) {
                 frame.add(ByteString.copyFrom(section.read(0, section.sizeInBytes())));
             }
+            WriteSchedule schedule = header.getBackground() ? backgroundWrites : awaitedWrites;
+            VirtualTime.sleep(schedule.delay());
+            awaitProcess(daemon);
             CopyLogSegmentDataResponse response = CopyLogSegmentDataResponse.parseFrom(write(daemon, frame));
             awaitRead(daemon);
             store.call(BackupStore.Operation.CONFIRM, daemon, header.toByteString(), response.getExtent());

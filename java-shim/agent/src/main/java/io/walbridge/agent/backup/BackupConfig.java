@@ -27,7 +27,7 @@ public final class BackupConfig extends AbstractConfig {
     static final String BUFFER_BYTES = "walbridge.backup.buffer.bytes";
     static final String SHUTDOWN_TIMEOUT_MS = "walbridge.backup.shutdown.timeout.ms";
 
-    /** The size of one read of a log. Each part of the buffer must have room for one. */
+    /** The size of one read of a log. */
     static final int READ_BYTES = 1 << 20;
 
     public static final ConfigDef DEFINITION = new ConfigDef()
@@ -37,9 +37,10 @@ public final class BackupConfig extends AbstractConfig {
             .define(SYNC_TOPICS, Type.LIST, List.of(), Importance.HIGH,
                     "The topics to back up synchronously, in the same syntax: `acks=all` producers and consumers wait until "
                             + "a quorum of buckets has the records.")
-            .define(BUFFER_BYTES, Type.LONG, 64L * 1024 * 1024, Range.atLeast(4L * READ_BYTES),
-                    Importance.MEDIUM, "The memory for records that were read from the logs but are not yet uploaded. "
-                            + "A quarter is reserved for partitions without a backlog. Reading pauses when it is full.")
+            .define(BUFFER_BYTES, Type.LONG, 16L * 1024 * 1024, Range.atLeast(4L * READ_BYTES),
+                    Importance.MEDIUM, "The memory for new records that were read from the logs but are not yet uploaded. "
+                            + "Reading pauses when it is full. Synchronous topics have a second buffer of this size, and older "
+                            + "records have a fixed 3 MiB.")
             .define(SHUTDOWN_TIMEOUT_MS, Type.LONG, 3_000L, Range.between(0, 60_000), Importance.LOW,
                     "How long broker shutdown waits for the upload to catch up, before it gives up leadership and "
                             + "again before it closes the logs. It does not wait while upload requests are failing.");

@@ -31,8 +31,8 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.ThreadFactory;
 
 /**
- * One run of the backup, from its start to its stop. It runs an {@link UploadEngine} with the {@link BackupPolicy}, and adds
- * checkpoints and retention pins. Only {@link #flush} and {@link #close} block their callers.
+ * One run of the backup, from its start to its stop. It runs one {@link UploadEngine} for the records that clients wait for, and
+ * one for all others, and adds checkpoints and retention pins. Only {@link #flush} and {@link #close} block their callers.
  */
 final class BackupRun {
     /** The maximum length of each list of names, so that a report fits into one message. */
@@ -45,8 +45,8 @@ final class BackupRun {
     private static final int TASK_PARTITIONS = 128;
     /** The maximum size of an upload request. A larger section is uploaded on its own. */
     private static final int REQUEST_BYTES = 4 << 20;
-    /** The partitions that are caught up get one of this many parts of walbridge.backup.buffer.bytes. */
-    private static final int TAIL_BUFFER_DIVISOR = 4;
+    /** The memory for older records. It is small, because their uploads share the network with those that clients wait for. */
+    private static final int BACKLOG_BUFFER_BYTES = 3 * BackupConfig.READ_BYTES;
     private static final Duration FLUSH_POLL_INTERVAL = Duration.ofMillis(5);
 
     private static final Logger LOG = LoggerFactory.getLogger(BackupRun.class);
@@ -62,7 +62,7 @@ final class BackupRun {
     private final Thread checkpointThread;
     private final WatermarkCap cap;
     private final UploadRegistry registry;
-    private final UploadEngine engine;
+    private final List<UploadEngine> engines;
     private final UploadStatus status;
 
     /**
@@ -91,28 +91,31 @@ final class BackupRun {
         checkpointThread = threadFactory("walbridge-checkpoint-").newThread(checkpointer);
 
         // These parts determine what is uploaded, and when.
-        registry = new UploadRegistry(broker, config.selection(), dirtyPartitions, retained.stoppedUploads(), verifier,
-                retained.pins(), cap);
-        UploadPolicy policy = new BackupPolicy(registry, dirtyPartitions);
-        engine = new UploadEngine("walbridge-", policy, limits(config), dirtyPartitions, broker, storage, retained.metrics(),
-                throttle);
+        DirtyPartitions dirtySyncPartitions = new DirtyPartitions();
+        registry = new UploadRegistry(broker, config.selection(), dirtyPartitions, dirtySyncPartitions, retained.stoppedUploads(),
+                verifier, retained.pins(), cap);
+        engines = List.of(newEngine("walbridge-", dirtyPartitions, config, throttle),
+                newEngine("walbridge-awaited-", dirtySyncPartitions, config, throttle));
 
-        status = new UploadStatus(registry, engine);
+        status = new UploadStatus(registry, engines);
+    }
+
+    private UploadEngine newEngine(String threadPrefix, DirtyPartitions dirty, BackupConfig config, LogThrottle throttle) {
+        UploadPolicy policy = new BackupPolicy(registry);
+        return new UploadEngine(threadPrefix, policy, limits(config), dirty, broker, storage, retained.metrics(), throttle);
     }
 
     private static UploadEngine.Limits limits(BackupConfig config) {
         PoolConfig pools = config.pools();
-        long tailBufferBytes = config.bufferBytes() / TAIL_BUFFER_DIVISOR;
-        long backlogBufferBytes = config.bufferBytes() - tailBufferBytes;
-        return new UploadEngine.Limits(pools.readers(), pools.backupCombiners(), TASK_PARTITIONS, BackupConfig.READ_BYTES,
-                REQUEST_BYTES, pools.queuedSections(), tailBufferBytes, backlogBufferBytes);
+        return new UploadEngine.Limits(pools.readers(), pools.combiners(), TASK_PARTITIONS, BackupConfig.READ_BYTES,
+                REQUEST_BYTES, pools.queuedSections(), config.bufferBytes(), BACKLOG_BUFFER_BYTES);
     }
 
     /** Loads the checkpoints and starts the threads. If this throws, the caller must call {@link #close}. */
     void start() {
         checkpointer.load(verifier);
         broker.onLeadershipChange(onLeadershipChange);
-        engine.start();
+        engines.forEach(UploadEngine::start);
         checkpointThread.start();
     }
 
@@ -138,6 +141,7 @@ final class BackupRun {
                         .setSyncSelected(cap.selects(topic.getKey())))
                 .forEach(report::addIneligiblePartitions);
         status.unrestorable().limit(MAX_REPORTED_NAMES).forEach(report::addUnrestorable);
+        status.rejectedSections().limit(MAX_REPORTED_NAMES).forEach(report::addRejectedSections);
         pins().ifPresent(report::setRetentionPins);
         return report;
     }
@@ -196,7 +200,7 @@ final class BackupRun {
 
     private void stop(Duration timeout) throws InterruptedException {
         long deadlineNanos = System.nanoTime() + timeout.toNanos();
-        engine.stop();
+        engines.forEach(UploadEngine::stop);
         broker.removeOnLeadershipChange(onLeadershipChange);
         // The rest runs on a separate thread, because closing the storage manager may block indefinitely.
         Thread shutdownThread = threadFactory("walbridge-end-").newThread(() -> shutDown(deadlineNanos));
@@ -207,7 +211,9 @@ final class BackupRun {
     /** Waits for the threads, saves the final positions in a checkpoint, and closes the storage manager. */
     private void shutDown(long deadlineNanos) {
         try {
-            engine.join(deadlineNanos);
+            for (UploadEngine engine : engines) {
+                engine.join(deadlineNanos);
+            }
             resumePool.shutdown();
             registry.stop();
             checkpointer.stop();

@@ -37,6 +37,7 @@ final class UploadRegistry {
 
     private final Broker broker;
     private final DirtyPartitions dirtyPartitions;
+    private final DirtyPartitions dirtySyncPartitions;
     private final UploadPositions stoppedUploads;
     private final CheckpointVerifier verifier;
     private final PinReporter pins;
@@ -68,12 +69,16 @@ final class UploadRegistry {
         String lastFailure;
     }
 
-    /** @param stoppedUploads receives the position of each stopped upload, so that a later upload can resume there */
-    UploadRegistry(Broker broker, TopicSelection selection, DirtyPartitions dirtyPartitions,
+    /**
+     * @param dirtySyncPartitions connects the cursors for which clients wait to their own engine
+     * @param stoppedUploads receives the position of each stopped upload, so that a later upload can resume there
+     */
+    UploadRegistry(Broker broker, TopicSelection selection, DirtyPartitions dirtyPartitions, DirtyPartitions dirtySyncPartitions,
             UploadPositions stoppedUploads, CheckpointVerifier verifier, PinReporter pins, WatermarkCap cap) {
         this.broker = broker;
         this.selection = selection;
         this.dirtyPartitions = dirtyPartitions;
+        this.dirtySyncPartitions = dirtySyncPartitions;
         this.stoppedUploads = stoppedUploads;
         this.verifier = verifier;
         this.pins = pins;
@@ -230,7 +235,7 @@ final class UploadRegistry {
         PartitionBackup upload = new PartitionBackup(cursor, resumePoint);
         if (isSynchronous) {
             // This cursor trusts no earlier upload.
-            UploadCursor syncCursor = new UploadCursor(leader, epochHistory, dirtyPartitions, highWatermark);
+            UploadCursor syncCursor = new UploadCursor(leader, epochHistory, dirtySyncPartitions, highWatermark);
             upload.makeSynchronous(syncCursor);
             cap.follow(syncCursor);
         }

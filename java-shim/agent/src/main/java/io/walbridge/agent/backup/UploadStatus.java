@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.backup;
 
+import io.walbridge.agent.upload.UploadCursor;
 import io.walbridge.agent.upload.UploadEngine;
+import io.walbridge.proto.v1.RejectedSection;
 import org.apache.kafka.common.TopicPartition;
 
+import java.util.List;
 import java.util.Map;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /** A live, read-only view of a running backup. {@link BackupMXBean} documents its gauges. Thread-safe. */
-record UploadStatus(UploadRegistry registry, UploadEngine engine) {
+record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
     /** The stored end offset of a partition that is not being uploaded. */
     static final long NOT_UPLOADED = -1;
 
@@ -23,7 +26,7 @@ record UploadStatus(UploadRegistry registry, UploadEngine engine) {
     }
 
     long bufferedBytes() {
-        return engine.bufferedBytes();
+        return engines.stream().mapToLong(UploadEngine::bufferedBytes).sum();
     }
 
     long lagRecords() {
@@ -53,6 +56,21 @@ record UploadStatus(UploadRegistry registry, UploadEngine engine) {
                 .filter(upload -> !upload.isRestorable())
                 .map(UploadStatus::name)
                 .sorted();
+    }
+
+    /** Returns the first rejected section of each cursor that has one. */
+    Stream<RejectedSection> rejectedSections() {
+        return active().flatMap(upload -> upload.cursors().stream()).flatMap(UploadStatus::rejectedSection);
+    }
+
+    private static Stream<RejectedSection> rejectedSection(UploadCursor cursor) {
+        return cursor.rejection().stream().map(rejection -> RejectedSection.newBuilder()
+                .setTopic(cursor.leader().id().topic())
+                .setPartition(cursor.leader().id().partition())
+                .setBaseOffset(rejection.from())
+                .setLastOffset(rejection.to() - 1)
+                .setReason(rejection.reason())
+                .build());
     }
 
     Map<String, String> ineligibleTopics() {

@@ -160,7 +160,7 @@ final class RelayPolicy implements UploadPolicy {
 
     /** Waits for the whole interval, because each upload costs a bucket write. Only a transaction marker ends it early. */
     @Override
-    public void linger(long scanStartNanos) {
+    public void pause(long scanStartNanos, int requestsInFlight) {
         try {
             intervalEnd.tryAcquire(scanStartNanos + index.interval().toNanos() - System.nanoTime(), TimeUnit.NANOSECONDS);
         } catch (InterruptedException e) {

@@ -115,7 +115,7 @@ final class RelayUpload implements AutoCloseable {
     }
 
     private void start() {
-        var limits = new UploadEngine.Limits(sizes.readers(), sizes.relayCombiners(), TASK_PARTITIONS,
+        var limits = new UploadEngine.Limits(sizes.readers(), sizes.combiners(), TASK_PARTITIONS,
                 READ_BYTES, REQUEST_BYTES, sizes.queuedSections(), TAIL_BUFFER_BYTES, BACKLOG_BUFFER_BYTES);
         DirtyPartitions dirtyPartitions = new DirtyPartitions();
         RelayPolicy policy = new RelayPolicy(broker, dirtyPartitions, index, throttle);

@@ -28,6 +28,13 @@ final class DurableRange {
         return end;
     }
 
+    /** Returns the first offset that is not stored, from the given one on. */
+    synchronized long firstMissing(long offset) {
+        Map.Entry<Long, Long> range = beyondGap.floorEntry(offset);
+        long storedTo = range == null ? end : range.getValue();
+        return Math.max(offset, storedTo);
+    }
+
     /** Records that the offsets in [from, to) are stored. */
     synchronized void stored(long from, long to) {
         if (to <= end) {

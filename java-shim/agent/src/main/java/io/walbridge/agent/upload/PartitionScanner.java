@@ -4,6 +4,7 @@ package io.walbridge.agent.upload;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
 
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.LinkedHashSet;
@@ -12,7 +13,7 @@ import java.util.Set;
 import java.util.concurrent.Executor;
 
 /**
- * Creates {@link RLMWalTask}s for the partitions that have unread records, at most once per linger period. It sleeps until
+ * Creates {@link RLMWalTask}s for the partitions that have unread records, at the policy's pace. It sleeps until
  * an append or a leader change, so idle partitions use no CPU. Its thread accesses logs, and must never be interrupted.
  *
  * <p>The scanner reads the partitions that are caught up on its own thread, because their new records are in the page
@@ -52,20 +53,29 @@ final class PartitionScanner implements WorkerLoop.Step {
 
     @Override
     public void runOnce() {
-        if (unread.stream().noneMatch(UploadCursor::hasUnread)) {
-            unread.clear();
-            dirtyPartitions.await(policy.idleInterval());
-        }
+        dirtyPartitions.await(timeUntilReadable());
         long startNanos = System.nanoTime();
         scan(startNanos);
         if (!unread.isEmpty()) {
-            policy.linger(startNanos);
+            policy.pause(startNanos, queue.requestsInFlight());
         }
+    }
+
+    /** Returns the time until a partition with unread records is not backing off, and at most the idle interval. */
+    private Duration timeUntilReadable() {
+        long nowNanos = System.nanoTime();
+        long waitNanos = policy.idleInterval().toNanos();
+        for (UploadCursor partition : unread) {
+            if (waitNanos > 0 && partition.hasUnread()) {
+                waitNanos = Math.min(waitNanos, partition.backoffNanos(nowNanos));
+            }
+        }
+        return Duration.ofNanos(waitNanos);
     }
 
     private void scan(long nowNanos) {
         policy.refresh(nowNanos);
-        long firstAppendMs = dirtyPartitions.drainTo(unread);
+        dirtyPartitions.drainTo(unread);
         unread.removeIf(partition -> !partition.hasUnread());
         policy.limitBacklog(unread, nowNanos);
         if (!queue.hasCapacity()) {
@@ -84,9 +94,9 @@ final class PartitionScanner implements WorkerLoop.Step {
             }
         }
         // A partition that finds the tail lane's memory full is no longer caught up. Without a waiter, it moves to the backlog lane.
-        read(caughtUp, tailLane, firstAppendMs);
+        read(caughtUp, tailLane);
         if (backlogLane.budget().hasCapacity(limits.readBytes())) {
-            read(behind, backlogLane, firstAppendMs);
+            read(behind, backlogLane);
         }
     }
 
@@ -94,18 +104,18 @@ final class PartitionScanner implements WorkerLoop.Step {
      * Divides the partitions among tasks. The lane's memory may suffice for only the first few partitions, so those that
      * have waited longest since their last section come first.
      */
-    private void read(List<UploadCursor> partitions, Lane lane, long firstAppendMs) {
+    private void read(List<UploadCursor> partitions, Lane lane) {
         long nowNanos = System.nanoTime();
         partitions.sort(Comparator.comparingLong(partition -> partition.lastReadNanos() - nowNanos));
         policy.arrange(partitions);
         for (int from = 0; from < partitions.size(); from += limits.taskPartitions()) {
             int to = Math.min(from + limits.taskPartitions(), partitions.size());
-            submit(partitions.subList(from, to), lane, firstAppendMs);
+            submit(partitions.subList(from, to), lane);
         }
     }
 
-    private void submit(List<UploadCursor> group, Lane lane, long firstAppendMs) {
-        RLMWalTask task = new RLMWalTask(group, firstAppendMs, limits.readBytes(), queue, lane.budget(), metrics, throttle);
+    private void submit(List<UploadCursor> group, Lane lane) {
+        RLMWalTask task = new RLMWalTask(group, limits.readBytes(), queue, lane.budget(), metrics, throttle);
         try {
             lane.executor().execute(task);
         } catch (RuntimeException | Error e) {

@@ -10,10 +10,9 @@ import io.walbridge.agent.broker.RecordBatches;
  *     log, and above it if the log starts inside that batch.
  * @param budget the budget that the section's memory counts against
  * @param reservedBytes the section's share of that budget
- * @param firstAppendMs the approximate time of the oldest append that the same scan found, in Unix milliseconds
  */
 public record PendingSection(UploadCursor partition, long from, RecordBatches.Run batches, MemoryBudget budget,
-        long reservedBytes, long firstAppendMs) {
+        long reservedBytes) {
     /** Returns the offset after the last one that the section covers. */
     public long to() {
         return batches.lastOffset() + 1;

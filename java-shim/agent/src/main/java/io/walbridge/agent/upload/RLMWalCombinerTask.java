@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import io.grpc.Status;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.WorkerLoop;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
@@ -13,11 +14,11 @@ import java.util.concurrent.ThreadLocalRandom;
 
 /**
  * KIP-1176's RLMWalCombinerTask: it takes queued sections, and uploads them in one request, as one combined log segment.
- * Several combiners run in parallel, each on its own thread. They do not linger; the scanner and the daemon do.
+ * Several combiners run in parallel, each on its own thread. They never wait for more sections.
  *
  * <p>Unless the policy uploads {@link UploadPolicy#uploadOnce once}, a failed request is split in half and retried, so that
- * one rejected section cannot block the others. A single section that keeps failing is abandoned, and later read from the
- * log again.
+ * one rejected section cannot block the others. A single section that is rejected, or keeps failing, is abandoned, and later
+ * read from the log again.
  */
 final class RLMWalCombinerTask implements WorkerLoop.Step {
     /** Together with {@link #REREAD_DELAY}, it is short enough to resume within two seconds of the end of an outage. */
@@ -26,10 +27,11 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private static final int MAX_ATTEMPTS = 4;
     /** The time until an abandoned section is read again. */
     private static final Duration REREAD_DELAY = Duration.ofSeconds(1);
+    /** The same for a section that the daemon has rejected as invalid, which only an operator can change. */
+    private static final Duration REJECTED_DELAY = Duration.ofMinutes(1);
 
     private final SectionQueue queue;
     private final SectionUploader uploader;
-    private final DirtyPartitions dirtyPartitions;
     private final UploadMetrics metrics;
     private final UploadFailureLog failureLog;
     private final int maxRequestBytes;
@@ -41,11 +43,10 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     /** The failed attempts since this combiner's last success, which determine its backoff. */
     private int consecutiveFailures;
 
-    RLMWalCombinerTask(SectionQueue queue, SectionUploader uploader, DirtyPartitions dirtyPartitions,
-            UploadMetrics metrics, UploadFailureLog failureLog, int maxRequestBytes, UploadPolicy policy) {
+    RLMWalCombinerTask(SectionQueue queue, SectionUploader uploader, UploadMetrics metrics,
+            UploadFailureLog failureLog, int maxRequestBytes, UploadPolicy policy) {
         this.queue = queue;
         this.uploader = uploader;
-        this.dirtyPartitions = dirtyPartitions;
         this.metrics = metrics;
         this.failureLog = failureLog;
         this.maxRequestBytes = maxRequestBytes;
@@ -96,13 +97,32 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
             if (Thread.interrupted()) {
                 throw new InterruptedException();
             }
-            handleFailure(request, e);
-            Thread.sleep(backoffMs());
+            Status status = Status.fromThrowable(e);
+            if (status.getCode() == Status.Code.INVALID_ARGUMENT) {
+                handleRejection(request, String.valueOf(status.getDescription()));
+                failureLog.failed(request, e);
+            } else {
+                handleFailure(request, e);
+                Thread.sleep(backoffMs());
+            }
             return;
         }
         consecutiveFailures = 0;
         finish(request);
         failureLog.stored(request);
+    }
+
+    /** Splits or abandons a request that a retry cannot store. The other partitions need its memory, so there is no backoff. */
+    private void handleRejection(List<PendingSection> request, String reason) {
+        metrics.recordFailure();
+        if (request.size() > 1) {
+            splitInHalf(request);
+            return;
+        }
+        PendingSection section = request.get(0);
+        section.partition().sectionRejected(new UploadCursor.Rejection(section.from(), section.to(), reason));
+        section.partition().abandon(section, REJECTED_DELAY);
+        finish(request);
     }
 
     /** Splits, keeps or abandons a request. It updates the state before it logs, because logging may throw too. */
@@ -135,9 +155,8 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         requests.poll();
         attempts = 0;
         request.forEach(PendingSection::releaseMemory);
-        boolean isDrained = queue.finished(request.size());
-        if (isDrained) {
-            dirtyPartitions.onUploadsDrained();
+        if (requests.isEmpty()) {
+            queue.finished();
         }
     }
 

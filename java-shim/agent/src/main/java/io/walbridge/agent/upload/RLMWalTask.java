@@ -27,7 +27,6 @@ final class RLMWalTask implements Runnable {
 
     /** The partitions that this task has yet to read. It is their only reader until it calls readerReturned. */
     private final Queue<UploadCursor> partitions;
-    private final long firstAppendMs;
     private final int readBytes;
     private final SectionQueue queue;
     private final MemoryBudget budget;
@@ -40,13 +39,11 @@ final class RLMWalTask implements Runnable {
     /**
      * Becomes the reader of the partitions. The caller must then run or cancel the task.
      *
-     * @param firstAppendMs the time of the oldest append that the scan found, in Unix milliseconds
      * @param readBytes see {@link UploadEngine.Limits}
      */
-    RLMWalTask(List<UploadCursor> partitions, long firstAppendMs, int readBytes, SectionQueue queue, MemoryBudget budget,
+    RLMWalTask(List<UploadCursor> partitions, int readBytes, SectionQueue queue, MemoryBudget budget,
             UploadMetrics metrics, LogThrottle throttle) {
         this.partitions = new ArrayDeque<>(partitions);
-        this.firstAppendMs = firstAppendMs;
         this.readBytes = readBytes;
         this.queue = queue;
         this.budget = budget;
@@ -157,10 +154,13 @@ final class RLMWalTask implements Runnable {
                 // The last section also accounts for the partial batch that may follow it in the buffer.
                 boolean isLast = i == runs.size() - 1;
                 long reservedBytes = isLast ? unassignedBytes : run.bytes().remaining();
-                PendingSection section = new PendingSection(partition, from, run, budget, reservedBytes, firstAppendMs);
+                PendingSection section = new PendingSection(partition, from, run, budget, reservedBytes);
                 add(section);
                 unassignedBytes -= reservedBytes;
                 from = section.to();
+                if (partition.nextOffset() != from) {
+                    break; // The following runs are stored already, or the cursor was rewound.
+                }
             }
             return size;
         } finally {

@@ -11,20 +11,15 @@ import java.util.function.LongUnaryOperator;
 
 /**
  * The bounded queue between the tasks that read Kafka's logs ({@link RLMWalTask}) and the combiners, which upload what those
- * tasks have read ({@link RLMWalCombinerTask}). Each element is a section: a run of record batches of one partition.
- *
- * <p>The sections for which clients wait are kept apart, so that they do not queue behind a backlog. Thread-safe.
+ * tasks have read ({@link RLMWalCombinerTask}). Each element is a section: a run of record batches of one partition. Thread-safe.
  */
 final class SectionQueue {
     private final int capacity;
-    private final Queue<PendingSection> background = new ArrayDeque<>();
-    private final Queue<PendingSection> awaited = new ArrayDeque<>();
-    /** The queues take turns, so that none starves. The first one is next. */
-    private final Queue<Queue<PendingSection>> turns = new ArrayDeque<>(List.of(background, awaited));
+    private final Queue<PendingSection> queue = new ArrayDeque<>();
     /** The combiners that wait for sections. The latest arrival is woken first, because its CPU cache is still warm. */
     private final Deque<Thread> idleCombiners = new ArrayDeque<>();
-    /** The number of sections that are queued or being uploaded. */
-    private int unfinishedSections;
+    /** The number of takes whose sections are still being uploaded. */
+    private int requestsInFlight;
     private long queuedBytes;
 
     /** @param capacity the maximum number of queued sections */
@@ -34,12 +29,11 @@ final class SectionQueue {
 
     /** Adds the leading sections that fit, wakes one combiner, and returns the number of sections that were added. */
     synchronized int offer(List<PendingSection> sections) {
-        int accepted = Math.min(sections.size(), capacity - size());
+        int accepted = Math.min(sections.size(), capacity - queue.size());
         for (PendingSection section : sections.subList(0, accepted)) {
-            queueOf(section.partition()).add(section);
+            queue.add(section);
             queuedBytes += section.sizeInBytes();
         }
-        unfinishedSections += accepted;
         if (accepted > 0) {
             wakeOneCombiner();
         }
@@ -47,7 +41,7 @@ final class SectionQueue {
     }
 
     /**
-     * Blocks until sections are queued, and takes at least one.
+     * Blocks until sections are queued, and takes at least one. The caller must call {@link #finished} for them.
      *
      * @param maxBytes is given the total bytes in the queue, and returns how many bytes to take at most
      */
@@ -55,7 +49,7 @@ final class SectionQueue {
         while (true) {
             synchronized (this) {
                 idleCombiners.remove(Thread.currentThread()); // The thread is still listed after a spurious wakeup.
-                if (size() > 0) {
+                if (!queue.isEmpty()) {
                     return takeUpTo(maxBytes.applyAsLong(queuedBytes));
                 }
                 if (Thread.interrupted()) {
@@ -68,7 +62,6 @@ final class SectionQueue {
     }
 
     private List<PendingSection> takeUpTo(long maxBytes) {
-        Queue<PendingSection> queue = chooseQueue();
         List<PendingSection> taken = new ArrayList<>();
         long takenBytes = 0;
         do {
@@ -77,43 +70,28 @@ final class SectionQueue {
             takenBytes += section.sizeInBytes();
         } while (!queue.isEmpty() && takenBytes + queue.peek().sizeInBytes() <= maxBytes);
         queuedBytes -= takenBytes;
-        if (size() > 0) {
+        requestsInFlight++;
+        if (!queue.isEmpty()) {
             // An offer wakes only one combiner, so each combiner wakes the next while sections remain.
             wakeOneCombiner();
         }
         return taken;
     }
 
-    private Queue<PendingSection> queueOf(UploadCursor partition) {
-        return partition.hasWaiter() ? awaited : background;
-    }
-
-    /** Returns the next queue that is not empty. There must be one. */
-    private Queue<PendingSection> chooseQueue() {
-        while (true) {
-            Queue<PendingSection> queue = turns.remove();
-            turns.add(queue);
-            if (!queue.isEmpty()) {
-                return queue;
-            }
-        }
-    }
-
     private void wakeOneCombiner() {
         LockSupport.unpark(idleCombiners.pollLast());
     }
 
-    private int size() {
-        return background.size() + awaited.size();
+    /** Counts the sections of one {@link #take} as uploaded or abandoned. */
+    synchronized void finished() {
+        requestsInFlight--;
     }
 
-    /** Counts sections as uploaded or abandoned. Returns true if no section is queued or being uploaded any more. */
-    synchronized boolean finished(int sections) {
-        unfinishedSections -= sections;
-        return unfinishedSections == 0;
+    synchronized int requestsInFlight() {
+        return requestsInFlight;
     }
 
     synchronized boolean hasCapacity() {
-        return size() < capacity;
+        return queue.size() < capacity;
     }
 }

@@ -26,8 +26,6 @@ import java.util.TreeMap;
 
 /** Uploads sections of many partitions as one combined log segment, and validates the response. Thread-safe. */
 public final class SectionUploader {
-    /** An event time so old that the daemon regards its linger as over, and writes at once. */
-    private static final long NO_LINGER = 0;
     /** The file position of a section that has not been stored yet. */
     private static final long NO_POSITION = -1;
 
@@ -133,24 +131,13 @@ public final class SectionUploader {
         if (entries.isEmpty()) {
             return null;
         }
-        long lingerStartMs = lingerStartMs(entries, nowMs);
-        var combined = new RemoteWalCombinedLogSegmentMetadata(combinedId, locations, broker.id(), lingerStartMs);
+        var combined = new RemoteWalCombinedLogSegmentMetadata(combinedId, locations, broker.id(), nowMs);
         if (durability == Durability.RELAY) {
             combined = combined.forRelay(entries.stream().map(Entry::readers).toList());
+        } else if (entries.stream().noneMatch(entry -> entry.section().partition().hasWaiter())) {
+            combined = combined.inBackground();
         }
         return new Request(combined, entries, segments, records);
-    }
-
-    /** Returns the request's event time, from which the daemon counts its linger: the time of the oldest append. */
-    private static long lingerStartMs(List<Entry> entries, long nowMs) {
-        long oldestMs = nowMs;
-        for (Entry entry : entries) {
-            if (entry.section().partition().hasWaiter()) {
-                return NO_LINGER;
-            }
-            oldestMs = Math.min(oldestMs, entry.section().firstAppendMs());
-        }
-        return oldestMs;
     }
 
     /** Derives a section's id from the combined segment's id, which is cheaper than generating a random id. */

@@ -6,6 +6,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.time.Duration;
 import java.util.NavigableMap;
+import java.util.Optional;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
@@ -40,6 +41,11 @@ public final class UploadCursor {
     private volatile boolean isDirty;
     private volatile boolean isStopped;
     private volatile RemoteWalLogSegmentMetadata lastStored;
+    /** The rejection with the lowest offset, or null. It may be obsolete. Guarded by this object's lock. */
+    private Rejection firstRejection;
+
+    /** A section that the storage manager has rejected as invalid. It has the offsets in [from, to). */
+    public record Rejection(long from, long to, String reason) {}
 
     /** Follows an upload on behalf of clients that wait for it. Its methods must not block. */
     public interface Waiter {
@@ -63,10 +69,7 @@ public final class UploadCursor {
         this.nextOffset = startOffset;
     }
 
-    /**
-     * Sets the waiter. The sections of such an upload have their own queue, and skip the daemon's linger. Call it before the
-     * upload begins.
-     */
+    /** Sets the waiter. The uploads of all other cursors are marked as background work. Call it before the upload begins. */
     public void setWaiter(Waiter waiter) {
         this.waiter = waiter;
     }
@@ -160,7 +163,12 @@ public final class UploadCursor {
 
     /** Whether the partition has no reader, no queued section and no active backoff. */
     boolean isReadable(long nowNanos) {
-        return pendingWork.get() == 0 && nowNanos - backoffUntilNanos >= 0;
+        return pendingWork.get() == 0 && backoffNanos(nowNanos) == 0;
+    }
+
+    /** Returns the remaining time of the backoff, or 0. */
+    long backoffNanos(long nowNanos) {
+        return Math.max(0, backoffUntilNanos - nowNanos);
     }
 
     /** Whether the last read reached the log end, so that only recent appends are unread. */
@@ -173,9 +181,10 @@ public final class UploadCursor {
         return lastReadNanos;
     }
 
-    /** Delays the next read. */
-    void backOff(Duration delay) {
-        backoffUntilNanos = System.nanoTime() + delay.toNanos();
+    /** Delays the next read. It never shortens a backoff. */
+    synchronized void backOff(Duration delay) {
+        long nowNanos = System.nanoTime();
+        backoffUntilNanos = nowNanos + Math.max(delay.toNanos(), backoffNanos(nowNanos));
     }
 
     void readerSubmitted() {
@@ -196,14 +205,14 @@ public final class UploadCursor {
         pendingWork.decrementAndGet();
     }
 
-    /** Moves the cursor past a section. The reader calls it before it queues the section. */
+    /** Moves the cursor past a section, and past stored offsets that follow it. The reader calls it before it queues the section. */
     void sectionRead(PendingSection section) {
         lastReadNanos = System.nanoTime();
         pendingWork.incrementAndGet();
         synchronized (this) {
             // The cursor is elsewhere if it was rewound or skipped ahead during the read.
             if (nextOffset == section.from()) {
-                nextOffset = section.to();
+                nextOffset = storedRange.firstMissing(section.to());
             }
         }
     }
@@ -229,9 +238,21 @@ public final class UploadCursor {
         }
     }
 
+    /** Records a rejected section for {@link #rejection}. */
+    synchronized void sectionRejected(Rejection rejected) {
+        if (rejection().isEmpty() || rejected.from() <= firstRejection.from()) {
+            firstRejection = rejected;
+        }
+    }
+
+    /** Returns the first rejected section, unless its start has since been stored or has left the log. */
+    public synchronized Optional<Rejection> rejection() {
+        return Optional.ofNullable(firstRejection).filter(rejected -> storedRange.firstMissing(rejected.from()) == rejected.from());
+    }
+
     /** Keeps a cursor that was rewound from reading offsets again that have been stored since. */
     private synchronized void skipStoredOffsets() {
-        nextOffset = Math.max(nextOffset, storedRange.end());
+        nextOffset = storedRange.firstMissing(nextOffset);
     }
 
     /**

@@ -16,7 +16,8 @@ import java.util.concurrent.ThreadFactory;
 /**
  * Owns the threads, the queue and the memory of one upload. The package comment describes how they work together.
  *
- * <p>The backup and the relay each have an engine, so that a stalled quorum of buckets cannot delay followers.
+ * <p>The relay, the synchronous backup and the rest of the backup each have an engine. A stalled quorum of buckets thus cannot
+ * delay followers, and the uploads for which nobody waits cannot delay acks.
  */
 public final class UploadEngine {
     /**
@@ -67,8 +68,7 @@ public final class UploadEngine {
         UploadFailureLog failureLog = new UploadFailureLog(throttle);
         ThreadFactory combinerFactory = Threads.factory(threadPrefix + "combiner-", loader);
         for (int i = 0; i < limits.combiners(); i++) {
-            var combiner =
-                    new RLMWalCombinerTask(queue, uploader, dirtyPartitions, metrics, failureLog, limits.requestBytes(), policy);
+            var combiner = new RLMWalCombinerTask(queue, uploader, metrics, failureLog, limits.requestBytes(), policy);
             combinerThreads.add(newLoopThread(combinerFactory, combiner, throttle));
         }
     }

@@ -17,8 +17,8 @@ public interface UploadPolicy {
     /** Lets partitions skip records. It is called in each scan, with the partitions that have unread records. */
     void limitBacklog(Collection<UploadCursor> unread, long nowNanos);
 
-    /** Waits for more appends after a scan that found records. */
-    void linger(long scanStartNanos);
+    /** Waits after a scan that found records. The appends in that time are uploaded together. */
+    void pause(long scanStartNanos, int requestsInFlight);
 
     /** Returns the longest time between two scans while there are no appends. */
     Duration idleInterval();

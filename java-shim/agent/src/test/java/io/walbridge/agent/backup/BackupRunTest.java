@@ -8,7 +8,9 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.proto.v1.AgentReport;
+import io.walbridge.proto.v1.RejectedSection;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -115,7 +117,6 @@ class BackupRunTest extends UploadTest {
 
     @Test
     void aBacklogCannotTakeTheMemoryForNewRecords() {
-        config.put("walbridge.backup.buffer.bytes", String.valueOf(4 << 20));
         FakePartition caughtUp = uploaded(10);
         storage.down = true;
         FakePartition behind = broker.create("t", 1);
@@ -144,14 +145,13 @@ class BackupRunTest extends UploadTest {
 
     @Test
     void memoryIsBoundedDuringAnOutage() {
-        config.put("walbridge.backup.buffer.bytes", String.valueOf(8 << 20));
         List<FakePartition> partitions = lead(8);
         storage.down = true;
         partitions.forEach(partition -> append(partition, random, 20, 300_000));
         start();
-        await(() -> status.bufferedBytes() > 4 << 20);
+        await(() -> status.bufferedBytes() > 2 << 20);
         await(() -> metrics.failures() > 10);
-        assertTrue(status.bufferedBytes() <= 8 << 20, status.bufferedBytes() + " bytes");
+        assertTrue(status.bufferedBytes() <= 3 << 20, status.bufferedBytes() + " bytes");
         storage.down = false;
         await(() -> status.lagRecords() == 0);
         partitions.forEach(this::assertLogUploaded);
@@ -182,6 +182,51 @@ class BackupRunTest extends UploadTest {
         storage.rejected = segment -> false;
         await(() -> status.lagRecords() == 0);
         partitions.forEach(this::assertLogUploaded);
+    }
+
+    @Test
+    void anInvalidSectionIsReportedAndNotRetriedAtOnce() {
+        FakePartition corrupt = lead(1).get(0);
+        append(corrupt, random, 3);
+        storage.invalid = segment -> segment.remoteLogSegmentId().topicIdPartition().equals(corrupt.id());
+        start();
+        await(() -> manager.report().getRejectedSectionsCount() == 1 && status.bufferedBytes() == 0);
+        RejectedSection expected = RejectedSection.newBuilder()
+                .setTopic("t").setBaseOffset(0).setLastOffset(corrupt.end() - 1).setReason("corrupt batch").build();
+        assertEquals(expected, manager.report().getRejectedSections(0));
+
+        append(corrupt, random, 3);
+        FakePartition other = broker.create("t", 1);
+        other.lead(1);
+        append(other, random, 3);
+        awaitUploaded(other);
+        assertEquals(1, metrics.failures());
+    }
+
+    @Test
+    void storedSectionsAreNotUploadedAgainAfterARewind() {
+        FakePartition partition = lead(1).get(0);
+        partition.rollsAfterEachBatch = true;
+        append(partition, random, 30, 300_000);
+        long middle = partition.end() / 2;
+        config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
+        storage.rejected = segment -> segment.startOffset() <= middle && middle <= segment.endOffset();
+        start();
+        await(() -> status.bufferedBytes() == 0 && metrics.records() > middle);
+        storage.rejected = segment -> false;
+        await(() -> status.lagRecords() == 0 && status.bufferedBytes() == 0);
+        assertLogUploaded(partition);
+        assertEquals(partition.batches().stream().mapToLong(batch -> batch.bytes().length).sum(), metrics.bytes());
+    }
+
+    @Test
+    void theThreadsLastForTheLongestIntervalOfTheDaemon() {
+        Duration elapsed = Duration.ZERO;
+        for (int inFlight = 0; inFlight < new PoolConfig(Map.of()).combiners(); inFlight++) {
+            elapsed = elapsed.plus(BackupPolicy.pauseFor(inFlight));
+        }
+        assertTrue(elapsed.toMillis() > 1200, elapsed + " must cover combine.linger and one write");
+        assertEquals(Duration.ofMillis(1), BackupPolicy.pauseFor(1));
     }
 
     @Test

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import io.grpc.Status;
 import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
@@ -20,6 +21,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Predicate;
@@ -37,6 +39,10 @@ public class FakeStorage implements RemoteWalStorageManager {
     public volatile int maxDelayMs;
     public volatile boolean down;
     public volatile Predicate<RemoteWalLogSegmentMetadata> rejected = segment -> false;
+    /** The sections that fail with INVALID_ARGUMENT, like a corrupt batch. */
+    public volatile Predicate<RemoteWalLogSegmentMetadata> invalid = segment -> false;
+    /** The uploads for which nobody waits are held until this latch is open. */
+    public volatile CountDownLatch backgroundWrite = new CountDownLatch(0);
     /** If set, every upload throws this error. */
     public volatile Supplier<Error> error;
     public volatile boolean closed;
@@ -45,7 +51,10 @@ public class FakeStorage implements RemoteWalStorageManager {
     public RemoteWalCombinedLogSegmentMetadataUpdate copyLogSegmentData(
             RemoteWalCombinedLogSegmentMetadata combined, List<Records> recordsList,
             List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
-        delay();
+        delay(combined);
+        if (segments.stream().anyMatch(invalid)) {
+            throw new RemoteStorageException("invalid", Status.INVALID_ARGUMENT.withDescription("corrupt batch").asException());
+        }
         Supplier<Error> thrown = error;
         if (thrown != null) {
             throw thrown.get();
@@ -95,8 +104,11 @@ public class FakeStorage implements RemoteWalStorageManager {
                 System.currentTimeMillis());
     }
 
-    private void delay() throws RemoteStorageException {
+    private void delay(RemoteWalCombinedLogSegmentMetadata combined) throws RemoteStorageException {
         try {
+            if (combined.isBackground()) {
+                backgroundWrite.await();
+            }
             if (maxDelayMs > 0) {
                 Thread.sleep(ThreadLocalRandom.current().nextInt(maxDelayMs + 1));
             }

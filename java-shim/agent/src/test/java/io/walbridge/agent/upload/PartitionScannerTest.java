@@ -94,7 +94,7 @@ class PartitionScannerTest {
         public void limitBacklog(Collection<UploadCursor> unread, long nowNanos) {}
 
         @Override
-        public void linger(long scanStartNanos) {}
+        public void pause(long scanStartNanos, int requestsInFlight) {}
 
         @Override
         public Duration idleInterval() {

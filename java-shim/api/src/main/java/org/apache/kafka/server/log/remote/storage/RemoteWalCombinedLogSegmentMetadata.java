@@ -27,6 +27,7 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
     private final Fields fields;
     private final Durability durability;
     private final List<List<Integer>> readers;
+    private final boolean isBackground;
 
     /**
      * Describes a combined segment in any state.
@@ -34,7 +35,7 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
      * @param remoteLogSegmentMetadataEntries one entry for each section, and at least one
      * @param customMetadata see {@link #customMetadata()}
      * @param brokerId the broker that makes the copy
-     * @param eventTimestampMs when the records began to wait for the copy, in Unix milliseconds
+     * @param eventTimestampMs when the copy began, in Unix milliseconds
      */
     public RemoteWalCombinedLogSegmentMetadata(Uuid combinedSegmentId,
                                                List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries,
@@ -43,14 +44,16 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
                                                int brokerId,
                                                long eventTimestampMs) {
         this(new Fields(combinedSegmentId, remoteLogSegmentMetadataEntries, customMetadata, state, brokerId,
-                eventTimestampMs), Durability.BACKUP, List.of());
+                eventTimestampMs), Durability.BACKUP, List.of(), false);
     }
 
-    private RemoteWalCombinedLogSegmentMetadata(Fields fields, Durability durability, List<List<Integer>> readers) {
+    private RemoteWalCombinedLogSegmentMetadata(Fields fields, Durability durability, List<List<Integer>> readers,
+                                                boolean isBackground) {
         super(fields.brokerId(), fields.eventTimestampMs());
         this.fields = fields;
         this.durability = durability;
         this.readers = List.copyOf(readers);
+        this.isBackground = isBackground;
     }
 
     /**
@@ -58,7 +61,7 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
      *
      * @param remoteLogSegmentMetadataEntries one entry for each section, and at least one
      * @param brokerId the broker that makes the copy
-     * @param eventTimestampMs when the records began to wait for the copy, in Unix milliseconds
+     * @param eventTimestampMs when the copy began, in Unix milliseconds
      */
     public RemoteWalCombinedLogSegmentMetadata(Uuid combinedSegmentId,
                                                List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries,
@@ -111,7 +114,17 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
         if (readers.size() != entries) {
             throw new IllegalArgumentException(readers.size() + " lists of readers for " + entries + " entries");
         }
-        return new RemoteWalCombinedLogSegmentMetadata(fields, Durability.RELAY, readers);
+        return new RemoteWalCombinedLogSegmentMetadata(fields, Durability.RELAY, readers, isBackground);
+    }
+
+    /** Whether no client waits for the copy, so that the storage manager may delay it to save requests. Not in the KIP. */
+    public boolean isBackground() {
+        return isBackground;
+    }
+
+    /** Returns a copy of this instance for which {@link #isBackground()} is true. */
+    public RemoteWalCombinedLogSegmentMetadata inBackground() {
+        return new RemoteWalCombinedLogSegmentMetadata(fields, durability, readers, true);
     }
 
     /** A combined log segment belongs to many partitions. Returns that of the first entry. */
@@ -130,19 +143,19 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
         if (!combinedSegmentId().equals(rwclsmUpdate.combinedSegmentId())) {
             throw new IllegalArgumentException("Given rwclsmUpdate does not have this instance's combinedSegmentId.");
         }
-        return new RemoteWalCombinedLogSegmentMetadata(rwclsmUpdate.fields, durability, readers);
+        return new RemoteWalCombinedLogSegmentMetadata(rwclsmUpdate.fields, durability, readers, isBackground);
     }
 
     @Override
     public boolean equals(Object o) {
         return o instanceof RemoteWalCombinedLogSegmentMetadata that && getClass() == o.getClass()
                 && fields.equals(that.fields) && durability == that.durability
-                && readers.equals(that.readers);
+                && readers.equals(that.readers) && isBackground == that.isBackground;
     }
 
     @Override
     public int hashCode() {
-        return Objects.hash(fields, durability, readers);
+        return Objects.hash(fields, durability, readers, isBackground);
     }
 
     @Override
