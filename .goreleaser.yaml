@@ -42,6 +42,7 @@ nfpms:
     contents:
       - {src: "{{ .Env.STAGE }}/walbridge-agent.jar", dst: /usr/share/walbridge/walbridge-agent.jar}
       - {src: "{{ .Env.STAGE }}/doc/deploy/walbridge.yaml", dst: /usr/share/walbridge/walbridge.yaml}
+      - {src: "{{ .Env.STAGE }}/doc/deploy/systemd/kafka-restore.conf", dst: /usr/share/walbridge/kafka-restore.conf}
       - {src: "{{ .Env.STAGE }}/doc/deploy/systemd/*.{service,socket}", dst: /usr/lib/systemd/system}
       - {src: "{{ .Env.STAGE }}/doc/deploy/systemd/walbridge.sysusers", dst: /usr/lib/sysusers.d/walbridge.conf}
       - {src: "{{ .Env.STAGE }}/doc/deploy/systemd/walbridge.tmpfiles", dst: /usr/lib/tmpfiles.d/walbridge.conf}

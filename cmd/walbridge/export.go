@@ -18,7 +18,7 @@ func exportCommand() *cobra.Command {
 		Long: `Read a topic from the buckets and the archive, and write one directory per partition in Kafka's log
 format. This needs a quorum of buckets, but no daemon or broker.
 
-A --start-offset below the log start offset also exports deleted records that are still stored.
+A lower --start-offset also exports the deleted and the tiered records that the buckets still have.
 Record batches are not split, so the output may extend beyond the requested offsets.
 
 Exit code 3 means that records are missing or corrupt; the output lists them.`,
@@ -33,19 +33,19 @@ Exit code 3 means that records are missing or corrupt; the output lists them.`,
 			case o.EndOffset < o.StartOffset:
 				return usageErrorf("--end-offset %d is before --start-offset %d", o.EndOffset, o.StartOffset)
 			}
-			job, err := jobFlags.newJob(cmd.Context(), cmd.ErrOrStderr())
+			c, err := jobFlags.config.load(cmd.Context())
 			if err != nil {
 				return err
 			}
-			report, err := job.Export(cmd.Context(), o)
-			return finishRecovery(cmd.OutOrStdout(), output, report, err)
+			report, err := jobFlags.newJob(cmd.Context(), c, cmd.ErrOrStderr()).Export(cmd.Context(), o)
+			return finishRecovery(cmd.OutOrStdout(), output, report, err, "data loss: records are missing or corrupt")
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&o.Topic, "topic", "", "topic name (required)")
 	flags.StringVar(&o.TopicID, "topic-id", "", "topic ID, if the topic was deleted and recreated")
 	flags.Int32Var(&o.Partition, "partition", -1, "partition to export (default: all)")
-	flags.Int64Var(&o.StartOffset, "start-offset", -1, "first offset (default: the log start offset)")
+	flags.Int64Var(&o.StartOffset, "start-offset", -1, "first offset (default: the first that is neither deleted nor tiered)")
 	flags.Int64Var(&o.EndOffset, "end-offset", math.MaxInt64-1, "last offset, inclusive (default: the last stored)")
 	flags.StringVar(&o.Dir, "dir", "", "output directory, created if necessary (required)")
 	hideDefaults(cmd, "partition", "start-offset", "end-offset")

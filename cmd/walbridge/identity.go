@@ -34,14 +34,20 @@ func (f *configFlags) apply(c *config.Config) error {
 	return nil
 }
 
-// load returns the configuration, with the identity from the file, the flags or else the running daemon. ClusterID is
-// always set; BrokerID may be unknownBroker.
-func (f *configFlags) load(ctx context.Context) (*config.Config, error) {
+// loadWithoutDaemon returns the configuration, with the identity from the file and the flags, if they have one.
+func (f *configFlags) loadWithoutDaemon() (*config.Config, error) {
 	c, err := loadConfig(f.path)
 	if err != nil {
 		return nil, err
 	}
-	if err := f.apply(c); err != nil {
+	return c, f.apply(c)
+}
+
+// load returns the configuration, with the identity from the file, the flags or else the running daemon. ClusterID is
+// always set; BrokerID may be unknownBroker.
+func (f *configFlags) load(ctx context.Context) (*config.Config, error) {
+	c, err := f.loadWithoutDaemon()
+	if err != nil {
 		return nil, err
 	}
 	daemonErr := daemonconfig.IdentifyFromDaemon(ctx, c)

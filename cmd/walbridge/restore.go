@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -17,84 +18,100 @@ import (
 
 type restoreOptions struct {
 	recovery.RestoreOptions
-	job    recoveryFlags
-	kafka  kafkaFlags
-	output outputFormat
+	serverProperties string
+	job              recoveryFlags
+	kafka            kafkaFlags
+	output           outputFormat
 }
 
 func restoreCommand() *cobra.Command {
 	var o restoreOptions
 	cmd := &cobra.Command{
-		Use:   "restore --log-dir DIR",
-		Short: "Rebuild RF=1 partitions from the backup, on empty disks",
-		Long: `Write a failed broker's RF=1 partitions into the empty log directories of its replacement, from a
-quorum of buckets and the archive. Then start the broker with the same node.id; its replicated
-partitions catch up from their leaders. If restore is interrupted, run it again. The broker cannot
-start until it has completed.
+		Use:   "restore --server-properties FILE --bootstrap-server HOST:PORT",
+		Short: "Rebuild the RF=1 partitions of a lost disk, before the broker starts",
+		Long: `Run restore before every start of a broker, and start the broker only if restore exits with 0.
 
-Use restore only if all log.dirs were lost. A broker does not start with duplicate partitions.
+If the log directories are formatted, restore does nothing, and needs no network. It also does nothing
+for a new broker. Otherwise it waits until the broker's session has expired, fences the old broker, and
+writes the missing RF=1 partitions into the empty log directories, from a quorum of buckets and the
+archive. It formats those directories last. If restore is interrupted, the next run continues.
 
-Restore queries --bootstrap-server for the lost partitions, and checks that the broker is offline.
-It aborts if a replicated partition has no leader, because the broker would lead it with an empty log
-and its followers would truncate. It then fences the old broker: if that host returns, its daemon exits.
+Exit code 3 means that records are or may be missing; the output lists them. The log directories then
+stay unformatted until a run is complete or has --accept-data-loss.
 
-Restore writes the log of each partition's last leader. That leader may have lost records of an earlier
-leader and reused their offsets. The output lists such records as superseded, and --leader-epoch
-restores the earlier leader's log instead.
-
-WARNING: risk of data loss.
-  - Records that had not been uploaded are lost. This includes records acknowledged with acks=all,
-    unless walbridge.backup.sync.topics selected their topic.
-  - With --partition, the broker recreates all other RF=1 partitions as empty logs.
-
-Exit code 3 means that the restore completed, but records or transaction markers are missing or
-corrupt; the output lists them.`,
-		Example: `  sudo walbridge backup restore --cluster-id 5L6g3nShT-eMCtK--X86sw --broker 1 --log-dir /var/lib/kafka \
-    --bootstrap-server broker-2:9092 --dry-run
-  sudo walbridge backup restore --cluster-id 5L6g3nShT-eMCtK--X86sw --broker 1 --log-dir /disk1/kafka \
-    --log-dir /disk2/kafka --bootstrap-server broker-2:9092`,
+Unless walbridge.backup.sync.topics selects a topic, its last records may be lost without evidence.`,
+		Example: `  sudo walbridge backup restore --server-properties /etc/kafka/server.properties --bootstrap-server broker-2:9092
+  sudo walbridge backup restore --broker 1 --log-dir /disk1/kafka --log-dir /disk2/kafka --bootstrap-server broker-2:9092 --dry-run`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			switch {
-			case len(o.LogDirs) == 0:
-				return usageErrorf("--log-dir is required for each directory in the broker's log.dirs")
-			case o.kafka.bootstrap == "":
-				return usageErrorf("--bootstrap-server is required: a restore needs a surviving cluster")
-			}
 			return o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVar(&o.LogDirs, "log-dir", nil, "a directory in the broker's log.dirs (required, repeatable)")
+	flags.StringVar(&o.serverProperties, "server-properties", "", "the broker's configuration file, with its node.id and log.dirs")
+	flags.StringArrayVar(&o.LogDirs, "log-dir", nil, "without --server-properties: each directory in log.dirs (repeatable)")
+	flags.Int32Var(&o.BrokerID, "broker", unknownBroker, "without --server-properties: the broker's node.id")
 	flags.StringArrayVar(&o.Partitions, "partition", nil, "restore only this partition, such as orders-3 (repeatable)")
-	flags.Int32Var(&o.BrokerID, "broker", unknownBroker, "node.id of the broker (default: that of this host's broker, if known)")
-	flags.BoolVar(&o.DryRun, "dry-run", false, "list the partitions without fencing or writing")
+	flags.BoolVar(&o.AcceptDataLoss, "accept-data-loss", false, "format the log directories and exit with 0 even if records are missing")
+	flags.BoolVar(&o.DryRun, "dry-run", false, "list the partitions without fencing, reading their records or writing")
 	hideDefaults(cmd, "broker")
 	o.job.addFlags(cmd)
+	flags.Lookup("cluster-id").Usage = "the Kafka cluster's id, which a new cluster needs (default: from --bootstrap-server)"
 	o.kafka.addFlags(cmd)
 	o.output.addFlag(cmd)
 	return cmd
 }
 
+// broker returns the broker that the flags describe. Its NodeID may be unknownBroker.
+func (o *restoreOptions) broker() (recovery.ServerProperties, error) {
+	switch {
+	case o.serverProperties == "" && len(o.LogDirs) == 0:
+		return recovery.ServerProperties{}, errors.New("--server-properties or --log-dir is required")
+	case o.kafka.bootstrap == "":
+		return recovery.ServerProperties{}, errors.New("--bootstrap-server is required: a restore needs a surviving cluster")
+	case o.serverProperties == "":
+		return recovery.ServerProperties{NodeID: o.BrokerID, LogDirs: o.LogDirs}, nil
+	case len(o.LogDirs) > 0 || o.BrokerID != unknownBroker:
+		return recovery.ServerProperties{}, errors.New("--server-properties replaces --log-dir and --broker")
+	}
+	return recovery.ReadServerProperties(o.serverProperties)
+}
+
 func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
-	job, err := o.job.newJob(ctx, stderr)
+	broker, err := o.broker()
+	if err != nil {
+		return exitError{exitUsage, err}
+	}
+	if report := recovery.CheckFormatted(broker.LogDirs); report != nil {
+		return printReport(stdout, o.output, report)
+	}
+
+	c, err := o.job.config.loadWithoutDaemon()
 	if err != nil {
 		return err
 	}
-	o.Owner = incarnation.Self(buildVersion())
-	if o.BrokerID < 0 {
-		o.BrokerID = job.Config.BrokerID
+	if broker.NodeID < 0 {
+		broker.NodeID = c.BrokerID
 	}
-	if o.BrokerID < 0 {
+	if broker.NodeID < 0 {
 		return usageErrorf("the node id is unknown: pass --broker")
 	}
-	o.Kafka, err = o.kafka.newClient()
+	c.LocalZone = cmp.Or(c.LocalZone, c.ZoneOf(broker.Rack))
+	client, err := o.kafka.newClient()
 	if err != nil {
 		return err
 	}
-	defer o.Kafka.Close()
-	report, err := job.Restore(ctx, o.RestoreOptions)
-	return finishRecovery(stdout, o.output, report, err)
+	defer client.Close()
+	o.BrokerID = broker.NodeID
+	o.LogDirs = broker.LogDirs
+	o.Cluster = recovery.NewCluster(client)
+	o.Owner = incarnation.Self(buildVersion())
+	report, err := o.job.newJob(ctx, c, stderr).Restore(ctx, o.RestoreOptions)
+	if o.AcceptDataLoss && err == nil {
+		return printReport(stdout, o.output, report)
+	}
+	const dataLoss = "records are or may be missing, so the broker cannot start; to start it without them, pass --accept-data-loss"
+	return finishRecovery(stdout, o.output, report, err, dataLoss)
 }
 
 // recoveryFlags are the flags that restore and export share.
@@ -110,33 +127,33 @@ func (f *recoveryFlags) addFlags(cmd *cobra.Command) {
 	hideDefaults(cmd, "leader-epoch")
 }
 
-// newJob loads the configuration, and returns a job that shows its progress on stderr.
-func (f *recoveryFlags) newJob(ctx context.Context, stderr io.Writer) (recovery.Job, error) {
-	c, err := f.config.load(ctx)
-	if err != nil {
-		return recovery.Job{}, err
-	}
+// newJob returns a job that shows its progress on stderr.
+func (f *recoveryFlags) newJob(ctx context.Context, c *config.Config, stderr io.Writer) recovery.Job {
 	return recovery.Job{
 		Config:       c,
 		Open:         func(zones []config.Zone) []backends.Zone { return daemonconfig.OpenZones(ctx, zones) },
 		Progress:     func(line func() string) func() { return console.ShowProgress(stderr, line) },
 		LeaderEpochs: f.leaderEpochs,
-	}, nil
+	}
 }
 
 // finishRecovery prints the result of a restore or export and returns the command's error. The report is nil if
-// the job failed before it wrote anything.
-func finishRecovery(w io.Writer, output outputFormat, r *recovery.Report, err error) error {
+// the job failed before it wrote anything. dataLoss is the message for a report that is not OK.
+func finishRecovery(w io.Writer, output outputFormat, r *recovery.Report, err error, dataLoss string) error {
 	switch {
 	case errors.As(err, new(recovery.UsageError)):
 		return exitError{exitUsage, err}
 	case r == nil:
 		return err
 	case err == nil && !r.OK:
-		err = exitError{exitCorrupt, errors.New("data loss: records or transaction markers are missing or corrupt")}
+		err = exitError{exitCorrupt, errors.New(dataLoss)}
 	}
+	return errors.Join(err, printReport(w, output, r))
+}
+
+func printReport(w io.Writer, output outputFormat, r *recovery.Report) error {
 	if output == "json" {
-		return errors.Join(err, console.PrintJSON(w, r))
+		return console.PrintJSON(w, r)
 	}
-	return errors.Join(err, r.WriteText(w))
+	return r.WriteText(w)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"slices"
 	"time"
 
@@ -89,31 +88,19 @@ func (c *cluster) enableSyncBackup(ctx context.Context, topic string, partitions
 	})
 }
 
-// restore deletes the disk of a zone's stopped broker, and follows the restore guide until the ledger has a leader again.
+// restore deletes the disk of a zone's stopped broker, and starts the broker as the restore guide's systemd drop-in does.
 func (c *cluster) restore(ctx context.Context, zone *testbed.Zone) error {
-	logDir := zone.Broker.LogDirs[0]
-	if err := errors.Join(os.RemoveAll(logDir), os.Mkdir(logDir, 0o755)); err != nil {
+	if err := os.RemoveAll(zone.Broker.LogDirs[0]); err != nil {
 		return err
 	}
-	survivor := c.bed.Zones[1].Broker
-	showf("waiting until the controller has fenced broker %d", zone.Broker.ID)
-	if err := survivor.AwaitFenced(ctx, zone.Broker); err != nil {
-		return err
-	}
-	showf("running walbridge backup restore")
-	_, err := zone.Daemon.Run(ctx, "backup", "restore", "--log-dir", logDir, "--bootstrap-server", survivor.Address())
-	if !isRestored(err) {
-		return err
-	}
-
-	showf("starting broker %d from the restored logs", zone.Broker.ID)
+	showf("starting broker %d after walbridge backup restore", zone.Broker.ID)
 	if err := zone.Daemon.Start(ctx); err != nil {
 		return err
 	}
-	if err := zone.Broker.Start(ctx); err != nil {
-		return err
+	if out, err := zone.StartAfterRestore(ctx); err != nil {
+		return fmt.Errorf("%w\n%s", err, out)
 	}
-	return survivor.AwaitLeaders(ctx, ledgerTopic)
+	return c.bed.Zones[1].Broker.AwaitLeaders(ctx, ledgerTopic)
 }
 
 // logJobs prints one measured line for each of the daemon's four jobs.
@@ -205,12 +192,4 @@ func readFirstSection(ctx context.Context, zone *testbed.Zone, frame *walbridgev
 		}
 		read += len(response.GetChunk())
 	}
-}
-
-// isRestored reports whether `walbridge backup restore` has finished. It may have found a gap among the last uploads, which
-// were never acknowledged. The verification shows whether that is so.
-func isRestored(err error) bool {
-	const exitIncomplete = 3
-	var exit *exec.ExitError
-	return err == nil || (errors.As(err, &exit) && exit.ExitCode() == exitIncomplete)
 }

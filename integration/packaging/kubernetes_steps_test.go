@@ -114,8 +114,8 @@ type guide struct {
 	pods []string
 }
 
-// startGuide returns once the example cluster runs without Walbridge, and has guideTopic.
-func startGuide(t *testing.T) *guide {
+// readGuide starts Kubernetes, and reads the guide's commands.
+func readGuide(t *testing.T) *guide {
 	g := &guide{kubernetes: startKubernetes(t), sections: map[string]string{}}
 	page := fixture.ReadFile(t, fixture.RepoPath(t, "docs/guides/kubernetes.md"))
 	for _, section := range regexp.MustCompile(`(?m)^##+ `).Split(page, -1) {
@@ -126,13 +126,25 @@ func startGuide(t *testing.T) *guide {
 	}
 	g.prelude = "cd /shared\n" + g.sections["Prepare"]
 	delete(g.sections, "Prepare")
-	g.runSection(t, "Create an example cluster")
-	g.pods = g.brokerPods(t)
+	return g
+}
 
+// connect returns a client of the running brokers, and sets g.admin.
+func (g *guide) connect(t *testing.T) *kgo.Client {
 	client, err := kgo.NewClient(append(g.clientOptions(), kgo.MetadataMinAge(100*time.Millisecond))...)
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	g.admin = kadm.NewClient(client)
+	return client
+}
+
+// startGuide returns once the example cluster runs without Walbridge, and has guideTopic.
+func startGuide(t *testing.T) *guide {
+	g := readGuide(t)
+	delete(g.sections, restoreSection)
+	g.runSection(t, "Create an example cluster")
+	g.pods = g.brokerPods(t)
+	client := g.connect(t)
 	configs := map[string]string{"min.insync.replicas": "2"}
 	require.NoError(t, kafka.CreateTopic(t.Context(), client, guideTopic, configs, []int32{0, 1, 2}, []int32{1, 2, 0}, []int32{2, 0, 1}))
 	return g

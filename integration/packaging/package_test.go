@@ -36,6 +36,7 @@ func TestPackage(t *testing.T) {
 		for _, file := range []string{
 			"lib/systemd/system/walbridge.service", "lib/systemd/system/walbridge.socket",
 			"lib/systemd/system/walbridge-exporter.service",
+			"lib/systemd/system/walbridge-restore.service", "share/walbridge/kafka-restore.conf",
 			"lib/sysusers.d/walbridge.conf", "lib/tmpfiles.d/walbridge.conf",
 			"share/man/man1/walbridge.1.gz", "share/man/man1/walbridge-serve.1.gz",
 			"share/bash-completion/completions/walbridge", "share/zsh/vendor-completions/_walbridge",

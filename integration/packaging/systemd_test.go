@@ -28,6 +28,7 @@ func TestSystemd(t *testing.T) {
 		"reload":            testReload,
 		"supervision":       testSupervision,
 		"socket activation": testSocketActivation,
+		"restore at start":  testRestoreAtStart,
 		"upgrade and purge": testUpgradeAndPurge,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -142,6 +143,20 @@ gpasswd --delete kafka walbridge; systemctl start walbridge; systemctl is-active
 		require.Equal(t, "inactive", h.property(t, "ActiveState"), command)
 		require.Empty(t, h.Run(t, "find /etc/systemd -type l -name 'walbridge*'"), command)
 	}
+}
+
+// The broker's unit formats an empty disk, like many do.
+func testRestoreAtStart(t *testing.T, h *host) {
+	h.Run(t, `mkdir -p /etc/kafka /disk/kafka; touch /disk/kafka/meta.properties
+printf 'node.id=1\nlog.dirs=/disk/kafka\n' >/etc/kafka/server.properties
+printf '[Service]\nExecStartPre=touch /disk/kafka/meta.properties\nExecStart=sleep infinity\nRestart=always\n' >/etc/systemd/system/kafka.service
+`+findInDocs(t, "(?s)```text\n(echo 'RESTORE_FLAGS=[^`]*)```")[0]+"systemctl start kafka")
+	const restoreLog = "journalctl --sync; journalctl --output=cat --unit=walbridge-restore.service"
+	h.await(t, restoreLog, "the log directories are formatted")
+
+	h.Run(t, "mv /disk/kafka/meta.properties /disk/kafka/garbage; systemctl kill --signal=KILL kafka")
+	h.await(t, restoreLog, "Failed with result")
+	h.Run(t, "if systemctl start kafka; then exit 1; fi; test ! -e /disk/kafka/meta.properties")
 }
 
 func testUpgradeAndPurge(t *testing.T, h *host) {

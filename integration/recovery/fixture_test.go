@@ -7,7 +7,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -87,28 +89,22 @@ func exitCode(err error) int {
 
 // restoreReport is the JSON output of `walbridge backup restore`.
 type restoreReport struct {
-	Error      string
-	NotStored  []string `json:"not_stored"`
-	Problems   []any
-	Partitions []restore.Result
+	Error, Skipped string
+	Losses         []any
+	Problems       []any
+	Partitions     []restore.Result
 }
 
-// runRestore restores the logs of the host's broker, which must be down, into its empty log directories.
+// runRestore restores the logs of the host's broker, which must be down, into its empty log directories. It accepts
+// missing offsets only at the end of a log.
 func runRestore(t *testing.T, c *fixture.Cluster, host *testbed.Zone) (report restoreReport) {
 	t.Helper()
-	const exitIncomplete = 3 // The report lists the missing offsets.
 	awaitSessionExpiry(t, c, host.Broker)
-	args := []string{"backup", "restore", "--output", "json", "--bootstrap-server", controller(c).Address()}
-	for _, dir := range host.Broker.LogDirs {
-		args = append(args, "--log-dir", dir)
-	}
-	out, err := host.Daemon.Run(t.Context(), args...)
-	if exitCode(err) != exitIncomplete {
-		require.NoError(t, err, "%s", out)
-	}
+	out, err := host.Restore(t.Context(), "--output", "json", "--accept-data-loss", "--bootstrap-server", controller(c).Address())
+	require.NoError(t, err, "%s", out)
 	require.NoError(t, json.Unmarshal(out, &report), "%s", out)
 	require.Empty(t, report.Error)
-	require.Empty(t, report.NotStored)
+	require.Empty(t, report.Losses)
 	require.Empty(t, report.Problems)
 	require.NotEmpty(t, report.Partitions)
 	for _, p := range report.Partitions {
@@ -118,6 +114,29 @@ func runRestore(t *testing.T, c *fixture.Cluster, host *testbed.Zone) (report re
 		}
 	}
 	return report
+}
+
+// storePins makes a daemon store the pins of its agent's next report, without waiting for its next GC pass.
+func storePins(t *testing.T, z *testbed.Zone) {
+	t.Helper()
+	since := time.Now()
+	fixture.Eventually(t, "the agent reports", func(ctx context.Context) error {
+		status, err := z.Status(ctx)
+		return errors.Join(err, fixture.ErrorUnless(status.GetAgent().GetTime().AsTime().After(since), "no new report"))
+	})
+	out, err := fixture.Walbridge(t, "backup", "gc", "--target", z.Daemon.Target()).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}
+
+func findLog(t *testing.T, logDirs []string, partition string) string {
+	t.Helper()
+	for _, dir := range logDirs {
+		if _, err := os.Stat(filepath.Join(dir, partition)); err == nil {
+			return filepath.Join(dir, partition)
+		}
+	}
+	t.Fatalf("%s is not in %v", partition, logDirs)
+	return ""
 }
 
 // awaitLeaders waits until every partition has a leader. After a restore, the controller may run its election before

@@ -136,17 +136,6 @@ func replaceDisks(t *testing.T, c *fixture.Cluster, z *testbed.Zone) {
 	}
 }
 
-func findLog(t *testing.T, logDirs []string, partition string) string {
-	t.Helper()
-	for _, dir := range logDirs {
-		if _, err := os.Stat(filepath.Join(dir, partition)); err == nil {
-			return filepath.Join(dir, partition)
-		}
-	}
-	t.Fatalf("%s is not in %v", partition, logDirs)
-	return ""
-}
-
 // awaitRestorable waits for a new report from each agent in which all its logs are restorable.
 func awaitRestorable(t *testing.T, c *fixture.Cluster) {
 	since := time.Now()

@@ -136,6 +136,7 @@ func testFrozenBroker(t *testing.T, c *fixture.Cluster, zombie *testbed.Zone) {
 	}))
 	require.NoError(t, client.ProduceSync(fixture.Deadline(t, time.Minute), &kgo.Record{Topic: zombieTopic}).FirstErr())
 
+	storePins(t, zombie)
 	require.NoError(t, errors.Join(zombie.Daemon.Pause(), zombie.Broker.Pause()))
 	replacement, err := zombie.Replacement(ctx)
 	require.NoError(t, err)

@@ -24,11 +24,11 @@ var (
 // propertyControls maps the letter after a backslash to its control character.
 var propertyControls = map[byte]string{'t': "\t", 'n': "\n", 'f': "\f", 'r': "\r"}
 
-// parseProperties implements java.util.Properties.load. Errors contain no values.
+// ParseProperties implements java.util.Properties.load. Errors contain no values.
 //
 // github.com/magiconair/properties differs from Java: it truncates a value that is continued with CRLF, corrupts
 // surrogate pairs, and rejects an empty key and a backslash at the end of the file.
-func parseProperties(text string) (map[string]string, error) {
+func ParseProperties(text string) (map[string]string, error) {
 	lines := lineBreak.Split(text, -1)
 	lines = append(lines, "") // This line ends the continuation of a last line that ends in a backslash.
 

@@ -34,7 +34,7 @@ func loadSettings(file, kafkaOpts string) (*settings, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	values, err := parseProperties(string(text))
+	values, err := ParseProperties(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -119,7 +119,7 @@ func resolveFileKey(v variable, allowedPaths string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	properties, err := parseProperties(content)
+	properties, err := ParseProperties(content)
 	if err != nil {
 		return "", err
 	}

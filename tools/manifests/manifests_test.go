@@ -61,8 +61,8 @@ func testExample(t *testing.T, dir string) {
 	assert.NotRegexp(t, `(image|reference): walbridge`, toYAML(t, resources), "an image without the registry")
 	assert.NotRegexp(t, `(?i)storage.system.enable|selector.enable`, toYAML(t, resources), "only a command enables a feature")
 	for _, resource := range resources.Resources() {
-		if resource.GetKind() == "ConfigMap" {
-			assert.Equal(t, "daemon", filepath.Base(dir))
+		if resource.GetKind() == "ConfigMap" && resource.GetName() != "walbridge-restore" {
+			assert.Contains(t, []string{"daemon", "restore"}, filepath.Base(dir))
 			checkConfiguration(t, resource.GetDataMap()["walbridge.yaml"]+appendedZones)
 		}
 	}
@@ -102,6 +102,15 @@ func TestDynamicPropertiesAreRejected(t *testing.T) {
 	for _, key := range []string{"walbridge.subnets", "walbridge.relay.topics", "remote.log.wal.storage.system.enable"} {
 		assert.ErrorContains(t, checkKafkaResource(fmt.Appendf(nil, "spec: {kafka: {config: {%s: x}}}", key)), key+" is dynamic")
 	}
+}
+
+// The restore has the broker's identity and volume, and accepts no loss.
+func TestRestoreContainer(t *testing.T) {
+	manifests := toYAML(t, build(t, filepath.Join(examples, "example-statefulset/restore")))
+	for _, shared := range []string{"value: 5L6g3nShT-eMCtK--X86sw", "value: /var/lib/kafka/data/logs", "mountPath: /var/lib/kafka/data"} {
+		assert.Equal(t, 2, strings.Count(manifests, shared+"\n"), shared)
+	}
+	assert.Contains(t, manifests, `ACCEPT_DATA_LOSS: "false"`)
 }
 
 // Each PodMonitor selects the pods of its workload, and one of their ports.

@@ -117,10 +117,11 @@ RELEASE_STEPS += systemd
 step-systemd: need-root ci-deps debian-mmdebstrap agent package-tools
 	$(call go-step,./integration/packaging,TestSystemd)
 
-# The steps of the Kubernetes guide and their undo, on three nodes and JDK 21. It needs 10 GB of memory and cgroup v1.
+# The steps of the Kubernetes guide and their undo, and the loss of a volume, on three nodes and JDK 21.
+# It needs 10 GB of memory and cgroup v1.
 RELEASE_STEPS += kubernetes
 step-kubernetes: need-root ci-deps debian-mmdebstrap agent package-tools install-kafka install-upstream
-	$(call go-step,./integration/packaging,TestKubernetesSteps)
+	$(call go-step,./integration/packaging,TestKubernetesSteps TestKubernetesRestore)
 
 # The nightly steps do not gate a release. They are soak tests, or they take another Kafka version each day.
 KAFKA_OF_THE_DAY = $(word $(shell echo $$(($$(date +%-j) % $(words $(KAFKAS)) + 1))),$(KAFKAS))

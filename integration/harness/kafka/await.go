@@ -44,7 +44,11 @@ func (b *Broker) AwaitLeaders(ctx context.Context, topics ...string) error {
 		return err
 	}
 	defer client.Close()
-	admin := kadm.NewClient(client)
+	return AwaitLeaders(ctx, kadm.NewClient(client), topics...)
+}
+
+// AwaitLeaders is [Broker.AwaitLeaders] for any cluster.
+func AwaitLeaders(ctx context.Context, admin *kadm.Client, topics ...string) error {
 	return await.Until(ctx, metadataTimeout, "all partitions have a leader", func(ctx context.Context) error {
 		details, err := admin.ListTopics(ctx, topics...)
 		if err != nil {

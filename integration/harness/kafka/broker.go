@@ -124,7 +124,7 @@ func (b *Broker) ExitErr() error { return b.process.ExitErr() }
 
 // Format formats the log directories that are empty or missing. The broker must be stopped.
 func (b *Broker) Format(ctx context.Context) error {
-	if err := b.writeProperties(); err != nil {
+	if err := b.WriteProperties(); err != nil {
 		return err
 	}
 	logging, err := b.configureLogging()
@@ -141,7 +141,7 @@ func (b *Broker) Format(ctx context.Context) error {
 		// This JVM runs for a second, so the optimizing compiler is not worth it.
 		Args: []string{"-Xmx128m", "-XX:TieredStopAtLevel=1", logging,
 			"kafka.tools.StorageTool", "format", "--cluster-id", b.cluster.ID,
-			"--release-version", b.cluster.release(), "--config", b.propertiesFile(), "--ignore-formatted"},
+			"--release-version", b.cluster.release(), "--config", b.PropertiesFile(), "--ignore-formatted"},
 		Log: b.LogFile(),
 	}
 	spec.Args = slices.Concat(classPath, spec.Args, b.cluster.cfg.Format)
@@ -155,7 +155,7 @@ func (b *Broker) Launch() error {
 	if err := b.cluster.logStart(); err != nil {
 		return err
 	}
-	if err := b.writeProperties(); err != nil {
+	if err := b.WriteProperties(); err != nil {
 		return err
 	}
 	classPath, err := b.classPathOptions(false)
@@ -168,7 +168,7 @@ func (b *Broker) Launch() error {
 	}
 	args := []string{"-Xmx" + b.cluster.cfg.Heap, "-Xms" + b.cluster.cfg.Heap, "-XX:+ExitOnOutOfMemoryError",
 		"-Djava.awt.headless=true", logging}
-	args = slices.Concat(args, b.cluster.cfg.Options, b.Options, classPath, []string{"kafka.Kafka", b.propertiesFile()})
+	args = slices.Concat(args, b.cluster.cfg.Options, b.Options, classPath, []string{"kafka.Kafka", b.PropertiesFile()})
 	p, err := process.Start(process.Spec{
 		Name: fmt.Sprintf("broker %d", b.ID), Path: b.cluster.cfg.Java, Args: args, Log: b.LogFile(), Enter: b.network.Enter,
 	})

@@ -19,7 +19,8 @@ var (
 	log4j2Config string
 )
 
-func (b *Broker) propertiesFile() string { return filepath.Join(b.dir, "server.properties") }
+// PropertiesFile returns the path of server.properties.
+func (b *Broker) PropertiesFile() string { return filepath.Join(b.dir, "server.properties") }
 
 // configureLogging writes the logging configuration, and returns the JVM option that selects it. Kafka 3 uses Log4j 1.
 func (b *Broker) configureLogging() (option string, err error) {
@@ -34,7 +35,8 @@ func (b *Broker) configureLogging() (option string, err error) {
 // escapes quotes values for a Java properties file.
 var escapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
 
-func (b *Broker) writeProperties() error {
+// WriteProperties writes server.properties, as Format and Start do.
+func (b *Broker) WriteProperties() error {
 	all := b.defaults()
 	if b.cluster.cfg.Tiered {
 		libs, err := b.libs()
@@ -49,7 +51,7 @@ func (b *Broker) writeProperties() error {
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		fmt.Fprintf(&s, "%s=%s\n", key, escapes.Replace(all[key]))
 	}
-	return writeFile(b.propertiesFile(), s.String())
+	return writeFile(b.PropertiesFile(), s.String())
 }
 
 // defaults returns the minimum for a combined node, and settings that make small clusters start quickly.

@@ -5,19 +5,48 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walbridge/walbridge/internal/kafkaclient"
 	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/restore"
 )
+
+const (
+	// clusterTimeout allows for a controller election, followed by the expiry of the lost broker's session.
+	clusterTimeout = 2 * time.Minute
+	// probeTimeout limits one attempt to describe the cluster.
+	probeTimeout = 15 * time.Second
+	// newClusterTimeout is the time for which a new broker waits for a cluster that may not exist yet.
+	newClusterTimeout = 5 * time.Second
+	pollInterval      = 500 * time.Millisecond
+)
+
+// Cluster is the part of a Kafka cluster that has survived.
+type Cluster interface {
+	describe(ctx context.Context) (*clusterState, error)
+	// checkDescribeAccess fails if the client is not authorized to describe one of the topics. describe omits such topics.
+	checkDescribeAccess(ctx context.Context, topics []string) error
+}
+
+// NewCluster returns the cluster to which a client connects.
+func NewCluster(client *kgo.Client) Cluster { return kafkaCluster{client} }
+
+type kafkaCluster struct{ client *kgo.Client }
 
 // clusterState is a snapshot of a cluster's metadata.
 type clusterState struct {
-	id         string
-	partitions []partitionState
+	id string
+	// liveBrokers are the brokers that the controller has not fenced.
+	liveBrokers []int32
+	partitions  []partitionState
+	// nextBrokerEpoch exceeds every broker epoch so far.
+	nextBrokerEpoch int64
 }
 
 // partitionState is a partition's metadata and its ongoing reassignment, if any.
@@ -32,28 +61,42 @@ func (p partitionState) String() string { return fmt.Sprintf("%s-%d", p.Topic, p
 
 func (p partitionState) isOffline() bool { return p.Leader < 0 }
 
-// fetchMetadata returns the current metadata of a cluster that has lost a broker. It fails if the
-// controller has not fenced that broker.
-func fetchMetadata(ctx context.Context, client *kgo.Client, lostBroker int32) (kadm.Metadata, error) {
-	metadata, err := kadm.NewClient(client).Metadata(kadm.WithAuthorizedOps(ctx)) // This option bypasses the client's cache.
-	if err != nil {
-		return kadm.Metadata{}, fmt.Errorf("fetch cluster metadata: %w", err)
+// awaitCluster describes the cluster until isReady returns nil. At the timeout, it returns the last reason.
+func awaitCluster(ctx context.Context, cluster Cluster, isReady func(*clusterState) error) (*clusterState, error) {
+	deadline := time.Now().Add(clusterTimeout)
+	for {
+		probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
+		state, err := cluster.describe(probeCtx)
+		cancel()
+		if err == nil {
+			err = isReady(state)
+		}
+		if err == nil {
+			return state, nil
+		}
+		if time.Now().After(deadline) || errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.Is(err, errOtherCluster) {
+			return nil, err
+		}
+		select {
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+			return nil, errors.Join(ctx.Err(), err)
+		}
 	}
-	if slices.Contains(metadata.Brokers.NodeIDs(), lostBroker) {
-		return kadm.Metadata{}, fmt.Errorf("the broker is in the cluster: if broker %d has failed, stop it, wait for its session to expire "+
-			"(broker.session.timeout.ms, 9 s by default), and retry", lostBroker)
-	}
-	return metadata, nil
 }
 
-// describeCluster combines the result of fetchMetadata with the controller's ongoing reassignments.
-func describeCluster(ctx context.Context, client *kgo.Client, lostBroker int32) (*clusterState, error) {
-	metadata, err := fetchMetadata(ctx, client, lostBroker)
+// describe combines the brokers' metadata with the controller's ongoing reassignments.
+func (k kafkaCluster) describe(ctx context.Context) (*clusterState, error) {
+	admin := kadm.NewClient(k.client)
+	metadata, err := admin.Metadata(kadm.WithAuthorizedOps(ctx)) // This option bypasses the client's cache.
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("fetch cluster metadata: %w", kafkaclient.WithRemedy(err))
 	}
-	c := &clusterState{id: metadata.Cluster}
-	admin := kadm.NewClient(client)
+	c := &clusterState{id: metadata.Cluster, liveBrokers: metadata.Brokers.NodeIDs()}
+	c.nextBrokerEpoch, err = nextBrokerEpoch(ctx, k.client)
+	if err != nil {
+		return nil, fmt.Errorf("describe the KRaft quorum: %w", err)
+	}
 	reassignments, err := admin.ListPartitionReassignments(ctx, metadata.Topics.TopicsSet())
 	if err != nil {
 		return nil, fmt.Errorf("list partition reassignments: %w", err)
@@ -72,40 +115,65 @@ func describeCluster(ctx context.Context, client *kgo.Client, lostBroker int32) 
 	return c, nil
 }
 
-// unreplicatedPartitions returns a broker's RF=1 partitions. It fails if one of its replicated partitions is offline:
-// the restored broker would become leader with an empty log, and the followers would truncate theirs.
-func (c *clusterState) unreplicatedPartitions(broker int32) (map[catalog.Partition]bool, error) {
-	assigned := map[catalog.Partition]bool{}
-	for _, p := range c.partitions {
-		if !slices.Contains(p.Replicas, broker) {
-			continue
-		}
-		switch {
-		case len(p.Replicas) == 1:
-			assigned[catalog.Partition{Topic: p.Topic, ID: p.Partition, TopicID: p.topicID}] = true
-		case p.isOffline() && len(p.adding) > 0:
-			return nil, fmt.Errorf("%s has no leader and is being reassigned, so its new replicas may be "+
-				"incomplete. Cancel the reassignment first: kafka-reassign-partitions.sh --cancel "+
-				"--reassignment-json-file … --bootstrap-server …", p)
-		case p.isOffline():
-			return nil, fmt.Errorf("%s has no leader. If broker %d rejoined with an empty log, the other "+
-				"replicas would truncate theirs and lose data. Elect one of them first: kafka-leader-election.sh "+
-				"--election-type unclean --topic %s --partition %d --bootstrap-server …",
-				p, broker, p.Topic, p.Partition)
-		}
+var errOtherCluster = errors.New("the bootstrap server belongs to another cluster")
+
+func (c *clusterState) checkID(id string) error {
+	if c.id != id {
+		return fmt.Errorf("%w: its id is %s, not %s", errOtherCluster, c.id, id)
 	}
-	return assigned, nil
+	return nil
 }
 
-// checkDescribeAccess fails if the client is not authorized to describe one of the topics. Kafka silently omits such
-// topics from a full metadata response.
-func checkDescribeAccess(ctx context.Context, client *kgo.Client, topics []string) error {
+func (c *clusterState) checkOffline(broker int32) error {
+	if slices.Contains(c.liveBrokers, broker) {
+		return fmt.Errorf("broker %d is still in the cluster: stop it, or check node.id", broker)
+	}
+	return nil
+}
+
+// isLostBy reports whether the broker has a replica of the partition, but not in a formatted log directory.
+func (p partitionState) isLostBy(broker *restore.Broker) bool {
+	return slices.Contains(p.Replicas, broker.ID) && !broker.Has(p.String())
+}
+
+// lostPartitions returns the partitions whose only replica the broker has lost.
+func (c *clusterState) lostPartitions(broker *restore.Broker) map[catalog.Partition]bool {
+	lost := map[catalog.Partition]bool{}
+	for _, p := range c.partitions {
+		if len(p.Replicas) == 1 && p.isLostBy(broker) {
+			lost[catalog.Partition{Topic: p.Topic, ID: p.Partition, TopicID: p.topicID}] = true
+		}
+	}
+	return lost
+}
+
+// checkReplicated fails if the broker has lost a replica of an offline partition with other replicas. The restored broker
+// would become leader with an empty log, and the followers would truncate theirs.
+func (c *clusterState) checkReplicated(broker *restore.Broker) error {
+	for _, p := range c.partitions {
+		if len(p.Replicas) == 1 || !p.isOffline() || !p.isLostBy(broker) {
+			continue
+		}
+		if len(p.adding) > 0 {
+			return fmt.Errorf("%s has no leader and is being reassigned, so its new replicas may be "+
+				"incomplete. Cancel the reassignment first: kafka-reassign-partitions.sh --cancel "+
+				"--reassignment-json-file … --bootstrap-server …", p)
+		}
+		return fmt.Errorf("%s has no leader. If broker %d rejoined with an empty log, the other "+
+			"replicas would truncate theirs and lose data. Elect one of them first: kafka-leader-election.sh "+
+			"--election-type unclean --topic %s --partition %d --bootstrap-server …",
+			p, broker.ID, p.Topic, p.Partition)
+	}
+	return nil
+}
+
+func (k kafkaCluster) checkDescribeAccess(ctx context.Context, topics []string) error {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics = []kmsg.MetadataRequestTopic{} // nil would select all topics.
 	for _, name := range topics {
 		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	response, err := request.RequestWith(ctx, client)
+	response, err := request.RequestWith(ctx, k.client)
 	if err != nil {
 		return fmt.Errorf("fetch topic metadata: %w", err)
 	}
@@ -141,5 +209,5 @@ func nextBrokerEpoch(ctx context.Context, client *kgo.Client) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return 0, errors.New("the controller has no high watermark yet; retry")
+	return 0, errors.New("the controller has no high watermark yet")
 }

@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/walbridge/walbridge/server/backup/catalog"
@@ -16,7 +17,8 @@ type ExportOptions struct {
 	TopicID string
 	// Partition is negative for all partitions.
 	Partition int32
-	// StartOffset is the first offset to export. A negative value means the log start offset.
+	// StartOffset is the first offset to export. A negative value means the log start offset, or the first
+	// offset that tiered storage does not have.
 	StartOffset int64
 	// EndOffset is the last offset to export.
 	EndOffset int64
@@ -31,7 +33,7 @@ func (j Job) Export(ctx context.Context, o ExportOptions) (*Report, error) {
 		return nil, err
 	}
 	defer store.Close()
-	stored, err := j.readLogs(ctx, store, logSelection{includes: o.includes})
+	stored, err := j.readLogs(ctx, store, o.includes)
 	if err != nil {
 		return nil, err
 	}
@@ -51,6 +53,9 @@ func (j Job) Export(ctx context.Context, o ExportOptions) (*Report, error) {
 		}
 	}
 
+	if err := os.MkdirAll(o.Dir, 0o755); err != nil {
+		return nil, err
+	}
 	w, stopProgress := j.newWriter(store, logs)
 	defer stopProgress()
 	report := newReport(stored.catalog)

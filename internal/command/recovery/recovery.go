@@ -1,6 +1,6 @@
 // Package recovery implements the commands that bring back RF=1 partitions from the backup.
 //
-//   - [Job.Restore] writes a failed broker's partitions into the empty log directories of its replacement.
+//   - [Job.Restore] writes a failed broker's partitions into its empty log directories. It can run before every start.
 //   - [Job.Export] writes one topic into any directory, for inspection.
 //
 // Both read the catalog from the buckets, select logs, and have package restore write them as Kafka
@@ -44,21 +44,34 @@ type Job struct {
 
 // Report is the result of a job and the JSON output of its command.
 type Report struct {
-	// OK is false if the job failed, data is missing or corrupt, or a restored log has an open transaction.
-	OK         bool             `json:"ok"`
-	DryRun     bool             `json:"dry_run,omitempty"`
+	// OK is false if the job failed, or if records are or may be missing.
+	OK     bool `json:"ok"`
+	DryRun bool `json:"dry_run,omitempty"`
+	// Skipped is the reason why a restore had nothing to do.
+	Skipped    string           `json:"skipped,omitempty"`
 	Partitions []restore.Result `json:"partitions"`
-	// NotStored lists the broker's RF=1 partitions that have no data in the buckets, and whose end offset is unknown.
-	NotStored []string `json:"not_stored,omitempty"`
+	// Losses are the reasons for an incomplete restore that Partitions does not show.
+	Losses []Loss `json:"losses,omitempty"`
 	// Corrupt is the number of corrupt objects. Problems describes the first few.
 	Corrupt  int               `json:"corrupt"`
 	Problems []catalog.Problem `json:"problems"`
 	Error    string            `json:"error,omitempty"`
 }
 
+// Loss is a reason why a partition may lack records.
+type Loss struct {
+	// Partition is a name such as orders-3.
+	Partition string `json:"partition"`
+	Reason    string `json:"reason"`
+}
+
+func (r *Report) addLoss(p catalog.Partition, reason string) {
+	r.Losses = append(r.Losses, Loss{Partition: p.String(), Reason: reason})
+}
+
 func newReport(c *catalog.Catalog) *Report {
 	problems := append([]catalog.Problem{}, c.Problems...) // In JSON, an empty list must be [] and not null.
-	return &Report{Corrupt: c.Corrupt, Problems: problems}
+	return &Report{Corrupt: c.Corrupt, Problems: problems, Partitions: []restore.Result{}}
 }
 
 // setResult sets OK and Error from the job's error and the report's other fields.
@@ -67,17 +80,15 @@ func (r *Report) setResult(err error) {
 		r.Error = err.Error()
 	}
 	hasMissingRecords := slices.ContainsFunc(r.Partitions, func(p restore.Result) bool { return len(p.Missing) > 0 })
-	r.OK = err == nil && r.Corrupt == 0 && len(r.NotStored) == 0 && !hasMissingRecords
+	r.OK = err == nil && r.Corrupt == 0 && len(r.Losses) == 0 && !hasMissingRecords
 }
 
-// setRestoreResult is like setResult, but also clears OK if a log has an open transaction. Such a transaction blocks
-// the read_committed consumers of a restored log, whereas it is harmless in an export.
+// setRestoreResult is like setResult, but also clears OK if a log has superseded records. They were acknowledged if the
+// broker has once started on an empty disk. Starting it again would hide that loss, whereas an export hides nothing.
 func (r *Report) setRestoreResult(err error) {
 	r.setResult(err)
-	for _, p := range r.Partitions {
-		if len(p.OpenTransactions) > 0 {
-			r.OK = false
-		}
+	if slices.ContainsFunc(r.Partitions, func(p restore.Result) bool { return len(p.Superseded) > 0 }) {
+		r.OK = false
 	}
 }
 
@@ -108,25 +119,28 @@ func (j Job) openStore() (catalog.Store, error) {
 	return &archive.TieredBucket{Bucket: zones, Archive: archived}, err
 }
 
-// logSelection selects the logs that readLogs returns.
-type logSelection struct {
-	includes func(catalog.Partition) bool
-}
-
 // storedLogs is the result of readLogs.
 type storedLogs struct {
 	logs    []restore.Log
 	catalog *catalog.Catalog
+	// ignoredUpTo has the highest offset that Job.LeaderEpochs has excluded from each log.
+	ignoredUpTo map[catalog.Partition]int64
 }
 
 // readLogs reads the indexes of the stored objects, and returns the selected logs. For a partition in j.LeaderEpochs,
 // it ignores the uploads of later leaders.
-func (j Job) readLogs(ctx context.Context, store catalog.Store, selection logSelection) (storedLogs, error) {
+func (j Job) readLogs(ctx context.Context, store catalog.Store, includes func(catalog.Partition) bool) (storedLogs, error) {
+	ignoredUpTo := map[catalog.Partition]int64{}
 	includesEntry := func(entry *framev1.Entry) bool {
 		partition := catalog.PartitionOf(entry)
-		lastEpoch, hasLastEpoch := j.LeaderEpochs[partition.String()]
-		isTooNew := hasLastEpoch && int(entry.GetLeaderEpoch()) > lastEpoch
-		return selection.includes(partition) && !isTooNew
+		if !includes(partition) {
+			return false
+		}
+		if j.isTooNew(partition, entry.GetLeaderEpoch()) {
+			ignoredUpTo[partition] = max(ignoredUpTo[partition], entry.GetLastOffset())
+			return false
+		}
+		return true
 	}
 	c := catalog.New(j.Config.ClusterID, store, includesEntry)
 	stopProgress := j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })
@@ -135,6 +149,9 @@ func (j Job) readLogs(ctx context.Context, store catalog.Store, selection logSel
 		return storedLogs{}, fmt.Errorf("read object indexes: %w", err)
 	}
 
+	c.Pins.Forget(func(pin *framev1.Pin) bool { // The offsets of a later leader belong to another version of the log.
+		return j.isTooNew(catalog.Partition{Topic: pin.GetTopic(), ID: pin.GetPartition()}, pin.GetLeaderEpoch())
+	})
 	logs := restore.Logs(c)
 	for name, epoch := range j.LeaderEpochs {
 		i := slices.IndexFunc(logs, func(l restore.Log) bool { return l.String() == name })
@@ -142,9 +159,14 @@ func (j Job) readLogs(ctx context.Context, store catalog.Store, selection logSel
 			return storedLogs{}, usageErrorf("--leader-epoch: no selected partition %s has data of epoch %d or earlier",
 				name, epoch)
 		}
-		logs[i].Committed = 0 // The recorded high watermark may be that of a later leader.
 	}
-	return storedLogs{logs: logs, catalog: c}, nil
+	return storedLogs{logs: logs, catalog: c, ignoredUpTo: ignoredUpTo}, nil
+}
+
+// isTooNew reports whether j.LeaderEpochs excludes a leader of a partition.
+func (j Job) isTooNew(p catalog.Partition, leaderEpoch int32) bool {
+	lastEpoch, hasLastEpoch := j.LeaderEpochs[p.String()]
+	return hasLastEpoch && int(leaderEpoch) > lastEpoch
 }
 
 // newWriter returns a writer for the logs, whose progress is displayed until stopProgress is called.

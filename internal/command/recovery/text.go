@@ -16,12 +16,20 @@ func (r *Report) WriteText(w io.Writer) error {
 	if r.Error != "" {
 		return nil
 	}
+	if r.Skipped != "" {
+		_, err := fmt.Fprintf(w, "Nothing to restore: %s.\n", r.Skipped)
+		return err
+	}
 	t := console.Table{Header: "DIRECTORY\tOFFSETS\tSIZE"}
 	var notes strings.Builder
 	var total int64
 	for _, p := range r.Partitions {
 		total += p.Bytes
-		t.Add(p.Dir, fmt.Sprintf("%d to %d", p.First, p.Next-1), console.FormatBytes(p.Bytes))
+		offsets := fmt.Sprintf("%d to %d", p.First, p.Next-1)
+		if p.Next <= p.First {
+			offsets = "none"
+		}
+		t.Add(p.Dir, offsets, console.FormatBytes(p.Bytes))
 		for _, m := range p.Missing {
 			fmt.Fprintf(&notes, "DATA LOSS: %s: offsets %d to %d are missing: %s\n", p.Dir, m.First, m.Last, m.Reason)
 		}
@@ -33,8 +41,8 @@ func (r *Report) WriteText(w io.Writer) error {
 			fmt.Fprintf(&notes, "WARNING: %s: the transaction at offset %d has no end marker\n", p.Dir, offset)
 		}
 	}
-	for _, p := range r.NotStored {
-		fmt.Fprintf(&notes, "WARNING: possible data loss: %s has no stored data and will be recreated empty\n", p)
+	for _, loss := range r.Losses {
+		fmt.Fprintf(&notes, "POSSIBLE DATA LOSS: %s: %s\n", loss.Partition, loss.Reason)
 	}
 	verb := "written"
 	if r.DryRun {

@@ -169,6 +169,14 @@ func keepLatest(pins map[partitionKey]*framev1.Pin, pin *framev1.Pin) {
 	}
 }
 
+// StoredBy returns the pins in a broker's object.
+func (p *Pins) StoredBy(broker int32) []*framev1.Pin { return p.sets[broker].GetPartitions() }
+
+// Forget makes Of return nil instead of the pins that match.
+func (p *Pins) Forget(matches func(*framev1.Pin) bool) {
+	maps.DeleteFunc(p.latest, func(_ partitionKey, pin *framev1.Pin) bool { return matches(pin) })
+}
+
 // Of returns the pin of the partition's latest leader, or nil.
 func (p *Pins) Of(topic TopicID, partition int32) *framev1.Pin {
 	return p.latest[partitionKey{topic, partition}]

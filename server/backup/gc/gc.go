@@ -157,18 +157,20 @@ func New(opts Options) *Collector {
 // isArchive reports whether an index into c.zones refers to the archive.
 func (c *Collector) isArchive(zoneIndex int) bool { return zoneIndex >= len(c.opts.Zones) }
 
-// Run starts a pass immediately and then every Interval until ctx is canceled. A slow bucket does not delay deletes of
-// relayed data in the others.
+// Run starts a pass immediately, every Interval, and for new pins, until ctx is canceled. A slow bucket does not delay
+// deletes of relayed data in the others.
 func (c *Collector) Run(ctx context.Context) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	tick := time.NewTicker(Interval)
 	defer tick.Stop()
-	for pass := 0; ; pass++ {
+	watcher := newLeaderWatcher(c.opts.Report)
+	for pass := 0; ctx.Err() == nil; pass++ {
 		scope := zonesOnly
 		if pass%archiveEvery == 0 {
 			scope = zonesAndArchive
 		}
+		watcher.reset()
 		plan, err := c.plan(ctx, scope)
 		c.setError(ctx, &c.haltErr, err, "GC resumed", func() {
 			c.opts.Logger.Warn("GC is halted; expired objects are not being deleted", "err", err)
@@ -178,11 +180,7 @@ func (c *Collector) Run(ctx context.Context) {
 		} else if !errors.Is(err, ErrSuperseded) {
 			workers.Go(func() { c.collectRelayed(ctx) })
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+		watcher.await(ctx, tick.C)
 	}
 }
 

@@ -14,12 +14,36 @@ import (
 	"syscall"
 )
 
-// Broker is a broker that has lost its disks.
+// Broker is a broker that may have lost disks.
 type Broker struct {
 	Cluster string
 	ID      int32
-	// Dirs are the new log directories. Each must be empty or contain an interrupted restore of this broker.
+	// Dirs are the log directories to restore. Each must be missing, empty, or contain an unfinished restore of this broker.
 	Dirs []string
+	// Formatted are the broker's other log directories. They are never modified.
+	Formatted []string
+}
+
+// SplitDirs divides a broker's log directories into those that Kafka can use, and the others.
+func SplitDirs(dirs []string) (formatted, unformatted []string) {
+	for _, dir := range dirs {
+		if hasFile(dir, metaFile) {
+			formatted = append(formatted, filepath.Clean(dir))
+		} else {
+			unformatted = append(unformatted, filepath.Clean(dir))
+		}
+	}
+	return formatted, unformatted
+}
+
+// Has reports whether a formatted directory has a partition, such as orders-3.
+func (b *Broker) Has(partition string) bool {
+	return slices.ContainsFunc(b.Formatted, func(dir string) bool { return hasFile(dir, partition) })
+}
+
+// IsUnfinished reports whether an earlier run has begun to restore a directory.
+func (b *Broker) IsUnfinished() bool {
+	return slices.ContainsFunc(b.Dirs, func(dir string) bool { return hasFile(dir, markerFile) })
 }
 
 // During a restore, each log directory contains a marker file, which is renamed to meta.properties last. This prevents
@@ -38,70 +62,54 @@ func (b *Broker) properties() string {
 
 // Check returns an error if the log directories cannot be restored into.
 func (b *Broker) Check() error {
-	isInterrupted := slices.ContainsFunc(b.Dirs, func(dir string) bool {
-		return hasFile(dir, markerFile) && !hasFile(dir, metaFile)
-	})
 	for i, dir := range b.Dirs {
 		if slices.Contains(b.Dirs[:i], dir) {
 			return fmt.Errorf("duplicate log directory %s", dir)
 		}
-		if err := checkOwner(dir); err != nil {
-			return err
-		}
-		if err := b.checkContent(dir, isInterrupted); err != nil {
+		if err := b.checkDir(dir); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkOwner returns an error unless dir exists, and this process runs as its owner or as root.
-func checkOwner(dir string) error {
-	info, err := os.Stat(dir)
-	if errors.Is(err, os.ErrNotExist) {
+func (b *Broker) checkDir(dir string) error {
+	err := b.checkContent(dir)
+	switch {
+	case !errors.Is(err, os.ErrNotExist):
+		return err
+	case exists(filepath.Dir(dir)):
+		return nil // A new volume does not have the log directory yet.
+	default:
 		return fmt.Errorf("%s does not exist: mount or create it, owned by the broker's user", dir)
 	}
-	if err != nil {
-		return err
-	}
-	owner, ok := info.Sys().(*syscall.Stat_t)
-	if ok && int(owner.Uid) != os.Geteuid() && !isRoot() {
-		return fmt.Errorf("%s is owned by uid %d: run the restore as that user or as root", dir, owner.Uid)
-	}
-	return nil
 }
 
-// checkContent returns an error unless dir is empty or belongs to an interrupted restore of this broker. A run can be
-// interrupted after it has finished some directories, so a finished directory is accepted if isInterrupted reports
-// that another directory is unfinished.
-func (b *Broker) checkContent(dir string, isInterrupted bool) error {
-	files, err := os.ReadDir(dir)
+// checkContent returns an error unless dir is empty or belongs to an unfinished restore of this broker.
+func (b *Broker) checkContent(dir string) error {
+	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
-	isFinished := hasFile(dir, metaFile)
-	propertiesFile := markerFile
-	if isFinished {
-		propertiesFile = metaFile
-	}
-	properties, err := os.ReadFile(filepath.Join(dir, propertiesFile))
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	hasMarker := err == nil && !isFinished
-	isSameBroker := string(properties) == b.properties()
-	if isSameBroker && (hasMarker || isInterrupted) {
+	defer root.Close()
+	properties, err := root.ReadFile(markerFile)
+	switch {
+	case string(properties) == b.properties():
 		return nil
-	}
-	if hasMarker {
+	case err == nil:
 		otherBroker := strings.Join(strings.Fields(string(properties)), ", ")
 		return fmt.Errorf("%s contains an unfinished restore of another broker (%s): finish it or empty the directory",
 			dir, otherBroker)
+	case !errors.Is(err, os.ErrNotExist):
+		return err
+	}
+	files, err := fs.ReadDir(root.FS(), ".")
+	if err != nil {
+		return err
 	}
 	for _, f := range files {
-		if f.Name() != "lost+found" {
-			return fmt.Errorf("%s is not empty (found %s): if the logs are intact, start the broker without a restore; "+
-				"if they are damaged, move them away first", dir, f.Name())
+		if f.Name() != "lost+found" && f.Name() != markerFile+partialSuffix {
+			return fmt.Errorf("%s has no %s, but is not empty (found %s): move its content away", dir, metaFile, f.Name())
 		}
 	}
 	return nil
@@ -120,8 +128,7 @@ func (b *Broker) AssignDirs(logs []Log) {
 	dirBytes := make([]int64, len(b.Dirs))
 	for _, l := range largestFirst {
 		target := slices.IndexFunc(b.Dirs, func(dir string) bool {
-			path := filepath.Join(dir, l.String())
-			return exists(path) || exists(path+partialSuffix)
+			return hasFile(dir, l.String()) || hasFile(dir, l.partialName())
 		})
 		if target < 0 {
 			target = slices.Index(dirBytes, slices.Min(dirBytes))
@@ -131,97 +138,123 @@ func (b *Broker) AssignDirs(logs []Log) {
 	}
 }
 
-// Restore writes the logs, the offset checkpoints and finally meta.properties. After an error, call it again to resume.
+// Restore writes the logs and the offset checkpoints. The broker cannot use the directories before [Broker.Commit]. Until
+// then, Restore can be called again, and continues.
 func (b *Broker) Restore(ctx context.Context, w *Writer, logs []Log) ([]Result, error) {
 	for _, dir := range b.Dirs {
-		if err := b.markUnfinished(dir); err != nil {
+		if err := createLogDir(dir); err != nil {
 			return nil, err
 		}
+	}
+	if err := b.forEachDir(b.markUnfinished); err != nil {
+		return nil, err
 	}
 	w.resume = true
 	results, err := w.Write(ctx, logs)
 	if err != nil {
 		return results, err
 	}
-	for _, dir := range b.Dirs {
-		if err := finishLogDir(dir, results); err != nil {
-			return results, err
-		}
-	}
-	for _, dir := range b.Dirs {
-		if err := markFinished(dir); err != nil {
-			return results, err
-		}
-	}
-	return results, nil
+	return results, b.forEachDir(func(root *os.Root) error { return finishLogDir(root, results) })
 }
 
-// markUnfinished creates the marker file. If an interrupted run has already finished the directory, markUnfinished turns
-// its meta.properties back into the marker.
-func (b *Broker) markUnfinished(dir string) error {
-	marker := filepath.Join(dir, markerFile)
-	err := os.Rename(filepath.Join(dir, metaFile), marker)
-	if errors.Is(err, os.ErrNotExist) {
-		err = writeFile(marker, b.properties())
-	}
-	return errors.Join(err, syncDir(dir))
+// Commit lets the broker use the restored directories. Each is complete by itself, so Commit can be interrupted.
+func (b *Broker) Commit() error {
+	return b.forEachDir(func(root *os.Root) error {
+		return errors.Join(root.Rename(markerFile, metaFile), syncDir(root, "."))
+	})
 }
 
-// markFinished renames the marker file to meta.properties, which lets the broker use the directory.
-func markFinished(dir string) error {
-	err := os.Rename(filepath.Join(dir, markerFile), filepath.Join(dir, metaFile))
-	return errors.Join(err, syncDir(dir))
+// forEachDir calls f for each of b.Dirs, until it fails.
+func (b *Broker) forEachDir(f func(*os.Root) error) error {
+	for _, dir := range b.Dirs {
+		root, err := os.OpenRoot(dir)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(f(root), root.Close()); err != nil {
+			return fmt.Errorf("%s: %w", dir, err)
+		}
+	}
+	return nil
+}
+
+// createLogDir creates a log directory if it is missing. Root gives it the owner of its parent.
+func createLogDir(dir string) error {
+	if exists(dir) {
+		return nil
+	}
+	parent, err := os.OpenRoot(filepath.Dir(dir))
+	if err != nil {
+		return err
+	}
+	defer parent.Close()
+	name := filepath.Base(dir)
+	if err := parent.Mkdir(name, 0o755); err != nil {
+		return fmt.Errorf("create %s: %w", dir, err)
+	}
+	return errors.Join(chownToOwner(parent, name), syncDir(parent, "."))
+}
+
+func (b *Broker) markUnfinished(root *os.Root) error {
+	return errors.Join(writeFile(root, markerFile, b.properties()), syncDir(root, "."))
 }
 
 // finishLogDir writes a log directory's offset checkpoints and sets file ownership.
-func finishLogDir(dir string, results []Result) error {
+func finishLogDir(root *os.Root, results []Result) error {
 	var logStarts, highWatermarks []string
 	for _, r := range results {
-		if filepath.Dir(r.Dir) != filepath.Clean(dir) {
+		if filepath.Dir(r.Dir) != filepath.Clean(root.Name()) {
 			continue
 		}
 		highWatermark := max(r.highWatermark, r.LogStart)
 		logStarts = append(logStarts, fmt.Sprintf("%s %d %d", r.Topic, r.Partition, r.LogStart))
 		highWatermarks = append(highWatermarks, fmt.Sprintf("%s %d %d", r.Topic, r.Partition, highWatermark))
 	}
-	if err := writeCheckpoint(filepath.Join(dir, "log-start-offset-checkpoint"), logStarts); err != nil {
-		return err
+	return errors.Join(
+		removePartialLogs(root),
+		writeCheckpoint(root, "log-start-offset-checkpoint", logStarts),
+		writeCheckpoint(root, "replication-offset-checkpoint", highWatermarks),
+		syncDir(root, "."),
+		chownToOwner(root, "."),
+	)
+}
+
+// removePartialLogs removes what an earlier run has left of a topic that was deleted since. Kafka does not start with a
+// directory whose name it cannot parse.
+func removePartialLogs(root *os.Root) error {
+	names, err := fs.Glob(root.FS(), "*"+partialSuffix)
+	for _, name := range names {
+		err = errors.Join(err, root.RemoveAll(name))
 	}
-	if err := writeCheckpoint(filepath.Join(dir, "replication-offset-checkpoint"), highWatermarks); err != nil {
-		return err
-	}
-	if err := syncDir(dir); err != nil {
-		return err
-	}
-	return chownToDirOwner(dir)
+	return err
 }
 
 // writeCheckpoint writes a file in Kafka's checkpoint format: the version 0, the number of entries, and the entries,
 // each on its own line.
-func writeCheckpoint(path string, entries []string) error {
+func writeCheckpoint(root *os.Root, path string, entries []string) error {
 	var content strings.Builder
 	fmt.Fprintf(&content, "0\n%d\n", len(entries))
 	for _, entry := range entries {
 		fmt.Fprintln(&content, entry)
 	}
-	return writeFile(path, content.String())
+	return writeFile(root, path, content.String())
 }
 
-// chownToDirOwner transfers all files to the directory's owner when running as root.
-func chownToDirOwner(dir string) error {
-	info, err := os.Stat(dir)
-	if err != nil {
-		return err
-	}
+// chownToOwner transfers a directory and its content to the owner of root, if this process has the privilege.
+func chownToOwner(root *os.Root, dir string) error {
 	if !isRoot() {
 		return nil
+	}
+	info, err := root.Stat(".")
+	if err != nil {
+		return err
 	}
 	owner, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		return nil
 	}
-	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		return errors.Join(err, os.Lchown(path, int(owner.Uid), int(owner.Gid)))
+	return fs.WalkDir(root.FS(), dir, func(path string, _ fs.DirEntry, err error) error {
+		return errors.Join(err, root.Lchown(path, int(owner.Uid), int(owner.Gid)))
 	})
 }
 

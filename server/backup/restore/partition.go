@@ -31,11 +31,11 @@ type Log struct {
 	Dir string
 	// Offsets selects the records to write. Batches are never split.
 	Offsets storedlog.Range
-	// Committed is the last high watermark that the leader of a synchronous partition has reported, or 0.
+	// Committed is the last high watermark that the leader has reported, or 0.
 	Committed int64
 }
 
-// Logs returns the catalog's logs, each selected from its log start offset to its end.
+// Logs returns the catalog's logs, each selected from its first untiered offset to its end.
 func Logs(c *catalog.Catalog) (logs []Log) {
 	for _, l := range c.Logs() {
 		logs = append(logs, newLog(l, c.Pins.Of(l.TopicID, l.ID)))
@@ -43,8 +43,8 @@ func Logs(c *catalog.Catalog) (logs []Log) {
 	return logs
 }
 
-// EmptyLog returns the log of a partition without stored records. It continues at the log start offset of
-// the partition's retention pin.
+// EmptyLog returns the log of a partition without stored records. It continues at the first offset that
+// the partition's retention pin requires.
 func EmptyLog(p catalog.Partition, pin *framev1.Pin) Log {
 	l := catalog.Log{Partition: p, Released: pin.GetFirstRequiredOffset()}
 	l.Start = pin.GetLogStartOffset()
@@ -53,17 +53,34 @@ func EmptyLog(p catalog.Partition, pin *framev1.Pin) Log {
 	return newLog(l, pin)
 }
 
-// newLog selects all records of a stored log. pin may be nil, and is ignored if a later leader has stored records.
+// newLog selects the records of a stored log that tiered storage does not have. GC leaves holes among the others, and
+// Kafka would serve those holes instead of the remote records. pin may be nil, and is ignored if a later leader has
+// stored records.
 func newLog(stored catalog.Log, pin *framev1.Pin) Log {
-	l := Log{Log: stored, Offsets: storedlog.Range{First: stored.Start, Last: math.MaxInt64 - 1}}
-	if pin.GetLeaderEpoch() >= l.Newest.Leader.Epoch {
-		l.Committed = pin.GetHighWatermark()
+	l := Log{Log: stored, Offsets: storedlog.Range{First: max(stored.Start, stored.Released), Last: math.MaxInt64 - 1}}
+	if pin.GetLeaderEpoch() < l.Newest.Leader.Epoch {
+		return l
+	}
+	l.Committed = pin.GetHighWatermark()
+	if len(pin.GetLineage()) > 0 { // Kafka deletes the remote segments whose leader epochs the local history lacks.
+		l.Epochs = storedlog.EpochsOf(pin.GetLineage())
+		l.Log.Log = l.With(l.Sections)
 	}
 	return l
 }
 
 // Path returns the partition directory.
 func (l *Log) Path() string { return filepath.Join(l.Dir, l.String()) }
+
+// partialName returns the name of the partition directory until it is complete. It does not contain the topic's name,
+// which can leave no room for a suffix.
+func (l *Log) partialName() string { return fmt.Sprintf("%s-%d%s", l.TopicID, l.ID, partialSuffix) }
+
+// metadata returns the content of the partition's metadataFile.
+func (l *Log) metadata() string { return fmt.Sprintf("version: 0\ntopic_id: %s", l.TopicID) }
+
+// metadataFile has the topic ID of a partition directory.
+const metadataFile = "partition.metadata"
 
 // Exists reports whether the partition's directory exists.
 func (l *Log) Exists() bool { return exists(l.Path()) }
@@ -82,7 +99,7 @@ type Result struct {
 	Next int64 `json:"next_offset"`
 	// Bytes is the total size of the record batches.
 	Bytes int64 `json:"bytes"`
-	// Missing lists the offsets from the log start offset on that are known to have existed, but were not written.
+	// Missing lists the offsets outside of tiered storage that are known to have existed, but were not written.
 	Missing    []catalog.Gap `json:"missing"`
 	Superseded []Superseded  `json:"superseded,omitempty"`
 	// OpenTransactions lists the first offsets of transactions without a commit or abort marker.
@@ -167,12 +184,7 @@ func (l *Log) result(written storedlog.Ranges, unreadable []catalog.Gap) Result 
 		result.First = max(result.First, written[0].First)
 		result.Next = written[len(written)-1].Last + 1
 	}
-	available := written
-	if l.Released > l.Start {
-		inTieredStorage := storedlog.Range{First: l.Start, Last: l.Released - 1}
-		available = slices.Clone(written).Add(inTieredStorage)
-	}
-	for _, gap := range available.Gaps(l.knownOffsets()) {
+	for _, gap := range written.Gaps(l.knownOffsets()) {
 		reason := explainGap(gap, unreadable, result.Superseded)
 		result.Missing = append(result.Missing, catalog.Gap{Range: gap, Reason: reason})
 	}
@@ -199,6 +211,8 @@ type Writer struct {
 	// resume reuses the files of an interrupted run.
 	resume bool
 
+	// roots is valid during Write.
+	roots logRoots
 	store catalog.Store
 	bytes atomic.Int64
 }
@@ -217,6 +231,12 @@ const groupSize = 256
 
 // Write writes the logs, and returns a Result for each. Lost sections are reported in Result.Missing, not as an error.
 func (w *Writer) Write(ctx context.Context, logs []Log) ([]Result, error) {
+	roots, err := openRoots(logs)
+	defer roots.close()
+	if err != nil {
+		return nil, err
+	}
+	w.roots = roots
 	results := make([]Result, len(logs))
 	var finishing errgroup.Group
 	finishing.SetLimit(concurrency)
@@ -232,6 +252,31 @@ func (w *Writer) Write(ctx context.Context, logs []Log) ([]Result, error) {
 	return results, errors.Join(writeErr, finishErr)
 }
 
+// logRoots maps each Log.Dir to the open directory.
+type logRoots map[string]*os.Root
+
+// openRoots opens the directories of the logs. The caller must close the result, even after an error.
+func openRoots(logs []Log) (logRoots, error) {
+	roots := logRoots{}
+	for _, l := range logs {
+		if roots[l.Dir] != nil {
+			continue
+		}
+		root, err := os.OpenRoot(l.Dir)
+		if err != nil {
+			return roots, err
+		}
+		roots[l.Dir] = root
+	}
+	return roots, nil
+}
+
+func (r logRoots) close() {
+	for _, root := range r {
+		_ = root.Close()
+	}
+}
+
 // partitionWriter is the state of writing one log.
 type partitionWriter struct {
 	log      *Log
@@ -242,7 +287,7 @@ type partitionWriter struct {
 
 // isComplete reports whether an earlier run has finished the partition. Until then, the name of the partition directory
 // ends in partialSuffix.
-func (p *partitionWriter) isComplete() bool { return p.segments.dir == p.log.Path() }
+func (p *partitionWriter) isComplete() bool { return p.segments.dir == p.log.String() }
 
 // unwritten selects the records that remain to be written.
 func (p *partitionWriter) unwritten() catalog.Selection {
@@ -318,13 +363,14 @@ func (w *Writer) openPartitions(logs []Log) ([]*partitionWriter, error) {
 // can be reused.
 func (w *Writer) open(l *Log) (*segmentWriter, error) {
 	segmentBytes := int64(l.Newest.Leader.SegmentBytes)
-	partialDir := l.Path() + partialSuffix
-	dir := partialDir
-	if w.resume && l.Exists() {
-		dir = l.Path()
-	}
-	if w.resume && exists(dir) {
-		segments, err := openSegments(dir, segmentBytes)
+	root := w.roots[l.Dir]
+	if w.resume {
+		dir := l.partialName()
+		metadata, _ := root.ReadFile(filepath.Join(l.String(), metadataFile))
+		if string(metadata) == l.metadata() { // Otherwise the partition is unfinished, or its topic was recreated.
+			dir = l.String()
+		}
+		segments, err := openSegments(root, dir, segmentBytes)
 		if err != nil {
 			return nil, err
 		}
@@ -332,18 +378,21 @@ func (w *Writer) open(l *Log) (*segmentWriter, error) {
 			return segments, nil
 		}
 	}
-	if err := os.RemoveAll(dir); err != nil {
+	if err := errors.Join(root.RemoveAll(l.partialName()), root.RemoveAll(l.String())); err != nil {
 		return nil, err
 	}
-	return openSegments(partialDir, segmentBytes)
+	return openSegments(root, l.partialName(), segmentBytes)
 }
 
 // canReuse reports whether the segments of an earlier run are still valid. They are not if they lack stored records:
 // those may be readable now, and otherwise rereading them yields the reason. Nor are they valid if they contain records
 // that were truncated since, because the old host has become the leader again.
 func (l *Log) canReuse(segments *segmentWriter) bool {
+	if len(segments.written) == 0 {
+		return false
+	}
 	expectedEnd := segments.next
-	if segments.dir == l.Path() { // A finished directory must have all records.
+	if segments.dir == l.String() { // A finished directory must have all records.
 		expectedEnd = l.Plan().Next
 	}
 	return !l.hasGaps(segments.written, expectedEnd) && !l.Truncated(segments.epochs, segments.next)
@@ -360,7 +409,7 @@ func (p *partitionWriter) finish() error {
 	if err := p.log.writeMetadata(p.segments); err != nil {
 		return err
 	}
-	return os.Rename(p.segments.dir, p.log.Path())
+	return p.segments.root.Rename(p.segments.dir, p.log.String())
 }
 
 // result describes the finished partition.
@@ -422,8 +471,8 @@ func (l *Log) writeMetadata(out *segmentWriter) error {
 		epochs = append(epochs, fmt.Sprintf("%d %d", e.Epoch, e.Start))
 	}
 	return errors.Join(
-		writeCheckpoint(filepath.Join(out.dir, "leader-epoch-checkpoint"), epochs),
-		writeFile(filepath.Join(out.dir, "partition.metadata"), fmt.Sprintf("version: 0\ntopic_id: %s", l.TopicID)),
-		syncDir(out.dir),
+		writeCheckpoint(out.root, filepath.Join(out.dir, "leader-epoch-checkpoint"), epochs),
+		writeFile(out.root, filepath.Join(out.dir, metadataFile), l.metadata()),
+		syncDir(out.root, out.dir),
 	)
 }

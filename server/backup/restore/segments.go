@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -16,7 +17,9 @@ import (
 // segmentWriter writes a partition's segment files. A file gets its final name only after it is complete and synced, so
 // an interrupted run can resume after the last one.
 type segmentWriter struct {
-	dir string
+	// root confines all files to the parent of dir, even if its owner has planted symbolic links.
+	root *os.Root
+	dir  string
 	// segmentBytes is the topic's segment.bytes.
 	segmentBytes int64
 	// next is the log end offset.
@@ -46,12 +49,12 @@ const partialSuffix = ".partial"
 const writeBufferBytes = 128 << 10
 
 // openSegments returns a writer that continues after the complete segments in dir.
-func openSegments(dir string, segmentBytes int64) (*segmentWriter, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+func openSegments(root *os.Root, dir string, segmentBytes int64) (*segmentWriter, error) {
+	if err := root.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	s := &segmentWriter{dir: dir, segmentBytes: segmentBytes, openTransactions: map[int64]int64{}}
-	files, err := os.ReadDir(dir)
+	s := &segmentWriter{root: root, dir: dir, segmentBytes: segmentBytes, openTransactions: map[int64]int64{}}
+	files, err := fs.ReadDir(root.FS(), dir)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +62,7 @@ func openSegments(dir string, segmentBytes int64) (*segmentWriter, error) {
 		path := filepath.Join(dir, f.Name())
 		switch filepath.Ext(path) {
 		case partialSuffix:
-			err = os.Remove(path)
+			err = root.Remove(path)
 		case ".log":
 			err = s.load(path)
 		}
@@ -72,7 +75,7 @@ func openSegments(dir string, segmentBytes int64) (*segmentWriter, error) {
 
 // load recovers the writer's state from an existing segment file.
 func (s *segmentWriter) load(path string) error {
-	f, err := os.Open(path)
+	f, err := s.root.Open(path)
 	if err != nil {
 		return err
 	}
@@ -89,7 +92,7 @@ func (s *segmentWriter) load(path string) error {
 		}
 		header, ok := recordbatch.Parse(headerBytes)
 		if !ok {
-			return fmt.Errorf("%s has no record batch at %d: delete the directory %s and retry", path, position, s.dir)
+			return fmt.Errorf("%s has no record batch at %d: delete its directory and retry", filepath.Join(s.root.Name(), path), position)
 		}
 		s.track(headerBytes, header)
 		position += int64(header.Size)
@@ -143,7 +146,7 @@ func (s *segmentWriter) path() string {
 func (s *segmentWriter) roll(baseOffset int64) error {
 	s.baseOffset = baseOffset
 	s.size = 0
-	file, err := os.Create(s.path() + partialSuffix)
+	file, err := s.root.Create(s.path() + partialSuffix)
 	if err != nil {
 		return err
 	}
@@ -162,7 +165,7 @@ func (s *segmentWriter) finish() error {
 	if err != nil {
 		return err
 	}
-	return os.Rename(s.path()+partialSuffix, s.path())
+	return s.root.Rename(s.path()+partialSuffix, s.path())
 }
 
 // abort leaves a partial segment for the next run to replace.
@@ -174,8 +177,8 @@ func (s *segmentWriter) abort() {
 }
 
 // syncDir makes the names in a directory durable.
-func syncDir(path string) error {
-	dir, err := os.Open(path)
+func syncDir(root *os.Root, path string) error {
+	dir, err := root.Open(path)
 	if err != nil {
 		return err
 	}
@@ -183,8 +186,8 @@ func syncDir(path string) error {
 }
 
 // writeFile writes and syncs a small file atomically.
-func writeFile(path, content string) error {
-	f, err := os.Create(path + partialSuffix)
+func writeFile(root *os.Root, path, content string) error {
+	f, err := root.Create(path + partialSuffix)
 	if err != nil {
 		return err
 	}
@@ -192,5 +195,5 @@ func writeFile(path, content string) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(path+partialSuffix, path)
+	return root.Rename(path+partialSuffix, path)
 }

@@ -567,8 +567,12 @@ type Pin struct {
 	FirstRequiredOffset int64 `protobuf:"varint,5,opt,name=first_required_offset,json=firstRequiredOffset,proto3" json:"first_required_offset,omitempty"`
 	// Records below this offset were committed. 0 unless the partition is synchronous.
 	HighWatermark int64 `protobuf:"varint,50,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
-	// The topic's name, with which a restore can recreate an empty log. It is unset while log_start_offset is 0.
-	Topic         string `protobuf:"bytes,52,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The topic's name. A restore checks that it may describe the topic.
+	Topic string `protobuf:"bytes,52,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Whether the leader uploads the partition. If not, the log may have records that nothing in the buckets shows.
+	BackedUp bool `protobuf:"varint,53,opt,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`
+	// The leader epoch history, as in Entry. It is set only if tiered storage has records, whose sections may all be deleted.
+	Lineage       []*EpochStart `protobuf:"bytes,54,rep,name=lineage,proto3" json:"lineage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -652,6 +656,20 @@ func (x *Pin) GetTopic() string {
 	return ""
 }
 
+func (x *Pin) GetBackedUp() bool {
+	if x != nil {
+		return x.BackedUp
+	}
+	return false
+}
+
+func (x *Pin) GetLineage() []*EpochStart {
+	if x != nil {
+		return x.Lineage
+	}
+	return nil
+}
+
 var File_walbridge_frame_v1_frame_proto protoreflect.FileDescriptor
 
 const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
@@ -711,7 +729,7 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
 	"partitions\x12*\n" +
-	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\"\x82\x02\n" +
+	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\"\xd9\x02\n" +
 	"\x03Pin\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
@@ -719,7 +737,9 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\x10log_start_offset\x18\x04 \x01(\x03R\x0elogStartOffset\x122\n" +
 	"\x15first_required_offset\x18\x05 \x01(\x03R\x13firstRequiredOffset\x12%\n" +
 	"\x0ehigh_watermark\x182 \x01(\x03R\rhighWatermark\x12\x14\n" +
-	"\x05topic\x184 \x01(\tR\x05topicJ\x04\b3\x104B`\n" +
+	"\x05topic\x184 \x01(\tR\x05topic\x12\x1b\n" +
+	"\tbacked_up\x185 \x01(\bR\bbackedUp\x128\n" +
+	"\alineage\x186 \x03(\v2\x1e.walbridge.frame.v1.EpochStartR\alineageJ\x04\b3\x104B`\n" +
 	"\x1bio.walbridge.proto.frame.v1P\x01Z?github.com/walbridge/walbridge/proto/walbridge/frame/v1;framev1b\x06proto3"
 
 var (
@@ -750,11 +770,12 @@ var file_walbridge_frame_v1_frame_proto_depIdxs = []int32{
 	4, // 2: walbridge.frame.v1.WindowSummary.groups:type_name -> walbridge.frame.v1.SectionGroup
 	1, // 3: walbridge.frame.v1.SectionGroup.last_entry:type_name -> walbridge.frame.v1.Entry
 	6, // 4: walbridge.frame.v1.PinSet.partitions:type_name -> walbridge.frame.v1.Pin
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	2, // 5: walbridge.frame.v1.Pin.lineage:type_name -> walbridge.frame.v1.EpochStart
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_frame_v1_frame_proto_init() }

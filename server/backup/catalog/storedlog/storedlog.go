@@ -33,11 +33,17 @@ type Leader struct {
 
 // LeaderOf returns the leader state of a restorable entry.
 func LeaderOf(e *framev1.Entry) *Leader {
-	leader := &Leader{Epoch: e.GetLeaderEpoch(), LogStart: e.GetLogStartOffset(), SegmentBytes: e.GetSegmentBytes()}
-	for _, l := range e.GetLineage() {
-		leader.Epochs = append(leader.Epochs, Epoch{l.GetEpoch(), l.GetStartOffset()})
+	return &Leader{
+		Epoch: e.GetLeaderEpoch(), Epochs: EpochsOf(e.GetLineage()), LogStart: e.GetLogStartOffset(), SegmentBytes: e.GetSegmentBytes(),
 	}
-	return leader
+}
+
+// EpochsOf converts a stored leader epoch history.
+func EpochsOf(lineage []*framev1.EpochStart) (epochs []Epoch) {
+	for _, l := range lineage {
+		epochs = append(epochs, Epoch{l.GetEpoch(), l.GetStartOffset()})
+	}
+	return epochs
 }
 
 // Section describes and locates a stored section.

@@ -64,6 +64,7 @@ final class BackupRun {
     private final UploadRegistry registry;
     private final List<UploadEngine> engines;
     private final UploadStatus status;
+    private volatile TopicSelection selection;
 
     /**
      * The state that outlives a run, so that the next run can resume.
@@ -82,6 +83,7 @@ final class BackupRun {
         this.storage = storage;
         this.cap = cap;
         this.retained = retained;
+        this.selection = config.selection();
         LogThrottle throttle = new LogThrottle(LOG_PERIOD);
 
         // These parts determine where each partition's upload resumes.
@@ -121,6 +123,7 @@ final class BackupRun {
 
     /** Changes the topic selection asynchronously. */
     void select(TopicSelection topics) {
+        selection = topics;
         registry.select(topics);
         dirtyPartitions.wake();
     }
@@ -148,7 +151,7 @@ final class BackupRun {
 
     /** Returns the retention pins, or empty if they are unknown. */
     Optional<RetentionPins> pins() {
-        return retained.pins().report(broker, cap, System.nanoTime());
+        return retained.pins().report(broker, topic -> cap.selects(topic) || selection.matches(topic), System.nanoTime());
     }
 
     /** Returns the positions for a checkpoint. If a partition has several, its latest position comes last. */

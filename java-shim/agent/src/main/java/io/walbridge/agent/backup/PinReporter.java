@@ -3,6 +3,7 @@ package io.walbridge.agent.backup;
 
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.v1.RetentionPins;
 import io.walbridge.shim.ProtoMapping;
@@ -17,6 +18,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.function.Predicate;
 
 /**
  * Computes the retention pins. A <em>pin</em> is the first offset of a partition that the daemon's GC must retain
@@ -39,15 +41,19 @@ final class PinReporter {
      */
     private final Map<TopicIdPartition, Long> releasedBelow = new HashMap<>();
 
-    /** Returns the current pins, or empty while the controller has fenced the broker, because its metadata may then be stale. */
-    synchronized Optional<RetentionPins> report(Broker broker, WatermarkCap cap, long nowNanos) {
+    /**
+     * Returns the current pins, or empty while the controller has fenced the broker, because its metadata may then be stale.
+     *
+     * @param isSelected whether a topic is selected for the backup
+     */
+    synchronized Optional<RetentionPins> report(Broker broker, Predicate<String> isSelected, long nowNanos) {
         List<Integer> liveBrokers = broker.liveBrokers();
         if (!broker.hasStarted() || !liveBrokers.contains(broker.id())) {
             return Optional.empty();
         }
         RetentionPins.Builder pins = RetentionPins.newBuilder().addAllLiveBrokers(liveBrokers);
         for (LeaderPartition leader : broker.leaderPartitions()) {
-            addPin(pins, leader, cap);
+            addPin(pins, leader, isSelected);
         }
         trackDeletions(broker.topicIds(), nowNanos);
         missingSince.forEach((topic, sinceNanos) -> {
@@ -58,7 +64,9 @@ final class PinReporter {
         return Optional.of(pins.build());
     }
 
-    private void addPin(RetentionPins.Builder pins, LeaderPartition leader, WatermarkCap cap) {
+    private void addPin(RetentionPins.Builder pins, LeaderPartition leader, Predicate<String> isSelected) {
+        String topic = leader.id().topic();
+        boolean isEligible = TopicSelection.ineligibilityReason(topic, leader.isCompacted()).isEmpty();
         long logStart = leader.logStartOffset();
         long firstRequired = leader.firstRequiredOffset();
         Pin.Builder pin = Pin.newBuilder()
@@ -66,12 +74,12 @@ final class PinReporter {
                 .setPartition(leader.id().partition())
                 .setLeaderEpoch(leader.leaderEpoch())
                 .setLogStartOffset(logStart)
-                .setFirstRequiredOffset(firstRequired);
-        if (logStart > 0) {
-            pin.setTopic(leader.id().topic()); // Once all records have expired, no section has the name.
-        }
-        if (cap.selects(leader.id().topic()) && !leader.isCompacted()) {
-            pin.setHighWatermark(leader.highWatermark()); // A restore names the offsets below it that it cannot find.
+                .setFirstRequiredOffset(firstRequired)
+                .setHighWatermark(leader.highWatermark()) // A restore names the offsets below it that it cannot find.
+                .setTopic(topic)
+                .setBackedUp(isEligible && isSelected.test(topic));
+        if (firstRequired > logStart) { // The remote tier has records, and GC deletes the sections with their leader epochs.
+            leader.epochHistory().forEach((epoch, start) -> pin.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(start)));
         }
         if (leader.isStillLeader()) { // Otherwise the offsets may be those of another leader epoch.
             pins.addPartitions(pin);

@@ -68,23 +68,23 @@ class RetentionTest extends UploadTest {
         PinReporter pins = new PinReporter();
         long grace = PinReporter.DELETION_GRACE.toNanos();
         Uuid topic = lead(1).get(0).id().topicId();
-        pins.report(broker, WatermarkCap.NONE, 0);
+        pins.report(broker, name -> true, 0);
         broker.deletedTopics.add(topic);
-        assertEquals(0, pins.report(broker, WatermarkCap.NONE, grace).orElseThrow().getDeletedTopicIdsCount());
-        assertEquals(0, pins.report(broker, WatermarkCap.NONE, 2 * grace - 1).orElseThrow().getDeletedTopicIdsCount());
-        assertEquals(1, pins.report(broker, WatermarkCap.NONE, 2 * grace).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(0, pins.report(broker, name -> true, grace).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(0, pins.report(broker, name -> true, 2 * grace - 1).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(1, pins.report(broker, name -> true, 2 * grace).orElseThrow().getDeletedTopicIdsCount());
     }
 
     @Test
     void doesNotReportATopicThatHasReappearedAsDeleted() {
         PinReporter pins = new PinReporter();
         Uuid topic = lead(1).get(0).id().topicId();
-        pins.report(broker, WatermarkCap.NONE, 0);
+        pins.report(broker, name -> true, 0);
         broker.deletedTopics.add(topic);
-        pins.report(broker, WatermarkCap.NONE, 0);
+        pins.report(broker, name -> true, 0);
         broker.deletedTopics.remove(topic);
         long grace = PinReporter.DELETION_GRACE.toNanos();
-        assertEquals(0, pins.report(broker, WatermarkCap.NONE, grace).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(0, pins.report(broker, name -> true, grace).orElseThrow().getDeletedTopicIdsCount());
     }
 
     /** Simulates random log events and restarts, while GC immediately deletes every unpinned section. */

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.backup;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.proto.frame.v1.EpochStart;
+import io.walbridge.proto.frame.v1.Pin;
+import org.junit.jupiter.api.Test;
+
+import java.util.List;
+import java.util.regex.Pattern;
+
+/** A restore learns from the pins whether a log is complete. */
+class PinReporterTest extends UploadTest {
+    @Test
+    void onlySelectedAndEligibleTopicsAreBackedUp() {
+        FakePartition compacted = broker.create("t-compacted", 0);
+        compacted.compact();
+        compacted.lead(1);
+        broker.create("t", 0).lead(1);
+        broker.create("other", 0).lead(1);
+        start();
+        assertEquals(List.of("t"), backedUpTopics());
+        manager.select(new TopicSelection(List.of(Pattern.compile("other"))));
+        assertEquals(List.of("other"), backedUpTopics());
+    }
+
+    @Test
+    void aTieredLogHasItsLeaderEpochs() {
+        FakePartition partition = lead(1).get(0);
+        append(partition, random, 5);
+        partition.lead(3);
+        append(partition, random, 5);
+        start();
+        assertEquals(List.of(), pins().get(0).getLineageList());
+        partition.tier(partition.end());
+        assertEquals(List.of(1, 3), pins().get(0).getLineageList().stream().map(EpochStart::getEpoch).toList());
+        assertEquals(partition.end(), pins().get(0).getHighWatermark());
+    }
+
+    private List<String> backedUpTopics() {
+        return pins().stream().filter(Pin::getBackedUp).map(Pin::getTopic).toList();
+    }
+
+    private List<Pin> pins() {
+        return manager.pins().orElseThrow().getPartitionsList();
+    }
+}
