@@ -52,8 +52,9 @@ const (
 	// createAttempts limits how often a Create retries when Deletes remove its directory.
 	createAttempts = 100
 
-	dirMode  = 0o750
-	fileMode = 0o640
+	// The daemon's group may use its socket to read the status, but must not read the backup.
+	dirMode  = 0o700
+	fileMode = 0o600
 )
 
 // Bucket is a directory, see Open.

@@ -36,6 +36,8 @@ const (
 	maxReceiving = 4
 	// maxUnary is how many unary requests run at once; others are rejected.
 	maxUnary = 4
+	// maxReadOnly is how many calls of any kind all read-only users together may have in progress; others are rejected.
+	maxReadOnly = 16
 	// maxReads limits concurrent FetchLogSegment calls; others wait.
 	maxReads = 4
 	// readTimeout bounds a fetch regardless of the client's deadline, because an abandoned stream holds memory.
@@ -100,13 +102,16 @@ func isReadOnly(info *tap.Info) bool {
 		strings.HasPrefix(method, "/grpc.reflection.")
 }
 
-// admit rejects a call before its message is received, if its user is not authorized, or if it is a unary call on a
-// connection that already has maxUnary of them.
-func admit(ctx context.Context, info *tap.Info) (context.Context, error) {
+// admit rejects a call before its message is received, if its user is not authorized, or if it exceeds maxReadOnly or
+// maxUnary.
+func (s *Service) admit(ctx context.Context, info *tap.Info) (context.Context, error) {
 	c := connectionOf(ctx)
 	if c.peer.IsReadOnly && !isReadOnly(info) {
 		return nil, status.Errorf(codes.PermissionDenied,
 			"%v may only read the status; run as root, or set the daemon's socket.broker_user if this is the broker", c.peer)
+	}
+	if c.peer.IsReadOnly {
+		return ctx, countCall(ctx, info, &s.readOnlyCalls, maxReadOnly)
 	}
 	if isStreaming(info.FullMethodName) {
 		return ctx, nil // boundStream limits streams.
@@ -114,13 +119,17 @@ func admit(ctx context.Context, info *tap.Info) (context.Context, error) {
 	if info.FullMethodName == walbridgev1.RelayService_FetchLogSegments_FullMethodName {
 		return ctx, nil // All fetchers of a broker read at once, within the relay's own memory limit.
 	}
-	if c.unary.Add(1) > maxUnary {
-		c.unary.Add(-1)
-		return nil, status.Errorf(codes.ResourceExhausted, "%s: connection already has %d requests in flight",
-			info.FullMethodName, maxUnary)
+	return ctx, countCall(ctx, info, &c.unary, maxUnary)
+}
+
+// countCall adds a call to a counter until the call ends. It rejects a call that would exceed the limit.
+func countCall(ctx context.Context, info *tap.Info, calls *atomic.Int32, limit int32) error {
+	if calls.Add(1) > limit {
+		calls.Add(-1)
+		return status.Errorf(codes.ResourceExhausted, "%s: %d requests are already in flight", info.FullMethodName, limit)
 	}
-	context.AfterFunc(ctx, func() { c.unary.Add(-1) })
-	return ctx, nil
+	context.AfterFunc(ctx, func() { calls.Add(-1) })
+	return nil
 }
 
 // streamingMethods has the full names of WalService's streaming methods.

@@ -15,10 +15,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
 
 	"github.com/walbridge/walbridge/backends/quorum"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/daemon/socketauth"
 	"github.com/walbridge/walbridge/server/relay"
 )
 
@@ -82,6 +85,22 @@ func TestUnaryRequestsAreBoundedByConnection(t *testing.T) {
 			t.Fatal("no slot was released")
 		}
 	}
+}
+
+// Each open stream can hold a message of several megabytes, so more connections must not allow more calls.
+func TestReadOnlyCallsAreBoundedInTotal(t *testing.T) {
+	s := New(Options{Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
+	watch := func(peer socketauth.Peer) error {
+		ctx := connectionTagger{}.TagConn(t.Context(), &stats.ConnTagInfo{RemoteAddr: peer})
+		_, err := s.admit(ctx, &tap.Info{FullMethodName: "/grpc.health.v1.Health/Watch"})
+		return err
+	}
+	monitor := socketauth.Peer{IsReadOnly: true}
+	for range maxReadOnly {
+		require.NoError(t, watch(monitor))
+	}
+	require.Equal(t, codes.ResourceExhausted, status.Code(watch(monitor)))
+	require.NoError(t, watch(socketauth.Peer{}), "a call of the broker")
 }
 
 // stalledStream blocks in SendMsg, like a stream whose client has stopped reading.

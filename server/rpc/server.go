@@ -109,6 +109,8 @@ type Service struct {
 	agent      agentState
 	identity   *identityState
 	check      bucketCheck
+	// readOnlyCalls counts the calls in progress that maxReadOnly limits.
+	readOnlyCalls atomic.Int32
 
 	// These fields are set by Bind.
 	broker  Broker
@@ -174,7 +176,7 @@ func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 	})
 	options := append(slices.Clone(s.opts.GRPC),
 		grpc.StatsHandler(connectionTagger{}),
-		grpc.InTapHandle(admit),
+		grpc.InTapHandle(s.admit),
 		grpc.ForceServerCodecV2(newCodec()),
 		experimental.BufferPool(&bufferPool{}),
 		grpc.MaxRecvMsgSize(maxMessageBytes),

@@ -143,8 +143,8 @@ func readOwner(ctx context.Context, bucket backends.Bucket, marker string) (owne
 		if err != nil || object.Name != marker {
 			continue
 		}
-		content := make([]byte, object.Size)
-		if bucket.ReadAt(ctx, marker, content, 0) == nil {
+		content, readErr := backends.ReadSmall(ctx, bucket, object)
+		if readErr == nil {
 			_ = json.Unmarshal(content, &owner)
 		}
 	}

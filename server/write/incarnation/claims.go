@@ -48,8 +48,8 @@ func Read(
 	ctx context.Context, b backends.Bucket, cluster string, broker int32, number uint32, length int64,
 ) (Owner, error) {
 	name := ClaimName(cluster, broker, number)
-	body := make([]byte, length)
-	if err := b.ReadAt(ctx, name, body, 0); err != nil {
+	body, err := backends.ReadSmall(ctx, b, backends.Object{Name: name, Size: length})
+	if err != nil {
 		return Owner{}, fmt.Errorf("read %s: %w", name, err)
 	}
 	var owner Owner

@@ -144,3 +144,9 @@ func TestClaimRequiresQuorum(t *testing.T) {
 		}
 	})
 }
+
+// Anyone who can write to a bucket chooses the length of a claim.
+func TestReadRejectsAHugeClaim(t *testing.T) {
+	_, err := incarnation.Read(t.Context(), mem.New(mem.Options{}), "cluster", 1, 1, 1<<40)
+	require.ErrorContains(t, err, "1099511627776 bytes")
+}
