@@ -155,3 +155,32 @@ func TestReadHedgesAreLimited(t *testing.T) {
 		assert.EqualValues(t, fetches+20, requests)
 	})
 }
+
+// lateWriter fails a read, but keeps its buffer, like an HTTP client whose response is still arriving.
+type lateWriter struct {
+	backends.Bucket
+	buffers [][]byte
+}
+
+func (b *lateWriter) ReadAt(_ context.Context, _ string, p []byte, _ int64) error {
+	b.buffers = append(b.buffers, p)
+	return backends.ErrDenied
+}
+
+func TestBufferOfAFailedReadIsNotReused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		late := &lateWriter{Bucket: f.bucket.Bucket}
+		f.bucket.Bucket = late
+		const fetches = 50
+		for range fetches {
+			_, err := f.read(t, healthy)
+			require.ErrorIs(t, err, backends.ErrDenied)
+		}
+		distinct := map[*byte]bool{}
+		for _, p := range late.buffers {
+			distinct[&p[0]] = true
+		}
+		require.Len(t, distinct, fetches)
+	})
+}
