@@ -4,7 +4,8 @@ runs:
   using: composite
   steps:
     - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
-      with: {go-version-file: go.mod}
+      # go.mod names the oldest patch release, whose standard library has known vulnerabilities.
+      with: {go-version: 1.26.x, check-latest: true}
     - uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
       with:
         distribution: temurin
