@@ -1,6 +1,6 @@
 version: "2"
 run:
-  build-tags: [integration, release, testbench]
+  build-tags: [integration, release, sizing, testbench]
 formatters:
   enable: [gofmt]
 issues:

@@ -22,6 +22,8 @@ protoc-gen-go      := google.golang.org/protobuf/cmd/protoc-gen-go@v1.36.12
 protoc-gen-go-grpc := google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.6.2
 syft               := syft=1.44.0
 
+$(if $(word 2,$(CURDIR)),$(error the path "$(CURDIR)" has a space, which make cannot handle; clone into another directory))
+
 CACHE   := $(CURDIR)/.cache
 BIN     := $(CACHE)/bin
 LOGS    := $(CACHE)/logs
@@ -43,6 +45,7 @@ $(foreach option,FULL KAFKA NIGHTLY ROUNDS RUN SEED STEP SUITE VERBOSE ZONES,$(e
 
 KAFKAS  := $(sort $(patsubst $(HARNESS)/kafka/%/pom.xml,%,$(wildcard $(HARNESS)/kafka/*/pom.xml)))
 NEWEST  := $(lastword $(KAFKAS))
+SELECTED_KAFKAS = $(patsubst mixed,$(KAFKAS),$(KAFKA))
 # The agent is compiled against this version, so some of its unit tests need that broker's classes.
 COMPILE_KAFKA = $(shell sed -n 's|.*<kafka.version>\(.*\)<.*|\1|p' java-shim/pom.xml)
 SUITES  := relay upload recovery daemon compat packaging backends
@@ -64,15 +67,18 @@ $(call validate,NIGHTLY,1)
 $(call validate,VERBOSE,1)
 $(if $(shell grep -xE '([1-9][0-9]*)?' <<<'$(ROUNDS)' >/dev/null || echo invalid),$(error ROUNDS=$(ROUNDS): must be a positive integer))
 
+# RUN selects the suites that have a matching test.
+RUN_SUITES      := $(if $(WALBRIDGE_RUN),$(filter $(SUITES),$(shell tools/suites '$(subst ','\'',$(value WALBRIDGE_RUN))')))
+SELECTED_SUITES := $(or $(SUITE),$(RUN_SUITES),$(SUITES))
 # $(call selected,SUITES) is non-empty if one of the suites will run.
-selected = $(filter $(1),$(or $(SUITE),$(SUITES)))
+selected = $(filter $(1),$(SELECTED_SUITES))
 packages-backends := ./backends/azure ./backends/s3 ./cmd/walbridge
 packages-relay    := ./$(HARNESS)/netns ./integration/relay
 # $(call packages,SUITES) lists the Go packages of the suites.
 packages = $(foreach suite,$(1),$(or $(packages-$(suite)),./integration/$(suite)))
 # These packages also have unit tests, which `make test` runs. This pattern selects the tests that need a server.
 SERVER_TESTS = $(shell grep -rlx '//go:build integration' backends cmd internal report | xargs sed -n 's/^func \(Test.*\)(t \*testing.T).*/^\1$$/p' | paste -sd '|')
-CLUSTER_SUITES = $(filter-out backends,$(or $(SUITE),$(SUITES)))
+CLUSTER_SUITES = $(filter-out backends,$(SELECTED_SUITES))
 
 help: ## list the targets
 	@echo "make <target>:"
@@ -93,10 +99,13 @@ playground: build-demo ## run three stock brokers, daemons and buckets until Ctr
 .PHONY: build-demo
 build-demo:
 	@tools/need linux go java javac mvn
-	@tools/stage build/daemon $(MAKE) build
-	@tools/stage build/agent $(MAKE) agent
-	@tools/stage build/kafka $(HARNESS)/kafka/install $(NEWEST)
+	@tools/stage build/daemon-and-agent $(MAKE) build-in-parallel
 	@tools/stage build/demo go build -o bin/demo ./integration/demo
+
+# Maven mostly waits for downloads, so it runs beside the Go build.
+.PHONY: build-in-parallel
+build-in-parallel:
+	@($(MAKE) agent && $(HARNESS)/kafka/install $(NEWEST)) & $(MAKE) build; status=$$?; wait $$! && exit $$status
 
 UNIT = $(if $(FULL),tools/race) tools/isolate tools/gotest -short -p 4 $(if $(FULL),-race)
 
@@ -122,7 +131,7 @@ test: ## run the Go and Java unit tests, and a smoke test on three brokers [RUN=
 ifeq ($(WALBRIDGE_RUN),)
 	@tools/stage $@/build $(MAKE) build
 	@tools/stage $@/go $(UNIT) -skip '^($(OMITTED_TESTS))$$' ./...
-	@tools/stage $@/kafka $(HARNESS)/kafka/install $(TESTED_KAFKAS) $(patsubst mixed,$(KAFKAS),$(KAFKA))
+	@tools/stage $@/kafka $(HARNESS)/kafka/install $(TESTED_KAFKAS) $(SELECTED_KAFKAS)
 	@tools/stage $@/java tools/mvn -ntp $(MAVEN_TESTS) verify
 	@# That has also built the jars, so neither `make agent` nor tools/simulate needs to run Maven again.
 	@touch $(JARS) $(if $(FULL),integration/simulator/target/built)
@@ -148,7 +157,7 @@ ifeq ($(WALBRIDGE_RUN),)
 	@$(if $(call selected,backends),tools/stage $@/backends tools/gotest $(INTEGRATION) -run '$(SERVER_TESTS)' $(packages-backends))
 	@$(if $(CLUSTER_SUITES),tools/stage $@/integration tools/gotest $(INTEGRATION) $(call packages,$(CLUSTER_SUITES)))
 else
-	@tools/stage $@/integration tools/gotest $(INTEGRATION) $(call packages,$(or $(SUITE),$(SUITES)))
+	@tools/stage $@/integration tools/gotest $(INTEGRATION) $(call packages,$(SELECTED_SUITES))
 endif
 	@$(SUMMARY)
 
@@ -167,8 +176,8 @@ simulate-ci:
 		$(firstword $(KAFKAS)) 12-31 \
 		$(NEWEST) 1-11,sync-1-4 | xargs -L 1 -P 2 tools/simulate
 
-test-release: ## run the release steps that have not passed on this code [NIGHTLY=1] [STEP=name [RUN=regex] [KAFKA=4.0.2] [ROUNDS=3] [SEED=1]]
-release-status: ## list the release steps, and whether they have passed on this code [NIGHTLY=1]
+test-release: ## run the release steps [NIGHTLY=1] [STEP=name [RUN=regex] [KAFKA=4.0.2] [ROUNDS=3] [SEED=1]]
+release-steps: ## list the release steps [NIGHTLY=1]
 include tools/release/release.mk
 
 # The dependencies of the tests.
@@ -176,7 +185,9 @@ include tools/release/release.mk
 suite-deps:
 	@# With RUN, the selected tests may not need root; if they do, they skip and the run fails.
 	@$(if $(WALBRIDGE_RUN),,$(if $(call selected,relay compat packaging),tools/need root))
-	@$(MAKE) test-tools $(if $(CLUSTER_SUITES),brokers)
+	@$(MAKE) test-tools $(if $(CLUSTER_SUITES),build agent)
+	@# Only these two suites run the older Kafka versions by default.
+	@$(if $(CLUSTER_SUITES),$(HARNESS)/kafka/install $(if $(call selected,relay compat),$(KAFKAS),$(NEWEST) $(SELECTED_KAFKAS)))
 	@$(if $(call selected,relay recovery),$(MAKE) install-librdkafka)
 	@$(if $(call selected,relay compat),$(MAKE) install-upstream)
 	@$(if $(call selected,compat),$(MAKE) install-mskiam)

@@ -15,7 +15,7 @@ jobs:
       - id: list
         shell: bash
         run: |
-          steps=$(make release-status NIGHTLY=1 | jq --raw-input --null-input --compact-output '[inputs | split(" ")[0]]')
+          steps=$(make release-steps NIGHTLY=1 | jq --raw-input --null-input --compact-output '[inputs]')
           echo "steps=$steps" >>"$GITHUB_OUTPUT"
   step:
     needs: list

@@ -117,9 +117,6 @@ func appendAfterDelete(t testing.TB, b backends.Bucket) {
 func appendTooMany(t testing.TB, b backends.Bucket) {
 	const name = "append/a"
 	appends := b.Caps().Appends
-	if appends > countedAppends {
-		t.Skipf("the limit of %d Appends is too high to test", appends)
-	}
 	w := MustCreate(t, b, name)
 	want := pattern(name, appends)
 	for p := range slices.Chunk(want, 1) {
@@ -134,9 +131,6 @@ func appendTooMany(t testing.TB, b backends.Bucket) {
 func appendTooLarge(t testing.TB, b backends.Bucket) {
 	const name = "append/a"
 	largest := b.Caps().MaxAppend
-	if largest > largeAppend {
-		t.Skipf("the limit of %d bytes per Append is too high to test", largest)
-	}
 	w := MustCreate(t, b, name)
 	require.ErrorIs(t, Append(deadline(t), w, make([]byte, largest+1)), backends.ErrTooLarge)
 	wantAppendsFail(t, w)

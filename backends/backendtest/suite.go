@@ -65,7 +65,18 @@ var checks = []check{
 
 // Run checks the Buckets that open returns. Each check opens a new one, which must be empty, and closes it.
 func Run(t *testing.T, open func(t *testing.T) backends.Bucket) {
+	probe := open(t)
+	caps := probe.Caps()
+	require.NoError(t, probe.Close(), "Close of the Bucket")
+	// A test cannot exceed a limit that is this high.
+	isOutOfReach := map[string]bool{
+		"Append/TooMany":  caps.Appends > countedAppends,
+		"Append/TooLarge": caps.MaxAppend > largeAppend,
+	}
 	for _, c := range checks {
+		if isOutOfReach[c.name] {
+			continue
+		}
 		t.Run(c.name, func(t *testing.T) {
 			b := open(t)
 			c.run(t, b)

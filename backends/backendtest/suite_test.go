@@ -39,7 +39,7 @@ func TestMutants(t *testing.T) {
 func record(t *testing.T, c check, b backends.Bucket) []string {
 	r := &recorder{TB: t}
 	done := make(chan struct{})
-	go func() { // its own goroutine, since FailNow and Skipf end it
+	go func() { // its own goroutine, since FailNow ends it
 		defer close(done)
 		defer func() {
 			if p := recover(); p != nil {
@@ -67,5 +67,3 @@ func (r *recorder) Errorf(format string, args ...any) {
 }
 
 func (r *recorder) FailNow() { runtime.Goexit() }
-
-func (r *recorder) Skipf(string, ...any) { runtime.Goexit() }

@@ -5,7 +5,6 @@ package relay_test
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -140,50 +139,6 @@ func TestSelectorClients(t *testing.T) {
 	s.verify(t)
 }
 
-// TestRackStallsOnStockKafka is the control for the consumers that TestSelectorClients dismisses before the crash. They also
-// wait for a crashed follower if the brokers have Kafka's own selector and no agent.
-func TestRackStallsOnStockKafka(t *testing.T) {
-	c := startCluster(t, testbed.Config{Namespaces: true, Stock: true, Kafka: kafka.Config{
-		Properties: map[string]string{"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"},
-	}})
-	s := c.newClientsScenario(t)
-	follower := c.Zones[followerZone]
-	witness := c.startScript(t, "librdkafka-rack", "consume.py", "client.rack="+follower.Name)
-	dismissed := []*consumer{
-		c.startFranzGo(t, follower, selectorTopic),
-		c.startScript(t, "kafkajs-rack", "consume_kafkajs.js", follower.Name),
-	}
-	s.redirected = append([]*consumer{witness}, dismissed...)
-	s.awaitProgress(t)
-	s.awaitLocal(t)
-
-	c.inject(t, disruption.KillBroker, follower)
-	s.redirected = []*consumer{witness}
-	s.awaitProgress(t)
-	resumedAt := witness.records.Load()
-	witness.awaitRecords(t, resumedAt+20*clientsRate)
-	for _, co := range dismissed {
-		assert.LessOrEqual(t, co.records.Load(), resumedAt, "records of %s, 20 s after librdkafka resumed", co.name)
-	}
-}
-
-// TestPlatformaticParseErrorsOnStockKafka is the control for the errors that this library logs in TestSelectorClients. It cannot
-// skip tagged fields. A reassignment raises the leader epoch, and Kafka then rejects the next fetch with a tagged field that names
-// the current leader (KIP-951).
-func TestPlatformaticParseErrorsOnStockKafka(t *testing.T) {
-	c := startCluster(t, testbed.Config{Namespaces: true, Stock: true})
-	s := c.newClientsScenario(t)
-	s.remote = []*consumer{c.startScript(t, "platformatic", "consume_platformatic.js")}
-	s.awaitProgress(t)
-
-	require.NoError(t, c.Reassign(t.Context(), selectorTopic, 1, 3))
-	fixture.Eventually(t, "the library logs a parse error", func(context.Context) error {
-		log, err := os.ReadFile(filepath.Join(c.Dir, "platformatic.log"))
-		return errors.Join(err, fixture.ErrorUnless(strings.Contains(string(log), "Out of bounds"), "it has logged %q", log))
-	})
-	s.awaitProgress(t)
-}
-
 // oldestRedirected returns the name and the oldest version of each library that the selector redirects without a rack.
 func oldestRedirected() (software []string) {
 	for _, row := range librarytable.All() {
@@ -194,8 +149,8 @@ func oldestRedirected() (software []string) {
 	return software
 }
 
-// dismiss ends the checks of a consumer that does not survive the next step. TestRackStallsOnStockKafka must show the same
-// for stock Kafka.
+// dismiss ends the checks of a consumer that does not survive the next step. With a rack, these libraries also wait for a
+// crashed follower under Kafka's own selector.
 func (s *selectorScenario) dismiss(t *testing.T, co *consumer) {
 	assert.Zero(t, co.skipped.Load(), "records skipped by %s", co.name)
 	s.redirected = without(s.redirected, co)

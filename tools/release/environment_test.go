@@ -1,13 +1,48 @@
 package release_test
 
 import (
+	"os"
+	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
+// checkout is a directory in which scripts run.
+type checkout struct{ dir string }
+
+func (c checkout) write(t *testing.T, path, content string) {
+	t.Helper()
+	path = filepath.Join(c.dir, path)
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	require.NoError(t, os.WriteFile(path, []byte(content), 0o755))
+}
+
+func (c checkout) shell(script string) (string, error) {
+	cmd := exec.Command("bash", "-c", script)
+	cmd.Dir = c.dir
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	output, err := cmd.CombinedOutput()
+	return string(output), err
+}
+
+func TestMakeRejectsAPathWithASpace(t *testing.T) {
+	c := checkout{filepath.Join(t.TempDir(), "my clone")}
+	c.write(t, "Makefile", readFile(t, "Makefile"))
+	output, err := c.shell("make help")
+	require.Error(t, err)
+	require.Contains(t, output, "has a space")
+}
+
+func TestRunSelectsItsSuites(t *testing.T) {
+	output, err := checkout{root}.shell("tools/suites '^TestSyncBackup$/lost|TestWholeBill'")
+	require.NoError(t, err)
+	require.Equal(t, "recovery\nrelay\n", output)
+}
+
 func TestMakeIgnoresOptionsInTheEnvironment(t *testing.T) {
-	c := newCheckout(t)
+	c := checkout{root}
 	output, err := c.shell("KAFKA=/opt/kafka ZONES=a,b VERBOSE=true make help")
 	require.NoError(t, err, output)
 	output, err = c.shell("make help KAFKA=/opt/kafka")

@@ -4,36 +4,25 @@ include tools/release/steps.mk
 STEPS := $(or $(STEP),$(if $(NIGHTLY),$(NIGHTLY_STEPS),$(RELEASE_STEPS)))
 $(call validate,STEP,$(RELEASE_STEPS) $(NIGHTLY_STEPS))
 
-# A step that passes leaves a stamp file in this directory. Its name identifies the commit and the uncommitted changes,
-# including new files, so a pass never counts for other code.
-STAMPS = $(CACHE)/release/$(shell { git rev-parse HEAD && git diff HEAD && \
-	git ls-files --others --exclude-standard | git hash-object --stdin-paths; } | git hash-object --stdin | cut -c -12)
-
-# These variables change what a step tests, so a run with one of them leaves no stamp. SEED reduces a simulation to one seed.
+# These variables change what a step tests.
 OVERRIDES := $(strip $(if $(WALBRIDGE_RUN),RUN) $(if $(KAFKA),KAFKA) $(if $(ROUNDS),ROUNDS) $(if $(WALBRIDGE_SEED),SEED))
 
 # The timeout only ends a test that hangs. It leaves room for a busy machine and for empty caches.
 STEP_TIMEOUT = $(if $(filter $(@:step-%=%),$(NIGHTLY_STEPS)),210m,90m)
 step-%: export WALBRIDGE_TIER := release
 
-.PHONY: test-release release-status
+.PHONY: test-release release-steps
 test-release:
-	@$(if $(STEP),,$(if $(OVERRIDES),$(error $(firstword $(OVERRIDES)) requires STEP; `make release-status` lists the steps)))
-	@$(if $(OVERRIDES),,$(if $(STEP),rm -f $(STAMPS)/$(STEP)))
+	@$(if $(STEP),,$(if $(OVERRIDES),$(error $(firstword $(OVERRIDES)) requires STEP; `make release-steps` lists the steps)))
 	@tools/stage $@/tools $(MAKE) -s test-tools
-ifeq ($(OVERRIDES),)
-	@$(MAKE) -s --keep-going $(addprefix $(STAMPS)/,$(STEPS))
-	@echo "$(words $(STEPS)) of $(words $(STEPS)) steps have passed."
-else
-	@tools/stage $@/$(STEP) $(MAKE) -s step-$(STEP)
-endif
+	@$(MAKE) -s --keep-going $(addprefix stage-,$(STEPS))
+	@echo "All steps passed."
 
-$(CACHE)/release/%:
-	@tools/stage test-release/$(@F) $(MAKE) -s step-$(@F)
-	@mkdir -p $(@D) && touch $@
+stage-%:
+	@tools/stage test-release/$* $(MAKE) -s step-$*
 
-release-status:
-	@printf '%-26s %s\n' $(foreach stamp,$(addprefix $(STAMPS)/,$(STEPS)),$(notdir $(stamp)) $(if $(wildcard $(stamp)),passed,pending))
+release-steps:
+	@printf '%s\n' $(STEPS)
 
 # The recipes of the steps. The -run pattern has an alternative for each test, so that tools/testgate fails the step if a
 # test does not run.

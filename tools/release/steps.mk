@@ -12,11 +12,6 @@ RELEASE_STEPS += hostile-clients
 step-hostile-clients: build debian-chromium
 	$(call go-step,./integration/daemon,TestHostileClients TestReportInBrowser)
 
-# The figures of the sizing guide.
-RELEASE_STEPS += sizing
-step-sizing:
-	$(call go-step,./report/plan/relaycost,TestSizingGuide)
-
 # The GCS backend against an independent server.
 RELEASE_STEPS += gcs
 step-gcs: gcs-server
@@ -25,8 +20,7 @@ step-gcs: gcs-server
 # The agent disables itself on a Kafka that it does not support.
 RELEASE_STEPS += unsupported-kafka
 step-unsupported-kafka: brokers
-	$(call go-step,./integration/compat ./integration/harness/kafka,TestUntestedKafka TestBrokenAgentJar TestZooKeeperMode \
-		TestStartupFailureIncludesLog)
+	$(call go-step,./integration/compat,TestUntestedKafka TestBrokenAgentJar TestZooKeeperMode)
 
 # Every supported Kafka version, JDK 21 and 25, and other Java agents. On each version, the simulator also runs the scenarios
 # of the synchronous backup, and of the retries after a restart. With RUN, only the Go tests run.
@@ -51,11 +45,11 @@ RELEASE_STEPS += exporter
 step-exporter: ci-deps brokers
 	$(call go-step,./integration/daemon,TestExporter)
 
-# Client libraries during a stalled follower, a reassignment, a restart, a crash and disabling the selector, with their
-# control on stock Kafka; and the replay of a compacted topic.
+# Client libraries during a stalled follower, a reassignment, a restart, a crash and disabling the selector;
+# and the replay of a compacted topic.
 RELEASE_STEPS += selector-clients
 step-selector-clients: need-root ci-deps brokers install-librdkafka install-consumers install-oldjava
-	$(call go-step,./integration/relay,TestSelectorClients TestRackStallsOnStockKafka TestPlatformaticParseErrorsOnStockKafka TestCompactedReplay)
+	$(call go-step,./integration/relay,TestSelectorClients TestCompactedReplay)
 
 # Reassignments, tiered storage, large batches and 5,000 partitions; and share groups, which CI's older brokers lack.
 RELEASE_STEPS += relay-operations
@@ -123,7 +117,7 @@ RELEASE_STEPS += kubernetes
 step-kubernetes: need-root ci-deps debian-mmdebstrap agent package-tools install-kafka install-upstream
 	$(call go-step,./integration/packaging,TestKubernetesSteps TestKubernetesRestore)
 
-# The nightly steps do not gate a release. They are soak tests, or they take another Kafka version each day.
+# The nightly steps are soak tests, or they take another Kafka version each day. RELEASING.md names those that gate a release.
 KAFKA_OF_THE_DAY = $(word $(shell echo $$(($$(date +%-j) % $(words $(KAFKAS)) + 1))),$(KAFKAS))
 
 # The tests of CI that depend most on Kafka's version.

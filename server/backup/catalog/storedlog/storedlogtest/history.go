@@ -170,9 +170,3 @@ func (h *History) upload(r *replica) {
 	h.Content[leader] = slices.Clone(batches)
 	h.Sections = append(h.Sections, s)
 }
-
-// Replica returns the log of one of three brokers, with its leader epochs and its start.
-func (h *History) Replica(i int) (batches []Batch, epochs []storedlog.Epoch, start int64) {
-	r := h.replicas[i]
-	return r.batches, r.epochs, r.logStart
-}
