@@ -268,8 +268,9 @@ func TestIncompleteRestore(t *testing.T) {
 		{"superseded by a longer log", "0 to 9 are superseded; to use them, pass --leader-epoch orders-0=0", func(s *scene) {
 			s.restartOnEmptyDisk(20)
 		}},
-		{"--leader-epoch", "0 to 9", func(s *scene) {
+		{"--leader-epoch ignores later pins", "orders-0 0 to 9", func(s *scene) {
 			s.restartOnEmptyDisk(20)
+			s.pin.FirstRequiredOffset = 12
 			s.job.LeaderEpochs = map[string]int{"orders-0": 0}
 		}},
 		{"--leader-epoch names what it discards", "later leaders, up to offset 3", func(s *scene) {
