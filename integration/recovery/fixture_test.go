@@ -124,7 +124,8 @@ func storePins(t *testing.T, z *testbed.Zone) {
 		status, err := z.Status(ctx)
 		return errors.Join(err, fixture.ErrorUnless(status.GetAgent().GetTime().AsTime().After(since), "no new report"))
 	})
-	out, err := fixture.Walbridge(t, "backup", "gc", "--target", z.Daemon.Target()).CombinedOutput()
+	// Planning a pass stores the pins. Executing it would need all buckets.
+	out, err := fixture.Walbridge(t, "backup", "gc", "--dry-run", "--target", z.Daemon.Target()).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }
 

@@ -1,7 +1,8 @@
+# This patch adds the restore to a StatefulSet of brokers. Kustomize ignores the name below.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: kafka
+  name: brokers
 spec:
   template:
     spec:
