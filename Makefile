@@ -239,8 +239,8 @@ format: generators ## format the Go, Java and protobuf sources
 	@tools/mvn -q spotless:apply
 	@buf format -w
 
-bench: build ## measure against a baseline [ONLY=relay|cpu|stall|daemon|clients|gcs|core] [QUICK=1] [OUTPUT=json]
-	@$(if $(filter-out relay cpu stall clients,$(ONLY)),,$(MAKE) -s agent >&2 && $(HARNESS)/kafka/install $(NEWEST) >&2)
+bench: build ## measure against a baseline [ONLY=relay|backup|cpu|stall|daemon|clients|gcs|core] [QUICK=1] [OUTPUT=json]
+	@$(if $(filter-out relay backup cpu stall clients,$(ONLY)),,$(MAKE) -s agent >&2 && $(HARNESS)/kafka/install $(NEWEST) >&2)
 	@$(if $(filter-out daemon,$(ONLY)),,$(MAKE) -s bin/walbridge-x5)
 	@$(if $(filter-out clients,$(ONLY)),,bench/clients/install $(NEWEST) >&2)
 	@go build -o bin/bench ./bench

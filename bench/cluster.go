@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/walbridge/walbridge/backends/latency"
-	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/process"
@@ -143,10 +142,8 @@ type counters struct {
 }
 
 func (c *cluster) readCounters(t *trial) counters {
-	n := counters{
-		brokerCPU: -compilerTime(t, c.brokerPIDs()...), usage: cost.Usage{cost.CrossZone: float64(c.CrossAZBytes())},
-		stored: map[string]float64{},
-	}
+	n := counters{brokerCPU: -compilerTime(t, c.brokerPIDs()...), usage: bucketUsage(c.Buckets), stored: map[string]float64{}}
+	n.usage[cost.CrossZone] = float64(c.CrossAZBytes())
 	cpuTime := func(pid int) time.Duration {
 		used, err := process.CPUTime(pid)
 		require.NoError(t, err)
@@ -164,12 +161,6 @@ func (c *cluster) readCounters(t *trial) counters {
 		allocations, err := z.Daemon.Metric(t.ctx, "go_memstats_mallocs_total")
 		require.NoError(t, err)
 		n.allocations += allocations
-	}
-	for _, b := range c.Buckets {
-		n.usage[cost.Writes] += float64(b.Calls(s3test.PutObject))
-		n.usage[cost.Reads] += float64(b.Calls(s3test.GetObject) + b.Calls(s3test.HeadObject))
-		n.usage[cost.Written] += float64(b.Bytes(s3test.PutObject))
-		n.usage[cost.Read] += float64(b.Bytes(s3test.GetObject))
 	}
 	status, err := c.Zones[0].Daemon.Client().GetStatus(t.ctx, &walbridgev1.GetStatusRequest{Topics: true})
 	require.NoError(t, err, "status of the leader's daemon")

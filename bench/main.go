@@ -21,8 +21,13 @@ type group struct {
 }
 
 var groups = []group{
-	{"relay", relayGroup}, {"daemon", daemonGroup}, {"clients", clientsGroup}, {"gcs", gcsGroup}, {"core", coreGroup},
-	{"stall", stallGroup}, {"cpu", cpuGroup},
+	{"relay", relayGroup}, {"backup", backupGroup}, {"daemon", daemonGroup}, {"clients", clientsGroup}, {"gcs", gcsGroup},
+	{"core", coreGroup}, {"stall", stallGroup}, {"cpu", cpuGroup},
+}
+
+// isSelected reports whether a value of -only selects the group. The relay's benchmarks include those of the backup.
+func (g group) isSelected(only string) bool {
+	return only == "" || only == g.name || only == "relay" && g.name == "backup"
 }
 
 const resultsFile = "bench/results.json"
@@ -70,7 +75,7 @@ func run(ctx context.Context, only, output string) error {
 	var all []Row
 	var errs []error
 	for _, g := range groups {
-		if only != "" && only != g.name || ctx.Err() != nil {
+		if !g.isSelected(only) || ctx.Err() != nil {
 			continue
 		}
 		start := time.Now()

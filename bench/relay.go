@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -19,12 +18,11 @@ const (
 	minViaStore = 0.95
 )
 
-// relayGroup reports only results that hardly depend on the host: times from the simulator, and counts from real brokers. The
-// backup's rows are real times, of which the buckets' assumed latency is the largest part.
+// relayGroup reports only results that hardly depend on the host: times from the simulator, and counts from real brokers.
 func relayGroup(t *trial) []Row {
 	rows := simulatedRows(t)
 	t.scope(func(t *trial) { rows = append(rows, countedRows(t)...) })
-	return slices.Concat(rows, backupRows(t))
+	return rows
 }
 
 // countedRows returns the cost and the work of uploads on real brokers. The high latency target gives fewer than 30 uploads per
