@@ -59,6 +59,8 @@ type Config struct {
 	// Latency is the fake buckets' latency. Default: none. With [latency.Standard], all zones share one general purpose
 	// bucket instead of having a directory bucket each.
 	Latency latency.Profile
+	// BucketLink, if set, carries the traffic to all fake buckets. It is not supported with Namespaces.
+	BucketLink *Link
 	// ZonesDir, if set, replaces the fake S3 buckets with file buckets under this directory.
 	ZonesDir string
 	// Buckets, if set, maps zone names to the URLs of external buckets. Env holds their credentials.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -69,6 +70,13 @@ func (t *Testbed) startBucket(index int) (*s3test.Server, error) {
 		if options.Listener, err = host.Listen(0); err != nil {
 			return nil, err
 		}
+	}
+	if t.cfg.BucketLink != nil {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		options.Listener = linkListener{Listener: listener, link: t.cfg.BucketLink}
 	}
 	return s3test.Start(options)
 }
