@@ -142,7 +142,7 @@ final class SyncScenarios {
                 .concurrently()
                 .fault(SECOND, new Outages.CutFromCluster(1), Duration.ofSeconds(12))
                 .concurrently()
-                .fault(Duration.ofMillis(1100), new SyncFaults.ReassignAtController(PARTITION, List.of(1)), Duration.ZERO)
+                .fault(Duration.ofMillis(1100), new SyncFaults.ReassignThrough(2, PARTITION, List.of(1)), Duration.ZERO)
                 .fault(Duration.ofMillis(2500), new SyncFaults.Restore(1, PARTITION), Duration.ofSeconds(8))
                 .build();
     }
