@@ -50,7 +50,7 @@ linters:
         report:
           list-mode: lax
           files: ["${base-path}/report/**", "!$test"]
-          allow: [github.com/walbridge/walbridge/server/relay/cost, github.com/walbridge/walbridge/server/relay/costmodel, github.com/walbridge/walbridge/backends/latency]
+          allow: [github.com/walbridge/walbridge/server/cost, github.com/walbridge/walbridge/backends/latency]
           deny:
             - {pkg: github.com/walbridge/walbridge/server, desc: the report needs no daemon and no bucket; it shares only their prices and models}
             - {pkg: github.com/walbridge/walbridge/backends, desc: the report needs no daemon and no bucket; it shares only their prices and models}

@@ -61,4 +61,6 @@ nfpms:
       rpm: {dependencies: [systemd]}
     rpm: {buildhost: localhost} # for reproducible builds
 
-checksum: {name_template: SHA256SUMS}
+checksum:
+  name_template: SHA256SUMS
+  extra_files: [{glob: "{{ .Env.STAGE }}/walbridge-api-*.jar"}]

@@ -60,7 +60,7 @@ func newUpload(partitions, sectionBytes int) harness.UploadRequest {
 		_, _ = rand.Read(records) // It never fails.
 		sections = append(sections, harness.NewBatch(records))
 	}
-	whole := harness.NewUpload(clusterID, brokerID, sections...).Restorable()
+	whole := harness.NewUpload(sections...).Restorable()
 	request := harness.UploadRequest{whole[0]}
 	for chunk := range slices.Chunk(slices.Concat(sections...), shimChunkBytes) {
 		request = append(request, &walbridgev1.CopyLogSegmentDataRequest{

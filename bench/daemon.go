@@ -25,8 +25,8 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testca"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
@@ -220,7 +220,7 @@ func (r *rig) records(s scale.Section) []byte {
 // startSession connects the leader to its daemon. A failure shows as inline records.
 func (r *rig) startSession(t *trial) {
 	t.background(func(ctx context.Context) error {
-		stream, err := walbridgev1.NewRelayServiceClient(r.daemons[0].Conn()).Session(ctx)
+		stream, err := walbridgev1.NewAgentServiceClient(r.daemons[0].Conn()).Session(ctx)
 		if err != nil {
 			return err
 		}
@@ -241,8 +241,8 @@ func (r *rig) Copy(ctx context.Context, sections []scale.Section) (pointers []po
 	type request = walbridgev1.CopyLogSegmentDataRequest
 	anyID, _ := r.Topic(0)
 	header := &walbridgev1.CopyHeader{
-		ClusterId: scale.ClusterID, BrokerId: scale.LeaderID, CombinedSegmentId: anyID,
-		Durability: walbridgev1.Durability_DURABILITY_RELAY,
+		CombinedSegmentId: anyID,
+		Durability:        walbridgev1.Durability_DURABILITY_RELAY,
 	}
 	for _, s := range sections {
 		id, topic := r.Topic(s.Partition)
@@ -272,11 +272,11 @@ func (r *rig) Copy(ctx context.Context, sections []scale.Section) (pointers []po
 	if err != nil && ctx.Err() == nil {
 		logf("copy: %v", err)
 	}
-	object, err := pointer.ParseObject(response.GetExtent())
+	object, err := pointer.ParseObject(response.GetLocation())
 	if err != nil {
 		return nil
 	}
-	for _, e := range response.GetEntries() {
+	for _, e := range response.GetSections() {
 		pointers = append(pointers, pointer.Pointer{Object: object, Position: int(e.GetPosition()), Length: int(e.GetLength())})
 	}
 	return pointers
@@ -284,20 +284,20 @@ func (r *rig) Copy(ctx context.Context, sections []scale.Section) (pointers []po
 
 // Fetch implements [scale.Daemons].
 func (r *rig) Fetch(ctx context.Context, follower int32, pointers []pointer.Pointer) (int, error) {
-	request, indexes := &walbridgev1.FetchLogSegmentsRequest{}, map[*pointer.Object]uint32{}
+	request, indexes := &walbridgev1.FetchLogSegmentRequest{}, map[*pointer.Object]uint32{}
 	for _, p := range pointers {
 		if _, ok := indexes[p.Object]; !ok {
 			encoded, err := p.Object.Marshal()
 			if err != nil {
 				return 0, err
 			}
-			indexes[p.Object], request.Objects = uint32(len(request.Objects)), append(request.Objects, encoded)
+			indexes[p.Object], request.Locations = uint32(len(request.Locations)), append(request.Locations, encoded)
 		}
-		request.Entries = append(request.Entries, &walbridgev1.StoredEntry{
-			Object: indexes[p.Object], Position: uint32(p.Position), Length: uint32(p.Length),
+		request.Sections = append(request.Sections, &walbridgev1.SectionRange{
+			Location: indexes[p.Object], Position: uint32(p.Position), Length: uint32(p.Length),
 		})
 	}
 	d := r.daemons[int(follower-scale.LeaderID)%len(r.daemons)]
-	response, err := walbridgev1.NewRelayServiceClient(d.Conn()).FetchLogSegments(ctx, request)
-	return len(response.GetRecords()), err
+	records, err := d.Client().Fetch(ctx, request)
+	return len(records), err
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/scale"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 // tunedProducer has the settings of docs/guides/producers.md.

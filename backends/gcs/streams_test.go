@@ -141,7 +141,7 @@ func TestCopyTakesFreshWriter(t *testing.T) {
 			p := []byte(random(1000))
 			r, err := c.Copy(deadline(t), []frame.Section{section(p)}, combine.Awaited)
 			require.NoError(t, err)
-			require.LessOrEqual(t, int(c.Stats().Retries), 1)
+			require.LessOrEqual(t, int(queue.Stats().Acquired), 2)
 			got := make([]byte, len(p))
 			at := r.Extent.Position + int64(r.Entries[0].Position)
 			require.NoError(t, b.ReadAt(deadline(t), r.Extent.Object.Name("test"), got, at))

@@ -12,7 +12,7 @@ import (
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/daemonconfig"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 func configCommand() *cobra.Command {

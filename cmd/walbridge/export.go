@@ -5,11 +5,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/internal/command/recovery"
+	"github.com/walbridge/walbridge/internal/command/backuprestore"
 )
 
 func exportCommand() *cobra.Command {
-	var o recovery.ExportOptions
+	var o backuprestore.ExportOptions
 	var jobFlags recoveryFlags
 	var output outputFormat
 	cmd := &cobra.Command{

@@ -16,7 +16,7 @@ import (
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/exporter"
 	"github.com/walbridge/walbridge/report/ledger"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // minSeries is the lowest --max-series. Each direction and pair of zones needs a series for its "(other)" traffic.

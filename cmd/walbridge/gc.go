@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/internal/command/cleanup"
+	"github.com/walbridge/walbridge/internal/command/backupgc"
 	"github.com/walbridge/walbridge/internal/daemonclient"
 )
 
@@ -47,5 +47,5 @@ func (o *gcOptions) run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer conn.Close()
-	return cleanup.GC{Daemon: o.daemon, DryRun: o.dryRun, JSON: o.output == "json"}.Run(ctx, conn, w)
+	return backupgc.GC{Daemon: o.daemon, DryRun: o.dryRun, JSON: o.output == "json"}.Run(ctx, conn, w)
 }

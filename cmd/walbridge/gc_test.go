@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/internal/command/cleanup"
+	"github.com/walbridge/walbridge/internal/command/backupgc"
 )
 
 func TestGC(t *testing.T) {
@@ -22,9 +22,9 @@ func TestGC(t *testing.T) {
 		return root.ExecuteContext(ctx)
 	})
 	stdout := expect(t, exitOK, "", "backup", "gc", "--dry-run", "--target", c.Listen, "--output", "json")
-	var m cleanup.Window
+	var m backupgc.Window
 	require.NoError(t, json.NewDecoder(strings.NewReader(stdout)).Decode(&m), stdout)
-	require.Equal(t, cleanup.Window{Start: m.Start, Broker: 1, Incarnation: 1, Kind: "backup", Reason: m.Reason}, m)
+	require.Equal(t, backupgc.Window{Start: m.Start, Broker: 1, Incarnation: 1, Kind: "backup", Reason: m.Reason}, m)
 	require.Contains(t, m.Reason, "within retention")
 	expect(t, exitOK, "0 expired", "backup", "gc", "--target", c.Listen)
 	require.FileExists(t, filepath.Join(zones[0], name))

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/internal/command/recovery"
+	"github.com/walbridge/walbridge/internal/command/backuprestore"
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/daemonconfig"
 	"github.com/walbridge/walbridge/server/config"
@@ -17,7 +17,7 @@ import (
 )
 
 type restoreOptions struct {
-	recovery.RestoreOptions
+	backuprestore.RestoreOptions
 	serverProperties string
 	job              recoveryFlags
 	kafka            kafkaFlags
@@ -63,18 +63,18 @@ Unless walbridge.backup.sync.topics selects a topic, its last records may be los
 }
 
 // broker returns the broker that the flags describe. Its NodeID may be unknownBroker.
-func (o *restoreOptions) broker() (recovery.ServerProperties, error) {
+func (o *restoreOptions) broker() (backuprestore.ServerProperties, error) {
 	switch {
 	case o.serverProperties == "" && len(o.LogDirs) == 0:
-		return recovery.ServerProperties{}, errors.New("--server-properties or --log-dir is required")
+		return backuprestore.ServerProperties{}, errors.New("--server-properties or --log-dir is required")
 	case o.kafka.bootstrap == "":
-		return recovery.ServerProperties{}, errors.New("--bootstrap-server is required: a restore needs a surviving cluster")
+		return backuprestore.ServerProperties{}, errors.New("--bootstrap-server is required: a restore needs a surviving cluster")
 	case o.serverProperties == "":
-		return recovery.ServerProperties{NodeID: o.BrokerID, LogDirs: o.LogDirs}, nil
+		return backuprestore.ServerProperties{NodeID: o.BrokerID, LogDirs: o.LogDirs}, nil
 	case len(o.LogDirs) > 0 || o.BrokerID != unknownBroker:
-		return recovery.ServerProperties{}, errors.New("--server-properties replaces --log-dir and --broker")
+		return backuprestore.ServerProperties{}, errors.New("--server-properties replaces --log-dir and --broker")
 	}
-	return recovery.ReadServerProperties(o.serverProperties)
+	return backuprestore.ReadServerProperties(o.serverProperties)
 }
 
 func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
@@ -82,7 +82,7 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
-	if report := recovery.CheckFormatted(broker.LogDirs); report != nil {
+	if report := backuprestore.CheckFormatted(broker.LogDirs); report != nil {
 		return printReport(stdout, o.output, report)
 	}
 
@@ -104,7 +104,7 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 	defer client.Close()
 	o.BrokerID = broker.NodeID
 	o.LogDirs = broker.LogDirs
-	o.Cluster = recovery.NewCluster(client)
+	o.Cluster = backuprestore.NewCluster(client)
 	o.Owner = incarnation.Self(buildVersion())
 	report, err := o.job.newJob(ctx, c, stderr).Restore(ctx, o.RestoreOptions)
 	if o.AcceptDataLoss && err == nil {
@@ -128,8 +128,8 @@ func (f *recoveryFlags) addFlags(cmd *cobra.Command) {
 }
 
 // newJob returns a job that shows its progress on stderr.
-func (f *recoveryFlags) newJob(ctx context.Context, c *config.Config, stderr io.Writer) recovery.Job {
-	return recovery.Job{
+func (f *recoveryFlags) newJob(ctx context.Context, c *config.Config, stderr io.Writer) backuprestore.Job {
+	return backuprestore.Job{
 		Config:       c,
 		Open:         func(zones []config.Zone) []backends.Zone { return daemonconfig.OpenZones(ctx, zones) },
 		Progress:     func(line func() string) func() { return console.ShowProgress(stderr, line) },
@@ -139,9 +139,9 @@ func (f *recoveryFlags) newJob(ctx context.Context, c *config.Config, stderr io.
 
 // finishRecovery prints the result of a restore or export and returns the command's error. The report is nil if
 // the job failed before it wrote anything. dataLoss is the message for a report that is not OK.
-func finishRecovery(w io.Writer, output outputFormat, r *recovery.Report, err error, dataLoss string) error {
+func finishRecovery(w io.Writer, output outputFormat, r *backuprestore.Report, err error, dataLoss string) error {
 	switch {
-	case errors.As(err, new(recovery.UsageError)):
+	case errors.As(err, new(backuprestore.UsageError)):
 		return exitError{exitUsage, err}
 	case r == nil:
 		return err
@@ -151,7 +151,7 @@ func finishRecovery(w io.Writer, output outputFormat, r *recovery.Report, err er
 	return errors.Join(err, printReport(w, output, r))
 }
 
-func printReport(w io.Writer, output outputFormat, r *recovery.Report) error {
+func printReport(w io.Writer, output outputFormat, r *backuprestore.Report) error {
 	if output == "json" {
 		return console.PrintJSON(w, r)
 	}

@@ -69,15 +69,15 @@ zones: [{name: a, url: "s3://%s?region=us-east-1%s"}], relay: {latency_target: 5
 }
 
 // connectAgent waits until the daemon is ready, and opens a session that has the relay enabled.
-func (h *awsHost) connectAgent(t *testing.T) walbridgev1.RelayService_SessionClient {
+func (h *awsHost) connectAgent(t *testing.T) walbridgev1.AgentService_SessionClient {
 	h.awaitStatus(t, func(_ int, text string) bool {
 		return strings.Contains(text, "identity") && !strings.Contains(text, "waiting for")
 	})
 	conn, err := daemonclient.Target(h.target).Dial()
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
-	h.agent = agenttest.Agent{Conn: conn, Cluster: "cluster", Broker: 1}
-	session, err := walbridgev1.NewRelayServiceClient(conn).Session(t.Context())
+	h.agent = agenttest.Agent{Conn: conn, Broker: 1}
+	session, err := walbridgev1.NewAgentServiceClient(conn).Session(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, session.Send(h.agent.Report(&walbridgev1.FollowerTraffic{BrokerId: 2})))
 	return session
@@ -103,7 +103,7 @@ func (h *awsHost) awaitStatusText(t *testing.T, wantCode int, want string) strin
 }
 
 // awaitInlineReason waits until the session gives the agent this reason.
-func awaitInlineReason(t *testing.T, session walbridgev1.RelayService_SessionClient, want string) {
+func awaitInlineReason(t *testing.T, session walbridgev1.AgentService_SessionClient, want string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; {
 		response, err := session.Recv()

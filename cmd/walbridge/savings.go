@@ -22,8 +22,8 @@ import (
 	"github.com/walbridge/walbridge/report/plan"
 	"github.com/walbridge/walbridge/report/plan/relaycost"
 	"github.com/walbridge/walbridge/report/render"
-	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 const (

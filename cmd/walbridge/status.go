@@ -85,7 +85,7 @@ func (o *statusOptions) queryDaemon(ctx context.Context) (*walbridgev1.GetStatus
 	}
 	defer conn.Close()
 	request := &walbridgev1.GetStatusRequest{Topics: o.output == "json", CheckBuckets: true}
-	current, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, request)
+	current, err := walbridgev1.NewAdminServiceClient(conn).GetStatus(ctx, request)
 	if err != nil {
 		err = o.daemon.Explain(err)
 		if errors.Is(err, daemonclient.ErrNotRunning) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/internal/command/audit"
+	"github.com/walbridge/walbridge/internal/command/backupverify"
 	"github.com/walbridge/walbridge/server/config"
 )
 
@@ -42,7 +42,7 @@ Exit codes: 0 verified, 1 some data could not be read, 3 data is corrupt.`,
 			} else {
 				err = o.verify(cmd)
 			}
-			if errors.Is(err, audit.ErrCorrupt) {
+			if errors.Is(err, backupverify.ErrCorrupt) {
 				return exitError{exitCorrupt, err}
 			}
 			return err
@@ -63,7 +63,7 @@ func (o *verifyOptions) verify(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	verification := audit.Verification{
+	verification := backupverify.Verification{
 		Broker:         o.broker,
 		Since:          o.since.Time,
 		BytesPerSecond: int64(o.rate),
@@ -78,10 +78,10 @@ func (o *verifyOptions) inspect(cmd *cobra.Command, url string) error {
 			return usageErrorf("--%s cannot be used with a URL; only --output can", name)
 		}
 	}
-	location, err := audit.ParseLocation(url)
+	location, err := backupverify.ParseLocation(url)
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
-	inspection := audit.Inspection{Location: location, JSON: o.output == "json"}
+	inspection := backupverify.Inspection{Location: location, JSON: o.output == "json"}
 	return inspection.Run(cmd.Context(), cmd.OutOrStdout())
 }

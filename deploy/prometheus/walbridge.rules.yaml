@@ -113,7 +113,7 @@ groups:
         annotations: {summary: "{{ $labels.instance }} does not keep walbridge.subnets in step with the nodes"}
 
       - alert: WalbridgeUploadFailures
-        expr: increase(walbridge_server_uploads_failed_total[5m]) > 0
+        expr: increase(walbridge_server_copies_failed_total[5m]) > 0
         for: 10m
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} cannot write the backup"}

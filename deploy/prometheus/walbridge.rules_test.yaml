@@ -25,8 +25,8 @@ tests:
       - {series: 'walbridge_relay_agent_connected{instance="b"}', values: '1x120'}
       - {series: 'walbridge_relay_saved_dollars_per_hour{instance="a"}', values: '1x120'}
       - {series: 'walbridge_relay_saved_dollars_per_hour{instance="b"}', values: '-3x120'}
-      - {series: 'walbridge_server_uploads_failed_total{instance="a"}', values: '0+1x120'}
-      - {series: 'walbridge_server_uploads_failed_total{instance="b"}', values: '7x120'}
+      - {series: 'walbridge_server_copies_failed_total{instance="a"}', values: '0+1x120'}
+      - {series: 'walbridge_server_copies_failed_total{instance="b"}', values: '7x120'}
       - {series: 'walbridge_agent_sync_stalled{instance="stalled"}', values: '1x120'}
       - {series: 'walbridge_agent_sync_stalled{instance="b"}', values: '0x120'}
       - {series: 'walbridge_agent_sync_partitions{job="walbridge", instance="a"}', values: '2x10'}

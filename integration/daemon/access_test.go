@@ -70,13 +70,16 @@ func TestSocketAuthorization(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("requires root to connect as another user")
 	}
-	const broker, getStatus = 4711, walbridgev1.WalService_GetStatus_FullMethodName
+	const broker, getStatus = 4711, walbridgev1.AdminService_GetStatus_FullMethodName
 	d := startDaemon(t, fmt.Sprintf("socket: {mode: \"0660\", group: %d, broker_user: \"%d\"}\n", nobody, broker))
 	call := func(ctx context.Context, conn *grpc.ClientConn, method string) codes.Code {
 		return status.Code(conn.Invoke(ctx, method, &emptypb.Empty{}, &emptypb.Empty{}))
 	}
 	var methods []string
-	for _, file := range []protoreflect.FileDescriptor{walbridgev1.File_walbridge_v1_wal_proto, walbridgev1.File_walbridge_v1_relay_proto} {
+	files := []protoreflect.FileDescriptor{
+		walbridgev1.File_walbridge_v1_wal_proto, walbridgev1.File_walbridge_v1_agent_proto, walbridgev1.File_walbridge_v1_admin_proto,
+	}
+	for _, file := range files {
 		service := file.Services().Get(0)
 		for i := range service.Methods().Len() {
 			methods = append(methods, fmt.Sprintf("/%s/%s", service.FullName(), service.Methods().Get(i).Name()))
@@ -99,7 +102,7 @@ func TestSocketAuthorization(t *testing.T) {
 
 	editConfig(t, d, fmt.Sprintf(`"%d"`, broker), fmt.Sprintf(`"%d"`, nobody))
 	reload(t, d, "socket.broker_user")
-	const report = walbridgev1.WalService_ReportAgent_FullMethodName
+	const report = walbridgev1.AgentService_ReportAgent_FullMethodName
 	require.Equal(t, codes.PermissionDenied, call(ctx, dialAs(t, broker, d.Socket()), report))
 	require.NotEqual(t, codes.PermissionDenied, call(ctx, dialAs(t, nobody, d.Socket()), report))
 }

@@ -3,6 +3,7 @@
 package daemon_test
 
 import (
+	"context"
 	"encoding/json"
 	"os"
 	"testing"
@@ -71,19 +72,23 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	status, err := d.Client().GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
 	require.NoError(t, err)
 	report := &walbridgev1.ReportAgentRequest{
-		ClusterId: clusterID, BrokerId: brokerID,
 		Report: &walbridgev1.AgentReport{AgentVersion: status.GetVersion()},
 	}
 	_, err = d.Client().ReportAgent(t.Context(), report)
 	require.NoError(t, err)
 	doctor.expect(t, 0, "broker: agent connected; backup active")
 
-	report.BrokerId = 2
-	identity, err := proto.Marshal(&walbridgev1.BrokerIdentity{ClusterId: clusterID, BrokerId: report.GetBrokerId()})
-	require.NoError(t, err)
-	_, err = d.Client().ReportAgent(metadata.AppendToOutgoingContext(t.Context(), rpc.BrokerKey, string(identity)), report)
+	_, err = d.Client().ReportAgent(asBroker(t, 2), report)
 	require.Error(t, err, "the daemon accepted another broker's report")
 	doctor.expect(t, 1, "problem  broker: ", "broker 2 of cluster", "broker_id is 1", "# correct the daemon")
+}
+
+// asBroker returns a context whose calls carry the identity of a broker of the daemon's cluster.
+func asBroker(t *testing.T, broker int32) context.Context {
+	t.Helper()
+	identity, err := proto.Marshal(&walbridgev1.BrokerIdentity{ClusterId: clusterID, BrokerId: broker})
+	require.NoError(t, err)
+	return metadata.AppendToOutgoingContext(t.Context(), rpc.BrokerKey, string(identity))
 }
 
 func TestDoctorDetectsDuplicateDaemon(t *testing.T) {

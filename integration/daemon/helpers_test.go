@@ -135,7 +135,7 @@ func checkContains(text string, want ...string) error {
 }
 
 func newUpload(size int) daemon.UploadRequest {
-	return daemon.NewUpload(clusterID, brokerID, make([]byte, size))
+	return daemon.NewUpload(make([]byte, size))
 }
 
 func mustUpload(t *testing.T, d *daemon.Daemon, r daemon.UploadRequest) *walbridgev1.CopyLogSegmentDataResponse {

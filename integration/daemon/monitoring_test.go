@@ -178,9 +178,9 @@ func startRelayTraffic(t *testing.T) (buckets []*s3test.Server, metricsAddresses
 	}
 	var agents []agenttest.Agent
 	for i, zone := range zones {
-		agent := agenttest.Agent{Cluster: fakeClusterID, Broker: int32(i + 1)}
+		agent := agenttest.Agent{Broker: int32(i + 1)}
 		d, err := daemon.New(t.Context(), daemon.Config{
-			Dir: socketdir.New(t), ClusterID: agent.Cluster, BrokerID: i + 1, Zones: zones, URLs: urls,
+			Dir: socketdir.New(t), ClusterID: fakeClusterID, BrokerID: i + 1, Zones: zones, URLs: urls,
 			Env:  []string{"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey},
 			YAML: fmt.Sprintf("local_zone: %s\nmetrics_listen: %s\n", zone, metricsAddresses[i]),
 		})
@@ -190,7 +190,7 @@ func startRelayTraffic(t *testing.T) (buckets []*s3test.Server, metricsAddresses
 		agent.Conn = d.Conn()
 		agents = append(agents, agent)
 	}
-	session, err := walbridgev1.NewRelayServiceClient(agents[0].Conn).Session(t.Context())
+	session, err := walbridgev1.NewAgentServiceClient(agents[0].Conn).Session(t.Context())
 	require.NoError(t, err)
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)

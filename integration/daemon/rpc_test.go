@@ -24,6 +24,7 @@ import (
 	"github.com/walbridge/walbridge/internal/sim"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 func TestUploadSurvivesCrashAndBucketLoss(t *testing.T) {
@@ -31,8 +32,8 @@ func TestUploadSurvivesCrashAndBucketLoss(t *testing.T) {
 	d := startDaemon(t, "")
 	request, sections := randomUpload(t, 5, 300<<10)
 	response := mustUpload(t, d, request)
-	require.NotEmpty(t, response.GetExtent())
-	require.LessOrEqual(t, len(response.GetExtent()), 64)
+	require.NotEmpty(t, response.GetLocation())
+	require.LessOrEqual(t, len(response.GetLocation()), 64)
 	requireStored(t, d, request, response, sections)
 
 	d.Kill()
@@ -76,9 +77,9 @@ func TestRPCErrors(t *testing.T) {
 	t.Parallel()
 	d := startDaemon(t, "")
 	stored := mustUpload(t, d, newUpload(1000))
-	entry := stored.GetEntries()[0]
+	section := stored.GetSections()[0]
 	t.Run("wrong broker", func(t *testing.T) {
-		_, err := daemon.NewUpload(clusterID, brokerID+1, make([]byte, 1000)).Do(t.Context(), d.Client())
+		_, err := newUpload(1000).Do(asBroker(t, brokerID+1), d.Client())
 		requireStatus(t, err, codes.FailedPrecondition, "IDENTITY")
 	})
 	t.Run("canceled upload releases memory", func(t *testing.T) {
@@ -89,14 +90,13 @@ func TestRPCErrors(t *testing.T) {
 		awaitInflight(t, d, 0)
 	})
 	t.Run("fetch out of range", func(t *testing.T) {
-		beyondEnd := &walbridgev1.EntryRange{Entry: entry, StartPosition: 1000, EndPosition: 2000}
-		_, err := daemon.Fetch(t.Context(), d.Client(), stored.GetExtent(), beyondEnd)
+		_, err := d.Client().Fetch(t.Context(), agenttest.Part(stored.GetLocation(), section, 1000, 2000))
 		requireStatus(t, err, codes.OutOfRange, "RANGE")
 	})
 	t.Run("corrupt extent", func(t *testing.T) {
-		extent := slices.Clone(stored.GetExtent())
+		extent := slices.Clone(stored.GetLocation())
 		extent[len(extent)-1] ^= 1
-		_, err := daemon.Fetch(t.Context(), d.Client(), extent, &walbridgev1.EntryRange{Entry: entry, EndPosition: 10})
+		_, err := d.Client().Fetch(t.Context(), agenttest.Part(extent, section, 0, 10))
 		requireStatus(t, err, codes.InvalidArgument, "INVALID")
 	})
 }
@@ -110,7 +110,7 @@ func TestReflection(t *testing.T) {
 	}))
 	response, err := stream.Recv()
 	require.NoError(t, err)
-	require.NoError(t, checkContains(response.String(), `"walbridge.v1.WalService"`, `"grpc.health.v1.Health"`))
+	require.NoError(t, checkContains(response.String(), `"walbridge.v1.WalService"`, `"walbridge.v1.AdminService"`, `"grpc.health.v1.Health"`))
 }
 
 // randomUpload returns an upload for n partitions, each with one record batch of size bytes.
@@ -122,7 +122,7 @@ func randomUpload(t *testing.T, n, size int) (request daemon.UploadRequest, sect
 		_, _ = random.Read(records)
 		sections = append(sections, daemon.NewBatch(records))
 	}
-	return daemon.NewUpload(clusterID, brokerID, sections...).Restorable(), sections
+	return daemon.NewUpload(sections...).Restorable(), sections
 }
 
 func newRandom(t *testing.T) *rand.ChaCha8 {
@@ -153,12 +153,10 @@ func requireStored(t *testing.T, d *daemon.Daemon, request daemon.UploadRequest,
 ) {
 	t.Helper()
 	for i, section := range sections {
-		entry := request.Header().GetEntries()[i]
+		entry, stored := request.Header().GetEntries()[i], response.GetSections()[i]
+		stored.TopicId, stored.Partition = entry.GetTopicId(), entry.GetPartition()
 		for _, r := range []struct{ first, last int }{{0, 1 << 40}, {i, len(section) / 2}} {
-			got, err := daemon.Fetch(t.Context(), d.Client(), response.GetExtent(), &walbridgev1.EntryRange{
-				Entry: response.GetEntries()[i], TopicId: entry.GetTopicId(), Partition: entry.GetPartition(),
-				StartPosition: int64(r.first), EndPosition: int64(r.last),
-			})
+			got, err := d.Client().Fetch(t.Context(), agenttest.Part(response.GetLocation(), stored, int64(r.first), int64(r.last)))
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(section[r.first:min(r.last+1, len(section))], got), "section %d, %+v", i, r)
 		}

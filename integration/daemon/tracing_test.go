@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon/tracing/tracingtest"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 const uploadSpan = "walbridge.v1.WalService/CopyLogSegmentData"
@@ -27,8 +28,7 @@ func TestTracePropagation(t *testing.T) {
 	stored, err := newUpload(1000).Do(traced, d.Client())
 	require.NoError(t, err)
 	mustUpload(t, d, newUpload(1000))
-	_, err = daemon.Fetch(traced, d.Client(), stored.GetExtent(),
-		&walbridgev1.EntryRange{Entry: stored.GetEntries()[0], EndPosition: 1000})
+	_, err = d.Client().Fetch(traced, agenttest.Whole(stored.GetLocation(), stored.GetSections()[0]))
 	require.NoError(t, err)
 	stopDaemon(t, d) // flushes the spans
 

@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"time"
@@ -13,6 +11,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 const (
@@ -171,25 +170,7 @@ func readFirstSection(ctx context.Context, zone *testbed.Zone, frame *walbridgev
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	entry := frame.GetIndex().GetEntries()[0]
-	stream, err := zone.Daemon.Client().FetchLogSegment(ctx, &walbridgev1.FetchLogSegmentRequest{
-		Extent: frame.GetExtent(),
-		Range: &walbridgev1.EntryRange{
-			Entry:       &walbridgev1.EntryLocation{Position: entry.GetPosition(), Length: entry.GetLength()},
-			EndPosition: int64(entry.GetLength()) - 1,
-		},
-	})
-	if err != nil {
-		return 0, err
-	}
-	read := 0
-	for {
-		response, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return read, nil
-		}
-		if err != nil {
-			return 0, err
-		}
-		read += len(response.GetChunk())
-	}
+	section := &walbridgev1.SectionRange{Position: entry.GetPosition(), Length: entry.GetLength()}
+	batches, err := zone.Daemon.Client().Fetch(ctx, agenttest.Whole(frame.GetLocation(), section))
+	return len(batches), err
 }

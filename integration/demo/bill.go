@@ -6,8 +6,8 @@ import (
 	"maps"
 	"os"
 
-	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/integration/harness/process"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 const sampleInterval = time.Second

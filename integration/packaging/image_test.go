@@ -24,6 +24,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 // The images run in a chroot that contains only their own files, as their non-root user.
@@ -51,15 +52,14 @@ zones: [{name: a, url: "file:///srv/a"}, {name: b, url: "file:///srv/b"}, {name:
 		require.NoError(t, err)
 		defer conn.Close()
 
-		client, section := walbridgev1.NewWalServiceClient(conn), bytes.Repeat([]byte("section"), 1000)
+		client, section := agenttest.NewClient(conn), bytes.Repeat([]byte("section"), 1000)
 		var stored *walbridgev1.CopyLogSegmentDataResponse
 		fixture.Eventually(t, "the daemon accepts an upload", func(ctx context.Context) error {
 			require.NoError(t, p.ExitErr())
-			stored, err = daemon.NewUpload("cluster", 7, section).Do(ctx, client)
+			stored, err = daemon.NewUpload(section).Do(ctx, client)
 			return err
 		})
-		fetched, err := daemon.Fetch(t.Context(), client, stored.GetExtent(),
-			&walbridgev1.EntryRange{Entry: stored.GetEntries()[0], EndPosition: 1 << 20})
+		fetched, err := client.Fetch(t.Context(), agenttest.Whole(stored.GetLocation(), stored.GetSections()[0]))
 		require.NoError(t, err)
 		require.Equal(t, section, fetched)
 		require.NoError(t, p.Stop(t.Context()))

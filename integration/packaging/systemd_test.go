@@ -239,7 +239,7 @@ func (h *host) upload(ctx context.Context) error {
 		return err
 	}
 	defer conn.Close()
-	_, err = daemon.NewUpload("cluster", 1, []byte("section")).Do(ctx, walbridgev1.NewWalServiceClient(conn))
+	_, err = daemon.NewUpload([]byte("section")).Do(ctx, walbridgev1.NewWalServiceClient(conn))
 	return err
 }
 

@@ -53,7 +53,7 @@ type tappedConn struct {
 
 func (c *tappedConn) Read(p []byte) (int, error) {
 	// In a walbridge.v1.RelayObject, the broker's id and the header of the ULID follow the zone.
-	const objectOfBroker1 = "\x10\x01\x22\x10"
+	const objectOfBroker1 = "\x10\x01\x1a\x10"
 	n, err := c.Conn.Read(p)
 	seen := append(c.tail, p[:n]...)
 	for _, zone := range []string{"zone-a", "zone-b", "zone-c"} {

@@ -70,7 +70,7 @@ func IdentifyFromDaemon(ctx context.Context, c *config.Config) error {
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	status, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, &walbridgev1.GetStatusRequest{})
+	status, err := walbridgev1.NewAdminServiceClient(conn).GetStatus(ctx, &walbridgev1.GetStatusRequest{})
 	if err != nil {
 		return daemon.Explain(err)
 	}

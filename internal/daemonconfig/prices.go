@@ -7,7 +7,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // Prices returns the storage class and the prices of the zones' buckets.

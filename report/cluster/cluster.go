@@ -9,7 +9,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 // Cluster is a cluster as it was measured, or as it would be after some recommended actions.

@@ -12,7 +12,7 @@ import (
 	"github.com/walbridge/walbridge/internal/sim"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 const maxSeries = 100

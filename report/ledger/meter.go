@@ -184,9 +184,6 @@ func countProducerInstances(entries []observation) map[Application]int {
 	return counts
 }
 
-// IsEmpty reports whether no agent has ever returned an account.
-func (m *Meter) IsEmpty() bool { return len(m.brokers) == 0 }
-
 // BrokerZones returns the zone of each broker, by id. Every agent reports the zones of all brokers. If the agents disagree
 // about a broker, that broker's own agent takes precedence.
 func (m *Meter) BrokerZones() map[int32]string {

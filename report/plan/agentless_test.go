@@ -9,7 +9,7 @@ import (
 	"github.com/walbridge/walbridge/internal/subnets"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // withoutAgents returns the example's cluster without agents. Each member's group reads the whole topic.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // Bill is the cost of all cross-AZ traffic, including the cost of the relay's buckets.

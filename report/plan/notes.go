@@ -10,7 +10,7 @@ import (
 	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // Note explains a part of the bill that is uncertain, or that no action reduces. Its texts are complete sentences.

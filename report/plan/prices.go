@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/walbridge/walbridge/report/cluster"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // gigabyte is the number of bytes in what a cloud's bill calls a GB.

@@ -10,7 +10,7 @@ import (
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/report/plan/relaycost"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // RelayOption is one way to run the relay. Its saving is what it would add to that of the other actions.

@@ -21,7 +21,7 @@ import (
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/report/plan/relaycost"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // Report is the result of `walbridge savings`. Its costs are extrapolated from the measured time to a month. Users keep its

@@ -18,7 +18,7 @@ import (
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/report/plan"
 	"github.com/walbridge/walbridge/report/plan/relaycost"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // world is a cluster with its applications and their settings. It computes its traffic partition by partition, and shares

@@ -18,7 +18,7 @@ import (
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/report/plan"
 	"github.com/walbridge/walbridge/report/render"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 func rendered(t *testing.T, format string, r *plan.Report) string {

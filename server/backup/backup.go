@@ -1,10 +1,44 @@
-// Package backup is the root of the packages that manage data after it was stored:
+// Package backup has the backup's write path. Its subpackages manage the data once it is stored:
 //
 //   - catalog finds and reads stored records.
-//   - gc deletes expired objects.
 //   - restore writes stored records as Kafka log directories.
 //   - verify audits the stored objects.
-//   - fence rejects the uploads of a broker that was restored on another host.
+//   - fence rejects the copies of a broker that was restored on another host.
 //   - repair copies objects to the buckets that lack them.
 //   - compact and archive rewrite old objects, and read them from the archive.
 package backup
+
+import (
+	"context"
+
+	"github.com/walbridge/walbridge/pool"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/fence"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/combine"
+)
+
+// Writer is a combiner, the pool of open objects to which it appends frames, and the fence.
+type Writer struct {
+	*combine.Combiner
+	Objects *pool.LoadingQueue[combine.Object]
+	Guard   *fence.Guard
+}
+
+// Copy stores sections, and then checks that their broker is not fenced.
+func (w *Writer) Copy(ctx context.Context, sections []frame.Section, urgency combine.Urgency) (combine.Result, error) {
+	result, err := w.Combiner.Copy(ctx, sections, urgency)
+	if err != nil {
+		return result, err
+	}
+	var entries []*framev1.Entry
+	for _, s := range sections {
+		if s.Entry.GetRestorable() { // A restore ignores other sections, so they need no fencing.
+			entries = append(entries, s.Entry)
+		}
+	}
+	if len(entries) == 0 {
+		return result, nil
+	}
+	return result, w.Guard.Confirm(ctx, entries, result.Extent)
+}

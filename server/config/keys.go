@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 // Key describes a configuration key.

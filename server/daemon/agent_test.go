@@ -30,7 +30,7 @@ func TestAgentReports(t *testing.T) {
 			Unrestorable:         []string{"orders-1"},
 		}
 		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
-			ClusterId: cluster, BrokerId: broker, Report: last,
+			Report: last,
 		})
 		require.NoError(t, err)
 	}
@@ -47,7 +47,7 @@ func TestAgentReports(t *testing.T) {
 	require.Subset(t, got, map[string]float64{
 		"lag_records": 1, "unrestorable_partitions": 1,
 	})
-	_, err = r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{ClusterId: cluster, BrokerId: broker})
+	_, err = r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{})
 	require.NoError(t, err)
 	require.Nil(t, r.status(t).GetAgent().GetReport(), "the backup has stopped")
 }
@@ -58,7 +58,7 @@ func TestUnsupportedFeatures(t *testing.T) {
 	for _, enabled := range []bool{true, false} {
 		features := []*walbridgev1.UnsupportedFeature{{Name: "relay", Reason: "no hook", Enabled: enabled}}
 		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
-			ClusterId: cluster, BrokerId: broker, UnsupportedFeatures: features, Report: &walbridgev1.AgentReport{},
+			UnsupportedFeatures: features, Report: &walbridgev1.AgentReport{},
 		})
 		require.NoError(t, err)
 		st := r.status(t)
@@ -67,19 +67,17 @@ func TestUnsupportedFeatures(t *testing.T) {
 	}
 }
 
-// Requests from another broker are rejected. Only those of an agent make the daemon unhealthy. Each distinct mismatch is logged once.
+// Requests from another broker are rejected, and make the daemon unhealthy. Each distinct mismatch is logged once.
 func TestIdentityMismatch(t *testing.T) {
 	s := section(100)
-	for name, send := range map[string]func(ctx context.Context, r *testDaemon, cluster string, broker int32) error{
-		"copy": func(ctx context.Context, r *testDaemon, cluster string, broker int32) error {
-			h := header(s)
-			h.ClusterId, h.BrokerId = cluster, broker
-			_, err := r.copySections(ctx, h, 100, s)
+	for name, send := range map[string]func(ctx context.Context, r *testDaemon) error{
+		"copy": func(ctx context.Context, r *testDaemon) error {
+			_, err := r.copySections(ctx, header(s), 100, s)
 			return err
 		},
-		"report": func(ctx context.Context, r *testDaemon, cluster string, broker int32) error {
+		"report": func(ctx context.Context, r *testDaemon) error {
 			_, err := r.client.ReportAgent(ctx, &walbridgev1.ReportAgentRequest{
-				ClusterId: cluster, BrokerId: broker, Report: &walbridgev1.AgentReport{},
+				Report: &walbridgev1.AgentReport{},
 			})
 			return err
 		},
@@ -87,11 +85,10 @@ func TestIdentityMismatch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var log bytes.Buffer
 			r := start(t, func(o *daemon.Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-			wantError(t, send(t.Context(), r, "other", broker), codes.FailedPrecondition, "IDENTITY")
-			require.True(t, r.status(t).GetHealthy(), "a debugging client has sent a bad request")
+			require.True(t, r.status(t).GetHealthy())
 			for range 3 {
-				wantError(t, send(asBroker(t, "other", broker, ""), r, "other", broker), codes.FailedPrecondition, "IDENTITY")
-				wantError(t, send(asBroker(t, cluster, broker+1, ""), r, cluster, broker+1), codes.FailedPrecondition, "IDENTITY")
+				wantError(t, send(asBroker(t, "other", broker, ""), r), codes.FailedPrecondition, "IDENTITY")
+				wantError(t, send(asBroker(t, cluster, broker+1, ""), r), codes.FailedPrecondition, "IDENTITY")
 			}
 			st := r.status(t)
 			require.False(t, st.GetHealthy())

@@ -14,6 +14,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 // After a restart, the agent validates its checkpoint by fetching the last extent. If that failed for archived data,
@@ -36,16 +37,15 @@ func TestFetchFromArchive(t *testing.T) {
 		})
 	})
 	e := stored.Index.GetEntries()[0]
-	rng := &walbridgev1.EntryRange{
-		Entry:   &walbridgev1.EntryLocation{Position: e.GetPosition(), Length: e.GetLength()},
-		TopicId: e.GetTopicId(), Partition: e.GetPartition(), EndPosition: 1 << 30,
+	rng := &walbridgev1.SectionRange{
+		Position: e.GetPosition(), Length: e.GetLength(), TopicId: e.GetTopicId(), Partition: e.GetPartition(),
 		BaseOffset: e.GetBaseOffset(), LastOffset: e.GetLastOffset(),
 	}
-	got, err := r.fetch(t.Context(), extent, rng)
+	got, err := r.client.Fetch(t.Context(), agenttest.Whole(extent, rng))
 	require.NoError(t, err)
 	require.Equal(t, section(100), got)
 	rng.LastOffset++
-	_, err = r.fetch(t.Context(), extent, rng)
+	_, err = r.client.Fetch(t.Context(), agenttest.Whole(extent, rng))
 	require.Equal(t, codes.NotFound, status.Code(err), "offsets that were never stored: %v", err)
 	names := r.list(t, &walbridgev1.ListCombinedSegmentsRequest{})
 	require.Len(t, names, 2)

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/pool"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/backup"
 	"github.com/walbridge/walbridge/server/backup/fence"
 	"github.com/walbridge/walbridge/server/backup/repair"
 	"github.com/walbridge/walbridge/server/format/frame"
@@ -38,7 +38,7 @@ func (d *instance) startBackup(ctx context.Context) error {
 		return err
 	}
 
-	d.running.start(w.objects.Run) // The pool starts before its combiner, so that the combiner stops first.
+	d.running.start(w.Objects.Run) // The pool starts before its combiner, so that the combiner stops first.
 	d.running.start(w.Run)
 	d.combiner.Store(w.Combiner)
 	d.running.start(repairer.Run)
@@ -69,14 +69,7 @@ func (d *instance) newRepairer() (*repair.Repairer, error) {
 	})
 }
 
-// writer is the backup's write path: a combiner, the pool of open objects to which it appends frames, and the fence.
-type writer struct {
-	*combine.Combiner
-	objects *pool.LoadingQueue[combine.Object]
-	guard   *fence.Guard
-}
-
-func (d *instance) newWriter(claimed uint32) (*writer, error) {
+func (d *instance) newWriter(claimed uint32) (*backup.Writer, error) {
 	c := d.opts.Config
 	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: claimed}
 	registerer := combine.WithLabels(d.opts.Registerer, combine.Backup, combine.AllZones)
@@ -110,25 +103,7 @@ func (d *instance) newWriter(claimed uint32) (*writer, error) {
 		return nil, err
 	}
 	guard := fence.NewGuard(fence.Broker{Zones: d.strictZones, Cluster: c.ClusterID, ID: c.BrokerID})
-	return &writer{Combiner: combiner, objects: objects, guard: guard}, nil
-}
-
-// Copy stores sections, and then checks that their broker is not fenced.
-func (w *writer) Copy(ctx context.Context, sections []frame.Section, urgency combine.Urgency) (combine.Result, error) {
-	result, err := w.Combiner.Copy(ctx, sections, urgency)
-	if err != nil {
-		return result, err
-	}
-	var entries []*framev1.Entry
-	for _, s := range sections {
-		if s.Entry.GetRestorable() { // A restore ignores other sections, so they need no fencing.
-			entries = append(entries, s.Entry)
-		}
-	}
-	if len(entries) == 0 {
-		return result, nil
-	}
-	return result, w.guard.Confirm(ctx, entries, result.Extent)
+	return &backup.Writer{Combiner: combiner, Objects: objects, Guard: guard}, nil
 }
 
 // heartbeats returns the state of the backup's frame writers. There are none until the backup has started.
@@ -141,8 +116,8 @@ func (d *instance) heartbeats() []combine.Heartbeat {
 }
 
 // poolStatus returns the totals of the backup's pool and the relay's pools.
-func (d *instance) poolStatus(w *writer) *walbridgev1.PoolStatus {
-	pools := append(d.relay.PoolStats(), w.objects.Stats())
+func (d *instance) poolStatus(w *backup.Writer) *walbridgev1.PoolStatus {
+	pools := append(d.relay.PoolStats(), w.Objects.Stats())
 	total := &walbridgev1.PoolStatus{}
 	for _, stats := range pools {
 		total.Ready += uint32(stats.Depth)

@@ -21,6 +21,7 @@ import (
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 func TestCopyAndFetch(t *testing.T) {
@@ -29,21 +30,26 @@ func TestCopyAndFetch(t *testing.T) {
 	resp, err := r.copySections(t.Context(), header(sections...), 1000, sections...)
 	require.NoError(t, err)
 	require.Equal(t, id16, resp.GetCombinedSegmentId())
-	require.LessOrEqual(t, len(resp.GetExtent()), 64)
+	require.LessOrEqual(t, len(resp.GetLocation()), 64)
 	r.wantStored(t, resp, sections...)
-	rng := wholeEntry(resp.GetEntries()[2])
-	rng.StartPosition, rng.EndPosition = 1, 3
-	got, err := r.fetch(t.Context(), resp.GetExtent(), rng)
+	got, err := r.client.Fetch(t.Context(), agenttest.Part(resp.GetLocation(), resp.GetSections()[2], 1, 3))
 	require.NoError(t, err)
 	require.Equal(t, sections[2][1:4], got, "the end position is inclusive")
+
+	second := r.upload(t)
+	second.Sections[0].Location = 1
+	request := agenttest.Whole(resp.GetLocation(), resp.GetSections()[2], second.GetSections()[0])
+	request.Locations = append(request.Locations, second.GetLocation())
+	request.StartPosition = 1990
+	got, err = r.client.Fetch(t.Context(), request)
+	require.NoError(t, err)
+	require.Equal(t, append(sections[2][1990:], section(100)...), got, "sections of two copies")
 }
 
 // An invalid upload is rejected with a specific code and is not stored.
 func TestCopyErrors(t *testing.T) {
 	s := section(100)
 	for name, change := range map[string]func(*walbridgev1.CopyHeader){
-		"other cluster":         func(h *walbridgev1.CopyHeader) { h.ClusterId = "other" },
-		"other broker":          func(h *walbridgev1.CopyHeader) { h.BrokerId++ },
 		"short id":              func(h *walbridgev1.CopyHeader) { h.CombinedSegmentId = []byte{1} },
 		"no durability":         func(h *walbridgev1.CopyHeader) { h.Durability = walbridgev1.Durability_DURABILITY_UNSPECIFIED },
 		"unknown durability":    func(h *walbridgev1.CopyHeader) { h.Durability = 99 },
@@ -59,11 +65,7 @@ func TestCopyErrors(t *testing.T) {
 			r, h := start(t, nil), header(s)
 			change(h)
 			_, err := r.copySections(t.Context(), h, 100, s)
-			if h.ClusterId != cluster || h.BrokerId != broker {
-				wantError(t, err, codes.FailedPrecondition, "IDENTITY")
-			} else {
-				wantError(t, err, codes.InvalidArgument, "INVALID")
-			}
+			wantError(t, err, codes.InvalidArgument, "INVALID")
 			wantNothingStored(t, r)
 		})
 	}
@@ -84,41 +86,34 @@ func wantNothingStored(t *testing.T, r *testDaemon) {
 func TestFetchErrors(t *testing.T) {
 	r := start(t, nil)
 	resp := r.upload(t)
-	x, err := frame.ParseExtent(resp.GetExtent())
+	x, err := frame.ParseExtent(resp.GetLocation())
 	require.NoError(t, err)
 	other := x
 	other.Object.ULID[15] ^= 1
 	missing, _ := other.AppendBinary(nil)
-	flipped := bytes.Clone(resp.GetExtent())
+	flipped := bytes.Clone(resp.GetLocation())
 	flipped[20] ^= 1
-	at := resp.GetEntries()[0]
+	location, at := resp.GetLocation(), resp.GetSections()[0]
+	otherTopic := &walbridgev1.SectionRange{Position: at.GetPosition(), Length: at.GetLength(), TopicId: make([]byte, 16)}
 	for _, tc := range []struct {
-		name   string
-		extent []byte
-		rng    *walbridgev1.EntryRange
-		code   codes.Code
-		reason string
+		name    string
+		request *walbridgev1.FetchLogSegmentRequest
+		code    codes.Code
+		reason  string
 	}{
-		{"no extent", nil, wholeEntry(at), codes.InvalidArgument, "INVALID"},
-		{"flipped extent", flipped, wholeEntry(at), codes.InvalidArgument, "INVALID"},
-		{"no object", missing, wholeEntry(at), codes.NotFound, "NOT_FOUND"},
-		{"no range", resp.GetExtent(), nil, codes.InvalidArgument, "INVALID"},
-		{"negative", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, StartPosition: -1, EndPosition: 3},
-			codes.InvalidArgument, "INVALID"},
-		{"inverted", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, StartPosition: 4, EndPosition: 3},
-			codes.InvalidArgument, "INVALID"},
-		{"beyond", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, StartPosition: 100, EndPosition: 109},
-			codes.OutOfRange, "RANGE"},
-		{"other topic", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, EndPosition: 9, TopicId: make([]byte, 16)},
-			codes.InvalidArgument, "INVALID"},
-		{
-			"no such entry", resp.GetExtent(),
-			&walbridgev1.EntryRange{Entry: &walbridgev1.EntryLocation{Position: 1, Length: 2}, EndPosition: 9},
-			codes.InvalidArgument, "INVALID",
-		},
+		{"no location", &walbridgev1.FetchLogSegmentRequest{Sections: resp.GetSections()}, codes.InvalidArgument, "INVALID"},
+		{"empty location", agenttest.Whole(nil, at), codes.InvalidArgument, "INVALID"},
+		{"flipped location", agenttest.Whole(flipped, at), codes.InvalidArgument, "INVALID"},
+		{"no object", agenttest.Whole(missing, at), codes.NotFound, "NOT_FOUND"},
+		{"empty section", agenttest.Whole(location, &walbridgev1.SectionRange{}), codes.InvalidArgument, "INVALID"},
+		{"negative", agenttest.Part(location, at, -1, 3), codes.InvalidArgument, "INVALID"},
+		{"inverted", agenttest.Part(location, at, 4, 3), codes.InvalidArgument, "INVALID"},
+		{"beyond", agenttest.Part(location, at, 100, 109), codes.OutOfRange, "RANGE"},
+		{"other topic", agenttest.Whole(location, otherTopic), codes.InvalidArgument, "INVALID"},
+		{"no such section", agenttest.Whole(location, &walbridgev1.SectionRange{Position: 1, Length: 2}), codes.InvalidArgument, "INVALID"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			_, err := r.fetch(t.Context(), tc.extent, tc.rng)
+			_, err := r.client.Fetch(t.Context(), tc.request)
 			wantError(t, err, tc.code, tc.reason)
 		})
 	}
@@ -154,7 +149,7 @@ func TestStalledUploadIsEvicted(t *testing.T) {
 	conn, err := grpc.NewClient(r.conn.Target(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	defer conn.Close()
-	second := &testDaemon{client: walbridgev1.NewWalServiceClient(conn)}
+	second := &testDaemon{client: agenttest.NewClient(conn)}
 	s := section(600)
 	_, err = second.copySections(t.Context(), header(s), 100, s)
 	require.NoError(t, err)
@@ -207,7 +202,7 @@ func TestListAndIncarnation(t *testing.T) {
 	resp := r.upload(t)
 	found := r.listFrames(t, &walbridgev1.ListCombinedSegmentsRequest{})
 	require.Len(t, found, 1)
-	require.Equal(t, resp.GetExtent(), found[0].GetExtent())
+	require.Equal(t, resp.GetLocation(), found[0].GetLocation())
 	require.Equal(t, "orders", found[0].GetIndex().GetEntries()[0].GetTopic())
 	require.NotZero(t, found[0].GetIndex().GetIncarnation())
 	otherBroker := int32(broker + 1)
@@ -245,13 +240,13 @@ func TestListSkipsCorruptReplica(t *testing.T) {
 	for range 8 {
 		resp, err := r.copySections(t.Context(), header(s), 1000, s)
 		require.NoError(t, err)
-		want[string(resp.GetExtent())] = true
+		want[string(resp.GetLocation())] = true
 	}
 	objects := map[string]bool{}
 	for _, m := range r.listFrames(t, &walbridgev1.ListCombinedSegmentsRequest{}) {
 		require.Empty(t, m.GetError())
 		objects[m.GetObject()] = true
-		delete(want, string(m.GetExtent()))
+		delete(want, string(m.GetLocation()))
 	}
 	require.Empty(t, want, "acknowledged frames are not listed")
 	require.Len(t, objects, 1)

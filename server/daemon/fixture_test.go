@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"net"
 	"path/filepath"
 	"slices"
@@ -34,6 +33,7 @@ import (
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 const (
@@ -45,7 +45,7 @@ var id16 = bytes.Repeat([]byte{0xa1}, 16)
 
 // testDaemon is a daemon over three zones in memory with injected faults.
 type testDaemon struct {
-	client    walbridgev1.WalServiceClient
+	client    agenttest.Client
 	conn      *grpc.ClientConn
 	plans     []*faulty.Plan
 	zones     []backends.Bucket
@@ -123,7 +123,7 @@ func launch(t *testing.T, l net.Listener, change func(*daemon.Options)) *testDae
 	r.conn, err = grpc.NewClient(target, options...)
 	require.NoError(t, err)
 	t.Cleanup(func() { r.conn.Close() })
-	r.client = walbridgev1.NewWalServiceClient(r.conn)
+	r.client = agenttest.NewClient(r.conn)
 	return r
 }
 
@@ -199,8 +199,8 @@ func section(length int) []byte {
 // header returns the upload header for sections with offsets 100 to 109 and leader epoch 4.
 func header(sections ...[]byte) *walbridgev1.CopyHeader {
 	h := &walbridgev1.CopyHeader{
-		ClusterId: cluster, BrokerId: broker, CombinedSegmentId: id16,
-		Durability: walbridgev1.Durability_DURABILITY_BACKUP,
+		CombinedSegmentId: id16,
+		Durability:        walbridgev1.Durability_DURABILITY_BACKUP,
 	}
 	for i, s := range sections {
 		h.Entries = append(h.Entries, &framev1.Entry{
@@ -282,24 +282,12 @@ func receiveAll[M any](stream grpc.ServerStreamingClient[M], err error) (all []*
 	return nil, err
 }
 
-func (r *testDaemon) fetch(ctx context.Context, extent []byte, rng *walbridgev1.EntryRange) (got []byte, _ error) {
-	request := &walbridgev1.FetchLogSegmentRequest{Extent: extent, Range: rng}
-	all, err := receiveAll(r.client.FetchLogSegment(ctx, request))
-	for _, m := range all {
-		if m.GetCrc32C() != backends.Checksum(m.GetChunk()) {
-			return nil, errors.New("chunk checksum mismatch")
-		}
-		got = append(got, m.GetChunk()...)
-	}
-	return got, err
-}
-
 // wantStored checks that the entries of an upload can be fetched, and are the sections.
 func (r *testDaemon) wantStored(t *testing.T, resp *copyResponse, sections ...[]byte) {
 	t.Helper()
-	require.Len(t, resp.GetEntries(), len(sections))
+	require.Len(t, resp.GetSections(), len(sections))
 	for i, want := range sections {
-		got, err := r.fetch(t.Context(), resp.GetExtent(), wholeEntry(resp.GetEntries()[i]))
+		got, err := r.client.Fetch(t.Context(), agenttest.Whole(resp.GetLocation(), resp.GetSections()[i]))
 		require.NoError(t, err)
 		require.Equal(t, want, got, "section %d", i)
 	}
@@ -311,10 +299,6 @@ func (r *testDaemon) wantHealth(t *testing.T, service string, want grpc_health_v
 		&grpc_health_v1.HealthCheckRequest{Service: service})
 	require.NoError(t, err)
 	require.Equal(t, want, got.GetStatus(), service)
-}
-
-func wholeEntry(l *walbridgev1.EntryLocation) *walbridgev1.EntryRange {
-	return &walbridgev1.EntryRange{Entry: l, EndPosition: math.MaxInt64}
 }
 
 // wantError fails unless err has this code and reason.

@@ -6,9 +6,9 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/backup/compact"
-	"github.com/walbridge/walbridge/server/backup/gc"
 	"github.com/walbridge/walbridge/server/backup/repair"
 	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/gc"
 )
 
 // maxOpenTime bounds the time from an object's creation until its last append has completed.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 // The estimates of `walbridge savings` and `walbridge trial` must assume the same storage time as the daemon.

@@ -36,7 +36,7 @@ func asBroker(t *testing.T, cluster string, broker int32, rack string) context.C
 func (r *testDaemon) openSession(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	session, err := walbridgev1.NewRelayServiceClient(r.conn).Session(ctx)
+	session, err := walbridgev1.NewAgentServiceClient(r.conn).Session(ctx)
 	if err == nil {
 		_, err = session.Recv()
 	}

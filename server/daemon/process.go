@@ -15,9 +15,9 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/metered"
 	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/cost"
 	"github.com/walbridge/walbridge/server/daemon/socketauth"
 	"github.com/walbridge/walbridge/server/daemon/tracing"
-	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // maxConnections limits the connections to the gRPC socket. The agent needs only a few, and each command needs one.

@@ -21,8 +21,8 @@ import (
 // the reason for which the copy was declined.
 func startWithRoutes(t *testing.T, checks ...backends.RouteCheck) (d *testDaemon, inlineReason func() string) {
 	d = startOn(t, bufconn.Listen(1<<20), func(o *daemon.Options) { o.RouteChecks = checks })
-	agent := agenttest.Agent{Conn: d.conn, Cluster: cluster, Broker: broker}
-	session, err := walbridgev1.NewRelayServiceClient(d.conn).Session(t.Context())
+	agent := agenttest.Agent{Conn: d.conn, Broker: broker}
+	session, err := walbridgev1.NewAgentServiceClient(d.conn).Session(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, session.Send(agent.Report(&walbridgev1.FollowerTraffic{BrokerId: 2})))
 	return d, func() string {

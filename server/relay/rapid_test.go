@@ -17,11 +17,11 @@ import (
 	"github.com/walbridge/walbridge/backends/gcs"
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/cost"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
-	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
 )
 
 // TestRelayOnRapidInVirtualTime connects a leader and a follower through the real SDK and a fake Rapid bucket. With the

@@ -15,10 +15,10 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/server/cost"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
-	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 

@@ -47,9 +47,9 @@ func (md *metadata) isCrossAZ(other int32) bool {
 // isSameRack reports whether the other broker is known to be in this broker's rack.
 func (md *metadata) isSameRack(other int32) bool { return md.rack != "" && md.racks[other] == md.rack }
 
-// Session serves the stream of walbridge.v1.RelayService until it ends or ctx is done. It sends a response whenever the
+// Session serves the Session stream of walbridge.v1.AgentService until it ends or ctx is done. It sends a response whenever the
 // pacing may have changed, and otherwise as a heartbeat.
-func (r *Relay) Session(ctx context.Context, stream walbridgev1.RelayService_SessionServer) error {
+func (r *Relay) Session(ctx context.Context, stream walbridgev1.AgentService_SessionServer) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() { cancel(r.receive(stream)) }()
@@ -83,12 +83,12 @@ func (r *Relay) pacing() *walbridgev1.SessionResponse {
 	plan := r.plan()
 	fetchBytes := min(r.opts.BufferSize/minFetchesPerBuffer, maxFetchBytes)
 	return &walbridgev1.SessionResponse{
-		UploadIntervalMicros: uint32(plan.Interval.Microseconds()),
-		ObjectBytes:          uint32(plan.ObjectSize),
-		CopyPerReader:        plan.PerReader,
-		WithholdMillis:       uint32(r.opts.Policy.Withhold().Milliseconds()),
-		InlineReason:         string(r.inlineReason()),
-		FetchBytes:           uint32(fetchBytes),
+		CopyIntervalMicros: uint32(plan.Interval.Microseconds()),
+		ObjectBytes:        uint32(plan.ObjectSize),
+		CopyPerReader:      plan.PerReader,
+		WithholdMillis:     uint32(r.opts.Policy.Withhold().Milliseconds()),
+		InlineReason:       string(r.inlineReason()),
+		FetchBytes:         uint32(fetchBytes),
 	}
 }
 
@@ -123,7 +123,7 @@ func (r *Relay) markActive(now time.Time) {
 }
 
 // receive applies the agent's requests until the stream ends, and returns why it has ended.
-func (r *Relay) receive(stream walbridgev1.RelayService_SessionServer) error {
+func (r *Relay) receive(stream walbridgev1.AgentService_SessionServer) error {
 	var md *metadata
 	// Clear the metadata at the end, unless a newer session has replaced it.
 	defer func() { r.metadata.CompareAndSwap(md, nil) }()
@@ -131,11 +131,6 @@ func (r *Relay) receive(stream walbridgev1.RelayService_SessionServer) error {
 		request, err := stream.Recv()
 		if err != nil {
 			return err
-		}
-		if request.GetClusterId() != r.opts.ClusterID || request.GetBrokerId() != r.opts.BrokerID {
-			return status.Errorf(codes.FailedPrecondition,
-				"identity mismatch: agent is broker %d of cluster %q, but this daemon serves broker %d of cluster %q",
-				request.GetBrokerId(), request.GetClusterId(), r.opts.BrokerID, r.opts.ClusterID)
 		}
 		md = &metadata{
 			isEnabled:     request.GetEnabled(),

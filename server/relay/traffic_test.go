@@ -9,8 +9,8 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 

@@ -55,9 +55,6 @@ func (k mismatchKind) isMatch() bool { return !k.cluster && !k.broker }
 func (s *Service) ReportAgent(
 	_ context.Context, r *walbridgev1.ReportAgentRequest,
 ) (*walbridgev1.ReportAgentResponse, error) {
-	if err := s.checkIdentity("report", r.GetClusterId(), r.GetBrokerId()); err != nil {
-		return nil, toStatus(err)
-	}
 	s.agent.record(r)
 	return &walbridgev1.ReportAgentResponse{}, nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/walbridge/walbridge/server/format/segment"
 )
 
-// assembler splits the chunks of an upload into its sections, without copying them. It verifies each section against
+// assembler splits the chunks of a copy into its sections, without copying them. It verifies each section against
 // the sender's checksum and against its entry in the header.
 type assembler struct {
 	sections []frame.Section

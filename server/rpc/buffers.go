@@ -2,7 +2,7 @@ package rpc
 
 import "sync"
 
-// http2FrameBytes is the size of the largest HTTP/2 frame that gRPC sends. Nearly all bytes of an upload arrive in
+// http2FrameBytes is the size of the largest HTTP/2 frame that gRPC sends. Nearly all bytes of a copy arrive in
 // frames of this size.
 const http2FrameBytes = 16 << 10
 

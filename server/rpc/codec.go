@@ -21,8 +21,13 @@ type rawRequest struct {
 	data mem.BufferSlice
 }
 
+// pooledChunk is a FetchLogSegmentResponse whose chunk is a detached buffer of package buffer.
+type pooledChunk struct {
+	data []byte
+}
+
 // codec is gRPC's protobuf codec, except that it avoids copying the two messages that carry records: it leaves a
-// *rawRequest undecoded, and sends the records of a FetchLogSegmentsResponse from their own buffer.
+// *rawRequest undecoded, and sends a *pooledChunk from its own buffer.
 type codec struct {
 	encoding.CodecV2
 }
@@ -31,17 +36,17 @@ func newCodec() codec { return codec{encoding.GetCodecV2(proto.Name)} }
 
 // Marshal implements encoding.CodecV2.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
-	r, ok := v.(*walbridgev1.FetchLogSegmentsResponse)
-	if !ok || len(r.Records) == 0 {
+	chunk, ok := v.(*pooledChunk)
+	if !ok {
 		return c.CodecV2.Marshal(v)
 	}
-	prefix := protowire.AppendTag(nil, recordsNumber, protowire.BytesType)
-	prefix = protowire.AppendVarint(prefix, uint64(len(r.Records)))
-	return mem.BufferSlice{mem.SliceBuffer(prefix), mem.NewBuffer(&r.Records, recycler{})}, nil
+	prefix := protowire.AppendTag(nil, responseChunkNumber, protowire.BytesType)
+	prefix = protowire.AppendVarint(prefix, uint64(len(chunk.data)))
+	return mem.BufferSlice{mem.SliceBuffer(prefix), mem.NewBuffer(&chunk.data, recycler{})}, nil
 }
 
-// recordsNumber is the field number of `records`, the only field of its message.
-var recordsNumber = (&walbridgev1.FetchLogSegmentsResponse{}).ProtoReflect().Descriptor().Fields().Get(0).Number()
+// responseChunkNumber is the field number of `chunk`, the only field of a FetchLogSegmentResponse.
+var responseChunkNumber = (&walbridgev1.FetchLogSegmentResponse{}).ProtoReflect().Descriptor().Fields().Get(0).Number()
 
 // recycler frees the records of a fetch once gRPC has sent them. Its Get is never called.
 type recycler struct{ mem.NopBufferPool }
@@ -54,7 +59,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if !ok {
 		return c.CodecV2.Unmarshal(data, v)
 	}
-	// gRPC frees data when Unmarshal returns. The upload frees this additional reference.
+	// gRPC frees data when Unmarshal returns. The copy frees this additional reference.
 	data.Ref()
 	request.data = slices.Clone(data)
 	return nil
@@ -78,7 +83,7 @@ func (r *rawRequest) chunkPrefixLength() (int, bool) {
 		return 0, false
 	}
 	length, lengthSize := protowire.ConsumeVarint(prefix[tagSize:])
-	// Reject empty chunks: a client could send them forever, limited only by the upload's timeout.
+	// Reject empty chunks: a client could send them forever, limited only by the copy's timeout.
 	if lengthSize < 0 || length == 0 {
 		return 0, false
 	}

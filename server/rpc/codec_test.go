@@ -60,7 +60,7 @@ func FuzzCodec(f *testing.F) {
 	for _, m := range []*walbridgev1.CopyLogSegmentDataRequest{
 		{},
 		{Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: []byte("abc")}},
-		{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: &walbridgev1.CopyHeader{ClusterId: "c"}}},
+		{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: &walbridgev1.CopyHeader{Background: true}}},
 		{Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: &walbridgev1.CopyTrailer{Crc32C: []uint32{1}}}},
 	} {
 		b, err := pb.Marshal(m)

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
@@ -30,7 +31,7 @@ const (
 	windowBytes = 512 << 10
 	// writeBufferBytes lets most fetches leave in one system call.
 	writeBufferBytes = 256 << 10
-	// readBufferBytes lets most uploads arrive in one system call.
+	// readBufferBytes lets most copies arrive in one system call.
 	readBufferBytes = 256 << 10
 	// maxReceiving is how many messages of streams are received at once; others wait in their flow control windows.
 	maxReceiving = 4
@@ -38,9 +39,9 @@ const (
 	maxUnary = 4
 	// maxReadOnly is how many calls of any kind all read-only users together may have in progress; others are rejected.
 	maxReadOnly = 16
-	// maxReads limits concurrent FetchLogSegment calls; others wait.
+	// maxReads limits concurrent fetches of the backup; others wait.
 	maxReads = 4
-	// readTimeout bounds a fetch regardless of the client's deadline, because an abandoned stream holds memory.
+	// readTimeout bounds such a fetch regardless of the client's deadline, because an abandoned stream holds memory.
 	readTimeout = time.Minute
 	// idleTimeout is how long a connection without calls stays open.
 	idleTimeout = 5 * time.Minute
@@ -57,7 +58,7 @@ type connection struct {
 	reads chan struct{}
 	// unary counts the calls in progress that maxUnary limits.
 	unary atomic.Int32
-	// incoming has the uploads that are still arriving, oldest first. It is guarded by inflight.mu.
+	// incoming has the copies that are still arriving, oldest first. It is guarded by inflight.mu.
 	incoming []*reservation
 	// incomingBytes is the total size of incoming. It is guarded by inflight.mu.
 	incomingBytes int64
@@ -97,7 +98,7 @@ func isReadOnly(info *tap.Info) bool {
 		return false // The daemon may adopt the identity that the call carries.
 	}
 	method := info.FullMethodName
-	return method == walbridgev1.WalService_GetStatus_FullMethodName ||
+	return method == walbridgev1.AdminService_GetStatus_FullMethodName ||
 		strings.HasPrefix(method, "/grpc.health.") ||
 		strings.HasPrefix(method, "/grpc.reflection.")
 }
@@ -116,9 +117,6 @@ func (s *Service) admit(ctx context.Context, info *tap.Info) (context.Context, e
 	if isStreaming(info.FullMethodName) {
 		return ctx, nil // boundStream limits streams.
 	}
-	if info.FullMethodName == walbridgev1.RelayService_FetchLogSegments_FullMethodName {
-		return ctx, nil // All fetchers of a broker read at once, within the relay's own memory limit.
-	}
 	return ctx, countCall(ctx, info, &c.unary, maxUnary)
 }
 
@@ -132,62 +130,70 @@ func countCall(ctx context.Context, info *tap.Info, calls *atomic.Int32, limit i
 	return nil
 }
 
-// streamingMethods has the full names of WalService's streaming methods.
-var streamingMethods = func() map[string]bool {
-	m := map[string]bool{}
-	for _, s := range walbridgev1.WalService_ServiceDesc.Streams {
-		m["/"+walbridgev1.WalService_ServiceDesc.ServiceName+"/"+s.StreamName] = true
-	}
-	return m
-}()
-
-// isStreaming reports whether a method's messages pass boundStream. Health's Watch and reflection are streams, too.
+// isStreaming reports whether a method's messages pass boundStream.
 func isStreaming(method string) bool {
-	return streamingMethods[method] || method == walbridgev1.RelayService_Session_FullMethodName ||
-		strings.HasSuffix(method, "/Watch") || strings.HasPrefix(method, "/grpc.reflection.")
+	switch method {
+	case walbridgev1.WalService_CopyLogSegmentData_FullMethodName,
+		walbridgev1.WalService_FetchLogSegment_FullMethodName,
+		walbridgev1.AgentService_Session_FullMethodName,
+		walbridgev1.AdminService_RunGC_FullMethodName,
+		walbridgev1.AdminService_ListCombinedSegments_FullMethodName,
+		grpc_health_v1.Health_Watch_FullMethodName:
+		return true
+	}
+	return strings.HasPrefix(method, "/grpc.reflection.")
 }
 
 // errStalled ends a stream if the client does not read its messages.
 var errStalled = fmt.Errorf("the client read no message for %v: %w", readTimeout, context.DeadlineExceeded)
 
-// boundStream limits the received messages of streams, and fetches in progress. Other streams, such as a listing or
-// Health's Watch, may last as long as the client reads and the server is not stopping.
+// boundStream limits the received messages of streams. A listing or Health's Watch may last as long as the client reads and
+// the server is not stopping.
 func (s *Service) boundStream(
 	srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
 ) error {
 	bounded := &boundedStream{ServerStream: stream, connection: connectionOf(stream.Context())}
-	if info.IsClientStream {
-		return handler(srv, bounded)
+	if info.IsClientStream || info.FullMethod == walbridgev1.WalService_FetchLogSegment_FullMethodName {
+		return handler(srv, bounded) // These handlers have their own limits.
 	}
-	// The handler runs on its own goroutine, because it cannot return while it is blocked on a client that does not
-	// read. Returning from this function ends the stream, which unblocks the handler.
 	ctx, end := context.WithCancelCause(stream.Context())
 	defer end(nil)
-	isFetch := info.FullMethod == walbridgev1.WalService_FetchLogSegment_FullMethodName
-	if isFetch {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, readTimeout)
-		defer cancel()
-	} else {
-		unregister := context.AfterFunc(s.stopping, func() { end(errStopping) })
-		defer unregister()
+	unregister := context.AfterFunc(s.stopping, func() { end(errStopping) })
+	defer unregister()
+	return toStatus(awaitHandler(ctx, func() error { return handler(srv, &responseStream{boundedStream: bounded, end: end}) }))
+}
+
+// withReadLimits runs a fetch of the backup within its connection's maxReads, and within readTimeout.
+func withReadLimits(ctx context.Context, fetch func(context.Context) error) error {
+	slots := connectionOf(ctx).reads
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	if err := acquire(ctx, slots); err != nil {
+		return err
 	}
+	return awaitHandler(ctx, func() error {
+		defer func() { <-slots }()
+		return fetch(ctx)
+	})
+}
+
+// awaitHandler runs a handler until it returns or ctx is done. The handler has its own goroutine, because it cannot return
+// while it is blocked on a client that does not read. Ending the call unblocks it.
+func awaitHandler(ctx context.Context, handler func() error) error {
 	done := make(chan error, 1)
 	go func() {
-		if isFetch {
-			if err := acquire(ctx, bounded.connection.reads); err != nil {
-				done <- err
-				return
+		defer func() {
+			if cause := recover(); cause != nil { // The server's recovery may not cover this goroutine.
+				done <- status.Errorf(codes.Internal, "internal error: %v", cause)
 			}
-			defer func() { <-bounded.connection.reads }()
-		}
-		done <- handler(srv, &responseStream{boundedStream: bounded, end: end})
+		}()
+		done <- handler()
 	}()
 	select {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return toStatus(context.Cause(ctx))
+		return context.Cause(ctx)
 	}
 }
 

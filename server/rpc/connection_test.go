@@ -6,11 +6,13 @@ import (
 	"net"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -49,21 +51,21 @@ func TestUnaryRequestsAreBoundedByConnection(t *testing.T) {
 	require.NoError(t, err)
 	go func() { _ = g.Serve(l) }()
 	defer g.Stop()
-	dial := func() walbridgev1.WalServiceClient {
+	dial := func() walbridgev1.AdminServiceClient {
 		conn, err := grpc.NewClient("unix:"+l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
-		return walbridgev1.NewWalServiceClient(conn)
+		return walbridgev1.NewAdminServiceClient(conn)
 	}
 	greedy, other := dial(), dial()
-	getStatus := func(c walbridgev1.WalServiceClient) error {
+	getStatus := func(c walbridgev1.AdminServiceClient) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		_, err := c.GetStatus(ctx, &walbridgev1.GetStatusRequest{})
 		return err
 	}
 	var all sync.WaitGroup
-	begin := func(c walbridgev1.WalServiceClient) {
+	begin := func(c walbridgev1.AdminServiceClient) {
 		all.Go(func() {
 			if err := getStatus(c); err != nil {
 				t.Error(err)
@@ -116,7 +118,7 @@ func (e stalledStream) SendMsg(any) error {
 	return e.ctx.Err()
 }
 
-// Only fetches must finish within a minute. Other streams last until the client stalls or the service stops.
+// Listings and similar streams last until the client stalls or the service stops.
 func TestStreamTimeouts(t *testing.T) {
 	wait := func(d time.Duration) grpc.StreamHandler {
 		return func(_ any, stream grpc.ServerStream) error {
@@ -138,13 +140,9 @@ func TestStreamTimeouts(t *testing.T) {
 		after        time.Duration
 	}{
 		{"watch", watch, wait(5 * time.Hour), 0, codes.OK, 5 * time.Hour},
-		{"list", walbridgev1.WalService_ListCombinedSegments_FullMethodName, wait(5 * time.Hour), 0, codes.OK, 5 * time.Hour},
+		{"list", walbridgev1.AdminService_ListCombinedSegments_FullMethodName, wait(5 * time.Hour), 0, codes.OK, 5 * time.Hour},
 		{"watch, stop", watch, wait(5 * time.Hour), time.Hour, codes.Unavailable, time.Hour},
 		{"watch, stalled client", watch, send, 0, codes.DeadlineExceeded, readTimeout},
-		{"fetch", walbridgev1.WalService_FetchLogSegment_FullMethodName, wait(time.Hour), 0, codes.DeadlineExceeded,
-			readTimeout},
-		{"fetch, stop", walbridgev1.WalService_FetchLogSegment_FullMethodName, wait(time.Second), time.Millisecond,
-			codes.OK, time.Second},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -163,4 +161,27 @@ func TestStreamTimeouts(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A client that does not read holds the memory of at most maxReads sections of the backup, for at most readTimeout.
+func TestReadLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(connectionTagger{}.TagConn(t.Context(), &stats.ConnTagInfo{}))
+		defer cancel() // Like gRPC when the calls end.
+		var running atomic.Int32
+		var calls sync.WaitGroup
+		start := time.Now()
+		for range 2 * maxReads {
+			calls.Go(func() {
+				err := withReadLimits(ctx, func(context.Context) error {
+					running.Add(1)
+					return stalledStream{ctx: ctx}.SendMsg(nil)
+				})
+				assert.Equal(t, codes.DeadlineExceeded, status.Code(toStatus(err)))
+			})
+		}
+		calls.Wait()
+		require.Equal(t, readTimeout, time.Since(start))
+		require.EqualValues(t, maxReads, running.Load())
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -13,46 +14,116 @@ import (
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
-// chunkBytes is the size of response chunks. It balances per-message overhead against the memory held by slow clients.
-const chunkBytes = 256 << 10
+const (
+	// maxFetchBytes limits the total length of the sections in one fetch.
+	maxFetchBytes = 256 << 20
+	// chunkBytes is the size of the backup's chunks. It balances per-message overhead against the memory held by slow clients.
+	chunkBytes = 256 << 10
+)
 
-// FetchLogSegment streams a byte range of one section. It reads and verifies the whole section, the smallest unit that
-// has a checksum.
-func (s *Service) FetchLogSegment(r *walbridgev1.FetchLogSegmentRequest,
-	stream grpc.ServerStreamingServer[walbridgev1.FetchLogSegmentResponse],
-) error {
-	send := func(chunk []byte) error {
-		return stream.Send(&walbridgev1.FetchLogSegmentResponse{Chunk: chunk, Crc32C: backends.Checksum(chunk)})
+type fetchStream = grpc.ServerStreamingServer[walbridgev1.FetchLogSegmentResponse]
+
+// FetchLogSegment streams a byte range of some sections. It reads and verifies whole sections, the smallest unit that has a
+// checksum. The locations determine whether the relay or the backup has them.
+func (s *Service) FetchLogSegment(r *walbridgev1.FetchLogSegmentRequest, stream fetchStream) error {
+	if err := checkFetch(r); err != nil {
+		return toStatus(fmt.Errorf("%w: %w", errInvalid, err))
 	}
-	sendRange := func(section []byte) error {
-		off, n, err := clampRange(int64(len(section)), r.GetRange().GetStartPosition(), r.GetRange().GetEndPosition())
-		if err != nil {
-			return err
-		}
-		return sendChunks(section[off:off+n], send)
+	if len(r.GetSections()) == 0 {
+		return nil
 	}
-	return toStatus(s.fetchSection(stream.Context(), r.GetExtent(), r.GetRange(), sendRange))
+	if pointer.IsObject(r.GetLocations()[0]) {
+		return toStatus(s.fetchRelayed(r, stream))
+	}
+	return toStatus(withReadLimits(stream.Context(), func(ctx context.Context) error { return s.fetchBackup(ctx, r, stream) }))
 }
 
-// fetchSection calls use with the section that r identifies in the frame at extent. If the frame's object no longer
-// exists and r has a topic id, fetchSection searches for the same batches by their offsets.
-func (s *Service) fetchSection(
-	ctx context.Context, extent []byte, r *walbridgev1.EntryRange, use func([]byte) error,
-) error {
-	x, err := frame.ParseExtent(extent)
-	if err != nil {
-		return fmt.Errorf("%w: extent: %w", errInvalid, err)
+// checkFetch validates the parts of a request that do not depend on its locations.
+func checkFetch(r *walbridgev1.FetchLogSegmentRequest) error {
+	if r.GetStartPosition() < 0 {
+		return fmt.Errorf("start_position is %d, want 0 or more", r.GetStartPosition())
 	}
-	if r == nil {
-		return fmt.Errorf("%w: no range", errInvalid)
+	if r.EndPosition != nil && r.GetEndPosition() < r.GetStartPosition() {
+		return fmt.Errorf("%d to %d ends before it starts", r.GetStartPosition(), r.GetEndPosition())
 	}
-	ref := catalog.SectionRef{
-		Position: r.GetEntry().GetPosition(), Length: r.GetEntry().GetLength(),
-		TopicID: r.GetTopicId(), Partition: r.GetPartition(),
+	totalBytes := 0
+	for i, section := range r.GetSections() {
+		totalBytes += int(section.GetLength())
+		if int(section.GetLocation()) >= len(r.GetLocations()) || section.GetLength() == 0 || totalBytes > maxFetchBytes {
+			return fmt.Errorf("sections[%d] needs a location below %d and a positive length; the total may be %d bytes",
+				i, len(r.GetLocations()), maxFetchBytes)
+		}
 	}
-	err = s.fetcher.Fetch(ctx, x, ref, use)
+	return nil
+}
+
+// byteRange selects the requested bytes of the sections, which must be passed to [byteRange.next] in order.
+type byteRange struct {
+	// start and end are inclusive. As in Kafka's RemoteStorageManager, end may lie beyond the sections, but start may not.
+	start, end int64
+	// passed is the length of the sections so far.
+	passed int64
+}
+
+func requestedRange(r *walbridgev1.FetchLogSegmentRequest) byteRange {
+	if r.EndPosition == nil {
+		return byteRange{start: r.GetStartPosition(), end: math.MaxInt64}
+	}
+	return byteRange{start: r.GetStartPosition(), end: r.GetEndPosition()}
+}
+
+// next returns the requested part of the next section, which may be empty.
+func (b *byteRange) next(section []byte) []byte {
+	first := max(b.start-b.passed, 0)
+	last := min(b.end-b.passed, int64(len(section))-1)
+	b.passed += int64(len(section))
+	if first > last {
+		return nil
+	}
+	return section[first : last+1]
+}
+
+// finish fails if the range starts beyond all sections.
+func (b *byteRange) finish() error {
+	if b.start >= b.passed {
+		return fmt.Errorf("%w: start position is %d, but the sections have %d bytes", backends.ErrRange, b.start, b.passed)
+	}
+	return nil
+}
+
+// fetchBackup reads one section at a time, and keeps it within the fetcher's memory budget until it is sent.
+func (s *Service) fetchBackup(ctx context.Context, r *walbridgev1.FetchLogSegmentRequest, stream fetchStream) error {
+	requested := requestedRange(r)
+	send := func(section []byte) error {
+		for chunk := range slices.Chunk(requested.next(section), chunkBytes) {
+			if err := stream.Send(&walbridgev1.FetchLogSegmentResponse{Chunk: chunk}); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	for _, section := range r.GetSections() {
+		extent, err := frame.ParseExtent(r.GetLocations()[section.GetLocation()])
+		if err != nil {
+			// The error of ParseExtent shows the bytes, which can include a key.
+			return fmt.Errorf("%w: locations[%d] is not from a daemon, or differs in durability from the first; "+
+				"configure the same storage manager on all brokers", errInvalid, section.GetLocation())
+		}
+		if err := s.fetchSection(ctx, extent, section, send); err != nil {
+			return err
+		}
+	}
+	return requested.finish()
+}
+
+// fetchSection calls use with a section of the frame at extent. If the frame's object no longer exists and the section has a
+// topic id, fetchSection searches for the same batches by their offsets.
+func (s *Service) fetchSection(ctx context.Context, extent frame.Extent, r *walbridgev1.SectionRange, use func([]byte) error) error {
+	ref := catalog.SectionRef{Position: r.GetPosition(), Length: r.GetLength(), TopicID: r.GetTopicId(), Partition: r.GetPartition()}
+	err := s.fetcher.Fetch(ctx, extent, ref, use)
 	if !errors.Is(err, backends.ErrNotFound) || len(ref.TopicID) != len(catalog.TopicID{}) {
 		return err
 	}
@@ -61,7 +132,7 @@ func (s *Service) fetchSection(
 		return err
 	}
 	defer func() { <-s.archiveSlots }()
-	object := x.Object.Name(s.Identity().ClusterID)
+	object := extent.Object.Name(s.Identity().ClusterID)
 	topicID := catalog.TopicID(ref.TopicID)
 	offsets := storedlog.Range{First: r.GetBaseOffset(), Last: r.GetLastOffset()}
 	batches, err := catalog.FindBatches(ctx, s.broker.Bucket, object, topicID, ref.Partition, offsets, int64(ref.Length))
@@ -69,28 +140,4 @@ func (s *Service) fetchSection(
 		return err
 	}
 	return use(batches)
-}
-
-// clampRange converts the inclusive range from start to end into an offset and a positive length within a section. As
-// in Kafka's RemoteStorageManager, end may lie beyond the section, but start may not.
-func clampRange(length, start, end int64) (off, n int64, err error) {
-	switch {
-	case start < 0 || end < 0:
-		return 0, 0, fmt.Errorf("%w: negative position: %d to %d", errInvalid, start, end)
-	case end < start:
-		return 0, 0, fmt.Errorf("%w: %d to %d ends before it starts", errInvalid, start, end)
-	case start >= length:
-		return 0, 0, fmt.Errorf("%w: start position is %d, but the entry has %d bytes", backends.ErrRange, start, length)
-	}
-	last := min(end, length-1)
-	return start, last - start + 1, nil
-}
-
-func sendChunks(data []byte, send func(chunk []byte) error) error {
-	for chunk := range slices.Chunk(data, chunkBytes) {
-		if err := send(chunk); err != nil {
-			return err
-		}
-	}
-	return nil
 }

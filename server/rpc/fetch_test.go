@@ -1,53 +1,43 @@
 package rpc
 
 import (
-	"errors"
 	"math"
+	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-func TestClampRange(t *testing.T) {
-	for _, tc := range []struct {
-		length, start, end int64
-		off, n             int64
-		err                error
-	}{
-		{100, 0, 99, 0, 100, nil},
-		{100, 0, 0, 0, 1, nil},
-		{100, 99, 99, 99, 1, nil},
-		{100, 10, 19, 10, 10, nil},
-		{100, 10, 100, 10, 90, nil}, // Clamped.
-		{100, 0, math.MaxInt64, 0, 100, nil},
-		{math.MaxUint32, 1, math.MaxInt64, 1, math.MaxUint32 - 1, nil},
-		{100, 100, 100, 0, 0, backends.ErrRange},
-		{100, math.MaxInt64, math.MaxInt64, 0, 0, backends.ErrRange},
-		{100, 10, 9, 0, 0, errInvalid},
-		{100, 200, 150, 0, 0, errInvalid},
-		{100, -1, 10, 0, 0, errInvalid},
-		{100, 0, -1, 0, 0, errInvalid},
-		{100, math.MinInt64, math.MaxInt64, 0, 0, errInvalid},
+// A range returns the same bytes however they are divided into sections.
+func FuzzByteRange(f *testing.F) {
+	for _, r := range [][2]int64{
+		{0, 9}, {0, 0}, {9, 9}, {2, 7}, {3, 10}, {0, math.MaxInt64}, {10, 10}, {math.MaxInt64, math.MaxInt64},
+		{5, 4}, {-1, 5}, {0, -1}, {math.MinInt64, math.MaxInt64},
 	} {
-		off, n, err := clampRange(tc.length, tc.start, tc.end)
-		if off != tc.off || n != tc.n || !errors.Is(err, tc.err) || (err == nil) != (tc.err == nil) {
-			t.Errorf("clampRange(%d, %d, %d) = %d, %d, %v; want %d, %d, %v",
-				tc.length, tc.start, tc.end, off, n, err, tc.off, tc.n, tc.err)
-		}
+		f.Add(uint8(3), r[0], r[1])
 	}
-}
-
-// Any range that clampRange accepts lies within the section.
-func FuzzClampRange(f *testing.F) {
-	f.Add(uint32(100), int64(0), int64(99))
-	f.Add(uint32(1), int64(math.MaxInt64), int64(math.MinInt64))
-	f.Fuzz(func(t *testing.T, length uint32, start, end int64) {
-		off, n, err := clampRange(int64(length), start, end)
-		if err != nil {
+	all := []byte("0123456789")
+	f.Fuzz(func(t *testing.T, sectionBytes uint8, start, end int64) {
+		request := &walbridgev1.FetchLogSegmentRequest{StartPosition: start, EndPosition: &end}
+		if start < 0 || end < start {
+			require.Error(t, checkFetch(request))
 			return
 		}
-		if off != start || n < 1 || off < 0 || off+n > int64(length) || off+n-1 > end {
-			t.Errorf("clampRange(%d, %d, %d) = %d, %d", length, start, end, off, n)
+		require.NoError(t, checkFetch(request))
+		requested := requestedRange(request)
+		var got []byte
+		for section := range slices.Chunk(all, 1+int(sectionBytes)) {
+			got = append(got, requested.next(section)...)
 		}
+		if start >= int64(len(all)) {
+			require.ErrorIs(t, requested.finish(), backends.ErrRange)
+			require.Empty(t, got)
+			return
+		}
+		require.NoError(t, requested.finish())
+		require.Equal(t, all[start:min(end, 9)+1], got)
 	})
 }

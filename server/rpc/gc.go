@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/backup/gc"
+	"github.com/walbridge/walbridge/server/gc"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 

@@ -146,7 +146,7 @@ func (s *Service) identify(ctx context.Context, method string) error {
 	switch {
 	case s.identity.current.Load().isKnown():
 		return s.awaitBind(ctx)
-	case method == walbridgev1.WalService_GetStatus_FullMethodName:
+	case method == walbridgev1.AdminService_GetStatus_FullMethodName:
 		return nil
 	}
 	return fmt.Errorf("%w for %s", errNotReady, waitingForAgent)
@@ -166,7 +166,7 @@ func (s *Service) acceptBroker(ctx context.Context, value string) error {
 		return fmt.Errorf("%w: broker id %d: must be 0 or more", errInvalid, caller.BrokerID)
 	}
 	s.identity.adopt(caller)
-	if err := s.checkIdentity("call", caller.ClusterID, caller.BrokerID); err != nil {
+	if err := s.checkIdentity(caller); err != nil {
 		s.reportMismatch(caller, err)
 		return err
 	}
@@ -230,8 +230,7 @@ func (s *Service) reportMismatch(agent *Identity, err error) {
 }
 
 // checkIdentity rejects requests from another broker or cluster.
-func (s *Service) checkIdentity(operation, cluster string, broker int32) error {
-	caller := &Identity{ClusterID: cluster, BrokerID: broker}
+func (s *Service) checkIdentity(caller *Identity) error {
 	current := s.identity.current.Load()
 	if current.compare(caller).isMatch() {
 		return nil
@@ -247,5 +246,5 @@ func (s *Service) checkIdentity(operation, cluster string, broker int32) error {
 		reason = fmt.Sprintf("the daemon serves broker %d of cluster %q, which connected first; "+
 			"if that broker was replaced, restart the daemon", current.BrokerID, current.ClusterID)
 	}
-	return fmt.Errorf("%w: %s from broker %d of cluster %.100q, but %s", errIdentity, operation, broker, cluster, reason)
+	return fmt.Errorf("%w: call from broker %d of cluster %.100q, but %s", errIdentity, caller.BrokerID, caller.ClusterID, reason)
 }

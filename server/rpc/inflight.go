@@ -6,12 +6,12 @@ import (
 	"sync"
 )
 
-// inflight is the memory budget for uploads in progress. It never blocks: at the limit an upload is rejected, and the
+// inflight is the memory budget for copies in progress. It never blocks: at the limit a copy is rejected, and the
 // client retries.
 //
-// An upload reserves its whole size when its header arrives, so a client could announce large uploads and then stall.
-// To keep that client from blocking others, a new upload may evict uploads that are still arriving. The victim is the
-// connection with the most bytes in such uploads, if it has more than the new upload's connection would have.
+// A copy reserves its whole size when its header arrives, so a client could announce large copies and then stall.
+// To keep that client from blocking others, a new copy may evict copies that are still arriving. The victim is the
+// connection with the most bytes in such copies, if it has more than the new copy's connection would have.
 type inflight struct {
 	// max is the budget in bytes.
 	max int64
@@ -19,17 +19,17 @@ type inflight struct {
 	mu sync.Mutex
 	// bytes is the total size of the reservations.
 	bytes int64
-	// incoming has the connections with uploads that are still arriving.
+	// incoming has the connections with copies that are still arriving.
 	incoming map[*connection]struct{}
 }
 
-// reservation is one upload's share of the budget.
+// reservation is one copy's share of the budget.
 type reservation struct {
 	bytes int64
 	from  *connection
-	// evict cancels the upload when another one takes its place.
+	// evict cancels the copy when another one takes its place.
 	evict func(error)
-	// received is set once the upload is no longer arriving. It then cannot be evicted.
+	// received is set once the copy is no longer arriving. It then cannot be evicted.
 	received bool
 	// released is set once the bytes have been returned to the budget.
 	released bool
@@ -39,7 +39,7 @@ func newInflight(limit int64) *inflight {
 	return &inflight{max: limit, incoming: map[*connection]struct{}{}}
 }
 
-// reserve reserves n bytes for an upload on the connection from. It returns nil if they do not fit.
+// reserve reserves n bytes for a copy on the connection from. It returns nil if they do not fit.
 func (f *inflight) reserve(from *connection, n int64, evict func(error)) *reservation {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -50,7 +50,7 @@ func (f *inflight) reserve(from *connection, n int64, evict func(error)) *reserv
 		}
 		oldest := victim.incoming[0]
 		f.releaseLocked(oldest)
-		oldest.evict(fmt.Errorf("%w: upload evicted because it arrived too slowly", errFull))
+		oldest.evict(fmt.Errorf("%w: copy evicted because it arrived too slowly", errFull))
 	}
 	r := &reservation{bytes: n, from: from, evict: evict}
 	f.bytes += n
@@ -60,8 +60,8 @@ func (f *inflight) reserve(from *connection, n int64, evict func(error)) *reserv
 	return r
 }
 
-// largestConnection returns the connection with the most bytes in uploads that are still arriving, or nil if there are
-// no such uploads. The caller holds mu.
+// largestConnection returns the connection with the most bytes in copies that are still arriving, or nil if there are
+// no such copies. The caller holds mu.
 func (f *inflight) largestConnection() (largest *connection) {
 	for c := range f.incoming {
 		if largest == nil || c.incomingBytes > largest.incomingBytes {
@@ -71,7 +71,7 @@ func (f *inflight) largestConnection() (largest *connection) {
 	return largest
 }
 
-// markReceived marks an upload as complete, so that it is not evicted.
+// markReceived marks a copy as complete, so that it is not evicted.
 func (f *inflight) markReceived(r *reservation) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -96,7 +96,7 @@ func (f *inflight) releaseLocked(r *reservation) {
 	}
 }
 
-// markReceivedLocked removes r from the uploads that are still arriving.
+// markReceivedLocked removes r from the copies that are still arriving.
 func (f *inflight) markReceivedLocked(r *reservation) {
 	if r.received {
 		return
@@ -116,5 +116,5 @@ func (f *inflight) used() int64 {
 	return f.bytes
 }
 
-// InflightBytes returns the total size of the uploads in progress.
+// InflightBytes returns the total size of the copies in progress.
 func (s *Service) InflightBytes() int64 { return s.inflight.used() }

@@ -82,7 +82,7 @@ func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic st
 		if err != nil {
 			return err
 		}
-		response := &walbridgev1.ListCombinedSegmentsResponse{Object: object.Name, Extent: extent, Index: f.Index}
+		response := &walbridgev1.ListCombinedSegmentsResponse{Object: object.Name, Location: extent, Index: f.Index}
 		if err := stream.Send(response); err != nil {
 			return err
 		}

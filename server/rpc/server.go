@@ -1,9 +1,9 @@
-// Package rpc implements the daemon's gRPC services, WalService and RelayService. It validates requests, bounds their
+// Package rpc implements the daemon's gRPC services. It validates requests, bounds their
 // memory and maps errors to status codes. Package combine writes the backup's data, package catalog reads it, and
 // package relay handles relayed records.
 //
 // A [Service] starts in three steps. After [New] it serves only the status, until the configuration or the first agent
-// identifies the broker (ADR 8). [Service.Bind] then enables reads, and [Service.Open] enables uploads.
+// identifies the broker (ADR 8). [Service.Bind] then enables reads, and [Service.Open] enables copies.
 package rpc
 
 import (
@@ -32,14 +32,14 @@ import (
 	"github.com/walbridge/walbridge/backends/quorum"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
-	"github.com/walbridge/walbridge/server/backup/gc"
+	"github.com/walbridge/walbridge/server/cost"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/gc"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
 const (
-	// maxListings limits the windows that are being listed, over all clients, so that listings do not slow down uploads.
+	// maxListings limits the windows that are being listed, over all clients, so that listings do not slow down copies.
 	maxListings = 1
 	// maxArchiveReads limits the concurrent reads of compacted sections, which are large.
 	maxArchiveReads = 4
@@ -70,11 +70,11 @@ type Options struct {
 	URLs map[string]string
 	// Proxies maps zones to their HTTP proxies. Default: none.
 	Proxies map[string]string
-	// MaxInflightBytes limits the total size of the uploads in progress.
+	// MaxInflightBytes limits the total size of the copies in progress.
 	MaxInflightBytes int64
-	// MaxCopyBytes limits the size of one upload.
+	// MaxCopyBytes limits the size of one copy.
 	MaxCopyBytes int64
-	// CopyTimeout limits an upload, from its header to its response.
+	// CopyTimeout limits a copy, from its header to its response.
 	CopyTimeout time.Duration
 	// Prices are those of the buckets. The status omits a price that is missing.
 	Prices cost.Prices
@@ -95,11 +95,12 @@ type Store struct {
 	Missing func() map[string]int
 }
 
-// Service implements walbridge.v1.WalService and RelayService. It serves the status immediately, reads after Bind, and
-// uploads after Open.
+// Service implements the services of walbridge.v1. It serves the status immediately, reads after Bind, and
+// copies after Open.
 type Service struct {
 	walbridgev1.UnimplementedWalServiceServer
-	walbridgev1.UnimplementedRelayServiceServer
+	walbridgev1.UnimplementedAgentServiceServer
+	walbridgev1.UnimplementedAdminServiceServer
 	opts    Options
 	started time.Time
 	// store is nil until Open is called.
@@ -116,8 +117,8 @@ type Service struct {
 	broker  Broker
 	fetcher *catalog.Fetcher
 
-	inflight      *inflight
-	uploadsFailed atomic.Uint64
+	inflight     *inflight
+	copiesFailed atomic.Uint64
 	// listSlots is a semaphore with maxListings slots.
 	listSlots chan struct{}
 	// archiveSlots is a semaphore with maxArchiveReads slots.
@@ -141,8 +142,8 @@ func New(opts Options) *Service {
 	s.SetWaitReason("a quorum of buckets")
 	opts.Registerer.MustRegister(
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "walbridge_server_uploads_failed_total", Help: "Failed upload requests.",
-		}, func() float64 { return float64(s.uploadsFailed.Load()) }),
+			Name: "walbridge_server_copies_failed_total", Help: "Failed copies, for the relay and the backup.",
+		}, func() float64 { return float64(s.copiesFailed.Load()) }),
 	)
 	s.agent.registerMetrics(opts.Registerer)
 	return s
@@ -151,10 +152,10 @@ func New(opts Options) *Service {
 // SetWaitReason sets the reason that status and errors report until Open is called.
 func (s *Service) SetWaitReason(reason string) { s.waitingFor.Store(&reason) }
 
-// Open makes the service accept backup uploads.
+// Open makes the service accept copies for the backup.
 func (s *Service) Open(store Store) { s.store.Store(&store) }
 
-// Stop ends listings and similar streams, which could otherwise run for hours. Uploads and fetches finish.
+// Stop ends listings and similar streams, which could otherwise run for hours. Copies and fetches finish.
 func (s *Service) Stop() { s.stop() }
 
 // GRPC returns a gRPC server that serves s, health checks and reflection. It also returns the health service, whose
@@ -201,7 +202,8 @@ func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 	)
 	g := grpc.NewServer(options...)
 	walbridgev1.RegisterWalServiceServer(g, s)
-	walbridgev1.RegisterRelayServiceServer(g, s)
+	walbridgev1.RegisterAgentServiceServer(g, s)
+	walbridgev1.RegisterAdminServiceServer(g, s)
 	h := health.NewServer()
 	grpc_health_v1.RegisterHealthServer(g, h)
 	reflection.Register(g)

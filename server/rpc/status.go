@@ -10,7 +10,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/quorum"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // GetStatus returns the daemon's health and counters. It accesses the buckets only if the request asks for a check.
@@ -37,7 +37,7 @@ func (s *Service) GetStatus(
 		Quorum:                uint32(zones.Quorum),
 		InflightBytes:         uint64(s.inflight.used()),
 		MaxInflightBytes:      uint64(s.inflight.max),
-		UploadsFailed:         s.uploadsFailed.Load(),
+		CopiesFailed:          s.copiesFailed.Load(),
 		FramesUnderReplicated: zones.UnderReplicated,
 		Agent:                 s.agent.status(),
 	}

@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 
@@ -18,11 +17,11 @@ type UploadRequest []*walbridgev1.CopyLogSegmentDataRequest
 
 // NewUpload returns a request that uploads section i as offsets 0 to 9 of partition i. Its chunks are not aligned with
 // the sections, and the first chunk has only one byte.
-func NewUpload(clusterID string, brokerID int32, sections ...[]byte) UploadRequest {
+func NewUpload(sections ...[]byte) UploadRequest {
 	id := []byte("0123456789abcdef")
 	header := &walbridgev1.CopyHeader{
-		ClusterId: clusterID, BrokerId: brokerID, CombinedSegmentId: id,
-		Durability: walbridgev1.Durability_DURABILITY_BACKUP,
+		CombinedSegmentId: id,
+		Durability:        walbridgev1.Durability_DURABILITY_BACKUP,
 	}
 	trailer := &walbridgev1.CopyTrailer{}
 	for i, section := range sections {
@@ -81,28 +80,4 @@ func (r UploadRequest) Send(stream walbridgev1.WalService_CopyLogSegmentDataClie
 		}
 	}
 	return nil
-}
-
-// Fetch calls FetchLogSegment and verifies the checksum of each chunk.
-func Fetch(ctx context.Context, client walbridgev1.WalServiceClient, extent []byte, r *walbridgev1.EntryRange) (
-	[]byte, error,
-) {
-	stream, err := client.FetchLogSegment(ctx, &walbridgev1.FetchLogSegmentRequest{Extent: extent, Range: r})
-	if err != nil {
-		return nil, err
-	}
-	var data []byte
-	for {
-		message, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return data, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		if sum := backends.Checksum(message.GetChunk()); sum != message.GetCrc32C() {
-			return nil, fmt.Errorf("chunk has checksum %08x, want %08x", sum, message.GetCrc32C())
-		}
-		data = append(data, message.GetChunk()...)
-	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 // Config configures a daemon. Dir and ClusterID are required.
@@ -169,8 +170,8 @@ func (d *Daemon) ExitErr() error { return d.process.ExitErr() }
 // Conn returns the connection to the daemon. It survives restarts.
 func (d *Daemon) Conn() *grpc.ClientConn { return d.conn }
 
-func (d *Daemon) Client() walbridgev1.WalServiceClient {
-	return walbridgev1.NewWalServiceClient(d.conn)
+func (d *Daemon) Client() agenttest.Client {
+	return agenttest.NewClient(d.conn)
 }
 
 // Socket returns the path of the daemon's socket.

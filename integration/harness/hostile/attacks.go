@@ -23,6 +23,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 const (
@@ -135,10 +136,7 @@ func leaveFetchesUnread(ctx context.Context, target Target) error {
 	if err != nil {
 		return err
 	}
-	request := &walbridgev1.FetchLogSegmentRequest{
-		Extent: stored.GetExtent(),
-		Range:  &walbridgev1.EntryRange{Entry: stored.GetEntries()[0], EndPosition: math.MaxInt64},
-	}
+	request := agenttest.Whole(stored.GetLocation(), stored.GetSections()[0])
 	for range attackConnections {
 		client, dialErr := dial(ctx, target.Daemon)
 		if dialErr != nil {
@@ -188,30 +186,28 @@ func sendInvalidFields(ctx context.Context, target Target) error {
 		}
 		sleep(ctx, attackInterval)
 	}
-	invalidRange := &walbridgev1.EntryRange{
-		Entry:         &walbridgev1.EntryLocation{Position: math.MaxUint32, Length: math.MaxUint32},
-		StartPosition: math.MinInt64, EndPosition: math.MaxInt64,
-	}
+	invalidSection := &walbridgev1.SectionRange{Position: math.MaxUint32, Length: math.MaxUint32}
 	for ctx.Err() == nil && len(accepted) == 0 {
 		for _, corrupt := range []func(*walbridgev1.CopyHeader){
-			func(h *walbridgev1.CopyHeader) { h.BrokerId = math.MinInt32 },
 			func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = math.MaxUint32 },
 			func(h *walbridgev1.CopyHeader) { h.Entries[0].BaseOffset, h.Entries[0].LastOffset = -5, -1 },
 			func(h *walbridgev1.CopyHeader) { h.Entries[0].LastOffset = math.MinInt64 },
 			func(h *walbridgev1.CopyHeader) { h.Entries[0].Partition = -1 },
 			func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../../etc/passwd" },
 		} {
-			request := daemon.NewUpload(target.ClusterID, target.Daemon.BrokerID(), daemon.NewBatch(make([]byte, 100))).Restorable()
+			request := daemon.NewUpload(daemon.NewBatch(make([]byte, 100))).Restorable()
 			corrupt(request.Header())
 			_, err = request.Do(connected, client)
 			checkRejected(request.Header(), err)
 		}
 		for _, request := range []*walbridgev1.FetchLogSegmentRequest{
-			{Extent: make([]byte, 64), Range: invalidRange},
-			{Range: invalidRange},
-			{Extent: []byte{0: 1, 63: 0}}, // Only the extent's version is valid.
+			agenttest.Part(make([]byte, 64), invalidSection, math.MinInt64, math.MaxInt64),
+			agenttest.Whole(nil, invalidSection),
+			agenttest.Whole([]byte{0: 1, 63: 0}, &walbridgev1.SectionRange{Length: 1}), // Only the extent's version is valid.
+			agenttest.Whole([]byte{0}, &walbridgev1.SectionRange{Length: 1}),           // Only the relay's tag is valid.
+			{Sections: []*walbridgev1.SectionRange{{Location: math.MaxUint32, Length: 1}}},
 		} {
-			_, err = daemon.Fetch(connected, client, request.GetExtent(), request.GetRange())
+			_, err = client.Fetch(connected, request)
 			checkRejected(request, err)
 		}
 	}
@@ -219,13 +215,13 @@ func sendInvalidFields(ctx context.Context, target Target) error {
 }
 
 // dial returns a client with its own connection, which is closed when ctx is canceled.
-func dial(ctx context.Context, d *daemon.Daemon) (walbridgev1.WalServiceClient, error) {
+func dial(ctx context.Context, d *daemon.Daemon) (agenttest.Client, error) {
 	conn, err := grpc.NewClient(d.Target(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
-		return nil, err
+		return agenttest.Client{}, err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
-	return walbridgev1.NewWalServiceClient(conn), nil
+	return agenttest.NewClient(conn), nil
 }
 
 // newHTTP2Client returns a client that can violate gRPC's message framing. Its connections are closed when ctx is canceled.

@@ -91,5 +91,5 @@ func (t Target) UploadDuring(ctx context.Context, attack Attack, count int) ([]t
 }
 
 func (t Target) newUpload(size int) daemon.UploadRequest {
-	return daemon.NewUpload(t.ClusterID, t.Daemon.BrokerID(), make([]byte, size))
+	return daemon.NewUpload(make([]byte, size))
 }

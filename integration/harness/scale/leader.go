@@ -125,7 +125,7 @@ func (l *Leader) Recv(ctx context.Context) (*walbridgev1.SessionRequest, error) 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := &walbridgev1.SessionRequest{
-		ClusterId: ClusterID, BrokerId: LeaderID, Enabled: true, Racks: map[int32]string{},
+		Enabled: true, Racks: map[int32]string{},
 		Traffic: &walbridgev1.TrafficReport{
 			IntervalMillis: uint32(reportInterval.Milliseconds()), ReplicaFetchers: uint32(l.Fetchers),
 		},
@@ -225,7 +225,7 @@ func (l *Leader) upload(ctx context.Context, daemons Daemons) {
 			copies.Go(func() error { l.copy(ctx, daemons, object, pacing.GetCopyPerReader()); return nil })
 			sections, queued = sections[count:], queued-taken
 		}
-		sleep(ctx, time.Duration(pacing.GetUploadIntervalMicros())*time.Microsecond-time.Since(start))
+		sleep(ctx, time.Duration(pacing.GetCopyIntervalMicros())*time.Microsecond-time.Since(start))
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 // Shape is how the produce rate changes over time.

@@ -80,9 +80,9 @@ func (d *daemon) write(ctx context.Context, r request) ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	response := &walbridgev1.CopyLogSegmentDataResponse{CombinedSegmentId: header.GetCombinedSegmentId(), Extent: extent}
+	response := &walbridgev1.CopyLogSegmentDataResponse{CombinedSegmentId: header.GetCombinedSegmentId(), Location: extent}
 	for _, e := range encoded.Index.GetEntries() {
-		response.Entries = append(response.Entries, &walbridgev1.EntryLocation{Position: e.GetPosition(), Length: e.GetLength()})
+		response.Sections = append(response.Sections, &walbridgev1.SectionRange{Position: e.GetPosition(), Length: e.GetLength()})
 	}
 	result, err := proto.Marshal(response)
 	return [][]byte{result}, err
@@ -132,12 +132,12 @@ func (d *daemon) fetch(ctx context.Context, r request) (results [][]byte, err er
 	if err := proto.Unmarshal(r.arguments[0], &fetch); err != nil {
 		return nil, err
 	}
-	extent, err := frame.ParseExtent(fetch.GetExtent())
+	extent, err := frame.ParseExtent(fetch.GetLocations()[0])
 	if err != nil {
 		return nil, err
 	}
-	location := fetch.GetRange().GetEntry()
-	ref := catalog.SectionRef{Position: location.GetPosition(), Length: location.GetLength()}
+	wanted := fetch.GetSections()[0]
+	ref := catalog.SectionRef{Position: wanted.GetPosition(), Length: wanted.GetLength()}
 	err = catalog.NewFetcher(cluster, d.buckets).Fetch(ctx, extent, ref, func(section []byte) error {
 		results = append(results, section)
 		return nil

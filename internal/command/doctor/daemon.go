@@ -57,7 +57,7 @@ func (ck *checker) queryDaemon(ctx context.Context) *walbridgev1.GetStatusRespon
 		return nil
 	}
 	defer conn.Close()
-	response, err := statusAfterStartup(ctx, walbridgev1.NewWalServiceClient(conn))
+	response, err := statusAfterStartup(ctx, walbridgev1.NewAdminServiceClient(conn))
 	if err != nil {
 		ck.fail("daemon", "see systemctl status walbridge and journalctl -u walbridge", "%v", target.Explain(err))
 		return nil
@@ -80,7 +80,7 @@ type timedStatus struct {
 
 // statusAfterStartup requests the daemon's status. systemd reports a daemon as started before it has opened its buckets, so
 // the request is repeated while a new daemon waits for them.
-func statusAfterStartup(ctx context.Context, client walbridgev1.WalServiceClient) (timedStatus, error) {
+func statusAfterStartup(ctx context.Context, client walbridgev1.AdminServiceClient) (timedStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, startupTime+statusTimeout)
 	defer cancel()
 	for {

@@ -15,7 +15,7 @@ import (
 
 // startingDaemon waits for its buckets during its first openTime.
 type startingDaemon struct {
-	walbridgev1.WalServiceClient
+	walbridgev1.AdminServiceClient
 	started  time.Time
 	openTime time.Duration
 }

@@ -35,12 +35,12 @@ func (v *statusView) addDaemon(s *walbridgev1.GetStatusResponse) {
 
 // usesBackup reports whether the backup is running, or has run since the daemon started.
 func usesBackup(s *walbridgev1.GetStatusResponse) bool {
-	return s.GetAgent().GetReport() != nil || s.GetFramesWritten() > 0 || s.GetUploadsFailed() > 0
+	return s.GetAgent().GetReport() != nil || s.GetFramesWritten() > 0 || s.GetCopiesFailed() > 0
 }
 
 func (v *statusView) addBackup(s *walbridgev1.GetStatusResponse) {
 	v.add("backup", "%d frames, %s; %d frames under-replicated; %d uploads failed",
-		s.GetFramesWritten(), console.FormatBytes(s.GetBytesWritten()), s.GetFramesUnderReplicated(), s.GetUploadsFailed())
+		s.GetFramesWritten(), console.FormatBytes(s.GetBytesWritten()), s.GetFramesUnderReplicated(), s.GetCopiesFailed())
 	price := "their price is unknown"
 	if s.WriteDollarsPerMonth != nil {
 		price = fmt.Sprintf("their requests to %d buckets cost $%.0f a month", len(s.GetZones()), s.GetWriteDollarsPerMonth())

@@ -13,7 +13,7 @@ import (
 	"github.com/walbridge/walbridge/internal/shell"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/report/cluster"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 

@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 // gigabyte is the GB that cloud providers bill, in bytes.

@@ -14,11 +14,11 @@ import (
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
@@ -110,7 +110,7 @@ func (l *leader) produce(ctx context.Context, duration time.Duration, writes *sy
 	var result production
 	start := time.Now()
 	for result.elapsed < duration {
-		interval := time.Duration(l.pacing.Load().GetUploadIntervalMicros()) * time.Microsecond
+		interval := time.Duration(l.pacing.Load().GetCopyIntervalMicros()) * time.Microsecond
 		due := min(result.elapsed+interval, duration)
 		if !sleep(ctx, due-time.Since(start)) {
 			break
@@ -245,10 +245,8 @@ func (s *session) Recv() (*walbridgev1.SessionRequest, error) {
 		EligibleBatches: batches,
 	}
 	request := &walbridgev1.SessionRequest{
-		ClusterId: s.clusterID,
-		BrokerId:  leaderIndex,
-		Enabled:   true,
-		Racks:     map[int32]string{},
+		Enabled: true,
+		Racks:   map[int32]string{},
 		Traffic: &walbridgev1.TrafficReport{
 			IntervalMillis:  uint32(reportInterval.Milliseconds()),
 			ReplicaFetchers: 1,

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/cost"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
-	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // operation is a kind of request, as named in the report.

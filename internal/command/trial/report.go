@@ -9,7 +9,7 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 

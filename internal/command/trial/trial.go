@@ -27,8 +27,8 @@ import (
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/internal/command/doctor"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 const (

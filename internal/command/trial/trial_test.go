@@ -21,7 +21,7 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 

@@ -169,12 +169,12 @@ type RelayHealth struct {
 	// With `status --cluster`: the error of each broker that did not report. The partitions that it leads are omitted.
 	Missing map[int32]string `protobuf:"bytes,7,rep,name=missing,proto3" json:"missing,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The price of cross-AZ traffic, in dollars per GiB. Unset if no daemon knows it.
-	CrossAzPrice *float64 `protobuf:"fixed64,9,opt,name=cross_az_price,json=crossAzPrice,proto3,oneof" json:"cross_az_price,omitempty"`
+	CrossAzPrice *float64 `protobuf:"fixed64,8,opt,name=cross_az_price,json=crossAzPrice,proto3,oneof" json:"cross_az_price,omitempty"`
 	// Each daemon's route to its buckets, by broker id. A broker whose buckets are not in AWS is omitted.
-	BucketRoutes map[int32]*BucketRoute `protobuf:"bytes,10,rep,name=bucket_routes,json=bucketRoutes,proto3" json:"bucket_routes,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	BucketRoutes map[int32]*BucketRoute `protobuf:"bytes,9,rep,name=bucket_routes,json=bucketRoutes,proto3" json:"bucket_routes,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The time since the relay was last started, enabled or disabled, or its selection of topics changed. With
 	// `status --cluster`, it is the shortest time of any broker. The rates cover a window, so they lag behind a change.
-	SecondsSinceChange *float64 `protobuf:"fixed64,11,opt,name=seconds_since_change,json=secondsSinceChange,proto3,oneof" json:"seconds_since_change,omitempty"`
+	SecondsSinceChange *float64 `protobuf:"fixed64,10,opt,name=seconds_since_change,json=secondsSinceChange,proto3,oneof" json:"seconds_since_change,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -740,10 +740,10 @@ const file_walbridge_v1_health_proto_rawDesc = "" +
 	"\x05flows\x18\x05 \x03(\v2\x17.walbridge.v1.RelayFlowR\x05flows\x12>\n" +
 	"\rdirect_topics\x18\x06 \x03(\v2\x19.walbridge.v1.DirectTopicR\fdirectTopics\x12@\n" +
 	"\amissing\x18\a \x03(\v2&.walbridge.v1.RelayHealth.MissingEntryR\amissing\x12)\n" +
-	"\x0ecross_az_price\x18\t \x01(\x01H\x01R\fcrossAzPrice\x88\x01\x01\x12P\n" +
-	"\rbucket_routes\x18\n" +
-	" \x03(\v2+.walbridge.v1.RelayHealth.BucketRoutesEntryR\fbucketRoutes\x125\n" +
-	"\x14seconds_since_change\x18\v \x01(\x01H\x02R\x12secondsSinceChange\x88\x01\x01\x1a:\n" +
+	"\x0ecross_az_price\x18\b \x01(\x01H\x01R\fcrossAzPrice\x88\x01\x01\x12P\n" +
+	"\rbucket_routes\x18\t \x03(\v2+.walbridge.v1.RelayHealth.BucketRoutesEntryR\fbucketRoutes\x125\n" +
+	"\x14seconds_since_change\x18\n" +
+	" \x01(\x01H\x02R\x12secondsSinceChange\x88\x01\x01\x1a:\n" +
 	"\fMissingEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aZ\n" +

@@ -268,13 +268,13 @@ type TrafficEntry struct {
 	// Whether that request had a client.rack that names the zone of a broker or of a subnet.
 	HasRack bool `protobuf:"varint,11,opt,name=has_rack,json=hasRack,proto3" json:"has_rack,omitempty"`
 	// That request's client.rack, translated by walbridge.racks. Untrusted, and truncated to 128 characters.
-	Rack string `protobuf:"bytes,15,opt,name=rack,proto3" json:"rack,omitempty"`
+	Rack string `protobuf:"bytes,12,opt,name=rack,proto3" json:"rack,omitempty"`
 	// The follower's broker id. It is set only for replication.
-	FollowerId int32 `protobuf:"varint,12,opt,name=follower_id,json=followerId,proto3" json:"follower_id,omitempty"`
+	FollowerId int32 `protobuf:"varint,13,opt,name=follower_id,json=followerId,proto3" json:"follower_id,omitempty"`
 	// How the records reached the follower. It is set only for replication.
-	Path ReplicationPath `protobuf:"varint,13,opt,name=path,proto3,enum=walbridge.v1.ReplicationPath" json:"path,omitempty"`
+	Path ReplicationPath `protobuf:"varint,14,opt,name=path,proto3,enum=walbridge.v1.ReplicationPath" json:"path,omitempty"`
 	// Why the records were sent inline, as a RelayCause.reason. It is set only for REPLICATION_PATH_INLINE.
-	Reason        string `protobuf:"bytes,14,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason        string `protobuf:"bytes,15,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -785,11 +785,11 @@ const file_walbridge_v1_traffic_proto_rawDesc = "" +
 	"\faddress_zone\x18\n" +
 	" \x01(\tR\vaddressZone\x12\x19\n" +
 	"\bhas_rack\x18\v \x01(\bR\ahasRack\x12\x12\n" +
-	"\x04rack\x18\x0f \x01(\tR\x04rack\x12\x1f\n" +
-	"\vfollower_id\x18\f \x01(\x05R\n" +
+	"\x04rack\x18\f \x01(\tR\x04rack\x12\x1f\n" +
+	"\vfollower_id\x18\r \x01(\x05R\n" +
 	"followerId\x121\n" +
-	"\x04path\x18\r \x01(\x0e2\x1d.walbridge.v1.ReplicationPathR\x04path\x12\x16\n" +
-	"\x06reason\x18\x0e \x01(\tR\x06reason\"\xf4\x04\n" +
+	"\x04path\x18\x0e \x01(\x0e2\x1d.walbridge.v1.ReplicationPathR\x04path\x12\x16\n" +
+	"\x06reason\x18\x0f \x01(\tR\x06reason\"\xf4\x04\n" +
 	"\x0fTrafficCounters\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12#\n" +
 	"\ravoided_bytes\x18\x02 \x01(\x04R\favoidedBytes\x12*\n" +

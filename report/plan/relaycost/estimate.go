@@ -14,8 +14,8 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/report/cluster"
-	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 const (

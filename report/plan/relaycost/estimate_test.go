@@ -11,7 +11,7 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/plan/relaycost"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // example returns an RF=3 cluster in three zones, given the rate of each topic. Each broker replicates to all brokers in the

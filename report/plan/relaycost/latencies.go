@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/backends/latency"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // maxValidLatencyMS is the highest median latency that a file may have.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/walbridge/walbridge/report/cluster"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 // minTopicRate is the rate that a topic must have on one leader to be recommended for the relay, in bytes per second. A slower

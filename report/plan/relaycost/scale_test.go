@@ -17,7 +17,7 @@ import (
 	"github.com/walbridge/walbridge/internal/sim"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/plan/relaycost"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 // maxLag is the lag at which a follower would fall back. The simulation has no fallback, so it must stay below.

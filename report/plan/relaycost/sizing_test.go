@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/chart"
 	"github.com/walbridge/walbridge/integration/harness/scale"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
 // sizingRow is one simulation. Its minimum rate, in MB/s, and its cores come from the cost model.

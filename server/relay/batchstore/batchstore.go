@@ -27,9 +27,9 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/pool"
+	"github.com/walbridge/walbridge/server/cost/costmodel"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
-	"github.com/walbridge/walbridge/server/relay/costmodel"
 	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )

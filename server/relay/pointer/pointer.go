@@ -5,6 +5,7 @@ package pointer
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -12,6 +13,7 @@ import (
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // maxDataPosition keeps the sum of a data position and a pointer's position from overflowing.
@@ -28,27 +30,40 @@ type Object struct {
 	Key          frame.Key
 }
 
-// Marshal returns the object as a walbridge.v1.RelayObject. The result contains the key, so it must not be logged.
+// locationTag starts the location of a copy for the relay. That of a copy for the backup is a [frame.Extent], which starts with
+// its version instead. That version is never 0.
+const locationTag = 0
+
+// IsObject reports whether a location is a result of [Object.Marshal].
+func IsObject(location []byte) bool { return len(location) > 0 && location[0] == locationTag }
+
+// Marshal returns the object as a location: a tag and a walbridge.v1.RelayObject. The result contains the key, so it must not
+// be logged.
 func (o *Object) Marshal() ([]byte, error) {
-	return proto.Marshal(&walbridgev1.RelayObject{
+	message := &walbridgev1.RelayObject{
 		Zone:         o.Zone,
 		BrokerId:     o.ID.Broker,
-		Incarnation:  o.ID.Incarnation,
 		Ulid:         o.ID.ULID[:],
 		DataPosition: o.DataPosition,
 		Key:          o.Key[:],
-	})
+	}
+	location := make([]byte, 1, 1+proto.Size(message))
+	location[0] = locationTag
+	return proto.MarshalOptions{}.MarshalAppend(location, message)
 }
 
 // ParseObject is the inverse of [Object.Marshal]. It validates its input, which comes from another broker.
-func ParseObject(b []byte) (*Object, error) {
+func ParseObject(location []byte) (*Object, error) {
+	if !IsObject(location) {
+		return nil, errors.New("not the location of a copy for the relay")
+	}
 	var message walbridgev1.RelayObject
-	if err := proto.Unmarshal(b, &message); err != nil {
+	if err := proto.Unmarshal(location[1:], &message); err != nil {
 		return nil, err
 	}
 	o := &Object{
 		Zone:         message.GetZone(),
-		ID:           frame.ObjectID{Broker: message.GetBrokerId(), Incarnation: message.GetIncarnation()},
+		ID:           frame.ObjectID{Broker: message.GetBrokerId(), Incarnation: incarnation.Relay},
 		DataPosition: message.GetDataPosition(),
 	}
 	if len(message.GetUlid()) != len(o.ID.ULID) || len(message.GetKey()) != len(o.Key) {

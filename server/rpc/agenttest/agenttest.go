@@ -20,9 +20,8 @@ var id = bytes.Repeat([]byte{0xa1}, 16)
 
 // Agent leads Topic, which is selected for the relay.
 type Agent struct {
-	Conn    grpc.ClientConnInterface
-	Cluster string
-	Broker  int32
+	Conn   grpc.ClientConnInterface
+	Broker int32
 }
 
 // Report returns a SessionRequest with followers, each in another rack and with the relay enabled. It completes their
@@ -30,7 +29,7 @@ type Agent struct {
 func (a Agent) Report(followers ...*walbridgev1.FollowerTraffic) *walbridgev1.SessionRequest {
 	topic := &walbridgev1.TopicTraffic{TopicId: id, Name: Topic, Rule: walbridgev1.TopicRule_TOPIC_RULE_LISTED, Relayed: true}
 	r := &walbridgev1.SessionRequest{
-		ClusterId: a.Cluster, BrokerId: a.Broker, Enabled: true, Racks: map[int32]string{a.Broker: "a"}, Followers: followers,
+		Enabled: true, Racks: map[int32]string{a.Broker: "a"}, Followers: followers,
 		Traffic: &walbridgev1.TrafficReport{IntervalMillis: 500, Topics: []*walbridgev1.TopicTraffic{topic}},
 	}
 	for _, f := range followers {
@@ -53,7 +52,7 @@ func (a Agent) Copy(ctx context.Context, batches ...[]byte) (*walbridgev1.CopyLo
 	return a.upload(ctx, walbridgev1.Durability_DURABILITY_RELAY, batches)
 }
 
-// BackUp uploads a batch of a replicated partition for the backup.
+// BackUp uploads a batch for the backup.
 func (a Agent) BackUp(ctx context.Context, batch []byte) error {
 	_, err := a.upload(ctx, walbridgev1.Durability_DURABILITY_BACKUP, [][]byte{batch})
 	return err
@@ -65,8 +64,8 @@ func (a Agent) upload(
 	type request = walbridgev1.CopyLogSegmentDataRequest
 	isRelayed := durability == walbridgev1.Durability_DURABILITY_RELAY
 	header := &walbridgev1.CopyHeader{
-		ClusterId: a.Cluster, BrokerId: a.Broker, CombinedSegmentId: id,
-		Durability: durability,
+		CombinedSegmentId: id,
+		Durability:        durability,
 	}
 	trailer := &walbridgev1.CopyTrailer{}
 	requests := []*request{{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header}}}
@@ -93,10 +92,5 @@ func (a Agent) upload(
 
 // Fetch returns the batches of a stored copy.
 func (a Agent) Fetch(ctx context.Context, stored *walbridgev1.CopyLogSegmentDataResponse) ([]byte, error) {
-	request := &walbridgev1.FetchLogSegmentsRequest{Objects: [][]byte{stored.GetExtent()}}
-	for _, e := range stored.GetEntries() {
-		request.Entries = append(request.Entries, &walbridgev1.StoredEntry{Position: e.GetPosition(), Length: e.GetLength()})
-	}
-	response, err := walbridgev1.NewRelayServiceClient(a.Conn).FetchLogSegments(ctx, request)
-	return response.GetRecords(), err
+	return NewClient(a.Conn).Fetch(ctx, Whole(stored.GetLocation(), stored.GetSections()...))
 }

@@ -21,18 +21,12 @@ type Stats struct {
 	FramesPerSecond float64
 	// Bytes is the total size of the durable frames.
 	Bytes uint64
-	// Uploads counts the uploads in the durable frames.
-	Uploads uint64
-	// FailedFrames counts the frames that were given up. Such a frame may still have been stored.
-	FailedFrames uint64
-	// Retries counts the attempts after a frame's first attempt.
-	Retries uint64
 }
 
 // counters holds the counters of Stats, which the writers update concurrently.
 type counters struct {
-	frames, bytes, uploads, failedFrames, retries atomic.Uint64
-	recentFrames                                  minuteRate
+	frames, bytes atomic.Uint64
+	recentFrames  minuteRate
 }
 
 // minuteRate measures the rate of events in the last minute. It is safe for concurrent use.
@@ -105,9 +99,6 @@ func (c *Combiner) Stats() Stats {
 		Frames:          c.counters.frames.Load(),
 		FramesPerSecond: c.counters.recentFrames.perSecond(time.Now()),
 		Bytes:           c.counters.bytes.Load(),
-		Uploads:         c.counters.uploads.Load(),
-		FailedFrames:    c.counters.failedFrames.Load(),
-		Retries:         c.counters.retries.Load(),
 	}
 	for _, q := range c.queues {
 		stats.Queued += q.length()

@@ -65,7 +65,7 @@ func (w *writer) encode(batch []*request) (*frame.Frame, error) {
 func (w *writer) write(ctx context.Context, batch []*request) {
 	f, err := w.encode(batch)
 	if err != nil {
-		w.fail(batch, err)
+		failBatch(batch, err)
 		return
 	}
 	if !backends.AllowsRetries(batch[0].ctx) {
@@ -81,14 +81,13 @@ func (w *writer) write(ctx context.Context, batch []*request) {
 			err = fmt.Errorf("%w: %w", ErrClosed, err)
 		}
 		span.recordFailure(err)
-		w.fail(batch, err)
+		failBatch(batch, err)
 		return
 	}
 	span.recordExtent(w.opts.Identity.ClusterID, extent)
 	w.counters.frames.Add(1)
 	w.counters.recentFrames.add(time.Now())
 	w.counters.bytes.Add(uint64(f.Size()))
-	w.counters.uploads.Add(uint64(len(batch)))
 	completeBatch(batch, extent, f.Index.Entries)
 }
 
@@ -104,8 +103,7 @@ func completeBatch(batch []*request, extent frame.Extent, entries []*framev1.Ent
 	}
 }
 
-func (w *writer) fail(batch []*request, err error) {
-	w.counters.failedFrames.Add(1)
+func failBatch(batch []*request, err error) {
 	for _, r := range batch {
 		r.complete(Result{}, err)
 	}
@@ -158,7 +156,6 @@ func (w *writer) store(ctx, callersCtx context.Context, f *frame.Frame, batch []
 		for _, r := range batch {
 			r.lastAttemptErr.Store(&err)
 		}
-		w.counters.retries.Add(1)
 		w.setState(BackingOff)
 		select {
 		case <-time.After(backoff(attempt, err, rand.Float64())):

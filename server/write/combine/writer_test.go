@@ -45,7 +45,6 @@ func TestFailedAppendIsRetriedOnNewObject(t *testing.T) {
 				require.NoError(t, err)
 				fx.checkStored(result, s)
 				require.Zero(t, result.Extent.Position, "the frame must start another object")
-				require.Positive(t, fx.Stats().Retries)
 				require.EqualValues(t, result.Extent.Length, fx.objects()[name(result)])
 				whole := map[string]bool{}
 				for object := range fx.objects() {
@@ -109,7 +108,7 @@ func TestTimeoutIncludesLastError(t *testing.T) {
 		require.ErrorIs(t, err, boom)
 		require.IsNonDecreasing(t, []int{15, fx.appends(), 60})
 		synctest.Wait()
-		require.Equal(t, combine.Stats{Writers: 4, FailedFrames: 1, Retries: fx.Stats().Retries}, fx.Stats())
+		require.Equal(t, combine.Stats{Writers: 4}, fx.Stats())
 	})
 }
 
@@ -297,7 +296,7 @@ func TestMetrics(t *testing.T) {
 			"walbridge_combine_append_seconds ok": 1, "walbridge_combine_append_seconds error": 2,
 		}, got)
 		s := fx.Stats()
-		require.Equal(t, []uint64{1, 1, 1, 1}, []uint64{s.Frames, s.Uploads, s.Retries, s.FailedFrames})
+		require.EqualValues(t, 1, s.Frames)
 		require.Zero(t, s.Busy+s.Queued)
 	})
 }

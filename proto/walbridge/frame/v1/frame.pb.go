@@ -139,7 +139,7 @@ type Entry struct {
 	Relayed bool `protobuf:"varint,18,opt,name=relayed,proto3" json:"relayed,omitempty"`
 	// Whether each record batch is encrypted with AES-GCM. It requires relayed. length and crc32c describe the stored
 	// bytes. The key is never stored.
-	Encrypted     bool `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
+	Encrypted     bool `protobuf:"varint,19,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -566,13 +566,13 @@ type Pin struct {
 	// in between.
 	FirstRequiredOffset int64 `protobuf:"varint,5,opt,name=first_required_offset,json=firstRequiredOffset,proto3" json:"first_required_offset,omitempty"`
 	// Records below this offset were committed. 0 unless the partition is synchronous.
-	HighWatermark int64 `protobuf:"varint,50,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
+	HighWatermark int64 `protobuf:"varint,6,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	// The topic's name. A restore checks that it may describe the topic.
-	Topic string `protobuf:"bytes,52,opt,name=topic,proto3" json:"topic,omitempty"`
+	Topic string `protobuf:"bytes,7,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Whether the leader uploads the partition. If not, the log may have records that nothing in the buckets shows.
-	BackedUp bool `protobuf:"varint,53,opt,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`
+	BackedUp bool `protobuf:"varint,8,opt,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`
 	// The leader epoch history, as in Entry. It is set only if tiered storage has records, whose sections may all be deleted.
-	Lineage       []*EpochStart `protobuf:"bytes,54,rep,name=lineage,proto3" json:"lineage,omitempty"`
+	Lineage       []*EpochStart `protobuf:"bytes,9,rep,name=lineage,proto3" json:"lineage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -681,7 +681,7 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\rR\vincarnation\x123\n" +
-	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\"\xf8\x04\n" +
+	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\"\xf2\x04\n" +
 	"\x05Entry\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
@@ -708,7 +708,7 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\x06length\x18\x10 \x01(\aR\x06length\x12\x16\n" +
 	"\x06crc32c\x18\x11 \x01(\aR\x06crc32c\x12\x18\n" +
 	"\arelayed\x18\x12 \x01(\bR\arelayed\x12\x1c\n" +
-	"\tencrypted\x18\x14 \x01(\bR\tencryptedJ\x04\b\x13\x10\x14\"E\n" +
+	"\tencrypted\x18\x13 \x01(\bR\tencrypted\"E\n" +
 	"\n" +
 	"EpochStart\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12!\n" +
@@ -729,17 +729,17 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
 	"partitions\x12*\n" +
-	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\"\xd9\x02\n" +
+	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\"\xd3\x02\n" +
 	"\x03Pin\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
 	"\fleader_epoch\x18\x03 \x01(\x05R\vleaderEpoch\x12(\n" +
 	"\x10log_start_offset\x18\x04 \x01(\x03R\x0elogStartOffset\x122\n" +
 	"\x15first_required_offset\x18\x05 \x01(\x03R\x13firstRequiredOffset\x12%\n" +
-	"\x0ehigh_watermark\x182 \x01(\x03R\rhighWatermark\x12\x14\n" +
-	"\x05topic\x184 \x01(\tR\x05topic\x12\x1b\n" +
-	"\tbacked_up\x185 \x01(\bR\bbackedUp\x128\n" +
-	"\alineage\x186 \x03(\v2\x1e.walbridge.frame.v1.EpochStartR\alineageJ\x04\b3\x104B`\n" +
+	"\x0ehigh_watermark\x18\x06 \x01(\x03R\rhighWatermark\x12\x14\n" +
+	"\x05topic\x18\a \x01(\tR\x05topic\x12\x1b\n" +
+	"\tbacked_up\x18\b \x01(\bR\bbackedUp\x128\n" +
+	"\alineage\x18\t \x03(\v2\x1e.walbridge.frame.v1.EpochStartR\alineageB`\n" +
 	"\x1bio.walbridge.proto.frame.v1P\x01Z?github.com/walbridge/walbridge/proto/walbridge/frame/v1;framev1b\x06proto3"
 
 var (

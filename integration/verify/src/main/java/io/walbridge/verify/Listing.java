@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.verify;
 
+import io.grpc.Channel;
 import io.walbridge.proto.frame.v1.Entry;
 import io.walbridge.proto.frame.v1.EpochStart;
+import io.walbridge.proto.v1.AdminServiceGrpc;
 import io.walbridge.proto.v1.ListCombinedSegmentsRequest;
 import io.walbridge.proto.v1.ListCombinedSegmentsResponse;
 import io.walbridge.shim.ProtoMapping;
-import io.walbridge.shim.WalClient;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
-import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.time.Duration;
@@ -29,9 +29,10 @@ final class Listing {
     private final Set<String> objects = new HashSet<>();
     private final Map<String, List<RemoteWalLogSegmentMetadata>> entries = new HashMap<>();
 
-    static Listing of(WalClient client, int brokerId, Duration timeout) throws RemoteStorageException {
+    static Listing of(Channel daemon, int brokerId, Duration timeout) {
         Listing listing = new Listing();
-        client.list(ListCombinedSegmentsRequest.newBuilder().setBrokerId(brokerId).build(), timeout, listing::add);
+        var request = ListCombinedSegmentsRequest.newBuilder().setBrokerId(brokerId).build();
+        AdminServiceGrpc.newBlockingStub(daemon).withDeadlineAfter(timeout).listCombinedSegments(request).forEachRemaining(listing::add);
         return listing;
     }
 
@@ -73,7 +74,7 @@ final class Listing {
                 entry.getLineageList().stream()
                         .collect(Collectors.toMap(EpochStart::getEpoch, EpochStart::getStartOffset)),
                 entry.getLogStartOffset(), ProtoMapping.uuid(entry.getLogDirId()), entry.getSegmentBytes(),
-                Optional.of(new CustomMetadata(frame.getExtent().toByteArray())),
+                Optional.of(new CustomMetadata(frame.getLocation().toByteArray())),
                 RemoteLogSegmentState.COPY_SEGMENT_FINISHED, Optional.empty(),
                 position, position + Integer.toUnsignedLong(entry.getLength()) - 1);
     }

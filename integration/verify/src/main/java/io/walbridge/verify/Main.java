@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.verify;
 
+import io.walbridge.shim.DaemonChannel;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
-import io.walbridge.shim.WalClient;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 
@@ -35,7 +35,7 @@ import java.util.stream.Stream;
  * {@code --topics}, which are checked from their first segment, or {@code --partitions TOPIC-N:LOG_START_OFFSET,...}.
  */
 public final class Main {
-    private static final Duration LIST_TIMEOUT = Duration.ofSeconds(30);
+    private static final Duration LIST_TIMEOUT = Duration.ofMinutes(5);
     private static final int PARALLEL = 4;
     private static final Pattern PARTITION_DIR = Pattern.compile("(.+)-\\d+");
 
@@ -71,10 +71,10 @@ public final class Main {
         Map<String, Object> config = Map.of(GrpcRemoteWalStorageManagerConfig.TARGET, option("--target"),
                 GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, option("--cluster-id"),
                 GrpcRemoteWalStorageManagerConfig.BROKER_ID, brokerId);
-        try (WalClient client = new WalClient(new GrpcRemoteWalStorageManagerConfig(config));
+        try (DaemonChannel daemon = new DaemonChannel(new GrpcRemoteWalStorageManagerConfig(config), "listing");
              GrpcRemoteWalStorageManager shim = new GrpcRemoteWalStorageManager()) {
             shim.configure(config);
-            Listing listing = Listing.of(client, brokerId, LIST_TIMEOUT);
+            Listing listing = Listing.of(daemon, brokerId, LIST_TIMEOUT);
             Summary summary = new Summary();
             summary.add("objects", listing.objects());
             List<Callable<Void>> checks = new ArrayList<>();

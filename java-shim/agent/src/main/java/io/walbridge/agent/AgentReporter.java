@@ -5,6 +5,7 @@ import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.BrokerProperties;
 import io.walbridge.agent.broker.ClientText;
 import io.walbridge.agent.broker.MetaProperties;
+import io.walbridge.agent.daemon.DaemonClient;
 import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.upload.StorageConfig;
@@ -15,10 +16,7 @@ import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.UnsupportedFeature;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
-import io.walbridge.shim.RelayClient;
-import io.walbridge.shim.WalClient;
 import org.apache.kafka.common.config.AbstractConfig;
-import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -57,7 +55,7 @@ final class AgentReporter implements WorkerLoop.Step {
     private final Thread thread = new Thread(this::run, THREAD);
     private List<String> loggedNames = List.of();
     /** Null until the first report. */
-    private WalClient daemon;
+    private DaemonClient daemon;
 
     /**
      * @param reasons why each unsupported feature cannot run
@@ -103,10 +101,10 @@ final class AgentReporter implements WorkerLoop.Step {
         }
         try {
             if (daemon == null) {
-                daemon = new WalClient(clientConfig(BrokerProperties.of(config)), THREAD);
+                daemon = new DaemonClient(clientConfig(BrokerProperties.of(config)), THREAD);
             }
             daemon.report(state, REPORT_TIMEOUT);
-        } catch (IOException | RemoteStorageException | RuntimeException | LinkageError e) {
+        } catch (IOException | RuntimeException | LinkageError e) {
             // The broker's log already has the problems, and failed uploads report an unreachable daemon.
             LOG.debug("Cannot report to the daemon", e);
         }
@@ -134,11 +132,12 @@ final class AgentReporter implements WorkerLoop.Step {
     /** Returns only the settings that are needed to reach the daemon, so that another invalid setting cannot prevent the report. */
     private static GrpcRemoteWalStorageManagerConfig clientConfig(Map<String, ?> properties) throws IOException {
         Object target = new StorageConfig(properties).storageManagerConfig().get(GrpcRemoteWalStorageManagerConfig.TARGET);
-        Object daemonUser = properties.get(RelayClient.DAEMON_USER);
+        String daemonUser = Objects.toString(properties.get(GrpcRemoteWalStorageManagerConfig.BROKER_DAEMON_USER),
+                GrpcRemoteWalStorageManagerConfig.DEFAULT_DAEMON_USER);
         String rack = Objects.toString(properties.get("broker.rack"), "").trim();
         Map<String, Object> settings = Map.of(
                 GrpcRemoteWalStorageManagerConfig.TARGET, Objects.toString(target, GrpcRemoteWalStorageManagerConfig.DEFAULT_TARGET),
-                GrpcRemoteWalStorageManagerConfig.DAEMON_USER, Objects.toString(daemonUser, RelayClient.DEFAULT_DAEMON_USER),
+                GrpcRemoteWalStorageManagerConfig.DAEMON_USER, daemonUser,
                 GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, MetaProperties.clusterId(properties),
                 GrpcRemoteWalStorageManagerConfig.BROKER_ID, MetaProperties.brokerId(properties),
                 GrpcRemoteWalStorageManagerConfig.BROKER_RACK, rack);

@@ -2,7 +2,7 @@
 package io.walbridge.agent;
 
 import io.walbridge.agent.worker.Backoff;
-import io.walbridge.shim.RelayClient;
+import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
 import org.apache.kafka.common.config.ConfigDef.Type;
@@ -24,7 +24,8 @@ final class DaemonProcess implements AutoCloseable {
             .define(COMMAND, Type.STRING, "", Importance.LOW,
                     "If set, the agent runs this command as a child process and restarts it when it exits. Arguments are "
                             + "split at whitespace, without quoting.")
-            .define(RelayClient.DAEMON_USER, Type.STRING, RelayClient.DEFAULT_DAEMON_USER, Importance.LOW,
+            .define(GrpcRemoteWalStorageManagerConfig.BROKER_DAEMON_USER, Type.STRING,
+                    GrpcRemoteWalStorageManagerConfig.DEFAULT_DAEMON_USER, Importance.LOW,
                     "The name or uid of the daemon's user. The agent connects only to a daemon of this user, the "
                             + "broker's own user or root.");
 

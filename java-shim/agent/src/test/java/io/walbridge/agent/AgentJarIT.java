@@ -15,9 +15,9 @@ import io.grpc.netty.shaded.io.netty.channel.epoll.EpollIoHandler;
 import io.grpc.netty.shaded.io.netty.channel.epoll.EpollServerDomainSocketChannel;
 import io.grpc.netty.shaded.io.netty.channel.unix.DomainSocketAddress;
 import io.grpc.stub.StreamObserver;
+import io.walbridge.proto.v1.AdminServiceGrpc;
 import io.walbridge.proto.v1.GetStatusRequest;
 import io.walbridge.proto.v1.GetStatusResponse;
-import io.walbridge.proto.v1.WalServiceGrpc;
 import org.apache.kafka.clients.CommonClientConfigs;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageManager;
 import org.junit.jupiter.api.AutoClose;
@@ -37,6 +37,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.jar.JarEntry;
 import java.util.jar.JarFile;
@@ -160,16 +161,17 @@ class AgentJarIT {
         }
     }
 
-    /** Calls {@code WalClient.status} with the shaded jar's classes and returns the version. */
+    /** Calls {@code DaemonClient.status} with the shaded jar's classes and returns the version. */
     private static String version(ClassLoader jar, String target) throws Exception {
         Class<?> configClass = jar.loadClass("io.walbridge.shim.GrpcRemoteWalStorageManagerConfig");
-        Class<?> clientClass = jar.loadClass("io.walbridge.shim.WalClient");
+        Class<?> clientClass = jar.loadClass("io.walbridge.agent.daemon.DaemonClient");
         assertTrue(clientClass.getProtectionDomain().getCodeSource().getLocation().getPath()
                 .endsWith("walbridge-agent.jar"));
         Object config = configClass.getConstructor(Map.class)
                 .newInstance(Map.of("target", target, "cluster.id", "c", "broker.id", 1));
-        try (AutoCloseable client = (AutoCloseable) clientClass.getConstructor(configClass).newInstance(config)) {
-            Object status = clientClass.getMethod("status", Duration.class).invoke(client, Duration.ofSeconds(20));
+        try (AutoCloseable client = (AutoCloseable) clientClass.getConstructor(configClass, String.class).newInstance(config, "test")) {
+            Future<?> result = (Future<?>) clientClass.getMethod("status", Duration.class).invoke(client, Duration.ofSeconds(20));
+            Object status = result.get();
             return (String) status.getClass().getMethod("getVersion").invoke(status);
         }
     }
@@ -222,7 +224,7 @@ class AgentJarIT {
         return type.getProtectionDomain().getCodeSource().getLocation();
     }
 
-    private static final class StatusOnly extends WalServiceGrpc.WalServiceImplBase {
+    private static final class StatusOnly extends AdminServiceGrpc.AdminServiceImplBase {
         @Override
         public void getStatus(GetStatusRequest request, StreamObserver<GetStatusResponse> responses) {
             responses.onNext(GetStatusResponse.newBuilder().setVersion("over the socket").build());

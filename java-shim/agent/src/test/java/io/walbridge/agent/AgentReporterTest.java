@@ -15,9 +15,9 @@ import io.grpc.netty.shaded.io.netty.channel.unix.DomainSocketAddress;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.proto.v1.AgentReport;
+import io.walbridge.proto.v1.AgentServiceGrpc;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.ReportAgentResponse;
-import io.walbridge.proto.v1.WalServiceGrpc;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.junit.jupiter.api.AfterEach;
@@ -45,7 +45,7 @@ class AgentReporterTest {
     private AgentReporter reporter;
 
     /** Fails every call, which must not end the reports. */
-    private final class RecordingService extends WalServiceGrpc.WalServiceImplBase {
+    private final class RecordingService extends AgentServiceGrpc.AgentServiceImplBase {
         @Override
         public void reportAgent(ReportAgentRequest request, StreamObserver<ReportAgentResponse> response) {
             requests.add(request);
@@ -101,6 +101,6 @@ class AgentReporterTest {
         while (request.hasReport()) {
             request = requests.take();
         }
-        assertEquals(ReportAgentRequest.newBuilder().setClusterId("c").setBrokerId(1).build(), request);
+        assertEquals(ReportAgentRequest.getDefaultInstance(), request);
     }
 }

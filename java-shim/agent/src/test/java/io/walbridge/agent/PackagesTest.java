@@ -34,6 +34,7 @@ class PackagesTest {
             Map.entry("worker", Set.of()),
             Map.entry("ledger", Set.of()),
             Map.entry("check", Set.of()),
+            Map.entry("daemon", Set.of()),
             Map.entry("query", Set.of("hook", "broker")),
             Map.entry("broker", Set.of("hook")),
             Map.entry("zones", Set.of("broker")),
@@ -46,7 +47,7 @@ class PackagesTest {
             Map.entry("sync", Set.of("hook", "broker", "backup", "upload", "worker")),
             Map.entry("pipelining", Set.of("hook", "broker")),
             Map.entry("relay.hooks", Set.of("hook", "broker")),
-            Map.entry("relay", Set.of("broker", "ledger", "relay.hooks", "upload", "worker")));
+            Map.entry("relay", Set.of("broker", "daemon", "ledger", "relay.hooks", "upload", "worker")));
 
     /** The dependencies that must not exist, not even through other packages. */
     private static final List<Rule> FORBIDDEN = List.of(

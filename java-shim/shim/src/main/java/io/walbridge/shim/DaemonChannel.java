@@ -28,13 +28,15 @@ import java.util.concurrent.atomic.AtomicLong;
  *
  * <p>It uses the JDK's sockets. Netty's native transport would need a writable and executable temporary directory.
  */
-final class DaemonChannel extends Channel implements AutoCloseable {
+public final class DaemonChannel extends Channel implements AutoCloseable {
 
     /** The header that identifies the broker; see BrokerIdentity in wal.proto. */
     static final Metadata.Key<byte[]> BROKER = Metadata.Key.of("walbridge-broker-bin", Metadata.BINARY_BYTE_MARSHALLER);
 
     /** The minimum time between two reconnects that calls trigger. */
     private static final long RECONNECT_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+    /** A FetchLogSegmentResponse has at most 256 MiB of records. The rest is room for its encoding. */
+    private static final int MAX_RESPONSE_BYTES = 257 << 20;
     private static final int SEND_BUFFER_BYTES = 1 << 20;
     /** How long {@link #close} waits for active calls. */
     private static final long CLOSE_SECONDS = 5;
@@ -51,7 +53,7 @@ final class DaemonChannel extends Channel implements AutoCloseable {
     }
 
     /** Every call identifies the broker in the configuration, and fails unless a trusted user serves the socket. */
-    DaemonChannel(GrpcRemoteWalStorageManagerConfig config, int maxMessageBytes, String threadName) {
+    public DaemonChannel(GrpcRemoteWalStorageManagerConfig config, String threadName) {
         eventLoop = new MultiThreadIoEventLoopGroup(1, new DefaultThreadFactory(threadName, true),
                 NioIoHandler.newFactory());
         Metadata headers = new Metadata();
@@ -60,7 +62,7 @@ final class DaemonChannel extends Channel implements AutoCloseable {
                 .channelFactory(() -> DaemonUserCheck.newChannel(config::trusts), UnixDomainSocketAddress.class)
                 // gRPC sets this by default, and Netty warns that Unix sockets do not support it.
                 .withOption(ChannelOption.SO_KEEPALIVE, null)
-                // Fits a typical upload request in one write. Linux caps it at net.core.wmem_max.
+                // Fits a typical copy in one write. Linux caps it at net.core.wmem_max.
                 .withOption(ChannelOption.SO_SNDBUF, SEND_BUFFER_BYTES)
                 // A path is not a valid :authority.
                 .overrideAuthority("localhost")
@@ -73,7 +75,7 @@ final class DaemonChannel extends Channel implements AutoCloseable {
                 .disableRetry()
                 // Setting the window disables its automatic tuning, which would add a ping to most calls.
                 .flowControlWindow(NettyChannelBuilder.DEFAULT_FLOW_CONTROL_WINDOW)
-                .maxInboundMessageSize(maxMessageBytes)
+                .maxInboundMessageSize(MAX_RESPONSE_BYTES)
                 .build();
     }
 
@@ -101,7 +103,7 @@ final class DaemonChannel extends Channel implements AutoCloseable {
     }
 
     /** Closes the connection once it is idle. The next call reconnects. */
-    void disconnect() {
+    public void disconnect() {
         channel.enterIdle();
     }
 

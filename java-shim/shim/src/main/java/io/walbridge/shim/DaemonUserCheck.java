@@ -97,7 +97,7 @@ final class DaemonUserCheck extends ChannelOutboundHandlerAdapter {
                 return null;
             }
             return new IOException("the socket is served by the untrusted user " + peer.getName()
-                    + "; if that is the daemon's, set " + RelayClient.DAEMON_USER);
+                    + "; if that is the daemon's, set " + GrpcRemoteWalStorageManagerConfig.BROKER_DAEMON_USER);
         } catch (IOException | RuntimeException | LinkageError e) {
             return e;
         }

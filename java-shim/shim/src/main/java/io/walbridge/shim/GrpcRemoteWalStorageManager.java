@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
-import com.google.protobuf.ByteString;
 import io.walbridge.proto.frame.v1.Entry;
 import io.walbridge.proto.v1.CopyHeader;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
-import io.walbridge.proto.v1.EntryRange;
 import io.walbridge.proto.v1.Readers;
 import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
@@ -21,6 +19,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
 
@@ -28,26 +27,20 @@ import java.util.concurrent.Future;
  * A {@link RemoteWalStorageManager} that delegates to the Walbridge daemon. See {@link WalClient} for deadlines,
  * errors, interrupts and memory use.
  *
- * <p>An upload request is a <em>copy</em>. The custom metadata of a copy for the backup is its <em>extent</em>, the location at
- * which it was stored, in at most 64 bytes. A retried copy gets a new extent, and both remain
- * readable. A copy for the relay is encrypted and kept for a few minutes instead; its custom metadata contains the key,
- * and it fails with {@link CopyDeclinedException} if it is not stored.
+ * <p>The custom metadata of a copy is its <em>location</em>, which only daemons decode. A retried copy gets a new location, and
+ * both remain readable. A copy for the relay fails with {@link CopyDeclinedException} if it is not stored.
  *
  * <p>A copy accepts MemoryRecords and FileRecords, and sends their bytes to the daemon.
  */
 public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManager {
 
-    private GrpcRemoteWalStorageManagerConfig config;
     private WalClient client;
     private FileReads fileReads;
-    private RelayClient relay;
 
     /** See {@link GrpcRemoteWalStorageManagerConfig}. The connection is opened lazily. */
     @Override
     public void configure(Map<String, ?> configs) {
-        config = new GrpcRemoteWalStorageManagerConfig(configs);
-        client = new WalClient(config);
-        relay = new RelayClient(config);
+        client = new WalClient(new GrpcRemoteWalStorageManagerConfig(configs));
         fileReads = new FileReads();
     }
 
@@ -85,29 +78,27 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         return copy(combined, entries, sections);
     }
 
+    /** Returns once the whole range is in memory. An interrupt cancels the call, and leaves the interrupt flag set. */
     @Override
     public InputStream fetchLogSegment(RemoteWalLogSegmentMetadata segment, int startPosition, int endPosition)
             throws RemoteStorageException {
-        EntryRange range = ProtoMapping.range(segment, startPosition, endPosition);
-        if (!ProtoMapping.isRelayed(segment)) {
-            ByteString extent = ByteString.copyFrom(segment.customMetadata().orElseThrow().value());
-            return client.fetch(extent, range);
+        Future<ByteBuffer> result = client.fetch(ProtoMapping.fetchRequest(segment, startPosition, endPosition));
+        try {
+            ByteBuffer bytes = result.get();
+            return new ByteArrayInputStream(bytes.array(), bytes.arrayOffset(), bytes.remaining());
+        } catch (ExecutionException e) {
+            throw (RemoteStorageException) e.getCause();
+        } catch (InterruptedException e) {
+            result.cancel(true);
+            throw StatusMapping.interrupted("fetch of " + segment.remoteLogSegmentId(), e);
         }
-        // A section of the relay is authenticated as a whole, and is shorter once it is decrypted.
-        int length = ProtoMapping.length(range);
-        ByteBuffer whole = relay.fetch(ProtoMapping.fetchRequest(List.of(segment)));
-        int available = Math.max(0, whole.remaining() - startPosition);
-        return new ByteArrayInputStream(whole.array(), whole.arrayOffset() + startPosition, Math.min(length, available));
     }
 
-    /** Reads the relay's copies with one asynchronous call, in which the daemon combines and hedges the bucket reads. */
+    /** Reads all segments with one asynchronous call, so it does not use the executor. */
     @Override
     public Future<ByteBuffer> fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments, Executor executor) {
-        if (!segments.stream().allMatch(ProtoMapping::isRelayed)) {
-            return RemoteWalStorageManager.super.fetchLogSegments(segments, executor);
-        }
         try {
-            return relay.startFetch(ProtoMapping.fetchRequest(segments));
+            return client.fetch(ProtoMapping.fetchRequest(segments).build());
         } catch (RemoteStorageException e) {
             return CompletableFuture.failedFuture(e);
         }
@@ -118,7 +109,6 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
     public void close() {
         if (client != null) {
             client.close();
-            relay.close();
             fileReads.close();
         }
     }
@@ -141,8 +131,6 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
             List<Entry> entries, List<Section> sections) throws RemoteStorageException {
         List<Readers> readers = combined.readers().stream().map(ids -> Readers.newBuilder().addAllIds(ids).build()).toList();
         CopyHeader header = CopyHeader.newBuilder()
-                .setClusterId(config.clusterId())
-                .setBrokerId(config.brokerId())
                 .setCombinedSegmentId(ProtoMapping.bytes(combined.combinedSegmentId()))
                 .setDurability(ProtoMapping.durability(combined))
                 .addAllEntries(entries)

@@ -26,6 +26,9 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
     public static final String FETCH_TIMEOUT_MS = "fetch.timeout.ms";
     public static final String TRACE_SAMPLE = "trace.sample";
     public static final String DAEMON_USER = "daemon.user";
+    public static final String DEFAULT_DAEMON_USER = "walbridge";
+    /** The broker property from which the agent sets {@link #DAEMON_USER}. */
+    public static final String BROKER_DAEMON_USER = "walbridge.daemon.user";
     public static final String CLUSTER_ID = "cluster.id";
     public static final String BROKER_ID = "broker.id";
     public static final String BROKER_RACK = "broker.rack";
@@ -37,20 +40,19 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
                     Importance.HIGH,
                     "The daemon's `listen` address: " + Target.FORM + ".")
             .define(COPY_TIMEOUT_MS, Type.LONG, 10_000L, ConfigDef.Range.between(1, 3_600_000), Importance.MEDIUM,
-                    "The timeout of an upload request, from its first byte to the acknowledgement by a quorum of "
-                            + "buckets.")
+                    "The timeout of a copy, from its first byte to the acknowledgement by a quorum of buckets.")
             .define(FETCH_TIMEOUT_MS, Type.LONG, 30_000L, ConfigDef.Range.between(1, 3_600_000), Importance.MEDIUM,
-                    "The timeout of a fetch, until its last byte is read. It also cancels abandoned streams.")
+                    "The timeout of a fetch, until its last byte has arrived.")
             .define(TRACE_SAMPLE, Type.DOUBLE, 0.0, ConfigDef.Range.between(0, 1), Importance.LOW,
-                    "The fraction of uploads and fetches that are traced. Their errors include the trace id.")
+                    "The fraction of copies and fetches that are traced. Their errors include the trace id.")
             .define(CLUSTER_ID, Type.STRING, ConfigDef.NO_DEFAULT_VALUE, new ConfigDef.NonEmptyString(),
                     Importance.HIGH, "The cluster's id. The broker sets it.")
             .define(BROKER_ID, Type.INT, ConfigDef.NO_DEFAULT_VALUE, ConfigDef.Range.atLeast(0),
                     Importance.HIGH, "The broker's id. The broker sets it.")
             .defineInternal(BROKER_RACK, Type.STRING, "", new ConfigDef.NonNullValidator(), Importance.HIGH,
                     "The broker's rack. The broker sets it.")
-            .defineInternal(DAEMON_USER, Type.STRING, RelayClient.DEFAULT_DAEMON_USER, new ConfigDef.NonNullValidator(),
-                    Importance.LOW, "The value of " + RelayClient.DAEMON_USER + ". The broker sets it.");
+            .defineInternal(DAEMON_USER, Type.STRING, DEFAULT_DAEMON_USER, new ConfigDef.NonNullValidator(),
+                    Importance.LOW, "The value of " + BROKER_DAEMON_USER + ". The broker sets it.");
 
     /** @throws ConfigException if a key is unknown or missing, or if a value is invalid */
     public GrpcRemoteWalStorageManagerConfig(Map<String, ?> originals) {
@@ -71,7 +73,7 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
         }
     }
 
-    Target target() {
+    public Target target() {
         return Target.parse(getString(TARGET));
     }
 
@@ -92,17 +94,9 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
         return getDouble(TRACE_SAMPLE);
     }
 
-    String clusterId() {
-        return getString(CLUSTER_ID);
-    }
-
-    int brokerId() {
-        return getInt(BROKER_ID);
-    }
-
     /** Returns the identity that every call presents to the daemon. */
     BrokerIdentity broker() {
-        return BrokerIdentity.newBuilder().setClusterId(clusterId()).setBrokerId(brokerId())
+        return BrokerIdentity.newBuilder().setClusterId(getString(CLUSTER_ID)).setBrokerId(getInt(BROKER_ID))
                 .setRack(getString(BROKER_RACK)).build();
     }
 

@@ -8,7 +8,7 @@ import java.nio.charset.StandardCharsets;
  *
  * @param path the socket's absolute path
  */
-record Target(String path) {
+public record Target(String path) {
 
     /** The syntax, as documentation and error messages show it. */
     static final String FORM = "unix:///path/to/socket";

@@ -6,21 +6,25 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.BrokerIdentity;
-import io.walbridge.proto.v1.ReportAgentRequest;
+import io.walbridge.proto.v1.FetchLogSegmentRequest;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.junit.jupiter.api.Test;
 
 import java.io.IOException;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
+import java.nio.ByteBuffer;
 import java.nio.channels.ServerSocketChannel;
 import java.nio.channels.SocketChannel;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.FileSystems;
+import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.attribute.UserPrincipal;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 
 class ConnectionTest extends DaemonTest {
@@ -29,22 +33,22 @@ class ConnectionTest extends DaemonTest {
 
     @Test
     void callsFailFastWhileTheDaemonIsDown() {
-        configure("target", "unix://" + dir.resolve("none"));
-        var e = assertThrows(RemoteStorageException.class, () -> client.status(Duration.ofDays(1)));
+        configure("target", "unix://" + dir.resolve("none"), "copy.timeout.ms", 3_600_000);
+        var e = assertThrows(RemoteStorageException.class, this::copySmall);
         assertTrue(e.getMessage().contains("UNAVAILABLE"), e.getMessage());
         assertTrue(e.getMessage().contains("unix:" + dir.resolve("none")), e.getMessage());
     }
 
     @Test
     void reconnectsAfterADaemonRestart() throws Exception {
-        assertEquals("fake", client.status(TIMEOUT).getVersion());
+        copySmall();
         daemon.close();
-        assertThrows(RemoteStorageException.class, () -> client.status(TIMEOUT));
+        assertThrows(RemoteStorageException.class, this::copySmall);
         daemon = new FakeDaemon(daemon.socket);
         long deadline = System.nanoTime() + TIMEOUT.toNanos();
         while (true) {
             try {
-                client.status(TIMEOUT);
+                copySmall();
                 return;
             } catch (RemoteStorageException e) {
                 assertTrue(System.nanoTime() < deadline, e.getMessage());
@@ -58,11 +62,12 @@ class ConnectionTest extends DaemonTest {
     void keepsReconnectingDuringALongOutage() throws Exception {
         try (ServerSocketChannel server = listenInsteadOfTheDaemon()) {
             server.configureBlocking(false);
+            configure("target", "unix://" + server.getLocalAddress(), "copy.timeout.ms", 20);
             long deadline = System.nanoTime() + TimeUnit.MINUTES.toNanos(1);
             int attempts = 0;
             while (attempts < 12) {
                 assertTrue(System.nanoTime() < deadline, "only " + attempts + " connection attempts");
-                assertThrows(RemoteStorageException.class, () -> client.status(Duration.ofMillis(20)));
+                assertThrows(RemoteStorageException.class, this::copySmall);
                 SocketChannel connection = server.accept();
                 if (connection != null) {
                     connection.close();
@@ -85,7 +90,7 @@ class ConnectionTest extends DaemonTest {
         }
     }
 
-    /** Points the manager and the client at a socket that the test serves itself. */
+    /** Points the manager at a socket that the test serves itself. */
     private ServerSocketChannel listenInsteadOfTheDaemon() throws IOException {
         Path socket = dir.resolve("raw");
         ServerSocketChannel server = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
@@ -95,14 +100,40 @@ class ConnectionTest extends DaemonTest {
     }
 
     @Test
-    void reportCarriesTheConfiguredIdentity() throws Exception {
+    void callsCarryTheConfiguredIdentity() throws Exception {
         configure("broker.rack", "a");
-        AgentReport report = AgentReport.newBuilder().setAgentVersion("1").setLagRecords(5).build();
-        client.report(ReportAgentRequest.newBuilder().setReport(report).build(), TIMEOUT);
+        copySmall();
         assertEquals(BrokerIdentity.newBuilder().setClusterId("test-cluster").setBrokerId(Fixture.BROKER)
                 .setRack("a").build(), BrokerIdentity.parseFrom(daemon.lastBroker));
-        assertEquals(ReportAgentRequest.newBuilder().setClusterId("test-cluster").setBrokerId(Fixture.BROKER)
-                .setReport(report).build(), daemon.lastReport);
+    }
+
+    @Test
+    void sendsNothingToAnUntrustedUser() throws Exception {
+        try (ServerSocketChannel server = listenInsteadOfTheDaemon()) {
+            var distrustful = new GrpcRemoteWalStorageManagerConfig(Fixture.settings(dir.resolve("raw"))) {
+                @Override
+                boolean trusts(UserPrincipal peer) {
+                    return false;
+                }
+            };
+            try (var client = new WalClient(distrustful)) {
+                var result = client.fetch(FetchLogSegmentRequest.getDefaultInstance());
+                Fixture.assertThrowsWith(ExecutionException.class, GrpcRemoteWalStorageManagerConfig.BROKER_DAEMON_USER, result::get);
+                try (SocketChannel connection = server.accept()) {
+                    assertEquals(-1, connection.read(ByteBuffer.allocate(1)));
+                }
+            }
+        }
+    }
+
+    @Test
+    void trustsRootItselfAndTheConfiguredUser() throws Exception {
+        var users = FileSystems.getDefault().getUserPrincipalLookupService();
+        assertTrue(DaemonUserCheck.isTrusted(users.lookupPrincipalByName("root"), "no-such-user"));
+        assertTrue(DaemonUserCheck.isTrusted(Files.getOwner(dir), "no-such-user"));
+        assertTrue(DaemonUserCheck.isTrusted(users.lookupPrincipalByName("47110"), "47110"));
+        assertFalse(DaemonUserCheck.isTrusted(users.lookupPrincipalByName("47110"), "47111"));
+        assertFalse(DaemonUserCheck.isTrusted(users.lookupPrincipalByName("47110"), "no-such-user"));
     }
 
     @Test

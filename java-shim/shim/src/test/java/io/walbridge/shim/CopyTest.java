@@ -64,8 +64,6 @@ class CopyTest extends DaemonTest {
     @Test
     void headerCarriesRestoreMetadata() throws Exception {
         var segment = copy(inMemory(new byte[9])).get(0);
-        assertEquals("test-cluster", daemon.lastHeader.getClusterId());
-        assertEquals(Fixture.BROKER, daemon.lastHeader.getBrokerId());
         assertEquals(Entry.newBuilder()
                 .setTopicId(ProtoMapping.bytes(segment.topicIdPartition().topicId()))
                 .setTopic("orders")
@@ -114,7 +112,7 @@ class CopyTest extends DaemonTest {
         Object records = inFile(Fixture.bytes(600_000));
         Files.write(log(), Fixture.bytes(599_999));
         assertThrowsWith(RemoteStorageException.class, "1 bytes short", () -> copyWithKipMethod(records));
-        assertTrue(daemon.extents.isEmpty());
+        assertTrue(daemon.copies.isEmpty());
     }
 
     @Test
@@ -152,9 +150,9 @@ class CopyTest extends DaemonTest {
     }
 
     @Test
-    void rejectsAnOversizedExtent() {
-        daemon.faults.editCopyResponse = response -> response.setExtent(ByteString.copyFrom(new byte[4096]));
-        assertThrowsWith(RemoteStorageException.class, "an extent of 4096 bytes", this::copySmall);
+    void rejectsAnOversizedLocation() {
+        daemon.faults.editCopyResponse = response -> response.setLocation(ByteString.copyFrom(new byte[4096]));
+        assertThrowsWith(RemoteStorageException.class, "a location of 4096 bytes", this::copySmall);
     }
 
     @Test
@@ -195,9 +193,10 @@ class CopyTest extends DaemonTest {
         };
         var header = CopyHeader.newBuilder()
                 .addEntries(Entry.newBuilder().setLength(1 << 30)).build();
-        configure("copy.timeout.ms", 1000);
-        assertThrowsWith(RemoteStorageException.class, "DEADLINE_EXCEEDED",
-                () -> client.copy(header, List.of(endless)));
+        var config = new GrpcRemoteWalStorageManagerConfig(Fixture.settings(daemon.socket, "copy.timeout.ms", 1000));
+        try (var client = new WalClient(config)) {
+            assertThrowsWith(RemoteStorageException.class, "DEADLINE_EXCEEDED", () -> client.copy(header, List.of(endless)));
+        }
         assertTrue(read.get() < 4 << 20, "read of the log: " + read);
     }
 

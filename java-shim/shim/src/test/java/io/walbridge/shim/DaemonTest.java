@@ -15,7 +15,7 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
 
-/** Starts a fake daemon for each test, and connects a storage manager and a client to it. */
+/** Starts a fake daemon for each test, and connects a storage manager to it. */
 @Timeout(60)
 abstract class DaemonTest {
 
@@ -23,7 +23,6 @@ abstract class DaemonTest {
     Path dir;
     FakeDaemon daemon;
     GrpcRemoteWalStorageManager manager;
-    WalClient client;
 
     @BeforeEach
     void startDaemon() throws IOException {
@@ -34,19 +33,16 @@ abstract class DaemonTest {
     @AfterEach
     void stopDaemon() {
         manager.close();
-        client.close();
         daemon.close();
     }
 
-    /** Replaces the manager and the client; {@code settings} are pairs of key and value. */
+    /** Replaces the manager; {@code settings} are pairs of key and value. */
     void configure(Object... settings) {
-        if (client != null) {
+        if (manager != null) {
             manager.close();
-            client.close();
         }
         manager = new GrpcRemoteWalStorageManager();
         manager.configure(Fixture.settings(daemon.socket, settings));
-        client = Fixture.client(daemon.socket, settings);
     }
 
     /** Copies the records with segment metadata, and returns their stored segments. */

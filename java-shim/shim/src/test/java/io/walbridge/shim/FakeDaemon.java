@@ -27,19 +27,9 @@ import io.walbridge.proto.frame.v1.Entry;
 import io.walbridge.proto.v1.CopyHeader;
 import io.walbridge.proto.v1.CopyLogSegmentDataRequest;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
-import io.walbridge.proto.v1.EntryLocation;
-import io.walbridge.proto.v1.EntryRange;
 import io.walbridge.proto.v1.FetchLogSegmentRequest;
 import io.walbridge.proto.v1.FetchLogSegmentResponse;
-import io.walbridge.proto.v1.FetchLogSegmentsRequest;
-import io.walbridge.proto.v1.FetchLogSegmentsResponse;
-import io.walbridge.proto.v1.GetStatusRequest;
-import io.walbridge.proto.v1.GetStatusResponse;
-import io.walbridge.proto.v1.ListCombinedSegmentsRequest;
-import io.walbridge.proto.v1.ListCombinedSegmentsResponse;
-import io.walbridge.proto.v1.RelayServiceGrpc;
-import io.walbridge.proto.v1.ReportAgentRequest;
-import io.walbridge.proto.v1.ReportAgentResponse;
+import io.walbridge.proto.v1.SectionRange;
 import io.walbridge.proto.v1.WalServiceGrpc;
 
 import java.io.IOException;
@@ -64,6 +54,7 @@ final class FakeDaemon implements AutoCloseable {
 
     /** The first entry's position. It is not zero, because a real frame starts with a header. */
     static final int FIRST_POSITION = 77;
+    private static final int CHUNK_BYTES = 10_000;
 
     /** Silences warnings about deliberately broken streams. The strong reference preserves the level. */
     private static final Logger GRPC = Logger.getLogger("io.grpc");
@@ -74,15 +65,14 @@ final class FakeDaemon implements AutoCloseable {
 
     final Path socket;
     final Faults faults = new Faults();
-    final Map<ByteString, ByteString> extents = new ConcurrentHashMap<>();
+    final Map<ByteString, ByteString> copies = new ConcurrentHashMap<>();
     final AtomicInteger chunks = new AtomicInteger();
     final AtomicLong chunkBytes = new AtomicLong();
-    final AtomicLong bytesSent = new AtomicLong();
     /** Counted down when a client has cancelled a fetch. */
     final CountDownLatch cancelled = new CountDownLatch(1);
     volatile CopyHeader lastHeader;
     volatile byte[] lastBroker;
-    volatile ReportAgentRequest lastReport;
+    volatile FetchLogSegmentRequest lastFetch;
     /** The traceparent header of each call, or "". */
     final Queue<String> traces = new ConcurrentLinkedQueue<>();
 
@@ -94,8 +84,6 @@ final class FakeDaemon implements AutoCloseable {
         volatile StatusRuntimeException status;
         /** The index of the first faulty fetch response. */
         volatile int from;
-        volatile boolean wrongCrc;
-        volatile boolean shortByOne;
         volatile boolean longByOne;
         volatile boolean hang;
         volatile boolean die;
@@ -105,7 +93,6 @@ final class FakeDaemon implements AutoCloseable {
         volatile boolean wrongLocation;
         /** Changes the response to a successful upload. */
         volatile Consumer<CopyLogSegmentDataResponse.Builder> editCopyResponse = response -> {};
-        volatile int chunkBytes = 10_000;
     }
 
     FakeDaemon(Path socket) throws IOException {
@@ -117,7 +104,6 @@ final class FakeDaemon implements AutoCloseable {
                 .workerEventLoopGroup(threads)
                 .withChildOption(ChannelOption.SO_KEEPALIVE, null)
                 .addService(new Service())
-                .addService(new Relay())
                 .intercept(new ServerInterceptor() {
                     @Override
                     public <Q, R> ServerCall.Listener<Q> interceptCall(ServerCall<Q, R> call, Metadata headers,
@@ -198,19 +184,16 @@ final class FakeDaemon implements AutoCloseable {
         public void fetchLogSegment(FetchLogSegmentRequest request, StreamObserver<FetchLogSegmentResponse> observer) {
             var responses = (ServerCallStreamObserver<FetchLogSegmentResponse>) observer;
             responses.setOnCancelHandler(() -> cancelled.countDown());
+            lastFetch = request;
             if (faults.status != null && faults.from == 0) {
                 responses.onError(faults.status);
                 return;
             }
-            ByteString stored = extents.get(request.getExtent());
-            if (stored == null) {
+            if (!copies.keySet().containsAll(request.getLocationsList())) {
                 responses.onError(error(Status.Code.NOT_FOUND, "NOT_FOUND", "no such object"));
                 return;
             }
-            ByteString bytes = range(stored, request.getRange());
-            if (faults.shortByOne) {
-                bytes = bytes.substring(0, bytes.size() - 1);
-            }
+            ByteString bytes = read(request);
             if (faults.longByOne) {
                 bytes = bytes.concat(ByteString.copyFromUtf8("x"));
             }
@@ -219,42 +202,14 @@ final class FakeDaemon implements AutoCloseable {
             sender.more();
         }
 
-        @Override
-        public void listCombinedSegments(ListCombinedSegmentsRequest request,
-                                         StreamObserver<ListCombinedSegmentsResponse> responses) {
-            extents.keySet().forEach(extent ->
-                    responses.onNext(ListCombinedSegmentsResponse.newBuilder().setExtent(extent).build()));
-            responses.onCompleted();
-        }
-
-        @Override
-        public void getStatus(GetStatusRequest request, StreamObserver<GetStatusResponse> responses) {
-            responses.onNext(GetStatusResponse.newBuilder().setVersion("fake").setHealthy(true).build());
-            responses.onCompleted();
-        }
-
-        @Override
-        public void reportAgent(ReportAgentRequest request, StreamObserver<ReportAgentResponse> responses) {
-            lastReport = request;
-            responses.onNext(ReportAgentResponse.getDefaultInstance());
-            responses.onCompleted();
-        }
-
-        private ByteString range(ByteString stored, EntryRange range) {
-            int start = range.getEntry().getPosition() + (int) range.getStartPosition();
-            long end = Math.min(range.getEndPosition(), range.getEntry().getLength() - 1);
-            return stored.substring(start, range.getEntry().getPosition() + (int) end + 1);
-        }
-    }
-
-    private final class Relay extends RelayServiceGrpc.RelayServiceImplBase {
-        @Override
-        public void fetchLogSegments(FetchLogSegmentsRequest request, StreamObserver<FetchLogSegmentsResponse> out) {
-            ByteString records = request.getEntriesList().stream().map(entry -> extents
-                    .get(request.getObjects(entry.getObject())).substring(entry.getPosition()).substring(0, entry.getLength()))
-                    .reduce(ByteString.EMPTY, ByteString::concat);
-            out.onNext(FetchLogSegmentsResponse.newBuilder().setRecords(records).build());
-            out.onCompleted();
+        private ByteString read(FetchLogSegmentRequest request) {
+            ByteString all = ByteString.EMPTY;
+            for (SectionRange section : request.getSectionsList()) {
+                ByteString stored = copies.get(request.getLocations(section.getLocation()));
+                all = all.concat(stored.substring(section.getPosition()).substring(0, section.getLength()));
+            }
+            long end = request.hasEndPosition() ? Math.min(request.getEndPosition() + 1, all.size()) : all.size();
+            return all.substring((int) request.getStartPosition(), (int) end);
         }
     }
 
@@ -304,9 +259,9 @@ final class FakeDaemon implements AutoCloseable {
                 responses.onError(error(Status.Code.INVALID_ARGUMENT, "INVALID", "no trailer"));
                 return;
             }
-            ByteString extent = ByteString.copyFromUtf8("%040d".formatted(extents.size()));
+            ByteString location = ByteString.copyFromUtf8("%040d".formatted(copies.size()));
             var response = CopyLogSegmentDataResponse.newBuilder()
-                    .setCombinedSegmentId(header.getCombinedSegmentId()).setExtent(extent);
+                    .setCombinedSegmentId(header.getCombinedSegmentId()).setLocation(location);
             int position = FIRST_POSITION;
             ByteString stored = ByteString.EMPTY;
             int at = 0;
@@ -322,10 +277,10 @@ final class FakeDaemon implements AutoCloseable {
                     at += entry.getLength();
                 }
                 int length = entry.getLength() - (faults.wrongLocation ? 1 : 0);
-                response.addEntries(EntryLocation.newBuilder().setPosition(position).setLength(length));
+                response.addSections(SectionRange.newBuilder().setPosition(position).setLength(length));
                 position += entry.getLength();
             }
-            extents.put(extent, ByteString.copyFrom(new byte[FIRST_POSITION]).concat(stored));
+            copies.put(location, ByteString.copyFrom(new byte[FIRST_POSITION]).concat(stored));
             faults.editCopyResponse.accept(response);
             responses.onNext(response.build());
             responses.onCompleted();
@@ -361,11 +316,9 @@ final class FakeDaemon implements AutoCloseable {
                     responses.onError(faults.status);
                     return;
                 }
-                ByteString chunk = bytes.substring(at, Math.min(bytes.size(), at + faults.chunkBytes));
-                responses.onNext(FetchLogSegmentResponse.newBuilder().setChunk(chunk)
-                        .setCrc32C(crc(chunk) + (faulty && faults.wrongCrc ? 1 : 0)).build());
+                ByteString chunk = bytes.substring(at, Math.min(bytes.size(), at + CHUNK_BYTES));
+                responses.onNext(FetchLogSegmentResponse.newBuilder().setChunk(chunk).build());
                 at += chunk.size();
-                bytesSent.addAndGet(chunk.size());
                 sent++;
             }
             if (!done && at == bytes.size()) {

@@ -31,10 +31,6 @@ final class Fixture {
     private Fixture() {
     }
 
-    static WalClient client(Path socket, Object... settings) {
-        return new WalClient(new GrpcRemoteWalStorageManagerConfig(settings(socket, settings)));
-    }
-
     static Map<String, Object> settings(Path socket, Object... settings) {
         Map<String, Object> all = new HashMap<>();
         all.put("target", "unix://" + socket);

@@ -23,8 +23,8 @@ class GrpcRemoteWalStorageManagerConfigTest {
         assertEquals(Duration.ofSeconds(10), config.copyTimeout());
         assertEquals(Duration.ofSeconds(30), config.fetchTimeout());
         assertEquals(0, config.traceSample());
-        assertEquals("c", config.clusterId());
-        assertEquals(1, config.brokerId());
+        assertEquals("c", config.broker().getClusterId());
+        assertEquals(1, config.broker().getBrokerId());
     }
 
     @ParameterizedTest

@@ -2,7 +2,6 @@
 package io.walbridge.shim;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -10,11 +9,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 
-import java.io.IOException;
-import java.io.InputStream;
-import java.io.InterruptedIOException;
 import java.nio.channels.FileChannel;
-import java.time.Duration;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
@@ -45,17 +40,16 @@ class InterruptTest extends DaemonTest {
         var segment = copy(TestRecords.inMemory(new byte[100_000])).get(0);
         daemon.faults.hang = true;
         daemon.faults.from = 1;
-        try (InputStream stream = manager.fetchLogSegment(segment, 0, 99_999)) {
-            assertInstanceOf(InterruptedIOException.class, interrupt(stream::readAllBytes, () -> true));
-            assertCancelled();
-            assertThrows(IOException.class, stream::read);
-        }
+        Exception e = interrupt(() -> fetch(segment), () -> daemon.lastFetch != null);
+        assertTrue(e.getMessage().endsWith("interrupted"), e.getMessage());
+        assertCancelled();
     }
 
     @Test
     void interruptBeforeTheCallFailsIt() throws Exception {
+        daemon.faults.hang = true;
         Thread.currentThread().interrupt();
-        assertThrows(RemoteStorageException.class, () -> client.status(Duration.ofSeconds(5)));
+        assertThrows(RemoteStorageException.class, this::copySmall);
         assertTrue(Thread.interrupted(), "the interrupt flag was cleared");
     }
 

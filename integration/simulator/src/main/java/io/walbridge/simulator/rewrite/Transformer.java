@@ -26,10 +26,9 @@ final class Transformer implements ClassFileTransformer {
     /** Libraries that neither block nor read a clock are left out, which saves time. */
     private static final List<String> PACKAGES = List.of("kafka/", "org/apache/kafka/", AGENT_PACKAGE, "com/yammer/",
             "com/github/benmanes/", "scala/concurrent/", "scala/util/", STORAGE_MANAGER);
-    /** The agent talks to the simulated daemon through classes with the same methods as the shim's. */
+    /** The agent talks to the simulated daemon through classes with the same methods as the real ones. */
     private static final Map<String, String> DAEMON_CLIENTS = Map.of(
-            "io/walbridge/shim/RelayClient", "io/walbridge/simulator/storage/DaemonClient",
-            "io/walbridge/shim/WalClient", "io/walbridge/simulator/storage/BackupClient",
+            "io/walbridge/agent/daemon/DaemonClient", "io/walbridge/simulator/storage/DaemonClient",
             STORAGE_MANAGER, "io/walbridge/simulator/storage/DaemonStorageManager");
     /** The backup uses the real storage manager, with another connection. */
     private static final Map<String, String> BACKUP_CLIENT =

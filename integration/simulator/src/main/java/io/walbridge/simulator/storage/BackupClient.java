@@ -4,7 +4,6 @@ package io.walbridge.simulator.storage;
 import com.google.protobuf.ByteString;
 import io.walbridge.proto.v1.CopyHeader;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
-import io.walbridge.proto.v1.EntryRange;
 import io.walbridge.proto.v1.FetchLogSegmentRequest;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
@@ -14,10 +13,12 @@ import io.walbridge.simulator.runtime.VirtualTime;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
 import java.io.IOException;
-import java.io.InputStream;
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
 
 /**
  * Takes the place of WalClient. It models the timing and the failures that wal.proto allows, and leaves the decisions to
@@ -72,10 +73,6 @@ public final class BackupClient implements AutoCloseable {
         broker = config.getInt("broker.id");
     }
 
-    public BackupClient(GrpcRemoteWalStorageManagerConfig config, String threadName) {
-        this(config);
-    }
-
     /** Writes a frame, and then checks the fence. */
     public CopyLogSegmentDataResponse copy(CopyHeader header, List<? extends Section> sections) throws RemoteStorageException {
         return call(daemon -> {
@@ -88,7 +85,7 @@ public final class BackupClient implements AutoCloseable {
             awaitProcess(daemon);
             CopyLogSegmentDataResponse response = CopyLogSegmentDataResponse.parseFrom(write(daemon, frame));
             awaitRead(daemon);
-            store.call(BackupStore.Operation.CONFIRM, daemon, header.toByteString(), response.getExtent());
+            store.call(BackupStore.Operation.CONFIRM, daemon, header.toByteString(), response.getLocation());
             return response;
         });
     }
@@ -108,18 +105,23 @@ public final class BackupClient implements AutoCloseable {
         return store.await(store.beginWrite(daemon, BackupStore.randomQuorum(), frame, latency(state, StorageKind.EXPRESS.write)));
     }
 
-    public InputStream fetch(ByteString extent, EntryRange range) throws RemoteStorageException {
-        FetchLogSegmentRequest request = FetchLogSegmentRequest.newBuilder().setExtent(extent).setRange(range).build();
-        ByteString section = call(daemon -> {
-            awaitRead(daemon);
-            return store.call(BackupStore.Operation.FETCH, daemon, request.toByteString()).get(0);
-        });
-        long end = Math.min(range.getEndPosition() + 1, section.size());
-        return section.substring((int) range.getStartPosition(), (int) end).newInput();
+    /** Reads one section. Unlike the real method it blocks, which makes no difference to fetchLogSegment. */
+    public Future<ByteBuffer> fetch(FetchLogSegmentRequest request) {
+        try {
+            ByteString section = call(daemon -> {
+                awaitRead(daemon);
+                return store.call(BackupStore.Operation.FETCH, daemon, request.toByteString()).get(0);
+            });
+            long end = Math.min(request.getEndPosition() + 1, section.size());
+            byte[] range = section.substring((int) request.getStartPosition(), (int) end).toByteArray();
+            return CompletableFuture.completedFuture(ByteBuffer.wrap(range));
+        } catch (RemoteStorageException e) {
+            return CompletableFuture.failedFuture(e);
+        }
     }
 
     /** Runs a GC pass with the report's pins. */
-    public void report(ReportAgentRequest request, Duration timeout) throws RemoteStorageException {
+    void report(ReportAgentRequest request) throws RemoteStorageException {
         if (request.getReport().hasRetentionPins() && Entropy.nextLong(STORED_REPORT_ODDS) == 0) {
             call(daemon -> {
                 awaitRead(daemon);

@@ -5,18 +5,31 @@ import io.grpc.Status;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.proto.v1.GetStatusResponse;
+import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
+import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 
-/** Takes the place of RelayClient in the agent. It sends the heartbeats of server/relay/session.go, and one after each report. */
+/** Takes the place of the agent's DaemonClient. It sends the heartbeats of server/relay/session.go, and one after each report. */
 public final class DaemonClient implements AutoCloseable {
     private final StorageHost host = ObjectStorage.current().localHost();
+    private final BackupClient backup;
 
-    public DaemonClient(GrpcRemoteWalStorageManagerConfig config) {}
+    public DaemonClient(GrpcRemoteWalStorageManagerConfig config, String threadName) {
+        backup = new BackupClient(config);
+    }
+
+    public void report(ReportAgentRequest state, Duration timeout) {
+        try {
+            backup.report(state);
+        } catch (RemoteStorageException e) {
+            throw Status.UNAVAILABLE.withCause(e).asRuntimeException();
+        }
+    }
 
     public boolean socketExists() {
         return true;

@@ -48,7 +48,7 @@ final class DaemonPolicy {
     private void changeLoad() {
         long intervalNanos = between(kind.duration("interval.min").toNanos(), kind.duration("interval.max").toNanos());
         pacing = SessionResponse.newBuilder()
-                .setUploadIntervalMicros((int) TimeUnit.NANOSECONDS.toMicros(intervalNanos))
+                .setCopyIntervalMicros((int) TimeUnit.NANOSECONDS.toMicros(intervalNanos))
                 .setObjectBytes((int) between(kind.bytes("object.bytes.min"), kind.bytes("object.bytes.max")))
                 .setCopyPerReader(mayCopyPerReader && Entropy.nextLong(2) == 0)
                 .setWithholdMillis((int) kind.withholdingLimit().toMillis())

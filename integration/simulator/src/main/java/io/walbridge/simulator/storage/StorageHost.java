@@ -164,7 +164,7 @@ public final class StorageHost {
     SessionResponse heartbeat() {
         SessionResponse.Builder heartbeat = policy().pacing().toBuilder();
         if (pinnedInterval != null) {
-            heartbeat.setUploadIntervalMicros((int) TimeUnit.MICROSECONDS.convert(pinnedInterval));
+            heartbeat.setCopyIntervalMicros((int) TimeUnit.MICROSECONDS.convert(pinnedInterval));
         }
         if (pinnedObjectBytes > 0) {
             heartbeat.setObjectBytes(pinnedObjectBytes);

@@ -4,11 +4,11 @@ package io.walbridge.agent.relay;
 import io.grpc.Status;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
+import io.walbridge.agent.daemon.DaemonClient;
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.GetStatusResponse;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
-import io.walbridge.shim.RelayClient;
 
 import java.time.Duration;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -22,7 +22,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class DaemonSession implements Storage {
     /** The daemon is unavailable after this long without a heartbeat. An idle daemon sends a heartbeat every second. */
     private static final Duration IDLE_TIMEOUT = Duration.ofSeconds(3);
-    /** The slowest transfer that the daemon allows for, as in Policy.Timeout of server/relay/costmodel. */
+    /** The slowest transfer that the daemon allows for, as in Policy.Timeout of server/cost/costmodel. */
     private static final long MIN_BYTES_PER_MS = 33_000;
     /** How long to wait before reconnecting to a daemon that has rejected the session, such as the daemon of another broker. */
     private static final Duration REJECTION_BACKOFF = Duration.ofSeconds(10);
@@ -31,12 +31,12 @@ final class DaemonSession implements Storage {
     private static final Duration STATUS_TTL = Duration.ofSeconds(1);
     /** The pacing while the daemon is unavailable. Its inline reason stops the withholding of records. */
     private static final SessionResponse UNAVAILABLE_PACING = SessionResponse.newBuilder()
-            .setUploadIntervalMicros(25_000)
+            .setCopyIntervalMicros(25_000)
             .setObjectBytes(1 << 20)
             .setInlineReason(Reasons.STORE_UNAVAILABLE)
             .build();
 
-    private final RelayClient daemon;
+    private final DaemonClient daemon;
     private final Runnable onAvailabilityChange;
 
     /** Why the daemon is unavailable, or null while it is available. */
@@ -58,7 +58,7 @@ final class DaemonSession implements Storage {
     private volatile long statusExpiresAt = lastHeartbeat;
 
     /** @param onAvailabilityChange called when the daemon has become available or unavailable; must not block */
-    DaemonSession(RelayClient daemon, Runnable onAvailabilityChange) {
+    DaemonSession(DaemonClient daemon, Runnable onAvailabilityChange) {
         this.daemon = daemon;
         this.onAvailabilityChange = onAvailabilityChange;
     }

@@ -4,6 +4,7 @@ package io.walbridge.agent.relay;
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.DynamicSettings;
 import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.daemon.DaemonClient;
 import io.walbridge.agent.ledger.Ledger;
 import io.walbridge.agent.relay.hooks.ClusterView;
 import io.walbridge.agent.relay.hooks.FetchPath;
@@ -16,8 +17,6 @@ import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.ClientTraffic;
-import io.walbridge.proto.v1.SessionRequest;
-import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigException;
 import org.slf4j.Logger;
@@ -88,7 +87,7 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         StorageConfig storageConfig = new StorageConfig(properties);
         PoolConfig poolConfig = new PoolConfig(properties);
         Backoff cooldown = RelayConfig.cooldown(properties);
-        Optional<RelayClient> daemon = RelayUpload.newDaemonClient(broker, storageConfig);
+        Optional<DaemonClient> daemon = RelayUpload.newDaemonClient(broker, storageConfig);
         storage = daemon.isPresent() ? new DaemonSession(daemon.get(), this::wakeRouterAndMover) : new ThirdPartyStorage();
         Duration maxLag = Duration.ofMillis(view.config().getLong("replica.lag.time.max.ms"));
         int fetchWaitMs = view.config().getInt("replica.fetch.wait.max.ms");
@@ -99,11 +98,9 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         upload = new RelayUpload(broker, storageConfig, poolConfig, index);
         followers = new Followers(index, ledger, progressTimeout, maxLag, System::nanoTime);
         traffic = view.newLeaderTraffic(upload::endInterval);
-        SessionRequest identity = SessionRequest.newBuilder().setClusterId(broker.clusterId()).setBrokerId(broker.id()).build();
-        Supplier<SessionRequest.Builder> newReport = () -> identity.toBuilder().setClients(clients.get());
         Supplier<Map<Integer, String>> brokerZones = () -> zonesOfRacks.apply(view.racks());
-        router = new Router(newReport, brokerZones, view, storage, upload, followers, traffic, onRelayedTopics, progressTimeout,
-                routerWakeup);
+        router = new Router(broker.id(), clients, brokerZones, view, storage, upload, followers, traffic, onRelayedTopics,
+                progressTimeout, routerWakeup);
         fetchPath = view.newFetchPath(followers);
 
         routing = new RoutingTable(router::failure, this::wakeRouterAndMover, System::nanoTime);

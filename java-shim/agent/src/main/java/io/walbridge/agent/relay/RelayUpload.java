@@ -2,6 +2,7 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.daemon.DaemonClient;
 import io.walbridge.agent.upload.DirtyPartitions;
 import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.agent.upload.StorageConfig;
@@ -10,7 +11,6 @@ import io.walbridge.agent.upload.UploadEngine;
 import io.walbridge.agent.upload.UploadMetrics;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
-import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigException;
@@ -69,12 +69,12 @@ final class RelayUpload implements AutoCloseable {
      *
      * @throws ConfigException if the storage manager's properties are invalid
      */
-    static Optional<RelayClient> newDaemonClient(Broker broker, StorageConfig config) {
+    static Optional<DaemonClient> newDaemonClient(Broker broker, StorageConfig config) {
         if (!config.usesDaemon()) {
             return Optional.empty();
         }
         Map<String, Object> properties = StorageManagerLoader.properties(config, broker);
-        return Optional.of(new RelayClient(new GrpcRemoteWalStorageManagerConfig(properties, false)));
+        return Optional.of(new DaemonClient(new GrpcRemoteWalStorageManagerConfig(properties, false), "walbridge-session"));
     }
 
     /**

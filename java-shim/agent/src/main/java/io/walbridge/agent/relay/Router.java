@@ -6,6 +6,7 @@ import io.walbridge.agent.relay.hooks.ClusterView;
 import io.walbridge.agent.relay.hooks.LeaderTraffic;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.AgentResponse;
+import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.TopicTraffic;
 import io.walbridge.proto.v1.TrafficReport;
@@ -40,7 +41,8 @@ final class Router implements WorkerLoop.Step {
 
     private static final Logger LOG = LoggerFactory.getLogger(Router.class);
 
-    private final Supplier<SessionRequest.Builder> newReport;
+    private final int brokerId;
+    private final Supplier<ClientTraffic> clients;
     private final Supplier<Map<Integer, String>> brokerZones;
     private final ClusterView view;
     private final Storage storage;
@@ -71,15 +73,16 @@ final class Router implements WorkerLoop.Step {
     private Failure loggedFailure;
 
     /**
-     * @param newReport returns a report in which the fields that do not concern the relay are set
+     * @param clients returns the traffic of the clients, which the reports also carry
      * @param brokerZones returns the zone of each broker, by id
      * @param maxLag a follower that has not caught up with a partition for this long must fetch it directly
      * @param wakeup a permit makes the router apply the routes before the next report is due
      */
-    Router(Supplier<SessionRequest.Builder> newReport, Supplier<Map<Integer, String>> brokerZones, ClusterView view,
+    Router(int brokerId, Supplier<ClientTraffic> clients, Supplier<Map<Integer, String>> brokerZones, ClusterView view,
             Storage storage, RelayUpload upload, Followers followers, LeaderTraffic traffic, Consumer<Set<String>> onRelayedTopics,
             Duration maxLag, Semaphore wakeup) {
-        this.newReport = newReport;
+        this.brokerId = brokerId;
+        this.clients = clients;
         this.brokerZones = brokerZones;
         this.view = view;
         this.storage = storage;
@@ -184,7 +187,8 @@ final class Router implements WorkerLoop.Step {
         sampledAt = now;
 
         TopicSelector currentSelector = selector;
-        SessionRequest.Builder report = newReport.get()
+        SessionRequest.Builder report = SessionRequest.newBuilder()
+                .setClients(clients.get())
                 .setEnabled(enabled)
                 .putAllRacks(zones)
                 .setRoutingConfig(currentSelector.description())
@@ -192,7 +196,7 @@ final class Router implements WorkerLoop.Step {
         if (enabled) {
             // After a withdrawal no topics are reported, so that the daemon does not take their direct fetches for a fault.
             List<TopicTraffic> topics = isWithdrawn ? List.of() : traffic.sample(currentSelector::resolve, maxLag);
-            Set<Integer> readers = LeaderRoutes.readers(followers.withRelayEnabled(), zones, report.getBrokerId());
+            Set<Integer> readers = LeaderRoutes.readers(followers.withRelayEnabled(), zones, brokerId);
             decided = LeaderRoutes.decide(topics, readers);
             report.setTraffic(describeTraffic(topics, sampleInterval));
         }

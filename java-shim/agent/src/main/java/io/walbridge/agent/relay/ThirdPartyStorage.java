@@ -15,7 +15,7 @@ final class ThirdPartyStorage implements Storage {
     /** Limits both how long a leader withholds records, and how long a follower waits for a fetch. */
     private static final Duration TIMEOUT = Duration.ofMillis(450);
     private static final SessionResponse PACING = SessionResponse.newBuilder()
-            .setUploadIntervalMicros(10_000)
+            .setCopyIntervalMicros(10_000)
             .setObjectBytes(1 << 20)
             .setWithholdMillis((int) TIMEOUT.toMillis())
             .build();

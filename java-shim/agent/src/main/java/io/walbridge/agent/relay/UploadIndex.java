@@ -219,7 +219,7 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
 
     @Override
     public Duration interval() {
-        return Duration.ofNanos(TimeUnit.MICROSECONDS.toNanos(storage.pacing().getUploadIntervalMicros()));
+        return Duration.ofNanos(TimeUnit.MICROSECONDS.toNanos(storage.pacing().getCopyIntervalMicros()));
     }
 
     @Override

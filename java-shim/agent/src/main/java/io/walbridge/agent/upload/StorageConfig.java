@@ -3,7 +3,6 @@ package io.walbridge.agent.upload;
 
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
-import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
@@ -64,7 +63,7 @@ public final class StorageConfig extends AbstractConfig {
     /** Returns the storage manager's own properties, without their prefix. */
     public Map<String, Object> storageManagerConfig() {
         Map<String, Object> properties = originalsWithPrefix(getString(IMPL_PREFIX));
-        Object daemonUser = originals().get(RelayClient.DAEMON_USER);
+        Object daemonUser = originals().get(GrpcRemoteWalStorageManagerConfig.BROKER_DAEMON_USER);
         if (usesDaemon() && daemonUser != null) {
             properties.put(GrpcRemoteWalStorageManagerConfig.DAEMON_USER, daemonUser);
         }

@@ -6,11 +6,11 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.walbridge.agent.daemon.DaemonClient;
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
-import io.walbridge.shim.RelayClient;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -35,7 +35,7 @@ class DaemonSessionTest {
     void answersAStatusRequestAtOnceWithoutADaemon(@TempDir Path dir) {
         var config = new GrpcRemoteWalStorageManagerConfig(
                 Map.of("target", "unix://" + dir.resolve("none"), "cluster.id", "c", "broker.id", "1"));
-        var session = new DaemonSession(new RelayClient(config), () -> {});
+        var session = new DaemonSession(new DaemonClient(config, "session"), () -> {});
         assertFalse(session.status().getNeedsDaemon());
 
         session.report(SessionRequest.newBuilder().setEnabled(true).build());

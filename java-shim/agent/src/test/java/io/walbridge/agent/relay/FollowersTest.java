@@ -257,7 +257,7 @@ class FollowersTest {
     @ParameterizedTest
     @CsvSource({"0, 1, 1200", "1, 1, 600", "29, 1, 600", "29, 4, 600", "31, 1, 300", "31, 4, 300", "61, 1, 150", "200, 1, 150"})
     void timelyUploadsShortenTheNextSuspension(int intervals, int uploadsPerInterval, int backoffMs) {
-        storage.pacing.setUploadIntervalMicros(25_000);
+        storage.pacing.setCopyIntervalMicros(25_000);
         for (int i = 0; i < 3; i++) {
             timeOut();
             sleep(600);
@@ -275,7 +275,7 @@ class FollowersTest {
 
     @Test
     void theLongestSuspensionIsTheLongestCooldown() {
-        storage.pacing.setUploadIntervalMicros(25_000);
+        storage.pacing.setCopyIntervalMicros(25_000);
         index.setMaxSuspension(Duration.ofMillis(500));
         for (int backoffMs : new int[] {150, 300, 500, 500, 500, 500}) {
             timeOut();

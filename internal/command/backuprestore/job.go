@@ -1,0 +1,183 @@
+// Package backuprestore implements the commands that bring back RF=1 partitions from the backup.
+//
+//   - [Job.Restore] writes a failed broker's partitions into its empty log directories. It can run before every start.
+//   - [Job.Export] writes one topic into any directory, for inspection.
+//
+// Both read the catalog from the buckets, select logs, and have package restore write them as Kafka
+// segment files.
+package backuprestore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/quorum"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/archive"
+	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/restore"
+	"github.com/walbridge/walbridge/server/config"
+)
+
+// The timeouts of bucket requests. They are longer than the daemon's, because no client waits for a recovery.
+const (
+	requestTimeout = 10 * time.Second
+	// hedgeDelay is how long a read may take before another bucket is tried too.
+	hedgeDelay = time.Second
+	// bulkTimeout limits a listing.
+	bulkTimeout = 10 * time.Minute
+)
+
+// Job holds the dependencies of a restore or export. All fields but LeaderEpochs are required.
+type Job struct {
+	Config *config.Config
+	// Open returns new buckets for the zones. The job closes them.
+	Open func([]config.Zone) []backends.Zone
+	// Progress displays a status line until stop is called. It may call line from another goroutine.
+	Progress func(line func() string) (stop func())
+	// LeaderEpochs maps partition names, such as orders-3, to the last leader epoch whose uploads are used.
+	LeaderEpochs map[string]int
+}
+
+// Report is the result of a job and the JSON output of its command.
+type Report struct {
+	// OK is false if the job failed, or if records are or may be missing.
+	OK     bool `json:"ok"`
+	DryRun bool `json:"dry_run,omitempty"`
+	// Skipped is the reason why a restore had nothing to do.
+	Skipped    string           `json:"skipped,omitempty"`
+	Partitions []restore.Result `json:"partitions"`
+	// Losses are the reasons for an incomplete restore that Partitions does not show.
+	Losses []Loss `json:"losses,omitempty"`
+	// Corrupt is the number of corrupt objects. Problems describes the first few.
+	Corrupt  int               `json:"corrupt"`
+	Problems []catalog.Problem `json:"problems"`
+	Error    string            `json:"error,omitempty"`
+}
+
+// Loss is a reason why a partition may lack records.
+type Loss struct {
+	// Partition is a name such as orders-3.
+	Partition string `json:"partition"`
+	Reason    string `json:"reason"`
+}
+
+func (r *Report) addLoss(p catalog.Partition, reason string) {
+	r.Losses = append(r.Losses, Loss{Partition: p.String(), Reason: reason})
+}
+
+func newReport(c *catalog.Catalog) *Report {
+	problems := append([]catalog.Problem{}, c.Problems...) // In JSON, an empty list must be [] and not null.
+	return &Report{Corrupt: c.Corrupt, Problems: problems, Partitions: []restore.Result{}}
+}
+
+// setResult sets OK and Error from the job's error and the report's other fields.
+func (r *Report) setResult(err error) {
+	if err != nil {
+		r.Error = err.Error()
+	}
+	hasMissingRecords := slices.ContainsFunc(r.Partitions, func(p restore.Result) bool { return len(p.Missing) > 0 })
+	r.OK = err == nil && r.Corrupt == 0 && len(r.Losses) == 0 && !hasMissingRecords
+}
+
+// setRestoreResult is like setResult, but also clears OK if a log has superseded records. They were acknowledged if the
+// broker has once started on an empty disk. Starting it again would hide that loss, whereas an export hides nothing.
+func (r *Report) setRestoreResult(err error) {
+	r.setResult(err)
+	if slices.ContainsFunc(r.Partitions, func(p restore.Result) bool { return len(p.Superseded) > 0 }) {
+		r.OK = false
+	}
+}
+
+// UsageError is an error that requires different arguments.
+type UsageError struct{ error }
+
+func usageErrorf(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
+
+// openStore opens the zones and the archive as one store. The caller must close it.
+func (j Job) openStore() (catalog.Store, error) {
+	c := j.Config
+	buckets := j.Open(c.Buckets()) // The archive, if there is one, follows the zones.
+	options := quorum.Options{ReadTimeout: requestTimeout, HedgeDelay: hedgeDelay, BulkTimeout: bulkTimeout}
+
+	zoneOptions := options
+	zoneOptions.Quorum = c.Quorum
+	zoneOptions.Local = c.LocalZone
+	zones, err := quorum.New(buckets[:len(c.Zones)], zoneOptions)
+	if err != nil {
+		return nil, err
+	}
+	zones = zones.Strict(c.ClusterID)
+	if c.Archive == "" {
+		return zones, nil
+	}
+
+	archived, err := quorum.New(buckets[len(c.Zones):], options)
+	return &archive.TieredBucket{Bucket: zones, Archive: archived}, err
+}
+
+// storedLogs is the result of readLogs.
+type storedLogs struct {
+	logs    []restore.Log
+	catalog *catalog.Catalog
+	// ignoredUpTo has the highest offset that Job.LeaderEpochs has excluded from each log.
+	ignoredUpTo map[catalog.Partition]int64
+}
+
+// readLogs reads the indexes of the stored objects, and returns the selected logs. For a partition in j.LeaderEpochs,
+// it ignores the uploads of later leaders.
+func (j Job) readLogs(ctx context.Context, store catalog.Store, includes func(catalog.Partition) bool) (storedLogs, error) {
+	ignoredUpTo := map[catalog.Partition]int64{}
+	includesEntry := func(entry *framev1.Entry) bool {
+		partition := catalog.PartitionOf(entry)
+		if !includes(partition) {
+			return false
+		}
+		if j.isTooNew(partition, entry.GetLeaderEpoch()) {
+			ignoredUpTo[partition] = max(ignoredUpTo[partition], entry.GetLastOffset())
+			return false
+		}
+		return true
+	}
+	c := catalog.New(j.Config.ClusterID, store, includesEntry)
+	stopProgress := j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })
+	defer stopProgress()
+	if err := c.Read(ctx); err != nil {
+		return storedLogs{}, fmt.Errorf("read object indexes: %w", err)
+	}
+
+	c.Pins.Forget(func(pin *framev1.Pin) bool { // The offsets of a later leader belong to another version of the log.
+		return j.isTooNew(catalog.Partition{Topic: pin.GetTopic(), ID: pin.GetPartition()}, pin.GetLeaderEpoch())
+	})
+	logs := restore.Logs(c)
+	for name, epoch := range j.LeaderEpochs {
+		i := slices.IndexFunc(logs, func(l restore.Log) bool { return l.String() == name })
+		if i < 0 {
+			return storedLogs{}, usageErrorf("--leader-epoch: no selected partition %s has data of epoch %d or earlier",
+				name, epoch)
+		}
+	}
+	return storedLogs{logs: logs, catalog: c, ignoredUpTo: ignoredUpTo}, nil
+}
+
+// isTooNew reports whether j.LeaderEpochs excludes a leader of a partition.
+func (j Job) isTooNew(p catalog.Partition, leaderEpoch int32) bool {
+	lastEpoch, hasLastEpoch := j.LeaderEpochs[p.String()]
+	return hasLastEpoch && int(leaderEpoch) > lastEpoch
+}
+
+// newWriter returns a writer for the logs, whose progress is displayed until stopProgress is called.
+func (j Job) newWriter(store catalog.Store, logs []restore.Log) (w *restore.Writer, stopProgress func()) {
+	var totalBytes int64
+	for _, l := range logs {
+		totalBytes += l.Plan().Bytes
+	}
+	w = restore.NewWriter(store)
+	stopProgress = j.Progress(func() string {
+		return fmt.Sprintf("%d of %d MiB written", w.Bytes()>>20, totalBytes>>20)
+	})
+	return w, stopProgress
+}

@@ -1,0 +1,43 @@
+package backuprestore
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/walbridge/walbridge/internal/kafkaclient"
+)
+
+// ServerProperties are the settings of a broker that a restore needs.
+type ServerProperties struct {
+	NodeID  int32
+	LogDirs []string
+	// Rack may be empty.
+	Rack string
+}
+
+// ReadServerProperties reads a broker's server.properties. It does not support Kafka's config providers.
+func ReadServerProperties(path string) (ServerProperties, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return ServerProperties{}, err
+	}
+	values, err := kafkaclient.ParseProperties(string(text))
+	if err != nil {
+		return ServerProperties{}, fmt.Errorf("%s: %w", path, err)
+	}
+	id, idErr := strconv.ParseUint(strings.TrimSpace(cmp.Or(values["node.id"], values["broker.id"])), 10, 31)
+	dirs := cmp.Or(values["log.dirs"], values["log.dir"])
+	properties := ServerProperties{NodeID: int32(id), Rack: strings.TrimSpace(values["broker.rack"])}
+	for dir := range strings.SplitSeq(dirs, ",") {
+		if strings.TrimSpace(dir) != "" {
+			properties.LogDirs = append(properties.LogDirs, strings.TrimSpace(dir))
+		}
+	}
+	if idErr != nil || len(properties.LogDirs) == 0 || strings.Contains(dirs, "${") {
+		return ServerProperties{}, fmt.Errorf("%s has no literal node.id and log.dirs: pass --broker and --log-dir instead", path)
+	}
+	return properties, nil
+}
