@@ -47,6 +47,7 @@ public final class UploadController implements BackupMXBean {
     /** Null while the backup is not running. */
     private volatile BackupRun manager;
     private volatile boolean hasDynamicUpdate;
+    private volatile boolean hasRun;
 
     public UploadController(Broker broker, WatermarkCap cap) {
         this.broker = broker;
@@ -96,7 +97,7 @@ public final class UploadController implements BackupMXBean {
     }
 
     /**
-     * Returns the report for the daemon, or empty if the backup is inactive or uses a third-party storage manager. Synchronous
+     * Returns the report for the daemon, or empty if the backup has never run or uses a third-party storage manager. Synchronous
      * partitions are reported even while the upload is stopped, because their acks still wait for it.
      */
     public Optional<AgentReport> report() {
@@ -105,10 +106,14 @@ public final class UploadController implements BackupMXBean {
         }
         BackupRun running = manager;
         List<SyncPartition> synchronous = cap.describe(broker);
-        if (running == null && synchronous.isEmpty()) {
+        boolean isDeselected = hasRun && !config.enabled();
+        if (running == null && synchronous.isEmpty() && !isDeselected) {
             return Optional.empty();
         }
         AgentReport.Builder report = running == null ? AgentReport.newBuilder() : running.report();
+        if (isDeselected) { // Otherwise a restore would take the backup for complete, as the last pins state.
+            retained.pins().report(broker, topic -> false, System.nanoTime()).ifPresent(report::setRetentionPins);
+        }
         synchronous.stream().limit(BackupRun.MAX_REPORTED_NAMES).forEach(report::addSyncPartitions);
         report.setAgentVersion(Objects.requireNonNullElse(getClass().getPackage().getImplementationVersion(), "unknown"));
         report.setKafkaVersion(kafkaVersion);
@@ -167,6 +172,7 @@ public final class UploadController implements BackupMXBean {
             starting = new BackupRun(config, broker, storage, cap, retained);
             starting.start();
             manager = starting;
+            hasRun = true;
         } finally {
             boolean hasFailed = manager == null;
             if (hasFailed && starting != null) {

@@ -10,6 +10,7 @@ import io.walbridge.agent.broker.FakeBroker;
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.agent.upload.StorageConfig;
+import io.walbridge.proto.frame.v1.Pin;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -73,6 +74,19 @@ class UploadControllerTest {
         upload.configureInitial(config);
         await(this::caughtUp);
         assertEquals(Optional.empty(), upload.report());
+    }
+
+    /** Otherwise the last stored pin would tell a restore that the backup is complete. */
+    @Test
+    void reportsPinsAfterTheLastTopicIsDeselected() {
+        String target = "rwsm.config.target";
+        upload.configureInitial(Map.of(BackupConfig.TOPICS, "t", target, "unix:///no/daemon"));
+        await(upload::isEnabled);
+        upload.reconfigure(Map.of(BackupConfig.TOPICS, "", target, "unix:///no/daemon"));
+        await(() -> !upload.isEnabled());
+        Pin pin = upload.report().orElseThrow().getRetentionPins().getPartitions(0);
+        assertFalse(pin.getBackedUp());
+        assertEquals(partition.end(), pin.getHighWatermark());
     }
 
     @Test
