@@ -67,6 +67,10 @@
               </artifactSet>
               <relocations>
                 <relocation>
+                  <pattern>io.grpc</pattern>
+                  <shadedPattern>io.walbridge.shaded.io.grpc</shadedPattern>
+                </relocation>
+                <relocation>
                   <pattern>com.google.protobuf</pattern>
                   <shadedPattern>io.walbridge.shaded.com.google.protobuf</shadedPattern>
                 </relocation>
