@@ -192,7 +192,7 @@ suite-deps:
 	@$(if $(call selected,relay compat),$(MAKE) install-upstream)
 	@$(if $(call selected,compat),$(MAKE) install-mskiam)
 	@$(if $(call selected,daemon packaging),$(MAKE) daemon-tools)
-	@$(if $(call selected,packaging),$(MAKE) package-tools tools)
+	@$(if $(call selected,packaging),$(MAKE) package-tools tools && $(HARNESS)/kafka/install-tools $(NEWEST))
 	@$(if $(call selected,backends),echo $(patsubst %,$(HARNESS)/%/install,versitygw s3mock azurite) | xargs -n 1 -P 3 sh)
 
 test-tools: $(addprefix $(BIN)/,gotestsum testgate testselect testsummary)

@@ -158,7 +158,8 @@ func (d *diagnosis) checkHeadBucket(ctx context.Context) bool {
 	case errors.Is(err, backends.ErrNotFound):
 		d.add(backends.Problem, "bucket", "there is no bucket %s in region %s", b.options.Bucket, b.config.Region)
 	case errors.Is(err, backends.ErrDenied):
-		d.addDenied("reach the bucket", listAction, err)
+		// The response to a HEAD request has no body, which would tell the two causes apart.
+		d.addDenied("reach the bucket (or the access key or its secret is wrong)", listAction, err)
 	case err != nil:
 		d.add(backends.Problem, "bucket", "not reachable: %v", err)
 	}

@@ -47,7 +47,7 @@ groups:
         annotations: {summary: "{{ $labels.instance }} reaches its buckets through a NAT gateway; run walbridge status there"}
 
       - alert: WalbridgeNoAgent
-        expr: walbridge_relay_agent_connected == 0
+        expr: walbridge_agent_connected == 0
         for: 30m
         labels: {severity: info}
         annotations: {summary: "The broker at {{ $labels.instance }} is stopped, or its agent is not connected"}
@@ -69,7 +69,7 @@ groups:
           or (1 - sum by (kafka_cluster, instance) (rate(walbridge_relay_cross_az_bytes_total[1d]))
                 / sum by (kafka_cluster, instance) (rate(walbridge_relay_replicated_bytes_total[1d])) > 0.2)
             and on (kafka_cluster, instance) walbridge_relay_enabled == 0
-            and on (kafka_cluster, instance) walbridge_relay_agent_connected == 1
+            and on (kafka_cluster, instance) walbridge_agent_connected == 1
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "The broker at {{ $labels.instance }} has lost over half of its saving"}
@@ -127,11 +127,14 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "Acks wait in vain for the synchronous backup at {{ $labels.instance }}; run walbridge status there"}
 
+      # The second line covers a broker that has had synchronous partitions, and now runs without the agent or not at all.
       - alert: WalbridgeSyncBackupUnavailable
-        expr: walbridge_agent_sync_unavailable == 1
-        for: 5m
+        expr: |
+          walbridge_agent_sync_unavailable == 1
+          or walbridge_agent_connected == 0 and on (job, instance) max_over_time(walbridge_agent_sync_partitions[1d]) > 0
+        for: 1m
         labels: {severity: critical}
-        annotations: {summary: "Selected topics at {{ $labels.instance }} are not synchronous; walbridge status there names them"}
+        annotations: {summary: "Selected topics at {{ $labels.instance }} are not synchronous, or the agent is missing; run walbridge status there"}
 
       - alert: WalbridgeUnrestorablePartitions
         expr: walbridge_agent_unrestorable_partitions > 0

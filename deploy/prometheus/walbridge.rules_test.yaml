@@ -18,11 +18,11 @@ tests:
       - {series: 'walbridge_relay_cross_az_bytes_total{instance="disabled"}', values: '0+10x80 800x39'}
       - {series: 'walbridge_relay_enabled{instance="disabled"}', values: '1x80 0x39'}
       - {series: 'walbridge_relay_enabled{instance="b"}', values: '0x120'}
-      - {series: 'walbridge_relay_agent_connected{instance="disabled"}', values: '1x120'}
+      - {series: 'walbridge_agent_connected{instance="disabled"}', values: '1x120'}
       - {series: 'walbridge_relay_failing{instance="a"}', values: '1x120'}
       - {series: 'walbridge_relay_failing{instance="b"}', values: '0x120'}
-      - {series: 'walbridge_relay_agent_connected{instance="a"}', values: '0x120'}
-      - {series: 'walbridge_relay_agent_connected{instance="b"}', values: '1x120'}
+      - {series: 'walbridge_agent_connected{instance="a"}', values: '0x120'}
+      - {series: 'walbridge_agent_connected{instance="b"}', values: '1x120'}
       - {series: 'walbridge_relay_saved_dollars_per_hour{instance="a"}', values: '1x120'}
       - {series: 'walbridge_relay_saved_dollars_per_hour{instance="b"}', values: '-3x120'}
       - {series: 'walbridge_server_copies_failed_total{instance="a"}', values: '0+1x120'}
@@ -96,7 +96,7 @@ tests:
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
-            exp_annotations: {summary: "Selected topics at a are not synchronous; walbridge status there names them"}
+            exp_annotations: {summary: "Selected topics at a are not synchronous, or the agent is missing; run walbridge status there"}
       - alertname: WalbridgeBucketIncomplete
         eval_time: 2h
         exp_alerts:

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends/file"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/rpc"
 )
@@ -22,7 +23,7 @@ func TestStatus(t *testing.T) {
 	d := startDaemon(t, "combine: {max_frames_per_object: 1}\n")
 	status := statusCommand(d.Target())
 	t.Run("text", func(t *testing.T) {
-		require.NotContains(t, status.expect(t, 0, "zone-a  healthy"), "in flight", "the upload is not in use")
+		require.NotContains(t, status.expect(t, 0, "zone-a  healthy"), "quorum", "the upload is not in use")
 	})
 	t.Run("JSON", func(t *testing.T) {
 		var report struct {
@@ -35,17 +36,18 @@ func TestStatus(t *testing.T) {
 	})
 	t.Run("bucket lost and replaced", func(t *testing.T) {
 		startUploads(t, d)
-		status.await(t, 0, "pool", "writers", "in flight", "quorum", "2 of 3 buckets")
+		status.await(t, 0, "pool", "quorum", "2 of 3 buckets")
 		loseBucket(t, d, "zone-c")
 		status.await(t, 1, "zone-c", "down", "directory does not exist")
 		require.NoError(t, file.Init(d.ZoneDir("zone-c")))
-		status.await(t, 0, "zone-c")
+		status.await(t, 1, "DEGRADED: zone zone-c awaits its rebuild", "available: 3")
 	})
 }
 
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	d := startDaemon(t, "")
+	connectAgent(t, d)
 	doctor := doctorCommand(d)
 	doctor.expect(t, 0, "responded in", "zone-a: works: create", "delete", "clock", "open files")
 	var findings []struct{ Verdict, Check, Detail, Remedy string }
@@ -67,7 +69,7 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	t.Parallel()
 	d := startDaemon(t, "")
 	doctor := doctorCommand(d)
-	doctor.expect(t, 0, "no agent has reported")
+	doctor.expect(t, 1, "problem  broker: no agent has reported")
 
 	status, err := d.Client().GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
 	require.NoError(t, err)
@@ -83,6 +85,15 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	doctor.expect(t, 1, "problem  broker: ", "broker 2 of cluster", "broker_id is 1", "# correct the daemon")
 }
 
+// connectAgent opens the session of an agent that has no feature enabled. It lasts until the daemon or the test ends.
+func connectAgent(t *testing.T, d *daemon.Daemon) {
+	t.Helper()
+	session, err := d.Client().Session(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, session.Send(&walbridgev1.SessionRequest{}))
+	statusCommand(d.Target()).await(t, 0, "connected for the relay")
+}
+
 // asBroker returns a context whose calls carry the identity of a broker of the daemon's cluster.
 func asBroker(t *testing.T, broker int32) context.Context {
 	t.Helper()
@@ -94,6 +105,7 @@ func asBroker(t *testing.T, broker int32) context.Context {
 func TestDoctorDetectsDuplicateDaemon(t *testing.T) {
 	t.Parallel()
 	first, second := startDaemon(t, ""), newDaemon(t, "")
+	connectAgent(t, first)
 	doctorCommand(first).expect(t, 0, "responded in")
 	editConfig(t, second, "file://"+second.ZoneDir(""), "file://"+first.ZoneDir(""))
 	require.NoError(t, second.Start(t.Context()))

@@ -55,7 +55,7 @@ func testConstantLoad(t *testing.T, measured, stock *fixture.Cluster) {
 	exporters := []string{startExporterFor(t, measured), startExporterFor(t, stock)}
 	servers := map[time.Duration]prometheus{}
 	for _, scrapeInterval := range []time.Duration{5 * time.Second, 15 * time.Second} {
-		servers[scrapeInterval] = startPrometheus(t, scrapeInterval, exporters...)
+		servers[scrapeInterval] = startPrometheus(t, fixture.RepoPath(t, alertRules), scrapeInterval, exporters...)
 	}
 	fixture.Eventually(t, "the scrapes fill the longest window", func(ctx context.Context) error {
 		_ = await.Sleep(ctx, time.Second)
@@ -112,7 +112,7 @@ func startExporterFor(t *testing.T, c *fixture.Cluster, flags ...string) string 
 func testRestartsAndChurn(t *testing.T, c *fixture.Cluster) {
 	const topic, maxSeries, applicationsPerRound = "events", 100, 20
 	require.NoError(t, c.CreateTopic(t.Context(), topic, 3, nil))
-	server := startPrometheus(t, time.Second, startExporterFor(t, c, "--max-series", fmt.Sprint(maxSeries)))
+	server := startPrometheus(t, fixture.RepoPath(t, alertRules), time.Second, startExporterFor(t, c, "--max-series", fmt.Sprint(maxSeries)))
 	awaitBrokers := func() {
 		fixture.Eventually(t, "all brokers report", func(context.Context) error {
 			n := server.latest(t, `walbridge_exporter_brokers{state="reporting"}`)

@@ -63,7 +63,7 @@ func TestDashboard(t *testing.T) {
 	alertMetrics := regexp.MustCompile(`\bwalbridge_\w+|\bup\b`).FindAllString(fixture.ReadFile(t, fixture.RepoPath(t, alertRules)), -1)
 	queries := slices.Concat(alertMetrics, d.visibleQueries, d.collapsedQueries, []string{d.clusterSeries})
 	buckets, addresses := startRelayTraffic(t)
-	server := startPrometheus(t, time.Second, append(addresses, startExporter(t, startFakeAgents(t)), startZoneSync(t))...)
+	server := startPrometheus(t, fixture.RepoPath(t, alertRules), time.Second, append(addresses, startExporter(t, startFakeAgents(t)), startZoneSync(t))...)
 	// rate() misses whatever precedes the first scrape.
 	fixture.Eventually(t, "Prometheus has scraped relayed traffic", func(context.Context) error {
 		return server.checkData(t, `rate(walbridge_relay_record_bytes_total{path="store"}[5s]) > 0`)
@@ -233,7 +233,7 @@ type prometheus struct {
 	start   time.Time
 }
 
-func startPrometheus(t *testing.T, scrapeInterval time.Duration, targets ...string) prometheus {
+func startPrometheus(t *testing.T, rulesFile string, scrapeInterval time.Duration, targets ...string) prometheus {
 	t.Helper()
 	fixture.RequireTools(t, "prometheus")
 	dir, server := socketdir.New(t), prometheus{address: freeAddress(t), start: time.Now()}
@@ -241,7 +241,7 @@ func startPrometheus(t *testing.T, scrapeInterval time.Duration, targets ...stri
 global: {scrape_interval: %v, evaluation_interval: 1s}
 rule_files: [%q]
 scrape_configs: [{job_name: walbridge, static_configs: [{targets: [%s]}]}]
-`, scrapeInterval, fixture.RepoPath(t, alertRules), strings.Join(targets, ", ")))
+`, scrapeInterval, rulesFile, strings.Join(targets, ", ")))
 	log := filepath.Join(dir, "prometheus.log")
 	spec := process.Spec{Name: "prometheus", Path: "prometheus", Log: log, Args: []string{
 		"--config.file=" + config, "--storage.tsdb.path=" + dir, "--web.listen-address=" + server.address,

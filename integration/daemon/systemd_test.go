@@ -110,7 +110,7 @@ func TestStartWithoutIdentity(t *testing.T) {
 	systemd.expect(t, "READY=1", "WATCHDOG=1", "WATCHDOG=1")
 	systemd.discard(t)
 	statusCommand(d.Target()).expect(t, 1, "the broker's agent", "-javaagent")
-	doctorCommand(d).expect(t, 0, "no agent has reported", "zone-a: works")
+	doctorCommand(d).expect(t, 1, "problem  broker: no agent has reported", "zone-a: works")
 	stopDaemon(t, d)
 }
 

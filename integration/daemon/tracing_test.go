@@ -10,8 +10,6 @@ import (
 	tracev1 "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/walbridge/walbridge/integration/harness/daemon"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon/tracing/tracingtest"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )

@@ -1,5 +1,5 @@
 # Type a record, and find it in the buckets.
-echo 'hello from the playground' | kafka-console-producer.sh --bootstrap-server "$BOOTSTRAP_SERVER" --topic notes
+echo 'hello from the playground' | kafka-console-producer.sh --bootstrap-server "$BOOTSTRAP_SERVER" --topic notes --sync
 grep -rl 'hello from the playground' buckets
 
 # Ask the daemon where the record is, and read a range of its batch. The value starts at byte 67.
@@ -9,7 +9,7 @@ jq -s '.[0] | {locations: [.location], sections: [.index.entries[0] | {position,
 
 # Lose the bucket of a zone. Records still reach a quorum.
 mv buckets/zone-a buckets/lost
-echo 'two of three' | kafka-console-producer.sh --bootstrap-server "$BOOTSTRAP_SERVER" --topic notes
+echo 'two of three' | kafka-console-producer.sh --bootstrap-server "$BOOTSTRAP_SERVER" --topic notes --sync
 grep -rl 'two of three' buckets/zone-*
 walbridge status --target "$DAEMON"
 

@@ -29,6 +29,7 @@ var (
 //	sh build      runs in a built checkout
 //	sh installed  runs on a host with the deb installed; see TestSystemd
 //	sh tour       runs in a built checkout, and prints what the page shows; see TestDaemonTour
+//	sh broker     runs in a built checkout, beside a stock broker; see TestReadmeBroker
 //	sh kubernetes runs against a cluster, section by section; see TestKubernetesSteps
 //
 // A page's blocks of the same kind run in order, as one script. Use a text block for commands that cannot be tested.
@@ -38,7 +39,7 @@ func TestDocumentedCommands(t *testing.T) {
 	for _, path := range slices.Sorted(maps.Keys(pages)) {
 		for _, block := range shellBlock.FindAllStringSubmatch(pages[path], -1) {
 			kind, script := block[1], block[2]
-			assert.Contains(t, []string{"sh by-ci", "sh build", "sh installed", "sh tour", "sh kubernetes"}, kind, path)
+			assert.Contains(t, []string{"sh by-ci", "sh build", "sh installed", "sh tour", "sh broker", "sh kubernetes"}, kind, path)
 			assert.NotRegexp(t, placeholder, script, "%s: placeholder in a command", path)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -45,6 +46,9 @@ func TestSystemd(t *testing.T) {
 		case !strings.Contains(script, "/srv/walbridge"): // The AWS guide runs with the default buckets instead of S3.
 			h.Run(t, "umask 0; mkdir -p /srv/walbridge/zone-{a,b,c}/.walbridge")
 		}
+		// The host has no broker, which must be the only problem that doctor finds.
+		script = regexp.MustCompile(`.*walbridge doctor.*`).ReplaceAllString(script,
+			`$0 >doctor.txt || cat doctor.txt; grep -q 'no agent has reported' doctor.txt; grep -q '^problems: 1,' doctor.txt`)
 		h.Run(t, "cd /shared; export "+identity+"\n"+script)
 		h.awaitUpload(t)
 	})

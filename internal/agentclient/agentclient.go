@@ -53,6 +53,7 @@ func Reports(ctx context.Context, client *kgo.Client) (map[int32]health.Report, 
 			NeedsDaemon: response.GetNeedsDaemon(),
 			Clients:     response.GetClients(),
 			Selector:    response.GetSelector(),
+			Faults:      response.GetFaults(),
 		}
 	}
 	return reports, nil

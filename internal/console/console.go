@@ -34,7 +34,7 @@ type Table struct {
 func (t *Table) Add(cells ...any) {
 	row := make([]string, len(cells))
 	for i, cell := range cells {
-		row[i] = strings.Map(replaceControl, fmt.Sprint(cell))
+		row[i] = Printable(fmt.Sprint(cell))
 	}
 	t.rows = append(t.rows, strings.Join(row, "\t"))
 }
@@ -43,10 +43,12 @@ func (t *Table) Add(cells ...any) {
 func (t *Table) AddContinuation(text string) {
 	previous := t.rows[len(t.rows)-1]
 	emptyCells := strings.Repeat("\t", strings.Count(previous, "\t"))
-	t.rows = append(t.rows, emptyCells+strings.Map(replaceControl, text))
+	t.rows = append(t.rows, emptyCells+Printable(text))
 }
 
-// replaceControl replaces a character that could control the terminal, or reverse the direction of the text.
+// Printable replaces the characters that could control the terminal, or reverse the direction of the text, with spaces.
+func Printable(text string) string { return strings.Map(replaceControl, text) }
+
 func replaceControl(r rune) rune {
 	if !unicode.IsPrint(r) {
 		return ' '

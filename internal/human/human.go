@@ -51,3 +51,20 @@ func ListUpTo(limit int, names []string) string {
 	}
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
 }
+
+// ShortError shortens a long chain of wrapped errors to its first part, which names the operation, and its cause. The cause is the
+// first part that is a whole sentence, or else the last part.
+func ShortError(chain string) string {
+	const maxWholeLength = 100
+	const minSentenceWords = 10
+	parts := strings.Split(chain, ": ")
+	if len(chain) <= maxWholeLength || len(parts) <= 2 {
+		return chain
+	}
+	for _, part := range parts[1:] {
+		if len(strings.Fields(part)) >= minSentenceWords {
+			return parts[0] + ": " + part
+		}
+	}
+	return parts[0] + ": " + parts[len(parts)-1]
+}

@@ -25,3 +25,11 @@ func TestListUpTo(t *testing.T) {
 	require.Equal(t, "a, b, c", ListUpTo(2, strings.Fields("a b c")))
 	require.Equal(t, "a, b and 2 more", ListUpTo(2, strings.Fields("a b c d")))
 }
+
+func TestShortError(t *testing.T) {
+	require.Equal(t, "a: b: c", ShortError("a: b: c"))
+	long := "s3: put s3://bucket/name: operation error S3: PutObject, https response error StatusCode: 403, api error Forbidden: Forbidden"
+	require.Equal(t, "s3: Forbidden", ShortError(long))
+	const sentence = "there are no credentials, so give the pod a service account"
+	require.Equal(t, "claim: "+sentence, ShortError("claim: zone a: "+sentence+": "+long))
+}

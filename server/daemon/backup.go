@@ -51,6 +51,7 @@ func (d *instance) startBackup(ctx context.Context) error {
 		PoolStatus:  func() *walbridgev1.PoolStatus { return d.poolStatus(w) },
 		GC:          collector,
 		Missing:     repairer.Missing,
+		Incomplete:  repairer.Incomplete,
 	})
 	d.server.setReady()
 	return nil

@@ -16,8 +16,6 @@ var (
 	failingDesc = prometheus.NewDesc("walbridge_relay_failing",
 		"1 if failures caused cross-AZ replication in three of the last ten seconds, or a routing property is invalid.",
 		nil, nil)
-	agentDesc = prometheus.NewDesc("walbridge_relay_agent_connected",
-		"1 if the broker's agent is connected. Without it, replication to and from the broker is direct and not counted.", nil, nil)
 	enabledDesc = prometheus.NewDesc("walbridge_relay_enabled",
 		"1 if the broker has the relay enabled. Otherwise the replication from this broker is direct and not counted.", nil, nil)
 	replicatedDesc = prometheus.NewDesc("walbridge_relay_replicated_bytes_total",
@@ -56,7 +54,7 @@ type trafficCollector struct{ *Relay }
 // Describe implements prometheus.Collector.
 func (trafficCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{
-		recordBytesDesc, failingDesc, agentDesc, enabledDesc, replicatedDesc, crossAZDesc, directDesc,
+		recordBytesDesc, failingDesc, enabledDesc, replicatedDesc, crossAZDesc, directDesc,
 	} {
 		ch <- desc
 	}
@@ -72,7 +70,6 @@ func (c trafficCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	observation := c.observe()
 	ch <- booleanGauge(failingDesc, c.traffic.isFailing.Load())
-	ch <- booleanGauge(agentDesc, observation.AgentConnected)
 	ch <- booleanGauge(enabledDesc, observation.Enabled)
 	for _, f := range observation.Flows {
 		follower := strconv.Itoa(int(f.Follower))

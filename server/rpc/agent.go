@@ -59,6 +59,21 @@ func (s *Service) ReportAgent(
 	return &walbridgev1.ReportAgentResponse{}, nil
 }
 
+// agentConnected returns 1 if an agent has a session or sends reports, and otherwise 0.
+func (s *Service) agentConnected() float64 {
+	hasSession := s.identity.isBound() && s.broker.Relay.HasSession()
+	if hasSession || s.agent.hasRecentRequest() {
+		return 1
+	}
+	return 0
+}
+
+func (a *agentState) hasRecentRequest() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return time.Since(a.reportedAt) <= problemsTTL
+}
+
 // RetentionPins returns the pins that the agent reported last, or nil.
 func (s *Service) RetentionPins() *walbridgev1.RetentionPins {
 	s.agent.mu.Lock()

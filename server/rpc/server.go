@@ -93,6 +93,8 @@ type Store struct {
 	GC         *gc.Collector
 	// Missing returns the number of missing objects by zone name.
 	Missing func() map[string]int
+	// Incomplete returns the zones whose buckets await a rebuild.
+	Incomplete func() []string
 }
 
 // Service implements the services of walbridge.v1. It serves the status immediately, reads after Bind, and
@@ -144,6 +146,9 @@ func New(opts Options) *Service {
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "walbridge_server_copies_failed_total", Help: "Failed copies, for the relay and the backup.",
 		}, func() float64 { return float64(s.copiesFailed.Load()) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "walbridge_agent_connected", Help: "1 if the broker's agent is connected. Without it, nothing is relayed or backed up.",
+		}, s.agentConnected),
 	)
 	s.agent.registerMetrics(opts.Registerer)
 	return s

@@ -11,6 +11,7 @@ import (
 	"github.com/walbridge/walbridge/backends/quorum"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/cost"
+	"github.com/walbridge/walbridge/server/fault"
 )
 
 // GetStatus returns the daemon's health and counters. It accesses the buckets only if the request asks for a check.
@@ -18,10 +19,12 @@ func (s *Service) GetStatus(
 	ctx context.Context, request *walbridgev1.GetStatusRequest,
 ) (*walbridgev1.GetStatusResponse, error) {
 	if !s.identity.isBound() {
-		return &walbridgev1.GetStatusResponse{
+		r := &walbridgev1.GetStatusResponse{
 			Version: s.opts.Version, BrokerId: -1, WaitingFor: waitingForAgent, Agent: s.agent.status(),
 			Started: timestamppb.New(s.started), Uptime: durationpb.New(time.Since(s.started)),
-		}, nil
+		}
+		r.Faults = fault.Find(r)
+		return r, nil
 	}
 	var failures map[string]error
 	if request.GetCheckBuckets() {
@@ -47,18 +50,25 @@ func (s *Service) GetStatus(
 		r.Relay.Topics = s.broker.Relay.Topics()
 	}
 	var missing map[string]int
+	var incomplete []string
 	store := s.store.Load()
 	if store == nil {
 		r.WaitingFor = *s.waitingFor.Load()
 	} else {
 		missing = store.Missing()
+		incomplete = store.Incomplete()
 		addStoreStatus(r, store)
 		r.WriteDollarsPerMonth = monthlyPrice(r.GetWritesPerSecond()*float64(len(zones.Zones)), s.opts.Prices)
 	}
 	for _, z := range zones.Zones {
-		r.Zones = append(r.Zones, s.zoneStatus(z, missing[z.Name], failures[z.Name]))
+		zone := s.zoneStatus(z, missing[z.Name], failures[z.Name])
+		if zone.State == walbridgev1.ZoneState_ZONE_STATE_HEALTHY && slices.Contains(incomplete, z.Name) {
+			zone.State = walbridgev1.ZoneState_ZONE_STATE_INCOMPLETE
+		}
+		r.Zones = append(r.Zones, zone)
 	}
-	r.Healthy = store != nil && !hasProblem(r)
+	r.Faults = fault.Find(r)
+	r.Healthy = len(r.Faults) == 0 && r.Relay.GetHealth().GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING
 	return r, nil
 }
 
@@ -108,18 +118,4 @@ func (s *Service) zoneStatus(z quorum.ZoneStatus, missingObjects int, checkErr e
 		zone.LastErrorTime = timestamppb.New(z.LastErrorTime)
 	}
 	return zone
-}
-
-// hasProblem reports whether a status shows any condition that makes the daemon unhealthy.
-func hasProblem(r *walbridgev1.GetStatusResponse) bool {
-	isUnhealthy := func(z *walbridgev1.ZoneStatus) bool { return z.GetState() != walbridgev1.ZoneState_ZONE_STATE_HEALTHY }
-	agent := r.GetAgent()
-	return r.GetRelay().GetHealth().GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING ||
-		agent.GetIdentityMismatch() != "" ||
-		agent.GetSyncStalled() ||
-		isSyncUnavailable(agent) ||
-		len(agent.GetReport().GetRejectedSections()) > 0 ||
-		slices.ContainsFunc(agent.GetUnsupportedFeatures(), (*walbridgev1.UnsupportedFeature).GetEnabled) ||
-		r.GetGc().GetHaltReason() != "" ||
-		slices.ContainsFunc(r.GetZones(), isUnhealthy)
 }

@@ -53,6 +53,10 @@ func (ck *checker) checkSyncBackup(s *walbridgev1.AgentStatus) {
 				"risk of data loss: topic %s is selected, but not synchronous: %s", p.GetTopic(), p.GetReason())
 		}
 	}
+	for _, r := range s.GetReport().GetRejectedSections() {
+		ck.fail("broker", "run walbridge status for the remedy", "risk of data loss: the backup of %s-%d has stopped at offset %d: %s",
+			r.GetTopic(), r.GetPartition(), r.GetBaseOffset(), r.GetReason())
+	}
 	unflushed := map[string]bool{}
 	for _, p := range s.GetReport().GetSyncPartitions() {
 		if p.GetLacksFlush() {
@@ -77,14 +81,14 @@ func (ck *checker) checkBackupReport(s *walbridgev1.AgentStatus, isRelayConnecte
 	if report == nil {
 		hasConnected := s.GetIdentityMismatch() != "" || len(s.GetUnsupportedFeatures()) > 0 || len(s.GetIgnoredProperties()) > 0
 		if !hasConnected {
-			remedy := "if the daemon has just started, try again in a few seconds; " +
-				"otherwise start the broker as socket.broker_user, with KAFKA_OPTS=-javaagent:" + ck.AgentJar
-			ck.warn("broker", remedy, "no agent has reported to the daemon")
+			remedy := "check that the broker runs with KAFKA_OPTS=-javaagent:" + ck.AgentJar + ", that its user is in the socket's group " +
+				"(usermod -aG walbridge kafka), and that remote.log.wal.storage.manager.class.name is spelled correctly"
+			ck.fail("broker", remedy, "no agent has reported to the daemon")
 		}
 		return
 	}
 	if age > maxReportAge {
-		ck.warn("broker", "check that the broker is running, and search its log for Walbridge",
+		ck.fail("broker", "check that the broker is running, and search its log for Walbridge",
 			"the agent has not reported for %v", age)
 	} else {
 		ck.pass("broker", "agent connected; backup active")

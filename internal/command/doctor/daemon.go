@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/daemonclient"
+	"github.com/walbridge/walbridge/internal/human"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 const (
-	// startupTime is how long a new daemon may wait for its buckets before that counts as a problem.
+	// startupTime is how long a new daemon may wait for its buckets and its agent before that counts as a problem.
 	startupTime = 5 * time.Second
 	// statusTimeout is the time that remains for a status request after startupTime.
 	statusTimeout = 5 * time.Second
@@ -36,11 +37,12 @@ func (ck *checker) checkDaemon(ctx context.Context) *walbridgev1.GetStatusRespon
 	ck.checkDaemonIdentity(status)
 	const remedy = "no restart is needed"
 	if status.GetWaitingFor() != "" {
-		ck.fail("daemon", "see the zones' findings below; "+remedy, "waiting for %s", status.GetWaitingFor())
+		ck.fail("daemon", "see the zones' findings below; "+remedy, "waiting for %s", human.ShortError(status.GetWaitingFor()))
 	}
 	for _, zone := range status.GetZones() {
 		if zone.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
-			ck.fail("daemon", "see the zone's findings below; "+remedy, "zone %s is down: %s", zone.GetName(), zone.GetLastError())
+			ck.fail("daemon", "see the zone's findings below; "+remedy, "zone %s is down: %s", zone.GetName(),
+				human.ShortError(zone.GetLastError()))
 		}
 	}
 	ck.checkBroker(status.GetAgent(), status.GetRelay().GetAgentConnected())
@@ -79,7 +81,7 @@ type timedStatus struct {
 }
 
 // statusAfterStartup requests the daemon's status. systemd reports a daemon as started before it has opened its buckets, so
-// the request is repeated while a new daemon waits for them.
+// the request is repeated while a new daemon waits for them, or for the agent.
 func statusAfterStartup(ctx context.Context, client walbridgev1.AdminServiceClient) (timedStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, startupTime+statusTimeout)
 	defer cancel()
@@ -89,9 +91,10 @@ func statusAfterStartup(ctx context.Context, client walbridgev1.AdminServiceClie
 		if err != nil {
 			return timedStatus{}, err
 		}
-		isWaitingForBuckets := status.GetWaitingFor() != "" && !isWaitingForAgent(status)
+		hasAgent := status.GetAgent() != nil || status.GetRelay().GetAgentConnected()
+		isReady := status.GetWaitingFor() == "" && hasAgent
 		isNew := status.GetUptime().AsDuration() < startupTime
-		if !isWaitingForBuckets || !isNew {
+		if isReady || !isNew {
 			return timedStatus{status: status, latency: time.Since(start)}, nil
 		}
 		time.Sleep(statusPollInterval)

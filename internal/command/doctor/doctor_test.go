@@ -99,6 +99,8 @@ func TestAgentReport(t *testing.T) {
 	stalled.SyncStalled = true
 	compacted := report("1.2.0")
 	compacted.Report.IneligiblePartitions = []*walbridgev1.IneligiblePartition{{Topic: "a", Reason: "compacted", SyncSelected: true}}
+	rejected := report("1.2.0")
+	rejected.Report.RejectedSections = []*walbridgev1.RejectedSection{{Topic: "a", BaseOffset: 5}}
 	unflushed := report("1.2.0")
 	unflushed.Report.SyncPartitions = []*walbridgev1.SyncPartition{{Topic: "a", LacksFlush: true}, {Topic: "b"}}
 	for _, tc := range []struct {
@@ -107,15 +109,16 @@ func TestAgentReport(t *testing.T) {
 		want   string // the only warning or problem
 	}{
 		{"healthy", report("1.2.0"), ""},
-		{"no agent", nil, "warning: no agent has reported"},
+		{"no agent", nil, "problem: no agent has reported"},
 		{"identity mismatch", &walbridgev1.AgentStatus{IdentityMismatch: "broker 2"}, "problem: broker 2"},
 		{"unsupported features", &walbridgev1.AgentStatus{UnsupportedFeatures: []*walbridgev1.UnsupportedFeature{
 			{Name: "relay", Reason: "no hook", Enabled: true}, {Name: "synchronous backup", Reason: "no hook"},
 		}}, "problem: not supported: relay: no hook"},
 		{"outdated agent", report("1.1.0"), "problem: running agent 1.1.0, but " + jar + " is 1.2.0"},
-		{"stale report", stale, "warning: the agent has not reported for 1h"},
+		{"stale report", stale, "problem: the agent has not reported for 1h"},
 		{"stalled synchronous backup", stalled, "problem: the synchronous backup is stalled"},
 		{"not synchronous", compacted, "problem: risk of data loss: topic a is selected, but not synchronous: compacted"},
+		{"rejected section", rejected, "problem: risk of data loss: the backup of a-0 has stopped at offset 5"},
 		{"no flush", unflushed, "warning: a power loss can remove acknowledged records from the RF=1 logs of a"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/shell"
 )
 
@@ -28,7 +29,11 @@ func WriteText(w io.Writer, findings []backends.Finding, isVerbose bool) error {
 
 // FormatFinding returns a line with the finding, and a second line with its remedy as a shell comment, if it has one.
 func FormatFinding(f backends.Finding) string {
-	detail := strings.ReplaceAll(f.Detail, "\n", "\n    ")
+	lines := strings.Split(f.Detail, "\n")
+	for i, line := range lines {
+		lines[i] = console.Printable(line) // A detail can quote a bucket's response.
+	}
+	detail := strings.Join(lines, "\n    ")
 	text := fmt.Sprintf("%-8s %s: %s\n", f.Verdict, f.Check, detail)
 	if f.Remedy != "" {
 		text += fmt.Sprintf("         %s\n", shell.Comment(f.Remedy))

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/human"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/fault"
 )
 
 // addDaemon adds the sections that describe the local daemon, its agent and its buckets.
@@ -16,7 +18,7 @@ func (v *statusView) addDaemon(s *walbridgev1.GetStatusResponse) {
 	uptime := s.GetUptime().AsDuration().Round(time.Second)
 	v.add("daemon", "%s, incarnation %d, up %s", s.GetVersion(), s.GetIncarnation(), uptime)
 	if s.GetWaitingFor() != "" {
-		v.add("waiting for", "%s", s.GetWaitingFor())
+		v.add("waiting for", "%s", human.ShortError(s.GetWaitingFor()))
 	}
 	v.addAgent(s)
 	if s.GetBrokerId() < 0 { // The daemon opens its buckets only when it knows its broker.
@@ -24,18 +26,13 @@ func (v *statusView) addDaemon(s *walbridgev1.GetStatusResponse) {
 	}
 	v.add("identity", "broker %d of cluster %s, rack %s, local zone %s", s.GetBrokerId(), s.GetClusterId(),
 		cmp.Or(s.GetRack(), "unknown"), cmp.Or(s.GetLocalZone(), "none"))
-	if usesBackup(s) {
+	if fault.UsesBackup(s) {
 		v.addBackup(s)
 	}
 	v.addPool(s.GetPool())
 	v.addZones(s)
 	v.addGC(s)
 	v.addRelay(s.GetRelay())
-}
-
-// usesBackup reports whether the backup is running, or has run since the daemon started.
-func usesBackup(s *walbridgev1.GetStatusResponse) bool {
-	return s.GetAgent().GetReport() != nil || s.GetFramesWritten() > 0 || s.GetCopiesFailed() > 0
 }
 
 func (v *statusView) addBackup(s *walbridgev1.GetStatusResponse) {
@@ -46,28 +43,12 @@ func (v *statusView) addBackup(s *walbridgev1.GetStatusResponse) {
 		price = fmt.Sprintf("their requests to %d buckets cost $%.0f a month", len(s.GetZones()), s.GetWriteDollarsPerMonth())
 	}
 	v.add("writes", "%.1f a second in the last minute; %s", s.GetWritesPerSecond(), price)
-	v.add("in flight", "%s of %s", console.FormatBytes(s.GetInflightBytes()), console.FormatBytes(s.GetMaxInflightBytes()))
-	writers := s.GetWriters()
-	v.add("writers", "%d of %d busy, %d uploads queued", writers.GetBusy(), writers.GetWriters(), writers.GetQueued())
 	needed := fmt.Sprintf("%d of %d buckets must store each upload", s.GetQuorum(), len(s.GetZones()))
-	if hasQuorum(s) {
-		v.add("quorum", "%s; available: %d", needed, countHealthyZones(s))
+	if fault.HasQuorum(s) {
+		v.add("quorum", "%s; available: %d", needed, fault.WritableZones(s))
 	} else {
-		v.add("quorum", "LOST: %s; available: %d", needed, countHealthyZones(s))
+		v.add("quorum", "LOST: %s; available: %d", needed, fault.WritableZones(s))
 	}
-}
-
-// hasQuorum reports whether enough buckets are healthy to store the backup.
-func hasQuorum(s *walbridgev1.GetStatusResponse) bool { return countHealthyZones(s) >= s.GetQuorum() }
-
-func countHealthyZones(s *walbridgev1.GetStatusResponse) uint32 {
-	var count uint32
-	for _, z := range s.GetZones() {
-		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_HEALTHY {
-			count++
-		}
-	}
-	return count
 }
 
 // addPool adds the pre-warmed writers, once the relay or the backup has tried to open one.
@@ -90,13 +71,16 @@ func (v *statusView) addZones(s *walbridgev1.GetStatusResponse) {
 		}
 		lastError := "-"
 		if z.GetLastError() != "" {
-			lastError = z.GetLastErrorTime().AsTime().Format(time.RFC3339) + ": " + z.GetLastError()
+			lastError = z.GetLastErrorTime().AsTime().Format(time.RFC3339) + ": " + human.ShortError(z.GetLastError())
 		}
 		for _, relayZone := range s.GetRelay().GetZones() {
 			if relayZone.GetName() == z.GetName() && relayZone.GetError() != "" {
 				state = "avoided by the relay since " + relayZone.GetSince().AsTime().Format(time.RFC3339)
-				lastError = relayZone.GetError()
+				lastError = human.ShortError(relayZone.GetError())
 			}
+		}
+		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_INCOMPLETE && fault.UsesBackup(s) {
+			state = "awaits its rebuild"
 		}
 		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_FAILING {
 			state = "failing"
@@ -187,15 +171,15 @@ func (v *statusView) addGC(s *walbridgev1.GetStatusResponse) {
 		v.add("gc", "halted: %s", gc.GetHaltReason())
 		return
 	}
-	if gc != nil && usesBackup(s) {
+	if gc != nil && fault.UsesBackup(s) {
 		v.add("gc", "retention %s", gc.GetRetention().AsDuration())
 	}
 	for _, z := range gc.GetZones() {
-		if usesBackup(s) && z.GetDeletedObjects() > 0 {
+		if fault.UsesBackup(s) && z.GetDeletedObjects() > 0 {
 			v.add("gc", "zone %s: %d objects deleted", z.GetName(), z.GetDeletedObjects())
 		}
 		if z.GetLastError() != "" {
-			v.add("gc", "zone %s: last error: %s", z.GetName(), z.GetLastError())
+			v.add("gc", "zone %s: last error: %s", z.GetName(), human.ShortError(z.GetLastError()))
 		}
 	}
 	archive := gc.GetArchive()

@@ -204,8 +204,6 @@ func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
 	if topicList != "" {
 		v.add("routing", "%s=%s", cluster.TopicsKey, topicList)
 	}
-	v.addBucketRequests(r)
-	v.addPeers(r)
 
 	routes := v.addTable("RELAYED TOPIC\tPRODUCED\tREASON", maxListed)
 	for _, route := range r.GetRoutes() {
@@ -213,47 +211,4 @@ func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
 			routes.Add(route.GetTopic(), formatRate(route.GetBytesPerSecond()), route.GetReason())
 		}
 	}
-}
-
-// addBucketRequests adds the relay's writes to each bucket, and its reads from each bucket.
-func (v *statusView) addBucketRequests(r *walbridgev1.RelayStatus) {
-	writes := v.addTable("SENT TO ZONE\tWRITE ATTEMPTS\tSIZE\tAVG SIZE", 0)
-	reads := v.addTable("READ FROM ZONE\tREADS\tSIZE", 0)
-	for _, z := range r.GetZones() {
-		if z.GetFrames() > 0 {
-			writes.Add(z.GetName(), z.GetFrames(), console.FormatBytes(z.GetBytes()), console.FormatBytes(z.GetBytes()/z.GetFrames()))
-		}
-		if z.GetReads() > 0 {
-			reads.Add(z.GetName(), z.GetReads(), console.FormatBytes(z.GetReadBytes()))
-		}
-	}
-}
-
-// addPeers adds this broker's traffic to each of its followers, and from each of its leaders.
-func (v *statusView) addPeers(r *walbridgev1.RelayStatus) {
-	followers := v.addTable("TO FOLLOWER\tVIA BUCKET\tINLINE", maxListed)
-	leaders := v.addTable("FROM LEADER\tVIA BUCKET\tAVG READ\tFAILED READS", maxListed)
-	for _, peer := range r.GetPeers() {
-		if peer.GetStoredBytes() > 0 || len(peer.GetInlineBytes()) > 0 {
-			followers.Add(peer.GetBrokerId(), console.FormatBytes(peer.GetStoredBytes()), formatInlineBytes(peer.GetInlineBytes()))
-		}
-		if peer.GetReads() > 0 {
-			meanRead := peer.GetMeanRead().AsDuration().Round(latencyPrecision)
-			leaders.Add(peer.GetBrokerId(), console.FormatBytes(peer.GetReadBytes()), meanRead, peer.GetReadsFailed())
-		} else if peer.GetReadsFailed() > 0 {
-			leaders.Add(peer.GetBrokerId(), "-", "-", peer.GetReadsFailed())
-		}
-	}
-}
-
-// formatInlineBytes lists each reason for sending records inline with its bytes.
-func formatInlineBytes(bytesByReason map[string]uint64) string {
-	if len(bytesByReason) == 0 {
-		return "-"
-	}
-	var parts []string
-	for _, reason := range slices.Sorted(maps.Keys(bytesByReason)) {
-		parts = append(parts, reason+" "+console.FormatBytes(bytesByReason[reason]))
-	}
-	return strings.Join(parts, "; ")
 }

@@ -4,11 +4,15 @@ package status
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/internal/agentclient"
+	"github.com/walbridge/walbridge/internal/human"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
@@ -16,7 +20,8 @@ import (
 // unknownBroker is the broker id of a status that covers the whole cluster.
 const unknownBroker = -1
 
-// FromCluster queries the agents of all brokers. Its result has only the relay's health and the clients' traffic.
+// FromCluster queries the agents of all brokers. Its result has only the relay's health, the clients' traffic, and the
+// faults of the brokers that run the backup.
 func FromCluster(ctx context.Context, client *kgo.Client) (*walbridgev1.GetStatusResponse, error) {
 	reports, err := agentclient.Reports(ctx, client)
 	if err != nil {
@@ -39,15 +44,31 @@ func FromCluster(ctx context.Context, client *kgo.Client) (*walbridgev1.GetStatu
 		}
 	}
 	isKnown := relay.Health.GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
-	isHealthy := isKnown && len(relay.Health.GetProblems()) == 0
-	return &walbridgev1.GetStatusResponse{BrokerId: unknownBroker, Relay: relay, Healthy: isHealthy}, nil
+	faults := mergeFaults(reports)
+	isHealthy := isKnown && len(relay.Health.GetProblems()) == 0 && len(faults) == 0
+	return &walbridgev1.GetStatusResponse{BrokerId: unknownBroker, Relay: relay, Healthy: isHealthy, Faults: faults}, nil
+}
+
+// mergeFaults returns each fault once, with the brokers that have it.
+func mergeFaults(reports map[int32]health.Report) []string {
+	brokersByFault := map[string][]string{}
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		for _, fault := range reports[id].Faults {
+			brokersByFault[fault] = append(brokersByFault[fault], fmt.Sprint(id))
+		}
+	}
+	var faults []string
+	for _, fault := range slices.Sorted(maps.Keys(brokersByFault)) {
+		faults = append(faults, fmt.Sprintf("%s (broker %s)", fault, human.List(brokersByFault[fault])))
+	}
+	return faults
 }
 
 // Verdict summarizes the status in one line. It starts in upper case if the daemon is not healthy.
 func Verdict(s *walbridgev1.GetStatusResponse) string {
 	relay := s.GetRelay()
 	h := relay.GetHealth()
-	faults := daemonFaults(s)
+	faults := s.GetFaults()
 	isUnknown := h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
 	isDisabled := h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED
 	isIdle := h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_IDLE
@@ -68,47 +89,4 @@ func Verdict(s *walbridgev1.GetStatusResponse) string {
 	default:
 		return health.Describe(h)
 	}
-}
-
-// daemonFaults describes everything that makes a daemon unhealthy, other than the relay's problems.
-func daemonFaults(s *walbridgev1.GetStatusResponse) []string {
-	var faults []string
-	if s.GetWaitingFor() != "" {
-		faults = append(faults, "the daemon is not ready")
-	}
-	if s.GetAgent().GetIdentityMismatch() != "" {
-		faults = append(faults, "the daemon's configuration does not match the broker")
-	}
-	for _, f := range s.GetAgent().GetUnsupportedFeatures() {
-		if f.GetEnabled() {
-			faults = append(faults, "enabled but not supported on this broker: "+f.GetName())
-		}
-	}
-	if s.GetAgent().GetSyncStalled() {
-		faults = append(faults, "the synchronous backup is stalled, so acks time out: "+stallCause(s))
-	}
-	for _, p := range s.GetAgent().GetReport().GetIneligiblePartitions() {
-		if p.GetSyncSelected() {
-			faults = append(faults, "a topic that is selected for the synchronous backup is not synchronous")
-			break
-		}
-	}
-	if len(s.GetAgent().GetReport().GetRejectedSections()) > 0 {
-		faults = append(faults, "the backup of a partition has stopped at records that the daemon rejects")
-	}
-	if usesBackup(s) && !hasQuorum(s) {
-		faults = append(faults, "the backup has no quorum")
-	}
-	for _, z := range s.GetZones() {
-		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_FAILING {
-			faults = append(faults, "zone "+z.GetName()+" is failing")
-		}
-		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
-			faults = append(faults, "zone "+z.GetName()+" is down")
-		}
-	}
-	if s.GetGc().GetHaltReason() != "" {
-		faults = append(faults, "GC is halted")
-	}
-	return faults
 }

@@ -1,10 +1,10 @@
 package status
 
 import (
-	"slices"
 	"strings"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/fault"
 )
 
 // addSyncBackup adds the partitions whose acks wait for the backup, and the selected topics whose acks do not.
@@ -21,26 +21,12 @@ func (v *statusView) addSyncBackup(s *walbridgev1.GetStatusResponse) {
 	t := v.addTable("SYNCHRONOUS\tSTATE", maxListed)
 	for _, p := range agent.GetReport().GetSyncPartitions() {
 		states := []string{"ok: a quorum stores each record before its ack"}
-		if p.GetStalled() || !hasQuorum(s) {
+		if p.GetStalled() || !fault.HasQuorum(s) {
 			states = []string{"STALLED"}
 		}
 		if p.GetLacksFlush() {
 			states = append(states, "RF=1 needs flush.messages=1 to survive a power loss")
 		}
 		t.Add(partitionName(p.GetTopic(), p.GetPartition()), strings.Join(states, "; "))
-	}
-}
-
-// stallCause returns what the daemon knows about the cause of a stalled synchronous backup.
-func stallCause(s *walbridgev1.GetStatusResponse) string {
-	switch {
-	case s.GetWaitingFor() != "":
-		return "the daemon is waiting for " + s.GetWaitingFor()
-	case !hasQuorum(s):
-		return "there is no quorum of buckets"
-	case !slices.ContainsFunc(s.GetAgent().GetReport().GetSyncPartitions(), (*walbridgev1.SyncPartition).GetStalled):
-		return "the broker or its backup is not running"
-	default:
-		return "uploads fail or do not run; see the broker's log"
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/fault"
+	"github.com/walbridge/walbridge/server/relay/health"
 )
 
 // render returns the text of a status that is given in protobuf text format. It collapses all whitespace.
@@ -15,6 +17,7 @@ func render(t *testing.T, o TextOptions, source string) string {
 	t.Helper()
 	var status walbridgev1.GetStatusResponse
 	require.NoError(t, prototext.Unmarshal([]byte(source), &status))
+	status.Faults = fault.Find(&status)
 	o.SetCommand = func(key, value string) string { return "set " + key + "=" + value }
 	var out strings.Builder
 	require.NoError(t, WriteText(&out, &status, o))
@@ -77,12 +80,8 @@ func TestPrintStatus(t *testing.T) {
 		{"no broker reports", `relay {health {missing {key: 2 value: "refused"}}}`,
 			[]string{"verdict UNKNOWN: no broker's agent has responded partial"}},
 		{"counters", `relay {routing_config {topics: "clicks.*"} savings {avoided_bytes: 52428800}
-			routes {topic: "clicks" relayed: true reason: "selected" bytes_per_second: 20e6}
-			zones {name: "a" frames: 3 bytes: 307200 reads: 7 read_bytes: 20971520}
-			peers {broker_id: 3 stored_bytes: 52428800 reads_failed: 7
-			inline_bytes [{key: "upload_timeout" value: 20480}, {key: "below_min_size" value: 100}]}}`, []string{
+			routes {topic: "clicks" relayed: true reason: "selected" bytes_per_second: 20e6}}`, []string{
 			"verdict unknown", "walbridge.relay.topics=clicks.*", "clicks 20.00 MB/s selected", "50.0 MiB avoided",
-			"a 3 300.0 KiB 100.0 KiB", "a 7 20.0 MiB", "3 - - 7", "3 50.0 MiB below_min_size 100 bytes; upload_timeout 20.0 KiB",
 		}},
 		{"minor cause", `relay {health {flows {traffic {replicated_bytes_per_second: 4e6 avoided_ratio: 0.98}
 			cause {detail: "direct by policy" bytes_per_second: 6e4}}}}`, []string{"98% ok for 1%: direct by policy"}},
@@ -116,6 +115,8 @@ func TestPrintStatus(t *testing.T) {
 		{"idle synchronous partition without a quorum", `quorum: 1 agent {report {sync_partitions {topic: "a"}}}`, []string{"a-0 STALLED"}},
 		{"no quorum", `frames_written: 1 quorum: 2 zones {name: "a" state: ZONE_STATE_HEALTHY} zones {name: "b" state: ZONE_STATE_DOWN}`,
 			[]string{"verdict DEGRADED: the backup has no quorum; zone b is down", "quorum LOST: 2 of 2 buckets"}},
+		{"emptied bucket", `frames_written: 1 quorum: 1 zones {name: "a" state: ZONE_STATE_INCOMPLETE}`,
+			[]string{"verdict DEGRADED: zone a awaits its rebuild", "available: 1"}},
 		{"GC halted without uploads", `gc {halt_reason: "superseded"}`, []string{"gc halted: superseded"}},
 		{"unknown prices", `relay {agent_connected: true savings {unknown_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"set relay.prices to a file with write_1000, read_gb"}},
@@ -132,12 +133,16 @@ func TestPrintStatus(t *testing.T) {
 	}
 }
 
+func TestClusterNamesEachFaultOnce(t *testing.T) {
+	reports := map[int32]health.Report{1: {Faults: []string{"no quorum"}}, 2: {}, 3: {Faults: []string{"no quorum", "GC is halted"}}}
+	require.Equal(t, []string{"GC is halted (broker 3)", "no quorum (broker 1, 3)"}, mergeFaults(reports))
+}
+
 func TestStatusOmitsUnusedFeatures(t *testing.T) {
 	follower := render(t, TextOptions{}, `gc {retention {seconds: 3600} zones {name: "a"}} relay {agent_connected: true
 		health {verdict: RELAY_VERDICT_IDLE direct_topics {topic: "tiny" bytes_per_second: 100 relay_topics: "[tiny]"}}
 		zones {name: "a" reads: 7 read_bytes: 20971520} zones {name: "b"} clients {per_second {unknown_zone: 1 consumed_avoided: 5e6}}
 		peers {broker_id: 2 reads: 7 read_bytes: 20971520 mean_read {nanos: 5000000}} peers {broker_id: 3}}`)
-	require.Contains(t, follower, "FAILED READS 2 20.0 MiB 5ms 0")
 	require.NotRegexp(t, "backup|upload|writers|pool|quorum|retention|selector|subnets|avoided|savings|0 bytes|tiny|changing", follower)
 
 	require.Equal(t, "verdict selector only: the replica selector is enabled, and the relay is not "+

@@ -36,6 +36,8 @@ const (
 	ZoneState_ZONE_STATE_DOWN ZoneState = 2
 	// The bucket has failed the check of this request, but its circuit breaker is not open yet.
 	ZoneState_ZONE_STATE_FAILING ZoneState = 3
+	// The bucket receives every write, but is new or was emptied, and has not been rebuilt yet.
+	ZoneState_ZONE_STATE_INCOMPLETE ZoneState = 4
 )
 
 // Enum value maps for ZoneState.
@@ -45,12 +47,14 @@ var (
 		1: "ZONE_STATE_HEALTHY",
 		2: "ZONE_STATE_DOWN",
 		3: "ZONE_STATE_FAILING",
+		4: "ZONE_STATE_INCOMPLETE",
 	}
 	ZoneState_value = map[string]int32{
 		"ZONE_STATE_UNSPECIFIED": 0,
 		"ZONE_STATE_HEALTHY":     1,
 		"ZONE_STATE_DOWN":        2,
 		"ZONE_STATE_FAILING":     3,
+		"ZONE_STATE_INCOMPLETE":  4,
 	}
 )
 
@@ -146,8 +150,7 @@ type GetStatusResponse struct {
 	Incarnation uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Started     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=started,proto3" json:"started,omitempty"`
 	Uptime      *durationpb.Duration   `protobuf:"bytes,6,opt,name=uptime,proto3" json:"uptime,omitempty"`
-	// True if the daemon is ready, all buckets are healthy, GC is not halted, there is no identity mismatch, the
-	// synchronous backup has no problem, no section is rejected, and the relay is not failing.
+	// True if there are no faults, and the relay is not failing.
 	Healthy bool          `protobuf:"varint,7,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	Zones   []*ZoneStatus `protobuf:"bytes,8,rep,name=zones,proto3" json:"zones,omitempty"`
 	// The number of buckets that must store a frame before it is acknowledged.
@@ -178,7 +181,9 @@ type GetStatusResponse struct {
 	// The broker's rack, as last reported by its agent.
 	Rack string `protobuf:"bytes,24,opt,name=rack,proto3" json:"rack,omitempty"`
 	// The zone whose bucket is local. If it is empty, the first bucket is preferred.
-	LocalZone     string `protobuf:"bytes,25,opt,name=local_zone,json=localZone,proto3" json:"local_zone,omitempty"`
+	LocalZone string `protobuf:"bytes,25,opt,name=local_zone,json=localZone,proto3" json:"local_zone,omitempty"`
+	// What is wrong with the daemon, its buckets or the backup, in one phrase each. The relay lists its problems itself.
+	Faults        []string `protobuf:"bytes,26,rep,name=faults,proto3" json:"faults,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -386,6 +391,13 @@ func (x *GetStatusResponse) GetLocalZone() string {
 		return x.LocalZone
 	}
 	return ""
+}
+
+func (x *GetStatusResponse) GetFaults() []string {
+	if x != nil {
+		return x.Faults
+	}
+	return nil
 }
 
 // AgentStatus is the last report of the broker's agent.
@@ -2005,8 +2017,10 @@ type AgentResponse struct {
 	Selector *SelectorStatus `protobuf:"bytes,8,opt,name=selector,proto3" json:"selector,omitempty"`
 	// Why the agent counts no traffic. It replaces the account.
 	AccountingOffReason string `protobuf:"bytes,9,opt,name=accounting_off_reason,json=accountingOffReason,proto3" json:"accounting_off_reason,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// While the broker's backup runs: the faults in its daemon's status, or the reason why there is no status.
+	Faults        []string `protobuf:"bytes,10,rep,name=faults,proto3" json:"faults,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AgentResponse) Reset() {
@@ -2102,6 +2116,13 @@ func (x *AgentResponse) GetAccountingOffReason() string {
 	return ""
 }
 
+func (x *AgentResponse) GetFaults() []string {
+	if x != nil {
+		return x.Faults
+	}
+	return nil
+}
+
 var File_walbridge_v1_admin_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_admin_proto_rawDesc = "" +
@@ -2109,7 +2130,7 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x18walbridge/v1/admin.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x18walbridge/v1/agent.proto\x1a\x19walbridge/v1/health.proto\x1a\x1bwalbridge/v1/selector.proto\x1a\x1awalbridge/v1/traffic.proto\"O\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\bR\x06topics\x12#\n" +
-	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\x9a\b\n" +
+	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\xb2\b\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2139,7 +2160,8 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x17write_dollars_per_month\x18\x17 \x01(\x01H\x00R\x14writeDollarsPerMonth\x88\x01\x01\x12\x12\n" +
 	"\x04rack\x18\x18 \x01(\tR\x04rack\x12\x1d\n" +
 	"\n" +
-	"local_zone\x18\x19 \x01(\tR\tlocalZoneB\x1a\n" +
+	"local_zone\x18\x19 \x01(\tR\tlocalZone\x12\x16\n" +
+	"\x06faults\x18\x1a \x03(\tR\x06faultsB\x1a\n" +
 	"\x18_write_dollars_per_month\"\xc4\x02\n" +
 	"\vAgentStatus\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
@@ -2286,7 +2308,7 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\v2\x1e.walbridge.frame.v1.FrameIndexR\x05index\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\"(\n" +
 	"\fAgentRequest\x12\x18\n" +
-	"\aaccount\x18\x01 \x01(\bR\aaccount\"\x8a\x03\n" +
+	"\aaccount\x18\x01 \x01(\bR\aaccount\"\xa2\x03\n" +
 	"\rAgentResponse\x12\x16\n" +
 	"\x06denied\x18\x01 \x01(\bR\x06denied\x12\x18\n" +
 	"\apending\x18\x02 \x01(\bR\apending\x12!\n" +
@@ -2296,12 +2318,15 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\aclients\x18\x06 \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\x126\n" +
 	"\aaccount\x18\a \x01(\v2\x1c.walbridge.v1.TrafficAccountR\aaccount\x128\n" +
 	"\bselector\x18\b \x01(\v2\x1c.walbridge.v1.SelectorStatusR\bselector\x122\n" +
-	"\x15accounting_off_reason\x18\t \x01(\tR\x13accountingOffReason*l\n" +
+	"\x15accounting_off_reason\x18\t \x01(\tR\x13accountingOffReason\x12\x16\n" +
+	"\x06faults\x18\n" +
+	" \x03(\tR\x06faults*\x87\x01\n" +
 	"\tZoneState\x12\x1a\n" +
 	"\x16ZONE_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12ZONE_STATE_HEALTHY\x10\x01\x12\x13\n" +
 	"\x0fZONE_STATE_DOWN\x10\x02\x12\x16\n" +
-	"\x12ZONE_STATE_FAILING\x10\x032\x91\x02\n" +
+	"\x12ZONE_STATE_FAILING\x10\x03\x12\x19\n" +
+	"\x15ZONE_STATE_INCOMPLETE\x10\x042\x91\x02\n" +
 	"\fAdminService\x12L\n" +
 	"\tGetStatus\x12\x1e.walbridge.v1.GetStatusRequest\x1a\x1f.walbridge.v1.GetStatusResponse\x12B\n" +
 	"\x05RunGC\x12\x1a.walbridge.v1.RunGCRequest\x1a\x1b.walbridge.v1.RunGCResponse0\x01\x12o\n" +

@@ -136,15 +136,22 @@ func (r *Repairer) leaseFor(incomplete bucketIDs) lease {
 	return lease{bucket: r.buckets[lowest], dir: r.opts.ClusterID + "/bucket/lease"}
 }
 
-// reportIncomplete updates the metric of each bucket.
+// reportIncomplete records the result of a check for Incomplete.
 func (r *Repairer) reportIncomplete(incomplete bucketIDs) {
-	for i, name := range r.names {
-		value := 0.0
-		if _, isIncomplete := incomplete[i]; isIncomplete {
-			value = 1
-		}
-		r.incomplete.WithLabelValues(name).Set(value)
+	var names []string
+	for i := range incomplete {
+		names = append(names, r.names[i])
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.incomplete = names
+}
+
+// Incomplete returns the zones whose buckets await a rebuild, as of the last check that reached all buckets.
+func (r *Repairer) Incomplete() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.incomplete
 }
 
 // settleTime returns how long a rebuild must wait before it starts. A write that the bucket confirmed before it was

@@ -76,9 +76,9 @@ type Repairer struct {
 	// lastErr is the error with which the current failure began, or nil. Only Run's goroutine uses it.
 	lastErr error
 
-	incomplete *prometheus.GaugeVec
-
 	mu sync.Mutex
+	// incomplete is the result of Incomplete.
+	incomplete []string
 	// windows holds the windows of the last plan that have been listed.
 	windows map[string]*windowState
 }
@@ -431,12 +431,16 @@ func (r *Repairer) Missing() map[string]int {
 
 func (r *Repairer) registerMetrics(registerer prometheus.Registerer) {
 	auto := promauto.With(registerer)
-	r.incomplete = auto.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "walbridge_repair_bucket_incomplete",
-		Help: "1 while the bucket awaits a rebuild, as of the last check that reached all buckets.",
-	}, []string{"zone"})
 	for _, name := range r.names {
-		r.incomplete.WithLabelValues(name)
+		auto.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "walbridge_repair_bucket_incomplete", ConstLabels: prometheus.Labels{"zone": name},
+			Help: "1 while the bucket awaits a rebuild, as of the last check that reached all buckets.",
+		}, func() float64 {
+			if slices.Contains(r.Incomplete(), name) {
+				return 1
+			}
+			return 0
+		})
 		auto.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "walbridge_repair_missing_objects", ConstLabels: prometheus.Labels{"zone": name},
 			Help: "Objects of the backup that are missing from the bucket, or may be while it is unreachable.",

@@ -21,6 +21,8 @@ type Report struct {
 	Clients *walbridgev1.ClientTraffic
 	// Selector is set if the broker's agent responded and supports the replica selector.
 	Selector *walbridgev1.SelectorStatus
+	// Faults are those of a broker that runs the backup.
+	Faults []string
 }
 
 // SumClients returns the client traffic of all brokers. The selector counts as enabled if any broker has it enabled.

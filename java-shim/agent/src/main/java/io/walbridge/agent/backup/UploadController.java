@@ -96,6 +96,12 @@ public final class UploadController implements BackupMXBean {
         }
     }
 
+    /** Whether some topics are selected, and their storage manager is the shim. */
+    public boolean needsDaemon() {
+        BackupConfig current = config;
+        return current != null && current.enabled() && current.storage().usesDaemon();
+    }
+
     /**
      * Returns the report for the daemon, or empty if the backup has never run or uses a third-party storage manager. Synchronous
      * partitions are reported even while the upload is stopped, because their acks still wait for it.

@@ -169,7 +169,7 @@ final class DaemonSession implements Storage {
         AgentResponse.Builder status = AgentResponse.newBuilder().setNeedsDaemon(isRelayEnabled);
         Failure sessionFailure = failure;
         if (error == null) {
-            status.setStatus(response.getRelay());
+            status.setStatus(response.getRelay()).addAllFaults(response.getFaultsList());
         } else if (sessionFailure != null) {
             status.setError(sessionFailure.detail());
         } else {

@@ -173,6 +173,8 @@ final class Router implements WorkerLoop.Step {
     private void logIfNew(Failure failure) {
         if (failure != null && !failure.equals(loggedFailure)) {
             LOG.warn("Fetches are direct although {} is true: {}", RelayConfig.ENABLE, failure.detail());
+        } else if (failure == null && loggedFailure != null) {
+            LOG.info("This no longer keeps fetches direct: {}", loggedFailure.detail());
         }
         loggedFailure = failure;
     }

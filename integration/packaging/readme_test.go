@@ -1,0 +1,85 @@
+//go:build integration
+
+package packaging_test
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
+)
+
+// stockBroker is a script that formats a single node, like Kafka's quick start. Its functions stand for Kafka's scripts, which
+// are not on Maven Central.
+const stockBroker = `
+KAFKA_HOME=$PWD/kafka
+mkdir -p kafka/config
+cat >kafka/config/server.properties << EOF
+process.roles=broker,controller
+node.id=1
+listeners=PLAINTEXT://$BROKER,CONTROLLER://$CONTROLLER
+controller.listener.names=CONTROLLER
+controller.quorum.voters=1@$CONTROLLER
+log.dirs=$KAFKA_HOME/data
+$PROPERTIES
+EOF
+run_java() { java -Xmx300m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$KAFKA_CLASSPATH" "$@"; }
+kafka-server-start.sh() { run_java $KAFKA_OPTS kafka.Kafka "$2" & }
+kafka-console-producer.sh() { run_java org.apache.kafka.tools.ConsoleProducer "$@"; }
+run_java kafka.tools.StorageTool format --cluster-id MkU3OEVBNTcwNTJENDM2Qk --config kafka/config/server.properties
+`
+
+// expectNoAgent is a script that waits for the broker, and then requires doctor to fail and to name $REMEDY.
+const expectNoAgent = `
+until (: </dev/tcp/${BROKER/://}) 2>/dev/null; do sleep 0.5; done
+if bin/walbridge doctor --config /tmp/walbridge/walbridge.yaml >doctor.txt; then exit 1; fi
+cat doctor.txt
+grep -A1 'problem  broker: no agent' doctor.txt | grep -e "$REMEDY"
+`
+
+// TestReadmeBroker runs the section "On a broker" as printed, except for its directory and its port.
+func TestReadmeBroker(t *testing.T) {
+	readme := readDocs(t)["README.md"]
+	properties := regexp.MustCompile("(?ms)^```properties\n(.*?)^```").FindStringSubmatch(readme)[1]
+	var blocks []string
+	for _, block := range shellBlock.FindAllStringSubmatch(readme, -1) {
+		if block[1] == "sh broker" {
+			blocks = append(blocks, block[2])
+		}
+	}
+	require.Len(t, blocks, 3)
+	startDaemon, startBroker, findRecord := blocks[0], blocks[1], blocks[2]
+
+	t.Run("as printed", func(t *testing.T) { runBesideBroker(t, properties, startDaemon+startBroker+findRecord, "") })
+	t.Run("no agent", func(t *testing.T) {
+		withoutAgent := strings.Replace(startBroker, "KAFKA_OPTS=", "UNUSED=", 1)
+		runBesideBroker(t, properties, startDaemon+withoutAgent+expectNoAgent, "-javaagent")
+	})
+	t.Run("mistyped class name", func(t *testing.T) {
+		mistyped := strings.Replace(properties, "GrpcRemote", "GRPCRemote", 1)
+		runBesideBroker(t, mistyped, startDaemon+startBroker+expectNoAgent, "class.name")
+	})
+}
+
+func runBesideBroker(t *testing.T, properties, script, remedy string) {
+	t.Helper()
+	libs, err := artifact.KafkaLibs(kafka.Newest)
+	require.NoError(t, err)
+	tools, err := artifact.KafkaTools(kafka.Newest)
+	require.NoError(t, err)
+	broker, err := process.FreeAddress()
+	require.NoError(t, err)
+	controller, err := process.FreeAddress()
+	require.NoError(t, err)
+
+	localize := strings.NewReplacer("/tmp/walbridge/", socketdir.New(t)+"/", "localhost:9092", broker)
+	runScript(t, newCheckout(t), stockBroker+localize.Replace(script), "MAKEFLAGS=--dry-run", "BROKER="+broker, "CONTROLLER="+controller,
+		"PROPERTIES="+localize.Replace(properties), fmt.Sprintf("KAFKA_CLASSPATH=%s/*:%s", libs, tools), "REMEDY="+remedy)
+}
