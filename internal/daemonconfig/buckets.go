@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"time"
 
@@ -70,7 +71,7 @@ func WatchBucket(ctx context.Context, z backends.Zone) {
 		if err != nil {
 			err = probeBucket(ctx, z.Bucket)
 		}
-		if ctx.Err() != nil || errors.Is(err, backends.ErrClosed) {
+		if ctx.Err() != nil || errors.Is(err, backends.ErrClosed) || errors.Is(err, fs.ErrClosed) {
 			return
 		}
 		if err != nil {

@@ -4,6 +4,7 @@ package human
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"golang.org/x/text/language"
@@ -52,19 +53,17 @@ func ListUpTo(limit int, names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
 }
 
-// ShortError shortens a long chain of wrapped errors to its first part, which names the operation, and its cause. The cause is the
-// first part that is a whole sentence, or else the last part.
+// ShortError shortens a chain of wrapped errors. It keeps the first part, the last part, and each explanation between them once.
+// A part of fewer than four words is no explanation, but names an operation and its object.
 func ShortError(chain string) string {
-	const maxWholeLength = 100
-	const minSentenceWords = 10
+	const minExplanationWords = 4
 	parts := strings.Split(chain, ": ")
-	if len(chain) <= maxWholeLength || len(parts) <= 2 {
-		return chain
-	}
-	for _, part := range parts[1:] {
-		if len(strings.Fields(part)) >= minSentenceWords {
-			return parts[0] + ": " + part
+	var kept []string
+	for i, part := range parts {
+		isWanted := i == 0 || i == len(parts)-1 || len(strings.Fields(part)) >= minExplanationWords
+		if isWanted && !slices.Contains(kept, part) {
+			kept = append(kept, part)
 		}
 	}
-	return parts[0] + ": " + parts[len(parts)-1]
+	return strings.Join(kept, ": ")
 }

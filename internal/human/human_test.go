@@ -27,9 +27,7 @@ func TestListUpTo(t *testing.T) {
 }
 
 func TestShortError(t *testing.T) {
-	require.Equal(t, "a: b: c", ShortError("a: b: c"))
-	long := "s3: put s3://bucket/name: operation error S3: PutObject, https response error StatusCode: 403, api error Forbidden: Forbidden"
-	require.Equal(t, "s3: Forbidden", ShortError(long))
-	const sentence = "there are no credentials, so give the pod a service account"
-	require.Equal(t, "claim: "+sentence, ShortError("claim: zone a: "+sentence+": "+long))
+	require.Equal(t, "denied", ShortError("denied"))
+	const cause = "file: append /srv/a/b: its directory does not exist: "
+	require.Equal(t, "claim: its directory does not exist: ENOENT", ShortError("claim: zone a: "+cause+"zone b: "+cause+"ENOENT"))
 }

@@ -52,7 +52,7 @@ func findInBackup(s *walbridgev1.GetStatusResponse) []string {
 		faults = append(faults, "a topic that is selected for the synchronous backup is not synchronous")
 	}
 	if len(report.GetRejectedSections()) > 0 {
-		faults = append(faults, "the backup of a partition has stopped at records that the daemon rejects")
+		faults = append(faults, "the backup of a partition has stopped at a corrupt or oversized batch")
 	}
 	if !HasQuorum(s) {
 		faults = append(faults, "the backup has no quorum")

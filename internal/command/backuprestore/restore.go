@@ -126,7 +126,7 @@ func (r restoration) isNewBroker(ctx context.Context) (bool, error) {
 // hasBackup reports whether the broker has stored pins or records. A daemon's claim does not count, because the daemon
 // of a new broker may be running already.
 func (r restoration) hasBackup(ctx context.Context) (bool, error) {
-	if len(r.initialPins.StoredBy(r.broker.ID)) > 0 {
+	if len(r.initialPins.StoredBy(r.broker.ID)) > 0 || r.initialPins.IsOutdated(r.broker.ID) {
 		return true, nil
 	}
 	hasWindow := false
@@ -270,6 +270,8 @@ func (r restoration) plan(lost map[catalog.Partition]bool, stored storedLogs) ([
 			report.addLoss(p, fmt.Sprintf("--leader-epoch discards the records of later leaders, up to offset %d", lastIgnored))
 		case pin == nil:
 			report.addLoss(p, "the buckets have no retention pin of its leader, so its end offset is unknown")
+		case stored.catalog.Pins.IsOutdated(r.broker.ID):
+			report.addLoss(p, "the broker's latest retention pins are corrupt, so its end offset is unknown")
 		case !pin.GetBackedUp():
 			report.addLoss(p, "it is not backed up, so its end offset is unknown")
 		}

@@ -155,8 +155,8 @@ func (v *statusView) addRejectedSections(sections []*walbridgev1.RejectedSection
 	if len(sections) == 0 {
 		return
 	}
-	v.add("WARNING", "risk of data loss: the daemon rejects the offsets below. For a large batch, raise limits.copy_bytes. "+
-		"For a corrupt batch, elect another leader, or delete the records up to it with kafka-delete-records.sh")
+	v.add("WARNING", "risk of data loss: the backup has stopped at the offsets below. For a large batch, raise limits.copy_bytes. "+
+		"For a corrupt batch, elect another leader, or run kafka-delete-records.sh with the offset after the batch that the reason names")
 	t := v.addTable("REJECTED\tOFFSETS\tREASON", maxListed)
 	for _, s := range sections {
 		offsets := fmt.Sprintf("%d to %d", s.GetBaseOffset(), s.GetLastOffset())

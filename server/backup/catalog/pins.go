@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -41,6 +42,8 @@ type Pins struct {
 	sets map[int32]*framev1.PinSet
 	// isDurable reports for each broker whether that object is in a quorum of buckets.
 	isDurable map[int32]bool
+	// isOutdated reports for each broker whether a newer object than that one is in a quorum of buckets, but corrupt.
+	isOutdated map[int32]bool
 	// sequences has the sequence numbers of each broker's pins objects, descending.
 	sequences map[int32][]int64
 }
@@ -80,13 +83,14 @@ func CheckPins(set *framev1.PinSet) error {
 // ReadPins reads the latest intact pins object of every broker.
 func ReadPins(ctx context.Context, store Store, cluster string) (*Pins, error) {
 	p := &Pins{
-		cluster:   cluster,
-		latest:    map[partitionKey]*framev1.Pin{},
-		durable:   map[partitionKey]*framev1.Pin{},
-		isDurable: map[int32]bool{},
-		deleted:   map[TopicID]bool{},
-		sets:      map[int32]*framev1.PinSet{},
-		sequences: map[int32][]int64{},
+		cluster:    cluster,
+		latest:     map[partitionKey]*framev1.Pin{},
+		durable:    map[partitionKey]*framev1.Pin{},
+		isDurable:  map[int32]bool{},
+		isOutdated: map[int32]bool{},
+		deleted:    map[TopicID]bool{},
+		sets:       map[int32]*framev1.PinSet{},
+		sequences:  map[int32][]int64{},
 	}
 	objects, err := p.list(ctx, store)
 	if err != nil {
@@ -132,15 +136,16 @@ func (p *Pins) readLatest(ctx context.Context, store Store, broker int32, object
 		set := &framev1.PinSet{}
 		object := objects[p.name(broker, sequence)]
 		err := readMessage(ctx, store, object, set)
-		if IsLost(err) {
-			continue
-		}
-		if err != nil {
+		if err != nil && !IsLost(err) {
 			return err
 		}
-		if CheckPins(set) == nil {
+		if err == nil && CheckPins(set) == nil {
 			p.add(broker, set, object.DurableSize == object.Size)
 			break
+		}
+		// An interrupted write leaves an object that is empty, or that no quorum has.
+		if object.DurableSize > 0 && !errors.Is(err, backends.ErrNotFound) {
+			p.isOutdated[broker] = true
 		}
 	}
 	return nil
@@ -168,6 +173,9 @@ func keepLatest(pins map[partitionKey]*framev1.Pin, pin *framev1.Pin) {
 		pins[key] = pin
 	}
 }
+
+// IsOutdated reports whether a broker's latest pins are corrupt, so that only earlier ones are known.
+func (p *Pins) IsOutdated(broker int32) bool { return p.isOutdated[broker] }
 
 // StoredBy returns the pins in a broker's object.
 func (p *Pins) StoredBy(broker int32) []*framev1.Pin { return p.sets[broker].GetPartitions() }

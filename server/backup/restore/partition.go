@@ -371,10 +371,10 @@ func (w *Writer) open(l *Log) (*segmentWriter, error) {
 			dir = l.String()
 		}
 		segments, err := openSegments(root, dir, segmentBytes)
-		if err != nil {
+		if err != nil && !errors.Is(err, errDamaged) {
 			return nil, err
 		}
-		if l.canReuse(segments) {
+		if err == nil && l.canReuse(segments) {
 			return segments, nil
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"math"
@@ -73,29 +74,34 @@ func openSegments(root *os.Root, dir string, segmentBytes int64) (*segmentWriter
 	return s, nil
 }
 
-// load recovers the writer's state from an existing segment file.
+// errDamaged means that a file of an earlier run is not as it was written.
+var errDamaged = errors.New("damaged segment file")
+
+// load recovers the writer's state from an existing segment file. It verifies each batch, and fails with errDamaged.
 func (s *segmentWriter) load(path string) error {
 	f, err := s.root.Open(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+	file := bufio.NewReaderSize(f, writeBufferBytes)
 	headerBytes := make([]byte, recordbatch.HeaderSize)
-	var position int64
 	for {
-		_, err := f.ReadAt(headerBytes, position)
+		_, err := io.ReadFull(file, headerBytes)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		if err != nil {
-			return err
+		header, isValid := recordbatch.Parse(headerBytes)
+		if err != nil || !isValid || header.BaseOffset < s.next {
+			return errDamaged
 		}
-		header, ok := recordbatch.Parse(headerBytes)
-		if !ok {
-			return fmt.Errorf("%s has no record batch at %d: delete its directory and retry", filepath.Join(s.root.Name(), path), position)
+		crc := crc32.New(crc32.MakeTable(crc32.Castagnoli))
+		_, _ = crc.Write(headerBytes[recordbatch.AttributesAt:]) // A hash returns no error.
+		_, err = io.CopyN(crc, file, int64(header.Size-len(headerBytes)))
+		if err != nil || crc.Sum32() != header.CRC {
+			return errDamaged
 		}
 		s.track(headerBytes, header)
-		position += int64(header.Size)
 	}
 }
 

@@ -4,6 +4,7 @@ package io.walbridge.agent.upload;
 import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.worker.LogThrottle;
+import org.apache.kafka.common.errors.CorruptRecordException;
 import org.apache.kafka.common.errors.OffsetOutOfRangeException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -83,6 +84,10 @@ final class RLMWalTask implements Runnable {
             LOG.debug("Offset {} is no longer in the log of {}", partition.nextOffset(), partition, e);
         } catch (IOException | RuntimeException | Error e) {
             partition.backOff(ERROR_BACKOFF);
+            if (e instanceof CorruptRecordException) {
+                long offset = partition.nextOffset();
+                partition.sectionRejected(new UploadCursor.Rejection(offset, offset + 1, String.valueOf(e.getMessage())));
+            }
             // An error is expected after a leader change, because the log may be truncated during the read.
             if (partition.leader().isStillLeader() && throttle.allows(partition.leader().id())) {
                 LOG.warn("Cannot read {} from offset {} for the upload; retrying", partition, partition.nextOffset(), e);
@@ -113,7 +118,7 @@ final class RLMWalTask implements Runnable {
         long logEnd = partition.leader().logEndOffset();
         int remainingBytes = readBytes;
         while (remainingBytes > 0) {
-            int size = readFromOneSegment(partition, remainingBytes);
+            int size = readFromOneSegment(partition, remainingBytes, logEnd);
             if (size == 0 || !canContinue(partition, logEnd)) {
                 break;
             }
@@ -129,7 +134,7 @@ final class RLMWalTask implements Runnable {
     }
 
     /** Reads the log once, and adds one section per leader epoch. Returns the bytes read, or 0 if it added no section. */
-    private int readFromOneSegment(UploadCursor partition, int maxBytes) throws IOException {
+    private int readFromOneSegment(UploadCursor partition, int maxBytes, long logEnd) throws IOException {
         LeaderPartition leader = partition.leader();
         if (!budget.tryReserve(maxBytes)) {
             return 0;
@@ -144,8 +149,8 @@ final class RLMWalTask implements Runnable {
             if (!leader.isStillLeader()) {
                 return 0; // The log may have been truncated during the read.
             }
-            if (runs.isEmpty() && buffer.hasRemaining()) {
-                throw new IOException("the record batch at offset " + from + " is truncated");
+            if (runs.isEmpty() && from < logEnd) {
+                throw new CorruptRecordException("the log has no complete record batch at offset " + from);
             }
             budget.adjust(buffer.capacity() - unassignedBytes);
             unassignedBytes = buffer.capacity();

@@ -44,7 +44,7 @@ public final class UploadCursor {
     /** The rejection with the lowest offset, or null. It may be obsolete. Guarded by this object's lock. */
     private Rejection firstRejection;
 
-    /** A section that the storage manager has rejected as invalid. It has the offsets in [from, to). */
+    /** A section that is corrupt in the log, or that the storage manager has rejected as invalid. It has the offsets in [from, to). */
     public record Rejection(long from, long to, String reason) {}
 
     /** Follows an upload on behalf of clients that wait for it. Its methods must not block. */

@@ -142,6 +142,8 @@ public final class FakeBroker implements Broker {
         public volatile boolean holdsHighWatermark;
         /** Whether each batch is in its own log segment, at whose end a read stops. */
         public volatile boolean rollsAfterEachBatch;
+        /** Reads end before this offset, as Kafka's do before a batch whose length is corrupt. */
+        public volatile long unreadableFrom = Long.MAX_VALUE;
         /** Runs where Kafka would retry the partition's delayed requests. */
         public volatile Runnable onCompleteDelayedRequests = () -> {};
         /** Runs before each read of the log, without the partition's lock. */
@@ -306,7 +308,7 @@ public final class FakeBroker implements Broker {
                 ByteArrayOutputStream read = new ByteArrayOutputStream();
                 int limit = 0;
                 for (Batch batch : partition.log) {
-                    if (batch.lastOffset() >= offset) {
+                    if (batch.lastOffset() >= offset && batch.lastOffset() < partition.unreadableFrom) {
                         limit = limit == 0 ? Math.max(maxBytes, batch.bytes().length) : limit;
                         read.write(batch.bytes(), 0, Math.min(batch.bytes().length, limit - read.size()));
                         if (partition.rollsAfterEachBatch) {
