@@ -36,7 +36,10 @@ func TestUnsupportedKafka(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, stored)
 	disabled := " is disabled: " + reason
-	messages := []string{"The synchronous backup" + disabled, "The backup" + disabled, "Produce pipelining is enabled", "The relay" + disabled}
+	messages := []string{
+		"Starting Walbridge", "The synchronous backup" + disabled, "The backup" + disabled, "Produce pipelining is enabled",
+		"The relay" + disabled,
+	}
 	lines := n.agentLog(t)
 	require.Len(t, lines, len(messages))
 	for i, message := range messages {

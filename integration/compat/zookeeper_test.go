@@ -45,6 +45,6 @@ func TestZooKeeperMode(t *testing.T) {
 		return fixture.ErrorUnless(isStarted, "log:\n%s", output)
 	})
 	lines := agentLine.FindAllString(fixture.ReadFile(t, log), -1)
-	require.Len(t, lines, 1)
-	require.Contains(t, lines[0], "Walbridge is disabled: the broker runs in ZooKeeper mode")
+	require.Len(t, lines, 2)
+	require.Contains(t, lines[1], "Walbridge is disabled: the broker runs in ZooKeeper mode")
 }
