@@ -26,10 +26,7 @@ import (
 // stores a jar as a record, and names that log segment as the class path of the storage manager. It also sets a daemon command,
 // and a value that a config provider would read from a file.
 func TestDynamicConfigCannotRunCode(t *testing.T) {
-	// The oldest Kafka validates a request before it authorizes it. The newest applies stored values before the agent starts.
-	for _, version := range []string{kafka.Versions()[0], kafka.Newest} {
-		t.Run(version, func(t *testing.T) { testDynamicConfigCannotRunCode(t, version) })
-	}
+	testDynamicConfigCannotRunCode(t, kafka.Newest) // It applies stored values before the agent starts.
 }
 
 func testDynamicConfigCannotRunCode(t *testing.T, version string) {

@@ -46,6 +46,11 @@ func TestKafkaVersions(t *testing.T) {
 	t.Run("jdk25_4.0_jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, jdk25(t, versions[1]), loadFirst) })
 }
 
+// The oldest Kafka validates a request before it authorizes it.
+func TestDynamicConfigOnOldestKafka(t *testing.T) {
+	testDynamicConfigCannotRunCode(t, kafka.Versions()[0])
+}
+
 // TestUntestedKafka simulates a future Kafka whose hooks all match, by changing only its version.
 func TestUntestedKafka(t *testing.T) {
 	const version, override = "9.9.0", "walbridge.untested.kafka.enable"

@@ -12,6 +12,11 @@ RELEASE_STEPS += hostile-clients
 step-hostile-clients: build debian-chromium
 	$(call go-step,./integration/daemon,TestHostileClients TestReportInBrowser)
 
+# The daemon as a child process of the broker, as on Strimzi.
+RELEASE_STEPS += supervision
+step-supervision: brokers
+	$(call go-step,./integration/daemon,TestAgentSupervisesDaemon)
+
 # The GCS backend against an independent server.
 RELEASE_STEPS += gcs
 step-gcs: gcs-server
@@ -29,10 +34,10 @@ step-kafka-versions: brokers install-javaagents
 	$(call go-step,./integration/compat,TestKafkaVersions)
 	$(if $(WALBRIDGE_RUN),,printf '%s all-replicas-crash,sync-scenarios\n' $(or $(filter $(KAFKA),$(KAFKAS)),$(KAFKAS)) | xargs -L 1 tools/simulate)
 
-# Kafka's configuration tools and MirrorMaker 2.
+# Kafka's configuration tools and MirrorMaker 2, and hostile dynamic values on the oldest Kafka.
 RELEASE_STEPS += config-tools
 step-config-tools: brokers install-upstream install-frameworks
-	$(call go-step,./integration/compat,TestConfigToolsAndMirrorMaker)
+	$(call go-step,./integration/compat,TestConfigToolsAndMirrorMaker TestDynamicConfigOnOldestKafka)
 
 # The report on stock brokers against the packet counters, before and after its client.rack action.
 # The report with agents on shared UUIDs, a wrong rack, a reassignment and a replay.
