@@ -71,8 +71,11 @@ func (s *Service) agentConnected() float64 {
 func (a *agentState) hasRecentRequest() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return time.Since(a.reportedAt) <= problemsTTL
+	return a.isRecent()
 }
+
+// isRecent reports whether the latest request is younger than problemsTTL. The caller holds mu.
+func (a *agentState) isRecent() bool { return time.Since(a.reportedAt) <= problemsTTL }
 
 // RetentionPins returns the pins that the agent reported last, or nil.
 func (s *Service) RetentionPins() *walbridgev1.RetentionPins {
@@ -121,7 +124,7 @@ func (a *agentState) status() *walbridgev1.AgentStatus {
 			st.IdentityMismatch = a.mismatch
 		}
 	}
-	isRecent := time.Since(a.reportedAt) <= problemsTTL
+	isRecent := a.isRecent()
 	if isRecent {
 		st.UnsupportedFeatures = a.request.GetUnsupportedFeatures()
 		st.IgnoredProperties = a.request.GetIgnoredProperties()

@@ -376,12 +376,7 @@ class BackupRunTest extends UploadTest {
             int i = random.nextInt(partitions.size());
             FakePartition partition = partitions.get(i);
             switch (random.nextInt(100)) {
-                case 0 -> {
-                    partition.follow(++epochs[i]);
-                    partition.truncate(random.nextInt(4));
-                    append(partition, random, random.nextInt(4));
-                    partition.lead(++epochs[i]);
-                }
+                case 0 -> epochs[i] = followAndLeadAgain(partition, epochs[i]);
                 case 1 -> partition.lead(++epochs[i]);
                 case 2 -> partition.deleteRecords(partition.end() - random.nextInt(100));
                 default -> partition.append(random, 2000);

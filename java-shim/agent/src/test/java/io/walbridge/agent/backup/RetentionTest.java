@@ -100,12 +100,7 @@ class RetentionTest extends UploadTest {
             int i = random.nextInt(partitions.size());
             FakePartition partition = partitions.get(i);
             switch (random.nextInt(200)) {
-                case 0 -> {
-                    partition.follow(++epochs[i]);
-                    partition.truncate(random.nextInt(4));
-                    append(partition, random, random.nextInt(4));
-                    partition.lead(++epochs[i]);
-                }
+                case 0 -> epochs[i] = followAndLeadAgain(partition, epochs[i]);
                 case 1 -> partition.lead(++epochs[i]);
                 case 2, 3, 4 -> partition.deleteRecords(partition.end() - random.nextInt(300));
                 case 8 -> {

@@ -180,4 +180,13 @@ public abstract class UploadTest {
             }
         }
     }
+
+    /** Lets another leader replace the end of the log, and then takes the leadership back. Returns the new leader epoch. */
+    int followAndLeadAgain(FakePartition partition, int epoch) {
+        partition.follow(epoch + 1);
+        partition.truncate(random.nextInt(4));
+        append(partition, random, random.nextInt(4));
+        partition.lead(epoch + 2);
+        return epoch + 2;
+    }
 }
