@@ -28,10 +28,10 @@
     <!-- LinkageTest checks the code against every supported Kafka. -Pfull also tests the shim on the newest. -->
     <kafka.version>4.0.2</kafka.version>
     <kafka.newest.version>4.4.0</kafka.newest.version>
-    <grpc.version>1.85.0</grpc.version>
+    <grpc.version>1.86.0</grpc.version>
     <!-- Generated stubs are compatible with later gRPC runtimes. -->
     <grpc.generator.version>1.83.1</grpc.generator.version>
-    <protobuf.version>4.36.2</protobuf.version>
+    <protobuf.version>4.37.1</protobuf.version>
     <bytebuddy.version>1.18.17</bytebuddy.version>
     <junit.version>6.1.3</junit.version>
     <slf4j.version>2.0.20</slf4j.version>
