@@ -59,6 +59,9 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error
 				dirs = append(dirs, name)
 			}
 		}
+		if err := backends.CheckListed(len(dirs)); err != nil {
+			return nil, b.wrapError("list directories of", dir, err)
+		}
 	}
 	slices.Sort(dirs)
 	return dirs, nil

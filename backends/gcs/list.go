@@ -41,8 +41,11 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error
 		if isValid {
 			dirs = append(dirs, name)
 		}
-		return true
+		return len(dirs) <= backends.MaxListed
 	})
+	if err == nil {
+		err = backends.CheckListed(len(dirs))
+	}
 	if err != nil {
 		return nil, b.wrapError(ctx, "list directories of", dir, err)
 	}

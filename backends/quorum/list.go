@@ -13,9 +13,6 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// maxListed limits the objects that one List holds in memory, about 200 bytes each.
-const maxListed = 1 << 22
-
 // List implements backends.Bucket. It merges the listings of all zones: each object once, with the largest size that
 // any zone reports. It holds all names below dir in memory before it yields the first, at most 4 million: list by hour,
 // not by year.
@@ -140,7 +137,7 @@ func (b *Bucket) listZones(ctx context.Context, operation string, awaitAll bool,
 	sizes, isComplete := u.take()
 	switch {
 	case !isComplete:
-		return sizes, nil, fmt.Errorf("quorum: %s: more than %d objects", operation, maxListed)
+		return sizes, nil, fmt.Errorf("quorum: %s: more than %d objects", operation, backends.MaxListed)
 	case len(listed) < b.readQuorum():
 		f.is = bulkSentinels(ctx, f.zones)
 		return sizes, nil, f
@@ -153,7 +150,7 @@ type union struct {
 	mu sync.Mutex
 	// sizes has, for each name, the sizes of the replicas in descending order. It is nil after take.
 	sizes map[string][]int64
-	// full is set if there were more than maxListed names.
+	// full is set if there were more than backends.MaxListed names.
 	full bool
 }
 
@@ -178,7 +175,7 @@ func (u *union) put(o backends.Object) bool {
 		return false
 	}
 	sizes, listed := u.sizes[o.Name]
-	if !listed && len(u.sizes) == maxListed {
+	if !listed && len(u.sizes) == backends.MaxListed {
 		u.full = true
 		return false
 	}

@@ -47,8 +47,11 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 				dirs = append(dirs, name)
 			}
 		}
-		return true
+		return len(dirs) <= backends.MaxListed
 	})
+	if err == nil {
+		err = backends.CheckListed(len(dirs))
+	}
 	if err != nil {
 		return nil, b.wrapError("list directories of", dir, err)
 	}

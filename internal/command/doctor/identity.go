@@ -80,7 +80,7 @@ func (ck *checker) checkZoneName(ctx context.Context, z config.Zone, b backends.
 	var staleRecords []string
 	// brokersByName maps each other name for the bucket to the brokers that use it.
 	brokersByName := map[string][]string{}
-	for record, err := range b.List(ctx, dir) {
+	for record, err := range backends.ListBounded(ctx, b, dir) {
 		if err != nil {
 			ck.warn(check, remedyFor(err), "cannot list the zone names of other brokers: %v", err)
 			return

@@ -27,7 +27,7 @@ type Window struct {
 // ListWindow lists a window's directory.
 func ListWindow(ctx context.Context, b backends.Bucket, dir string) (*Window, error) {
 	w := &Window{Dir: dir}
-	for o, err := range b.List(ctx, dir) {
+	for o, err := range backends.ListBounded(ctx, b, dir) {
 		if err != nil {
 			return nil, err
 		}

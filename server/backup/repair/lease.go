@@ -76,7 +76,7 @@ func (l lease) renew(ctx context.Context, finished <-chan struct{}) {
 // deleteObjects deletes the objects of all holders. It ignores errors, because an object of a past period has no effect.
 func (l lease) deleteObjects(ctx context.Context) {
 	var names []string
-	for o, err := range l.bucket.List(ctx, l.dir) {
+	for o, err := range backends.ListBounded(ctx, l.bucket, l.dir) {
 		if err == nil {
 			names = append(names, o.Name)
 		}

@@ -42,7 +42,7 @@ func (r *Repairer) listMarkers(ctx context.Context, dir string, unreachable []bo
 		if unreachable[i] {
 			continue
 		}
-		for o, err := range bucket.List(ctx, dir) {
+		for o, err := range backends.ListBounded(ctx, bucket, dir) {
 			if err != nil {
 				return nil, err
 			}

@@ -30,7 +30,7 @@ func claimsDir(cluster string, broker int32) string {
 func Claims(ctx context.Context, b backends.Bucket, cluster string, broker int32) (map[uint32]int64, error) {
 	claims := map[uint32]int64{}
 	dir := claimsDir(cluster, broker)
-	for object, err := range b.List(ctx, dir) {
+	for object, err := range backends.ListBounded(ctx, b, dir) {
 		if err != nil {
 			return nil, fmt.Errorf("list incarnations of broker %d: %w", broker, err)
 		}
