@@ -79,8 +79,14 @@ func monthlyBill(s sample, prices cost.Prices) bill {
 	}
 }
 
-// outcome compares the bill of stock Kafka with that of the relay's phase.
+// outcome compares the bills of two phases.
 type outcome struct{ before, after bill }
 
 func (o outcome) saved() float64        { return o.before.total() - o.after.total() }
 func (o outcome) savedPercent() float64 { return 100 * o.saved() / o.before.total() }
+
+// replicationBill returns the part of a sample's monthly bill that is cross-AZ replication.
+func replicationBill(s sample, prices cost.Prices) float64 {
+	s.crossAZ = [3]int64{replication: s.crossAZ[replication]}
+	return monthlyBill(s, prices).crossAZ
+}

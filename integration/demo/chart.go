@@ -6,18 +6,19 @@ import (
 	"slices"
 
 	"github.com/walbridge/walbridge/integration/harness/chart"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // Vertical layout, in pixels from the top.
 const (
-	chartHeight               = 460
+	chartHeight               = 520
 	phaseLabelY               = 84       // phase labels
-	trafficTop, trafficBottom = 120, 260 // traffic
-	latencyTop, latencyBottom = 304, 424 // latency
+	trafficTop, trafficBottom = 180, 320 // traffic
+	latencyTop, latencyBottom = 364, 484 // latency
 )
 
 // drawChart plots the cross-AZ traffic of each direction, and the latencies, over time.
-func drawChart(store string, phases []phase, result outcome) string {
+func drawChart(store string, phases []phase, prices cost.Prices) string {
 	var all []sample
 	for _, p := range phases {
 		all = append(all, p.samples()...)
@@ -42,14 +43,14 @@ func drawChart(store string, phases []phase, result outcome) string {
 		points      []chart.Point
 	}{
 		{"orange", bulkTopic + ": acks=1 producers", bulk},
-		{"blue", ordersTopic + ": default Java producer", orders},
+		{"blue", ordersTopic + ": acks=all Java producer", orders},
 		{"green", bulkTopic + ": consumers, end to end", consumer},
 	} {
 		c.Curve(curve.class, latencyTop, latencyBottom, top, curve.points)
 		c.Key(curve.class, float64(170+215*i), latencyTop-8, curve.name)
 	}
 	markPhases(c, phases)
-	markSaving(c, phases[relayPhase].sum(), result)
+	markSavings(c, phases, prices)
 	c.Seconds(latencyBottom)
 	return c.String()
 }
@@ -68,7 +69,7 @@ func markPhases(c *chart.Chart, phases []phase) {
 	var begin, end float64
 	for i, p := range phases {
 		if begin, end = end, p.sum().end.Seconds(); i > 0 {
-			c.Mark(begin, phaseLabelY-14, phaseLabelY+6)
+			c.Mark(begin, phaseLabelY-14, phaseLabelY+60)
 			c.Mark(begin, trafficTop, trafficBottom)
 			c.Mark(begin, latencyTop, latencyBottom)
 		}
@@ -76,10 +77,19 @@ func markPhases(c *chart.Chart, phases []phase) {
 	}
 }
 
-// markSaving labels the relay's settled time with the saving.
-func markSaving(c *chart.Chart, relayed sample, result outcome) {
-	x := c.X((relayed.end - relayed.duration/2).Seconds())
-	c.Text("saved", x, trafficTop+50, "middle", fmt.Sprintf("−%.0f %%", math.Floor(result.savedPercent())))
-	c.Text("", x, trafficTop+72, "middle", "of the bill, net of")
-	c.Text("", x, trafficTop+88, "middle", "the buckets' cost")
+// markSavings labels each step up to the relay with what it saves, after the cost of the buckets.
+func markSavings(c *chart.Chart, phases []phase, prices cost.Prices) {
+	const lineHeight = 18
+	stockBill := monthlyBill(phases[stockPhase].sum(), prices).total()
+	c.Text("", c.X(0)+6, phaseLabelY+lineHeight, "start", fmt.Sprintf("$%.0f a month at %d MB/s", stockBill, modeledMBps))
+	for i := stockPhase + 1; i <= relayPhase; i++ {
+		before := phases[i-1].sum()
+		step := outcome{monthlyBill(before, prices), monthlyBill(phases[i].sum(), prices)}
+		x := c.X(before.end.Seconds()) + 6
+		c.Text("saved", x, phaseLabelY+lineHeight, "start", fmt.Sprintf("saves %.0f %% of that", 100*step.saved()/stockBill))
+		if i == relayPhase {
+			c.Text("", x, phaseLabelY+2*lineHeight, "start", fmt.Sprintf("or %.0f %% of replication,", 100*step.saved()/replicationBill(before, prices)))
+			c.Text("", x, phaseLabelY+3*lineHeight, "start", "after the buckets' cost")
+		}
+	}
 }

@@ -12,23 +12,31 @@ func TestChart(t *testing.T) {
 	var phases []phase
 	at := time.Duration(0)
 	for _, p := range []struct {
-		name                 string
-		crossAZRate, latency int
-	}{{"off", 16, 3}, {"on", 1, 14}, {"a <bucket> lost", 2, 20}} {
+		name    string
+		crossAZ [3]int64
+	}{
+		{"stock", [3]int64{100, 400, 500}},
+		{"producers", [3]int64{0, 400, 500}},
+		{"consumers", [3]int64{0, 400, 0}},
+		{"relay", [3]int64{0, 100, 0}},
+		{"a <bucket> lost", [3]int64{0, 150, 0}},
+	} {
 		next := phase{name: p.name}
 		for range 30 {
 			at += sampleInterval
 			next.settled = append(next.settled, sample{
-				end: at, duration: sampleInterval, crossAZ: [3]int64{1: int64(p.crossAZRate) * 500_000},
-				consumer: latencies{time.Duration(p.latency) * time.Millisecond},
+				end: at, duration: sampleInterval, crossAZ: p.crossAZ, consumer: latencies{time.Millisecond},
 			})
 		}
 		phases = append(phases, next)
 	}
-	svg := drawChart("a store", phases, outcome{before: bill{crossAZ: 1000}, after: bill{crossAZ: 25, buckets: 100}})
+	prices, err := listPrices()
+	require.NoError(t, err)
+	svg := drawChart("a store", phases, prices)
+	require.Regexp(t, `(?s)saves 10 %.*saves 50 %.*saves 30 %.*75 % of replication`, svg)
 	require.NoError(t, xml.Unmarshal([]byte(svg), new(struct{})))
 	require.NotContains(t, svg, "NaN", "the chart plots samples without records")
-	for _, want := range []string{"−87 %", "replicate", "a &lt;bucket&gt; lost", "a store", "MB/s", "default Java producer", "end to end"} {
+	for _, want := range []string{"replicate", "a &lt;bucket&gt; lost", "a store", "MB/s", "acks=all Java producer", "end to end"} {
 		require.Contains(t, svg, want)
 	}
 }

@@ -50,7 +50,7 @@ const (
 // These are the indexes of two phases.
 const (
 	stockPhase = 0
-	relayPhase = 2
+	relayPhase = 3
 )
 
 // cluster holds the demo's brokers, object store and clients.
@@ -127,7 +127,7 @@ func (c *cluster) demonstrate(ctx context.Context, workDir string) (string, erro
 		verdict = "low saving (see above)"
 	}
 	chart := filepath.Join(workDir, "demo.svg")
-	if err := os.WriteFile(chart, []byte(drawChart(c.store.name, phases, result)), 0o644); err != nil {
+	if err := os.WriteFile(chart, []byte(drawChart(c.store.name, phases, c.prices)), 0o644); err != nil {
 		return "", err
 	}
 	if err := c.verify(ctx); err != nil {
@@ -241,9 +241,8 @@ func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []ph
 	logf(row, "", directions[0], directions[1], directions[2], ordersTopic+" producer", bulkTopic+" producer", bulkTopic+" consumer", "CPU busy")
 	for _, next := range []step{
 		{"stock settings", 0, savings.Start},
-		{"+ selector, rack-aware", settleTime, func() error {
-			return errors.Join(savings.Wait(), c.configure(ctx, "walbridge.selector.enable", "true"), c.clients.setProducers(true))
-		}},
+		{"+ Kafka's KIP-1123", settleTime, func() error { return errors.Join(savings.Wait(), c.clients.setProducers(true)) }},
+		{"+ replica selector", settleTime, func() error { return c.configure(ctx, "walbridge.selector.enable", "true") }},
 		{"+ relay", settleTime, func() error { return c.enableRelay(ctx) }},
 		{"one bucket lost", 0, func() error { return c.store.lose(c.bed.Zones[0]) }},
 	} {
@@ -260,11 +259,13 @@ func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []ph
 	return phases, c.logRoutes(ctx)
 }
 
-// enableRelay applies the two settings of KIP-1176.
+// enableRelay applies the two settings of KIP-1176, to both topics.
 func (c *cluster) enableRelay(ctx context.Context) error {
+	selection := kafka.Setting("remote.wal.storage.enable", "true")
 	return errors.Join(
 		c.configure(ctx, "remote.log.wal.storage.system.enable", "true"),
-		kafka.ConfigureTopic(ctx, c.bed.Admin(), bulkTopic, kafka.Setting("remote.wal.storage.enable", "true")))
+		kafka.ConfigureTopic(ctx, c.bed.Admin(), bulkTopic, selection),
+		kafka.ConfigureTopic(ctx, c.bed.Admin(), ordersTopic, selection))
 }
 
 func (c *cluster) runPhase(ctx context.Context, s step) (p phase, err error) {

@@ -21,7 +21,7 @@ const style = `<style>
 text { font: 12px -apple-system, "Segoe UI", Helvetica, Arial, sans-serif; fill: #59636e }
 .title { font-size: 17px; font-weight: 600; fill: #1f2328 }
 .strong { font-weight: 600; fill: #1f2328 }
-.saved { font-size: 40px; font-weight: 700; fill: #1a7f37 }
+.saved { font-size: 14px; font-weight: 700; fill: #1a7f37 }
 .page { fill: #ffffff; stroke: #d1d9e0 }
 .grid { stroke: #d1d9e0; stroke-width: 1 }
 .phase { stroke: #818b98; stroke-width: 1; stroke-dasharray: 3 3 }
