@@ -26,7 +26,7 @@ final class RelayScenarios {
     private RelayScenarios() {}
 
     static List<Plan> all() {
-        return List.of(logMoveWithBlockedScanner(), breakEven(), suspendedRelay(), allReplicasCrash(),
+        return List.of(logMoveWithBlockedScanner(), breakEven(), suspendedRelay(), allReplicasCrash(), alwaysWithheld(),
                 longFault("slow-uploads", new RelayFaults.DaemonFault(1, ProcessState.STARVED)),
                 longFault("slow-reads", new RelayFaults.DaemonFault(2, ProcessState.STARVED),
                         new RelayFaults.BucketFault(3, Operation.READ, BucketState.SLOW)));
@@ -57,6 +57,15 @@ final class RelayScenarios {
                 .topic(TOPIC, true)
                 .producer(new ProducerSpec("producer", Zone.A, TOPIC, true, ProducerSpec.Style.PIPELINED, Duration.ofMillis(50), 1, 200))
                 .fault(Duration.ZERO, new Outages.CrashAll(1), Duration.ofMillis(100))
+                .build();
+    }
+
+    /** The leader always has records that await their upload. They are not the followers' lag, so the ISR must not shrink. */
+    private static Plan alwaysWithheld() {
+        return new PlanBuilder("always-withheld", StorageKind.REGIONAL)
+                .brokerProperty(Settings.MAX_LAG_MS, "2000")
+                .topic(TOPIC, true)
+                .producer(new ProducerSpec("producer", Zone.A, TOPIC, false, ProducerSpec.Style.EVEN, Duration.ofMillis(8), 1, 1000))
                 .build();
     }
 
