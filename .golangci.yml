@@ -62,7 +62,10 @@ linters:
         server-imports:
           list-mode: lax
           files: ["${base-path}/server/**"]
-          allow: [github.com/walbridge/walbridge/internal/topiclist, github.com/walbridge/walbridge/internal/sim]
+          allow:
+            - github.com/walbridge/walbridge/internal/human
+            - github.com/walbridge/walbridge/internal/sim
+            - github.com/walbridge/walbridge/internal/topiclist
           deny:
             - {pkg: github.com/walbridge/walbridge/internal, desc: the daemon does not depend on the commands}
             - {pkg: github.com/walbridge/walbridge/report, desc: the daemon does not depend on the commands}

@@ -39,15 +39,16 @@ func expect(t *testing.T, wantCode int, wantOutput string, args ...string) strin
 	return stdout
 }
 
-// startDaemon runs serve until the test ends, and waits for the daemon at target to become healthy.
+// startDaemon runs serve until the test ends, and waits for the daemon at target to lack only an agent.
 func startDaemon(t *testing.T, target string, serve func(context.Context) error) {
 	t.Helper()
 	done := make(chan error, 1)
 	go func() { done <- serve(t.Context()) }()
 	t.Cleanup(func() { require.NoError(t, <-done) })
-	require.NoError(t, await.Until(t.Context(), time.Minute, "the daemon is healthy", func(context.Context) error {
-		if code, _, stderr := walbridge(t, "status", "--target", target); code != exitOK {
-			return errors.New(stderr)
+	require.NoError(t, await.Until(t.Context(), time.Minute, "the daemon is ready", func(context.Context) error {
+		_, stdout, stderr := walbridge(t, "status", "--target", target)
+		if !strings.Contains(stdout, "DEGRADED: no agent is connected\n") || !strings.Contains(stdout, "are available") {
+			return errors.New(stdout + stderr)
 		}
 		return nil
 	}))

@@ -71,7 +71,7 @@ zones: [{name: a, url: "s3://%s?region=us-east-1%s"}], relay: {latency_target: 5
 // connectAgent waits until the daemon is ready, and opens a session that has the relay enabled.
 func (h *awsHost) connectAgent(t *testing.T) walbridgev1.AgentService_SessionClient {
 	h.awaitStatus(t, func(_ int, text string) bool {
-		return strings.Contains(text, "identity") && !strings.Contains(text, "waiting for")
+		return strings.Contains(text, "are available")
 	})
 	conn, err := daemonclient.Target(h.target).Dial()
 	require.NoError(t, err)

@@ -26,7 +26,7 @@ func statusCommand() *cobra.Command {
 	var o statusOptions
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show whether the relay works, and what it saves",
+		Short: "Show whether the relay and the backup work, and what the relay saves",
 		Long: `Show the verdict, the share of cross-AZ replication that the relay avoids, the net savings, and what
 the replica selector avoids. Features that are not in use are omitted.
 
@@ -34,8 +34,7 @@ The figures come from the Fetch responses of the last 10 seconds. They cover the
 broker leads. With --cluster, they cover all brokers instead. The command then queries the brokers'
 agents over Kafka's own protocol, so it needs Describe on the cluster, but no local daemon.
 
-Exit code 1 means that the relay is enabled but failing, that the daemon is unreachable or degraded,
-or, with --cluster, that no agent has responded.`,
+Exit code 1 means that the relay or the backup has a problem, or that no daemon or no agent responds.`,
 		Example: `  walbridge status
   walbridge status --cluster --bootstrap-server broker-1:9092
   walbridge status --output json`,

@@ -45,7 +45,8 @@ func TestAlertsFire(t *testing.T) {
 			loseBucket(t, h.Daemon, "zone-b")
 			require.NoError(t, h.Launch())
 		}},
-		"daemon down": {"WalbridgeSyncBackupStalled", func(h *monitoredHost) { stopDaemon(t, h.Daemon) }},
+		"daemon down":              {"WalbridgeSyncBackupStalled", func(h *monitoredHost) { stopDaemon(t, h.Daemon) }},
+		"broker without the agent": {"WalbridgeSyncBackupUnavailable", func(h *monitoredHost) { h.stopAgent() }},
 		"restart without the agent": {"WalbridgeSyncBackupUnavailable", func(h *monitoredHost) {
 			h.stopAgent()
 			stopDaemon(t, h.Daemon)
@@ -61,6 +62,13 @@ func TestAlertsFire(t *testing.T) {
 		addresses = append(addresses, hosts[name].metricsAddress)
 	}
 	rules := regexp.MustCompile(`for: \w+`).ReplaceAllString(fixture.ReadFile(t, fixture.RepoPath(t, alertRules)), "for: 2s")
+	for _, match := range regexp.MustCompile(`alert: (Walbridge\w+)(?:\n {8}.*)*severity: critical`).FindAllStringSubmatch(rules, -1) {
+		isTested := false
+		for _, fault := range faults {
+			isTested = isTested || fault.alert == match[1]
+		}
+		require.True(t, isTested, "no fault fires %s", match[1])
+	}
 	server := startPrometheus(t, writeFile(t, filepath.Join(t.TempDir(), "rules.yaml"), rules), time.Second, addresses...)
 	fixture.Eventually(t, "Prometheus has scraped all hosts", func(context.Context) error {
 		return server.checkData(t, fmt.Sprintf("sum(walbridge_agent_sync_partitions) == %d", len(addresses)))

@@ -47,7 +47,7 @@ func TestReload(t *testing.T) {
 	// A rejected file leaves the debug level in effect.
 	editConfig(t, d, "{level: debug}", "{level: loud}")
 	reload(t, d, "reload failed; keeping the current configuration", "log.level", "loud")
-	statusCommand(d.Target()).expect(t, 0)
+	statusCommand(d.Target()).expect(t, 1, "no agent")
 	awaitLog(t, d, "level=DEBUG", "GetStatus")
 }
 

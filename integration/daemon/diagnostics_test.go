@@ -22,8 +22,10 @@ func TestStatus(t *testing.T) {
 	t.Parallel()
 	d := startDaemon(t, "combine: {max_frames_per_object: 1}\n")
 	status := statusCommand(d.Target())
+	status.expect(t, 1, "DEGRADED: no agent is connected")
+	connectAgent(t, d)
 	t.Run("text", func(t *testing.T) {
-		require.NotContains(t, status.expect(t, 0, "zone-a  healthy"), "quorum", "the upload is not in use")
+		require.NotContains(t, status.expect(t, 0, "3 of 3 are available"), "backup", "the backup is not in use")
 	})
 	t.Run("JSON", func(t *testing.T) {
 		var report struct {
@@ -36,11 +38,11 @@ func TestStatus(t *testing.T) {
 	})
 	t.Run("bucket lost and replaced", func(t *testing.T) {
 		startUploads(t, d)
-		status.await(t, 0, "pool", "quorum", "2 of 3 buckets")
+		status.await(t, 0, "pool", "the backup needs 2")
 		loseBucket(t, d, "zone-c")
-		status.await(t, 1, "zone-c", "down", "directory does not exist")
+		status.await(t, 1, "unavailable bucket in zone-c", "directory does not exist")
 		require.NoError(t, file.Init(d.ZoneDir("zone-c")))
-		status.await(t, 1, "DEGRADED: zone zone-c awaits its rebuild", "available: 3")
+		status.await(t, 1, "DEGRADED: incomplete bucket in zone-c", "3 of 3 are available")
 	})
 }
 
@@ -69,7 +71,7 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	t.Parallel()
 	d := startDaemon(t, "")
 	doctor := doctorCommand(d)
-	doctor.expect(t, 1, "problem  broker: no agent has reported")
+	doctor.expect(t, 1, "problem  status: no agent is connected")
 
 	status, err := d.Client().GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
 	require.NoError(t, err)
@@ -79,10 +81,11 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	_, err = d.Client().ReportAgent(t.Context(), report)
 	require.NoError(t, err)
 	doctor.expect(t, 0, "broker: agent connected; backup active")
+	doctor.await(t, 1, "no agent is connected") // The agent sends no further report.
 
 	_, err = d.Client().ReportAgent(asBroker(t, 2), report)
 	require.Error(t, err, "the daemon accepted another broker's report")
-	doctor.expect(t, 1, "problem  broker: ", "broker 2 of cluster", "broker_id is 1", "# correct the daemon")
+	doctor.expect(t, 1, "problem  status: ", "broker 2 of cluster", "broker_id is 1", "# correct the daemon")
 }
 
 // connectAgent opens the session of an agent that has no feature enabled. It lasts until the daemon or the test ends.
@@ -91,7 +94,7 @@ func connectAgent(t *testing.T, d *daemon.Daemon) {
 	session, err := d.Client().Session(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, session.Send(&walbridgev1.SessionRequest{}))
-	statusCommand(d.Target()).await(t, 0, "connected for the relay")
+	statusCommand(d.Target()).await(t, 0, "verdict")
 }
 
 // asBroker returns a context whose calls carry the identity of a broker of the daemon's cluster.

@@ -42,7 +42,7 @@ zones: [{name: zone-a, url: "file://%s"}, {name: zone-b, url: "file://%s"}]
 	}}
 	c := fixture.Start(t, testbed.Config{Dir: dir, Zones: 1, Stock: true, Kafka: brokers})
 	broker, status := c.Zones[0].Broker.PID(), statusCommand("unix://"+socket)
-	status.await(t, 0, "broker 1 of cluster "+c.Cluster.ID, "connected for the relay")
+	status.await(t, 0, "broker 1 of cluster "+c.Cluster.ID)
 
 	killed := onlyChild(t, broker)
 	require.NoError(t, syscall.Kill(killed, syscall.SIGKILL))

@@ -94,7 +94,7 @@ func TestStartWithoutQuorum(t *testing.T) {
 	systemd.discard(t)
 	awaitLog(t, d, "waiting for a quorum of buckets")
 	statusCommand(d.Target()).expect(t, 1, "waiting for", "a quorum of buckets", "no such file or directory")
-	doctorCommand(d).expect(t, 1, "problem  daemon: waiting for a quorum of buckets")
+	doctorCommand(d).expect(t, 1, "the daemon is waiting for a quorum of buckets")
 
 	require.NoError(t, file.Init(d.ZoneDir("zone-b")))
 	awaitLog(t, d, "msg=serving")
@@ -109,8 +109,8 @@ func TestStartWithoutIdentity(t *testing.T) {
 	require.NoError(t, d.Launch())
 	systemd.expect(t, "READY=1", "WATCHDOG=1", "WATCHDOG=1")
 	systemd.discard(t)
-	statusCommand(d.Target()).expect(t, 1, "the broker's agent", "-javaagent")
-	doctorCommand(d).expect(t, 1, "problem  broker: no agent has reported", "zone-a: works")
+	statusCommand(d.Target()).expect(t, 1, "no agent is connected", "-javaagent")
+	doctorCommand(d).expect(t, 1, "problem  status: no agent is connected", "zone-a: works")
 	stopDaemon(t, d)
 }
 

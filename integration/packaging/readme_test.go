@@ -41,7 +41,14 @@ const expectNoAgent = `
 until (: </dev/tcp/${BROKER/://}) 2>/dev/null; do sleep 0.5; done
 if bin/walbridge doctor --config /tmp/walbridge/walbridge.yaml >doctor.txt; then exit 1; fi
 cat doctor.txt
-grep -A1 'problem  broker: no agent' doctor.txt | grep -e "$REMEDY"
+grep -A1 'problem  status: no agent' doctor.txt | grep -e "$REMEDY"
+`
+
+// withoutGroup is a script that gives the socket to another group, and takes from the broker root's right to open any file.
+const withoutGroup = `
+until test -S /tmp/walbridge/walbridge.sock; do sleep 0.1; done
+chown nobody:nogroup /tmp/walbridge/walbridge.sock
+java() { setpriv --bounding-set=-dac_override java "$@"; }
 `
 
 // TestReadmeBroker runs the section "On a broker" as printed, except for its directory and its port.
@@ -61,6 +68,9 @@ func TestReadmeBroker(t *testing.T) {
 	t.Run("no agent", func(t *testing.T) {
 		withoutAgent := strings.Replace(startBroker, "KAFKA_OPTS=", "UNUSED=", 1)
 		runBesideBroker(t, properties, startDaemon+withoutAgent+expectNoAgent, "-javaagent")
+	})
+	t.Run("not in the socket's group", func(t *testing.T) {
+		runBesideBroker(t, properties, startDaemon+withoutGroup+startBroker+expectNoAgent, "socket's group")
 	})
 	t.Run("mistyped class name", func(t *testing.T) {
 		mistyped := strings.Replace(properties, "GrpcRemote", "GRPCRemote", 1)

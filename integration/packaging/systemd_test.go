@@ -48,7 +48,7 @@ func TestSystemd(t *testing.T) {
 		}
 		// The host has no broker, which must be the only problem that doctor finds.
 		script = regexp.MustCompile(`.*walbridge doctor.*`).ReplaceAllString(script,
-			`$0 >doctor.txt || cat doctor.txt; grep -q 'no agent has reported' doctor.txt; grep -q '^problems: 1,' doctor.txt`)
+			`$0 >doctor.txt || cat doctor.txt; grep -q 'no agent is connected' doctor.txt; grep -q '^problems: 1,' doctor.txt`)
 		h.Run(t, "cd /shared; export "+identity+"\n"+script)
 		h.awaitUpload(t)
 	})

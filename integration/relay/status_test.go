@@ -107,7 +107,7 @@ func (c cluster) testStatusMatchesTraffic(t *testing.T) {
 	step("no bucket has answered since the start", func(t *testing.T) {
 		failWrites(s3test.SlowDown)
 		restartThird(t, config)
-		require.NotContains(t, awaitStatus(t, third, 1, "waiting for a quorum of buckets"), " healthy ")
+		awaitStatus(t, third, 1, "waiting for a quorum of buckets", "buckets not in use yet")
 	})
 	step("healthy", func(t *testing.T) {
 		failWrites(s3test.None)

@@ -48,12 +48,13 @@ func Reports(ctx context.Context, client *kgo.Client) (map[int32]health.Report, 
 			return nil, ErrDenied
 		}
 		reports[id] = health.Report{
-			Status:      response.GetStatus(),
-			Failure:     response.GetError(),
-			NeedsDaemon: response.GetNeedsDaemon(),
-			Clients:     response.GetClients(),
-			Selector:    response.GetSelector(),
-			Faults:      response.GetFaults(),
+			Status:       response.GetStatus(),
+			Failure:      response.GetError(),
+			NeedsDaemon:  response.GetNeedsDaemon(),
+			Clients:      response.GetClients(),
+			Selector:     response.GetSelector(),
+			BackupActive: response.GetBackupActive(),
+			Faults:       response.GetFaults(),
 		}
 	}
 	return reports, nil

@@ -19,8 +19,7 @@ import (
 func TestAgentReports(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	r := start(t, func(o *daemon.Options) { o.Registerer = registry })
-	require.Nil(t, r.status(t).Agent)
-	require.True(t, r.status(t).GetHealthy())
+	require.Equal(t, []string{"no agent is connected"}, r.status(t).GetFaults())
 	var last *walbridgev1.AgentReport
 	for n := range uint64(2) {
 		last = &walbridgev1.AgentReport{
@@ -85,7 +84,7 @@ func TestIdentityMismatch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var log bytes.Buffer
 			r := start(t, func(o *daemon.Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-			require.True(t, r.status(t).GetHealthy())
+			require.Empty(t, r.status(t).GetAgent().GetIdentityMismatch())
 			for range 3 {
 				wantError(t, send(asBroker(t, "other", broker, ""), r), codes.FailedPrecondition, "IDENTITY")
 				wantError(t, send(asBroker(t, cluster, broker+1, ""), r), codes.FailedPrecondition, "IDENTITY")

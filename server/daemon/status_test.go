@@ -13,6 +13,8 @@ import (
 func TestStatusChecksIdleBuckets(t *testing.T) {
 	r := start(t, nil)
 	check := func() *walbridgev1.GetStatusResponse {
+		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{})
+		require.NoError(t, err)
 		status, err := r.client.GetStatus(t.Context(), &walbridgev1.GetStatusRequest{CheckBuckets: true})
 		require.NoError(t, err)
 		return status

@@ -1,92 +1,196 @@
-// Package fault decides what is wrong with a daemon, from its status. The daemon's health, `walbridge status` and
-// `walbridge status --cluster` all use that one list.
+// Package fault decides what is wrong with a daemon, from its status. The daemon's health, `walbridge status`,
+// `walbridge status --cluster` and `walbridge doctor` all use that one list. The relay lists its problems itself.
 package fault
 
 import (
+	"fmt"
 	"slices"
 
+	"github.com/walbridge/walbridge/internal/human"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// Find describes everything that makes a daemon unhealthy, other than the relay's problems. The phrases name no topic and
-// no bucket URL, because everyone who may describe the Kafka cluster can read them.
-func Find(s *walbridgev1.GetStatusResponse) []string {
-	var faults []string
-	if s.GetWaitingFor() != "" {
-		faults = append(faults, "the daemon is not ready")
-	}
-	if s.GetAgent().GetIdentityMismatch() != "" {
-		faults = append(faults, "the daemon's configuration does not match the broker")
-	}
-	for _, f := range s.GetAgent().GetUnsupportedFeatures() {
-		if f.GetEnabled() {
-			faults = append(faults, "enabled but not supported on this broker: "+f.GetName())
-		}
+// Fault is one cause that makes a daemon unhealthy.
+type Fault struct {
+	// Summary names no topic and no bucket URL, because everyone who may describe the Kafka cluster can read it.
+	Summary string
+	// Detail has the cause or the consequence, for users of the daemon's socket.
+	Detail string
+	Remedy string
+}
+
+var noAgent = Fault{
+	Summary: "no agent is connected",
+	Detail:  "this broker relays nothing, and acknowledges records without a backup",
+	Remedy: "start the broker with -javaagent, with its user in the socket's group, " +
+		"and with remote.log.wal.storage.manager.class.name spelled correctly",
+}
+
+// Find returns the daemon's faults. It omits those that only follow from another fault in the list.
+func Find(s *walbridgev1.GetStatusResponse) []Fault {
+	faults := findInAgent(s)
+	if s.GetBrokerId() < 0 { // The daemon opens its buckets only when it knows its broker.
+		return faults
 	}
 	if UsesBackup(s) {
 		faults = append(faults, findInBackup(s)...)
 	}
-	for _, z := range s.GetZones() {
-		switch {
-		case z.GetState() == walbridgev1.ZoneState_ZONE_STATE_FAILING:
-			faults = append(faults, "zone "+z.GetName()+" is failing")
-		case z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN:
-			faults = append(faults, "zone "+z.GetName()+" is down")
-		case z.GetState() == walbridgev1.ZoneState_ZONE_STATE_INCOMPLETE && UsesBackup(s):
-			faults = append(faults, "zone "+z.GetName()+" awaits its rebuild")
+	return append(faults, findInBuckets(s)...)
+}
+
+// findInBuckets returns the most basic reason why the daemon cannot use all of its buckets.
+func findInBuckets(s *walbridgev1.GetStatusResponse) []Fault {
+	if s.GetWaitingFor() != "" {
+		detail := "the daemon is waiting for " + human.ShortError(s.GetWaitingFor())
+		return []Fault{{"the daemon is not ready", detail, bucketRemedy}}
+	}
+	faults := findInZones(s)
+	if len(faults) == 0 && s.GetGc().GetHaltReason() != "" {
+		detail := "GC: " + human.ShortError(s.GetGc().GetHaltReason())
+		remedy := "stop any other daemon with this broker's id; after an outage of the buckets, GC resumes within a minute"
+		return []Fault{{"GC is halted", detail, remedy}}
+	}
+	return faults
+}
+
+// Summaries returns the summary of each fault that [Find] returns.
+func Summaries(s *walbridgev1.GetStatusResponse) []string {
+	var summaries []string
+	for _, f := range Find(s) {
+		summaries = append(summaries, f.Summary)
+	}
+	return summaries
+}
+
+func findInAgent(s *walbridgev1.GetStatusResponse) []Fault {
+	agent := s.GetAgent()
+	if agent.GetIdentityMismatch() != "" {
+		remedy := "correct the daemon's configuration and restart it, or point the broker at its own daemon with rwsm.config.target"
+		return []Fault{{"the daemon's configuration does not match the broker", agent.GetIdentityMismatch(), remedy}}
+	}
+	if !s.GetAgentConnected() {
+		return []Fault{noAgent}
+	}
+	var faults []Fault
+	for _, f := range agent.GetUnsupportedFeatures() {
+		if f.GetEnabled() {
+			faults = append(faults, Fault{
+				Summary: "the " + f.GetName() + " is enabled, but not supported",
+				Detail:  f.GetName() + ": " + f.GetReason(),
+				Remedy:  "disable it, or use a Kafka version that docs/reference/kafka-versions.md lists for it",
+			})
 		}
 	}
-	if s.GetGc().GetHaltReason() != "" {
-		faults = append(faults, "GC is halted")
-	}
 	return faults
 }
 
-func findInBackup(s *walbridgev1.GetStatusResponse) []string {
-	var faults []string
+func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
+	var faults []Fault
 	report := s.GetAgent().GetReport()
-	if s.GetAgent().GetSyncStalled() {
-		faults = append(faults, "the synchronous backup is stalled, so acks time out: "+stallCause(s))
+	const release = "to release the acks without a backup, remove their topics from walbridge.backup.sync.topics"
+	switch {
+	case !hasQuorum(s):
+		f := Fault{Summary: "the backup has no quorum", Detail: "new records have no backup", Remedy: "bring a quorum of buckets back"}
+		if len(report.GetSyncPartitions()) > 0 {
+			f.Detail = "the acks of synchronous topics time out"
+			f.Remedy = release
+		}
+		faults = append(faults, f)
+	case s.GetAgent().GetSyncStalled() && s.GetAgentConnected():
+		detail := "acks time out, because uploads fail or do not run; see the broker's log"
+		faults = append(faults, Fault{"the synchronous backup is stalled", detail, release})
 	}
-	if slices.ContainsFunc(report.GetIneligiblePartitions(), (*walbridgev1.IneligiblePartition).GetSyncSelected) {
-		faults = append(faults, "a topic that is selected for the synchronous backup is not synchronous")
+
+	var notSynchronous []string
+	for _, p := range report.GetIneligiblePartitions() {
+		if p.GetSyncSelected() {
+			notSynchronous = append(notSynchronous, fmt.Sprintf("%s (%s)", p.GetTopic(), p.GetReason()))
+		}
 	}
-	if len(report.GetRejectedSections()) > 0 {
-		faults = append(faults, "the backup of a partition has stopped at a corrupt or oversized batch")
+	if len(notSynchronous) > 0 {
+		faults = append(faults, Fault{
+			Summary: "a selected topic is not synchronous",
+			Detail:  "risk of data loss: acks do not wait for the backup of " + human.ListUpTo(2, notSynchronous),
+			Remedy:  "remove it from walbridge.backup.sync.topics, or make it eligible",
+		})
 	}
-	if !HasQuorum(s) {
-		faults = append(faults, "the backup has no quorum")
+
+	var stopped []string
+	for _, r := range report.GetRejectedSections() {
+		stopped = append(stopped, fmt.Sprintf("%s-%d at offset %d (%s)", r.GetTopic(), r.GetPartition(), r.GetBaseOffset(), r.GetReason()))
+	}
+	if len(stopped) > 0 {
+		faults = append(faults, Fault{
+			Summary: "the backup has stopped at a corrupt or oversized batch",
+			Detail:  "risk of data loss: " + human.ListUpTo(2, stopped),
+			Remedy: "for a large batch, raise limits.copy_bytes; for a corrupt batch, elect another leader, " +
+				"or run kafka-delete-records.sh with the offset after that batch",
+		})
 	}
 	return faults
 }
 
-// stallCause returns what the daemon knows about the cause of a stalled synchronous backup.
-func stallCause(s *walbridgev1.GetStatusResponse) string {
-	switch {
-	case s.GetWaitingFor() != "" || !HasQuorum(s):
-		return "there is no quorum of buckets"
-	case !slices.ContainsFunc(s.GetAgent().GetReport().GetSyncPartitions(), (*walbridgev1.SyncPartition).GetStalled):
-		return "the broker or its backup is not running"
-	default:
-		return "uploads fail or do not run; see the broker's log"
+const bucketRemedy = "check the bucket, the network and the daemon's credentials; the daemon retries by itself"
+
+// findInZones returns one fault for all failing buckets, with the error of the first, and one for all incomplete buckets.
+func findInZones(s *walbridgev1.GetStatusResponse) []Fault {
+	var faults []Fault
+	failing := zonesIn(s, walbridgev1.ZoneState_ZONE_STATE_FAILING, walbridgev1.ZoneState_ZONE_STATE_DOWN)
+	if len(failing) > 0 {
+		detail := failing[0].GetUrl() + ": " + human.ShortError(failing[0].GetLastError())
+		faults = append(faults, Fault{"unavailable bucket in " + zoneNames(failing), detail, bucketRemedy})
 	}
+	incomplete := zonesIn(s, walbridgev1.ZoneState_ZONE_STATE_INCOMPLETE)
+	if len(incomplete) > 0 && UsesBackup(s) {
+		faults = append(faults, Fault{
+			Summary: "incomplete bucket in " + zoneNames(incomplete),
+			Detail:  "reduced durability: the bucket is new or was emptied, and awaits its rebuild",
+			Remedy:  "keep the other buckets until the daemon has rebuilt it",
+		})
+	}
+	return faults
+}
+
+func zonesIn(s *walbridgev1.GetStatusResponse, states ...walbridgev1.ZoneState) []*walbridgev1.ZoneStatus {
+	var zones []*walbridgev1.ZoneStatus
+	for _, z := range s.GetZones() {
+		if slices.Contains(states, z.GetState()) {
+			zones = append(zones, z)
+		}
+	}
+	return zones
+}
+
+func zoneNames(zones []*walbridgev1.ZoneStatus) string {
+	var names []string
+	for _, z := range zones {
+		names = append(names, z.GetName())
+	}
+	return human.List(names)
 }
 
 // UsesBackup reports whether the backup is running, or has run since the daemon started.
 func UsesBackup(s *walbridgev1.GetStatusResponse) bool {
-	return s.GetAgent().GetReport() != nil || s.GetFramesWritten() > 0 || s.GetCopiesFailed() > 0
+	return s.GetBackupActive() || s.GetFramesWritten() > 0 || s.GetCopiesFailed() > 0
 }
 
-// HasQuorum reports whether enough buckets accept writes to store the backup.
-func HasQuorum(s *walbridgev1.GetStatusResponse) bool { return WritableZones(s) >= s.GetQuorum() }
+// hasQuorum reports whether enough buckets accept writes to store the backup.
+func hasQuorum(s *walbridgev1.GetStatusResponse) bool { return WritableZones(s) >= int(s.GetQuorum()) }
 
 // WritableZones returns the number of buckets that accept writes.
-func WritableZones(s *walbridgev1.GetStatusResponse) uint32 {
-	var count uint32
-	for _, z := range s.GetZones() {
-		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_HEALTHY || z.GetState() == walbridgev1.ZoneState_ZONE_STATE_INCOMPLETE {
-			count++
+func WritableZones(s *walbridgev1.GetStatusResponse) int {
+	return len(zonesIn(s, walbridgev1.ZoneState_ZONE_STATE_HEALTHY, walbridgev1.ZoneState_ZONE_STATE_INCOMPLETE))
+}
+
+// UnflushedTopics returns the synchronous RF=1 topics that lack flush.messages=1, in order. A power loss can remove
+// acknowledged records from their logs. That is the operator's choice, so it is no fault.
+func UnflushedTopics(report *walbridgev1.AgentReport) []string {
+	var topics []string
+	for _, p := range report.GetSyncPartitions() {
+		if p.GetLacksFlush() {
+			topics = append(topics, p.GetTopic())
 		}
 	}
-	return count
+	slices.Sort(topics)
+	return slices.Compact(topics)
 }

@@ -21,9 +21,9 @@ const (
 	maxReportAge = time.Minute
 	// mismatchTTL is how long the status shows an identity mismatch. A rejected agent retries within 10 seconds.
 	mismatchTTL = time.Minute
-	// problemsTTL is how long the status shows unsupported features and ignored properties. They must expire, because
-	// an agent that restarts with nothing to report sends no request.
-	problemsTTL = 30 * time.Second
+	// reportTTL is how long the status shows what the agent has reported. A broker that restarts without the agent, or with
+	// nothing to report, sends no request that would replace the last one.
+	reportTTL = 5 * time.Second
 	// syncFeature is the name of the synchronous backup among the unsupported features.
 	syncFeature = "synchronous backup"
 )
@@ -59,13 +59,10 @@ func (s *Service) ReportAgent(
 	return &walbridgev1.ReportAgentResponse{}, nil
 }
 
-// agentConnected returns 1 if an agent has a session or sends reports, and otherwise 0.
-func (s *Service) agentConnected() float64 {
+// isAgentConnected reports whether an agent has a session or sends reports.
+func (s *Service) isAgentConnected() bool {
 	hasSession := s.identity.isBound() && s.broker.Relay.HasSession()
-	if hasSession || s.agent.hasRecentRequest() {
-		return 1
-	}
-	return 0
+	return hasSession || s.agent.hasRecentRequest()
 }
 
 func (a *agentState) hasRecentRequest() bool {
@@ -74,8 +71,8 @@ func (a *agentState) hasRecentRequest() bool {
 	return a.isRecent()
 }
 
-// isRecent reports whether the latest request is younger than problemsTTL. The caller holds mu.
-func (a *agentState) isRecent() bool { return time.Since(a.reportedAt) <= problemsTTL }
+// isRecent reports whether the latest request is younger than reportTTL. The caller holds mu.
+func (a *agentState) isRecent() bool { return time.Since(a.reportedAt) <= reportTTL }
 
 // RetentionPins returns the pins that the agent reported last, or nil.
 func (s *Service) RetentionPins() *walbridgev1.RetentionPins {
@@ -114,29 +111,25 @@ func (a *agentState) recordMismatch(kind mismatchKind, reason string) (first boo
 	return first
 }
 
-// status returns the agent's part of GetStatus, nil if no agent has sent anything.
+// status returns the agent's part of GetStatus.
 func (a *agentState) status() *walbridgev1.AgentStatus {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	st := &walbridgev1.AgentStatus{Report: a.request.GetReport()}
+	st := &walbridgev1.AgentStatus{}
 	for _, t := range a.rejectedAt {
 		if time.Since(t) <= mismatchTTL {
 			st.IdentityMismatch = a.mismatch
 		}
 	}
-	isRecent := a.isRecent()
-	if isRecent {
+	if a.isRecent() {
+		st.Report = a.request.GetReport()
+		st.Time = timestamppb.New(a.reportedAt)
 		st.UnsupportedFeatures = a.request.GetUnsupportedFeatures()
 		st.IgnoredProperties = a.request.GetIgnoredProperties()
 	}
-	if st.Report != nil {
-		st.Time = timestamppb.New(a.reportedAt)
-		synchronous := st.Report.GetSyncPartitions()
-		isReportOverdue := len(synchronous) > 0 && time.Since(a.reportedAt) > maxReportAge
-		st.SyncStalled = isReportOverdue || slices.ContainsFunc(synchronous, (*walbridgev1.SyncPartition).GetStalled)
-	} else if st.IdentityMismatch == "" && !isRecent {
-		return nil
-	}
+	synchronous := a.request.GetReport().GetSyncPartitions()
+	isReportOverdue := len(synchronous) > 0 && time.Since(a.reportedAt) > maxReportAge
+	st.SyncStalled = isReportOverdue || slices.ContainsFunc(synchronous, (*walbridgev1.SyncPartition).GetStalled)
 	return st
 }
 
@@ -169,16 +162,15 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 		locked(func() float64 { return float64(len(a.request.GetReport().GetUnrestorable())) }))
 	gauge("sync_partitions", "Leader partitions whose acks wait for the synchronous backup.",
 		locked(func() float64 { return float64(len(a.request.GetReport().GetSyncPartitions())) }))
-	gauge("sync_stalled", "1 if the upload of a synchronous partition is stalled, so that its acks time out.", func() float64 {
-		if a.status().GetSyncStalled() {
-			return 1
-		}
-		return 0
-	})
-	gauge("sync_unavailable", "1 if a topic is selected for the synchronous backup, but its acks do not wait for it.", func() float64 {
-		if isSyncUnavailable(a.status()) {
-			return 1
-		}
-		return 0
-	})
+	gauge("sync_stalled", "1 if the upload of a synchronous partition is stalled, so that its acks time out.",
+		func() float64 { return oneIf(a.status().GetSyncStalled()) })
+	gauge("sync_unavailable", "1 if a topic is selected for the synchronous backup, but its acks do not wait for it.",
+		func() float64 { return oneIf(isSyncUnavailable(a.status())) })
+}
+
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
 }

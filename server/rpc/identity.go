@@ -90,9 +90,6 @@ func (s *Service) addRack(r *walbridgev1.GetStatusResponse) {
 	if s.identity.rackErr == nil || r.GetAgent().GetIdentityMismatch() != "" {
 		return
 	}
-	if r.Agent == nil {
-		r.Agent = &walbridgev1.AgentStatus{}
-	}
 	r.Agent.IdentityMismatch = s.identity.rackErr.Error()
 }
 

@@ -148,7 +148,7 @@ func New(opts Options) *Service {
 		}, func() float64 { return float64(s.copiesFailed.Load()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "walbridge_agent_connected", Help: "1 if the broker's agent is connected. Without it, nothing is relayed or backed up.",
-		}, s.agentConnected),
+		}, func() float64 { return oneIf(s.isAgentConnected()) }),
 	)
 	s.agent.registerMetrics(opts.Registerer)
 	return s

@@ -20,10 +20,11 @@ func (s *Service) GetStatus(
 ) (*walbridgev1.GetStatusResponse, error) {
 	if !s.identity.isBound() {
 		r := &walbridgev1.GetStatusResponse{
-			Version: s.opts.Version, BrokerId: -1, WaitingFor: waitingForAgent, Agent: s.agent.status(),
+			Version: s.opts.Version, BrokerId: -1, WaitingFor: waitingForAgent,
+			Agent: s.agent.status(), AgentConnected: s.isAgentConnected(),
 			Started: timestamppb.New(s.started), Uptime: durationpb.New(time.Since(s.started)),
 		}
-		r.Faults = fault.Find(r)
+		r.Faults = fault.Summaries(r)
 		return r, nil
 	}
 	var failures map[string]error
@@ -43,7 +44,9 @@ func (s *Service) GetStatus(
 		CopiesFailed:          s.copiesFailed.Load(),
 		FramesUnderReplicated: zones.UnderReplicated,
 		Agent:                 s.agent.status(),
+		AgentConnected:        s.isAgentConnected(),
 	}
+	r.BackupActive = r.Agent.GetReport() != nil
 	s.addRack(r)
 	r.Relay = s.broker.Relay.Status()
 	if request.GetTopics() {
@@ -67,7 +70,7 @@ func (s *Service) GetStatus(
 		}
 		r.Zones = append(r.Zones, zone)
 	}
-	r.Faults = fault.Find(r)
+	r.Faults = fault.Summaries(r)
 	r.Healthy = len(r.Faults) == 0 && r.Relay.GetHealth().GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING
 	return r, nil
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/daemonclient"
-	"github.com/walbridge/walbridge/internal/human"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/fault"
 )
 
 const (
@@ -29,23 +29,13 @@ func (ck *checker) checkDaemon(ctx context.Context) *walbridgev1.GetStatusRespon
 		ck.warn("daemon", "restart the daemon after an upgrade",
 			"running %s, but this binary is %s", status.GetVersion(), ck.Version)
 	}
-	if isWaitingForAgent(status) {
-		ck.checkBroker(status.GetAgent(), false)
-		return status
+	for _, f := range fault.Find(status) {
+		ck.fail("status", f.Remedy, "%s: %s", f.Summary, f.Detail)
 	}
-
-	ck.checkDaemonIdentity(status)
-	const remedy = "no restart is needed"
-	if status.GetWaitingFor() != "" {
-		ck.fail("daemon", "see the zones' findings below; "+remedy, "waiting for %s", human.ShortError(status.GetWaitingFor()))
+	if !isWaitingForAgent(status) {
+		ck.checkDaemonIdentity(status)
 	}
-	for _, zone := range status.GetZones() {
-		if zone.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
-			ck.fail("daemon", "see the zone's findings below; "+remedy, "zone %s is down: %s", zone.GetName(),
-				human.ShortError(zone.GetLastError()))
-		}
-	}
-	ck.checkBroker(status.GetAgent(), status.GetRelay().GetAgentConnected())
+	ck.checkBroker(status)
 	ck.checkRelay(status.GetRelay())
 	return status
 }
@@ -61,7 +51,7 @@ func (ck *checker) queryDaemon(ctx context.Context) *walbridgev1.GetStatusRespon
 	defer conn.Close()
 	response, err := statusAfterStartup(ctx, walbridgev1.NewAdminServiceClient(conn))
 	if err != nil {
-		ck.fail("daemon", "see systemctl status walbridge and journalctl -u walbridge", "%v", target.Explain(err))
+		ck.fail("daemon", "start the daemon, or read its log; with the packages, see systemctl status walbridge", "%v", target.Explain(err))
 		return nil
 	}
 	status := response.status
@@ -91,8 +81,7 @@ func statusAfterStartup(ctx context.Context, client walbridgev1.AdminServiceClie
 		if err != nil {
 			return timedStatus{}, err
 		}
-		hasAgent := status.GetAgent() != nil || status.GetRelay().GetAgentConnected()
-		isReady := status.GetWaitingFor() == "" && hasAgent
+		isReady := status.GetWaitingFor() == "" && status.GetAgentConnected()
 		isNew := status.GetUptime().AsDuration() < startupTime
 		if isReady || !isNew {
 			return timedStatus{status: status, latency: time.Since(start)}, nil

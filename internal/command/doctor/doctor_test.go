@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/azure"
@@ -89,18 +88,8 @@ func TestAgentReport(t *testing.T) {
 	fmt.Fprint(manifest, "Manifest-Version: 1.0\r\nImplementation-Version: 1.2.0\r\n")
 	require.NoError(t, z.Close())
 	report := func(version string) *walbridgev1.AgentStatus {
-		return &walbridgev1.AgentStatus{
-			Time: timestamppb.Now(), Report: &walbridgev1.AgentReport{AgentVersion: version},
-		}
+		return &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{AgentVersion: version}}
 	}
-	stale := report("1.2.0")
-	stale.Time = timestamppb.New(time.Now().Add(-time.Hour))
-	stalled := report("1.2.0")
-	stalled.SyncStalled = true
-	compacted := report("1.2.0")
-	compacted.Report.IneligiblePartitions = []*walbridgev1.IneligiblePartition{{Topic: "a", Reason: "compacted", SyncSelected: true}}
-	rejected := report("1.2.0")
-	rejected.Report.RejectedSections = []*walbridgev1.RejectedSection{{Topic: "a", BaseOffset: 5}}
 	unflushed := report("1.2.0")
 	unflushed.Report.SyncPartitions = []*walbridgev1.SyncPartition{{Topic: "a", LacksFlush: true}, {Topic: "b"}}
 	for _, tc := range []struct {
@@ -109,21 +98,12 @@ func TestAgentReport(t *testing.T) {
 		want   string // the only warning or problem
 	}{
 		{"healthy", report("1.2.0"), ""},
-		{"no agent", nil, "problem: no agent has reported"},
-		{"identity mismatch", &walbridgev1.AgentStatus{IdentityMismatch: "broker 2"}, "problem: broker 2"},
-		{"unsupported features", &walbridgev1.AgentStatus{UnsupportedFeatures: []*walbridgev1.UnsupportedFeature{
-			{Name: "relay", Reason: "no hook", Enabled: true}, {Name: "synchronous backup", Reason: "no hook"},
-		}}, "problem: not supported: relay: no hook"},
 		{"outdated agent", report("1.1.0"), "problem: running agent 1.1.0, but " + jar + " is 1.2.0"},
-		{"stale report", stale, "problem: the agent has not reported for 1h"},
-		{"stalled synchronous backup", stalled, "problem: the synchronous backup is stalled"},
-		{"not synchronous", compacted, "problem: risk of data loss: topic a is selected, but not synchronous: compacted"},
-		{"rejected section", rejected, "problem: risk of data loss: the backup of a-0 has stopped at offset 5"},
 		{"no flush", unflushed, "warning: a power loss can remove acknowledged records from the RF=1 logs of a"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			ck := checker{Options: Options{AgentJar: jar}, config: &config.Config{ClusterID: "c", BrokerID: 1}}
-			ck.checkBroker(tc.status, false)
+			ck.checkBroker(&walbridgev1.GetStatusResponse{AgentConnected: true, Agent: tc.status})
 			var bad []string
 			for _, f := range ck.findings {
 				if f.Verdict != backends.OK {
@@ -146,16 +126,6 @@ func TestStoppedDaemon(t *testing.T) {
 	ck.checkDaemon(t.Context())
 	require.Len(t, ck.findings, 1)
 	require.Contains(t, ck.findings[0].Detail, "the daemon is not running")
-}
-
-func TestRelayOnlyAgentNeedsNoReport(t *testing.T) {
-	stale := &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{}, Time: timestamppb.New(time.Unix(0, 0))}
-	for _, s := range []*walbridgev1.AgentStatus{nil, stale} {
-		var ck checker
-		ck.checkBroker(s, true)
-		require.Len(t, ck.findings, 1)
-		require.Equal(t, backends.OK, ck.findings[0].Verdict)
-	}
 }
 
 func TestRelayProblemsFail(t *testing.T) {
@@ -202,10 +172,10 @@ func TestAgentVersionWithoutJar(t *testing.T) {
 		return &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{AgentVersion: version}}}
 	}
 	for status, want := range map[*walbridgev1.GetStatusResponse]backends.Verdict{
-		nil:                backends.Skipped,
-		reporting("1.2.0"): backends.OK,
-		reporting("1.1.0"): backends.Problem,
-		{Relay: &walbridgev1.RelayStatus{AgentConnected: true}}: backends.Skipped,
+		nil:                    backends.Skipped,
+		reporting("1.2.0"):     backends.OK,
+		reporting("1.1.0"):     backends.Problem,
+		{AgentConnected: true}: backends.Skipped,
 	} {
 		ck := &checker{Options: Options{Version: "1.2.0", AgentJar: "/nonexistent"}}
 		ck.checkAgentVersion(status)

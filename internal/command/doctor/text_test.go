@@ -14,7 +14,9 @@ import (
 func TestRemediesAreShellScripts(t *testing.T) {
 	for _, name := range shelltest.HostileNames {
 		ck := &checker{}
-		ck.checkBroker(&walbridgev1.AgentStatus{IgnoredProperties: []string{"walbridge." + name}}, false)
+		agent := &walbridgev1.AgentStatus{IgnoredProperties: []string{"walbridge." + name}}
+		ck.checkBroker(&walbridgev1.GetStatusResponse{AgentConnected: true, Agent: agent})
+		ck.findings = ck.findings[1:] // The first is that the agent is connected.
 		require.Len(t, ck.findings, 1)
 		require.Equal(t, backends.Warning, ck.findings[0].Verdict)
 		require.NotRegexp(t, "[$`;&|<>()\n]", ck.findings[0].Detail)

@@ -3,52 +3,73 @@ package status
 import (
 	"cmp"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
-	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/shell"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/fault"
 )
 
-// addDaemon adds the sections that describe the local daemon, its agent and its buckets.
+// addFaults adds the cause and the remedy of each fault that the verdict names.
+func (v *statusView) addFaults(s *walbridgev1.GetStatusResponse) {
+	for _, f := range fault.Find(s) {
+		v.add("problem", "%s", f.Detail)
+		v.addRemedyOnce(v.fields, f.Remedy, f.Remedy)
+	}
+}
+
+// addClusterRemedy adds the remedy for the faults of a cluster, whose details only the brokers' own daemons reveal.
+func (v *statusView) addClusterRemedy(s *walbridgev1.GetStatusResponse) {
+	if len(s.GetFaults()) > 0 {
+		v.fields.AddContinuation(shell.Comment("run walbridge status on that broker for the cause and the remedy"))
+	}
+}
+
+// addDaemon adds the fields that describe the local daemon, its agent and its buckets.
 func (v *statusView) addDaemon(s *walbridgev1.GetStatusResponse) {
 	v.startFields()
 	uptime := s.GetUptime().AsDuration().Round(time.Second)
-	v.add("daemon", "%s, incarnation %d, up %s", s.GetVersion(), s.GetIncarnation(), uptime)
-	if s.GetWaitingFor() != "" {
-		v.add("waiting for", "%s", human.ShortError(s.GetWaitingFor()))
-	}
-	v.addAgent(s)
 	if s.GetBrokerId() < 0 { // The daemon opens its buckets only when it knows its broker.
+		v.add("daemon", "%s, up %s", s.GetVersion(), uptime)
 		return
 	}
-	v.add("identity", "broker %d of cluster %s, rack %s, local zone %s", s.GetBrokerId(), s.GetClusterId(),
-		cmp.Or(s.GetRack(), "unknown"), cmp.Or(s.GetLocalZone(), "none"))
+	v.add("daemon", "%s, up %s, for broker %d of cluster %s; local zone: %s", s.GetVersion(), uptime, s.GetBrokerId(), s.GetClusterId(),
+		cmp.Or(s.GetLocalZone(), "none"))
+	v.addBuckets(s)
 	if fault.UsesBackup(s) {
 		v.addBackup(s)
 	}
 	v.addPool(s.GetPool())
-	v.addZones(s)
-	v.addGC(s)
 	v.addRelay(s.GetRelay())
+	v.addZoneWarnings(s)
+	v.addBackupWarnings(s.GetAgent().GetReport())
+	v.addGCWarnings(s.GetGc())
+}
+
+func (v *statusView) addBuckets(s *walbridgev1.GetStatusResponse) {
+	state := fmt.Sprintf("%d of %d are available", fault.WritableZones(s), len(s.GetZones()))
+	if s.GetWaitingFor() != "" {
+		state = "not in use yet" // A bucket that passes the read check may still reject the claims.
+	}
+	if fault.UsesBackup(s) {
+		state += fmt.Sprintf("; the backup needs %d", s.GetQuorum())
+	}
+	v.add("buckets", "%s", state)
 }
 
 func (v *statusView) addBackup(s *walbridgev1.GetStatusResponse) {
-	v.add("backup", "%d frames, %s; %d frames under-replicated; %d uploads failed",
-		s.GetFramesWritten(), console.FormatBytes(s.GetBytesWritten()), s.GetFramesUnderReplicated(), s.GetCopiesFailed())
+	if s.GetBackupActive() {
+		report := s.GetAgent().GetReport()
+		v.add("backup", "%d partitions, of which %d are synchronous; %d records are not uploaded yet",
+			report.GetPartitions(), len(report.GetSyncPartitions()), report.GetLagRecords())
+	}
 	price := "their price is unknown"
 	if s.WriteDollarsPerMonth != nil {
-		price = fmt.Sprintf("their requests to %d buckets cost $%.0f a month", len(s.GetZones()), s.GetWriteDollarsPerMonth())
+		price = fmt.Sprintf("their requests cost %s a month", human.Dollars(s.GetWriteDollarsPerMonth()))
 	}
 	v.add("writes", "%.1f a second in the last minute; %s", s.GetWritesPerSecond(), price)
-	needed := fmt.Sprintf("%d of %d buckets must store each upload", s.GetQuorum(), len(s.GetZones()))
-	if fault.HasQuorum(s) {
-		v.add("quorum", "%s; available: %d", needed, fault.WritableZones(s))
-	} else {
-		v.add("quorum", "LOST: %s; available: %d", needed, fault.WritableZones(s))
-	}
 }
 
 // addPool adds the pre-warmed writers, once the relay or the backup has tried to open one.
@@ -60,136 +81,68 @@ func (v *statusView) addPool(pool *walbridgev1.PoolStatus) {
 		pool.GetReady(), pool.GetAcquiredWarm(), pool.GetAcquired(), pool.GetFailed())
 }
 
-// addZones adds the table of buckets. The backup and the relay track a bucket's health separately, and the table shows
-// the more severe state.
-func (v *statusView) addZones(s *walbridgev1.GetStatusResponse) {
-	t := v.addTable("ZONE\tSTATE\tBUCKET\tLAST ERROR", 0)
+// addZoneWarnings adds what is wrong with the buckets that are available. The others are faults.
+func (v *statusView) addZoneWarnings(s *walbridgev1.GetStatusResponse) {
+	relayErrors := map[string]string{}
+	for _, z := range s.GetRelay().GetZones() {
+		relayErrors[z.GetName()] = z.GetError()
+	}
+	var proxied, avoided []string
+	var missingObjects uint64
 	for _, z := range s.GetZones() {
-		state := "healthy"
-		if s.GetWaitingFor() != "" {
-			state = "unknown" // A bucket that passes the read check may still reject the claims.
-		}
-		lastError := "-"
-		if z.GetLastError() != "" {
-			lastError = z.GetLastErrorTime().AsTime().Format(time.RFC3339) + ": " + human.ShortError(z.GetLastError())
-		}
-		for _, relayZone := range s.GetRelay().GetZones() {
-			if relayZone.GetName() == z.GetName() && relayZone.GetError() != "" {
-				state = "avoided by the relay since " + relayZone.GetSince().AsTime().Format(time.RFC3339)
-				lastError = human.ShortError(relayZone.GetError())
-			}
-		}
-		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_INCOMPLETE && fault.UsesBackup(s) {
-			state = "awaits its rebuild"
-		}
-		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_FAILING {
-			state = "failing"
-		}
-		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
-			state = "down since " + z.GetDownSince().AsTime().Format(time.RFC3339)
-		}
-		t.Add(z.GetName(), state, z.GetUrl(), lastError)
-
+		missingObjects += z.GetMissingObjects()
 		if z.GetProxy() != "" {
-			v.add("WARNING", "zone %s uses the HTTP proxy %s, whose traffic may cost more than the relay saves",
-				z.GetName(), z.GetProxy())
+			proxied = append(proxied, z.GetName()+" via "+z.GetProxy())
 		}
-		if z.GetMissingObjects() > 0 {
-			v.add("WARNING", "reduced durability: %d objects await re-replication to zone %s",
-				z.GetMissingObjects(), z.GetName())
+		if relayErrors[z.GetName()] != "" && z.GetState() == walbridgev1.ZoneState_ZONE_STATE_HEALTHY {
+			avoided = append(avoided, z.GetName())
 		}
+	}
+	if len(proxied) > 0 {
+		v.add("WARNING", "the traffic through an HTTP proxy may cost more than the relay saves: %s", human.List(proxied))
+	}
+	if len(avoided) > 0 {
+		v.add("WARNING", "the relay avoids the bucket in %s: %s", human.List(avoided), human.ShortError(relayErrors[avoided[0]]))
+	}
+	if missingObjects > 0 {
+		v.add("WARNING", "reduced durability: %d objects await re-replication", missingObjects)
 	}
 }
 
-// addAgent adds the agent's state. An agent sends reports only while the backup is enabled.
-func (v *statusView) addAgent(s *walbridgev1.GetStatusResponse) {
-	agent := s.GetAgent()
-	if agent.GetIdentityMismatch() != "" {
-		v.add("mismatch", "%s", agent.GetIdentityMismatch())
+// addBackupWarnings adds the partitions that the backup does not fully protect.
+func (v *statusView) addBackupWarnings(report *walbridgev1.AgentReport) {
+	if len(report.GetUnrestorable()) > 0 {
+		v.add("WARNING", "risk of data loss: not restorable until the initial upload completes: %s", human.List(report.GetUnrestorable()))
 	}
-	report := agent.GetReport()
-	switch {
-	case report != nil:
-		v.add("agent", "%s on Kafka %s, reported at %s; backing up %d partitions, lag %d records",
-			report.GetAgentVersion(), report.GetKafkaVersion(), agent.GetTime().AsTime().Format(time.RFC3339),
-			report.GetPartitions(), report.GetLagRecords())
-	case s.GetRelay().GetAgentConnected():
-		v.add("agent", "connected for the relay")
-	case len(agent.GetUnsupportedFeatures()) > 0:
-		v.add("agent", "loaded; relay and backup inactive")
-	default:
-		v.add("agent", "has not reported")
-	}
-	for _, feature := range agent.GetUnsupportedFeatures() {
-		v.add("unsupported", "%s: %s", feature.GetName(), feature.GetReason())
-	}
-	v.addUnprotectedPartitions(agent)
-	v.addRejectedSections(report.GetRejectedSections())
-	v.addSyncBackup(s)
-}
-
-// addUnprotectedPartitions adds the partitions that the backup does not protect.
-func (v *statusView) addUnprotectedPartitions(agent *walbridgev1.AgentStatus) {
-	report := agent.GetReport()
-	const notRestorable = "risk of data loss: not restorable until the initial upload completes"
-	unrestorable := report.GetUnrestorable()
-	if len(unrestorable) > maxListed {
-		listed := strings.Join(unrestorable[:maxListed], ", ")
-		v.add("WARNING", "%s: %s and %d more", notRestorable, listed, len(unrestorable)-maxListed)
-	} else if len(unrestorable) > 0 {
-		v.add("WARNING", "%s: %s", notRestorable, strings.Join(unrestorable, ", "))
-	}
-
-	ineligible := v.addTable("NOT BACKED UP\tREASON", maxListed)
+	var ineligible []string
 	for _, p := range report.GetIneligiblePartitions() {
-		name := p.GetTopic()
-		if p.Partition != nil { // Otherwise the reason applies to the whole topic.
-			name = partitionName(p.GetTopic(), p.GetPartition())
+		if !p.GetSyncSelected() { // The others are faults.
+			ineligible = append(ineligible, fmt.Sprintf("%s (%s)", p.GetTopic(), p.GetReason()))
 		}
-		ineligible.Add(name, p.GetReason())
+	}
+	if len(ineligible) > 0 {
+		v.add("WARNING", "not backed up: %s", human.ListUpTo(2, slices.Compact(ineligible)))
+	}
+	unflushed := fault.UnflushedTopics(report)
+	if len(unflushed) > 0 {
+		v.add("WARNING", "these RF=1 topics need flush.messages=1 to survive a power loss: %s", human.List(unflushed))
 	}
 }
 
-// addRejectedSections adds the offsets at which the backup of a partition cannot continue.
-func (v *statusView) addRejectedSections(sections []*walbridgev1.RejectedSection) {
-	if len(sections) == 0 {
-		return
-	}
-	v.add("WARNING", "risk of data loss: the backup has stopped at the offsets below. For a large batch, raise limits.copy_bytes. "+
-		"For a corrupt batch, elect another leader, or run kafka-delete-records.sh with the offset after the batch that the reason names")
-	t := v.addTable("REJECTED\tOFFSETS\tREASON", maxListed)
-	for _, s := range sections {
-		offsets := fmt.Sprintf("%d to %d", s.GetBaseOffset(), s.GetLastOffset())
-		t.Add(partitionName(s.GetTopic(), s.GetPartition()), offsets, s.GetReason())
-	}
-}
-
-// addGC adds GC's failures. It adds the retention and the counters only if the backup is in use.
-func (v *statusView) addGC(s *walbridgev1.GetStatusResponse) {
-	gc := s.GetGc()
+// addGCWarnings adds the first error of GC, and the archive's backlog. A halted GC is a fault.
+func (v *statusView) addGCWarnings(gc *walbridgev1.GCStatus) {
 	if gc.GetHaltReason() != "" {
-		v.add("gc", "halted: %s", gc.GetHaltReason())
 		return
-	}
-	if gc != nil && fault.UsesBackup(s) {
-		v.add("gc", "retention %s", gc.GetRetention().AsDuration())
 	}
 	for _, z := range gc.GetZones() {
-		if fault.UsesBackup(s) && z.GetDeletedObjects() > 0 {
-			v.add("gc", "zone %s: %d objects deleted", z.GetName(), z.GetDeletedObjects())
-		}
 		if z.GetLastError() != "" {
-			v.add("gc", "zone %s: last error: %s", z.GetName(), human.ShortError(z.GetLastError()))
+			v.add("gc", "the last pass failed in %s: %s", z.GetName(), human.ShortError(z.GetLastError()))
+			break
 		}
 	}
 	archive := gc.GetArchive()
 	if archive.GetPendingWindows() > 0 || archive.GetLastError() != "" {
-		state := cmp.Or(archive.GetLastError(), "in progress")
+		state := cmp.Or(human.ShortError(archive.GetLastError()), "in progress")
 		v.add("archive", "%d windows to archive; %s", archive.GetPendingWindows(), state)
 	}
-}
-
-// partitionName returns Kafka's name for a partition, such as orders-3.
-func partitionName(topic string, partition int32) string {
-	return fmt.Sprintf("%s-%d", topic, partition)
 }

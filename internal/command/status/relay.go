@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -18,8 +19,8 @@ import (
 )
 
 const (
-	// maxDirectTopics limits the table of direct topics in text output.
-	maxDirectTopics = 10
+	// maxFlows is the number of flows between three brokers.
+	maxFlows = 6
 	// minListedRate is the lowest rate for which the text output suggests a change, in bytes per second. It costs about $1 per month.
 	minListedRate = 20e3
 )
@@ -29,7 +30,7 @@ func formatRate(bytesPerSecond float64) string { return fmt.Sprintf("%.2f MB/s",
 // formatPercent rounds down, so that it prints 100% only for a ratio of 1.
 func formatPercent(ratio float64) string { return fmt.Sprintf("%.0f%%", math.Floor(100*ratio)) }
 
-// addHealth adds the relay's figures and problems, and the table of flows. wholeCluster is true with --cluster.
+// addHealth adds the relay's figures and problems. wholeCluster is true with --cluster.
 func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 	h := r.GetHealth()
 	scope := "from this broker"
@@ -50,30 +51,36 @@ func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 		v.add("problem", "%s", health.DescribeProblem(p))
 		v.addRemedy(v.fields, p.GetCause())
 	}
-	for _, id := range slices.Sorted(maps.Keys(h.GetMissing())) {
-		v.add("partial", "the partitions that broker %d leads are not included: %s", id, h.GetMissing()[id])
-	}
-	v.addFlows(h.GetFlows())
+	v.addMissing(h.GetMissing())
 }
 
-// addFlows adds a row for each pair of leader and follower. Failing flows come first, and idle flows are omitted.
+// addMissing adds the brokers without a status. Brokers with the same reason share a line.
+func (v *statusView) addMissing(reasons map[int32]string) {
+	brokers := map[string][]string{}
+	for _, id := range slices.Sorted(maps.Keys(reasons)) {
+		brokers[reasons[id]] = append(brokers[reasons[id]], fmt.Sprint(id))
+	}
+	for _, reason := range slices.Sorted(maps.Keys(brokers)) {
+		v.add("partial", "broker %s is not included: %s", human.List(brokers[reason]), reason)
+	}
+}
+
+// addFlows adds a row for each pair of leader and follower, with the most cross-AZ traffic first. It omits the idle flows,
+// and the failing ones, which the problems describe.
 func (v *statusView) addFlows(flows []*walbridgev1.RelayFlow) {
-	t := v.addTable("LEADER\tFOLLOWER\tREPLICATED\tCROSS-AZ\tAVOIDED\tSTATE\tREASON", 2*maxListed)
-	addRow := func(f *walbridgev1.RelayFlow, state string) {
+	flows = slices.Clone(flows)
+	slices.SortStableFunc(flows, func(a, b *walbridgev1.RelayFlow) int {
+		return cmp.Compare(b.GetTraffic().GetCrossAzBytesPerSecond(), a.GetTraffic().GetCrossAzBytesPerSecond())
+	})
+	t := v.addTable("LEADER\tFOLLOWER\tREPLICATED\tCROSS-AZ\tAVOIDED\tREASON", maxFlows)
+	for _, f := range flows {
 		traffic := f.GetTraffic()
+		if f.GetFailing() || traffic.GetReplicatedBytesPerSecond() == 0 {
+			continue
+		}
 		t.Add(f.GetLeader(), f.GetFollower(), formatRate(traffic.GetReplicatedBytesPerSecond()),
-			formatRate(traffic.GetCrossAzBytesPerSecond()), formatPercent(traffic.GetAvoidedRatio()), state, flowReason(f))
+			formatRate(traffic.GetCrossAzBytesPerSecond()), formatPercent(traffic.GetAvoidedRatio()), flowReason(f))
 		v.addRemedy(t, f.GetCause())
-	}
-	for _, f := range flows {
-		if f.GetFailing() {
-			addRow(f, "FAILING")
-		}
-	}
-	for _, f := range flows {
-		if !f.GetFailing() && f.GetTraffic().GetReplicatedBytesPerSecond() > 0 {
-			addRow(f, "ok")
-		}
 	}
 }
 
@@ -86,7 +93,7 @@ func flowReason(f *walbridgev1.RelayFlow) string {
 	}
 	share := cause.GetBytesPerSecond() / f.GetTraffic().GetReplicatedBytesPerSecond()
 	switch {
-	case f.GetFailing() || share >= 0.99:
+	case share >= 0.99:
 		return cause.GetDetail()
 	case share < 0.01:
 		return "for under 1%: " + cause.GetDetail()
@@ -127,17 +134,13 @@ func (v *statusView) addSelector(c *walbridgev1.ClientTraffic, price float64) {
 	}
 }
 
-// addDirectTopics adds the topics that are not relayed, and the commands that select them. The health lists the topics
-// in descending order of rate.
+// addDirectTopics adds the busiest topics that are not relayed, and the command that selects the first of them. The command
+// sets the whole list, so a second one would undo it. The health lists the topics in descending order of rate.
 func (v *statusView) addDirectTopics(h *walbridgev1.RelayHealth, setCommand func(key, value string) string) {
-	topics := v.addTable("DIRECT TOPIC\tCROSS-AZ\tPER MONTH\tREASON", 0)
-	commands := v.addTable("", 0)
-	for i, t := range h.GetDirectTopics() {
+	topics := v.addTable("DIRECT TOPIC\tCROSS-AZ\tPER MONTH\tREASON", maxListed)
+	command := v.addTable("", 0)
+	for _, t := range h.GetDirectTopics() {
 		if t.GetBytesPerSecond() < minListedRate {
-			break
-		}
-		if i == maxDirectTopics {
-			topics.Footer = "and more; see --output json"
 			break
 		}
 		price := "unknown"
@@ -146,14 +149,10 @@ func (v *statusView) addDirectTopics(h *walbridgev1.RelayHealth, setCommand func
 		}
 		topics.Add(t.GetTopic(), formatRate(t.GetBytesPerSecond()), price, t.GetCause().GetDetail())
 		v.addRemedy(topics, t.GetCause())
-		if t.GetRelayTopics() != "" {
-			commands.Add(shell.Comment("To relay " + t.GetTopic() + ":"))
-			commands.Add(setCommand(cluster.TopicsKey, t.GetRelayTopics()))
+		if t.GetRelayTopics() != "" && command.Len() == 0 {
+			command.Add(shell.Comment("To relay " + t.GetTopic() + ":"))
+			command.Add(setCommand(cluster.TopicsKey, t.GetRelayTopics()))
 		}
-	}
-	const linesPerCommand = 2
-	if commands.Len() > linesPerCommand {
-		commands.Footer = shell.Comment("Each command sets the whole list, so run status again before the next one.")
 	}
 }
 
@@ -200,15 +199,13 @@ func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
 		meanWrite := r.GetMeanWrite().AsDuration().Round(latencyPrecision)
 		v.add("relay", "%s avoided as a leader since startup; a write takes %v on average", console.FormatBytes(avoidedBytes), meanWrite)
 	}
-	topicList := r.GetRoutingConfig().GetTopics()
-	if topicList != "" {
-		v.add("routing", "%s=%s", cluster.TopicsKey, topicList)
-	}
-
-	routes := v.addTable("RELAYED TOPIC\tPRODUCED\tREASON", maxListed)
+	var relayed []string
 	for _, route := range r.GetRoutes() {
 		if route.GetRelayed() {
-			routes.Add(route.GetTopic(), formatRate(route.GetBytesPerSecond()), route.GetReason())
+			relayed = append(relayed, route.GetTopic())
 		}
+	}
+	if len(relayed) > 0 {
+		v.add("relayed", "%s", human.List(relayed))
 	}
 }

@@ -25,20 +25,21 @@ func TestRemediesAreShellScripts(t *testing.T) {
 		topic := &walbridgev1.DirectTopic{Topic: name, BytesPerSecond: 1e6, RelayTopics: name, Cause: cause("topic")}
 		health := &walbridgev1.RelayHealth{
 			Problems:     []*walbridgev1.RelayProblem{{Cause: cause("problem")}},
-			Flows:        []*walbridgev1.RelayFlow{{Failing: true, Cause: cause("flow")}},
+			Flows:        []*walbridgev1.RelayFlow{{Traffic: &walbridgev1.RelayTraffic{ReplicatedBytesPerSecond: 1}, Cause: cause("flow")}},
 			DirectTopics: []*walbridgev1.DirectTopic{topic, topic},
 			BucketRoutes: map[int32]*walbridgev1.BucketRoute{
 				1: {State: walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_NAT, Detail: "NAT", Remedy: "REMEDY " + name},
 			},
 		}
 		var out strings.Builder
-		require.NoError(t, WriteText(&out, &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{Health: health}}, options))
+		status := &walbridgev1.GetStatusResponse{Healthy: true, Relay: &walbridgev1.RelayStatus{Health: health}}
+		require.NoError(t, WriteText(&out, status, options))
 
 		remedies := remedyLine.FindAllString(out.String(), -1)
 		require.Len(t, remedies, 4)
 		require.Zero(t, shelltest.Run(t, strings.Join(remedies, "")))
 
 		sections := strings.Split(out.String(), "\n\n")
-		require.Equal(t, 2, shelltest.Run(t, sections[len(sections)-1]))
+		require.Equal(t, 1, shelltest.Run(t, sections[len(sections)-1]))
 	}
 }

@@ -46,14 +46,32 @@ func FromCluster(ctx context.Context, client *kgo.Client) (*walbridgev1.GetStatu
 	isKnown := relay.Health.GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
 	faults := mergeFaults(reports)
 	isHealthy := isKnown && len(relay.Health.GetProblems()) == 0 && len(faults) == 0
-	return &walbridgev1.GetStatusResponse{BrokerId: unknownBroker, Relay: relay, Healthy: isHealthy, Faults: faults}, nil
+	return &walbridgev1.GetStatusResponse{
+		BrokerId: unknownBroker, Relay: relay, Healthy: isHealthy, Faults: faults, BackupActive: isBackupActive(reports),
+	}, nil
 }
 
-// mergeFaults returns each fault once, with the brokers that have it.
+// isBackupActive reports whether any broker runs the backup.
+func isBackupActive(reports map[int32]health.Report) bool {
+	for _, report := range reports {
+		if report.BackupActive {
+			return true
+		}
+	}
+	return false
+}
+
+// mergeFaults returns each fault once, with the brokers that have it. In a cluster that uses the backup, a broker without a
+// status has a fault too, because its acks may not wait for the backup.
 func mergeFaults(reports map[int32]health.Report) []string {
+	needsStatus := isBackupActive(reports)
 	brokersByFault := map[string][]string{}
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
-		for _, fault := range reports[id].Faults {
+		report := reports[id]
+		if needsStatus && report.Status == nil {
+			report.Faults = []string{"the state of the backup is unknown"}
+		}
+		for _, fault := range report.Faults {
 			brokersByFault[fault] = append(brokersByFault[fault], fmt.Sprint(id))
 		}
 	}
@@ -80,6 +98,8 @@ func Verdict(s *walbridgev1.GetStatusResponse) string {
 		return "DEGRADED: " + strings.Join(faults, "; ")
 	case isUnknown && len(h.GetMissing()) > 0:
 		return "UNKNOWN: no broker's agent has responded"
+	case isDisabled && s.GetBackupActive():
+		return "backing up: the backup is running, and the relay is disabled"
 	case isDisabled && relay.GetClients().GetSelectorEnabled():
 		return "selector only: the replica selector is enabled, and the relay is not"
 	case isDisabled && !relay.GetAgentConnected():

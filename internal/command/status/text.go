@@ -35,19 +35,27 @@ func WriteText(w io.Writer, s *walbridgev1.GetStatusResponse, o TextOptions) err
 	var v statusView
 	v.startFields()
 	v.add("verdict", "%s", Verdict(s))
+	if o.WholeCluster {
+		v.addClusterRemedy(s)
+	} else {
+		v.addFaults(s)
+	}
 	v.addChanges(s.GetRelay())
 	v.addHealth(s.GetRelay(), o.WholeCluster)
-	v.addDirectTopics(s.GetRelay().GetHealth(), o.SetCommand)
 	if o.WholeCluster {
+		v.addFlows(s.GetRelay().GetHealth().GetFlows())
 		v.addSelectorEvents(s.GetRelay().GetSelectors())
 	} else {
 		v.addDaemon(s)
 	}
+	if s.GetHealthy() { // Otherwise the screen is for the problems.
+		v.addDirectTopics(s.GetRelay().GetHealth(), o.SetCommand)
+	}
 	return v.print(w)
 }
 
-// maxListed limits lists of topics and partitions in text output.
-const maxListed = 20
+// maxListed limits the rows of a table, so that the text fits on a screen of 24 lines.
+const maxListed = 3
 
 // statusView builds the text output of status. The output is a sequence of sections, each of which is either a table or
 // a list of labeled fields. The methods in the other files add the sections.

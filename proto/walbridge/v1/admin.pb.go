@@ -167,8 +167,7 @@ type GetStatusResponse struct {
 	FramesUnderReplicated uint64        `protobuf:"varint,15,opt,name=frames_under_replicated,json=framesUnderReplicated,proto3" json:"frames_under_replicated,omitempty"`
 	Pool                  *PoolStatus   `protobuf:"bytes,16,opt,name=pool,proto3" json:"pool,omitempty"`
 	Writers               *WriterStatus `protobuf:"bytes,17,opt,name=writers,proto3" json:"writers,omitempty"`
-	// Unset until an agent has reported or a broker has been rejected.
-	Agent *AgentStatus `protobuf:"bytes,18,opt,name=agent,proto3" json:"agent,omitempty"`
+	Agent                 *AgentStatus  `protobuf:"bytes,18,opt,name=agent,proto3" json:"agent,omitempty"`
 	// The condition that blocks startup, such as unreachable buckets. Empty once the daemon is ready.
 	WaitingFor string       `protobuf:"bytes,19,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
 	Relay      *RelayStatus `protobuf:"bytes,20,opt,name=relay,proto3" json:"relay,omitempty"`
@@ -183,7 +182,11 @@ type GetStatusResponse struct {
 	// The zone whose bucket is local. If it is empty, the first bucket is preferred.
 	LocalZone string `protobuf:"bytes,25,opt,name=local_zone,json=localZone,proto3" json:"local_zone,omitempty"`
 	// What is wrong with the daemon, its buckets or the backup, in one phrase each. The relay lists its problems itself.
-	Faults        []string `protobuf:"bytes,26,rep,name=faults,proto3" json:"faults,omitempty"`
+	Faults []string `protobuf:"bytes,26,rep,name=faults,proto3" json:"faults,omitempty"`
+	// Whether the broker's agent has a session, or has reported in the last five seconds.
+	AgentConnected bool `protobuf:"varint,27,opt,name=agent_connected,json=agentConnected,proto3" json:"agent_connected,omitempty"`
+	// Whether the agent reports that the backup is running.
+	BackupActive  bool `protobuf:"varint,28,opt,name=backup_active,json=backupActive,proto3" json:"backup_active,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -400,7 +403,21 @@ func (x *GetStatusResponse) GetFaults() []string {
 	return nil
 }
 
-// AgentStatus is the last report of the broker's agent.
+func (x *GetStatusResponse) GetAgentConnected() bool {
+	if x != nil {
+		return x.AgentConnected
+	}
+	return false
+}
+
+func (x *GetStatusResponse) GetBackupActive() bool {
+	if x != nil {
+		return x.BackupActive
+	}
+	return false
+}
+
+// AgentStatus is the last report of the broker's agent. What the agent has reported expires after five seconds.
 type AgentStatus struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Report *AgentReport           `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
@@ -411,10 +428,9 @@ type AgentStatus struct {
 	IdentityMismatch string `protobuf:"bytes,3,opt,name=identity_mismatch,json=identityMismatch,proto3" json:"identity_mismatch,omitempty"`
 	// Whether acks wait in vain for the synchronous backup: the report lists a stalled partition, or it lists synchronous
 	// partitions and is over a minute old.
-	SyncStalled bool `protobuf:"varint,4,opt,name=sync_stalled,json=syncStalled,proto3" json:"sync_stalled,omitempty"`
-	// The unsupported features, if the agent has reported them in the last 30 seconds.
+	SyncStalled         bool                  `protobuf:"varint,4,opt,name=sync_stalled,json=syncStalled,proto3" json:"sync_stalled,omitempty"`
 	UnsupportedFeatures []*UnsupportedFeature `protobuf:"bytes,5,rep,name=unsupported_features,json=unsupportedFeatures,proto3" json:"unsupported_features,omitempty"`
-	// ReportAgentRequest.ignored_properties, if the agent has reported them in the last 30 seconds.
+	// As in ReportAgentRequest.
 	IgnoredProperties []string `protobuf:"bytes,6,rep,name=ignored_properties,json=ignoredProperties,proto3" json:"ignored_properties,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -2017,8 +2033,10 @@ type AgentResponse struct {
 	Selector *SelectorStatus `protobuf:"bytes,8,opt,name=selector,proto3" json:"selector,omitempty"`
 	// Why the agent counts no traffic. It replaces the account.
 	AccountingOffReason string `protobuf:"bytes,9,opt,name=accounting_off_reason,json=accountingOffReason,proto3" json:"accounting_off_reason,omitempty"`
-	// While the broker's backup runs: the faults in its daemon's status, or the reason why there is no status.
-	Faults        []string `protobuf:"bytes,10,rep,name=faults,proto3" json:"faults,omitempty"`
+	// While the broker's backup runs: the faults in its daemon's status.
+	Faults []string `protobuf:"bytes,10,rep,name=faults,proto3" json:"faults,omitempty"`
+	// Whether the broker's backup runs, with a daemon.
+	BackupActive  bool `protobuf:"varint,11,opt,name=backup_active,json=backupActive,proto3" json:"backup_active,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2123,6 +2141,13 @@ func (x *AgentResponse) GetFaults() []string {
 	return nil
 }
 
+func (x *AgentResponse) GetBackupActive() bool {
+	if x != nil {
+		return x.BackupActive
+	}
+	return false
+}
+
 var File_walbridge_v1_admin_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_admin_proto_rawDesc = "" +
@@ -2130,7 +2155,7 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x18walbridge/v1/admin.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x18walbridge/v1/agent.proto\x1a\x19walbridge/v1/health.proto\x1a\x1bwalbridge/v1/selector.proto\x1a\x1awalbridge/v1/traffic.proto\"O\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\bR\x06topics\x12#\n" +
-	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\xb2\b\n" +
+	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\x80\t\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2161,7 +2186,9 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x04rack\x18\x18 \x01(\tR\x04rack\x12\x1d\n" +
 	"\n" +
 	"local_zone\x18\x19 \x01(\tR\tlocalZone\x12\x16\n" +
-	"\x06faults\x18\x1a \x03(\tR\x06faultsB\x1a\n" +
+	"\x06faults\x18\x1a \x03(\tR\x06faults\x12'\n" +
+	"\x0fagent_connected\x18\x1b \x01(\bR\x0eagentConnected\x12#\n" +
+	"\rbackup_active\x18\x1c \x01(\bR\fbackupActiveB\x1a\n" +
 	"\x18_write_dollars_per_month\"\xc4\x02\n" +
 	"\vAgentStatus\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
@@ -2308,7 +2335,7 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\v2\x1e.walbridge.frame.v1.FrameIndexR\x05index\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\"(\n" +
 	"\fAgentRequest\x12\x18\n" +
-	"\aaccount\x18\x01 \x01(\bR\aaccount\"\xa2\x03\n" +
+	"\aaccount\x18\x01 \x01(\bR\aaccount\"\xc7\x03\n" +
 	"\rAgentResponse\x12\x16\n" +
 	"\x06denied\x18\x01 \x01(\bR\x06denied\x12\x18\n" +
 	"\apending\x18\x02 \x01(\bR\apending\x12!\n" +
@@ -2320,7 +2347,8 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\bselector\x18\b \x01(\v2\x1c.walbridge.v1.SelectorStatusR\bselector\x122\n" +
 	"\x15accounting_off_reason\x18\t \x01(\tR\x13accountingOffReason\x12\x16\n" +
 	"\x06faults\x18\n" +
-	" \x03(\tR\x06faults*\x87\x01\n" +
+	" \x03(\tR\x06faults\x12#\n" +
+	"\rbackup_active\x18\v \x01(\bR\fbackupActive*\x87\x01\n" +
 	"\tZoneState\x12\x1a\n" +
 	"\x16ZONE_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12ZONE_STATE_HEALTHY\x10\x01\x12\x13\n" +

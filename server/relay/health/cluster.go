@@ -21,6 +21,8 @@ type Report struct {
 	Clients *walbridgev1.ClientTraffic
 	// Selector is set if the broker's agent responded and supports the replica selector.
 	Selector *walbridgev1.SelectorStatus
+	// BackupActive is set if the broker runs the backup with a daemon.
+	BackupActive bool
 	// Faults are those of a broker that runs the backup.
 	Faults []string
 }

@@ -1,0 +1,57 @@
+package fault_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/prototext"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/fault"
+)
+
+func TestFind(t *testing.T) {
+	const (
+		agent  = "agent_connected: true "
+		backup = agent + "backup_active: true "
+		down   = `zones {name: "a" url: "s3://secret" state: ZONE_STATE_DOWN last_error: "denied"} zones {name: "b" state: ZONE_STATE_FAILING} `
+	)
+	for _, tc := range []struct {
+		name, status string // status is in protobuf text format
+		// summaries has all summaries, and detail a part of a detail.
+		summaries, detail string
+	}{
+		{"healthy", backup + `quorum: 1 zones {state: ZONE_STATE_HEALTHY}`, "", ""},
+		{"no agent yet", `broker_id: -1 waiting_for: "the agent"`, "no agent is connected", "without a backup"},
+		{"the agent is gone", `frames_written: 1 agent {sync_stalled: true}`, "no agent is connected", ""},
+		{"another broker", `agent {identity_mismatch: "broker 2"}`, "the daemon's configuration does not match the broker", "broker 2"},
+		{"unsupported", agent + `agent {unsupported_features {name: "relay" reason: "no hook" enabled: true} unsupported_features {name: "backup"}}`,
+			"the relay is enabled, but not supported", "no hook"},
+		{"not ready", agent + down + `waiting_for: "a quorum"`, "the daemon is not ready", "waiting for a quorum"},
+		{"GC halted", agent + `gc {halt_reason: "superseded"}`, "GC is halted", "superseded"},
+		{"consequences of an outage", agent + down + `gc {halt_reason: "denied"}`,
+			"unavailable bucket in a, b", "s3://secret: denied"},
+		{"no quorum", backup + down + `quorum: 1 agent {sync_stalled: true report {sync_partitions {topic: "secret"}}}`,
+			"the backup has no quorum; unavailable bucket in a, b", "acks of synchronous topics time out"},
+		{"stalled", backup + `agent {sync_stalled: true}`, "the synchronous backup is stalled", "acks time out"},
+		{"emptied bucket", backup + `quorum: 1 zones {name: "a" state: ZONE_STATE_INCOMPLETE}`, "incomplete bucket in a", "rebuild"},
+		{"empty bucket without the backup", agent + `zones {name: "a" state: ZONE_STATE_INCOMPLETE}`, "", ""},
+		{"not synchronous", backup + `agent {report {ineligible_partitions {topic: "secret" reason: "compacted" sync_selected: true}}}`,
+			"a selected topic is not synchronous", "secret (compacted)"},
+		{"rejected", backup + `agent {report {rejected_sections {topic: "secret" partition: 3 base_offset: 5 reason: "CRC"}}}`,
+			"the backup has stopped at a corrupt or oversized batch", "secret-3 at offset 5 (CRC)"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			var status walbridgev1.GetStatusResponse
+			require.NoError(t, prototext.Unmarshal([]byte(tc.status), &status))
+			require.Equal(t, tc.summaries, strings.Join(fault.Summaries(&status), "; "))
+			var details string
+			for _, f := range fault.Find(&status) {
+				require.NotEmpty(t, f.Remedy)
+				details += f.Detail
+			}
+			require.Contains(t, details, tc.detail)
+		})
+	}
+}
