@@ -150,6 +150,7 @@ func (d *diagnosis) checkHeadBucket(ctx context.Context) bool {
 		return err
 	})
 	d.checkClock(response)
+	err = b.explainDenial(ctx, err)
 
 	actualRegion := redirectRegion(err)
 	switch {
@@ -157,9 +158,10 @@ func (d *diagnosis) checkHeadBucket(ctx context.Context) bool {
 		d.add(backends.Problem, "region", "the bucket is in %s, but the URL specifies %s", actualRegion, b.config.Region)
 	case errors.Is(err, backends.ErrNotFound):
 		d.add(backends.Problem, "bucket", "there is no bucket %s in region %s", b.options.Bucket, b.config.Region)
+	case errors.Is(err, errBadCredentials):
+		d.addWithRemedy(backends.Problem, "identity", "correct the credentials in the daemon's environment, or its role", "%v", err)
 	case errors.Is(err, backends.ErrDenied):
-		// The response to a HEAD request has no body, which would tell the two causes apart.
-		d.addDenied("reach the bucket (or the access key or its secret is wrong)", listAction, err)
+		d.addDenied("reach the bucket", listAction, err)
 	case err != nil:
 		d.add(backends.Problem, "bucket", "not reachable: %v", err)
 	}

@@ -1,7 +1,9 @@
 package s3_test
 
 import (
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -138,6 +140,21 @@ func TestDiagnoseWithoutCredentials(t *testing.T) {
 	environment(t, "", "")
 	wantFinding(t, s3.Diagnose(within(t, 10*time.Second), options(server), 0), backends.Problem, "identity: cannot obtain credentials")
 	wantFinding(t, s3.Diagnose(within(t, 10*time.Second), options(server), 0), backends.Problem, "service account")
+}
+
+func TestWrongSecretIsNoMissingPermission(t *testing.T) {
+	environment(t, "key", "wrong")
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+		_, _ = io.WriteString(w, "<Error><Code>SignatureDoesNotMatch</Code></Error>")
+	}))
+	defer server.Close()
+	o := s3.Options{Bucket: "b", Endpoint: server.URL, WarmConnections: -1}
+	const cause = "the access key or its secret is wrong"
+	wantFinding(t, s3.Diagnose(t.Context(), o, 0), backends.Problem, "identity: access denied: "+cause)
+	_, err := s3.Open(t.Context(), o)
+	require.ErrorIs(t, err, backends.ErrDenied)
+	require.ErrorContains(t, err, cause)
 }
 
 // For plain S3, the finding names the missing action.

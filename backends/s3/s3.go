@@ -138,10 +138,25 @@ func (b *Bucket) check(ctx context.Context) error {
 		return headErr
 	})
 	if err != nil {
-		return b.wrapError("reach", "", err)
+		return b.wrapError("reach", "", b.explainDenial(ctx, err))
 	}
 	return nil
 }
+
+// explainDenial returns errBadCredentials if those are why a HEAD request was denied, and otherwise headErr. The response to
+// a HEAD request has no body, which would tell them from a missing permission.
+func (b *Bucket) explainDenial(ctx context.Context, headErr error) error {
+	if httpStatus(headErr) != http.StatusForbidden {
+		return headErr
+	}
+	_, err := b.client.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &b.options.Bucket, MaxKeys: new(int32(1))})
+	if declaresInvalidCredentials(err) {
+		return errBadCredentials
+	}
+	return headErr
+}
+
+var errBadCredentials = fmt.Errorf("%w: the access key or its secret is wrong, or has expired", backends.ErrDenied)
 
 // errNoBucket does not wrap backends.ErrNotFound, which means that an object is missing.
 var errNoBucket = errors.New("no such bucket in this region, or these credentials cannot see it")

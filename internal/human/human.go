@@ -4,6 +4,7 @@ package human
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -53,10 +54,22 @@ func ListUpTo(limit int, names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
 }
 
+var (
+	// requestIDs matches the part of an error from S3 that differs between requests.
+	requestIDs = regexp.MustCompile(`RequestID: [^,]*, HostID: [^,]*, `)
+	// furtherZones matches the end of a quorum's error, which has each zone's error, after the first zone.
+	furtherZones = regexp.MustCompile(`; zone .*\)$`)
+)
+
+// WithoutRequestIDs removes the ids of S3 requests from an error's text, so that errors with the same cause are equal.
+func WithoutRequestIDs(text string) string { return requestIDs.ReplaceAllString(text, "") }
+
 // ShortError shortens a chain of wrapped errors. It keeps the first part, the last part, and each explanation between them once.
-// A part of fewer than four words is no explanation, but names an operation and its object.
+// A part of fewer than four words is no explanation, but names an operation and its object. Of the errors of several zones,
+// it keeps the first.
 func ShortError(chain string) string {
 	const minExplanationWords = 4
+	chain = furtherZones.ReplaceAllString(WithoutRequestIDs(chain), ")")
 	parts := strings.Split(chain, ": ")
 	var kept []string
 	for i, part := range parts {

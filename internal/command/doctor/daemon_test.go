@@ -21,7 +21,7 @@ type startingDaemon struct {
 }
 
 func (d startingDaemon) GetStatus(context.Context, *walbridgev1.GetStatusRequest, ...grpc.CallOption) (*walbridgev1.GetStatusResponse, error) {
-	s := &walbridgev1.GetStatusResponse{Uptime: durationpb.New(time.Since(d.started)), Agent: &walbridgev1.AgentStatus{}}
+	s := &walbridgev1.GetStatusResponse{Uptime: durationpb.New(time.Since(d.started)), AgentConnected: true}
 	if time.Since(d.started) < d.openTime {
 		s.WaitingFor = "a quorum of buckets"
 	}

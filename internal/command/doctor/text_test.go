@@ -29,3 +29,13 @@ func TestRemediesAreShellScripts(t *testing.T) {
 		}
 	}
 }
+
+func TestTextHasEachCauseOnce(t *testing.T) {
+	var text strings.Builder
+	require.NoError(t, WriteText(&text, []backends.Finding{
+		{Verdict: backends.Problem, Check: "zone a", Detail: "403, RequestID: 1, HostID: x, Forbidden"},
+		{Verdict: backends.OK, Check: "clock", Detail: "synchronized"},
+		{Verdict: backends.Problem, Check: "zone b", Detail: "403, RequestID: 2, HostID: y, Forbidden"},
+	}, false))
+	require.Equal(t, "problem  zone a, zone b: 403, Forbidden\n\nproblems: 2, warnings: 0, passed: 1, skipped: 0\n", text.String())
+}
