@@ -75,7 +75,7 @@ func (s *noHarmSuite) awaitUploadReleased(t *testing.T) {
 	fixture.Eventually(t, "only the threads of the other features remain", func(context.Context) error {
 		names := slices.DeleteFunc(s.threads(t, "walbridge"), func(name string) bool {
 			// Linux truncates the names. Kafka 3.9 has an unsupported feature.
-			return name == "walbridge-relay" || name == "walbridge-accou" || name == "walbridge-repor"
+			return slices.Contains([]string{"walbridge-relay", "walbridge-sessi", "walbridge-accou", "walbridge-repor"}, name)
 		})
 		return fixture.ErrorUnless(len(names) == 0, "threads: %q", names)
 	})
