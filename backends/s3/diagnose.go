@@ -82,7 +82,7 @@ func (d *diagnosis) addDenied(purpose, action string, err error) {
 	if d.bucket.options.isDirectoryBucket() {
 		action = sessionAction + " in mode ReadWrite"
 	}
-	d.add(backends.Problem, "permission", "%s is missing, to %s: %v", action, purpose, err)
+	d.addWithRemedy(backends.Problem, "permission", "grant it to the daemon's user or role", "%s is missing, to %s: %v", action, purpose, err)
 }
 
 // checkIdentity reports the access key, and its owner according to STS. That call needs no permission, but S3-compatible
@@ -157,13 +157,14 @@ func (d *diagnosis) checkHeadBucket(ctx context.Context) bool {
 	case actualRegion != "" && actualRegion != b.config.Region:
 		d.add(backends.Problem, "region", "the bucket is in %s, but the URL specifies %s", actualRegion, b.config.Region)
 	case errors.Is(err, backends.ErrNotFound):
-		d.add(backends.Problem, "bucket", "there is no bucket %s in region %s", b.options.Bucket, b.config.Region)
+		d.addWithRemedy(backends.Problem, "bucket", "create it, or correct the zone's url",
+			"there is no bucket %s in region %s", b.options.Bucket, b.config.Region)
 	case errors.Is(err, errBadCredentials):
 		d.addWithRemedy(backends.Problem, "identity", "correct the credentials in the daemon's environment, or its role", "%v", err)
 	case errors.Is(err, backends.ErrDenied):
 		d.addDenied("reach the bucket", listAction, err)
 	case err != nil:
-		d.add(backends.Problem, "bucket", "not reachable: %v", err)
+		d.addWithRemedy(backends.Problem, "bucket", "check the network, the store and the zone's url", "not reachable: %v", err)
 	}
 	return err == nil
 }

@@ -72,7 +72,7 @@ func (o *statusOptions) run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	if !current.GetHealthy() {
-		return errors.New(status.Verdict(current))
+		return errors.New("not healthy")
 	}
 	return nil
 }

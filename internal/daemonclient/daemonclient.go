@@ -64,5 +64,8 @@ func (t Target) Explain(err error) error {
 				"By default, that is the group of the user who has started the daemon", path)
 		}
 	}
+	if status.Code(err) == codes.DeadlineExceeded {
+		return fmt.Errorf("the daemon at %s does not respond; read its log, and restart it", t)
+	}
 	return fmt.Errorf("daemon at %s: %w", t, err)
 }

@@ -56,9 +56,9 @@ func ListUpTo(limit int, names []string) string {
 
 var (
 	// requestIDs matches the part of an error from S3 that differs between requests.
-	requestIDs = regexp.MustCompile(`RequestID: [^,]*, HostID: [^,]*, `)
-	// furtherZones matches the end of a quorum's error, which has each zone's error, after the first zone.
-	furtherZones = regexp.MustCompile(`; zone .*\)$`)
+	requestIDs = regexp.MustCompile(`(RequestID|HostID): [^,]*, `)
+	// zoneErrors matches the end of a quorum's error, which lists each zone's error. Its first group is the first zone's error.
+	zoneErrors = regexp.MustCompile(` \((zone .*?)(; zone .*)?\)$`)
 )
 
 // WithoutRequestIDs removes the ids of S3 requests from an error's text, so that errors with the same cause are equal.
@@ -69,7 +69,7 @@ func WithoutRequestIDs(text string) string { return requestIDs.ReplaceAllString(
 // it keeps the first.
 func ShortError(chain string) string {
 	const minExplanationWords = 4
-	chain = furtherZones.ReplaceAllString(WithoutRequestIDs(chain), ")")
+	chain = zoneErrors.ReplaceAllString(WithoutRequestIDs(chain), ": $1")
 	parts := strings.Split(chain, ": ")
 	var kept []string
 	for i, part := range parts {

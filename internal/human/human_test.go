@@ -31,5 +31,5 @@ func TestShortError(t *testing.T) {
 	const cause = "file: append /srv/a/b: its directory does not exist: "
 	require.Equal(t, "claim: its directory does not exist: ENOENT", ShortError("claim: zone a: "+cause+"zone b: "+cause+"ENOENT"))
 	const denied = "api error from the store, RequestID: 1, HostID: x, Forbidden"
-	require.Equal(t, "denied (zone a: api error from the store, Forbidden)", ShortError("denied (zone a: "+denied+"; zone b: "+denied+")"))
+	require.Equal(t, "denied: api error from the store, Forbidden", ShortError("denied (zone a: "+denied+"; zone b: "+denied+")"))
 }

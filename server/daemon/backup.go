@@ -12,6 +12,7 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/rpc"
 	"github.com/walbridge/walbridge/server/write/combine"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // minBackgroundInterval is the time between the writes of records for which nobody waits, unless combine.linger is longer.
@@ -42,7 +43,12 @@ func (d *instance) startBackup(ctx context.Context) error {
 	d.running.start(w.Run)
 	d.combiner.Store(w.Combiner)
 	d.running.start(repairer.Run)
-	d.running.start(repairer.RunRebuilds)
+	if len(d.opts.Zones) > 1 {
+		d.running.start(repairer.RunRebuilds)
+	} else {
+		claim := incarnation.ClaimName(d.opts.Config.ClusterID, d.opts.Config.BrokerID, claimed)
+		d.running.start(func(ctx context.Context) { repairer.WatchOnlyBucket(ctx, claim) })
+	}
 	d.running.start(collector.Run)
 
 	d.service.Open(rpc.Store{

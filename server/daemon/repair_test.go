@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/walbridge/walbridge/backends/faulty"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
@@ -66,5 +68,25 @@ func TestDaemonsRebuildAnEmptiedBucket(t *testing.T) {
 		require.Equal(t, 1, restorer.frames(2))
 		restorer.links[0].Outage(faulty.Faults{Fail: 1})
 		require.EqualValues(t, 10, restorer.planRestore().Next)
+	})
+}
+
+func TestEmptiedOnlyBucketIsAFault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &host{t: t}
+		h.testDaemon = startOn(t, bufconn.Listen(1<<20), func(o *daemon.Options) {
+			o.Zones = o.Zones[:1]
+			o.Config.Quorum = 1
+			h.buckets = o.Zones
+		})
+		h.store(0, &framev1.EpochStart{})
+		const fault = "the only bucket was emptied"
+		time.Sleep(recoveryTime)
+		require.NotContains(t, h.status(t).GetFaults(), fault)
+
+		_, err := h.buckets[0].Bucket.Delete(t.Context(), h.objects(0))
+		require.NoError(t, err)
+		time.Sleep(20 * time.Second)
+		require.Contains(t, h.status(t).GetFaults(), fault)
 	})
 }

@@ -21,9 +21,9 @@ type Fault struct {
 
 var noAgent = Fault{
 	Summary: "no agent is connected",
-	Detail:  "this broker relays nothing, and acknowledges records without a backup",
-	Remedy: "start the broker with -javaagent, with its user in the socket's group, " +
-		"and with remote.log.wal.storage.manager.class.name spelled correctly",
+	Detail:  "nothing is relayed or backed up; synchronous acks either do not wait for the backup, or time out",
+	Remedy: "start the broker with -javaagent and in the socket's group; " +
+		"check rwsm.config.target and remote.log.wal.storage.manager.class.name",
 }
 
 // Find returns the daemon's faults. It omits those that only follow from another fault in the list.
@@ -32,10 +32,11 @@ func Find(s *walbridgev1.GetStatusResponse) []Fault {
 	if s.GetBrokerId() < 0 { // The daemon opens its buckets only when it knows its broker.
 		return faults
 	}
+	faults = append(faults, findInBuckets(s)...)
 	if UsesBackup(s) {
 		faults = append(faults, findInBackup(s)...)
 	}
-	return append(faults, findInBuckets(s)...)
+	return faults
 }
 
 // findInBuckets returns the most basic reason why the daemon cannot use all of its buckets.
@@ -141,7 +142,16 @@ func findInZones(s *walbridgev1.GetStatusResponse) []Fault {
 		faults = append(faults, Fault{"unavailable bucket in " + zoneNames(failing), detail, bucketRemedy})
 	}
 	incomplete := zonesIn(s, walbridgev1.ZoneState_ZONE_STATE_INCOMPLETE)
-	if len(incomplete) > 0 && UsesBackup(s) {
+	switch {
+	case len(incomplete) == 0 || !UsesBackup(s):
+	case len(s.GetZones()) == 1:
+		faults = append(faults, Fault{
+			Summary: "the only bucket was emptied",
+			Detail:  "risk of data loss: the backup lacks the earlier records",
+			Remedy: "to upload the logs again, stop the broker, delete the file walbridge-checkpoint in its log directories, " +
+				"and restart the daemon and the broker",
+		})
+	default:
 		faults = append(faults, Fault{
 			Summary: "incomplete bucket in " + zoneNames(incomplete),
 			Detail:  "reduced durability: the bucket is new or was emptied, and awaits its rebuild",

@@ -23,7 +23,7 @@ func TestFind(t *testing.T) {
 		summaries, detail string
 	}{
 		{"healthy", backup + `quorum: 1 zones {state: ZONE_STATE_HEALTHY}`, "", ""},
-		{"no agent yet", `broker_id: -1 waiting_for: "the agent"`, "no agent is connected", "without a backup"},
+		{"no agent yet", `broker_id: -1 waiting_for: "the agent"`, "no agent is connected", "nothing is relayed"},
 		{"the agent is gone", `frames_written: 1 agent {sync_stalled: true}`, "no agent is connected", ""},
 		{"another broker", `agent {identity_mismatch: "broker 2"}`, "the daemon's configuration does not match the broker", "broker 2"},
 		{"unsupported", agent + `agent {unsupported_features {name: "relay" reason: "no hook" enabled: true} unsupported_features {name: "backup"}}`,
@@ -33,9 +33,10 @@ func TestFind(t *testing.T) {
 		{"consequences of an outage", agent + down + `gc {halt_reason: "denied"}`,
 			"unavailable bucket in a, b", "s3://secret: denied"},
 		{"no quorum", backup + down + `quorum: 1 agent {sync_stalled: true report {sync_partitions {topic: "secret"}}}`,
-			"the backup has no quorum; unavailable bucket in a, b", "acks of synchronous topics time out"},
+			"unavailable bucket in a, b; the backup has no quorum", "acks of synchronous topics time out"},
 		{"stalled", backup + `agent {sync_stalled: true}`, "the synchronous backup is stalled", "acks time out"},
-		{"emptied bucket", backup + `quorum: 1 zones {name: "a" state: ZONE_STATE_INCOMPLETE}`, "incomplete bucket in a", "rebuild"},
+		{"emptied bucket", backup + `quorum: 1 zones {} zones {name: "a" state: ZONE_STATE_INCOMPLETE}`, "incomplete bucket in a", "rebuild"},
+		{"emptied only bucket", backup + `quorum: 1 zones {state: ZONE_STATE_INCOMPLETE}`, "the only bucket was emptied", "data loss"},
 		{"empty bucket without the backup", agent + `zones {name: "a" state: ZONE_STATE_INCOMPLETE}`, "", ""},
 		{"not synchronous", backup + `agent {report {ineligible_partitions {topic: "secret" reason: "compacted" sync_selected: true}}}`,
 			"a selected topic is not synchronous", "secret (compacted)"},

@@ -22,8 +22,9 @@ func (v *statusView) addFaults(s *walbridgev1.GetStatusResponse) {
 
 // addClusterRemedy adds the remedy for the faults of a cluster, whose details only the brokers' own daemons reveal.
 func (v *statusView) addClusterRemedy(s *walbridgev1.GetStatusResponse) {
-	if len(s.GetFaults()) > 0 {
-		v.fields.AddContinuation(shell.Comment("run walbridge status on that broker for the cause and the remedy"))
+	isUnknown := s.GetRelay().GetHealth().GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
+	if len(s.GetFaults()) > 0 || isUnknown {
+		v.fields.AddContinuation(shell.Comment("run walbridge status on the broker's host for the cause and the remedy"))
 	}
 }
 
@@ -60,8 +61,10 @@ func (v *statusView) addBuckets(s *walbridgev1.GetStatusResponse) {
 }
 
 func (v *statusView) addBackup(s *walbridgev1.GetStatusResponse) {
-	if s.GetBackupActive() {
-		report := s.GetAgent().GetReport()
+	report := s.GetAgent().GetReport()
+	if s.GetBackupActive() && report.GetPartitions() == 0 {
+		v.add("backup", "no partition; check that the lists of topics match a topic that this broker leads")
+	} else if s.GetBackupActive() {
 		v.add("backup", "%d partitions, of which %d are synchronous; %d records are not uploaded yet",
 			report.GetPartitions(), len(report.GetSyncPartitions()), report.GetLagRecords())
 	}
@@ -141,8 +144,10 @@ func (v *statusView) addGCWarnings(gc *walbridgev1.GCStatus) {
 		}
 	}
 	archive := gc.GetArchive()
-	if archive.GetPendingWindows() > 0 || archive.GetLastError() != "" {
-		state := cmp.Or(human.ShortError(archive.GetLastError()), "in progress")
-		v.add("archive", "%d windows to archive; %s", archive.GetPendingWindows(), state)
+	if archive.GetLastError() != "" {
+		v.add("gc", "the last pass failed: %s", human.ShortError(archive.GetLastError()))
+	}
+	if archive.GetPendingWindows() > 0 {
+		v.add("archive", "%d windows to archive", archive.GetPendingWindows())
 	}
 }

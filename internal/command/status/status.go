@@ -104,6 +104,8 @@ func Verdict(s *walbridgev1.GetStatusResponse) string {
 		return "selector only: the replica selector is enabled, and the relay is not"
 	case isDisabled && !relay.GetAgentConnected():
 		return "disabled: no broker runs the relay with a daemon"
+	case isDisabled:
+		return "disabled: neither the relay nor the backup is enabled"
 	case isIdle && s.GetBrokerId() >= 0:
 		return health.Describe(h) + " from this broker"
 	default:

@@ -41,9 +41,11 @@ func TestPrintStatus(t *testing.T) {
 		name, status string // status is in protobuf text format
 		want         []string
 	}{
-		{"no agent", `agent_connected: false`, []string{"verdict DEGRADED: no agent is connected problem this broker", "# start the broker"}},
+		{"no agent", `agent_connected: false`, []string{"verdict DEGRADED: no agent is connected problem nothing is", "# start the broker"}},
 		{"waiting", `waiting_for: "a quorum of buckets" zones {name: "a"}`,
 			[]string{"DEGRADED: the daemon is not ready", "waiting for a quorum of buckets", "buckets not in use yet"}},
+		{"nothing enabled", `relay {agent_connected: true health {verdict: RELAY_VERDICT_DISABLED}}`, []string{"neither the relay nor the backup"}},
+		{"no topic matches", `agent {report {}}`, []string{"backup no partition; check"}},
 		{"missing objects", `zones {name: "a" missing_objects: 2}`, []string{"WARNING reduced durability: 2 objects"}},
 		{"agent report", `relay {health {verdict: RELAY_VERDICT_DISABLED}} agent {report {partitions: 12 lag_records: 34
 			sync_partitions {topic: "a"} sync_partitions {topic: "b" lacks_flush: true} unrestorable: ["clicks-1", "clicks-2"]` + ineligible + `}}`,

@@ -86,11 +86,8 @@ func (r *Repairer) isUnused(ctx context.Context, bucket *quorum.Bucket) bool {
 
 // RunRebuilds detects buckets that are new or were emptied, copies the backup and the markers of all brokers to them, and
 // marks them as complete. Every daemon runs it, and a lease selects the daemon that copies. It returns when ctx is
-// canceled. Call it once.
+// canceled. Call it once. It needs at least two buckets.
 func (r *Repairer) RunRebuilds(ctx context.Context) {
-	if len(r.buckets) <= 1 {
-		return
-	}
 	state := &rebuildState{}
 	for {
 		select {
@@ -124,6 +121,23 @@ func (r *Repairer) RunRebuilds(ctx context.Context) {
 		if hasFailed && !state.hasLoggedFailure {
 			state.hasLoggedFailure = true
 			r.logger.Warn("bucket rebuild failed; retrying", "err", err)
+		}
+	}
+}
+
+// WatchOnlyBucket replaces RunRebuilds if there is one bucket, which nothing can rebuild. Once the daemon's claim has vanished,
+// it reports the bucket as incomplete, and returns. It also returns when ctx is canceled.
+func (r *Repairer) WatchOnlyBucket(ctx context.Context, claim string) {
+	for {
+		select {
+		case <-time.After(checkInterval):
+		case <-ctx.Done():
+			return
+		}
+		err := r.buckets[0].ReadAt(ctx, claim, make([]byte, 1), 0)
+		if errors.Is(err, backends.ErrNotFound) {
+			r.reportIncomplete(bucketIDs{0: ""})
+			return
 		}
 	}
 }
