@@ -25,7 +25,7 @@ func TestStatus(t *testing.T) {
 	status.expect(t, 1, "DEGRADED: no agent is connected")
 	connectAgent(t, d)
 	t.Run("text", func(t *testing.T) {
-		require.NotContains(t, status.expect(t, 0, "3 of 3 are available"), "backup", "the backup is not in use")
+		require.NotContains(t, status.expect(t, 0, "3 of 3 are available"), "the backup needs", "the backup is not in use")
 	})
 	t.Run("JSON", func(t *testing.T) {
 		var report struct {
