@@ -51,8 +51,8 @@ func TestCreateFaults(t *testing.T) {
 		"lost ack":           {lostAck, context.DeadlineExceeded},
 		"redirect":           {redirect, nil},
 		"aborted":            {aborted, errAny},
-		"clean end":          {cleanEnd, errAny},
-		"clean end after":    {cleanEndAfter, errAny},
+		"clean end":          {cleanEnd, nil},
+		"clean end after":    {cleanEndAfter, backends.ErrExists},
 		"throttled":          {exhausted, backends.ErrThrottled},
 		"denied":             {denied, backends.ErrDenied},
 	} {
@@ -87,8 +87,8 @@ func TestAppendFaults(t *testing.T) {
 		"redirect":           {redirect, nil},
 		"aborted":            {aborted, errAny},
 		"aborted after":      {abortedAfter, errAny},
-		"clean end":          {cleanEnd, errAny},
-		"clean end after":    {cleanEndAfter, errAny},
+		"clean end":          {cleanEnd, nil},
+		"clean end after":    {cleanEndAfter, nil},
 		"throttled":          {exhausted, backends.ErrThrottled},
 		"denied":             {denied, backends.ErrDenied},
 		"wrong checksum":     {wrongChecksum, errAny},
@@ -130,7 +130,7 @@ func TestStaleStream(t *testing.T) {
 		codes.Aborted:            errAny,
 		codes.FailedPrecondition: errAny,
 		codes.Canceled:           errAny,
-		codes.OK:                 errAny,
+		codes.OK:                 nil,
 	} {
 		t.Run(code.String(), func(t *testing.T) {
 			s, b := startAndOpen(t, "zonal")
