@@ -164,7 +164,7 @@ func (c hardenedCluster) testPointersNeverReachClients(t *testing.T) {
 		}
 		require.Contains(t, status(reader, readerPassword), "grant Describe on the cluster")
 		awaitStatus(t, c.Zones[0], 0, "or it does not run the agent")
-		require.Regexp(t, "broker 3 leads are not included: it does not run the agent", status(fixture.User, fixture.Password))
+		require.Regexp(t, `(?s)the backup is unknown \(broker 3\).*broker 3 is not included: it does not run the agent`, status(fixture.User, fixture.Password))
 	})
 	w.verify(t)
 	require.NoError(t, w.Err())
