@@ -58,7 +58,7 @@ func TestKIPSettings(t *testing.T) {
 	runStep(t, "broker switch", func(t *testing.T) {
 		c.configureBrokers(t, setting(relayKey, "false"))
 		for _, z := range c.Zones {
-			awaitStatus(t, z, 0, "disabled: "+relayKey+" is false")
+			awaitStatus(t, z, 0, "disabled: neither the relay")
 		}
 		require.NoError(t, c.AwaitDirect(t.Context()))
 		fetched := fetchedBytes(t, c.Zones[1])
