@@ -23,18 +23,25 @@ const (
 
 	// stepTimeout limits each wait of the backup's phase.
 	stepTimeout = 2 * time.Minute
+
+	syncTopicsKey = "walbridge.backup.sync.topics"
 )
+
+// createLedger creates an RF=1 topic with the synchronous backup on the first broker. It is called before a bucket is lost,
+// because a bucket that hangs delays the first retention pins, without which restore reports a possible loss.
+func (c *cluster) createLedger(ctx context.Context) error {
+	replicas := slices.Repeat([][]int32{{c.bed.Zones[0].Daemon.BrokerID()}}, ledgerPartitions)
+	if err := c.bed.CreateTopicOn(ctx, ledgerTopic, nil, replicas...); err != nil {
+		return err
+	}
+	return c.configure(ctx, syncTopicsKey, ledgerTopic)
+}
 
 // runBackupPhase writes to an RF=1 topic with the synchronous backup, while the first zone's bucket is lost. It then destroys
 // the disk of that zone's broker, and restores it. It returns the number of acknowledged records, which it has verified.
 func (c *cluster) runBackupPhase(ctx context.Context) (acked int, err error) {
 	zone := c.bed.Zones[0]
-	showf("enabling the synchronous backup")
-	replicas := slices.Repeat([][]int32{{zone.Daemon.BrokerID()}}, ledgerPartitions)
-	if err := c.bed.CreateTopicOn(ctx, ledgerTopic, nil, replicas...); err != nil {
-		return 0, err
-	}
-	if err := c.enableSyncBackup(ctx, ledgerTopic, ledgerPartitions); err != nil {
+	if err := c.awaitSynchronous(ctx, ledgerTopic, ledgerPartitions); err != nil {
 		return 0, err
 	}
 
@@ -72,11 +79,8 @@ func (c *cluster) runBackupPhase(ctx context.Context) (acked int, err error) {
 	return producer.Acked(), nil
 }
 
-// enableSyncBackup selects a topic whose partitions the first broker leads, and waits until they are synchronous.
-func (c *cluster) enableSyncBackup(ctx context.Context, topic string, partitions int) error {
-	if err := c.configure(ctx, "walbridge.backup.sync.topics", topic); err != nil {
-		return err
-	}
+// awaitSynchronous waits until the partitions of a selected topic, which the first broker leads, are synchronous.
+func (c *cluster) awaitSynchronous(ctx context.Context, topic string, partitions int) error {
 	return await.Until(ctx, stepTimeout, topic+" is synchronous", func(ctx context.Context) error {
 		status, err := c.bed.Zones[0].Status(ctx)
 		synchronous := status.GetAgent().GetReport().GetSyncPartitions()

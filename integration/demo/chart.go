@@ -24,7 +24,7 @@ func drawChart(store string, phases []phase, prices cost.Prices) string {
 		all = append(all, p.samples()...)
 	}
 	c := chart.New(chartHeight, all[len(all)-1].end.Seconds(), "Three brokers, three producers and three consumer groups in three zones",
-		fmt.Sprintf("%s: %g MB/s with acks=1. %s: %d records/s with acks=all. Buckets: %s.", bulkTopic, bulkMBps, ordersTopic, ordersRate, store))
+		fmt.Sprintf("All producers use acks=all. %s: %g MB/s. %s: %d records/s, never relayed. Buckets: %s.", bulkTopic, bulkMBps, ordersTopic, ordersRate, store))
 
 	top := chart.Scale(points(all, func(s sample) float64 { return s.rate(0, 3) }))
 	c.Axis("Cross-AZ traffic, MB/s", trafficTop, trafficBottom, top)
@@ -42,8 +42,8 @@ func drawChart(store string, phases []phase, prices cost.Prices) string {
 		class, name string
 		points      []chart.Point
 	}{
-		{"orange", bulkTopic + ": acks=1 producers", bulk},
-		{"blue", ordersTopic + ": acks=all Java producer", orders},
+		{"orange", bulkTopic + ": acks=all producers", bulk},
+		{"blue", ordersTopic + ": direct, acks=all", orders},
 		{"green", bulkTopic + ": consumers, end to end", consumer},
 	} {
 		c.Curve(curve.class, latencyTop, latencyBottom, top, curve.points)

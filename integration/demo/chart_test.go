@@ -36,7 +36,7 @@ func TestChart(t *testing.T) {
 	require.Regexp(t, `(?s)saves 10 %.*saves 50 %.*saves 30 %.*75 % of replication`, svg)
 	require.NoError(t, xml.Unmarshal([]byte(svg), new(struct{})))
 	require.NotContains(t, svg, "NaN", "the chart plots samples without records")
-	for _, want := range []string{"replicate", "a &lt;bucket&gt; lost", "a store", "MB/s", "acks=all Java producer", "end to end"} {
+	for _, want := range []string{"replicate", "a &lt;bucket&gt; lost", "a store", "MB/s", "acks=all producers", "end to end"} {
 		require.Contains(t, svg, want)
 	}
 }

@@ -134,7 +134,7 @@ func (h latencyHandler) ConsumeClaim(session sarama.ConsumerGroupSession, claim 
 func (c *zonedClients) setProducers(isRackAware bool) error {
 	for zone := range c.producers {
 		opts := []kgo.Opt{
-			kgo.ClientID("tracker"), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0),
+			kgo.ClientID("tracker"), kgo.ProducerLinger(0),
 			kgo.ProducerBatchCompression(kgo.NoCompression()), // The records are random.
 			kgo.Dialer(zoneDialer{zone, &c.produced}.DialContext),
 		}

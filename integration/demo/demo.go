@@ -184,7 +184,7 @@ func (c *cluster) start(ctx context.Context, dir string, startStore storeStarter
 func (c *cluster) startBulkLoad() (err error) {
 	c.load, err = load.StartSteady(load.SteadyConfig{
 		Client: c.bed.Client(), Produce: c.clients.produce, Topic: bulkTopic, Partitions: bulkPartitions, Producers: 12,
-		Bytes: bulkRecordBytes, Acks: kgo.LeaderAck(), Rate: modeledMBps / c.scale * 1e6 / bulkRecordBytes,
+		Bytes: bulkRecordBytes, Acks: kgo.AllISRAcks(), Rate: modeledMBps / c.scale * 1e6 / bulkRecordBytes,
 	})
 	return err
 }
@@ -198,7 +198,7 @@ func (c *cluster) startDemoLoad(ctx context.Context, dir string) (err error) {
 	if c.orders, err = startJavaProducer(ctx, dir, c.bed); err != nil {
 		return err
 	}
-	logf("%s: %g MB/s with acks=1 to three consumer groups that set no rack; %s: %d records/s from a default Java producer (acks=all)",
+	logf("%s: %g MB/s with acks=all to three consumer groups that set no rack; %s: %d records/s from a default Java producer (acks=all)",
 		bulkTopic, bulkMBps, ordersTopic, ordersRate)
 	logf("scale: this is 1/%d of the modeled %d MB/s and of its uploads, so that two cores have headroom", loadScale, modeledMBps)
 	return c.startBulkLoad()
@@ -243,7 +243,7 @@ func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []ph
 		{"stock settings", 0, savings.Start},
 		{"+ Kafka's KIP-1123", settleTime, func() error { return errors.Join(savings.Wait(), c.clients.setProducers(true)) }},
 		{"+ replica selector", settleTime, func() error { return c.configure(ctx, "walbridge.selector.enable", "true") }},
-		{"+ relay", settleTime, func() error { return c.enableRelay(ctx) }},
+		{"+ relay", settleTime, func() error { return errors.Join(c.enableRelay(ctx), c.createLedger(ctx)) }},
 		{"one bucket lost", 0, func() error { return c.store.lose(c.bed.Zones[0]) }},
 	} {
 		p, err := c.runPhase(ctx, next)
@@ -259,13 +259,11 @@ func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []ph
 	return phases, c.logRoutes(ctx)
 }
 
-// enableRelay applies the two settings of KIP-1176, to both topics.
+// enableRelay applies the two settings of KIP-1176.
 func (c *cluster) enableRelay(ctx context.Context) error {
-	selection := kafka.Setting("remote.wal.storage.enable", "true")
 	return errors.Join(
 		c.configure(ctx, "remote.log.wal.storage.system.enable", "true"),
-		kafka.ConfigureTopic(ctx, c.bed.Admin(), bulkTopic, selection),
-		kafka.ConfigureTopic(ctx, c.bed.Admin(), ordersTopic, selection))
+		kafka.ConfigureTopic(ctx, c.bed.Admin(), bulkTopic, kafka.Setting("remote.wal.storage.enable", "true")))
 }
 
 func (c *cluster) runPhase(ctx context.Context, s step) (p phase, err error) {

@@ -78,7 +78,7 @@ func (c *cluster) preparePlayground(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(c.enableSyncBackup(ctx, notesTopic, 1), c.bed.AwaitRelayed(ctx))
+	return errors.Join(c.configure(ctx, syncTopicsKey, notesTopic), c.awaitSynchronous(ctx, notesTopic, 1), c.bed.AwaitRelayed(ctx))
 }
 
 // writeEnvironment writes the tools, and a script that defines the variables for the suggested commands. It returns the

@@ -52,13 +52,13 @@ func buildDemo(t *testing.T) string {
 var demoSummary = regexp.MustCompile(`\ndemo: (?:ok|low saving \(see above\)) records=\d{4,} ` +
 	`lost=0 saved=-?\d+% net_saving=\$-?\d+/month\n$`)
 
-// runDemo runs the demo and requires that it relayed both topics, and lost no records.
+// runDemo runs the demo and requires that it relayed the bulk topic only, and lost no records.
 func runDemo(t *testing.T, demo string, args ...string) string {
 	t.Helper()
 	output := fixture.Run(t, demo, args...)
 	t.Log(output)
 	require.Contains(t, output, "clicks: relayed")
-	require.Contains(t, output, "orders: relayed")
+	require.Contains(t, output, "orders: direct")
 	require.Regexp(t, `followers fetched [1-9][\d.]* MB through the store`, output)
 	require.Regexp(t, `(?s)combining: .*pre-warming: .*quorum writes: .*ranged reads: .*restore has brought back all \d{3,} `, output)
 	require.Regexp(t, demoSummary, output)
