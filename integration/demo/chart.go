@@ -81,7 +81,8 @@ func markPhases(c *chart.Chart, phases []phase) {
 func markSavings(c *chart.Chart, phases []phase, prices cost.Prices) {
 	const lineHeight = 18
 	stockBill := monthlyBill(phases[stockPhase].sum(), prices).total()
-	c.Text("", c.X(0)+6, phaseLabelY+lineHeight, "start", fmt.Sprintf("$%.0f a month at %d MB/s", stockBill, modeledMBps))
+	c.Text("", c.X(0)+6, phaseLabelY+lineHeight, "start", fmt.Sprintf("$%.0f a month", stockBill))
+	c.Text("", c.X(0)+6, phaseLabelY+2*lineHeight, "start", fmt.Sprintf("at %d MB/s", modeledMBps))
 	for i := stockPhase + 1; i <= relayPhase; i++ {
 		before := phases[i-1].sum()
 		step := outcome{monthlyBill(before, prices), monthlyBill(phases[i].sum(), prices)}
