@@ -23,9 +23,9 @@ zones:
 # Profiles and metrics for the daemon's own user; off by default.
 # admin_listen: unix:///run/walbridge/admin.sock
 
-# How long the backup is kept at least. A record is also kept for as long as its partition's log has it.
-# retention: 1h
-# An optional regional bucket for the part of the backup that is older than the retention, at about a tenth of the price.
+# How long a record stays in the backup after Kafka has deleted it.
+# retention: 24h
+# An optional regional bucket for the part of the backup that is older than an hour, at about a tenth of the price.
 # archive: s3://my-archive?region=us-east-1
 
 # Access to the socket. The broker's user must be in its group.

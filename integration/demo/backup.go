@@ -27,21 +27,23 @@ const (
 	syncTopicsKey = "walbridge.backup.sync.topics"
 )
 
-// createLedger creates an RF=1 topic with the synchronous backup on the first broker. It is called before a bucket is lost,
-// because a bucket that hangs delays the first retention pins, without which restore reports a possible loss.
+// createLedger creates an RF=1 topic with the synchronous backup on the first broker.
 func (c *cluster) createLedger(ctx context.Context) error {
 	replicas := slices.Repeat([][]int32{{c.bed.Zones[0].Daemon.BrokerID()}}, ledgerPartitions)
 	if err := c.bed.CreateTopicOn(ctx, ledgerTopic, nil, replicas...); err != nil {
 		return err
 	}
-	return c.configure(ctx, syncTopicsKey, ledgerTopic)
+	if err := c.configure(ctx, syncTopicsKey, ledgerTopic); err != nil {
+		return err
+	}
+	return c.awaitSynchronous(ctx, ledgerTopic, ledgerPartitions)
 }
 
 // runBackupPhase writes to an RF=1 topic with the synchronous backup, while the first zone's bucket is lost. It then destroys
 // the disk of that zone's broker, and restores it. It returns the number of acknowledged records, which it has verified.
 func (c *cluster) runBackupPhase(ctx context.Context) (acked int, err error) {
 	zone := c.bed.Zones[0]
-	if err := c.awaitSynchronous(ctx, ledgerTopic, ledgerPartitions); err != nil {
+	if err := c.createLedger(ctx); err != nil {
 		return 0, err
 	}
 

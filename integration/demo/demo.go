@@ -243,7 +243,7 @@ func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []ph
 		{"stock settings", 0, savings.Start},
 		{"+ Kafka's KIP-1123", settleTime, func() error { return errors.Join(savings.Wait(), c.clients.setProducers(true)) }},
 		{"+ replica selector", settleTime, func() error { return c.configure(ctx, "walbridge.selector.enable", "true") }},
-		{"+ relay", settleTime, func() error { return errors.Join(c.enableRelay(ctx), c.createLedger(ctx)) }},
+		{"+ relay", settleTime, func() error { return c.enableRelay(ctx) }},
 		{"one bucket lost", 0, func() error { return c.store.lose(c.bed.Zones[0]) }},
 	} {
 		p, err := c.runPhase(ctx, next)

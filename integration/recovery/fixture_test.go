@@ -11,18 +11,21 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/restore"
 )
 
@@ -116,17 +119,26 @@ func runRestore(t *testing.T, c *fixture.Cluster, host *testbed.Zone) (report re
 	return report
 }
 
-// storePins makes a daemon store the pins of its agent's next report, without waiting for its next GC pass.
-func storePins(t *testing.T, z *testbed.Zone) {
+// awaitPin waits until a bucket has a pin of a topic that matches. A broker that crashes in a partition's first seconds has
+// stored none.
+func awaitPin(t *testing.T, c *fixture.Cluster, topic string, matches func(*framev1.Pin) bool) {
 	t.Helper()
-	since := time.Now()
-	fixture.Eventually(t, "the agent reports", func(ctx context.Context) error {
-		status, err := z.Status(ctx)
-		return errors.Join(err, fixture.ErrorUnless(status.GetAgent().GetTime().AsTime().After(since), "no new report"))
+	isWanted := func(pin *framev1.Pin) bool { return pin.GetTopic() == topic && matches(pin) }
+	fixture.Eventually(t, "a pin of "+topic+" is stored", func(context.Context) error {
+		for _, key := range c.Buckets[0].Keys() {
+			const checksumBytes = 4
+			content, _, _ := c.Buckets[0].Object(key)
+			if !strings.Contains(key, "/pins/") || len(content) < checksumBytes {
+				continue
+			}
+			var set framev1.PinSet
+			err := proto.Unmarshal(content[:len(content)-checksumBytes], &set)
+			if err != nil || slices.ContainsFunc(set.GetPartitions(), isWanted) {
+				return err
+			}
+		}
+		return errors.New("no such pin")
 	})
-	// Planning a pass stores the pins. Executing it would need all buckets.
-	out, err := fixture.Walbridge(t, "backup", "gc", "--dry-run", "--target", z.Daemon.Target()).CombinedOutput()
-	require.NoError(t, err, "%s", out)
 }
 
 func findLog(t *testing.T, logDirs []string, partition string) string {

@@ -23,6 +23,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
 const plainTopic, idleTopic, tieredTopic = "plain", "idle", "tiered"
@@ -52,7 +53,7 @@ func TestRestoreAtStart(t *testing.T) {
 	tiered := c.Produce(t, load.SteadyConfig{Topic: tieredTopic, Partitions: 1, Rate: 100, Burst: 10, Bytes: 4000})
 	awaitProgress(t, plain, tiered)
 	awaitTiering(t, host)
-	storePins(t, host) // The daemon does this every minute.
+	awaitPin(t, c, tieredTopic, func(pin *framev1.Pin) bool { return pin.GetFirstRequiredOffset() > 0 })
 
 	crash := func(t *testing.T, lostDirs ...string) {
 		host.Broker.Kill()

@@ -23,6 +23,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
 const (
@@ -136,7 +137,7 @@ func testFrozenBroker(t *testing.T, c *fixture.Cluster, zombie *testbed.Zone) {
 	}))
 	require.NoError(t, client.ProduceSync(fixture.Deadline(t, time.Minute), &kgo.Record{Topic: zombieTopic}).FirstErr())
 
-	storePins(t, zombie)
+	awaitPin(t, c, zombieTopic, (*framev1.Pin).GetBackedUp)
 	require.NoError(t, errors.Join(zombie.Daemon.Pause(), zombie.Broker.Pause()))
 	replacement, err := zombie.Replacement(ctx)
 	require.NoError(t, err)

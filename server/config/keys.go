@@ -57,12 +57,12 @@ var Keys = []Key{
 		Doc: "The number of buckets that must store an upload of the backup before it is acknowledged. The relay writes " +
 			"to one bucket, and needs no quorum. Default: a majority."},
 
-	{Path: "retention", Default: "1h", Valid: "1m or more",
-		Doc: "Backup only. The minimum time for which objects are retained. They are also retained for as long as a " +
-			"partition's log contains their records. The relay's own objects are deleted after about five minutes."},
+	{Path: "retention", Default: "24h", Valid: "1m or more",
+		Doc: "Backup only. How long a record stays in the backup after Kafka has deleted it. It must be the same on all " +
+			"brokers. The relay's own objects are deleted after about five minutes."},
 	{Path: "archive", Valid: bucketURL + ", or empty for none", Env: envArchive, Secret: true,
-		Doc: "Backup only. A regional bucket to which objects are moved after `retention`. Without it, they stay in " +
-			"zonal storage. It must be the same on all brokers and differ from the zones' buckets."},
+		Doc: "Backup only. A regional bucket to which objects are moved after an hour, or after `retention` if that is " +
+			"shorter. Without it, they stay in zonal storage. It must be the same on all brokers and differ from the zones' buckets."},
 
 	{Path: "socket.mode", Default: "\"0660\"", Valid: "an octal file mode without access for others, such as \"0660\"",
 		Doc: "The file mode of the `listen` socket. With socket activation, it must equal the unit's `SocketMode=`."},

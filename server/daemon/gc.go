@@ -42,6 +42,7 @@ func (d *instance) newCollector(claimed uint32, repairer *repair.Repairer) (*gc.
 		Zones:       d.opts.Zones,
 		Archive:     d.opts.archiveZone(),
 		Quorum:      c.Quorum,
+		Zonal:       d.strictZones,
 		Store:       d.stored,
 		Compactor:   compactor,
 		OnRetained:  func(r gc.Retained) { repairer.Submit(repair.Plan(r)) },
@@ -57,10 +58,12 @@ func (d *instance) newCollector(claimed uint32, repairer *repair.Repairer) (*gc.
 
 // gcReport converts the agent's retention pins, which mark the records that GC must keep. If pins is nil, the report
 // has no pin set, which tells GC that the pins are unknown.
-func gcReport(pins *walbridgev1.RetentionPins) gc.Report {
+func gcReport(pins *walbridgev1.RetentionPins, reportedAt time.Time) gc.Report {
 	if pins == nil {
 		return gc.Report{}
 	}
-	set := &framev1.PinSet{Partitions: pins.GetPartitions(), DeletedTopicIds: pins.GetDeletedTopicIds()}
+	set := &framev1.PinSet{
+		Partitions: pins.GetPartitions(), DeletedTopicIds: pins.GetDeletedTopicIds(), ReportedAtMs: reportedAt.UnixMilli(),
+	}
 	return gc.Report{Pins: set, LiveBrokers: pins.GetLiveBrokers()}
 }

@@ -116,8 +116,8 @@ func (m crashingWriter) Append(ctx context.Context, p []byte, crc uint32) error 
 	return errKilled
 }
 
-// The daemon crashes before, during and after each bucket call. No data may be lost, and the next daemon must finish
-// the work.
+// The daemon crashes before, during and after each bucket call. No data may be lost, not even records that Kafka has just
+// deleted, and the next daemon must finish the work.
 func TestCrashAtEveryStep(t *testing.T) {
 	stride := sim.Size(20, 1)
 	for _, hasArchive := range []bool{false, true} {
@@ -127,18 +127,24 @@ func TestCrashAtEveryStep(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					fx, crash := newFixture(t, hasArchive), &crashPoint{outcome: last}
 					fx.putMinutes(3)
-					fx.report.Pins = pins(0, 0, 6)
-					time.Sleep(time.Hour + 2*time.Minute) // The last window is still within retention.
+					released, err := New(fx.options(unwrapped)).writePins(t.Context(), pins(0, 0, 6), pinsWrite{})
+					require.NoError(t, err)
+					time.Sleep(time.Hour + 2*time.Minute) // The last window is not old yet.
+					// Partition 0 is released only now, so it must survive.
+					fx.report.Pins = pins(0, 6, 6)
 					crash.left.Store(int64(steps + 1))
 					crashing := New(fx.options(func(b backends.Bucket) backends.Bucket { return crashingBucket{b, crash} }))
+					_, _ = crashing.writePins(t.Context(), fx.report.Pins, released)
 					_, _ = crashing.Collect(t.Context())
 					killed = crash.left.Load() <= 0
 					all := []int64{0, 1, 2, 3, 4, 5}
 					require.Equal(t, all, fx.offsets()[0], "crash at call %d with outcome %d", steps+1, last)
 
 					next := New(fx.options(unwrapped))
-					for range 2 { // A few leftover objects are not worth compacting immediately.
-						_, err := next.Collect(t.Context())
+					_, err = next.writePins(t.Context(), fx.report.Pins, released)
+					require.NoError(t, err)
+					for range 2 { // The first pass may only finish a compaction.
+						_, err = next.Collect(t.Context())
 						require.NoError(t, err)
 						time.Sleep(40 * time.Second)
 					}

@@ -35,13 +35,13 @@ type State struct {
 	Started time.Time
 	// Incarnation is the incarnation of the running daemon. It is 0 for a broker that is not live.
 	Incarnation uint32
-	// Retention is the minimum lifetime of data that is not relayed.
-	Retention time.Duration
+	// MinAge is the age of the newest data in an old window of the backup.
+	MinAge time.Duration
 	// MaxOpenTime is how long an object accepts writes after it is opened.
 	MaxOpenTime time.Duration
-	// PastRetention holds each incarnation's newest window that an earlier pass found to be past retention. The result
+	// NewestOld holds each incarnation's newest window that an earlier pass found to be old. The result
 	// stays valid after the windows it was derived from are deleted.
-	PastRetention map[uint32]time.Time
+	NewestOld map[uint32]time.Time
 }
 
 // Decision is the GC outcome for one window.
@@ -54,9 +54,9 @@ type Decision struct {
 	Age time.Duration
 	// Closed reports whether the window's objects accept no more writes.
 	Closed bool
-	// PastRetention reports whether all data in the window is older than its retention period.
-	PastRetention bool
-	// Expired reports whether the window may be deleted, because it is past retention and not pinned. Only an inspection
+	// IsOld reports whether all data in the window is older than State.MinAge, or than RelayedRetention.
+	IsOld bool
+	// Expired reports whether the window may be deleted, because it is old and not pinned. Only an inspection
 	// of its content can expire a window of the backup.
 	Expired bool
 	// Reason explains the decision to an operator.
@@ -64,7 +64,7 @@ type Decision struct {
 }
 
 // dependsOnPins reports whether only the retention pins can keep the window from being deleted.
-func (d Decision) dependsOnPins() bool { return !d.IsRelayed() && d.PastRetention }
+func (d Decision) dependsOnPins() bool { return !d.IsRelayed() && d.IsOld }
 
 // Decide returns a Decision for each of a broker's windows, oldest first. It is a pure function.
 func Decide(s State, windows []Window) []Decision {
@@ -90,11 +90,11 @@ func (s State) decide(w Window, age time.Duration) Decision {
 	}
 	// An object that was opened at the end of the window accepts writes for another MaxOpenTime, so the window's newest
 	// data is that much younger than the window.
-	isOldEnough := age >= s.Retention+s.MaxOpenTime
-	wasPastRetention := !w.Time.After(s.PastRetention[w.Incarnation])
-	d.PastRetention = isOldEnough || wasPastRetention
-	d.Closed = d.PastRetention || age >= s.MaxOpenTime
-	if d.PastRetention {
+	isOldEnough := age >= s.MinAge+s.MaxOpenTime
+	wasOld := !w.Time.After(s.NewestOld[w.Incarnation])
+	d.IsOld = isOldEnough || wasOld
+	d.Closed = d.IsOld || age >= s.MaxOpenTime
+	if d.IsOld {
 		d.Reason = "not compared with the retention pins yet"
 		return d
 	}

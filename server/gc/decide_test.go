@@ -27,11 +27,11 @@ func TestDecide(t *testing.T) {
 	own, before, earlier := incarnationAt("12:00"), incarnationAt("10:00"), incarnationAt("09:00")
 	window := func(n uint32, clock string) Window { return Window{n, at(clock)} }
 	for name, tc := range map[string]struct {
-		now           string
-		pastRetention map[uint32]time.Time
-		windows       []Window
-		past          []bool // whether each window is past retention
-		reason        string // of the first
+		now       string
+		newestOld map[uint32]time.Time
+		windows   []Window
+		past      []bool // whether each window is old
+		reason    string // of the first
 	}{
 		"retention expired": {
 			now: "13:34", windows: []Window{window(own, "12:30"), window(own, "12:31")}, past: []bool{true, false},
@@ -45,7 +45,7 @@ func TestDecide(t *testing.T) {
 			past: []bool{true, false}, reason: "retention expired",
 		},
 		"relayed data of a clock that was ahead expires alone": {
-			now: "12:35", pastRetention: map[uint32]time.Time{incarnation.Relay: at("15:00")},
+			now: "12:35", newestOld: map[uint32]time.Time{incarnation.Relay: at("15:00")},
 			windows: []Window{window(incarnation.Relay, "12:35"), window(incarnation.Relay, "15:00")}, past: []bool{false, true},
 		},
 		"quick restart": {
@@ -68,8 +68,8 @@ func TestDecide(t *testing.T) {
 			now: "13:05", windows: []Window{window(earlier, "09:58"), {before, at("00:00").AddDate(-20, 0, 0)}},
 			past: []bool{true, true},
 		},
-		"past retention is remembered": {
-			now: "12:34", pastRetention: map[uint32]time.Time{before: at("10:50")},
+		"an old window is remembered": {
+			now: "12:34", newestOld: map[uint32]time.Time{before: at("10:50")},
 			windows: []Window{window(before, "10:50"), window(before, "10:51")}, past: []bool{true, false},
 		},
 		"newer incarnation": {
@@ -78,14 +78,14 @@ func TestDecide(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := State{
-				Now: at(tc.now), Started: at("12:00"), Incarnation: own, Retention: time.Hour,
-				MaxOpenTime:   3 * time.Minute,
-				PastRetention: tc.pastRetention,
+				Now: at(tc.now), Started: at("12:00"), Incarnation: own, MinAge: time.Hour,
+				MaxOpenTime: 3 * time.Minute,
+				NewestOld:   tc.newestOld,
 			}
 			got := Decide(f, tc.windows)
 			for i, d := range got {
 				require.Equal(t, tc.windows[i], d.Window)
-				require.Equal(t, tc.past[i], d.PastRetention, "%v: %s", d.Window, d.Reason)
+				require.Equal(t, tc.past[i], d.IsOld, "%v: %s", d.Window, d.Reason)
 				require.Equal(t, tc.past[i] && d.IsRelayed(), d.Expired, "only the pins can expire the backup")
 			}
 			require.Contains(t, got[0].Reason, tc.reason)

@@ -86,7 +86,7 @@ func (c *Collector) forEachZone(f func(i int, z *zone) error) error {
 	return errors.Join(errs...)
 }
 
-// execute deletes the planned windows concurrently, and then the claims. It continues after errors
+// execute deletes the planned windows concurrently, and then the single objects. It continues after errors
 // other than throttling.
 func (z *zone) execute(ctx context.Context, plan bucketPlan) error {
 	ctx, stop := context.WithCancelCause(ctx)
@@ -107,8 +107,8 @@ func (z *zone) execute(ctx context.Context, plan bucketPlan) error {
 	if err != nil && cause != nil {
 		return cause // err may be only the cancellation that the throttling of another window has caused.
 	}
-	claimsErr := z.delete(ctx, plan.claims)
-	return errors.Join(err, claimsErr)
+	objectsErr := z.delete(ctx, plan.objects)
+	return errors.Join(err, objectsErr)
 }
 
 func keepNothing(string) bool { return false }

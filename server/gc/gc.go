@@ -3,12 +3,13 @@
 // The unit of work is a window: the directory of the objects that one incarnation opened within one minute. The relay
 // has its own incarnation number, so a window belongs either to the relay or to the backup. Each pass has three steps:
 //
-//  1. Plan: list the buckets, and let [Decide] determine which windows are past their retention.
+//  1. Plan: list the buckets, and let [Decide] determine which windows are old enough.
 //  2. Delete: remove the relay's expired windows from each bucket, without reading them.
 //  3. Inspect: compare each of the backup's windows with the retention pins, which state the offsets that partitions still
-//     require. Delete the window if nothing in it is pinned, and otherwise compact or archive it when that is due.
+//     require. Delete the window if nothing in it was pinned within the retention period (ADR 49), and otherwise compact
+//     or archive it when that is due.
 //
-// GC stores no state except the pins and summaries. It fails closed: data is retained whenever its content,
+// GC stores no state except the pins (pins.go) and summaries. It fails closed: data is retained whenever its content,
 // its pins or the daemon's right to delete is unknown. Only the relay's objects expire without a quorum (relayed.go).
 package gc
 
@@ -16,7 +17,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -38,6 +38,10 @@ const Interval = time.Minute
 // archiveEvery is the number of GC passes per archive listing. Archived data lives for days, and listings are billed.
 const archiveEvery = 60
 
+// minWindowAge is the age at which a window of the backup is archived, and at which its data can first be deleted. A shorter
+// Options.Retention replaces it.
+const minWindowAge = time.Hour
+
 // deletesPerSecond limits object deletions per bucket. It is about ten times a busy broker's write rate.
 const deletesPerSecond = 2000
 
@@ -50,8 +54,10 @@ type Options struct {
 	BrokerID  int32
 	// Zones are collected independently, because relayed batches exist in only one bucket.
 	Zones []backends.Zone
-	// Archive receives data that is pinned beyond Retention. By default such data stays in the zonal buckets.
+	// Archive receives data that is older than minWindowAge. By default such data stays in the zonal buckets.
 	Archive *backends.Zone
+	// Zonal reads and writes Zones as one bucket. It holds the pins.
+	Zonal catalog.Store
 	// Store reads Zones and Archive as one bucket.
 	Store catalog.Store
 	// Compactor rewrites the windows of Store.
@@ -62,11 +68,11 @@ type Options struct {
 	Clock incarnation.Clock
 	// Incarnation is the running daemon's incarnation.
 	Incarnation uint32
-	// Retention is the minimum lifetime of data that is not relayed.
+	// Retention is how long a record stays in the backup after Kafka has deleted it.
 	Retention time.Duration
 	// MaxOpenTime is how long an object accepts writes after it is opened.
 	MaxOpenTime time.Duration
-	// Report returns the agent's last report, which each pass stores as the broker's pins. Without one, only the pins
+	// Report returns the agent's last report, which Run stores as the broker's pins. Without one, only the pins
 	// in the buckets apply.
 	Report func() Report
 	// OnRetained, if set, is called in each pass of Run with the data that should be in every zonal bucket.
@@ -121,6 +127,8 @@ type Collector struct {
 	haltErr error
 	// windowErr is the error of the last inspection of windows.
 	windowErr error
+	// pinsErr is the error of the last write of the pins.
+	pinsErr error
 }
 
 // brokerState is the part of a broker's State that is kept between passes.
@@ -128,12 +136,12 @@ type brokerState struct {
 	id      int32
 	started time.Time
 	// incarnation is that of the broker's running daemon, or 0 for an adopted broker.
-	incarnation   uint32
-	pastRetention map[uint32]time.Time
+	incarnation uint32
+	newestOld   map[uint32]time.Time
 }
 
 func newBrokerState(id int32, started time.Time, running uint32) *brokerState {
-	return &brokerState{id: id, started: started, incarnation: running, pastRetention: map[uint32]time.Time{}}
+	return &brokerState{id: id, started: started, incarnation: running, newestOld: map[uint32]time.Time{}}
 }
 
 // New returns a Collector. Call Run to start it.
@@ -157,20 +165,19 @@ func New(opts Options) *Collector {
 // isArchive reports whether an index into c.zones refers to the archive.
 func (c *Collector) isArchive(zoneIndex int) bool { return zoneIndex >= len(c.opts.Zones) }
 
-// Run starts a pass immediately, every Interval, and for new pins, until ctx is canceled. A slow bucket does not delay
-// deletes of relayed data in the others.
+// Run stores the broker's pins, and starts a pass immediately and every Interval, until ctx is canceled. A slow bucket does
+// not delay deletes of relayed data in the others.
 func (c *Collector) Run(ctx context.Context) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	tick := time.NewTicker(Interval)
 	defer tick.Stop()
-	watcher := newLeaderWatcher(c.opts.Report)
+	workers.Go(func() { c.runPinWrites(ctx) })
 	for pass := 0; ctx.Err() == nil; pass++ {
 		scope := zonesOnly
 		if pass%archiveEvery == 0 {
 			scope = zonesAndArchive
 		}
-		watcher.reset()
 		plan, err := c.plan(ctx, scope)
 		c.setError(ctx, &c.haltErr, err, "GC resumed", func() {
 			c.opts.Logger.Warn("GC is halted; expired objects are not being deleted", "err", err)
@@ -180,7 +187,10 @@ func (c *Collector) Run(ctx context.Context) {
 		} else if !errors.Is(err, ErrSuperseded) {
 			workers.Go(func() { c.collectRelayed(ctx) })
 		}
-		watcher.await(ctx, tick.C)
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+		}
 	}
 }
 
@@ -232,8 +242,8 @@ func (c *Collector) setError(ctx context.Context, last *error, err error, resume
 	*last = err
 }
 
-// Collect runs one pass that inspects every window, and returns the executed plan. The plan is nil only if planning
-// failed.
+// Collect runs one pass that inspects every window, and compacts those with expired sections whatever that costs. It
+// returns the executed plan, which is nil only if planning failed.
 func (c *Collector) Collect(ctx context.Context) (*Plan, error) {
 	plan, err := c.Plan(ctx)
 	if err != nil {
@@ -257,7 +267,7 @@ type Plan struct {
 	// zones is indexed like Collector.zones.
 	zones []bucketPlan
 	// pins are the stored pins. They are empty, and so retain the whole backup, if they were not read or pinsErr is set.
-	pins     *catalog.Pins
+	pins     *catalog.PinHistory
 	pinsErr  error
 	retained Retained
 }
@@ -266,8 +276,8 @@ type Plan struct {
 type bucketPlan struct {
 	// windows lists the directories of the expired windows.
 	windows []string
-	// claims lists the names of the claims of earlier incarnations.
-	claims []string
+	// objects lists the names of the claims of earlier incarnations, and of the obsolete pins objects.
+	objects []string
 	// err is set if the bucket could not be listed.
 	err error
 	// skipped is set for the archive in a pass that does not list it.
@@ -287,7 +297,7 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 		return nil, err
 	}
 
-	plan := &Plan{zones: make([]bucketPlan, len(ownListings)), pins: &catalog.Pins{}}
+	plan := &Plan{zones: make([]bucketPlan, len(ownListings)), pins: &catalog.PinHistory{}}
 	report := c.opts.Report()
 	isLowestBroker := c.adoptBrokers(ctx, report.LiveBrokers)
 	if isLowestBroker { // This directory belongs to no broker, so one daemon is responsible for it.
@@ -304,11 +314,7 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 	}
 
 	if report.Pins != nil || slices.ContainsFunc(plan.Windows, Decision.dependsOnPins) {
-		pins, err := c.syncPins(ctx, report.Pins)
-		plan.pinsErr = err
-		if err == nil {
-			plan.pins = pins
-		}
+		c.planPins(ctx, plan)
 	}
 	c.recordPlan(plan)
 	return plan, nil
@@ -320,33 +326,10 @@ func (c *Collector) planClaims(plan *Plan, listings []listing) {
 		for _, number := range slices.Sorted(maps.Keys(l.claims)) {
 			if number < c.own.incarnation {
 				name := incarnation.ClaimName(c.opts.ClusterID, c.own.id, number)
-				plan.zones[i].claims = append(plan.zones[i].claims, name)
+				plan.zones[i].objects = append(plan.zones[i].objects, name)
 			}
 		}
 	}
-}
-
-// syncPins stores the reported pins, if any, and returns the stored pins of all brokers. GC acts only on stored pins,
-// so that a restore can distinguish expired records from lost ones.
-func (c *Collector) syncPins(ctx context.Context, report *framev1.PinSet) (*catalog.Pins, error) {
-	ctx, cancel := context.WithTimeout(ctx, claimsTimeout)
-	defer cancel()
-	pins, err := catalog.ReadPins(ctx, c.opts.Store, c.opts.ClusterID)
-	if err != nil || report == nil {
-		return pins, err
-	}
-	if err := catalog.CheckPins(report); err != nil {
-		return nil, fmt.Errorf("the agent's report is invalid: %w", err)
-	}
-	update := pins.Update(c.opts.BrokerID, report)
-	if update == nil {
-		return pins, nil
-	}
-	if err := backends.Write(ctx, c.opts.Store, update.Name, update.Content); err != nil {
-		return nil, fmt.Errorf("store retention pins: %w", err)
-	}
-	_, _ = c.opts.Store.Delete(ctx, update.Obsolete) // The next update retries.
-	return catalog.ReadPins(ctx, c.opts.Store, c.opts.ClusterID)
 }
 
 // planBroker adds a broker's windows to the plan.
@@ -365,18 +348,18 @@ func (c *Collector) planBroker(plan *Plan, broker *brokerState, listings []listi
 	plan.retained.Markers = append(plan.retained.Markers, frame.Dir(c.opts.ClusterID, broker.id)+"/epochs")
 
 	state := State{
-		Now:           c.opts.Clock.Now(),
-		Started:       broker.started,
-		Incarnation:   broker.incarnation,
-		Retention:     c.opts.Retention,
-		MaxOpenTime:   c.opts.MaxOpenTime,
-		PastRetention: broker.pastRetention,
+		Now:         c.opts.Clock.Now(),
+		Started:     broker.started,
+		Incarnation: broker.incarnation,
+		MinAge:      min(c.opts.Retention, minWindowAge),
+		MaxOpenTime: c.opts.MaxOpenTime,
+		NewestOld:   broker.newestOld,
 	}
 	for _, d := range Decide(state, slices.Collect(maps.Keys(zonesOf))) {
 		d.Broker = broker.id
 		d.Dir = frame.WindowDir(c.opts.ClusterID, broker.id, d.Incarnation, d.Time)
-		if d.PastRetention {
-			broker.pastRetention[d.Incarnation] = d.Time
+		if d.IsOld {
+			broker.newestOld[d.Incarnation] = d.Time
 		}
 		c.planWindow(plan, d, zonesOf[d.Window])
 	}

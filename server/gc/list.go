@@ -14,7 +14,7 @@ import (
 
 // Timeouts per bucket. A bucket that times out is treated as unreachable for this pass.
 const (
-	// claimsTimeout bounds the listing of claims, and the update of the retention pins.
+	// claimsTimeout bounds the listing of claims, and each read or update of the retention pins.
 	claimsTimeout = 20 * time.Second
 	// windowsTimeout bounds the listing of windows. A log that is retained for years has a million of them.
 	windowsTimeout = 5 * time.Minute

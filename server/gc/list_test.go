@@ -19,8 +19,8 @@ func TestManyClaims(t *testing.T) {
 	f := catalogtest.New(t)
 	var plan bucketPlan
 	for n := range uint32(deleteBatchSize + 1) {
-		plan.claims = append(plan.claims, incarnation.ClaimName(cluster, broker, n))
-		f.Put(0, plan.claims[n], []byte("{}"))
+		plan.objects = append(plan.objects, incarnation.ClaimName(cluster, broker, n))
+		f.Put(0, plan.objects[n], []byte("{}"))
 	}
 	require.NoError(t, newZone(f.Zones()[0], 1e9).execute(t.Context(), plan))
 	require.Empty(t, names(t, f.Buckets[0], ""))

@@ -35,7 +35,7 @@ const (
 )
 
 // The simulation combines daemon restarts, clock steps, bucket failures, delayed writes and missing agent reports. GC
-// must never delete pinned or unexpired data, and must eventually delete all other data.
+// must never delete data that was pinned within the retention period, and must eventually delete all other data.
 func TestRandomSchedules(t *testing.T) {
 	n := sim.Size(20, 3000)
 	var written, deleted, pinned int
@@ -80,6 +80,8 @@ type ackedFrame struct {
 	at        time.Time
 	partition int32
 	steps     int
+	// released is the time at which the log deleted the frame's records, or zero.
+	released time.Time
 }
 
 // checkedBucket validates every delete against the model.
@@ -145,8 +147,8 @@ func (m *model) isPinned(offset int) bool {
 func (m *model) checkPinned() {
 	stored := m.fixture.offsets()
 	for offset, f := range m.frames {
-		if m.isPinned(offset) {
-			assert.Contains(m.t, stored[f.partition], int64(offset), "pinned data of %s was deleted", f.object)
+		if m.isPinned(offset) || time.Since(f.released) < retention {
+			assert.Contains(m.t, stored[f.partition], int64(offset), "%s was deleted; released at %v", f.object, f.released)
 		}
 	}
 }
@@ -254,7 +256,7 @@ func (m *model) write() {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.frames = append(m.frames, &ackedFrame{o.id.Name(cluster), now, partition, m.steps})
+	m.frames = append(m.frames, &ackedFrame{o.id.Name(cluster), now, partition, m.steps, time.Time{}})
 }
 
 // delayWrite completes an abandoned write at a random later time.
@@ -295,6 +297,11 @@ func (m *model) injectFault() {
 func (m *model) release() {
 	partition := m.intN(len(m.starts))
 	m.starts[partition] = max(m.starts[partition], int64(m.intN(len(m.frames)+1)))
+	for offset, f := range m.frames {
+		if !m.isPinned(offset) && f.released.IsZero() {
+			f.released = time.Now()
+		}
+	}
 }
 
 // report sends the agent's current pins to the daemon.

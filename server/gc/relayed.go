@@ -15,8 +15,8 @@ func (s State) decideRelayed(w Window) Decision {
 		d.Age = s.Now.Sub(s.Started)
 	}
 	d.Closed = d.Age >= s.MaxOpenTime
-	d.PastRetention = d.Age >= s.MaxOpenTime+RelayedRetention
-	if d.PastRetention {
+	d.IsOld = d.Age >= s.MaxOpenTime+RelayedRetention
+	if d.IsOld {
 		d.Expired = true
 		d.Reason = "retention expired"
 	}

@@ -35,6 +35,7 @@ type windowScope int
 const (
 	// dueWindows are the windows whose next inspection is due, as many as inspectTimeout allows.
 	dueWindows windowScope = iota
+	// allWindows is for the operator's pass, which also erases the expired sections that are not worth a compaction.
 	allWindows
 )
 
@@ -44,8 +45,8 @@ type inspection struct {
 	at time.Time
 	// next is the time at which the next inspection is due.
 	next time.Time
-	// pastRetention is the window's Decision.PastRetention at the time of the inspection.
-	pastRetention bool
+	// isOld is the window's Decision.IsOld at the time of the inspection.
+	isOld bool
 	// zonalBytes and archivedBytes are the sizes of the window's objects in each tier, without replicas.
 	zonalBytes, archivedBytes int64
 	// waste is the integral of the expired bytes over time since the last compaction, in byte-seconds.
@@ -100,7 +101,7 @@ func (c *Collector) inspectWindows(ctx context.Context, plan *Plan, scope window
 				break // The next pass continues.
 			}
 		}
-		result, err := c.inspect(ctx, plan, d, last)
+		result, err := c.inspect(ctx, plan, d, last, scope)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -116,14 +117,14 @@ func (c *Collector) inspectWindows(ctx context.Context, plan *Plan, scope window
 
 // isDue reports whether the window must be inspected again now.
 func (r *inspection) isDue(d Decision) bool {
-	hasJustPassedRetention := d.PastRetention && !r.pastRetention
-	return hasJustPassedRetention || !time.Now().Before(r.next)
+	hasJustBecomeOld := d.IsOld && !r.isOld
+	return hasJustBecomeOld || !time.Now().Before(r.next)
 }
 
 // complete records the time and the error of an inspection, and schedules the next inspection.
 func (r *inspection) complete(d Decision, last inspection, err error) {
 	r.at = time.Now()
-	r.pastRetention = d.PastRetention
+	r.isOld = d.IsOld
 	var delay time.Duration
 	switch {
 	case err != nil:
@@ -132,7 +133,7 @@ func (r *inspection) complete(d Decision, last inspection, err error) {
 		doubled := max(2*last.backoff, Interval)
 		r.backoff = min(doubled, maxBackoff)
 		delay = r.backoff
-	case d.PastRetention:
+	case d.IsOld:
 		delay = min(d.Age/recheckDivisor, maxRecheck)
 	default:
 		delay = min(d.Age, maxRecheck)
@@ -140,9 +141,9 @@ func (r *inspection) complete(d Decision, last inspection, err error) {
 	r.next = r.at.Add(delay)
 }
 
-// apply completes the decision for a window that is past retention with the result of an inspection.
+// apply completes the decision for an old window with the result of an inspection.
 func (d *Decision) apply(result inspection) {
-	if d.PastRetention && !d.Expired && result.pastRetention {
+	if d.IsOld && !d.Expired && result.isOld {
 		d.Expired = result.expired
 		d.Reason = result.reason
 	}
@@ -150,7 +151,7 @@ func (d *Decision) apply(result inspection) {
 
 // inspect measures a window of the backup, and then deletes it, compacts it or stores its summary. The
 // result is valid even with an error.
-func (c *Collector) inspect(ctx context.Context, plan *Plan, d Decision, last inspection) (inspection, error) {
+func (c *Collector) inspect(ctx context.Context, plan *Plan, d Decision, last inspection, scope windowScope) (inspection, error) {
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
 	result := inspection{zonalBytes: last.zonalBytes, archivedBytes: last.archivedBytes, waste: last.waste}
@@ -164,7 +165,7 @@ func (c *Collector) inspect(ctx context.Context, plan *Plan, d Decision, last in
 	}
 	content := classifyContent(summary, plan.pins)
 	result.reason = content.reason
-	if !d.PastRetention {
+	if !d.IsOld {
 		return result, c.storeSummary(ctx, plan, w, summary)
 	}
 
@@ -176,13 +177,14 @@ func (c *Collector) inspect(ctx context.Context, plan *Plan, d Decision, last in
 	}
 
 	elapsed := Interval
-	if last.pastRetention {
+	if last.isOld {
 		elapsed = time.Since(last.at)
 	}
 	result.waste += content.expiredBytes * elapsed.Seconds()
 	needsArchiving := c.opts.Archive != nil && !w.isArchived
 	isWorthRewriting := result.waste >= content.pinnedBytes*rewriteCost.Seconds() // Both are in byte-seconds.
-	if needsArchiving || isWorthRewriting {
+	isErasing := scope == allWindows && content.expiredBytes > 0
+	if needsArchiving || isWorthRewriting || isErasing {
 		if err := c.compact(ctx, plan, w.Window); err != nil {
 			return result, err
 		}
@@ -220,7 +222,7 @@ type windowContent struct {
 	reason string
 }
 
-func classifyContent(summary *catalog.Summary, pins *catalog.Pins) windowContent {
+func classifyContent(summary *catalog.Summary, pins *catalog.PinHistory) windowContent {
 	var content windowContent
 	for _, group := range summary.Groups {
 		entry := group.GetLastEntry()
@@ -229,8 +231,12 @@ func classifyContent(summary *catalog.Summary, pins *catalog.Pins) windowContent
 			continue
 		}
 		content.pinnedBytes += float64(group.GetBytes())
-		content.reason = fmt.Sprintf("pinned: the log of %s may still have offset %d",
-			catalog.PartitionOf(entry), entry.GetLastOffset())
+		partition := catalog.PartitionOf(entry)
+		if pins.Latest.Retains(entry) {
+			content.reason = fmt.Sprintf("pinned: the log of %s may still have offset %d", partition, entry.GetLastOffset())
+		} else if content.reason == "" {
+			content.reason = fmt.Sprintf("within retention: Kafka has recently deleted offset %d of %s", entry.GetLastOffset(), partition)
+		}
 	}
 	return content
 }

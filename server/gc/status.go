@@ -1,6 +1,7 @@
 package gc
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"time"
@@ -17,7 +18,8 @@ type Status struct {
 	Zones []ZoneStatus
 	// PendingWindows is the number of windows waiting to be archived.
 	PendingWindows int
-	// WindowErr is non-nil while the retention pins are unreadable, or a window cannot be summarized, compacted or deleted.
+	// WindowErr is non-nil while the retention pins cannot be stored or read, or a window cannot be summarized, compacted or
+	// deleted.
 	WindowErr error
 }
 
@@ -38,7 +40,7 @@ type ZoneStatus struct {
 func (c *Collector) Status() Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	status := Status{Retention: c.opts.Retention, HaltErr: c.haltErr, WindowErr: c.windowErr}
+	status := Status{Retention: c.opts.Retention, HaltErr: c.haltErr, WindowErr: cmp.Or(c.pinsErr, c.windowErr)}
 	if c.opts.Archive != nil {
 		status.PendingWindows = c.inspector.totals().pending
 	}
@@ -51,7 +53,7 @@ func (c *Collector) Status() Status {
 // totals aggregates the last inspections of all windows.
 type totals struct {
 	zonalBytes, archivedBytes int64
-	// pending counts the windows past retention that have zonal data.
+	// pending counts the old windows that have zonal data.
 	pending int
 	// err is the error of any window.
 	err error
@@ -67,7 +69,7 @@ func (n *inspector) totals() totals {
 		if sum.err == nil {
 			sum.err = w.err
 		}
-		if w.pastRetention && w.zonalBytes > 0 {
+		if w.isOld && w.zonalBytes > 0 {
 			sum.pending++
 		}
 	}

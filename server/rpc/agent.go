@@ -37,7 +37,8 @@ type agentState struct {
 	reportedAt time.Time
 	// pins are the retention pins of the latest report that had any. A pin is the first offset of a partition that GC must
 	// retain (ADR 33).
-	pins *walbridgev1.RetentionPins
+	pins           *walbridgev1.RetentionPins
+	pinsReportedAt time.Time
 	// mismatch describes the last rejected call of an agent whose broker this daemon does not serve.
 	mismatch string
 	// rejectedAt has the time of the last rejection of each kind.
@@ -74,11 +75,11 @@ func (a *agentState) hasRecentRequest() bool {
 // isRecent reports whether the latest request is younger than reportTTL. The caller holds mu.
 func (a *agentState) isRecent() bool { return time.Since(a.reportedAt) <= reportTTL }
 
-// RetentionPins returns the pins that the agent reported last, or nil.
-func (s *Service) RetentionPins() *walbridgev1.RetentionPins {
+// RetentionPins returns the pins that the agent reported last, or nil, and the time of that report.
+func (s *Service) RetentionPins() (*walbridgev1.RetentionPins, time.Time) {
 	s.agent.mu.Lock()
 	defer s.agent.mu.Unlock()
-	return s.agent.pins
+	return s.agent.pins, s.agent.pinsReportedAt
 }
 
 // record takes ownership of a request, and removes the parts that the status does not show.
@@ -88,6 +89,7 @@ func (a *agentState) record(r *walbridgev1.ReportAgentRequest) {
 	report := r.GetReport()
 	if report.GetRetentionPins() != nil {
 		a.pins = report.RetentionPins
+		a.pinsReportedAt = time.Now()
 		report.RetentionPins = nil
 	}
 	if len(report.GetIneligiblePartitions()) > maxIneligible {

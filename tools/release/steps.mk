@@ -146,11 +146,6 @@ NIGHTLY_STEPS += fuzz
 step-fuzz:
 	$(call command-step,tools/fuzz 100000x)
 
-# GC bounds the size of the buckets, and keeps pinned records, while daemons are killed at random.
-NIGHTLY_STEPS += retention
-step-retention: brokers
-	$(call go-step,./integration/upload,TestRetention)
-
 # About an hour of random pairs of faults.
 NIGHTLY_STEPS += chaos
 step-chaos: ROUNDS = 26

@@ -197,10 +197,7 @@ func (d *daemon) storePins(ctx context.Context, report *framev1.PinSet) (*catalo
 	if err != nil {
 		return nil, err
 	}
-	update := pins.Update(d.identity.BrokerID, report)
-	if update == nil {
-		return pins, nil
-	}
+	update := pins.Update(d.identity.BrokerID, report, 0)
 	if err := backends.Write(ctx, d.buckets, update.Name, update.Content); err != nil {
 		return nil, err
 	}

@@ -505,8 +505,10 @@ type PinSet struct {
 	Partitions []*Pin                 `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// The ids of deleted topics, oldest first.
 	DeletedTopicIds [][]byte `protobuf:"bytes,2,rep,name=deleted_topic_ids,json=deletedTopicIds,proto3" json:"deleted_topic_ids,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// When the daemon received the agent's latest pins, in Unix milliseconds by the clock of the broker's host.
+	ReportedAtMs  int64 `protobuf:"varint,3,opt,name=reported_at_ms,json=reportedAtMs,proto3" json:"reported_at_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PinSet) Reset() {
@@ -551,6 +553,13 @@ func (x *PinSet) GetDeletedTopicIds() [][]byte {
 		return x.DeletedTopicIds
 	}
 	return nil
+}
+
+func (x *PinSet) GetReportedAtMs() int64 {
+	if x != nil {
+		return x.ReportedAtMs
+	}
+	return 0
 }
 
 // Pin is a partition leader's report of the offsets that must be retained. It applies to the sections that were stored
@@ -724,12 +733,13 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"offsetRuns\x12\x18\n" +
 	"\adurable\x18\x04 \x01(\bR\adurable\x12\x1a\n" +
 	"\bsections\x18\x05 \x01(\x03R\bsections\x12\x14\n" +
-	"\x05bytes\x18\x06 \x01(\x03R\x05bytes\"m\n" +
+	"\x05bytes\x18\x06 \x01(\x03R\x05bytes\"\x93\x01\n" +
 	"\x06PinSet\x127\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
 	"partitions\x12*\n" +
-	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\"\xd3\x02\n" +
+	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\x12$\n" +
+	"\x0ereported_at_ms\x18\x03 \x01(\x03R\freportedAtMs\"\xd3\x02\n" +
 	"\x03Pin\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +

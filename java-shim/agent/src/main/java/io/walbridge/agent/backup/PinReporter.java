@@ -26,9 +26,7 @@ import java.util.function.Predicate;
  * another broker. Thread-safe.
  */
 final class PinReporter {
-    /** How long a topic must be missing from the cluster's metadata to count as deleted. */
-    static final Duration DELETION_GRACE = Duration.ofMinutes(10);
-    /** How long a deletion is reported. The daemon stores it within a minute. */
+    /** How long a deletion is reported. That outlasts an outage of the daemon, which stores it. */
     private static final Duration DELETION_TTL = Duration.ofDays(1);
 
     /** The topics that the metadata had at the last report. */
@@ -56,11 +54,7 @@ final class PinReporter {
             addPin(pins, leader, isSelected);
         }
         trackDeletions(broker.topicIds(), nowNanos);
-        missingSince.forEach((topic, sinceNanos) -> {
-            if (nowNanos - sinceNanos >= DELETION_GRACE.toNanos()) {
-                pins.addDeletedTopicIds(ProtoMapping.bytes(topic));
-            }
-        });
+        missingSince.keySet().forEach(topic -> pins.addDeletedTopicIds(ProtoMapping.bytes(topic)));
         return Optional.of(pins.build());
     }
 
@@ -95,9 +89,8 @@ final class PinReporter {
             }
         }
         existingTopics = new HashSet<>(topics);
-        missingSince.keySet().removeIf(existingTopics::contains);
         missingSince.values().removeIf(sinceNanos -> nowNanos - sinceNanos > DELETION_TTL.toNanos());
-        releasedBelow.keySet().removeIf(id -> !existingTopics.contains(id.topicId()) && !missingSince.containsKey(id.topicId()));
+        releasedBelow.keySet().removeIf(id -> !existingTopics.contains(id.topicId()));
     }
 
     /** Whether the log requires offsets again that GC may have deleted. That happens when tiered storage is disabled. */

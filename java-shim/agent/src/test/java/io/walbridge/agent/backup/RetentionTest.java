@@ -64,27 +64,12 @@ class RetentionTest extends UploadTest {
     }
 
     @Test
-    void reportsADeletedTopicAfterTheGracePeriod() {
-        PinReporter pins = new PinReporter();
-        long grace = PinReporter.DELETION_GRACE.toNanos();
-        Uuid topic = lead(1).get(0).id().topicId();
-        pins.report(broker, name -> true, 0);
-        broker.deletedTopics.add(topic);
-        assertEquals(0, pins.report(broker, name -> true, grace).orElseThrow().getDeletedTopicIdsCount());
-        assertEquals(0, pins.report(broker, name -> true, 2 * grace - 1).orElseThrow().getDeletedTopicIdsCount());
-        assertEquals(1, pins.report(broker, name -> true, 2 * grace).orElseThrow().getDeletedTopicIdsCount());
-    }
-
-    @Test
-    void doesNotReportATopicThatHasReappearedAsDeleted() {
+    void reportsADeletedTopicAtOnce() {
         PinReporter pins = new PinReporter();
         Uuid topic = lead(1).get(0).id().topicId();
-        pins.report(broker, name -> true, 0);
+        assertEquals(0, pins.report(broker, name -> true, 0).orElseThrow().getDeletedTopicIdsCount());
         broker.deletedTopics.add(topic);
-        pins.report(broker, name -> true, 0);
-        broker.deletedTopics.remove(topic);
-        long grace = PinReporter.DELETION_GRACE.toNanos();
-        assertEquals(0, pins.report(broker, name -> true, grace).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(1, pins.report(broker, name -> true, 0).orElseThrow().getDeletedTopicIdsCount());
     }
 
     /** Simulates random log events and restarts, while GC immediately deletes every unpinned section. */
