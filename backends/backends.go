@@ -47,7 +47,12 @@ type Bucket interface {
 	// the store has confirmed, even if err is not nil, so that a throttled caller makes progress.
 	Delete(ctx context.Context, names []string) (deleted []string, err error)
 
-	// Caps returns the append limits. They never shrink, but may grow when a lazily opened bucket becomes available.
+	// Seal ends the appends to the objects below dir, for the Writers of all processes. When it returns nil, a Writer
+	// whose Create returned before the call can add no bytes that later reads through this Bucket miss. Objects that
+	// are created meanwhile may stay open. Seal is idempotent. Without [Caps.Seals], it promises nothing.
+	Seal(ctx context.Context, dir string) error
+
+	// Caps returns the capabilities. They never shrink, but may grow when a lazily opened bucket becomes available.
 	Caps() Caps
 
 	// Close releases the Bucket's resources. Close its Writers first.
@@ -86,13 +91,15 @@ type Object struct {
 	DurableSize int64
 }
 
-// Caps holds a backend's capabilities: its append limits, and whether its requests are billed.
+// Caps holds a backend's capabilities: its append limits, whether it can seal, and whether its requests are billed.
 type Caps struct {
 	// Appends is the number of Appends per object: 1 for a store that does not support appends.
 	Appends int
 	// MaxAppend is the maximum length of one Append, in bytes.
 	MaxAppend int64
-	// Provisional means that the bucket is not open yet, and its actual limits may be higher.
+	// Seals means that [Bucket.Seal] takes effect.
+	Seals bool
+	// Provisional means that the bucket is not open yet, and may have more capabilities.
 	Provisional bool
 	// FreeRequests means that requests are not billed individually.
 	FreeRequests bool
@@ -120,7 +127,7 @@ var (
 	ErrDenied = errors.New("access denied")
 	// ErrName means that [CheckName] or [CheckDir] rejects the name.
 	ErrName = errors.New("invalid object name")
-	// ErrClosed is returned for an Append after Close or after a failed Append.
+	// ErrClosed is returned for an Append after Close or after a failed Append, and may be after a Seal.
 	ErrClosed = errors.New("writer closed")
 	// ErrTooLarge is returned for an Append that is longer than Caps.MaxAppend.
 	ErrTooLarge = errors.New("append exceeds the backend's size limit")

@@ -161,6 +161,7 @@ func (discardBucket) List(context.Context, string) iter.Seq2[backends.Object, er
 
 func (discardBucket) Dirs(context.Context, string) ([]string, error)             { return nil, nil }
 func (discardBucket) Delete(_ context.Context, names []string) ([]string, error) { return names, nil }
+func (discardBucket) Seal(context.Context, string) error                         { return nil }
 func (discardBucket) Caps() backends.Caps                                        { return backends.Caps{Appends: 1, MaxAppend: math.MaxInt32} }
 func (discardBucket) Close() error                                               { return nil }
 

@@ -79,6 +79,9 @@ func (b *Bucket) open(ctx context.Context) error {
 	})
 }
 
+// Seal implements backends.Bucket. This store cannot seal.
+func (b *Bucket) Seal(context.Context, string) error { return nil }
+
 // Caps implements backends.Bucket.
 func (b *Bucket) Caps() backends.Caps { return Caps }
 

@@ -34,6 +34,7 @@ type broken struct {
 	list   func(context.Context, string) listing
 	dirs   func(ctx context.Context, dir string) ([]string, error)
 	delete func(context.Context, []string) ([]string, error)
+	seal   func(ctx context.Context, dir string) error
 	caps   func() backends.Caps
 }
 
@@ -70,6 +71,13 @@ func (b *broken) Delete(ctx context.Context, names []string) ([]string, error) {
 		return b.delete(ctx, names)
 	}
 	return b.Bucket.Delete(ctx, names)
+}
+
+func (b *broken) Seal(ctx context.Context, dir string) error {
+	if b.seal != nil {
+		return b.seal(ctx, dir)
+	}
+	return b.Bucket.Seal(ctx, dir)
 }
 
 func (b *broken) Caps() backends.Caps {
@@ -163,6 +171,19 @@ var mutants = []mutant{
 			return w, err
 		}}
 	}, []string{"Create/Exists", "Create/ExistsEmpty", "Create/Concurrent"}},
+
+	{"seal does nothing", func(b store) store {
+		return &broken{Bucket: b, seal: func(context.Context, string) error { return nil }}
+	}, []string{"Seal/EndsAppends"}},
+
+	{"seal covers the whole bucket", func(b store) store {
+		return &broken{Bucket: b, seal: func(ctx context.Context, _ string) error { return b.Seal(ctx, "") }}
+	}, []string{"Seal/Confined"}},
+
+	{"an append to a sealed object is acknowledged", appends(func(w writer, ctx context.Context, p []byte, crc uint32) error {
+		_ = w.Append(ctx, p, crc)
+		return nil
+	}), []string{"Seal/EndsAppends", "Seal/Race"}},
 
 	{"an existing object is another error", func(b store) store {
 		return &broken{Bucket: b, create: func(ctx context.Context, name string) (writer, error) {

@@ -5,8 +5,9 @@
 //		backendtest.Run(t, func(t *testing.T) backends.Bucket { return mem.New(mem.Options{}) })
 //	}
 //
-// Stores may differ in three ways, and the suite adapts to them: the number and length of Appends per object
-// (Caps), whether an object exists before its first Append, and whether Create or the first Append returns ErrExists.
+// Stores may differ in four ways, and the suite adapts to them: the number and length of Appends per object, whether
+// they can seal (both in Caps), whether an object exists before its first Append, and whether Create or the first Append
+// returns ErrExists.
 //
 // The package also exports the helpers that the backends' own tests share.
 package backendtest
@@ -56,6 +57,9 @@ var checks = []check{
 	{"Delete/Gone", deleteRemovesObjects},
 	{"Delete/Directory", deleteDirectory},
 	{"Delete/Many", deleteMany},
+	{"Seal/EndsAppends", sealEndsAppends},
+	{"Seal/Confined", sealConfined},
+	{"Seal/Race", sealRace},
 	{"Names/Invalid", namesInvalid},
 	{"Names/Valid", namesValid},
 	{"Ctx/Ended", contextDone},
@@ -68,10 +72,12 @@ func Run(t *testing.T, open func(t *testing.T) backends.Bucket) {
 	probe := open(t)
 	caps := probe.Caps()
 	require.NoError(t, probe.Close(), "Close of the Bucket")
-	// A test cannot exceed a limit that is this high.
+	// A test cannot exceed a limit that is this high, or observe a Seal that has no effect.
 	isOutOfReach := map[string]bool{
-		"Append/TooMany":  caps.Appends > countedAppends,
-		"Append/TooLarge": caps.MaxAppend > largeAppend,
+		"Append/TooMany":   caps.Appends > countedAppends,
+		"Append/TooLarge":  caps.MaxAppend > largeAppend,
+		"Seal/EndsAppends": !caps.Seals,
+		"Seal/Race":        !caps.Seals,
 	}
 	for _, c := range checks {
 		if isOutOfReach[c.name] {

@@ -13,7 +13,9 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 )
 
-func conformingBucket() backends.Bucket { return mem.New(mem.Options{Appends: 4, MaxAppend: 2 << 20}) }
+func conformingBucket() backends.Bucket {
+	return mem.New(mem.Options{Appends: 4, MaxAppend: 2 << 20, Seals: true})
+}
 
 // The suite detects each mutant: a store that breaks one rule fails the checks named for it. And each check is
 // necessary: some mutant fails it.

@@ -115,6 +115,11 @@ func (b *bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	return deleted, err
 }
 
+func (b *bucket) Seal(ctx context.Context, dir string) error {
+	c := b.plan.draw(Seal, dir, 0)
+	return c.run(ctx, func(ctx context.Context) error { return b.inner.Seal(ctx, dir) }, nil, nil)
+}
+
 func (b *bucket) Caps() backends.Caps { return b.inner.Caps() }
 
 func (b *bucket) Close() error { return b.inner.Close() }

@@ -22,11 +22,12 @@ const (
 	Read
 	List
 	Delete
+	Seal
 	numOps
 )
 
 func (o Op) String() string {
-	return [numOps]string{"create", "append", "close writer", "read", "list", "delete"}[o]
+	return [numOps]string{"create", "append", "close writer", "read", "list", "delete", "seal"}[o]
 }
 
 // Faults configures one kind of operation. The zero value has no latency and no faults.

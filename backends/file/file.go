@@ -192,6 +192,9 @@ func (b *Bucket) syncDir(root *os.Root, dir string) error {
 	return cmp.Or(b.sync(d), d.Close())
 }
 
+// Seal implements backends.Bucket. This store cannot seal.
+func (b *Bucket) Seal(context.Context, string) error { return nil }
+
 // Caps implements backends.Bucket.
 func (b *Bucket) Caps() backends.Caps {
 	return backends.Caps{Appends: math.MaxInt, MaxAppend: maxAppend, FreeRequests: true}

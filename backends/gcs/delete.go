@@ -33,7 +33,7 @@ func (b *Bucket) deleteOne(ctx context.Context, name string) error {
 	if status.Code(err) == codes.FailedPrecondition && b.isZonal {
 		// The service may refuse to delete an object that is not finalized. Delete again even if finalizing fails, because
 		// another client may have finalized or deleted the object.
-		finalizeErr := b.finalize(ctx, object)
+		finalizeErr := finalizeLatest(ctx, object)
 		err = object.Delete(ctx)
 		if status.Code(err) == codes.FailedPrecondition {
 			err = errors.Join(err, finalizeErr)
@@ -45,18 +45,11 @@ func (b *Bucket) deleteOne(ctx context.Context, name string) error {
 	return err
 }
 
-// finalize takes the object from its writer, if it has one, and makes it immutable.
-func (b *Bucket) finalize(ctx context.Context, object *storage.ObjectHandle) error {
+// finalizeLatest finalizes an object whose generation is not known yet.
+func finalizeLatest(ctx context.Context, object *storage.ObjectHandle) error {
 	attrs, err := object.Attrs(ctx)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	options := &storage.AppendableWriterOpts{FinalizeOnClose: true}
-	w, _, err := object.Generation(attrs.Generation).NewWriterFromAppendableObject(ctx, options)
-	if err != nil {
-		return err
-	}
-	return w.Close()
+	return finalize(ctx, object.Generation(attrs.Generation))
 }

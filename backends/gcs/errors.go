@@ -18,8 +18,8 @@ func (b *Bucket) wrapError(ctx context.Context, op, name string, err error) erro
 
 // classify adds the sentinel of package backends to err, if there is one.
 //
-// A takeover by another writer has no sentinel: its error is undocumented, and ABORTED has many other causes. Callers
-// continue with a new object, which is always safe.
+// ABORTED has no sentinel: it can mean a takeover by another writer, but has many other causes. Callers continue with a
+// new object, which is always safe.
 func classify(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		// The SDK often runs with another context, so its error does not tell a timeout from a cancellation.

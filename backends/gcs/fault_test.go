@@ -157,7 +157,11 @@ func TestTakenOver(t *testing.T) {
 			w := backendtest.MustCreate(t, b, "a")
 			backendtest.MustAppend(t, w, "old")
 			takeOver(t, s, "a", "new")
-			backendtest.WantError(t, backendtest.Append(deadline(t), w, "late"), errAny)
+			want := errAny
+			if code == codes.FailedPrecondition {
+				want = backends.ErrClosed
+			}
+			backendtest.WantError(t, backendtest.Append(deadline(t), w, "late"), want)
 			backendtest.MustClose(t, w)
 			backendtest.WantContent(t, b, "a", "oldnew")
 		})

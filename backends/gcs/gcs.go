@@ -6,8 +6,8 @@
 // Objects in a zonal bucket support appends. Creating an object and finalizing it, which makes it immutable, are slow
 // (40 ms each). Flushing bytes to an open object is fast (1 ms). So Create opens the object and waits for the service,
 // and a pool calls Create ahead of time. Append writes, flushes, and checks that the service has exactly the expected
-// number of bytes. Writers never finalize their objects. An object is readable as soon as Append returns, but its size
-// and checksum in listings may lag.
+// number of bytes. Writers never finalize their objects; only Seal does. An object is readable as soon as Append returns,
+// but its size and checksum in listings may lag.
 //
 // The first read of an object is slower than later reads, which reuse its read handle (handles.go).
 //
@@ -51,7 +51,7 @@ type Mode string
 
 // The modes.
 const (
-	// Zonal objects support appends and are never finalized. This needs a zonal bucket.
+	// Zonal objects support appends and sealing. This needs a zonal bucket.
 	Zonal Mode = "zonal"
 	// Regional objects are written in one request.
 	Regional Mode = "regional"
@@ -220,7 +220,7 @@ func (b *Bucket) logOpened(ctx context.Context, attrs *storage.BucketAttrs) {
 // Caps implements backends.Bucket.
 func (b *Bucket) Caps() backends.Caps {
 	if b.isZonal {
-		return backends.Caps{Appends: math.MaxInt, MaxAppend: maxAppend}
+		return backends.Caps{Appends: math.MaxInt, MaxAppend: maxAppend, Seals: true}
 	}
 	return backends.Caps{Appends: 1, MaxAppend: maxAppend}
 }

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"cloud.google.com/go/storage"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/internal/objstore"
@@ -104,7 +106,11 @@ func (w *zonalWriter) runUntilDone(ctx context.Context, call func() error) error
 // append writes p at the offset off, which is the object's current length.
 func (w *zonalWriter) append(ctx context.Context, p []byte, _ uint32, off int64) error {
 	want := off + int64(len(p))
-	if err := w.runUntilDone(ctx, func() error { return w.write(p, want) }); err != nil {
+	err := w.runUntilDone(ctx, func() error { return w.write(p, want) })
+	if status.Code(err) == codes.FailedPrecondition { // The object was sealed, which is no failure of the bucket.
+		return fmt.Errorf("%w: %w", backends.ErrClosed, err)
+	}
+	if err != nil {
 		return err
 	}
 	got := w.durableBytes.Load()

@@ -29,6 +29,8 @@ type Options struct {
 	// CreateOnAppend creates an object with its first Append, as on S3: Create is a no-op, there are no empty
 	// objects, and Append returns ErrExists.
 	CreateOnAppend bool
+	// Seals makes Seal take effect, as on GCS Rapid. It excludes CreateOnAppend.
+	Seals bool
 }
 
 // Bucket is an in-memory backend. Close keeps the objects, so a test can simulate a restart on the same Bucket.
@@ -41,7 +43,10 @@ type Bucket struct {
 }
 
 // object is guarded by Bucket.mu. A Writer compares pointers to detect that its object was replaced.
-type object struct{ data []byte }
+type object struct {
+	data     []byte
+	isSealed bool
+}
 
 // New returns an empty Bucket.
 func New(o Options) *Bucket {
@@ -49,6 +54,7 @@ func New(o Options) *Bucket {
 		caps: backends.Caps{
 			Appends:   cmp.Or(o.Appends, math.MaxInt),
 			MaxAppend: cmp.Or(o.MaxAppend, math.MaxInt64),
+			Seals:     o.Seals,
 		},
 		createOnAppend: o.CreateOnAppend,
 		objects:        make(map[string]*object),
@@ -90,6 +96,9 @@ func (w *writer) store(_ context.Context, p []byte, _ uint32, _ int64) (err erro
 	// If the object was deleted or replaced, do not acknowledge unreadable data.
 	if w.bucket.objects[w.name] != w.object {
 		return backends.ErrNotFound
+	}
+	if w.object.isSealed {
+		return backends.ErrClosed
 	}
 	w.object.data = append(w.object.data, p...)
 	return nil
@@ -200,6 +209,21 @@ func (b *Bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 		delete(b.objects, name)
 	}
 	return names, nil
+}
+
+// Seal implements backends.Bucket.
+func (b *Bucket) Seal(ctx context.Context, dir string) error {
+	if err := cmp.Or(backends.CheckDir(dir), ctx.Err()); err != nil {
+		return fmt.Errorf("mem: seal %q: %w", dir, err)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for name, o := range b.objects {
+		if b.caps.Seals && strings.HasPrefix(name, objstore.DirPrefix("", dir)) {
+			o.isSealed = true
+		}
+	}
+	return nil
 }
 
 // Caps implements backends.Bucket.

@@ -14,7 +14,7 @@ func TestConformance(t *testing.T) {
 	for name, o := range map[string]mem.Options{
 		"default": {},
 		"like S3": {Appends: 1, MaxAppend: 1 << 20, CreateOnAppend: true},
-		"rapid":   {Appends: 100, MaxAppend: 4 << 20},
+		"rapid":   {Appends: 100, MaxAppend: 4 << 20, Seals: true},
 		"one":     {Appends: 1},
 	} {
 		t.Run(name, func(t *testing.T) {

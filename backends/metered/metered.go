@@ -79,6 +79,9 @@ func (b *bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	return deleted, err
 }
 
+// Seal is not measured, because the daemon never seals.
+func (b *bucket) Seal(ctx context.Context, dir string) error { return b.inner.Seal(ctx, dir) }
+
 func (b *bucket) Caps() backends.Caps { return b.inner.Caps() }
 
 func (b *bucket) Close() error { return b.inner.Close() }

@@ -37,6 +37,7 @@ func TestConformance(t *testing.T) {
 	for name, o := range map[string]mem.Options{
 		"appends": {},
 		"one":     {Appends: 1},
+		"seals":   {Seals: true},
 		"like S3": {Appends: 1, MaxAppend: 1 << 20, CreateOnAppend: true},
 	} {
 		for _, n := range []int{1, 2, 3} {

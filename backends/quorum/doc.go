@@ -13,6 +13,7 @@ Each zone of a Writer is one goroutine that opens, appends and closes. A zone is
   - an append fails, or the zone has other content than this Writer wrote: another length, another owner, another object
     (a store that notices this returns an error);
   - it is still busy with the previous frame, or with opening, when the next frame comes, and stays so for MaxLag;
+  - all zones can seal, and it is still opening the object 250 ms after a quorum has opened it;
   - it holds MaxStragglerBytes for stragglers, or has MaxOps operations in progress;
   - it is down.
 

@@ -94,12 +94,27 @@ func (b *Bucket) union(ctx context.Context, operation string,
 func (b *Bucket) listZones(ctx context.Context, operation string, awaitAll bool,
 	list func(context.Context, backends.Bucket) iter.Seq2[backends.Object, error],
 ) (map[string][]int64, []*zone, error) {
-	// allCtx ends the listings of all zones, and unreachableCtx only those of zones that are known to be unreachable.
+	u := &union{sizes: make(map[string][]int64)}
+	listed, err := b.callZones(ctx, operation, awaitAll, func(ctx context.Context, zone backends.Bucket) error {
+		return u.add(list(ctx, zone))
+	})
+	sizes, isComplete := u.take()
+	if !isComplete {
+		return sizes, nil, fmt.Errorf("quorum: %s: more than %d objects", operation, backends.MaxListed)
+	}
+	return sizes, listed, err
+}
+
+// callZones runs a listing or a seal in all zones, and returns the zones in which it has succeeded. It fails unless they
+// are a read quorum.
+func (b *Bucket) callZones(ctx context.Context, operation string, awaitAll bool,
+	call func(context.Context, backends.Bucket) error,
+) ([]*zone, error) {
+	// allCtx ends the calls of all zones, and unreachableCtx only those of zones that are known to be unreachable.
 	allCtx, cancelAll := context.WithCancel(ctx)
 	defer cancelAll()
 	unreachableCtx, cancelUnreachable := context.WithCancel(allCtx)
 	defer cancelUnreachable()
-	u := &union{sizes: make(map[string][]int64)}
 	responses := make(chan reply, len(b.zones))
 	for i, z := range b.zones {
 		isReachable := !z.isUnreachable()
@@ -109,7 +124,7 @@ func (b *Bucket) listZones(ctx context.Context, operation string, awaitAll bool,
 		}
 		go func() {
 			err := z.call(zoneCtx, opBulk, operation, b.opts.BulkTimeout, func(ctx context.Context) error {
-				return u.add(list(ctx, z.bucket))
+				return call(ctx, z.bucket)
 			})
 			// A failure does not count if the caller canceled, or if the zone may have been canceled as unreachable.
 			if ctx.Err() == nil && (isReachable || err == nil) {
@@ -119,30 +134,26 @@ func (b *Bucket) listZones(ctx context.Context, operation string, awaitAll bool,
 		}()
 	}
 	f := &failure{operation: operation}
-	var listed []*zone
+	var succeeded []*zone
 	for range b.zones {
 		r := <-responses
 		if r.err != nil {
 			f.zones = append(f.zones, r.err)
 			continue
 		}
-		listed = append(listed, b.zones[r.i])
-		if len(listed) == b.readQuorum() && !awaitAll {
-			// Every acknowledged object is listed now, so the remaining zones get only a limited time.
+		succeeded = append(succeeded, b.zones[r.i])
+		if len(succeeded) == b.readQuorum() && !awaitAll {
+			// Every acknowledged object is covered now, so the remaining zones get only a limited time.
 			cancelUnreachable()
 			timer := time.AfterFunc(b.listTimeout(), cancelAll)
 			defer timer.Stop()
 		}
 	}
-	sizes, isComplete := u.take()
-	switch {
-	case !isComplete:
-		return sizes, nil, fmt.Errorf("quorum: %s: more than %d objects", operation, backends.MaxListed)
-	case len(listed) < b.readQuorum():
+	if len(succeeded) < b.readQuorum() {
 		f.is = bulkSentinels(ctx, f.zones)
-		return sizes, nil, f
+		return nil, f
 	}
-	return sizes, listed, nil
+	return succeeded, nil
 }
 
 // union merges the zones' listings.

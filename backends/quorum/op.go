@@ -13,8 +13,8 @@ import (
 type opKind int
 
 const (
-	// opBulk is a listing or a deletion. Its result does not affect the zone's health, because stores throttle these
-	// requests separately.
+	// opBulk is a listing, a deletion or a seal. Its result does not affect the zone's health, because stores throttle
+	// these requests separately.
 	opBulk opKind = iota
 	// opRead is a read. Its failure counts against the zone unless it was throttled. Its success closes the breaker
 	// only if the zone has never been written to.
@@ -65,10 +65,13 @@ type op struct {
 	aborted bool
 }
 
-// begin starts an op. It fails if the zone has MaxOps operations in progress.
+// begin starts an op. It fails if the zone has MaxOps operations in progress, or must not be read after a Seal.
 func (z *zone) begin(ctx context.Context, kind opKind, operation string, bytes int64, timeout time.Duration,
 	report func(error),
 ) (*op, error) {
+	if z.isUnsealed.Load() && (kind == opRead || kind == opBulk) {
+		return nil, fmt.Errorf("zone %s: %s: %w", z.name, operation, errUnsealed)
+	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if z.load.ops >= z.opts.MaxOps {

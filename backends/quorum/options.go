@@ -23,7 +23,7 @@ type Options struct {
 	ZoneTimeout time.Duration
 	// ReadTimeout limits one read from one zone, which gets a second more for each 32 MiB. Default 1 s.
 	ReadTimeout time.Duration
-	// BulkTimeout limits a Delete, and the listing of one zone. Default 30 s.
+	// BulkTimeout limits a Delete, and a listing or a Seal in one zone. Default 30 s.
 	BulkTimeout time.Duration
 	// AwaitAll makes listings wait up to ZoneTimeout for every zone that is not down. GC and repair need it.
 	AwaitAll bool

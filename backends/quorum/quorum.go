@@ -89,7 +89,8 @@ func LocalFirst(zones []backends.Zone, local string) []backends.Zone {
 }
 
 // Create implements backends.Bucket. It returns when a quorum of buckets has opened the object; other zones may join
-// until the first Append. The object exists durably if the zones' own Create guarantees that.
+// until the first Append, or with Caps.Seals only until Create returns. The object exists durably if the zones' own
+// Create guarantees that.
 //
 // After an error, zones may have an empty object of that name. Use another name, and clean up later. ErrExists means
 // that at least one zone has the name; do not try it again.
@@ -117,11 +118,12 @@ func (b *Bucket) checkOpen(ctx context.Context) error {
 
 // Caps implements backends.Bucket. It returns the minimum over all zones, which may grow when a zone is opened late.
 func (b *Bucket) Caps() backends.Caps {
-	all := backends.Caps{Appends: math.MaxInt, MaxAppend: math.MaxInt64}
+	all := backends.Caps{Appends: math.MaxInt, MaxAppend: math.MaxInt64, Seals: true}
 	for _, z := range b.zones {
 		caps := z.bucket.Caps()
 		all.Appends = min(all.Appends, caps.Appends)
 		all.MaxAppend = min(all.MaxAppend, caps.MaxAppend)
+		all.Seals = all.Seals && caps.Seals
 		all.Provisional = all.Provisional || caps.Provisional
 	}
 	return all

@@ -45,6 +45,9 @@ func (b *Bucket) create(ctx context.Context, name string) (backends.Writer, erro
 		w.finish()
 		return nil, err
 	}
+	if b.Caps().Seals {
+		w.dropLateZones(ctx)
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.opened = true

@@ -27,6 +27,8 @@ type zone struct {
 	running group
 	// completeID is the last ID with which the bucket was found to be complete, or nil.
 	completeID atomic.Pointer[string]
+	// isUnsealed is set once a Seal has succeeded without this zone.
+	isUnsealed atomic.Bool
 
 	mu sync.Mutex
 	// written is true once the zone has been written to. Until then, a successful read closes the breaker.

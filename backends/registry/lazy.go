@@ -128,6 +128,14 @@ func (l *lazyBucket) Delete(ctx context.Context, names []string) ([]string, erro
 	return b.Delete(ctx, names)
 }
 
+func (l *lazyBucket) Seal(ctx context.Context, dir string) error {
+	b, err := l.get(ctx)
+	if err != nil {
+		return err
+	}
+	return b.Seal(ctx, dir)
+}
+
 func (l *lazyBucket) Caps() backends.Caps {
 	if b := l.bucket.Load(); b != nil {
 		return (*b).Caps()

@@ -125,10 +125,11 @@ func parseS3(bucketURL string) (Location, error) {
 
 func parseGCS(bucketURL string) (Location, error) {
 	options, err := gcs.ParseURL(bucketURL)
-	// Without a mode in the URL, append support is unknown until the bucket is opened.
+	// Without a mode in the URL, appends and sealing are unknown until the bucket is opened.
 	caps := backends.Caps{Appends: 1, MaxAppend: maxAppend, Provisional: options.Mode == ""}
 	if options.Mode == gcs.Zonal {
 		caps.Appends = math.MaxInt
+		caps.Seals = true
 	}
 	return Location{
 		Caps:     caps,

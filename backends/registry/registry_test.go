@@ -44,6 +44,9 @@ func TestCapsBeforeOpen(t *testing.T) {
 		caps := capsOf(t, bucketURL)
 		require.Equal(t, appends, caps.Appends > 1, bucketURL)
 		require.Positive(t, caps.MaxAppend, bucketURL)
+		// A restore seals only the buckets that state that they can or might.
+		isZonalOrUnknown := strings.HasSuffix(bucketURL, "mode=zonal") || bucketURL == "gs://bucket"
+		require.Equal(t, isZonalOrUnknown, caps.Seals || caps.Provisional, bucketURL)
 	}
 	b, err := file.Open(t.Context(), filetest.Dir(t))
 	require.NoError(t, err)

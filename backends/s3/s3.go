@@ -186,6 +186,9 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 	}, nil
 }
 
+// Seal implements backends.Bucket. This store cannot seal.
+func (b *Bucket) Seal(context.Context, string) error { return nil }
+
 // Caps implements backends.Bucket.
 func (b *Bucket) Caps() backends.Caps { return backends.Caps{Appends: 1, MaxAppend: maxAppend} }
 

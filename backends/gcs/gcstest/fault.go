@@ -27,6 +27,7 @@ const (
 	Delete             // one object
 	Get                // metadata of an object or a bucket
 	Open               // a read stream without a read handle; only counted
+	Call               // the start of any RPC, even one that fails; only counted
 )
 
 // Fault is the failure of one operation. The zero value ends a stream early but cleanly, with no effect; a call without

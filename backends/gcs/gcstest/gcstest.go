@@ -35,6 +35,12 @@ type Options struct {
 	Latency Latency
 	// FencedCode ends the stream of a writer after another one has taken over its object. Default Aborted.
 	FencedCode codes.Code
+	// NoWriteHandles gives writers no handle, so that every reconnect is a takeover.
+	NoWriteHandles bool
+	// IgnoreFinalize confirms the finalization of an appendable object, but leaves it open. No known service does that.
+	IgnoreFinalize bool
+	// KeepStreams lets an open stream append after its object was taken over or finalized, as storage-testbench does.
+	KeepStreams bool
 	// KeepUnfinalized rejects deletes of objects that are not finalized.
 	KeepUnfinalized bool
 	// ReadDeleted keeps a deleted object readable through its read handles.

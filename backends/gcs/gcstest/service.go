@@ -34,6 +34,7 @@ func unary(name, request string, handle func(*Server, context.Context, message) 
 	return grpc.MethodDesc{MethodName: name, Handler: func(
 		srv any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor,
 	) (any, error) {
+		srv.(*Server).countCall()
 		req := newMessage(request)
 		if err := decode(req.Interface()); err != nil {
 			return nil, err
@@ -50,12 +51,19 @@ func stream(name string, handle func(*Server, grpc.ServerStream) error) grpc.Str
 	return grpc.StreamDesc{
 		StreamName: name, ServerStreams: true, ClientStreams: true,
 		Handler: func(srv any, stream grpc.ServerStream) error {
+			srv.(*Server).countCall()
 			if err := handle(srv.(*Server), stream); !errors.Is(err, errEnd) {
 				return err
 			}
 			return nil
 		},
 	}
+}
+
+func (s *Server) countCall() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.counts[Call]++
 }
 
 // call is withFault for a unary RPC. There is no stream to end early, so errEnd counts as success.

@@ -169,8 +169,10 @@ func (w *writeStream) open(req message) error {
 		return status.Error(codes.InvalidArgument, "the first message names no object")
 	}
 	return w.respond(func(resp message) {
-		resp.set("resource", w.object.resource()).
-			set("write_handle", newMessage("BidiWriteHandle").set("handle", []byte(w.handle)))
+		resp.set("resource", w.object.resource())
+		if !w.server.opts.NoWriteHandles {
+			resp.set("write_handle", newMessage("BidiWriteHandle").set("handle", []byte(w.handle)))
+		}
 	})
 }
 

@@ -41,7 +41,7 @@ func (w *writeStream) takeOver(spec message) error {
 		s.generation++
 		o.handle = "handle-" + strconv.FormatInt(s.generation, 10)
 	}
-	if o.owner != nil {
+	if o.owner != nil && !s.opts.KeepStreams {
 		o.owner.end(w.fenced(o))
 	}
 	w.object, w.handle, o.owner = o, o.handle, w
@@ -115,6 +115,7 @@ func (w *writeStream) store() error {
 	switch o := w.object; {
 	case o.bucket.objects[o.name] != o:
 		return status.Errorf(codes.NotFound, "object %q was deleted", o.name)
+	case w.server.opts.KeepStreams:
 	case o.finalized:
 		return status.Errorf(codes.FailedPrecondition, "object %q is finalized", o.name)
 	case o.handle != w.handle:
@@ -136,7 +137,10 @@ func (w *writeStream) finalize() error {
 	if err := w.server.withFault(w.ctx, Finalize, w.object.name, w.seal); err != nil {
 		return err
 	}
-	return w.respond(func(resp message) { resp.set("resource", w.object.resource()) })
+	return w.respond(func(resp message) {
+		resp.set("resource", w.object.resource())
+		w.object.finalized = !w.server.opts.IgnoreFinalize
+	})
 }
 
 // seal marks the object as finalized. The caller holds mu.
