@@ -25,7 +25,7 @@ type Writer struct {
 	Guard   *fence.Guard
 }
 
-// Copy stores sections, and then checks that their broker is not fenced.
+// Copy stores sections, and then confirms that their broker is not fenced.
 func (w *Writer) Copy(ctx context.Context, sections []frame.Section, urgency combine.Urgency) (combine.Result, error) {
 	result, err := w.Combiner.Copy(ctx, sections, urgency)
 	if err != nil {

@@ -80,7 +80,8 @@ func (d *instance) newWriter(claimed uint32) (*backup.Writer, error) {
 	c := d.opts.Config
 	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: claimed}
 	registerer := combine.WithLabels(d.opts.Registerer, combine.Backup, combine.AllZones)
-	opener := &combine.Opener{Bucket: d.zones, Identity: id, Clock: d.clock, Logger: d.opts.Logger}
+	guard := fence.NewGuard(fence.Broker{Zones: d.strictZones, Cluster: c.ClusterID, ID: c.BrokerID}, d.clock.Now)
+	opener := &combine.Opener{Bucket: d.zones, Identity: id, Create: guard.Create, Clock: d.clock, Logger: d.opts.Logger}
 	objects := pool.New(pool.Options[combine.Object]{
 		MinDepth:   c.Pool.MinDepth,
 		MaxItemAge: c.MaxItemAge(),
@@ -109,7 +110,6 @@ func (d *instance) newWriter(claimed uint32) (*backup.Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	guard := fence.NewGuard(fence.Broker{Zones: d.strictZones, Cluster: c.ClusterID, ID: c.BrokerID})
 	return &backup.Writer{Combiner: combiner, Objects: objects, Guard: guard}, nil
 }
 

@@ -47,7 +47,7 @@ func TestFenceOnlyRejectsUploads(t *testing.T) {
 	other, err := quorum.New(zones, quorum.Options{})
 	require.NoError(t, err)
 	by := incarnation.Owner{Host: "new-host"}
-	require.NoError(t, (fence.Broker{Zones: other, Cluster: cluster, ID: broker}).Fence(t.Context(), 8, by))
+	require.NoError(t, (fence.Broker{Zones: other, Cluster: cluster, ID: broker}).Fence(t.Context(), 8, by, other))
 	_, err = r.copySections(t.Context(), h, 100, s)
 	wantError(t, err, codes.FailedPrecondition, "FENCED")
 	require.ErrorContains(t, err, "new-host")

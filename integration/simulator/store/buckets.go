@@ -25,6 +25,8 @@ type buckets struct {
 	reachable bucketSet
 	// frames describes the data objects, by name. Each has one frame.
 	frames map[string]storedFrame
+	// restoredEpochs has, for each restored broker, the lowest broker epoch that is not fenced.
+	restoredEpochs map[int32]int64
 }
 
 type storedFrame struct {
@@ -32,8 +34,12 @@ type storedFrame struct {
 	entries  []*framev1.Entry
 }
 
-func newBuckets() *buckets {
-	return &buckets{Bucket: mem.New(mem.Options{Appends: 1, CreateOnAppend: true}), frames: map[string]storedFrame{}}
+func newBuckets(seals bool) *buckets {
+	return &buckets{
+		Bucket:         mem.New(mem.Options{Appends: 1, CreateOnAppend: !seals, Seals: seals}),
+		frames:         map[string]storedFrame{},
+		restoredEpochs: map[int32]int64{},
+	}
 }
 
 // reachableReplicas returns the number of reachable buckets that have an existing object.

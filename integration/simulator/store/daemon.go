@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
@@ -19,8 +21,12 @@ import (
 	"github.com/walbridge/walbridge/server/backup/restore"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/segment"
+	"github.com/walbridge/walbridge/server/write/combine"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
+
+// poolDepth is the number of open objects that a daemon keeps ready if the buckets can seal.
+const poolDepth = 4
 
 // daemon is the state of one daemon process. Each operation's comment names its arguments and results.
 type daemon struct {
@@ -29,19 +35,29 @@ type daemon struct {
 	guard    *fence.Guard
 	// entropy completes the names of objects.
 	entropy *rand.ChaCha8
+	// now is the latest time of any request.
+	now time.Time
+	// pool has the open objects, oldest first.
+	pool []combine.Object
+	// missedByRestore is the set of the objects whose frames arrived after a restore had fenced their broker epoch.
+	missedByRestore map[frame.ObjectID]bool
 }
 
 func newDaemon(identity frame.Identity, shared *buckets) *daemon {
-	guard := fence.NewGuard(fence.Broker{Zones: shared, Cluster: cluster, ID: identity.BrokerID})
-	return &daemon{
-		identity: identity,
-		buckets:  shared,
-		guard:    guard,
-		entropy:  rand.NewChaCha8([32]byte{}),
+	d := &daemon{
+		identity:        identity,
+		buckets:         shared,
+		entropy:         rand.NewChaCha8([32]byte{}),
+		missedByRestore: map[frame.ObjectID]bool{},
 	}
+	d.guard = fence.NewGuard(fence.Broker{Zones: shared, Cluster: cluster, ID: identity.BrokerID}, func() time.Time { return d.now })
+	return d
 }
 
 func (d *daemon) execute(ctx context.Context, r request) (results [][]byte, err error) {
+	if sent := ulid.Time(r.unixMilli); sent.After(d.now) {
+		d.now = sent
+	}
 	switch r.operation {
 	case "WRITE":
 		return d.write(ctx, r)
@@ -70,10 +86,11 @@ func (d *daemon) write(ctx context.Context, r request) ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	id := frame.ObjectID{Broker: d.identity.BrokerID, Incarnation: d.identity.Incarnation, ULID: ulid.MustNew(r.unixMilli, d.entropy)}
-	if err := backends.Write(ctx, d.buckets, id.Name(cluster), encoded.Bytes); err != nil {
+	id, err := d.store(ctx, encoded)
+	if err != nil {
 		return nil, err
 	}
+	d.missedByRestore[id] = header.GetEntries()[0].GetBrokerEpoch() < d.buckets.restoredEpochs[id.Broker]
 	d.buckets.frames[id.Name(cluster)] = storedFrame{replicas: r.reachable, entries: header.GetEntries()}
 
 	extent, err := encoded.Extent(id, 0).AppendBinary(nil)
@@ -86,6 +103,40 @@ func (d *daemon) write(ctx context.Context, r request) ([][]byte, error) {
 	}
 	result, err := proto.Marshal(response)
 	return [][]byte{result}, err
+}
+
+// store appends a frame to the oldest open object. Like the combiner, it continues with the next object if that one is sealed.
+func (d *daemon) store(ctx context.Context, f *frame.Frame) (frame.ObjectID, error) {
+	for range poolDepth + 1 {
+		object, err := d.takeObject(ctx)
+		if err != nil {
+			return frame.ObjectID{}, err
+		}
+		if object.Writer.Append(ctx, f.Bytes, f.CRC32C) == nil {
+			return object.ID, nil
+		}
+	}
+	return frame.ObjectID{}, errors.New("a new object has rejected its first append")
+}
+
+// takeObject removes the oldest object from the pool, which it refills first.
+func (d *daemon) takeObject(ctx context.Context) (combine.Object, error) {
+	depth := 0
+	if d.buckets.Caps().Seals {
+		depth = poolDepth
+	}
+	for len(d.pool) <= depth {
+		name := ulid.MustNew(ulid.Timestamp(d.now), d.entropy)
+		id := frame.ObjectID{Broker: d.identity.BrokerID, Incarnation: d.identity.Incarnation, ULID: name}
+		w, err := d.guard.Create(ctx, id.Name(cluster))
+		if err != nil {
+			return combine.Object{}, err
+		}
+		d.pool = append(d.pool, combine.Object{ID: id, Writer: w})
+	}
+	oldest := d.pool[0]
+	d.pool = d.pool[1:]
+	return oldest, nil
 }
 
 // encode verifies each section against its entry, and returns their frame.
@@ -104,7 +155,7 @@ func (d *daemon) encode(entries []*framev1.Entry, contents [][]byte) (*frame.Fra
 	return frame.Encode(d.identity, sections)
 }
 
-// confirm checks the fence after a write. Its arguments are the CopyHeader and the extent.
+// confirm decides whether a write is acknowledged. Its arguments are the CopyHeader and the extent.
 func (d *daemon) confirm(ctx context.Context, r request) error {
 	var header walbridgev1.CopyHeader
 	if err := proto.Unmarshal(r.arguments[0], &header); err != nil {
@@ -114,7 +165,13 @@ func (d *daemon) confirm(ctx context.Context, r request) error {
 	if err != nil {
 		return err
 	}
-	return d.guard.Confirm(ctx, header.GetEntries(), extent)
+	if err := d.guard.Confirm(ctx, header.GetEntries(), extent); err != nil {
+		return err
+	}
+	if d.missedByRestore[extent.Object] {
+		return fmt.Errorf("%s is acknowledged, but was written after the restore of its broker", extent.Object.Name(cluster))
+	}
+	return nil
 }
 
 // fence fences the broker epochs of all frames so far, like a restore of the daemon's broker.
@@ -123,7 +180,8 @@ func (d *daemon) fence(ctx context.Context) error {
 	for _, f := range d.buckets.frames {
 		lastEpoch = max(lastEpoch, f.entries[0].GetBrokerEpoch())
 	}
-	return d.guard.Fence(ctx, lastEpoch+1, incarnation.Owner{})
+	d.buckets.restoredEpochs[d.identity.BrokerID] = lastEpoch + 1
+	return d.guard.Fence(ctx, lastEpoch+1, incarnation.Owner{}, d.buckets)
 }
 
 // fetch returns the whole section that a FetchLogSegmentRequest refers to.

@@ -2,6 +2,8 @@
 // The simulator decides when each step happens and whether it fails. This program only executes the steps, one at a time,
 // and its responses depend on nothing but the requests.
 //
+// With the flag -seals, the buckets can seal, and each daemon keeps a pool of open objects.
+//
 // A request is a line on standard input, and its response is a line on standard output:
 //
 //	OPERATION BROKER INCARNATION BUCKETS UNIX_MILLISECONDS ARGUMENT...
@@ -16,6 +18,7 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"flag"
 	"fmt"
 	"log"
 	"math"
@@ -39,7 +42,9 @@ type request struct {
 }
 
 func main() {
-	shared := newBuckets()
+	seals := flag.Bool("seals", false, "model buckets that can seal")
+	flag.Parse()
+	shared := newBuckets(*seals)
 	daemons := map[frame.Identity]*daemon{}
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, math.MaxInt)

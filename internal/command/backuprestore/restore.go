@@ -206,7 +206,7 @@ func (r restoration) checkSelection(lost map[catalog.Partition]bool) error {
 	return nil
 }
 
-// fence prevents the broker's registrations below epoch from getting further RF=1 uploads acknowledged.
+// fence prevents the broker's registrations below epoch from getting uploads acknowledged that r.store lacks.
 func (r restoration) fence(ctx context.Context, epoch int64) error {
 	c := r.Config
 	options := quorum.Options{Quorum: c.Quorum, ZoneTimeout: requestTimeout, ReadTimeout: requestTimeout}
@@ -215,7 +215,7 @@ func (r restoration) fence(ctx context.Context, epoch int64) error {
 		return err
 	}
 	broker := fence.Broker{Zones: zones.Strict(c.ClusterID), Cluster: c.ClusterID, ID: r.broker.ID}
-	err = broker.Fence(ctx, epoch, r.Owner)
+	err = broker.Fence(ctx, epoch, r.Owner, r.store)
 	go func() { _ = zones.Close() }() // Close waits for the writes to slow zones, which must not delay the restore.
 	return err
 }

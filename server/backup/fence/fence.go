@@ -1,17 +1,44 @@
-// Package fence stops a broker that was restored on another host from acknowledging uploads (ADR 45). It uses two
+// Package fence stops a broker that was restored on another host from acknowledging uploads (ADR 45 and 51). It uses two
 // kinds of markers, which are small objects that are never modified:
 //
 //   - A restore marker records that a broker was restored on another host, and fences its lower broker epochs.
 //   - A notice makes a broker's daemon read the restore markers again.
 //
-// Each side writes to a quorum of buckets first and then reads what the other side writes, so in a race at least one
-// side observes the other, and no clock is involved:
+// To check the fence, a daemon looks for a new notice, and rereads the restore markers if there is one. Notices are
+// numbered and all have the same content, so that a check needs only one read, and concurrent posters need no consensus.
 //
-//	restore  writes a restore marker, posts a notice to the old broker, then reads its frames
-//	upload   writes its frame, then checks for a new notice, and rereads the restore markers if there is one
+// # The protocol
 //
-// Notices are numbered and all have the same content, so that an upload needs only one read, and concurrent posters need
-// no consensus.
+// The daemon checks the fence after an object exists. Each side writes to a quorum of buckets first and then reads what
+// the other side writes, so in a race at least one side observes the other:
+//
+//	restore                      writes a restore marker, posts a notice, seals the recent objects, then reads the frames
+//	daemon, if all buckets seal  creates an empty object, checks the fence, then appends frames and acknowledges them
+//	daemon, otherwise            writes a frame, checks the fence, then acknowledges the frame
+//
+// To seal an object is to end its appends. An object is recent if its name is at most sealHorizon older than the
+// newest name of its daemon. For a frame in an older object, the daemon checks the fence as if it could not be sealed.
+//
+// # Why a restore reads every acknowledged frame
+//
+// If a check finds the notice, the daemon rejects the fenced epochs. So assume that the check has missed it. Then the check
+// began before the restore began to seal. If that check followed the frame, the frame was in a quorum before the restore
+// read anything. Otherwise the check followed only the creation of the frame's object, and there are two cases:
+//
+//   - The restore considers the object recent. The frame's write quorum and the buckets that the restore reads have a
+//     bucket in common. That bucket had the object before it was sealed, so it accepted the frame before it was sealed,
+//     and the restore finds the frame there.
+//   - The restore has found a name that is more than sealHorizon newer. The daemon had not issued that name when the
+//     frame was complete, or it would have checked again. So the frame was in a quorum before the restore read anything.
+//
+// The first case needs four conditions, and seal_test.go loses a frame without each of them:
+//
+//  1. The restore seals after it has posted the notice ([Broker.Fence]).
+//  2. No writer can reopen a sealed object, or a deleted one (backends/gcs).
+//  3. A bucket that is still creating an object when the check begins never counts for that object (backends/quorum).
+//  4. The restore reads only the buckets that it has sealed (backends/quorum).
+//
+// The proof compares no clocks, and assumes no speed. It needs only that the times in one daemon's names never decrease.
 package fence
 
 import (
@@ -94,8 +121,8 @@ func (b Broker) markNotice(ctx context.Context, number int64) error {
 	return b.Zones.Mark(ctx, b.markerName(number, noticeKind), []byte("notice\n"))
 }
 
-// notify posts a notice, which makes the broker's daemon read the markers written so far before it acknowledges another
-// upload. Either the daemon has not reached this notice's number yet and will find the notice, or it has passed the
+// notify posts a notice, which makes the broker's daemon read the markers written so far in its next check of the
+// fence. Either the daemon has not reached this notice's number yet and will find the notice, or it has passed the
 // number after this call began and has reread the markers for that reason.
 func (b Broker) notify(ctx context.Context) error {
 	next, err := b.nextNotice(ctx, 1)
@@ -105,9 +132,10 @@ func (b Broker) notify(ctx context.Context) error {
 	return b.markNotice(ctx, next)
 }
 
-// Fence fences all broker epochs below epoch. When it returns nil, every upload that was acknowledged in those epochs is
-// durable, and no later upload of theirs will be acknowledged. After an error, retry with the same or a higher epoch.
-func (b Broker) Fence(ctx context.Context, epoch int64, owner incarnation.Owner) error {
+// Fence fences all broker epochs below epoch. When it returns nil, store has every upload of those epochs that was or
+// will be acknowledged. store must consist of the same buckets as b.Zones, and the caller must read through it, because
+// it excludes the buckets that are not sealed. After an error, retry with the same or a higher epoch.
+func (b Broker) Fence(ctx context.Context, epoch int64, owner incarnation.Owner, store backends.Bucket) error {
 	content, err := json.Marshal(owner) // It serves only error messages.
 	if err != nil {
 		return err
@@ -115,7 +143,10 @@ func (b Broker) Fence(ctx context.Context, epoch int64, owner incarnation.Owner)
 	if err := b.Zones.Mark(ctx, b.markerName(epoch, restoreKind), content); err != nil {
 		return err
 	}
-	return b.notify(ctx)
+	if err := b.notify(ctx); err != nil {
+		return err
+	}
+	return b.seal(ctx, store)
 }
 
 // ErrFenced is wrapped by every [Error].

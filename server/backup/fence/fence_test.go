@@ -54,7 +54,7 @@ func (fx *fixture) guard() *fence.Guard {
 	b, err := quorum.New(zones, quorum.Options{})
 	require.NoError(fx.t, err)
 	fx.t.Cleanup(func() { _ = b.Close() })
-	return fence.NewGuard(fence.Broker{Zones: b, Cluster: "cluster", ID: 1})
+	return fence.NewGuard(fence.Broker{Zones: b, Cluster: "cluster", ID: 1}, time.Now)
 }
 
 // process is one registration of the broker, with its daemon.
@@ -100,7 +100,7 @@ func TestRestoreSeesAllAcknowledgedUploads(t *testing.T) {
 			restorer, begins := fx.guard(), delay(400)
 			actors.Go(func() {
 				<-begins
-				assert.NoError(t, restorer.Fence(ctx, 8, owner))
+				assert.NoError(t, restorer.Fence(ctx, 8, owner, restorer.Zones))
 				for object, err := range restorer.Zones.List(ctx, "data") {
 					assert.NoError(t, err)
 					found.Store(object.Name, true)
@@ -125,7 +125,8 @@ func TestGuard(t *testing.T) {
 		_, err := old.upload(ctx)
 		require.NoError(t, err)
 
-		require.NoError(t, fx.guard().Fence(ctx, 12, owner))
+		restorer := fx.guard()
+		require.NoError(t, restorer.Fence(ctx, 12, owner, restorer.Zones))
 		_, err = old.upload(ctx)
 		require.EqualError(t, err, `broker 1 was restored on host "new" at today; broker epoch 10 is fenced`)
 		_, err = process{fx.guard(), 11}.upload(ctx)

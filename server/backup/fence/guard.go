@@ -3,11 +3,13 @@ package fence
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
@@ -18,11 +20,15 @@ const checkTimeout = 10 * time.Second
 // Guard decides whether a daemon may acknowledge uploads of the backup. It is safe for concurrent use.
 type Guard struct {
 	Broker
+	// now is the clock that timestamps the names of the daemon's objects.
+	now func() time.Time
 	// shared combines concurrent checks for notices.
 	shared singleflight.Group
 
 	mu   sync.Mutex
-	view *view // nil until the first upload
+	view *view // nil until the first check
+	// sealable is the set of the objects that a check has followed, and that a later restore would seal.
+	sealable map[frame.ObjectID]bool
 }
 
 // view caches the markers that were read while all notices before nextNotice were in a quorum. The view is current until
@@ -33,12 +39,56 @@ type view struct {
 	lastRestore int64
 }
 
-// NewGuard returns a Guard for the daemon's local broker.
-func NewGuard(b Broker) *Guard { return &Guard{Broker: b} }
+// NewGuard returns a Guard for the daemon's local broker. now must be the source of the times in the names of the daemon's
+// objects, and must never go back.
+func NewGuard(b Broker, now func() time.Time) *Guard {
+	return &Guard{Broker: b, now: now, sealable: map[frame.ObjectID]bool{}}
+}
+
+// Create opens an object for frames. If all buckets can seal, it then checks the fence, so that Confirm need not. If that
+// check fails, the object is still usable, and Confirm checks each of its frames.
+func (g *Guard) Create(ctx context.Context, name string) (backends.Writer, error) {
+	// A bucket that opens late can change the capabilities, so only those from before Create apply to the object.
+	canSeal := g.Zones.Caps().Seals
+	w, err := g.Zones.Create(ctx, name)
+	if err != nil || !canSeal {
+		return w, err
+	}
+	_, id, nameErr := frame.ParseName(name)
+	_, checkErr := g.currentView(ctx)
+	if nameErr == nil && checkErr == nil {
+		g.addSealable(id)
+	}
+	return w, nil
+}
+
+// addSealable adds an object to the set, and removes the objects that are no longer recent.
+func (g *Guard) addSealable(id frame.ObjectID) {
+	now := g.now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.sealable, func(other frame.ObjectID, _ bool) bool { return !isRecent(other, now) })
+	g.sealable[id] = true
+}
+
+// sealedView returns the view that applies to a frame which is now stored in the object. It returns nil if the frame
+// needs a check of its own.
+func (g *Guard) sealedView(id frame.ObjectID) *view {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.sealable[id] && isRecent(id, g.now()) {
+		return g.view
+	}
+	return nil
+}
 
 // Confirm must succeed after the entries are stored and before they are acknowledged. It returns an *Error if the
-// broker epoch is fenced. Uploads in the same frame share one read per bucket.
+// broker epoch is fenced. It reads nothing if Create has checked the fence for the object. Otherwise the uploads in
+// the same frame share one read per bucket.
 func (g *Guard) Confirm(ctx context.Context, entries []*framev1.Entry, stored frame.Extent) error {
+	if v := g.sealedView(stored.Object); v != nil {
+		return g.checkEntries(ctx, v, entries)
+	}
 	// The key must identify the frame: a check that began before the frame was stored proves nothing about it.
 	frameKey := fmt.Sprint(stored.Object.ULID, stored.Position)
 	// The callers share the reads, which therefore continue if one caller cancels.

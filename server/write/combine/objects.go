@@ -29,6 +29,8 @@ type Source interface {
 type Opener struct {
 	Bucket   backends.Bucket
 	Identity frame.Identity
+	// Create, if set, replaces Bucket.Create.
+	Create func(ctx context.Context, name string) (backends.Writer, error)
 	// Clock timestamps object names. Default: the wall clock.
 	Clock incarnation.Clock
 	// Logger receives the errors of Discard.
@@ -43,7 +45,11 @@ func (o *Opener) Open(ctx context.Context) (Object, error) {
 		return Object{}, fmt.Errorf("generate object name: %w", err)
 	}
 	id := frame.ObjectID{Broker: o.Identity.BrokerID, Incarnation: o.Identity.Incarnation, ULID: unique}
-	w, err := o.Bucket.Create(ctx, id.Name(o.Identity.ClusterID))
+	create := o.Create
+	if create == nil {
+		create = o.Bucket.Create
+	}
+	w, err := create(ctx, id.Name(o.Identity.ClusterID))
 	if err != nil {
 		return Object{}, fmt.Errorf("open object %s: %w", unique, err)
 	}
