@@ -99,7 +99,11 @@ func (ck *checker) checkBucket(ctx context.Context, z config.Zone) bool {
 			ck.checkAzureAccount(check, account)
 		}
 	}
-	return ck.checkRoundTrip(ctx, check, b)
+	isUsable := ck.checkRoundTrip(ctx, check, b)
+	if isUsable && b.Caps().Seals {
+		ck.checkSealing(ctx, z, b)
+	}
+	return isUsable
 }
 
 // checkAzureAccount checks the settings of a storage account that make it slow or expensive.
