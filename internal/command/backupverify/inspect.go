@@ -52,6 +52,7 @@ type entryReport struct {
 	LastOffset     int64  `json:"last_offset"`
 	MaxTimestampMS int64  `json:"max_timestamp_ms"`
 	LogStartOffset int64  `json:"log_start_offset"`
+	HighWatermark  *int64 `json:"high_watermark,omitempty"`
 	Restorable     bool   `json:"restorable"`
 	Relayed        bool   `json:"relayed,omitempty"`
 	Encrypted      bool   `json:"encrypted,omitempty"`
@@ -235,6 +236,7 @@ func newEntryReport(e *framev1.Entry) entryReport {
 		LastOffset:     e.GetLastOffset(),
 		MaxTimestampMS: e.GetMaxTimestampMs(),
 		LogStartOffset: e.GetLogStartOffset(),
+		HighWatermark:  e.HighWatermark,
 		Restorable:     e.GetRestorable(),
 		Relayed:        e.GetRelayed(),
 		Encrypted:      e.GetEncrypted(),

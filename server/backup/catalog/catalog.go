@@ -169,7 +169,7 @@ func (c *Catalog) addSummary(window string, summary *Summary) {
 		}
 		partition := PartitionOf(entry)
 		if c.partitions[partition] == nil {
-			c.partitions[partition] = &partitionIndex{groups: map[groupKey]*offsetGroup{}}
+			c.partitions[partition] = &partitionIndex{groups: map[groupKey]*offsetGroup{}, highWatermarks: map[int32]int64{}}
 		}
 		c.partitions[partition].add(window, group)
 	}

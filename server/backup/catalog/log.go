@@ -23,6 +23,8 @@ type Log struct {
 	Sections []storedlog.Section
 	// Released is the first offset that the leader's retention pin retains, or 0. GC may have deleted earlier records.
 	Released int64
+	// HighWatermarks has the highest high watermark in the sections of each leader, by its leader epoch.
+	HighWatermarks map[int32]int64
 
 	// spans locates the offsets for ReadBatches. It is sorted by first offset.
 	spans []span
@@ -36,8 +38,9 @@ type Gap struct {
 
 // partitionIndex accumulates the summaries of one partition.
 type partitionIndex struct {
-	groups map[groupKey]*offsetGroup
-	spans  []span
+	groups         map[groupKey]*offsetGroup
+	spans          []span
+	highWatermarks map[int32]int64
 }
 
 // offsetGroup merges the section groups with the same key from all windows.
@@ -76,6 +79,7 @@ func (x *partitionIndex) add(window string, g *framev1.SectionGroup) {
 		merged.last.Last = entry.GetLastOffset()
 		merged.last.Object = window + "/" + ulid.ULID(g.GetLastObject()).String()
 	}
+	x.highWatermarks[key.leaderEpoch] = max(x.highWatermarks[key.leaderEpoch], frame.HighWatermark(entry))
 	offsets := offsetsOf(g)
 	for _, r := range offsets {
 		merged.offsets = merged.offsets.Add(r)
@@ -117,7 +121,7 @@ func (c *Catalog) Logs() []Log {
 	var logs []Log
 	for _, partition := range slices.SortedFunc(maps.Keys(c.partitions), Partition.Compare) {
 		index := c.partitions[partition]
-		log := Log{Partition: partition, Sections: index.sections(), spans: index.spans}
+		log := Log{Partition: partition, Sections: index.sections(), HighWatermarks: index.highWatermarks, spans: index.spans}
 		slices.SortFunc(log.spans, func(a, b span) int { return cmp.Compare(a.First, b.First) })
 		log.Log = storedlog.Build(log.Sections)
 

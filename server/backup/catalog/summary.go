@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -113,16 +114,16 @@ func (b *summaryBuilder) addFrame(o backends.Object, f frame.Scanned) {
 			b.byKey[key] = group
 			b.groups = append(b.groups, group)
 		}
-		// LastEntry is the entry with the highest offset, but carries the highest log start offset of all entries.
-		logStart := max(e.GetLogStartOffset(), group.GetLastEntry().GetLogStartOffset())
-		if group.LastEntry == nil || e.GetLastOffset() > group.LastEntry.GetLastOffset() {
+		previous := cmp.Or(group.LastEntry, e)
+		if group.LastEntry == nil || e.GetLastOffset() > previous.GetLastOffset() {
 			group.LastEntry = e
 			group.LastObject = objectID[:]
 		}
-		group.LastEntry.LogStartOffset = logStart
+		group.LastEntry.LogStartOffset = max(e.GetLogStartOffset(), previous.GetLogStartOffset())
 		group.Sections++
 		group.Bytes += int64(e.GetLength())
 		if e.GetRestorable() {
+			group.LastEntry.HighWatermark = new(max(frame.HighWatermark(e), frame.HighWatermark(previous)))
 			b.offsets[group] = b.offsets[group].Add(storedlog.Range{First: e.GetBaseOffset(), Last: e.GetLastOffset()})
 		}
 	}

@@ -114,6 +114,7 @@ func canMerge(a, b *framev1.Entry) bool {
 // result still detects any corruption since the upload.
 func appendSection(to *frame.Section, s frame.Section) {
 	e := to.Entry
+	e.HighWatermark = new(max(frame.HighWatermark(e), frame.HighWatermark(s.Entry)))
 	e.LastOffset = s.Entry.GetLastOffset()
 	e.MaxTimestampMs = max(e.GetMaxTimestampMs(), s.Entry.GetMaxTimestampMs())
 	e.Crc32C = frame.CombineChecksums(e.GetCrc32C(), s.Entry.GetCrc32C(), int64(s.Entry.GetLength()))

@@ -79,6 +79,9 @@ func TestMergeConsecutiveSections(t *testing.T) {
 		newSection(8, 9), newSection(4, 5), other, newSection(6, 7), newSection(0, 1), newSection(10, 13),
 		newSection(2, 3), newSection(2, 3),
 	}
+	for i, s := range sections {
+		s.Entry.HighWatermark = new(int64(i))
+	}
 	got, err := inventory{}.merge(sections)
 	require.NoError(t, err)
 	var ranges []storedlog.Range
@@ -87,6 +90,8 @@ func TestMergeConsecutiveSections(t *testing.T) {
 	}
 	require.Equal(t, []storedlog.Range{{First: 0, Last: 5}, {First: 6, Last: 13}, {First: 2, Last: 3}}, ranges)
 	require.Equal(t, slices.Concat(sections[4].Chunks, sections[6].Chunks, sections[1].Chunks), got[0].Chunks)
+	require.EqualValues(t, 5, got[1].Entry.GetHighWatermark())
+	require.EqualValues(t, 6, got[0].Entry.GetHighWatermark(), "the highest one is not the last")
 
 	wrong := newSection(2, 3)
 	wrong.Chunks[0][len(wrong.Chunks[0])-1]++ // The entries have the same length and checksum.

@@ -149,6 +149,7 @@ func newIndex(id Identity, sections []Section) *framev1.FrameIndex {
 			Crc32C:         s.Entry.GetCrc32C(),
 			Relayed:        s.Entry.GetRelayed(),
 			Encrypted:      s.Entry.GetEncrypted(),
+			HighWatermark:  s.Entry.HighWatermark,
 		}
 		pointers[i] = &entries[i]
 	}

@@ -55,6 +55,8 @@ func validateRestorable(e *framev1.Entry) error {
 		return invalid("max_timestamp_ms", "%d", e.GetMaxTimestampMs(), "-1 or more")
 	case e.GetLogStartOffset() < 0:
 		return invalid("log_start_offset", "%d", e.GetLogStartOffset(), "0 or more")
+	case e.GetHighWatermark() < 0:
+		return invalid("high_watermark", "%d", e.GetHighWatermark(), "0 or more")
 	case len(e.GetLogDirId()) != idSize:
 		return invalid("log_dir_id", "%.32x", e.GetLogDirId(), "16 bytes")
 	case e.GetSegmentBytes() <= 0:
@@ -95,6 +97,15 @@ func validateLineage(e *framev1.Entry) error {
 			epoch, fmt.Sprintf("leader_epoch %d or less", e.GetLeaderEpoch()))
 	}
 	return nil
+}
+
+// HighWatermark returns the offset below which a restorable entry shows the partition's records to be committed. If the
+// writer has not stated it, all records up to the entry's last one count as committed, so that no loss is overlooked.
+func HighWatermark(e *framev1.Entry) int64 {
+	if e.HighWatermark == nil {
+		return e.GetLastOffset() + 1
+	}
+	return e.GetHighWatermark()
 }
 
 // BatchEpoch returns the leader epoch in which a restorable entry's batches were written. It may be older than the

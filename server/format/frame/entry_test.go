@@ -44,6 +44,7 @@ func TestValidateNamesTheField(t *testing.T) {
 		{"max_timestamp_ms", func(e *framev1.Entry) { e.MaxTimestampMs = -2 }},
 		{"log_start_offset", func(e *framev1.Entry) { e.LogStartOffset = -1 }},
 		{"log_dir_id", func(e *framev1.Entry) { e.LogDirId = nil }},
+		{"high_watermark", func(e *framev1.Entry) { e.HighWatermark = new(int64(-1)) }},
 		{"segment_bytes", func(e *framev1.Entry) { e.SegmentBytes = 0 }},
 		{"lineage", func(e *framev1.Entry) { e.Lineage = nil }},
 		{"lineage[0].epoch", func(e *framev1.Entry) { e.Lineage = lineage(-1, 0) }},

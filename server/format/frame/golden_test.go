@@ -72,6 +72,7 @@ func describeEntry(e *framev1.Entry, data []byte) fields {
 		"last_offset":      e.LastOffset,
 		"max_timestamp_ms": e.MaxTimestampMs,
 		"log_start_offset": e.LogStartOffset,
+		"high_watermark":   e.GetHighWatermark(),
 		"log_dir_id":       hex.EncodeToString(e.LogDirId),
 		"segment_bytes":    e.SegmentBytes,
 		"position":         e.Position,

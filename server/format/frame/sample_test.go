@@ -43,6 +43,7 @@ func sampleSections() []Section {
 			LastOffset:     1029,
 			MaxTimestampMs: 1796040000123,
 			LogStartOffset: 512,
+			HighWatermark:  new(int64(1020)),
 			LogDirId:       unhex("16fd2706baf54b82b2d1c4a4a1c7e7a0"),
 			SegmentBytes:   1 << 30,
 		}, []byte("six records "), []byte("of orders-3")),

@@ -139,7 +139,10 @@ type Entry struct {
 	Relayed bool `protobuf:"varint,18,opt,name=relayed,proto3" json:"relayed,omitempty"`
 	// Whether each record batch is encrypted with AES-GCM. It requires relayed. length and crc32c describe the stored
 	// bytes. The key is never stored.
-	Encrypted     bool `protobuf:"varint,19,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
+	Encrypted bool `protobuf:"varint,19,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
+	// The partition's high watermark just before the batches were read from the log. Records below it were committed. It may
+	// lie before, within or after the batches. Only a restorable entry has it; if it is unset, assume last_offset + 1.
+	HighWatermark *int64 `protobuf:"varint,20,opt,name=high_watermark,json=highWatermark,proto3,oneof" json:"high_watermark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,6 +310,13 @@ func (x *Entry) GetEncrypted() bool {
 	return false
 }
 
+func (x *Entry) GetHighWatermark() int64 {
+	if x != nil && x.HighWatermark != nil {
+		return *x.HighWatermark
+	}
+	return 0
+}
+
 // EpochStart is one element of a leader epoch history: a leader epoch and its first offset. It corresponds to one line
 // of Kafka's leader-epoch-checkpoint file.
 type EpochStart struct {
@@ -410,7 +420,7 @@ func (x *WindowSummary) GetGroups() []*SectionGroup {
 // SectionGroup describes a window's sections that have the same partition, leader state, batch epoch and durability.
 type SectionGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The entry with the highest last_offset, except that log_start_offset is the group's highest.
+	// The entry with the highest last_offset, except that log_start_offset and high_watermark are the group's highest.
 	LastEntry *Entry `protobuf:"bytes,1,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`
 	// The ULID of the object that contains last_entry, 16 bytes.
 	LastObject []byte `protobuf:"bytes,2,opt,name=last_object,json=lastObject,proto3" json:"last_object,omitempty"`
@@ -574,7 +584,7 @@ type Pin struct {
 	// Sections that end before this offset may be deleted. It exceeds log_start_offset if tiered storage has the records
 	// in between.
 	FirstRequiredOffset int64 `protobuf:"varint,5,opt,name=first_required_offset,json=firstRequiredOffset,proto3" json:"first_required_offset,omitempty"`
-	// Records below this offset were committed. 0 unless the partition is synchronous.
+	// Records below this offset were committed.
 	HighWatermark int64 `protobuf:"varint,6,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	// The topic's name. A restore checks that it may describe the topic.
 	Topic string `protobuf:"bytes,7,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -690,7 +700,7 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\rR\vincarnation\x123\n" +
-	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\"\xf2\x04\n" +
+	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\"\xb1\x05\n" +
 	"\x05Entry\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
@@ -717,7 +727,9 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\x06length\x18\x10 \x01(\aR\x06length\x12\x16\n" +
 	"\x06crc32c\x18\x11 \x01(\aR\x06crc32c\x12\x18\n" +
 	"\arelayed\x18\x12 \x01(\bR\arelayed\x12\x1c\n" +
-	"\tencrypted\x18\x13 \x01(\bR\tencrypted\"E\n" +
+	"\tencrypted\x18\x13 \x01(\bR\tencrypted\x12*\n" +
+	"\x0ehigh_watermark\x18\x14 \x01(\x03H\x00R\rhighWatermark\x88\x01\x01B\x11\n" +
+	"\x0f_high_watermark\"E\n" +
 	"\n" +
 	"EpochStart\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12!\n" +
@@ -793,6 +805,7 @@ func file_walbridge_frame_v1_frame_proto_init() {
 	if File_walbridge_frame_v1_frame_proto != nil {
 		return
 	}
+	file_walbridge_frame_v1_frame_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

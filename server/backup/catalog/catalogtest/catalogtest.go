@@ -37,9 +37,10 @@ var (
 type Fixture struct {
 	// Buckets may be wrapped to inject faults.
 	Buckets [3]backends.Bucket
-	// Epochs and LogStart are the leader state that is recorded in new sections.
-	Epochs   []*framev1.EpochStart
-	LogStart int64
+	// Epochs, LogStart and HighWatermark are the leader state that is recorded in new sections.
+	Epochs        []*framev1.EpochStart
+	LogStart      int64
+	HighWatermark *int64
 	// Broker, Incarnation and Opened determine the names of new objects.
 	Broker      int32
 	Incarnation uint32
@@ -108,7 +109,7 @@ func (f *Fixture) Section(partition int32, data []byte, first, last int64) frame
 	return frame.Section{Chunks: [][]byte{data}, Entry: &framev1.Entry{
 		TopicId: TopicID[:], Topic: Topic, Partition: partition, SegmentId: TopicID[:], LogDirId: TopicID[:],
 		Restorable: true, Lineage: f.Epochs, LeaderEpoch: f.Epochs[len(f.Epochs)-1].Epoch, LogStartOffset: f.LogStart,
-		BaseOffset: first, LastOffset: last, MaxTimestampMs: 5, SegmentBytes: 500,
+		BaseOffset: first, LastOffset: last, MaxTimestampMs: 5, SegmentBytes: 500, HighWatermark: f.HighWatermark,
 		Length: uint32(len(data)), Crc32C: backends.Checksum(data),
 	}}
 }

@@ -61,6 +61,7 @@ public final class ProtoMapping {
                 .setLogStartOffset(segment.logStartOffset())
                 .setLogDirId(bytes(segment.logDirId()))
                 .setSegmentBytes(segment.segmentBytes());
+        segment.highWatermark().ifPresent(entry::setHighWatermark);
         segment.segmentLeaderEpochs().forEach((epoch, startOffset) ->
                 entry.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(startOffset)));
         return entry.build();

@@ -78,6 +78,7 @@ class CopyTest extends DaemonTest {
                 .setLastOffset(200)
                 .setMaxTimestampMs(1_700_000_000_000L)
                 .setLogStartOffset(7)
+                .setHighWatermark(95)
                 .setLogDirId(ProtoMapping.bytes(segment.logDirId()))
                 .setSegmentBytes(1 << 30)
                 .setLength(9)

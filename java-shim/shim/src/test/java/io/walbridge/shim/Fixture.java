@@ -56,7 +56,7 @@ final class Fixture {
             var partition = new TopicIdPartition(topic, new TopicPartition("orders", i));
             segments.add(new RemoteWalLogSegmentMetadata(RemoteLogSegmentId.generateNew(partition), 100 + i, 200 + i,
                     1_700_000_000_000L + i, BROKER, 42, 1_700_000_000_001L, 5, new TreeMap<>(Map.of(0, 0L, 5, 90L)),
-                    7, Uuid.randomUuid(), 1 << 30));
+                    7, Uuid.randomUuid(), 1 << 30).withHighWatermark(95));
         }
         return segments;
     }

@@ -93,6 +93,7 @@ class GoldenFrameTest {
         assertEquals(want.get("last_offset").getAsLong(), entry.getLastOffset());
         assertEquals(want.get("max_timestamp_ms").getAsLong(), entry.getMaxTimestampMs());
         assertEquals(want.get("log_start_offset").getAsLong(), entry.getLogStartOffset());
+        assertEquals(want.get("high_watermark").getAsLong(), entry.getHighWatermark());
         assertEquals(want.get("log_dir_id").getAsString(), HEX.formatHex(entry.getLogDirId().toByteArray()));
         assertEquals(want.get("segment_bytes").getAsInt(), entry.getSegmentBytes());
         assertEquals(want.get("position").getAsInt(), entry.getPosition());

@@ -8,11 +8,12 @@ import io.walbridge.agent.broker.RecordBatches;
  *
  * @param from the first offset that the section covers. It is below the first batch's base offset after a gap in the
  *     log, and above it if the log starts inside that batch.
+ * @param highWatermark the partition's high watermark just before the batches were read
  * @param budget the budget that the section's memory counts against
  * @param reservedBytes the section's share of that budget
  */
-public record PendingSection(UploadCursor partition, long from, RecordBatches.Run batches, MemoryBudget budget,
-        long reservedBytes) {
+public record PendingSection(UploadCursor partition, long from, RecordBatches.Run batches, long highWatermark,
+        MemoryBudget budget, long reservedBytes) {
     /** Returns the offset after the last one that the section covers. */
     public long to() {
         return batches.lastOffset() + 1;

@@ -143,6 +143,7 @@ final class RLMWalTask implements Runnable {
         long unassignedBytes = maxBytes;
         try {
             long from = partition.nextOffset();
+            long highWatermark = leader.highWatermark();
             ByteBuffer buffer = leader.read(from, maxBytes);
             int size = buffer.remaining();
             List<RecordBatches.Run> runs = RecordBatches.split(buffer);
@@ -159,7 +160,7 @@ final class RLMWalTask implements Runnable {
                 // The last section also accounts for the partial batch that may follow it in the buffer.
                 boolean isLast = i == runs.size() - 1;
                 long reservedBytes = isLast ? unassignedBytes : run.bytes().remaining();
-                PendingSection section = new PendingSection(partition, from, run, budget, reservedBytes);
+                PendingSection section = new PendingSection(partition, from, run, highWatermark, budget, reservedBytes);
                 add(section);
                 unassignedBytes -= reservedBytes;
                 from = section.to();

@@ -151,7 +151,7 @@ public final class SectionUploader {
         return new RemoteWalLogSegmentMetadata(new RemoteLogSegmentId(leader.id(), sectionId),
                 batches.baseOffset(), batches.lastOffset(), batches.maxTimestamp(), broker.id(), broker.epoch(), nowMs,
                 leader.leaderEpoch(), epochHistory(section), leader.logStartOffset(), leader.logDirId(),
-                leader.segmentBytes());
+                leader.segmentBytes()).withHighWatermark(section.highWatermark());
     }
 
     /**

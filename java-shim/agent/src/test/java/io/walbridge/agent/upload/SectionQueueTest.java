@@ -67,7 +67,7 @@ class SectionQueueTest {
 
     private static PendingSection section(int bytes) {
         UploadCursor partition = new UploadCursor(null, new TreeMap<>(), new DirtyPartitions(), 0);
-        return new PendingSection(partition, 0, new RecordBatches.Run(ByteBuffer.allocate(bytes), 0, 0, 0, 0, 1), null,
+        return new PendingSection(partition, 0, new RecordBatches.Run(ByteBuffer.allocate(bytes), 0, 0, 0, 0, 1), 0, null,
                 bytes);
     }
 }

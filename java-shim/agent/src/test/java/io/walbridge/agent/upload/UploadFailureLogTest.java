@@ -96,6 +96,6 @@ class UploadFailureLogTest {
     private static PendingSection section(FakePartition partition) {
         UploadCursor upload =
                 new UploadCursor(partition.leader(), new TreeMap<>(), new DirtyPartitions(), 0);
-        return new PendingSection(upload, 0, new RecordBatches.Run(ByteBuffer.allocate(1), 0, 0, 0, 0, 1), null, 0);
+        return new PendingSection(upload, 0, new RecordBatches.Run(ByteBuffer.allocate(1), 0, 0, 0, 0, 1), 0, null, 0);
     }
 }

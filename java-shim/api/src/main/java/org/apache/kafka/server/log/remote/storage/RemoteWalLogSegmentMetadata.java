@@ -10,6 +10,7 @@ import java.util.Map;
 import java.util.NavigableMap;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.TreeMap;
 
 /**
@@ -32,6 +33,7 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
                         long endFilePosition) {}
 
     private final Section section;
+    private final OptionalLong highWatermark;
     private final Copy copy;
 
     /**
@@ -82,6 +84,7 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
         section = new Section(remoteLogSegmentId, startOffset, endOffset, maxTimestampMs, brokerEpoch, leaderEpoch,
                 Collections.unmodifiableNavigableMap(new TreeMap<>(segmentLeaderEpochs)), logStartOffset, logDirId,
                 segmentBytes);
+        highWatermark = OptionalLong.empty();
         copy = new Copy(brokerId, eventTimestampMs, customMetadata, state, combinedSegmentId, startFilePosition,
                 endFilePosition);
     }
@@ -107,9 +110,10 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
                 RemoteLogSegmentState.COPY_SEGMENT_STARTED, Optional.empty(), -1, -1);
     }
 
-    private RemoteWalLogSegmentMetadata(Section section, Copy copy) {
+    private RemoteWalLogSegmentMetadata(Section section, OptionalLong highWatermark, Copy copy) {
         super(copy.brokerId, copy.eventTimestampMs);
         this.section = section;
+        this.highWatermark = highWatermark;
         this.copy = copy;
     }
 
@@ -156,6 +160,11 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
         return section.logStartOffset;
     }
 
+    /** Returns the partition's high watermark just before the batches were read, if it is known. */
+    public OptionalLong highWatermark() {
+        return highWatermark;
+    }
+
     /** Returns the id of the log directory that has the partition. */
     public Uuid logDirId() {
         return section.logDirId;
@@ -196,9 +205,14 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
         return remoteLogSegmentId().topicIdPartition();
     }
 
+    /** Returns a copy that has a {@link #highWatermark()}. A restore needs it to tell a lost record from an unacknowledged one. */
+    public RemoteWalLogSegmentMetadata withHighWatermark(long offset) {
+        return new RemoteWalLogSegmentMetadata(section, OptionalLong.of(offset), copy);
+    }
+
     /** Returns a copy that belongs to the combined segment. */
     public RemoteWalLogSegmentMetadata createWithUpdate(Uuid combinedSegmentId) {
-        return new RemoteWalLogSegmentMetadata(section, new Copy(brokerId(), eventTimestampMs(), customMetadata(),
+        return new RemoteWalLogSegmentMetadata(section, highWatermark, new Copy(brokerId(), eventTimestampMs(), customMetadata(),
                 state(), Optional.of(combinedSegmentId), startFilePosition(), endFilePosition()));
     }
 
@@ -211,7 +225,7 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
         if (!remoteLogSegmentId().equals(rwlsmUpdate.remoteLogSegmentId())) {
             throw new IllegalArgumentException("Given rwlsmUpdate does not have this instance's remoteLogSegmentId.");
         }
-        return new RemoteWalLogSegmentMetadata(section, new Copy(rwlsmUpdate.brokerId(), rwlsmUpdate.eventTimestampMs(),
+        return new RemoteWalLogSegmentMetadata(section, highWatermark, new Copy(rwlsmUpdate.brokerId(), rwlsmUpdate.eventTimestampMs(),
                 rwlsmUpdate.customMetadata(), rwlsmUpdate.state(), Optional.of(rwlsmUpdate.combinedSegmentId()),
                 rwlsmUpdate.startFilePosition(), rwlsmUpdate.endFilePosition()));
     }
@@ -219,16 +233,16 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
     @Override
     public boolean equals(Object o) {
         return o instanceof RemoteWalLogSegmentMetadata that && getClass() == o.getClass()
-                && section.equals(that.section) && copy.equals(that.copy);
+                && section.equals(that.section) && highWatermark.equals(that.highWatermark) && copy.equals(that.copy);
     }
 
     @Override
     public int hashCode() {
-        return Objects.hash(section, copy);
+        return Objects.hash(section, highWatermark, copy);
     }
 
     @Override
     public String toString() {
-        return "RemoteWalLogSegmentMetadata{" + section + ", " + copy + "}";
+        return "RemoteWalLogSegmentMetadata{" + section + ", highWatermark=" + highWatermark + ", " + copy + "}";
     }
 }
