@@ -45,8 +45,6 @@ final class BackupRun {
     private static final int TASK_PARTITIONS = 128;
     /** The maximum size of an upload request. A larger section is uploaded on its own. */
     private static final int REQUEST_BYTES = 4 << 20;
-    /** The memory for older records. It is small, because their uploads share the network with those that clients wait for. */
-    private static final int BACKLOG_BUFFER_BYTES = 3 * BackupConfig.READ_BYTES;
     private static final Duration FLUSH_POLL_INTERVAL = Duration.ofMillis(5);
 
     private static final Logger LOG = LoggerFactory.getLogger(BackupRun.class);
@@ -110,7 +108,7 @@ final class BackupRun {
     private static UploadEngine.Limits limits(BackupConfig config) {
         PoolConfig pools = config.pools();
         return new UploadEngine.Limits(pools.readers(), pools.combiners(), TASK_PARTITIONS, BackupConfig.READ_BYTES,
-                REQUEST_BYTES, pools.queuedSections(), config.bufferBytes(), BACKLOG_BUFFER_BYTES);
+                REQUEST_BYTES, pools.queuedSections(), config.bufferBytes(), config.backlogBytes());
     }
 
     /** Loads the checkpoints and starts the threads. If this throws, the caller must call {@link #close}. */

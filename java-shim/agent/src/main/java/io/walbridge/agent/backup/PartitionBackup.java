@@ -13,52 +13,49 @@ import java.util.List;
  * The backup of one partition in one leader epoch. It adds to the engine's cursors what a restart and a restore need: where
  * the upload can resume, and whether the backup has the whole log. Thread-safe once it has begun.
  *
- * <p>A synchronous partition has a second cursor, which starts at the high watermark and follows the log end. Clients wait only
- * for that one. The first cursor uploads the older records meanwhile, and ends where the second one starts.
+ * <p>It has two cursors, so that new records never wait for old ones. The <em>tail</em> starts at the high watermark and follows
+ * the log end; the clients of a synchronous partition wait only for that one. The <em>backlog</em> ends where the tail starts.
  */
 final class PartitionBackup {
-    private final UploadCursor cursor;
+    private final UploadCursor backlog;
+    private final UploadCursor tail;
     private final ResumePoint resumedFrom;
-    /** Null unless the partition is synchronous. */
-    private UploadCursor syncCursor;
+    private final boolean isSynchronous;
     /** The log end offset when the upload began. The log is restorable once it has been uploaded this far. */
     private volatile long initialLogEnd;
 
     /**
-     * @param cursor starts at the first offset that is not known to be in the backup
+     * @param backlog starts at the first offset that is not known to be in the backup
      * @param resumedFrom the source of that offset, or null if it is the log's start
      */
-    PartitionBackup(UploadCursor cursor, ResumePoint resumedFrom) {
-        this.cursor = cursor;
+    PartitionBackup(UploadCursor backlog, UploadCursor tail, ResumePoint resumedFrom, boolean isSynchronous) {
+        this.backlog = backlog;
+        this.tail = tail;
         this.resumedFrom = resumedFrom;
-    }
-
-    /** Leaves the offsets from the start of another cursor on to that cursor. Call it before the upload begins. */
-    void makeSynchronous(UploadCursor fromHighWatermark) {
-        syncCursor = fromHighWatermark;
-        cursor.endAt(fromHighWatermark.nextOffset());
+        this.isSynchronous = isSynchronous;
+        tail.takeOverFrom(backlog);
     }
 
     boolean isSynchronous() {
-        return syncCursor != null;
+        return isSynchronous;
     }
 
     List<UploadCursor> cursors() {
-        return isSynchronous() ? List.of(cursor, syncCursor) : List.of(cursor);
+        return List.of(backlog, tail);
     }
 
     /** Returns the cursor at which the contiguous range of stored offsets ends. */
     private UploadCursor leadingCursor() {
-        boolean hasJoined = isSynchronous() && cursor.lag() == 0 && syncCursor.storedEnd() > cursor.storedEnd();
-        return hasJoined ? syncCursor : cursor;
+        boolean hasJoined = backlog.lag() == 0 && tail.storedEnd() > backlog.storedEnd();
+        return hasJoined ? tail : backlog;
     }
 
     LeaderPartition leader() {
-        return cursor.leader();
+        return backlog.leader();
     }
 
     boolean isStopped() {
-        return cursor.isStopped();
+        return backlog.isStopped();
     }
 
     /** Returns null unless the upload continues an earlier one. */
@@ -79,7 +76,8 @@ final class PartitionBackup {
 
     /** See {@link BackupMXBean#getStoredStarts}. */
     long storedStart() {
-        return cursor.storedStart();
+        boolean hasBacklogExpired = tail.storedStart() > backlog.targetOffset();
+        return hasBacklogExpired ? tail.storedStart() : backlog.storedStart();
     }
 
     /** See {@link BackupMXBean#storedEnd}. */
@@ -110,13 +108,13 @@ final class PartitionBackup {
         return resumedFrom == null ? null : resumedFrom.position();
     }
 
-    /** Whether the offsets below the cursor's start are known to be in the backup. A checkpoint counts once it is verified. */
+    /** Whether the offsets below the backlog's start are known to be in the backup. A checkpoint counts once it is verified. */
     private boolean areEarlierOffsetsStored() {
         return resumedFrom == null || resumedFrom.isValid();
     }
 
     @Override
     public String toString() {
-        return cursor.toString();
+        return backlog.toString();
     }
 }

@@ -231,13 +231,14 @@ final class UploadRegistry {
             stoppedUploads.remove(leader.id());
             verifier.remove(leader.id());
         }
-        UploadCursor cursor = new UploadCursor(leader, epochHistory, dirtyPartitions, startOffset);
-        PartitionBackup upload = new PartitionBackup(cursor, resumePoint);
+        UploadCursor backlog = new UploadCursor(leader, epochHistory, dirtyPartitions, startOffset);
+        // An ack trusts no earlier upload.
+        UploadCursor tail = isSynchronous
+                ? new UploadCursor(leader, epochHistory, dirtySyncPartitions, highWatermark)
+                : new UploadCursor(leader, epochHistory, dirtyPartitions, Math.max(highWatermark, startOffset));
+        PartitionBackup upload = new PartitionBackup(backlog, tail, resumePoint, isSynchronous);
         if (isSynchronous) {
-            // This cursor trusts no earlier upload.
-            UploadCursor syncCursor = new UploadCursor(leader, epochHistory, dirtySyncPartitions, highWatermark);
-            upload.makeSynchronous(syncCursor);
-            cap.follow(syncCursor);
+            cap.follow(tail);
         }
         upload.begin();
         uploads.put(leader.id(), upload);

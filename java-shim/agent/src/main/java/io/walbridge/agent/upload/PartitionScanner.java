@@ -101,12 +101,12 @@ final class PartitionScanner implements WorkerLoop.Step {
     }
 
     /**
-     * Divides the partitions among tasks. The lane's memory may suffice for only the first few partitions, so those that
-     * have waited longest since their last section come first.
+     * Divides the partitions among tasks. The lane's memory may suffice for only the first few partitions, so new records
+     * come first, and then the partitions that have waited longest since their last section.
      */
     private void read(List<UploadCursor> partitions, Lane lane) {
         long nowNanos = System.nanoTime();
-        partitions.sort(Comparator.comparingLong(partition -> partition.lastReadNanos() - nowNanos));
+        partitions.sort(Comparator.comparing(UploadCursor::hasEnd).thenComparingLong(partition -> partition.lastReadNanos() - nowNanos));
         policy.arrange(partitions);
         for (int from = 0; from < partitions.size(); from += limits.taskPartitions()) {
             int to = Math.min(from + limits.taskPartitions(), partitions.size());

@@ -74,14 +74,23 @@ public final class UploadCursor {
         this.waiter = waiter;
     }
 
-    /** Makes the upload end once it has read up to an exclusive offset. Call it before the upload begins. */
-    public void endAt(long offset) {
-        endOffset = offset;
+    /**
+     * Makes another cursor of the same log end where this one starts, which must be near the log end. This cursor then counts as
+     * caught up. Call it before the uploads begin.
+     */
+    public void takeOverFrom(UploadCursor older) {
+        older.endOffset = nextOffset;
+        caughtUpAt = nextOffset;
+    }
+
+    /** Whether the cursor reads only the older records of its log. */
+    boolean hasEnd() {
+        return endOffset != NO_END;
     }
 
     /** Starts to read the log, and to follow its appends. If this throws, no append listener is registered. */
     public void begin() {
-        if (endOffset == NO_END) {
+        if (!hasEnd()) {
             leader.onAppend(onAppend);
         }
         markDirty();

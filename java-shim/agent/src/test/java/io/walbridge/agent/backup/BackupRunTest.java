@@ -188,7 +188,7 @@ class BackupRunTest extends UploadTest {
     void anInvalidSectionIsReportedAndNotRetriedAtOnce() {
         FakePartition corrupt = lead(1).get(0);
         append(corrupt, random, 3);
-        storage.invalid = segment -> segment.remoteLogSegmentId().topicIdPartition().equals(corrupt.id());
+        storage.invalid = segment -> segment.remoteLogSegmentId().topicIdPartition().equals(corrupt.id()) && segment.startOffset() == 0;
         start();
         await(() -> manager.report().getRejectedSectionsCount() == 1 && status.bufferedBytes() == 0);
         RejectedSection expected = RejectedSection.newBuilder()
@@ -201,6 +201,20 @@ class BackupRunTest extends UploadTest {
         append(other, random, 3);
         awaitUploaded(other);
         assertEquals(1, metrics.failures());
+    }
+
+    @Test
+    void newRecordsDoNotWaitForOlderOnes() {
+        FakePartition partition = lead(1).get(0);
+        partition.rollsAfterEachBatch = true;
+        append(partition, random, 30, 300_000);
+        long oldEnd = partition.end();
+        storage.invalid = segment -> segment.startOffset() < oldEnd;
+        start();
+        await(() -> manager.report().getRejectedSectionsCount() == 1);
+        append(partition, random, 3);
+        await(() -> metrics.records() == partition.end() - oldEnd);
+        assertEquals(0, storedEnd(partition), "a restart must not resume beyond the missing records");
     }
 
     @Test

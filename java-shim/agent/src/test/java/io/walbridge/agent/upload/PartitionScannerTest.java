@@ -62,6 +62,37 @@ class PartitionScannerTest {
         assertEquals(log.end(), tail.nextOffset());
     }
 
+    /** A new leader of many partitions uploads all their logs again. */
+    @Test
+    void newRecordsAreReadBeforeOldOnes() throws Exception {
+        for (int i = 1; i <= 20; i++) {
+            beginWithTail(create(i, 100));
+        }
+        FakePartition log = create(0, 100);
+        UploadCursor tail = beginWithTail(log);
+        assertTrue(backlogBudget.tryReserve(BACKLOG_BYTES));
+        log.append(random, MAX_PAYLOAD);
+        scanner.runOnce();
+        assertEquals(log.end(), tail.nextOffset(), "the first read needs no memory of the backlog");
+        backlogBudget.release(BACKLOG_BYTES);
+
+        log.append(random, MAX_PAYLOAD);
+        queue.take(queuedBytes -> queuedBytes).forEach(section -> section.partition().sectionTaken()); // The tail's memory stays full.
+        scanAndUpload();
+        assertFalse(tail.isCaughtUp());
+        scanAndUpload();
+        assertEquals(log.end(), tail.nextOffset(), "a tail that is behind comes first");
+    }
+
+    private UploadCursor beginWithTail(FakePartition log) {
+        UploadCursor backlog = new UploadCursor(log.leader(), log.leader().epochHistory(), dirtyPartitions, 0);
+        UploadCursor tail = new UploadCursor(log.leader(), log.leader().epochHistory(), dirtyPartitions, log.end());
+        tail.takeOverFrom(backlog);
+        backlog.begin();
+        tail.begin();
+        return tail;
+    }
+
     private FakePartition create(int partition, int batches) {
         FakePartition log = broker.create("topic", partition);
         log.lead(0);
