@@ -31,7 +31,7 @@ type Log struct {
 	Dir string
 	// Offsets selects the records to write. Batches are never split.
 	Offsets storedlog.Range
-	// Committed is the last high watermark that the leader has reported, or 0.
+	// Committed is the high watermark in the leader's pin, or 0.
 	Committed int64
 }
 
@@ -58,15 +58,38 @@ func EmptyLog(p catalog.Partition, pin *framev1.Pin) Log {
 // stored records.
 func newLog(stored catalog.Log, pin *framev1.Pin) Log {
 	l := Log{Log: stored, Offsets: storedlog.Range{First: max(stored.Start, stored.Released), Last: math.MaxInt64 - 1}}
-	if pin.GetLeaderEpoch() < l.Newest.Leader.Epoch {
-		return l
+	if pin.GetLeaderEpoch() >= l.Newest.Leader.Epoch {
+		l.applyPin(pin)
 	}
+	l.dropUnacknowledgedTail()
+	return l
+}
+
+func (l *Log) applyPin(pin *framev1.Pin) {
 	l.Committed = pin.GetHighWatermark()
 	if len(pin.GetLineage()) > 0 { // Kafka deletes the remote segments whose leader epochs the local history lacks.
 		l.Epochs = storedlog.EpochsOf(pin.GetLineage())
 		l.Log.Log = l.With(l.Sections)
 	}
-	return l
+}
+
+// dropUnacknowledgedTail ends the log at the first gap above the known high watermark (ADR 50). Uploads complete out of
+// order, so a crash can leave such a gap. The synchronous backup has acknowledged nothing beyond it, and producers that
+// retry would write their records out of order if the log kept the later ones.
+func (l *Log) dropUnacknowledgedTail() {
+	end := l.end()
+	l.Parts = slices.DeleteFunc(slices.Clone(l.Parts), func(p storedlog.Part) bool { return p.First >= end })
+}
+
+// end returns the offset at which the log is known to have ended. It follows the records that are committed or in tiered
+// storage, those that precede the last leader epoch, and the stored records that continue them without a gap.
+func (l *Log) end() int64 {
+	lastEpochStart := l.Epochs[len(l.Epochs)-1].Start
+	known := max(l.Start, l.Released, l.Committed, lastEpochStart)
+	for _, highWatermark := range l.HighWatermarks {
+		known = max(known, highWatermark)
+	}
+	return l.End(known)
 }
 
 // Path returns the partition directory.
@@ -108,12 +131,19 @@ type Result struct {
 	highWatermark int64
 }
 
-// Superseded is a range of stored records that a later leader truncated from the log. They were never acknowledged,
-// unless that leader had lost records.
+// Superseded is a range of stored records that a later leader truncated from the log.
 type Superseded struct {
 	storedlog.Range
-	// LeaderEpoch is the epoch of the leader that stored the records. A restore as of that epoch includes them.
+	// LeaderEpoch is the epoch of the leader that stored the records. The log as of that epoch includes them.
 	LeaderEpoch int32 `json:"leader_epoch"`
+	// Committed reports whether the later leader had lost acknowledged records: the range begins below its own leader's high
+	// watermark, or at the start of the log, as after a start on an empty disk.
+	Committed bool `json:"committed"`
+}
+
+// HasSupersededCommits reports whether a later leader has truncated records that were acknowledged.
+func (r Result) HasSupersededCommits() bool {
+	return slices.ContainsFunc(r.Superseded, func(s Superseded) bool { return s.Committed })
 }
 
 // selected returns the stored offsets within l.Offsets.
@@ -125,6 +155,9 @@ func (l *Log) selected() (ranges storedlog.Ranges) {
 	}
 	return ranges
 }
+
+// HasRecords reports whether any selected offset is stored.
+func (l *Log) HasRecords() bool { return len(l.selected()) > 0 }
 
 // superseded returns the selected offsets of the sections that contradict the log's leader epoch history.
 func (l *Log) superseded() (all []Superseded) {
@@ -142,21 +175,16 @@ func (l *Log) superseded() (all []Superseded) {
 	}
 	for _, epoch := range slices.Sorted(maps.Keys(byEpoch)) {
 		for _, r := range byEpoch[epoch] {
-			all = append(all, Superseded{r, epoch})
+			isCommitted := r.First < l.HighWatermarks[epoch] || r.First <= l.Epochs[0].Start
+			all = append(all, Superseded{Range: r, LeaderEpoch: epoch, Committed: isCommitted})
 		}
 	}
 	return all
 }
 
-// knownOffsets returns the selected offsets that are known to have existed. These are the offsets up to the highest
-// offset that any leader has stored, committed or moved to tiered storage, or that precedes the last leader epoch.
+// knownOffsets returns the selected offsets that are known to have existed.
 func (l *Log) knownOffsets() storedlog.Range {
-	lastEpochStart := l.Epochs[len(l.Epochs)-1].Start
-	end := max(l.Committed, l.Released, lastEpochStart)
-	for _, s := range l.Sections {
-		end = max(end, s.Last+1)
-	}
-	return storedlog.Range{First: l.Offsets.First, Last: min(l.Offsets.Last, end-1)}
+	return storedlog.Range{First: l.Offsets.First, Last: min(l.Offsets.Last, l.end()-1)}
 }
 
 // Plan returns the expected result of Write if all sections are readable. Bytes is an estimate.
