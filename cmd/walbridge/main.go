@@ -114,11 +114,16 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	err := root.ExecuteContext(ctx)
+	if err != nil && !errors.Is(err, errReported) {
+		fmt.Fprintln(stderr, "walbridge:", err)
+	}
+	return exitCode(err)
+}
+
+// exitCode returns the exit code for a command's error, which may be nil.
+func exitCode(err error) int {
 	if err == nil {
 		return exitOK
-	}
-	if !errors.Is(err, errReported) {
-		fmt.Fprintln(stderr, "walbridge:", err)
 	}
 	if exit, hasCode := errors.AsType[exitError](err); hasCode {
 		return exit.code

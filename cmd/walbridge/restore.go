@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -31,15 +32,16 @@ func restoreCommand() *cobra.Command {
 		Short: "Rebuild the RF=1 partitions of a lost disk, before the broker starts",
 		Long: `Run restore before every start of a broker, and start the broker only if restore exits with 0.
 
-If the log directories are formatted, restore does nothing, and needs no network. It also does nothing
-for a new broker. Otherwise it waits until the broker's session has expired, fences the old broker, and
-writes the missing RF=1 partitions into the empty log directories, from a quorum of buckets and the
-archive. It formats those directories last. If restore is interrupted, the next run continues.
+It stops a start only to protect records that were selected for the backup. If no log directory is
+empty or missing, restore does nothing, and needs no network. Otherwise it waits until the broker's
+session has expired, fences the old broker, and writes the missing RF=1 partitions into the empty log
+directories. It formats those directories last. If restore is interrupted, the next run continues.
 
 Exit code 3 means that records are or may be missing; the output lists them. The log directories then
 stay unformatted until a run is complete or has --accept-data-loss.
 
-Unless walbridge.backup.sync.topics selects a topic, its last records may be lost without evidence.`,
+On a healthy broker, --dry-run checks the flags, the cluster and the buckets. A restore needs another
+broker of the cluster; without one, use walbridge backup replay.`,
 		Example: `  sudo walbridge backup restore --server-properties /etc/kafka/server.properties --bootstrap-server broker-2:9092
   sudo walbridge backup restore --broker 1 --log-dir /disk1/kafka --log-dir /disk2/kafka --bootstrap-server broker-2:9092 --dry-run`,
 		Args: exactArgs(0),
@@ -50,13 +52,12 @@ Unless walbridge.backup.sync.topics selects a topic, its last records may be los
 	flags := cmd.Flags()
 	flags.StringVar(&o.serverProperties, "server-properties", "", "the broker's configuration file, with its node.id and log.dirs")
 	flags.StringArrayVar(&o.LogDirs, "log-dir", nil, "without --server-properties: each directory in log.dirs (repeatable)")
-	flags.Int32Var(&o.BrokerID, "broker", unknownBroker, "without --server-properties: the broker's node.id")
-	flags.StringArrayVar(&o.Partitions, "partition", nil, "restore only this partition, such as orders-3 (repeatable)")
+	flags.Int32Var(&o.NodeID, "broker", unknownBroker, "without --server-properties: the broker's node.id")
 	flags.BoolVar(&o.AcceptDataLoss, "accept-data-loss", false, "format the log directories and exit with 0 even if records are missing")
-	flags.BoolVar(&o.DryRun, "dry-run", false, "list the partitions without fencing, reading their records or writing")
+	flags.BoolVar(&o.DryRun, "dry-run", false, "check the flags and print the plan, without fencing, reading records or writing")
 	hideDefaults(cmd, "broker")
-	o.job.addFlags(cmd)
-	flags.Lookup("cluster-id").Usage = "the Kafka cluster's id, which a new cluster needs (default: from --bootstrap-server)"
+	o.job.config.addFlags(cmd)
+	flags.Lookup("cluster-id").Usage = "the Kafka cluster's id (default: from --bootstrap-server)"
 	o.kafka.addFlags(cmd)
 	o.output.addFlag(cmd)
 	return cmd
@@ -68,10 +69,11 @@ func (o *restoreOptions) broker() (backuprestore.ServerProperties, error) {
 	case o.serverProperties == "" && len(o.LogDirs) == 0:
 		return backuprestore.ServerProperties{}, errors.New("--server-properties or --log-dir is required")
 	case o.kafka.bootstrap == "":
-		return backuprestore.ServerProperties{}, errors.New("--bootstrap-server is required: a restore needs a surviving cluster")
+		return backuprestore.ServerProperties{}, errors.New("--bootstrap-server is required; without a surviving broker, use " +
+			backuprestore.ReplayCommand)
 	case o.serverProperties == "":
-		return backuprestore.ServerProperties{NodeID: o.BrokerID, LogDirs: o.LogDirs}, nil
-	case len(o.LogDirs) > 0 || o.BrokerID != unknownBroker:
+		return o.ServerProperties, nil
+	case len(o.LogDirs) > 0 || o.NodeID != unknownBroker:
 		return backuprestore.ServerProperties{}, errors.New("--server-properties replaces --log-dir and --broker")
 	}
 	return backuprestore.ReadServerProperties(o.serverProperties)
@@ -82,7 +84,11 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
-	if report := backuprestore.CheckFormatted(broker.LogDirs); report != nil {
+	report, err := backuprestore.CheckFormatted(broker.LogDirs)
+	if err != nil {
+		return err
+	}
+	if report != nil && !o.DryRun {
 		return printReport(stdout, o.output, report)
 	}
 
@@ -102,15 +108,13 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 		return err
 	}
 	defer client.Close()
-	o.BrokerID = broker.NodeID
-	o.LogDirs = broker.LogDirs
+	o.ServerProperties = broker
+	o.BootstrapServers = strings.Split(o.kafka.bootstrap, ",")
 	o.Cluster = backuprestore.NewCluster(client)
 	o.Owner = incarnation.Self(buildVersion())
-	report, err := o.job.newJob(ctx, c, stderr).Restore(ctx, o.RestoreOptions)
-	if o.AcceptDataLoss && err == nil {
-		return printReport(stdout, o.output, report)
-	}
-	const dataLoss = "records are or may be missing, so the broker cannot start; to start it without them, pass --accept-data-loss"
+	report, err = o.job.newJob(ctx, c, stderr).Restore(ctx, o.RestoreOptions)
+	const dataLoss = "records are or may be missing, so the broker cannot start. To start it without them, pass --accept-data-loss. " +
+		"If the buckets have them, " + backuprestore.ReplayCommand + " then returns them"
 	return finishRecovery(stdout, o.output, report, err, dataLoss)
 }
 
@@ -145,7 +149,7 @@ func finishRecovery(w io.Writer, output outputFormat, r *backuprestore.Report, e
 		return exitError{exitUsage, err}
 	case r == nil:
 		return err
-	case err == nil && !r.OK:
+	case err == nil && !r.OK && !r.Accepted:
 		err = exitError{exitCorrupt, errors.New(dataLoss)}
 	}
 	return errors.Join(err, printReport(w, output, r))

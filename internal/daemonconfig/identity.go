@@ -30,7 +30,7 @@ func (f IdentityFlags) Apply(c *config.Config) error {
 	if f.MetaProperties == "" {
 		return nil
 	}
-	cluster, broker, err := readMetaProperties(f.MetaProperties)
+	cluster, broker, err := ReadMetaProperties(f.MetaProperties)
 	if err != nil {
 		return fmt.Errorf("--meta-properties: %w", err)
 	}

@@ -12,8 +12,8 @@ import (
 // maxMetaPropertiesBytes limits how much of a meta.properties file is read, in case the path names another file.
 const maxMetaPropertiesBytes = 64 << 10
 
-// readMetaProperties returns the cluster id and the node id in a broker's meta.properties file.
-func readMetaProperties(path string) (clusterID string, brokerID int32, err error) {
+// ReadMetaProperties returns the cluster id and the node id in a broker's meta.properties file.
+func ReadMetaProperties(path string) (clusterID string, brokerID int32, err error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return "", 0, err

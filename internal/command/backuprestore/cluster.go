@@ -2,9 +2,12 @@ package backuprestore
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -32,6 +35,10 @@ type Cluster interface {
 	describe(ctx context.Context) (*clusterState, error)
 	// checkDescribeAccess fails if the client is not authorized to describe one of the topics. describe omits such topics.
 	checkDescribeAccess(ctx context.Context, topics []string) error
+	// checkSeesAllTopics fails unless the client is authorized to describe every topic.
+	checkSeesAllTopics(ctx context.Context) error
+	// topicLists returns the brokers' values of topicListKeys.
+	topicLists(ctx context.Context, brokers []int32) ([]string, error)
 }
 
 // NewCluster returns the cluster to which a client connects.
@@ -44,7 +51,9 @@ type clusterState struct {
 	id string
 	// liveBrokers are the brokers that the controller has not fenced.
 	liveBrokers []int32
-	partitions  []partitionState
+	// addresses are the advertised addresses of the live brokers.
+	addresses  kadm.BrokerDetails
+	partitions []partitionState
 	// nextBrokerEpoch exceeds every broker epoch so far.
 	nextBrokerEpoch int64
 }
@@ -57,17 +66,33 @@ type partitionState struct {
 	adding []int32
 }
 
-func (p partitionState) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+func (p partitionState) id() catalog.Partition {
+	return catalog.Partition{Topic: p.Topic, ID: p.Partition, TopicID: p.topicID}
+}
 
-func (p partitionState) isOffline() bool { return p.Leader < 0 }
+func (p partitionState) String() string { return p.id().String() }
+
+// isEligible reports whether the partition can ever have had a backup. The agent uploads no internal topic.
+func (p partitionState) isEligible() bool { return !strings.HasPrefix(p.Topic, "__") }
+
+var errNoCluster = errors.New("no broker responds")
+
+// describeWithin makes one attempt to describe the cluster. The error is errNoCluster unless the client lacks a permission.
+func describeWithin(ctx context.Context, cluster Cluster, timeout time.Duration) (*clusterState, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	state, err := cluster.describe(ctx)
+	if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return nil, fmt.Errorf("%w: %w", errNoCluster, err)
+	}
+	return state, err
+}
 
 // awaitCluster describes the cluster until isReady returns nil. At the timeout, it returns the last reason.
 func awaitCluster(ctx context.Context, cluster Cluster, isReady func(*clusterState) error) (*clusterState, error) {
 	deadline := time.Now().Add(clusterTimeout)
 	for {
-		probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
-		state, err := cluster.describe(probeCtx)
-		cancel()
+		state, err := describeWithin(ctx, cluster, probeTimeout)
 		if err == nil {
 			err = isReady(state)
 		}
@@ -80,7 +105,7 @@ func awaitCluster(ctx context.Context, cluster Cluster, isReady func(*clusterSta
 		select {
 		case <-time.After(pollInterval):
 		case <-ctx.Done():
-			return nil, errors.Join(ctx.Err(), err)
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -92,7 +117,7 @@ func (k kafkaCluster) describe(ctx context.Context) (*clusterState, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fetch cluster metadata: %w", kafkaclient.WithRemedy(err))
 	}
-	c := &clusterState{id: metadata.Cluster, liveBrokers: metadata.Brokers.NodeIDs()}
+	c := &clusterState{id: metadata.Cluster, liveBrokers: metadata.Brokers.NodeIDs(), addresses: metadata.Brokers}
 	c.nextBrokerEpoch, err = nextBrokerEpoch(ctx, k.client)
 	if err != nil {
 		return nil, fmt.Errorf("describe the KRaft quorum: %w", err)
@@ -117,8 +142,9 @@ func (k kafkaCluster) describe(ctx context.Context) (*clusterState, error) {
 
 var errOtherCluster = errors.New("the bootstrap server belongs to another cluster")
 
+// checkID accepts any cluster if id is empty.
 func (c *clusterState) checkID(id string) error {
-	if c.id != id {
+	if id != "" && c.id != id {
 		return fmt.Errorf("%w: its id is %s, not %s", errOtherCluster, c.id, id)
 	}
 	return nil
@@ -137,34 +163,98 @@ func (p partitionState) isLostBy(broker *restore.Broker) bool {
 }
 
 // lostPartitions returns the partitions whose only replica the broker has lost.
-func (c *clusterState) lostPartitions(broker *restore.Broker) map[catalog.Partition]bool {
-	lost := map[catalog.Partition]bool{}
+func (c *clusterState) lostPartitions(broker *restore.Broker) (lost []partitionState) {
 	for _, p := range c.partitions {
 		if len(p.Replicas) == 1 && p.isLostBy(broker) {
-			lost[catalog.Partition{Topic: p.Topic, ID: p.Partition, TopicID: p.topicID}] = true
+			lost = append(lost, p)
 		}
 	}
 	return lost
 }
 
-// checkReplicated fails if the broker has lost a replica of an offline partition with other replicas. The restored broker
-// would become leader with an empty log, and the followers would truncate theirs.
-func (c *clusterState) checkReplicated(broker *restore.Broker) error {
+// leaderlessPartitions returns the offline partitions with several replicas that may elect the broker's lost replica. The ISR
+// shows who will be elected, unless it is empty, as it is with eligible leader replicas (KIP-966).
+func (c *clusterState) leaderlessPartitions(broker *restore.Broker) (leaderless []partitionState) {
 	for _, p := range c.partitions {
-		if len(p.Replicas) == 1 || !p.isOffline() || !p.isLostBy(broker) {
-			continue
+		mayElectBroker := p.Leader < 0 && (len(p.ISR) == 0 || slices.Contains(p.ISR, broker.ID))
+		if len(p.Replicas) > 1 && mayElectBroker && p.isLostBy(broker) {
+			leaderless = append(leaderless, p)
 		}
-		if len(p.adding) > 0 {
-			return fmt.Errorf("%s has no leader and is being reassigned, so its new replicas may be "+
-				"incomplete. Cancel the reassignment first: kafka-reassign-partitions.sh --cancel "+
-				"--reassignment-json-file … --bootstrap-server …", p)
-		}
-		return fmt.Errorf("%s has no leader. If broker %d rejoined with an empty log, the other "+
-			"replicas would truncate theirs and lose data. Elect one of them first: kafka-leader-election.sh "+
-			"--election-type unclean --topic %s --partition %d --bootstrap-server …",
-			p, broker.ID, p.Topic, p.Partition)
 	}
-	return nil
+	return leaderless
+}
+
+func (c *clusterState) hasReplicaOn(broker int32) bool {
+	return slices.ContainsFunc(c.partitions, func(p partitionState) bool { return slices.Contains(p.Replicas, broker) })
+}
+
+// isOnlyBootstrapServer reports whether all addresses are the broker's own: its advertised one, or its port on localhost.
+func (c *clusterState) isOnlyBootstrapServer(broker int32, addresses []string) bool {
+	i := slices.IndexFunc(c.addresses, func(b kadm.BrokerDetail) bool { return b.NodeID == broker })
+	if i < 0 {
+		return false
+	}
+	var own []string
+	for _, host := range []string{c.addresses[i].Host, "localhost", "127.0.0.1"} {
+		own = append(own, net.JoinHostPort(host, fmt.Sprint(c.addresses[i].Port)))
+	}
+	return !slices.ContainsFunc(addresses, func(address string) bool { return !slices.Contains(own, strings.TrimSpace(address)) })
+}
+
+// checkSeesAllTopics derives its result from the ACLs. The ACLs that apply to a topic are those of its name, of its prefixes,
+// and of the wildcard. So it suffices to try each name that has an ACL, a name with each prefix, and one other name.
+func (k kafkaCluster) checkSeesAllTopics(ctx context.Context) error {
+	request := kmsg.NewPtrDescribeACLsRequest()
+	request.ResourceType = kmsg.ACLResourceTypeTopic
+	request.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
+	request.Operation = kmsg.ACLOperationAny
+	request.PermissionType = kmsg.ACLPermissionTypeAny
+	response, err := request.RequestWith(ctx, k.client)
+	if err == nil {
+		err = kerr.ErrorForCode(response.ErrorCode)
+	}
+	if errors.Is(err, kerr.SecurityDisabled) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("describe the ACLs: %w", err)
+	}
+	otherName := rand.Text()
+	names := []string{otherName}
+	for _, resource := range response.Resources {
+		if resource.ResourcePatternType == kmsg.ACLResourcePatternTypePrefixed {
+			names = append(names, resource.ResourceName+otherName)
+		} else {
+			names = append(names, resource.ResourceName)
+		}
+	}
+	return k.checkDescribeAccess(ctx, names)
+}
+
+// topicLists needs DescribeConfigs on the cluster.
+func (k kafkaCluster) topicLists(ctx context.Context, brokers []int32) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	resources, err := kadm.NewClient(k.client).DescribeBrokerConfigs(ctx, brokers...)
+	if err != nil {
+		return nil, err
+	}
+	var lists []string
+	for _, resource := range resources {
+		if resource.Err != nil {
+			return nil, resource.Err
+		}
+		for _, config := range resource.Configs {
+			if !slices.Contains(topicListKeys, config.Key) {
+				continue
+			}
+			if config.Sensitive {
+				return nil, errors.New("a broker hides the value, because it does not run the agent")
+			}
+			lists = append(lists, config.MaybeValue())
+		}
+	}
+	return lists, nil
 }
 
 func (k kafkaCluster) checkDescribeAccess(ctx context.Context, topics []string) error {

@@ -47,11 +47,17 @@ type Report struct {
 	// OK is false if the job failed, or if records are or may be missing.
 	OK     bool `json:"ok"`
 	DryRun bool `json:"dry_run,omitempty"`
+	// Accepted reports that a restore is not OK, but lets the broker start because the operator has accepted the loss.
+	Accepted bool `json:"accepted,omitempty"`
 	// Skipped is the reason why a restore had nothing to do.
 	Skipped    string           `json:"skipped,omitempty"`
 	Partitions []restore.Result `json:"partitions"`
 	// Losses are the reasons for an incomplete restore that Partitions does not show.
 	Losses []Loss `json:"losses,omitempty"`
+	// Warnings concern records that were not selected for the backup, and failed disks. They do not affect OK.
+	Warnings []string `json:"warnings,omitempty"`
+	// EvidenceTime is when the broker last reported its pins. A restore cannot notice the loss of later records at a log's end.
+	EvidenceTime time.Time `json:"evidence_time,omitzero"`
 	// Corrupt is the number of corrupt objects. Problems describes the first few.
 	Corrupt  int               `json:"corrupt"`
 	Problems []catalog.Problem `json:"problems"`
@@ -83,11 +89,11 @@ func (r *Report) setResult(err error) {
 	r.OK = err == nil && r.Corrupt == 0 && len(r.Losses) == 0 && !hasMissingRecords
 }
 
-// setRestoreResult is like setResult, but also clears OK if a log has superseded records. They were acknowledged if the
+// setRestoreResult is like setResult, but also clears OK if acknowledged records are superseded, for example because the
 // broker has once started on an empty disk. Starting it again would hide that loss, whereas an export hides nothing.
 func (r *Report) setRestoreResult(err error) {
 	r.setResult(err)
-	if slices.ContainsFunc(r.Partitions, func(p restore.Result) bool { return len(p.Superseded) > 0 }) {
+	if slices.ContainsFunc(r.Partitions, restore.Result.HasSupersededCommits) {
 		r.OK = false
 	}
 }

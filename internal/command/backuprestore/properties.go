@@ -16,7 +16,12 @@ type ServerProperties struct {
 	LogDirs []string
 	// Rack may be empty.
 	Rack string
+	// TopicLists are the static values of topicListKeys, if they are known.
+	TopicLists []string
 }
+
+// topicListKeys are the broker properties that select topics for the backup.
+var topicListKeys = []string{"walbridge.backup.topics", "walbridge.backup.sync.topics"}
 
 // ReadServerProperties reads a broker's server.properties. It does not support Kafka's config providers.
 func ReadServerProperties(path string) (ServerProperties, error) {
@@ -35,6 +40,9 @@ func ReadServerProperties(path string) (ServerProperties, error) {
 		if strings.TrimSpace(dir) != "" {
 			properties.LogDirs = append(properties.LogDirs, strings.TrimSpace(dir))
 		}
+	}
+	for _, key := range topicListKeys {
+		properties.TopicLists = append(properties.TopicLists, values[key])
 	}
 	if idErr != nil || len(properties.LogDirs) == 0 || strings.Contains(dirs, "${") {
 		return ServerProperties{}, fmt.Errorf("%s has no literal node.id and log.dirs: pass --broker and --log-dir instead", path)

@@ -3,90 +3,96 @@ package backuprestore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
+	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/internal/daemonconfig"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/fence"
 	"github.com/walbridge/walbridge/server/backup/restore"
-	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
+// ReplayCommand returns the records that a restore cannot.
+const ReplayCommand = "`walbridge backup replay --config FILE --bootstrap-server HOST:PORT --topic NAME`"
+
+// noClusterRemedy ends the error of a broker that has a backup, but no other broker to query.
+const noClusterRemedy = "A restore needs the cluster's metadata from another broker. If the controllers are intact, start a spare " +
+	"broker with a new node.id, and add it to --bootstrap-server. If the metadata is lost too, as with a single broker, format " +
+	"the disk with a new cluster id, start the broker, and run " + ReplayCommand + "; without --topic, it lists the backup"
+
 // RestoreOptions describe the broker to restore.
 type RestoreOptions struct {
-	BrokerID int32
-	// LogDirs are all of the broker's log.dirs.
-	LogDirs []string
-	// Partitions restricts the restore to these names, such as orders-3. Empty means all.
-	Partitions []string
+	ServerProperties
 	// Cluster queries the surviving brokers.
 	Cluster Cluster
+	// BootstrapServers are the addresses through which it does so.
+	BootstrapServers []string
 	// Owner is recorded in the fence marker.
 	Owner incarnation.Owner
-	// DryRun reports the plan without fencing or writing.
+	// DryRun reports the plan without fencing or writing. On a broker that has lost nothing, it checks the other options.
 	DryRun bool
 	// AcceptDataLoss lets the broker start with incomplete logs.
 	AcceptDataLoss bool
 }
 
-// includes reports whether the user has selected the partition.
-func (o RestoreOptions) includes(p catalog.Partition) bool {
-	return len(o.Partitions) == 0 || slices.Contains(o.Partitions, p.String())
-}
-
-// CheckFormatted returns the report of a restore that has nothing to do, or nil unless all log directories are formatted.
+// CheckFormatted returns the report of a restore that has nothing to do, or nil if a log directory is empty or missing.
 // It needs no configuration and no network.
-func CheckFormatted(logDirs []string) *Report {
-	_, unformatted := restore.SplitDirs(logDirs)
-	if len(unformatted) > 0 {
-		return nil
+func CheckFormatted(logDirs []string) (*Report, error) {
+	broker, err := restore.NewBroker(logDirs)
+	if err != nil || len(broker.Dirs) > 0 {
+		return nil, err
 	}
-	return skippedReport("the log directories are formatted")
+	report := skippedReport("the log directories are formatted")
+	for _, failure := range broker.Failures {
+		report.addWarning("a log directory has failed, so its partitions stay offline until you replace the disk: %v", failure)
+	}
+	return report, nil
 }
 
-func skippedReport(reason string) *Report {
-	return &Report{OK: true, Skipped: reason, Partitions: []restore.Result{}, Problems: []catalog.Problem{}}
+func skippedReport(format string, args ...any) *Report {
+	report := newReport(&catalog.Catalog{})
+	report.OK = true
+	report.Skipped = fmt.Sprintf(format, args...)
+	return report
 }
 
 // Restore fences a broker, and writes the RF=1 partitions that its formatted log directories lack into the other ones. It
 // formats those only if the report is OK or the loss is accepted. The report is nil if Restore fails before writing.
 //
-// If the configuration has no cluster ID, Restore sets that of the cluster.
+// Restore stops a start only to protect records that were selected for the backup, and it never takes an error for evidence
+// that there are none (ADR 50). If the configuration has no cluster ID, Restore sets that of the cluster.
 func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
-	if j.Config.ClusterID == "" {
-		cluster, err := awaitCluster(ctx, o.Cluster, func(*clusterState) error { return nil })
-		if err != nil {
-			return nil, fmt.Errorf("%w; for a new cluster, pass --cluster-id", err)
-		}
-		j.Config.ClusterID = cluster.id
-	}
-	broker := &restore.Broker{Cluster: j.Config.ClusterID, ID: o.BrokerID}
-	broker.Formatted, broker.Dirs = restore.SplitDirs(o.LogDirs)
-	if err := broker.Check(); err != nil {
-		return nil, UsageError{err}
-	}
-	store, err := j.openStore()
+	broker, err := restore.NewBroker(o.LogDirs)
 	if err != nil {
 		return nil, err
 	}
-	defer store.Close()
+	broker.ID = o.NodeID
+	broker.Cluster = j.Config.ClusterID
+	r := restoration{Job: j, RestoreOptions: o, broker: broker}
+	if o.DryRun && len(broker.Dirs) == 0 {
+		return r.rehearse(ctx)
+	}
 
-	r := restoration{Job: j, RestoreOptions: o, broker: broker, store: store}
-	r.initialPins, err = catalog.ReadPins(ctx, store, broker.Cluster)
-	if err != nil {
-		return nil, fmt.Errorf("cannot tell whether broker %d is new: %w", broker.ID, err)
-	}
-	isNew, err := r.isNewBroker(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("cannot tell whether broker %d is new: %w", broker.ID, err)
-	}
-	if isNew {
-		return skippedReport(fmt.Sprintf("the buckets have no backup of broker %d in cluster %s", broker.ID, broker.Cluster)), nil
+	// The first brokers of a new cluster have no cluster to query.
+	if _, clusterErr := describeWithin(ctx, o.Cluster, newClusterTimeout); clusterErr != nil {
+		hasBackup, err := r.hasLostBackup(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("cannot tell whether broker %d has a backup: %w; the cluster does not respond either: %w",
+				broker.ID, err, clusterErr)
+		}
+		if !hasBackup {
+			return skippedReport("the buckets have no backup of broker %d that its disks lack", broker.ID), nil
+		}
+		if err := broker.Check(); err != nil {
+			return nil, UsageError{err}
+		}
 	}
 	return r.run(ctx)
 }
@@ -96,114 +102,193 @@ type restoration struct {
 	Job
 	RestoreOptions
 	broker *restore.Broker
-	store  catalog.Store
-	// initialPins were read before the fence, so their offsets may be stale.
-	initialPins *catalog.Pins
-}
-
-// isNewBroker reports whether nothing shows that the broker has had records.
-func (r restoration) isNewBroker(ctx context.Context) (bool, error) {
-	if r.broker.IsUnfinished() {
-		return false, nil
-	}
-	hasBackup, err := r.hasBackup(ctx)
-	if err != nil || hasBackup {
-		return false, err
-	}
-	// The buckets also look empty with a wrong cluster ID or a wrong URL. A running cluster reveals those mistakes.
-	probeCtx, cancel := context.WithTimeout(ctx, newClusterTimeout)
-	defer cancel()
-	cluster, err := r.Cluster.describe(probeCtx)
-	if err != nil {
-		return true, ctx.Err() // The first brokers of a new cluster have no cluster to query.
-	}
-	if err := cluster.checkID(r.broker.Cluster); err != nil {
-		return false, err
-	}
-	return len(cluster.lostPartitions(r.broker)) == 0, nil
-}
-
-// hasBackup reports whether the broker has stored pins or records. A daemon's claim does not count, because the daemon
-// of a new broker may be running already.
-func (r restoration) hasBackup(ctx context.Context) (bool, error) {
-	if len(r.initialPins.StoredBy(r.broker.ID)) > 0 || r.initialPins.IsOutdated(r.broker.ID) {
-		return true, nil
-	}
-	hasWindow := false
-	err := catalog.Walk(ctx, r.store, catalog.Root(r.broker.Cluster, &r.broker.ID), func(dir catalog.Dir) error {
-		if dir.Level == catalog.IncarnationLevel && dir.Incarnation == incarnation.Relay {
-			return fs.SkipDir
-		}
-		hasWindow = hasWindow || dir.Level == catalog.WindowLevel
-		return nil
-	})
-	return hasWindow, err
 }
 
 func (r restoration) run(ctx context.Context) (*Report, error) {
-	lost, err := r.takeOver(ctx)
+	cluster, err := r.awaitSessionExpiry(ctx)
 	if err != nil {
 		return nil, err
 	}
-	stored, err := r.readLostLogs(ctx, lost)
+	r.Config.ClusterID = cluster.id
+	r.broker.Cluster = cluster.id
+	needsBuckets, err := r.needsBuckets(ctx, cluster)
 	if err != nil {
 		return nil, err
 	}
-	logs, report := r.plan(lost, stored)
-	r.broker.AssignDirs(logs)
-	if r.DryRun {
-		for _, l := range logs {
-			report.Partitions = append(report.Partitions, l.Plan())
-		}
-		report.setRestoreResult(nil)
-		return report, nil
+	if !needsBuckets {
+		return r.write(ctx, nil, evidence{cluster: cluster, pins: &catalog.Pins{}})
 	}
 
-	w, stopProgress := r.newWriter(r.store, logs)
-	defer stopProgress()
-	report.Partitions, err = r.broker.Restore(ctx, w, logs)
-	report.setRestoreResult(err)
-	if err == nil && (report.OK || r.AcceptDataLoss) {
-		err = r.broker.Commit()
-		report.setRestoreResult(err)
+	store, err := r.openStore()
+	if err != nil {
+		return nil, err
 	}
-	return report, err
+	defer store.Close()
+	found, err := r.takeOver(ctx, store, cluster)
+	if err != nil {
+		return nil, err
+	}
+	return r.write(ctx, store, found)
 }
 
-// takeOver checks that a restore is safe, and returns the lost partitions. Unless this is a dry run, it fences the old
-// broker, so that a catalog that is read afterwards includes every acknowledged upload.
-func (r restoration) takeOver(ctx context.Context) (lost map[catalog.Partition]bool, _ error) {
+// awaitSessionExpiry describes the cluster once the controller has fenced the broker, and has moved its leaderships.
+func (r restoration) awaitSessionExpiry(ctx context.Context) (*clusterState, error) {
+	defer r.Progress(func() string { return "waiting for the cluster, and for the broker's session to expire" })()
 	cluster, err := awaitCluster(ctx, r.Cluster, func(c *clusterState) error {
-		return cmp.Or(c.checkID(r.broker.Cluster), c.checkOffline(r.broker.ID), c.checkReplicated(r.broker))
+		return cmp.Or(c.checkID(r.broker.Cluster), c.checkOffline(r.broker.ID))
+	})
+	if errors.Is(err, errNoCluster) {
+		return nil, fmt.Errorf("%w. %s", err, noClusterRemedy)
+	}
+	return cluster, err
+}
+
+// needsBuckets reports whether the broker may have lost the only copy of a partition that has a backup.
+func (r restoration) needsBuckets(ctx context.Context, cluster *clusterState) (bool, error) {
+	endangered := slices.Concat(cluster.lostPartitions(r.broker), cluster.leaderlessPartitions(r.broker))
+	if slices.ContainsFunc(endangered, partitionState.isEligible) {
+		return true, nil
+	}
+	accessErr := r.Cluster.checkSeesAllTopics(ctx)
+	if accessErr == nil {
+		return false, nil
+	}
+	hasBackup, err := r.hasLostBackup(ctx)
+	if err != nil {
+		return false, fmt.Errorf("the cluster may hide topics: %w; the buckets do not respond: %w", accessErr, err)
+	}
+	return hasBackup, nil
+}
+
+// hasLostBackup reports whether the buckets show a backup of the broker that its formatted directories may lack. Without a
+// cluster ID, it searches the backups of all clusters.
+func (r restoration) hasLostBackup(ctx context.Context) (bool, error) {
+	if r.broker.IsUnfinished() {
+		return true, nil
+	}
+	clusters := []string{r.Config.ClusterID}
+	if r.Config.ClusterID == "" {
+		var err error
+		clusters, err = r.listClusters(ctx)
+		if err != nil {
+			return false, err
+		}
+	}
+	for _, cluster := range clusters {
+		hasBackup, err := r.hasLostBackupIn(ctx, cluster)
+		if err != nil || hasBackup {
+			return hasBackup, err
+		}
+	}
+	return false, nil
+}
+
+// listClusters returns the top-level directories of the zones. It needs all zones, because only a known cluster ID can show
+// that a zone has not been emptied.
+func (r restoration) listClusters(ctx context.Context) (clusters []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	for _, zone := range r.Open(r.Config.Zones) {
+		dirs, listErr := zone.Bucket.Dirs(ctx, "")
+		clusters = append(clusters, dirs...)
+		err = errors.Join(err, listErr, zone.Bucket.Close())
+	}
+	slices.Sort(clusters)
+	return slices.Compact(clusters), err
+}
+
+// hasLostBackupIn is hasLostBackup for one cluster. A daemon's claim does not count, because the daemon of a new broker may
+// be running already.
+func (r restoration) hasLostBackupIn(ctx context.Context, cluster string) (bool, error) {
+	job := r.Job
+	job.Config = new(*r.Config)
+	job.Config.ClusterID = cluster
+	store, err := job.openStore()
+	if err != nil {
+		return false, err
+	}
+	defer store.Close()
+	pins, err := catalog.ReadPins(ctx, store, cluster)
+	if err != nil {
+		return false, err
+	}
+	hasRecords := false
+	err = catalog.Walk(ctx, store, catalog.Root(cluster, &r.broker.ID), func(dir catalog.Dir) error {
+		if dir.Level == catalog.IncarnationLevel && dir.Incarnation == incarnation.Relay {
+			return fs.SkipDir
+		}
+		hasRecords = hasRecords || dir.Level == catalog.WindowLevel
+		return nil
+	})
+	own := pins.StoredBy(r.broker.ID)
+	hasLostPin := slices.ContainsFunc(own, func(pin *framev1.Pin) bool {
+		name := catalog.Partition{Topic: pin.GetTopic(), ID: pin.GetPartition()}.String()
+		return !r.broker.Has(name) && (pin.GetBackedUp() || hasRecords)
+	})
+	return hasLostPin || pins.IsOutdated(r.broker.ID) || (hasRecords && len(own) == 0), err
+}
+
+// takeOver fences the old broker, unless this is a dry run, and then reads the backup of the lost partitions. That order
+// makes the result include every acknowledged upload.
+func (r restoration) takeOver(ctx context.Context, store catalog.Store, cluster *clusterState) (evidence, error) {
+	found, err := r.readEvidence(ctx, store, cluster)
+	if err != nil {
+		return evidence{}, err
+	}
+	if !r.AcceptDataLoss && found.checkLeaders(cluster, r.broker) != nil {
+		// The other replicas may be starting too. If they do not return, the plan reports the loss.
+		_, _ = awaitCluster(ctx, r.Cluster, func(c *clusterState) error { return found.checkLeaders(c, r.broker) })
+		found.cluster, err = r.awaitSessionExpiry(ctx)
+		if err != nil {
+			return evidence{}, err
+		}
+	}
+
+	isLost := map[catalog.Partition]bool{}
+	for _, p := range found.cluster.lostPartitions(r.broker) {
+		isLost[p.id()] = true
+	}
+	if len(isLost) > 0 && !r.DryRun {
+		if err := r.fence(ctx, found.cluster.nextBrokerEpoch); err != nil {
+			return evidence{}, fmt.Errorf("fence the old broker: %w", err)
+		}
+	}
+	storedTopics := map[string]bool{}
+	stored, err := r.readLogs(ctx, store, func(p catalog.Partition) bool {
+		storedTopics[p.Topic] = true
+		return isLost[p]
 	})
 	if err != nil {
-		return nil, err
+		return evidence{}, err
 	}
-	lost = cluster.lostPartitions(r.broker)
-	if err := r.checkSelection(lost); err != nil {
-		return nil, err
-	}
-	if r.DryRun {
-		return lost, nil
-	}
-	if err := r.fence(ctx, cluster.nextBrokerEpoch); err != nil {
-		return nil, fmt.Errorf("fence the old broker: %w", err)
-	}
-	return lost, nil
+	found.stored = stored
+	found.pins = stored.catalog.Pins
+	// The cluster's metadata omits a topic that the client may not describe, so it would silently not be restored.
+	return found, r.Cluster.checkDescribeAccess(ctx, slices.Sorted(maps.Keys(storedTopics)))
 }
 
-// checkSelection returns an error if the user has selected a partition that is not lost.
-func (r restoration) checkSelection(lost map[catalog.Partition]bool) error {
-	isLost := map[string]bool{}
-	for p := range lost {
-		isLost[p.String()] = true
+// readEvidence returns the evidence without the stored logs. It fails if the Kafka client may not describe a topic that the
+// broker has backed up.
+func (r restoration) readEvidence(ctx context.Context, store catalog.Store, cluster *clusterState) (evidence, error) {
+	pins, err := catalog.ReadPins(ctx, store, cluster.id)
+	if err != nil {
+		return evidence{}, fmt.Errorf("cannot tell which partitions of broker %d have a backup: %w", r.broker.ID, err)
 	}
-	for _, name := range r.Partitions {
-		if !isLost[name] {
-			return usageErrorf("--partition %s: broker %d has not lost an RF=1 partition with this name", name, r.broker.ID)
+	var topics []string
+	for _, pin := range pins.StoredBy(r.broker.ID) {
+		if pin.GetBackedUp() {
+			topics = append(topics, pin.GetTopic())
 		}
 	}
-	return nil
+	slices.Sort(topics)
+	if err := r.Cluster.checkDescribeAccess(ctx, slices.Compact(topics)); err != nil {
+		return evidence{}, err
+	}
+	lists, err := r.Cluster.topicLists(ctx, cluster.liveBrokers)
+	if err != nil {
+		lists = []string{".*"} // Any topic may be selected.
+	}
+	return evidence{cluster: cluster, pins: pins, topicLists: append(lists, r.TopicLists...)}, nil
 }
 
 // fence prevents the broker's registrations below epoch from getting uploads acknowledged that r.store lacks.
@@ -220,69 +305,84 @@ func (r restoration) fence(ctx context.Context, epoch int64) error {
 	return err
 }
 
-// readLostLogs returns the stored logs that are both lost and selected.
-//
-// It fails if the Kafka client may not describe a topic that the buckets name. The cluster's metadata omits such a topic,
-// so its partitions would silently not be restored.
-func (r restoration) readLostLogs(ctx context.Context, lost map[catalog.Partition]bool) (storedLogs, error) {
-	topics := map[string]bool{}
-	includes := func(p catalog.Partition) bool {
-		topics[p.Topic] = true
-		return lost[p] && r.includes(p)
-	}
-	stored := storedLogs{catalog: &catalog.Catalog{}}
-	if len(lost) > 0 { // Reading the catalog can take hours.
-		var err error
-		stored, err = r.readLogs(ctx, r.store, includes)
-		if err != nil {
-			return storedLogs{}, err
-		}
-	}
-	for _, pin := range r.initialPins.StoredBy(r.broker.ID) {
-		topics[pin.GetTopic()] = true
-	}
-	return stored, r.Cluster.checkDescribeAccess(ctx, slices.Sorted(maps.Keys(topics)))
-}
-
-// plan returns the logs to write, and a report with the losses that their offsets do not show.
-func (r restoration) plan(lost map[catalog.Partition]bool, stored storedLogs) ([]restore.Log, *Report) {
-	report := newReport(stored.catalog)
+// write writes the logs that the evidence calls for, and formats the directories. store may be nil if there are no logs.
+func (r restoration) write(ctx context.Context, store catalog.Store, found evidence) (*Report, error) {
+	logs, report := found.plan(r.broker)
 	report.DryRun = r.DryRun
-	report.ignoreProblemsOutside(frame.Dir(r.broker.Cluster, r.broker.ID))
-	logs := stored.logs
-	hasLog := map[catalog.Partition]bool{}
-	for _, l := range logs {
-		hasLog[l.Partition] = true
+	dirErr := r.broker.Check()
+	hasWork := len(logs) > 0 || len(report.Losses) > 0 || r.broker.IsUnfinished()
+	switch {
+	case hasWork && dirErr != nil:
+		return nil, UsageError{dirErr}
+	case !hasWork && (dirErr != nil || !found.cluster.hasReplicaOn(r.broker.ID)):
+		// kafka-storage.sh formats a new broker. It also accepts the directories that a restore rejects.
+		report.Skipped = fmt.Sprintf("broker %d has lost no partition that needs its backup", r.broker.ID)
+		report.setRestoreResult(nil)
+		return report, nil
 	}
-	for _, p := range slices.SortedFunc(maps.Keys(lost), catalog.Partition.Compare) {
-		if !r.includes(p) {
-			report.addLoss(p, "--partition excludes it, and no formatted --log-dir has it")
-			continue
+
+	r.broker.AssignDirs(logs)
+	if r.DryRun {
+		for _, l := range logs {
+			report.Partitions = append(report.Partitions, l.Plan())
 		}
-		// A pin records a partition's offsets even if it has no records.
-		pin := stored.catalog.Pins.Of(p.TopicID, p.ID)
-		if pin != nil && !hasLog[p] {
-			logs = append(logs, restore.EmptyLog(p, pin))
-		}
-		lastIgnored, hasIgnored := stored.ignoredUpTo[p]
-		switch {
-		case hasIgnored:
-			report.addLoss(p, fmt.Sprintf("--leader-epoch discards the records of later leaders, up to offset %d", lastIgnored))
-		case pin == nil:
-			report.addLoss(p, "the buckets have no retention pin of its leader, so its end offset is unknown")
-		case stored.catalog.Pins.IsOutdated(r.broker.ID):
-			report.addLoss(p, "the broker's latest retention pins are corrupt, so its end offset is unknown")
-		case !pin.GetBackedUp():
-			report.addLoss(p, "it is not backed up, so its end offset is unknown")
-		}
+		report.setRestoreResult(nil)
+		report.Accepted = r.AcceptDataLoss && !report.OK
+		return report, nil
 	}
-	return logs, report
+	w, stopProgress := r.newWriter(store, logs)
+	defer stopProgress()
+	var err error
+	report.Partitions, err = r.broker.Restore(ctx, w, logs)
+	report.setRestoreResult(err)
+	if err == nil && (report.OK || r.AcceptDataLoss) {
+		err = r.broker.Commit()
+		report.setRestoreResult(err)
+		report.Accepted = err == nil && !report.OK
+	}
+	return report, err
 }
 
-// ignoreProblemsOutside forgets the corrupt objects of other brokers. Such an object cannot hide the end of a log that
-// this broker has led since, and a gap is reported anyway.
-func (r *Report) ignoreProblemsOutside(brokerDir string) {
-	listed := len(r.Problems)
-	r.Problems = slices.DeleteFunc(r.Problems, func(p catalog.Problem) bool { return !strings.HasPrefix(p.Object, brokerDir+"/") })
-	r.Corrupt -= listed - len(r.Problems)
+// rehearse checks on a healthy broker that a restore of all its disks would reach the cluster and find the backup. It reads
+// only the pins, because the records change meanwhile.
+func (r restoration) rehearse(ctx context.Context) (*Report, error) {
+	cluster, err := describeWithin(ctx, r.Cluster, probeTimeout)
+	if err != nil {
+		return nil, err
+	}
+	if err := cluster.checkID(r.broker.Cluster); err != nil {
+		return nil, err
+	}
+	for _, dir := range r.broker.Formatted {
+		clusterID, nodeID, err := daemonconfig.ReadMetaProperties(filepath.Join(dir, "meta.properties"))
+		if err != nil {
+			return nil, err
+		}
+		if clusterID != cluster.id || nodeID != r.broker.ID {
+			return nil, usageErrorf("%s belongs to broker %d of cluster %s, but the flags describe broker %d of cluster %s",
+				dir, nodeID, clusterID, r.broker.ID, cluster.id)
+		}
+	}
+	if !slices.ContainsFunc(cluster.liveBrokers, func(id int32) bool { return id != r.broker.ID }) {
+		return nil, fmt.Errorf("broker %d is the only running broker. %s", r.broker.ID, noClusterRemedy)
+	}
+	if cluster.isOnlyBootstrapServer(r.broker.ID, r.BootstrapServers) {
+		return nil, usageErrorf("--bootstrap-server names only broker %d, which is down during its restore: add other brokers", r.broker.ID)
+	}
+
+	r.Config.ClusterID = cluster.id
+	store, err := r.openStore()
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	found, err := r.readEvidence(ctx, store, cluster)
+	if err != nil {
+		return nil, err
+	}
+	logs, report := found.plan(&restore.Broker{Cluster: cluster.id, ID: r.broker.ID})
+	report.DryRun = true
+	report.Skipped = fmt.Sprintf("the log directories are formatted. If they were lost, restore would write %d partitions", len(logs))
+	report.setRestoreResult(nil)
+	return report, nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/walbridge/walbridge/internal/console"
 )
@@ -17,7 +18,7 @@ func (r *Report) WriteText(w io.Writer) error {
 		return nil
 	}
 	if r.Skipped != "" {
-		_, err := fmt.Fprintf(w, "Nothing to restore: %s.\n", r.Skipped)
+		_, err := fmt.Fprintf(w, "%sNothing to restore: %s.\n", r.notes(), r.Skipped)
 		return err
 	}
 	t := console.Table{Header: "DIRECTORY\tOFFSETS\tSIZE"}
@@ -34,20 +35,37 @@ func (r *Report) WriteText(w io.Writer) error {
 			fmt.Fprintf(&notes, "DATA LOSS: %s: offsets %d to %d are missing: %s\n", p.Dir, m.First, m.Last, m.Reason)
 		}
 		for _, s := range p.Superseded {
-			fmt.Fprintf(&notes, "WARNING: %s: the records at offsets %d to %d are superseded; to use them, pass "+
+			fmt.Fprintf(&notes, "WARNING: %s: the records at offsets %d to %d are superseded; export and replay return them with "+
 				"--leader-epoch %s-%d=%d\n", p.Dir, s.First, s.Last, p.Topic, p.Partition, s.LeaderEpoch)
 		}
 		for _, offset := range p.OpenTransactions {
 			fmt.Fprintf(&notes, "WARNING: %s: the transaction at offset %d has no end marker\n", p.Dir, offset)
 		}
 	}
-	for _, loss := range r.Losses {
-		fmt.Fprintf(&notes, "POSSIBLE DATA LOSS: %s: %s\n", loss.Partition, loss.Reason)
-	}
+	notes.WriteString(r.notes())
 	verb := "written"
 	if r.DryRun {
 		verb = "would be written"
 	}
 	t.Footer = notes.String() + fmt.Sprintf("%d partitions (%s) %s", len(r.Partitions), console.FormatBytes(total), verb)
 	return t.Print(w)
+}
+
+// notes returns the lines that do not belong to a written partition.
+func (r *Report) notes() string {
+	var notes strings.Builder
+	for _, loss := range r.Losses {
+		fmt.Fprintf(&notes, "POSSIBLE DATA LOSS: %s: %s\n", loss.Partition, loss.Reason)
+	}
+	for _, warning := range r.Warnings {
+		fmt.Fprintf(&notes, "WARNING: %s\n", warning)
+	}
+	if r.Accepted {
+		fmt.Fprintf(&notes, "The loss is accepted. If the buckets have records that the logs lack, %s returns them.\n", ReplayCommand)
+	}
+	if !r.EvidenceTime.IsZero() {
+		fmt.Fprintf(&notes, "The broker last reported its offsets at %s, %v ago. What it has acknowledged since then without the "+
+			"synchronous backup may be missing unnoticed.\n", r.EvidenceTime.UTC().Format(time.RFC3339), time.Since(r.EvidenceTime).Round(time.Second))
+	}
+	return notes.String()
 }

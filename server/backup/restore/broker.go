@@ -22,18 +22,38 @@ type Broker struct {
 	Dirs []string
 	// Formatted are the broker's other log directories. They are never modified.
 	Formatted []string
+	// Failures are the errors of the directories on failed disks. Kafka starts without those directories.
+	Failures []error
 }
 
-// SplitDirs divides a broker's log directories into those that Kafka can use, and the others.
-func SplitDirs(dirs []string) (formatted, unformatted []string) {
+// NewBroker returns a broker with these log directories, but without its IDs. It fails if this process cannot tell whether a
+// directory is formatted, although the broker's user may be able to.
+func NewBroker(dirs []string) (*Broker, error) {
+	b := &Broker{}
 	for _, dir := range dirs {
-		if hasFile(dir, metaFile) {
-			formatted = append(formatted, filepath.Clean(dir))
-		} else {
-			unformatted = append(unformatted, filepath.Clean(dir))
+		_, err := os.Stat(filepath.Join(dir, metaFile))
+		switch {
+		case err == nil:
+			b.Formatted = append(b.Formatted, filepath.Clean(dir))
+		case errors.Is(err, fs.ErrNotExist):
+			b.Dirs = append(b.Dirs, filepath.Clean(dir))
+		case errors.Is(err, fs.ErrPermission) && !isOwner(dir):
+			return nil, fmt.Errorf("%w: run restore as the broker's user, or as root", err)
+		default:
+			b.Failures = append(b.Failures, err)
 		}
 	}
-	return formatted, unformatted
+	return b, nil
+}
+
+// isOwner reports whether this process's user owns a directory.
+func isOwner(dir string) bool {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return false
+	}
+	owner, ok := info.Sys().(*syscall.Stat_t)
+	return ok && int(owner.Uid) == os.Geteuid()
 }
 
 // Has reports whether a formatted directory has a partition, such as orders-3.

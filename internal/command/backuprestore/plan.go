@@ -1,0 +1,132 @@
+package backuprestore
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/walbridge/walbridge/internal/topiclist"
+	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/restore"
+	"github.com/walbridge/walbridge/server/format/frame"
+)
+
+// evidence is what the cluster and the buckets show about a broker. Its methods do no I/O, except on the log directories.
+type evidence struct {
+	cluster *clusterState
+	pins    *catalog.Pins
+	// topicLists are the values of the properties that select topics for the backup, on this broker and on the running ones.
+	topicLists []string
+	// stored has the logs of the lost partitions. It is zero if they were not read.
+	stored storedLogs
+}
+
+// isSelected reports whether a partition is selected for the backup. Its pin states that. If the pin is missing or outdated,
+// for example because the partition is seconds old, the topic lists decide.
+func (e evidence) isSelected(p partitionState, broker int32) bool {
+	pin := e.pins.Of(p.topicID, p.Partition)
+	if pin.GetBackedUp() {
+		return true
+	}
+	if pin != nil && !e.pins.IsOutdated(broker) {
+		return false
+	}
+	return p.isEligible() && slices.ContainsFunc(e.topicLists, func(list string) bool {
+		pattern, err := topiclist.Compile(list)
+		return err != nil || pattern.MatchString(p.Topic)
+	})
+}
+
+// checkLeaders fails if the broker could become the leader of a selected partition with an empty log.
+func (e evidence) checkLeaders(cluster *clusterState, broker *restore.Broker) error {
+	for _, p := range cluster.leaderlessPartitions(broker) {
+		if e.isSelected(p, broker.ID) {
+			return fmt.Errorf("%s has no leader", p)
+		}
+	}
+	return nil
+}
+
+// plan returns the logs to write, and a report with the losses that their offsets do not show.
+func (e evidence) plan(broker *restore.Broker) ([]restore.Log, *Report) {
+	report := newReport(&catalog.Catalog{})
+	logs := e.planLogs(broker, report)
+	e.reportLeaderless(broker, report)
+	if e.stored.catalog != nil && len(logs) > 0 {
+		report.addProblemsOf(e.stored.catalog, frame.Dir(broker.Cluster, broker.ID))
+	}
+	return logs, report
+}
+
+// planLogs returns the logs of the lost RF=1 partitions, except those that have no backup.
+func (e evidence) planLogs(broker *restore.Broker, report *Report) (logs []restore.Log) {
+	stored := map[catalog.Partition]restore.Log{}
+	for _, l := range e.stored.logs {
+		stored[l.Partition] = l
+	}
+	var unselected []string
+	for _, p := range e.cluster.lostPartitions(broker) {
+		log, hasLog := stored[p.id()]
+		hasRecords := hasLog && log.HasRecords()
+		if !hasRecords && !e.isSelected(p, broker.ID) {
+			unselected = append(unselected, p.String())
+			continue
+		}
+		pin := e.pins.Of(p.topicID, p.Partition)
+		if hasLog {
+			logs = append(logs, log)
+		} else if pin != nil { // A pin records a partition's offsets even if it has no records.
+			logs = append(logs, restore.EmptyLog(p.id(), pin))
+		}
+		switch {
+		case pin == nil:
+			report.addLoss(p.id(), "the buckets have no retention pin of its leader, so its end offset is unknown")
+		case e.pins.IsOutdated(broker.ID):
+			report.addLoss(p.id(), "the broker's latest retention pins are corrupt, so its end offset is unknown")
+		case !pin.GetBackedUp():
+			report.addWarning("%s is no longer backed up, so it may lack its last records", p)
+		}
+	}
+	if len(unselected) > 0 {
+		report.addWarning("these RF=1 partitions have no backup, and start empty: %s", strings.Join(unselected, ", "))
+	}
+	return logs
+}
+
+// reportLeaderless reports the replicated partitions of which the broker could become the leader with an empty log. The
+// other replicas would then truncate theirs. Stock Kafka does the same, so only a selected partition stops the start.
+func (e evidence) reportLeaderless(broker *restore.Broker, report *Report) {
+	var unselected []string
+	for _, p := range e.cluster.leaderlessPartitions(broker) {
+		switch {
+		case !e.isSelected(p, broker.ID):
+			unselected = append(unselected, p.String())
+		case len(p.adding) > 0:
+			report.addLoss(p.id(), "it has no leader and is being reassigned, so its new replicas may be incomplete. "+
+				"Cancel the reassignment first: kafka-reassign-partitions.sh --cancel")
+		default:
+			report.addLoss(p.id(), fmt.Sprintf("it has no leader, and would start empty on all replicas. If another replica has its "+
+				"log, elect that one first: kafka-leader-election.sh --election-type unclean --topic %s --partition %d", p.Topic, p.Partition))
+		}
+	}
+	if len(unselected) > 0 {
+		report.addWarning("these partitions have no leader and no backup, and may start empty on all replicas: %s",
+			strings.Join(unselected, ", "))
+	}
+}
+
+// addProblemsOf adds the corrupt objects of one broker. Another broker's object cannot hide the end of a log that this
+// broker has led since, and a gap is reported anyway. Objects that the catalog has only counted may be of any broker.
+func (r *Report) addProblemsOf(c *catalog.Catalog, brokerDir string) {
+	r.Corrupt = c.Corrupt - len(c.Problems)
+	for _, problem := range c.Problems {
+		if strings.HasPrefix(problem.Object, brokerDir+"/") {
+			r.Problems = append(r.Problems, problem)
+			r.Corrupt++
+		}
+	}
+}
+
+func (r *Report) addWarning(format string, args ...any) {
+	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
+}
