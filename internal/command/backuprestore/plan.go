@@ -55,6 +55,7 @@ func (e evidence) plan(broker *restore.Broker) ([]restore.Log, *Report) {
 	if e.stored.catalog != nil && len(logs) > 0 {
 		report.addProblemsOf(e.stored.catalog, frame.Dir(broker.Cluster, broker.ID))
 	}
+	report.EvidenceTime = e.pins.ReportedAt(broker.ID)
 	return logs, report
 }
 

@@ -249,7 +249,7 @@ func (r restoration) takeOver(ctx context.Context, store catalog.Store, cluster 
 		isLost[p.id()] = true
 	}
 	if len(isLost) > 0 && !r.DryRun {
-		if err := r.fence(ctx, found.cluster.nextBrokerEpoch); err != nil {
+		if err := r.fence(ctx, store, found.cluster.nextBrokerEpoch); err != nil {
 			return evidence{}, fmt.Errorf("fence the old broker: %w", err)
 		}
 	}
@@ -291,8 +291,8 @@ func (r restoration) readEvidence(ctx context.Context, store catalog.Store, clus
 	return evidence{cluster: cluster, pins: pins, topicLists: append(lists, r.TopicLists...)}, nil
 }
 
-// fence prevents the broker's registrations below epoch from getting uploads acknowledged that r.store lacks.
-func (r restoration) fence(ctx context.Context, epoch int64) error {
+// fence prevents the broker's registrations below epoch from getting uploads acknowledged that store lacks.
+func (r restoration) fence(ctx context.Context, store catalog.Store, epoch int64) error {
 	c := r.Config
 	options := quorum.Options{Quorum: c.Quorum, ZoneTimeout: requestTimeout, ReadTimeout: requestTimeout}
 	zones, err := quorum.New(r.Open(c.Zones), options)
@@ -300,7 +300,7 @@ func (r restoration) fence(ctx context.Context, epoch int64) error {
 		return err
 	}
 	broker := fence.Broker{Zones: zones.Strict(c.ClusterID), Cluster: c.ClusterID, ID: r.broker.ID}
-	err = broker.Fence(ctx, epoch, r.Owner, r.store)
+	err = broker.Fence(ctx, epoch, r.Owner, store)
 	go func() { _ = zones.Close() }() // Close waits for the writes to slow zones, which must not delay the restore.
 	return err
 }
