@@ -50,6 +50,7 @@ func (c *cluster) runBackupPhase(ctx context.Context) (acked int, err error) {
 	showf("writing to %s", ledgerTopic)
 	producer, err := load.StartSteady(load.SteadyConfig{
 		Client: c.bed.Client(), Topic: ledgerTopic, Partitions: ledgerPartitions, Rate: ledgerRate, Burst: ledgerPartitions, Bytes: 1000,
+		Pipelined: true,
 	})
 	if err != nil {
 		return 0, err

@@ -46,7 +46,7 @@ func TestKubernetesRestore(t *testing.T) {
 	client := g.connect(t)
 	require.NoError(t, kafka.CreateTopic(ctx, client, topic, nil, []int32{0}, []int32{0}, []int32{0}))
 	producer, err := load.StartSteady(load.SteadyConfig{
-		Client: g.clientOptions(), Topic: topic, Partitions: partitions, Rate: 30, Burst: partitions, Bytes: 1000,
+		Client: g.clientOptions(), Topic: topic, Partitions: partitions, Rate: 30, Burst: partitions, Bytes: 1000, Pipelined: true,
 	})
 	require.NoError(t, err)
 	defer producer.Close()

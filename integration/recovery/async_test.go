@@ -3,7 +3,6 @@
 package recovery_test
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -31,7 +30,7 @@ func TestRestoreAfterAsyncBackup(t *testing.T) {
 
 	resume := sync.OnceFunc(producer.Pause())
 	defer resume()
-	awaitBackupCaughtUp(t, lost, partitions)
+	awaitExport(t, c, lost, topic)
 	uploaded := endOffsets(t, c, topic)
 
 	// Without its daemon, the broker acknowledges records that never reach the backup.
@@ -64,19 +63,4 @@ func TestRestoreAfterAsyncBackup(t *testing.T) {
 	resume()
 	awaitProgress(t, producer) // The producers continue with their sequence numbers.
 	stopAndVerify(t, producer)
-}
-
-// awaitBackupCaughtUp waits for a new report from the zone's agent in which no record is waiting for its upload.
-func awaitBackupCaughtUp(t *testing.T, z *testbed.Zone, partitions int) {
-	t.Helper()
-	since := time.Now()
-	fixture.Eventually(t, "the backup has caught up", func(ctx context.Context) error {
-		status, err := z.Status(ctx)
-		if err != nil {
-			return err
-		}
-		agent := status.GetAgent()
-		isCurrent := agent.GetTime().AsTime().After(since) && int(agent.GetReport().GetPartitions()) == partitions
-		return fixture.ErrorUnless(isCurrent && agent.GetReport().GetLagRecords() == 0, "agent: %v", agent)
-	})
 }

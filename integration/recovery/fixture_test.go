@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,11 +30,7 @@ import (
 	"github.com/walbridge/walbridge/server/backup/restore"
 )
 
-const (
-	syncTopicsKey = "walbridge.backup.sync.topics"
-	// maxUploadingRecords bounds the tail of a log whose upload is in flight when the broker is killed.
-	maxUploadingRecords = 1000
-)
+const syncTopicsKey = "walbridge.backup.sync.topics"
 
 // outage makes a bucket reset every connection until it is healed.
 var outage = s3test.Fault{Kind: s3test.Reset, Times: -1}
@@ -93,29 +90,21 @@ func exitCode(err error) int {
 // restoreReport is the JSON output of `walbridge backup restore`.
 type restoreReport struct {
 	Error, Skipped string
-	Losses         []any
-	Problems       []any
+	Accepted       bool
+	Warnings       []string
+	EvidenceTime   time.Time `json:"evidence_time"`
 	Partitions     []restore.Result
 }
 
-// runRestore restores the logs of the host's broker, which must be down, into its empty log directories. It accepts
-// missing offsets only at the end of a log.
+// runRestore restores the logs of the host's broker, which must be down, into its empty log directories. The restore
+// must be complete.
 func runRestore(t *testing.T, c *fixture.Cluster, host *testbed.Zone) (report restoreReport) {
 	t.Helper()
 	awaitSessionExpiry(t, c, host.Broker)
-	out, err := host.Restore(t.Context(), "--output", "json", "--accept-data-loss", "--bootstrap-server", controller(c).Address())
+	out, err := host.Restore(t.Context(), "--output", "json", "--bootstrap-server", controller(c).Address())
 	require.NoError(t, err, "%s", out)
 	require.NoError(t, json.Unmarshal(out, &report), "%s", out)
-	require.Empty(t, report.Error)
-	require.Empty(t, report.Losses)
-	require.Empty(t, report.Problems)
 	require.NotEmpty(t, report.Partitions)
-	for _, p := range report.Partitions {
-		// Concurrent uploads complete out of order, so the unacknowledged tail may have gaps.
-		for _, gap := range p.Missing {
-			require.GreaterOrEqual(t, gap.First, p.Next-maxUploadingRecords, "gap before the tail: %+v", p)
-		}
-	}
 	return report
 }
 
@@ -169,4 +158,22 @@ func endOffsets(t *testing.T, c *fixture.Cluster, topic string) map[int32]int64 
 		ends[partition] = end.Offset
 	}
 	return ends
+}
+
+// awaitExport waits until the buckets have all records of a topic.
+func awaitExport(t *testing.T, c *fixture.Cluster, z *testbed.Zone, topic string) {
+	t.Helper()
+	want := endOffsets(t, c, topic)
+	fixture.Eventually(t, "the buckets have all of "+topic, func(ctx context.Context) error {
+		out, err := z.Daemon.Run(ctx, "backup", "export", "--topic", topic, "--dir", t.TempDir(), "--output", "json")
+		var report restoreReport
+		if err := errors.Join(err, json.Unmarshal(out, &report)); err != nil {
+			return err
+		}
+		ends := map[int32]int64{}
+		for _, p := range report.Partitions {
+			ends[p.Partition] = p.Next
+		}
+		return fixture.ErrorUnless(maps.Equal(ends, want), "the exports end at %v, the logs at %v", ends, want)
+	})
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/internal/sim"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
 const (
@@ -128,11 +129,9 @@ func replaceDisks(t *testing.T, c *fixture.Cluster, z *testbed.Zone) {
 	}
 	for _, p := range runRestore(t, c, z).Partitions {
 		name := fmt.Sprint(p.Topic, "-", p.Partition)
-		if len(p.Missing) == 0 {
-			_, extraBytes, err := testbed.CompareLogs(findLog(t, z.Broker.LogDirs, name), findLog(t, originals, name))
-			require.NoError(t, err, name)
-			require.LessOrEqual(t, extraBytes, int64(0), "the restored %s must be a prefix of the original", name)
-		}
+		_, extraBytes, err := testbed.CompareLogs(findLog(t, z.Broker.LogDirs, name), findLog(t, originals, name))
+		require.NoError(t, err, name)
+		require.LessOrEqual(t, extraBytes, int64(0), "the restored %s must be a prefix of the original", name)
 	}
 }
 
@@ -179,4 +178,45 @@ func awaitArchived(t *testing.T, c *fixture.Cluster, producer *load.Steady, arch
 		}))
 		runGC() // Deletes the archived objects from the buckets.
 	}
+}
+
+// TestRestoreOfAllBrokers destroys the disks of all brokers that have partitions. Broker 3 has the controller, and stands for the
+// spare broker of the restore guide.
+func TestRestoreOfAllBrokers(t *testing.T) {
+	const replicatedTopic, exitIncomplete = "replicated", 3
+	ctx := t.Context()
+	properties := map[string]string{syncTopicsKey: steadyTopic + "," + replicatedTopic}
+	c := fixture.Start(t, testbed.Config{Kafka: kafka.Config{OneController: true, Properties: properties}})
+	createTopic(t, c, steadyTopic, 1, 2)
+	require.NoError(t, c.CreateTopicOn(ctx, replicatedTopic, nil, []int32{1, 2}))
+	require.NoError(t, c.CreateTopicOn(ctx, "unselected", nil, []int32{1, 2}))
+	steady := c.Produce(t, load.SteadyConfig{Topic: steadyTopic, Partitions: 2, Rate: 100, Bytes: 1000, Pipelined: true})
+	awaitProgress(t, steady)
+	awaitPin(t, c, replicatedTopic, (*framev1.Pin).GetBackedUp)
+
+	lost := c.Zones[:2]
+	for _, z := range lost {
+		z.Broker.Kill()
+		deleteDirs(t, z.Broker.LogDirs...)
+	}
+	for _, z := range lost {
+		awaitSessionExpiry(t, c, z.Broker)
+	}
+	// Only a broker that may become the leader of the selected, replicated topic needs the operator's decision.
+	decisions := 0
+	for _, z := range lost {
+		out, err := z.StartAfterRestore(ctx)
+		if exitCode(err) == exitIncomplete {
+			decisions++
+			require.Contains(t, string(out), "POSSIBLE DATA LOSS: replicated-0")
+			require.NotContains(t, string(out), "LOSS: unselected")
+			require.ErrorContains(t, err, "walbridge backup replay")
+			out, err = z.StartAfterRestore(ctx, "--accept-data-loss")
+		}
+		require.NoError(t, err, "%s", out)
+	}
+	require.Positive(t, decisions)
+	awaitLeaders(t, c, steadyTopic, replicatedTopic)
+	awaitProgress(t, steady)
+	stopAndVerify(t, steady)
 }

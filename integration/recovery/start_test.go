@@ -3,6 +3,7 @@
 package recovery_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,21 +20,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/restore"
+	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-const plainTopic, idleTopic, tieredTopic = "plain", "idle", "tiered"
+const plainTopic, idleTopic, tieredTopic, gapTopic = "plain", "idle", "tiered", "gap"
 
 // TestRestoreAtStart starts brokers only through the command sequence of the shipped systemd drop-in. Every broker is also a
 // controller, and has two log directories. The test runs no election, and repeats no command that has failed unexpectedly.
 func TestRestoreAtStart(t *testing.T) {
 	ctx := t.Context()
 	properties := authorizerProperties()
-	properties[syncTopicsKey] = plainTopic + "," + idleTopic + "," + tieredTopic
+	properties[syncTopicsKey] = strings.Join([]string{plainTopic, idleTopic, tieredTopic, gapTopic}, ",")
 	properties["leader.imbalance.check.interval.seconds"] = "3"
 	c := fixture.Start(t, testbed.Config{
 		Kafka: kafka.Config{LogDirs: 2, Tiered: true, Properties: properties},
@@ -44,13 +48,13 @@ func TestRestoreAtStart(t *testing.T) {
 		},
 	})
 	host := c.Zones[0]
-	createTopic(t, c, plainTopic, 1, 1, 1, 1)
+	createTopic(t, c, plainTopic, 1, 1, 1)
+	createTopic(t, c, gapTopic, 1)
 	createTopic(t, c, idleTopic, 1)
 	tiering := map[string]string{"remote.storage.enable": "true", "segment.bytes": "1048576", "local.retention.bytes": "1"}
 	require.NoError(t, c.CreateTopicOn(ctx, tieredTopic, tiering, []int32{1}))
-	// With one request in flight, a crash leaves no gap among the last uploads.
-	plain := c.Produce(t, load.SteadyConfig{Topic: plainTopic, Partitions: 4, Rate: 100, Burst: 4, Bytes: 1000})
-	tiered := c.Produce(t, load.SteadyConfig{Topic: tieredTopic, Partitions: 1, Rate: 100, Burst: 10, Bytes: 4000})
+	plain := startJavaProducer(t, c, plainTopic)
+	tiered := c.Produce(t, load.SteadyConfig{Topic: tieredTopic, Partitions: 1, Rate: 100, Burst: 10, Bytes: 4000, Pipelined: true})
 	awaitProgress(t, plain, tiered)
 	awaitTiering(t, host)
 	awaitPin(t, c, tieredTopic, func(pin *framev1.Pin) bool { return pin.GetFirstRequiredOffset() > 0 })
@@ -78,6 +82,14 @@ func TestRestoreAtStart(t *testing.T) {
 		}
 	}
 
+	t.Run("check on a healthy broker", func(t *testing.T) {
+		out, err := host.Restore(ctx, "--dry-run")
+		require.NoError(t, err, "%s", out)
+		require.Contains(t, string(out), "restore would write 6 partitions")
+		_, err = host.Restore(ctx, "--dry-run", "--bootstrap-server", host.Broker.Address())
+		require.ErrorContains(t, err, "names only broker 1")
+	})
+
 	require.True(t, t.Run("lost disks", func(t *testing.T) {
 		crash(t, host.Broker.LogDirs...)
 		report := start(t)
@@ -85,10 +97,32 @@ func TestRestoreAtStart(t *testing.T) {
 		for _, p := range report.Partitions {
 			require.Equal(t, p.Topic == tieredTopic, p.First > 0, "only a tiered log starts late: %+v", p)
 		}
+		require.WithinDuration(t, time.Now(), report.EvidenceTime, 5*time.Minute)
 		verify(t)
 		record := &kgo.Record{Topic: idleTopic}
 		require.NoError(t, newClient(t, c).ProduceSync(fixture.Deadline(t, time.Minute), record).FirstErr())
 		require.Zero(t, record.Offset)
+	}))
+
+	require.True(t, t.Run("gap, and a second loss", func(t *testing.T) {
+		release := []func(){plain.Pause(), tiered.Pause()}
+		producer := forceGap(t, c)
+		crash(t, host.Broker.LogDirs...)
+		healBuckets(c)
+		for _, resume := range release {
+			resume()
+		}
+		require.EqualValues(t, 1, start(t).partition(t, gapTopic).Next, "the log must end at the gap")
+		producer.verify(t, c)
+
+		createTopic(t, c, "unselected", 1) // Usually, the crash then comes before its pin.
+		crash(t, host.Broker.LogDirs...)
+		report := start(t)
+		require.Len(t, report.Warnings, 1)
+		require.Contains(t, report.Warnings[0], "start empty: unselected-0")
+		require.NotEmpty(t, report.partition(t, gapTopic).Superseded, "the buckets must still have the record beyond the gap")
+		producer.verify(t, c)
+		verify(t)
 	}))
 
 	require.True(t, t.Run("lost JBOD disk", func(t *testing.T) {
@@ -104,15 +138,20 @@ func TestRestoreAtStart(t *testing.T) {
 			bucket.Inject(outage)
 		}
 		require.Contains(t, start(t).Skipped, "formatted")
-		for _, bucket := range c.Buckets {
-			bucket.Heal()
-		}
+
+		replicated := c.Zones[1] // It has no RF=1 partition.
+		require.NoError(t, c.CreateTopicOn(ctx, "replicated", nil, []int32{2, 3}))
+		require.NoError(t, replicated.Broker.Stop(fixture.Deadline(t, time.Minute)))
+		deleteDirs(t, replicated.Broker.LogDirs...)
+		out, err := replicated.StartAfterRestore(ctx)
+		require.NoError(t, err, "%s", out)
+		require.Contains(t, string(out), "0 partitions")
+		healBuckets(c)
 		verify(t)
 	}))
 
 	t.Run("operator decides", func(t *testing.T) {
 		const exitFailed, exitIncomplete = 1, 3
-		createTopic(t, c, "unselected", 1)
 		hidden := kadm.NewACLs().Topics(plainTopic).ResourcePatternType(kadm.ACLPatternLiteral).
 			Operations(kadm.OpDescribe).Deny("User:ANONYMOUS").DenyHosts("*")
 		defer plain.Pause()()
@@ -130,15 +169,112 @@ func TestRestoreAtStart(t *testing.T) {
 		require.NoError(t, err)
 		awaitVisibility(t, c, plainTopic, true)
 
+		storeCorruptObject(t, c, host)
 		for range 2 { // An automatic restart gets no further.
 			out, restoreErr := host.StartAfterRestore(ctx)
 			require.Equal(t, exitIncomplete, exitCode(restoreErr), restoreErr)
-			require.Contains(t, string(out), "POSSIBLE DATA LOSS: unselected-0")
+			require.Contains(t, string(out), "CORRUPT")
+			require.ErrorContains(t, restoreErr, "walbridge backup replay")
 			require.NoFileExists(t, filepath.Join(host.Broker.LogDirs[0], "meta.properties"))
 		}
-		require.Len(t, start(t, "--accept-data-loss").Losses, 1)
+		require.True(t, start(t, "--accept-data-loss").Accepted)
 		require.NoError(t, plain.Verify(fixture.Deadline(t, 2*time.Minute)))
 	})
+}
+
+func (r restoreReport) partition(t *testing.T, topic string) restore.Result {
+	t.Helper()
+	i := slices.IndexFunc(r.Partitions, func(p restore.Result) bool { return p.Topic == topic })
+	require.GreaterOrEqual(t, i, 0, "%s is not restored", topic)
+	return r.Partitions[i]
+}
+
+func healBuckets(c *fixture.Cluster) {
+	for _, bucket := range c.Buckets {
+		bucket.Heal()
+	}
+}
+
+// gapProducer is a default idempotent producer of gapTopic.
+type gapProducer struct {
+	client *kgo.Client
+	sent   []string
+	// results has room for the result of every record.
+	results chan error
+}
+
+func (p *gapProducer) send(ctx context.Context, value string) {
+	p.sent = append(p.sent, value)
+	p.client.Produce(ctx, &kgo.Record{Topic: gapTopic, Value: []byte(value)}, func(_ *kgo.Record, err error) { p.results <- err })
+}
+
+// forceGap has three records sent: an acknowledged one, one whose upload hangs until the buckets are healed, and one that is
+// stored. No other producer may be running, because its records would share the hanging writes.
+func forceGap(t *testing.T, c *fixture.Cluster) *gapProducer {
+	const inGap, beyondGap = "the record in the gap", "the record beyond the gap"
+	p := &gapProducer{client: newClient(t, c, kgo.ProducerBatchCompression(kgo.NoCompression())), results: make(chan error, 10)}
+	p.send(t.Context(), "the acknowledged record")
+	require.NoError(t, <-p.results)
+
+	for _, bucket := range c.Buckets {
+		bucket.Inject(s3test.Fault{Op: s3test.PutObject, Kind: s3test.Hang, Times: -1, Containing: inGap})
+	}
+	hungBefore := c.Buckets[0].Failures()
+	p.send(t.Context(), inGap)
+	fixture.Eventually(t, "an upload hangs", func(context.Context) error {
+		return fixture.ErrorUnless(c.Buckets[0].Failures() > hungBefore, "no such request")
+	})
+	p.send(t.Context(), beyondGap)
+	fixture.Eventually(t, "the next record is stored", func(context.Context) error {
+		for _, bucket := range c.Buckets {
+			hasRecord := slices.ContainsFunc(bucket.Keys(), func(key string) bool {
+				content, _, _ := bucket.Object(key)
+				return bytes.Contains(content, []byte(beyondGap))
+			})
+			if !hasRecord {
+				return fmt.Errorf("%s lacks it", bucket.Bucket())
+			}
+		}
+		return nil
+	})
+	require.Empty(t, p.results, "a record beyond the high watermark is acknowledged")
+	return p
+}
+
+// verify sends another record, and requires the topic to have each record once, in order.
+func (p *gapProducer) verify(t *testing.T, c *fixture.Cluster) {
+	t.Helper()
+	ctx := fixture.Deadline(t, 2*time.Minute)
+	p.send(ctx, fmt.Sprint("record ", len(p.sent)))
+	require.NoError(t, p.client.Flush(ctx))
+	for len(p.results) > 0 {
+		require.NoError(t, <-p.results)
+	}
+	var values []string
+	require.NoError(t, load.Read(ctx, c.Client(), load.Partitions(1, gapTopic), func(r *kgo.Record) {
+		values = append(values, string(r.Value))
+	}))
+	require.Equal(t, p.sent, values)
+}
+
+// storeCorruptObject adds an object of the zone's broker whose index is corrupt in all buckets.
+func storeCorruptObject(t *testing.T, c *fixture.Cluster, z *testbed.Zone) {
+	for _, key := range c.Buckets[0].Keys() {
+		cluster, id, err := frame.ParseName(key)
+		content, _, _ := c.Buckets[0].Object(key)
+		if err != nil || int(id.Broker) != z.Broker.ID || len(content) == 0 {
+			continue
+		}
+		const indexByte = 40
+		content = bytes.Clone(content)
+		content[indexByte]++
+		id.ULID[len(id.ULID)/2]++
+		for _, bucket := range c.Buckets {
+			bucket.Store(id.Name(cluster), content, nil)
+		}
+		return
+	}
+	t.Fatal("the broker has no object")
 }
 
 // authorizerProperties let ACLs restrict the anonymous clients. A quorum with an authorizer forms only if the controllers

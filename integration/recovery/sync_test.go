@@ -85,8 +85,12 @@ func TestSyncBackup(t *testing.T) {
 	}))
 
 	require.True(t, t.Run("lost disk", func(t *testing.T) {
+		// The control pauses around the crash. Its uploads could otherwise leave a gap among acknowledged records, which is a loss.
+		resumeControl := control.Pause()
+		awaitExport(t, c, host, asyncTopic)
 		// The daemon fails first, so that the broker certainly has records that no bucket has.
 		host.Daemon.Kill()
+		resumeControl()
 		awaitProgress(t, control)
 		require.NoError(t, control.Stop(fixture.Deadline(t, time.Minute)))
 		host.Broker.Kill()

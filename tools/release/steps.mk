@@ -89,7 +89,7 @@ step-upload-faults: brokers
 # Restore from the buckets and the archive, with the synchronous and the asynchronous backup.
 RELEASE_STEPS += restore
 step-restore: brokers
-	$(call go-step,./integration/recovery,TestRestore TestRestoreAfterAsyncBackup)
+	$(call go-step,./integration/recovery,TestRestore TestRestoreAfterAsyncBackup TestRestoreOfAllBrokers)
 
 # `make demo` with each store.
 RELEASE_STEPS += demo

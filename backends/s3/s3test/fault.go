@@ -67,6 +67,8 @@ func Kinds() []Kind {
 type Fault struct {
 	Op   string // "" means all
 	Kind Kind
+	// Containing, if it is set, limits the fault to the requests whose body contains it.
+	Containing string
 	// Times is how many requests fail; negative: all until Heal.
 	Times int
 }
@@ -78,6 +80,13 @@ func (s *Server) Inject(faults ...Fault) {
 	for _, f := range faults {
 		s.faults = append(s.faults, &f)
 	}
+}
+
+// Failures returns the number of requests that have met a fault.
+func (s *Server) Failures() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.failures
 }
 
 // Heal removes the remaining faults and returns their number.

@@ -8,6 +8,7 @@
 package s3test
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -100,6 +101,7 @@ type Server struct {
 	sessions   map[string]session // by token
 	accessKeys []string           // the valid long-term keys
 	faults     []*Fault
+	failures   int
 	intercept  func(content []byte) []byte
 	calls      map[string]int
 	bytes      map[string]int64
@@ -277,7 +279,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if received := time.Now(); s.options.Observe != nil {
 		defer func() { s.options.Observe(q.op, received, time.Now()) }()
 	}
-	fault := s.begin(q.op)
+	fault := s.begin(q.op, s.peekBody(r))
 	if !s.pass(w, r, q, fault) {
 		return
 	}
@@ -321,13 +323,26 @@ func (s *Server) parse(r *http.Request) request {
 	return request{op: otherRequest, key: r.Method + " " + r.URL.String()}
 }
 
+// peekBody returns the request's body if a fault depends on it, and leaves it readable.
+func (s *Server) peekBody(r *http.Request) []byte {
+	s.mu.Lock()
+	isNeeded := slices.ContainsFunc(s.faults, func(f *Fault) bool { return f.Containing != "" })
+	s.mu.Unlock()
+	if !isNeeded {
+		return nil
+	}
+	body, _ := io.ReadAll(r.Body) // A short body fails the request later.
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return body
+}
+
 // begin counts the request and returns its fault.
-func (s *Server) begin(op string) Kind {
+func (s *Server) begin(op string, body []byte) Kind {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls[op]++
 	for i, f := range s.faults {
-		if f.Op != "" && f.Op != op {
+		if f.Op != "" && f.Op != op || !bytes.Contains(body, []byte(f.Containing)) {
 			continue
 		}
 		if f.Times > 0 {
@@ -335,6 +350,7 @@ func (s *Server) begin(op string) Kind {
 				s.faults = slices.Delete(s.faults, i, i+1)
 			}
 		}
+		s.failures++
 		return f.Kind
 	}
 	return None
