@@ -154,13 +154,25 @@ func testRestoreAtStart(t *testing.T, h *host) {
 	h.Run(t, `mkdir -p /etc/kafka /disk/kafka; touch /disk/kafka/meta.properties
 printf 'node.id=1\nlog.dirs=/disk/kafka\n' >/etc/kafka/server.properties
 printf '[Service]\nExecStartPre=touch /disk/kafka/meta.properties\nExecStart=sleep infinity\nRestart=always\n' >/etc/systemd/system/kafka.service
-`+findInDocs(t, "(?s)```text\n(echo 'RESTORE_FLAGS=[^`]*)```")[0]+"systemctl start kafka")
+`+findInDocs(t, "(?s)```text\n(properties=[^`]*)```")[0]+"systemctl start kafka")
 	const restoreLog = "journalctl --sync; journalctl --output=cat --unit=walbridge-restore.service"
 	h.await(t, restoreLog, "the log directories are formatted")
 
-	h.Run(t, "mv /disk/kafka/meta.properties /disk/kafka/garbage; systemctl kill --signal=KILL kafka")
+	// The guide's check gets the unit's flags. This host has no cluster.
+	check := findInDocs(t, "(?m)^(systemd-run .* --dry-run)$")[0]
+	require.Contains(t, h.Run(t, check+" 2>&1 || true"), "no broker responds")
+
+	const startFails = "\nif systemctl start kafka; then exit 1; fi; test ! -e /disk/kafka/meta.properties"
+	h.Run(t, "cp /etc/walbridge/environment /root; echo RESTORE_FLAGS=--wrong >>/etc/walbridge/environment\n"+
+		"rm /disk/kafka/meta.properties; systemctl kill --signal=KILL kafka")
 	h.await(t, restoreLog, "Failed with result")
-	h.Run(t, "if systemctl start kafka; then exit 1; fi; test ! -e /disk/kafka/meta.properties")
+	h.Run(t, startFails)
+
+	// The disk cannot be mounted, so its mount point looks like an empty disk.
+	h.Run(t, `systemctl stop kafka; cp /root/environment /etc/walbridge
+printf '[Mount]\nWhat=none\nWhere=/disk\nType=nonexistent\n' >/etc/systemd/system/disk.mount
+systemctl daemon-reload`+startFails)
+	h.await(t, restoreLog, "Dependency failed")
 }
 
 func testUpgradeAndPurge(t *testing.T, h *host) {
