@@ -47,7 +47,7 @@ final class AgentLifecycle implements BrokerLifecycle {
      */
     static void install(Instrumentation jvm, String command) {
         Set<Feature> features = selectFeatures(command, KafkaVersion.get());
-        ConfigAdvice.setKeys(() -> AgentKeys.ALL);
+        ConfigAdvice.setKeys(() -> AgentKeys.ALL, properties -> AgentKeys.checkStatic(properties));
         jvm.addTransformer(new KafkaTransformer(new AgentLifecycle(features), features));
     }
 

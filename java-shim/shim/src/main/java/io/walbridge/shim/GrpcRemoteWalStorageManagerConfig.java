@@ -43,7 +43,7 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
                     "The timeout of a copy, from its first byte to the acknowledgement by a quorum of buckets.")
             .define(FETCH_TIMEOUT_MS, Type.LONG, 30_000L, ConfigDef.Range.between(1, 3_600_000), Importance.MEDIUM,
                     "The timeout of a fetch, until its last byte has arrived.")
-            .define(TRACE_SAMPLE, Type.DOUBLE, 0.0, ConfigDef.Range.between(0, 1), Importance.LOW,
+            .define(TRACE_SAMPLE, Type.DOUBLE, 0.0, GrpcRemoteWalStorageManagerConfig::checkFraction, Importance.LOW,
                     "The fraction of copies and fetches that are traced. Their errors include the trace id.")
             .define(CLUSTER_ID, Type.STRING, ConfigDef.NO_DEFAULT_VALUE, new ConfigDef.NonEmptyString(),
                     Importance.HIGH, "The cluster's id. The broker sets it.")
@@ -67,9 +67,6 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
         if (!unknown.isEmpty()) {
             throw new ConfigException("Unknown settings " + unknown + "; valid settings are "
                     + new TreeSet<>(DEFINITION.names()));
-        }
-        if (getDouble(TRACE_SAMPLE).isNaN()) { // Kafka's range check accepts NaN.
-            throw new ConfigException(TRACE_SAMPLE, Double.NaN, "Value must be between 0 and 1");
         }
     }
 
@@ -98,6 +95,14 @@ public class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
     BrokerIdentity broker() {
         return BrokerIdentity.newBuilder().setClusterId(getString(CLUSTER_ID)).setBrokerId(getInt(BROKER_ID))
                 .setRack(getString(BROKER_RACK)).build();
+    }
+
+    /** Kafka's own range check accepts NaN. */
+    private static void checkFraction(String name, Object value) {
+        boolean isFraction = value instanceof Double number && number >= 0 && number <= 1;
+        if (!isFraction) {
+            throw new ConfigException(name, value, "Value must be between 0 and 1");
+        }
     }
 
     private static void checkTarget(String name, Object value) {

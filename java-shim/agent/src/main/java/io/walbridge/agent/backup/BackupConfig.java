@@ -15,9 +15,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.regex.Pattern;
-import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /** The backup's broker properties. */
@@ -45,23 +43,13 @@ public final class BackupConfig extends AbstractConfig {
                     "How long broker shutdown waits for the upload to catch up, before it gives up leadership and "
                             + "again before it closes the logs. It does not wait while upload requests are failing.");
 
-    /** The names of the backup's own properties, and of those that it shares with the relay. */
-    static final Set<String> NAMES = Stream.of(DEFINITION.names(), StorageConfig.DEFINITION.names(), PoolConfig.DEFINITION.names())
-            .flatMap(Set::stream)
-            .collect(Collectors.toSet());
-
-    /** A key with one of these prefixes must be among the {@link #NAMES}. */
-    private static final List<String> NAMESPACES = List.of("remote.log.wal.storage.manager.", "remote.wal.log.manager.",
-            "walbridge.backup.");
-
     private final StorageConfig storage;
     private final PoolConfig pools;
     private final TopicSelection selection;
 
-    /** @throws ConfigException if a value is invalid, or a key with one of the backup's prefixes is unknown */
+    /** @throws ConfigException if a value is invalid */
     BackupConfig(Map<String, ?> broker) {
         super(DEFINITION, broker, false);
-        StorageConfig.checkKeys(broker, NAMESPACES, NAMES);
         storage = new StorageConfig(broker);
         pools = new PoolConfig(broker);
         List<Pattern> patterns = new ArrayList<>(TopicRules.patterns(broker, TOPICS));

@@ -128,7 +128,7 @@ public final class UploadController implements BackupMXBean {
 
     /** Returns the properties whose changes Kafka must deliver to {@link #reconfigure}. */
     public Set<String> reconfigurableConfigs() {
-        return BackupConfig.NAMES;
+        return Set.of(BackupConfig.TOPICS, BackupConfig.SYNC_TOPICS);
     }
 
     /** Runs on the broker's metadata thread and must not block. */

@@ -71,9 +71,14 @@ public final class BrokerProperties {
         return properties;
     }
 
+    /** Whether a name has one of the prefixes of Walbridge or KIP-1176. It may be misspelled. */
+    public static boolean hasOwnPrefix(String name) {
+        return PREFIXES.stream().anyMatch(name::startsWith);
+    }
+
     /** Whether a name has one of Walbridge's prefixes, and is not that of a dynamic property. It may be misspelled. */
     public static boolean isStatic(String name) {
-        return PREFIXES.stream().anyMatch(name::startsWith) && !DYNAMIC.containsKey(name);
+        return hasOwnPrefix(name) && !DYNAMIC.containsKey(name);
     }
 
     /** Returns the sorted names of the static properties that have another value in the dynamic configuration. */

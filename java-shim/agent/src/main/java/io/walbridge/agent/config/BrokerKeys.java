@@ -8,9 +8,13 @@ import org.apache.kafka.common.config.ConfigDef.ConfigKey;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.common.errors.InvalidConfigurationException;
 
+import java.util.Collections;
+import java.util.Comparator;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.stream.IntStream;
 
 /** The definitions of all of Walbridge's broker properties. Immutable. */
 public final class BrokerKeys {
@@ -41,30 +45,53 @@ public final class BrokerKeys {
      */
     public void check(String name, String value) {
         try {
-            checkName(name);
+            checkIsNoTopicKey(name);
+            checkIsDynamic(name, value);
             checkValue(name, value);
         } catch (ConfigException e) {
             throw new InvalidConfigurationException(e.getMessage());
         }
     }
 
-    private void checkName(String name) {
+    /** Returns what is wrong with a property that is meant for Walbridge: its name is unknown, or its value is invalid. */
+    public Optional<String> findError(String name, Object value) {
+        try {
+            checkIsNoTopicKey(name);
+            checkIsKnown(name);
+            checkValue(name, value);
+            return Optional.empty();
+        } catch (ConfigException e) {
+            return Optional.of(e.getMessage());
+        }
+    }
+
+    private static void checkIsNoTopicKey(String name) {
         if (name.equals(TopicRules.TOPIC_KEY)) {
             throw new ConfigException(name + " is a topic configuration; to select topics on a broker, set " + TopicRules.TOPICS);
         }
+    }
+
+    private void checkIsDynamic(String name, String value) {
         if (BrokerProperties.isStatic(name)) {
             throw new ConfigException("Cannot update " + name + " dynamically. Walbridge's dynamic properties are "
                     + new TreeSet<>(BrokerProperties.DYNAMIC.keySet()) + "; set the others in server.properties and restart the broker");
         }
+        if (keys.containsKey(name) && value != null && value.contains(CONFIG_PROVIDER_REFERENCE)) {
+            throw new ConfigException(name, value, "A dynamic value cannot refer to a config provider");
+        }
     }
 
-    private void checkValue(String name, String value) {
+    private void checkIsKnown(String name) {
+        if (!keys.containsKey(name)) {
+            String nearest = Collections.min(new TreeSet<>(keys.keySet()), Comparator.comparingInt(valid -> editDistance(name, valid)));
+            throw new ConfigException("Unknown configuration " + name + "; the nearest valid name is " + nearest);
+        }
+    }
+
+    private void checkValue(String name, Object value) {
         ConfigKey key = keys.get(name);
         if (key == null || value == null) {
             return;
-        }
-        if (value.contains(CONFIG_PROVIDER_REFERENCE)) {
-            throw new ConfigException(name, value, "A dynamic value cannot refer to a config provider");
         }
         Object parsed = ConfigDef.parseType(name, value, key.type);
         if (key.validator != null) {
@@ -73,5 +100,21 @@ public final class BrokerKeys {
         if (topicListKeys.contains(name)) {
             TopicRules.patterns(Map.of(name, value), name);
         }
+    }
+
+    /** Returns the Levenshtein distance. */
+    private static int editDistance(String from, String to) {
+        // distances[j] is the distance between the first i characters of from, and the first j characters of to.
+        int[] distances = IntStream.rangeClosed(0, to.length()).toArray();
+        for (int i = 1; i <= from.length(); i++) {
+            int[] previous = distances.clone();
+            distances[0] = i;
+            for (int j = 1; j <= to.length(); j++) {
+                int byReplacing = previous[j - 1] + (from.charAt(i - 1) == to.charAt(j - 1) ? 0 : 1);
+                int byInsertingOrDeleting = Math.min(distances[j - 1], previous[j]) + 1;
+                distances[j] = Math.min(byReplacing, byInsertingOrDeleting);
+            }
+        }
+        return distances[to.length()];
     }
 }

@@ -8,12 +8,14 @@ import io.walbridge.agent.hook.KafkaClass;
 import io.walbridge.agent.hook.WovenMethod;
 import net.bytebuddy.asm.Advice;
 import net.bytebuddy.implementation.bytecode.assign.Assigner;
+import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.message.DescribeConfigsResponseData.DescribeConfigsResourceResult;
 
 import java.util.List;
 import java.util.Map;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /** The advice for {@link ConfigEvents}, on brokers and controllers. No feature depends on it. */
@@ -22,6 +24,8 @@ public final class ConfigAdvice {
 
     public static final HookModule MODULE = new HookModule("the validation of its configuration",
             "io.walbridge.agent.config.ConfigEvents", List.of(
+            // A node starts.
+            new WovenMethod(named("kafka.server.KafkaRaftServer").member("<init>"), Starting.class),
             // Kafka defines the settings of topics.
             new WovenMethod(named("org.apache.kafka.storage.internals.log.LogConfig").member("<clinit>"), Defined.class),
             // A client describes a configuration.
@@ -33,19 +37,35 @@ public final class ConfigAdvice {
             new WovenMethod(named("kafka.server.ControllerConfigurationValidator").member("validate"), Validating.class)));
 
     private static volatile Supplier<BrokerKeys> keys;
+    private static volatile Consumer<Map<String, ?>> staticCheck;
 
     private ConfigAdvice() {}
 
     /**
      * Sets the source of the agent's broker properties. It is a supplier because the definitions use Kafka's classes, which premain
      * must not load. The supplier is called on any thread, but never from a transformer.
+     *
+     * @param check throws a ConfigException if a broker's static properties are wrong
      */
-    public static void setKeys(Supplier<BrokerKeys> source) {
+    public static void setKeys(Supplier<BrokerKeys> source, Consumer<Map<String, ?>> check) {
         keys = source;
+        staticCheck = check;
     }
 
     static BrokerKeys keys() {
         return keys.get();
+    }
+
+    static void checkStatic(Map<String, ?> properties) {
+        staticCheck.accept(properties);
+    }
+
+    /** Stops a broker with a wrong static property, by throwing from the constructor of KafkaRaftServer before it opens any file. */
+    static final class Starting {
+        @Advice.OnMethodEnter(suppress = LinkageError.class)
+        static void enter(@Advice.Argument(value = 0, typing = Assigner.Typing.DYNAMIC) AbstractConfig config) {
+            ConfigEvents.starting(config);
+        }
     }
 
     /** Adds the topic setting at the end of LogConfig's static initializer, before Kafka copies the definitions. */

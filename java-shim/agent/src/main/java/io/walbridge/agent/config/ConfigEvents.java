@@ -6,7 +6,9 @@ import io.walbridge.agent.broker.BrokerProperties;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.hook.HookCallException;
 import org.apache.kafka.common.acl.AclOperation;
+import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.message.AlterConfigsRequestData;
 import org.apache.kafka.common.message.DescribeConfigsResponseData.DescribeConfigsResourceResult;
@@ -33,6 +35,23 @@ public final class ConfigEvents {
     /** Makes {@link #altering} skip the requests of principals without AlterConfigs. */
     public static void setAuthorizer(AuthorizedRequests authorizer) {
         requests = authorizer;
+    }
+
+    /**
+     * Checks the static properties of a node that is about to start. A node that is only a controller does not use them.
+     *
+     * @throws ConfigException if a property is unknown or invalid; Kafka logs it, and exits
+     */
+    public static void starting(AbstractConfig kafkaConfig) {
+        if (!kafkaConfig.getList("process.roles").contains("broker")) {
+            return;
+        }
+        try {
+            ConfigAdvice.checkStatic(BrokerProperties.of(kafkaConfig));
+        } catch (ConfigException e) {
+            e.setStackTrace(new StackTraceElement[0]); // The message is then the last line of the broker's log.
+            throw e;
+        }
     }
 
     /** Registers KIP-1176's topic configuration, which Kafka would otherwise reject or drop as unknown. */

@@ -4,6 +4,7 @@ package io.walbridge.agent.relay;
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.DynamicSettings;
 import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.daemon.DaemonClient;
 import io.walbridge.agent.ledger.Ledger;
 import io.walbridge.agent.relay.hooks.ClusterView;
@@ -82,7 +83,7 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
      */
     public Relay(Broker broker, ClusterView view, Map<String, ?> properties, Ledger ledger,
             Supplier<ClientTraffic> clients, UnaryOperator<Map<Integer, String>> zonesOfRacks, Consumer<Set<String>> onRelayedTopics) {
-        super(RelayConfig.NAMES);
+        super(Set.of(RelayConfig.ENABLE, TopicRules.TOPICS));
         this.broker = broker;
         StorageConfig storageConfig = new StorageConfig(properties);
         PoolConfig poolConfig = new PoolConfig(properties);
@@ -149,8 +150,11 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
     @Override
     protected void apply(Map<String, ?> properties) {
         selectTopics(properties);
-        applyIfValid(() -> setEnabled(RelayConfig.isEnabled(properties)));
-        applyIfValid(() -> RelayConfig.checkKeys(properties));
+        try {
+            setEnabled(RelayConfig.isEnabled(properties));
+        } catch (ConfigException e) {
+            LOG.error("Ignoring invalid relay configuration: {}", e.getMessage());
+        }
     }
 
     private void selectTopics(Map<String, ?> properties) {
@@ -170,14 +174,6 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         }
         router.setEnabled(enable);
         routing.setEnabled(enable);
-    }
-
-    private static void applyIfValid(Runnable change) {
-        try {
-            change.run();
-        } catch (ConfigException e) {
-            LOG.error("Ignoring invalid relay configuration: {}", e.getMessage());
-        }
     }
 
     /**

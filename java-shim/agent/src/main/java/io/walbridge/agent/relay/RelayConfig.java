@@ -2,8 +2,6 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.agent.broker.TopicRules;
-import io.walbridge.agent.upload.PoolConfig;
-import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.worker.Backoff;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
@@ -14,9 +12,6 @@ import org.apache.kafka.common.config.ConfigException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
-import java.util.stream.Collectors;
-import java.util.stream.Stream;
 
 /**
  * The relay's broker properties. They are parsed individually, so that an invalid value of another property
@@ -40,14 +35,6 @@ public final class RelayConfig {
                     "The maximum time for which a follower fetches directly after failures, and for which a leader stops "
                             + "uploading after timeouts. A follower's cooldown starts at one second, and doubles with each failure.");
 
-    /** The properties whose changes reconfigure the relay: its own, and those that it shares with the backup. */
-    static final Set<String> NAMES = Stream.of(DEFINITION.names(), StorageConfig.DEFINITION.names(), PoolConfig.DEFINITION.names())
-            .flatMap(Set::stream)
-            .collect(Collectors.toSet());
-
-    /** A property with one of these prefixes is misspelled unless it is in {@link #NAMES}. */
-    private static final List<String> PREFIXES = List.of("remote.log.wal.", "remote.wal.", "walbridge.relay.");
-
     private RelayConfig() {}
 
     static boolean isEnabled(Map<String, ?> properties) {
@@ -57,11 +44,6 @@ public final class RelayConfig {
     static Backoff cooldown(Map<String, ?> properties) {
         int maxMs = (Integer) parse(properties, COOLDOWN_MAX_MS);
         return new Backoff(INITIAL_COOLDOWN, Duration.ofMillis(maxMs));
-    }
-
-    /** @throws ConfigException if a property with one of the relay's prefixes is misspelled */
-    static void checkKeys(Map<String, ?> properties) {
-        StorageConfig.checkKeys(properties, PREFIXES, NAMES);
     }
 
     /** Returns the value of one property, or its default, without validating the other properties. */

@@ -9,10 +9,7 @@ import org.apache.kafka.common.config.ConfigDef.Importance;
 import org.apache.kafka.common.config.ConfigDef.Type;
 import org.apache.kafka.common.config.ConfigException;
 
-import java.util.List;
 import java.util.Map;
-import java.util.Objects;
-import java.util.Set;
 
 /** The broker properties of KIP-1176 that name the storage manager. The relay and the backup share them. */
 public final class StorageConfig extends AbstractConfig {
@@ -38,21 +35,9 @@ public final class StorageConfig extends AbstractConfig {
         super(DEFINITION, broker, false);
     }
 
-    /**
-     * Rejects misspelled broker properties. It does not check the properties that are passed to the storage manager.
-     *
-     * @param namespaces the prefixes of the keys to check
-     * @param known the valid keys
-     * @throws ConfigException if a property has one of the prefixes, and is not a valid key
-     */
-    public static void checkKeys(Map<String, ?> broker, List<String> namespaces, Set<String> known) {
-        String implPrefix = Objects.toString(broker.get(IMPL_PREFIX), DEFAULT_IMPL_PREFIX).trim();
-        for (String key : broker.keySet()) {
-            boolean isChecked = namespaces.stream().anyMatch(key::startsWith) && !key.startsWith(implPrefix);
-            if (isChecked && !known.contains(key)) {
-                throw new ConfigException("Unknown configuration " + key);
-            }
-        }
+    /** Returns the prefix of the storage manager's own properties. */
+    public String implPrefix() {
+        return getString(IMPL_PREFIX);
     }
 
     /** Whether the storage manager is the built-in shim, which connects to the daemon. */
@@ -62,7 +47,7 @@ public final class StorageConfig extends AbstractConfig {
 
     /** Returns the storage manager's own properties, without their prefix. */
     public Map<String, Object> storageManagerConfig() {
-        Map<String, Object> properties = originalsWithPrefix(getString(IMPL_PREFIX));
+        Map<String, Object> properties = originalsWithPrefix(implPrefix());
         Object daemonUser = originals().get(GrpcRemoteWalStorageManagerConfig.BROKER_DAEMON_USER);
         if (usesDaemon() && daemonUser != null) {
             properties.put(GrpcRemoteWalStorageManagerConfig.DAEMON_USER, daemonUser);

@@ -37,9 +37,7 @@ public final class StorageManagerLoader extends URLClassLoader {
      * @throws ConfigException if the class cannot be instantiated or rejects its configuration
      */
     public static RemoteWalStorageManager create(StorageConfig config, Broker broker) {
-        String className = config.getString(StorageConfig.CLASS_NAME);
-        String classPath = config.getString(StorageConfig.CLASS_PATH);
-        RemoteWalStorageManager storage = instantiate(className, classPath);
+        RemoteWalStorageManager storage = instantiate(config);
         try {
             storage.configure(properties(config, broker));
         } catch (RuntimeException | Error e) {
@@ -79,15 +77,36 @@ public final class StorageManagerLoader extends URLClassLoader {
         }
     }
 
-    private static RemoteWalStorageManager instantiate(String className, String classPath) {
+    /**
+     * Checks that the storage manager's class exists, without running any of its code.
+     *
+     * @throws ConfigException if the class is missing, or is no RemoteWalStorageManager
+     */
+    public static void checkClass(StorageConfig config) {
+        closeJars(load(config).getClassLoader());
+    }
+
+    private static RemoteWalStorageManager instantiate(StorageConfig config) {
+        Class<? extends RemoteWalStorageManager> type = load(config);
+        try {
+            return type.getDeclaredConstructor().newInstance();
+        } catch (ReflectiveOperationException | LinkageError e) {
+            closeJars(type.getClassLoader());
+            throw new ConfigException(StorageConfig.CLASS_NAME, type.getName(), "cannot be created: " + e);
+        }
+    }
+
+    private static Class<? extends RemoteWalStorageManager> load(StorageConfig config) {
+        String className = config.getString(StorageConfig.CLASS_NAME);
+        String classPath = config.getString(StorageConfig.CLASS_PATH);
         ClassLoader parent = StorageManagerLoader.class.getClassLoader();
         ClassLoader loader = classPath.isBlank() ? parent : new StorageManagerLoader(urls(classPath), parent);
         try {
-            Class<?> type = Class.forName(className, true, loader);
-            return type.asSubclass(RemoteWalStorageManager.class).getDeclaredConstructor().newInstance();
-        } catch (ReflectiveOperationException | ClassCastException | LinkageError e) {
+            return Class.forName(className, /* initialize= */ false, loader).asSubclass(RemoteWalStorageManager.class);
+        } catch (ClassNotFoundException | ClassCastException | LinkageError e) {
             closeJars(loader);
-            throw new ConfigException(StorageConfig.CLASS_NAME, className, "cannot be created: " + e);
+            throw new ConfigException(StorageConfig.CLASS_NAME, className,
+                    "cannot be loaded from the broker's class path or from " + StorageConfig.CLASS_PATH + ": " + e);
         }
     }
 

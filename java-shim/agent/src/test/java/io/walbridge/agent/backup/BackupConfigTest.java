@@ -57,7 +57,6 @@ class BackupConfigTest {
 
     @ParameterizedTest
     @CsvSource({
-        "walbridge.backup.enable, true",
         "walbridge.backup.topics, a(b",
         "remote.log.wal.storage.manager.class.name, ''",
         "remote.wal.log.manager.thread.pool.size, 0",
@@ -65,11 +64,8 @@ class BackupConfigTest {
         "remote.wal.log.manager.combiner.thread.pool.size, 0",
         "remote.wal.log.manager.combiner.queue.size, 0",
         "walbridge.backup.buffer.bytes, 1",
-        "remote.wal.log.manager.combiner.linger.ms, 5",
-        "remote.log.wal.storage.manager.class, x",
-        "walbridge.backup.topic, orders",
     })
-    void rejectsInvalidAndUnknownProperties(String key, String value) {
+    void rejectsInvalidValues(String key, String value) {
         Exception error = assertThrows(ConfigException.class, () -> new BackupConfig(Map.of(key, value)));
         assertTrue(error.getMessage().contains(key), error.getMessage());
     }

@@ -135,9 +135,8 @@ class RoutingTest {
 
     @Test
     void invalidPropertiesAreRejectedIndividually() {
-        Map<String, String> properties = Map.of(RelayConfig.COOLDOWN_MAX_MS, "0", "remote.log.wal.storage.system.enabled", "true");
+        Map<String, String> properties = Map.of(RelayConfig.COOLDOWN_MAX_MS, "0");
         assertThrows(ConfigException.class, () -> RelayConfig.cooldown(properties));
-        assertThrows(ConfigException.class, () -> RelayConfig.checkKeys(properties));
         assertFalse(RelayConfig.isEnabled(properties));
     }
 
