@@ -18,6 +18,7 @@ import (
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/internal/daemonclient"
+	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
@@ -77,6 +78,7 @@ func (h *awsHost) connectAgent(t *testing.T) walbridgev1.AgentService_SessionCli
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	h.agent = agenttest.Agent{Conn: conn, Broker: 1}
+	go agenttest.KeepReporting(t.Context(), conn, agenttest.State(feature.Relay))
 	session, err := walbridgev1.NewAgentServiceClient(conn).Session(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, session.Send(h.agent.Report(&walbridgev1.FollowerTraffic{BrokerId: 2})))

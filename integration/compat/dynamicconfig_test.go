@@ -52,10 +52,7 @@ func testDynamicConfigCannotRunCode(t *testing.T, version string) {
 	configure := func(client *kgo.Client, changes ...kadm.AlterConfig) error {
 		return kafka.Configure(t.Context(), kadm.NewClient(client), changes)
 	}
-	doctor := func() string {
-		output, _ := fixture.Walbridge(t, "doctor", "--verbose", "--config", zone.Daemon.ConfigFile()).CombinedOutput()
-		return string(output)
-	}
+	doctor := []string{"doctor", "--config", zone.Daemon.ConfigFile()}
 	requireNothingRan := func() {
 		t.Helper()
 		files, err := os.ReadDir(markers)
@@ -81,12 +78,10 @@ func testDynamicConfigCannotRunCode(t *testing.T, version string) {
 		log := fixture.ReadFile(t, zone.Broker.LogFile())
 		return fixture.ErrorUnless(strings.Contains(log, "using io.walbridge.shim.GrpcRemoteWalStorageManager"), "not logged")
 	})
-	for _, change := range attack {
-		fixture.Eventually(t, "doctor names "+change.Name, func(context.Context) error {
-			output := doctor()
-			return fixture.ErrorUnless(strings.Contains(output, "ignores the dynamic value of "+change.Name), "%s", output)
-		})
-	}
+	const invalidKey = "walbridge.selector.exclude.clients" // The reference is no regular expression.
+	output := fixture.AwaitOutput(t, doctor, 1, "the agent ignores the dynamic value of "+invalidKey, attack[0].Name, attack[1].Name,
+		attack[2].Name, "--delete-config")
+	require.NotContains(t, output, secretValue)
 
 	// The agent reveals the stored reference, and not the file that it names.
 	described, err := c.Admin().DescribeBrokerConfigs(t.Context(), int32(zone.Broker.ID))
@@ -109,6 +104,8 @@ func testDynamicConfigCannotRunCode(t *testing.T, version string) {
 		require.ErrorIs(t, configure(ops, change), kerr.InvalidConfig, change.Name)
 	}
 	requireNothingRan()
+	require.NoError(t, configure(ops, kafka.Setting(invalidKey, "")))
+	fixture.AwaitOutput(t, []string{"status", "--target", zone.Daemon.Target()}, 0)
 
 	// An invalid value shows whether the agent has validated the request, which would compile its patterns.
 	invalid := kafka.Setting("walbridge.relay.topics", "(")

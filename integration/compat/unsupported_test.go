@@ -6,9 +6,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/protobuf/proto"
@@ -16,6 +18,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/upload"
+	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -26,10 +29,20 @@ func TestUnsupportedKafka(t *testing.T) {
 	n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
 	reason := "Kafka " + kafka.Newest + " lacks the hook kafka.cluster.Partition.leaderLogIfLocal(): scala.Option"
 
-	n.awaitUnsupported(t, "relay", "backup (enabled)", "synchronous backup")
+	n.awaitUnsupported(t, "relay", "backup (failed)", "synchronous backup")
 	account := n.queryAccount(t).GetAccount()
-	require.Contains(t, account.GetDisabledFeatures()["relay"], reason)
+	require.Contains(t, feature.List(account.GetFeatures()).Get(feature.Relay).GetReason(), reason)
 	require.NotEmpty(t, account.GetEntries())
+
+	const offSwitch = "walbridge.backup.topics=[]"
+	local := []string{"status", "--target", n.zone.Daemon.Target()}
+	cluster := []string{"status", "--cluster", "--bootstrap-server", n.zone.Broker.Address()}
+	fixture.AwaitOutput(t, local, 1, "DEGRADED: the backup is enabled, but cannot run", reason, offSwitch)
+	fixture.AwaitOutput(t, cluster, 1, "DEGRADED: the backup is enabled, but cannot run (broker 1)")
+	key, value, _ := strings.Cut(offSwitch, "=")
+	require.NoError(t, kafka.Configure(t.Context(), n.Admin(), []kadm.AlterConfig{kafka.Setting(key, value)}))
+	fixture.AwaitOutput(t, local, 0, "disabled: neither the relay nor the backup is enabled")
+	fixture.AwaitOutput(t, cluster, 0, "disabled: neither the relay nor the backup is enabled")
 
 	n.stopCleanly(t)
 	stored, err := upload.Stored(t.Context(), n.zone.Daemon)
@@ -80,8 +93,10 @@ func (n node) awaitUnsupported(t *testing.T, want ...string) {
 	fixture.Eventually(t, "the status lists the unsupported features", func(ctx context.Context) error {
 		status, err := n.zone.Status(ctx)
 		var got []string
-		for _, f := range status.GetAgent().GetUnsupportedFeatures() {
-			got = append(got, f.GetName()+map[bool]string{true: " (enabled)"}[f.GetEnabled()])
+		for _, f := range status.GetAgent().GetState().GetFeatures() {
+			if f.GetReason() != "" {
+				got = append(got, feature.Title(f.GetName())+map[bool]string{true: " (failed)"}[f.GetState() == feature.Failed])
+			}
 		}
 		return errors.Join(err, fixture.ErrorUnless(slices.Equal(got, want), "got %q, want %q", got, want))
 	})

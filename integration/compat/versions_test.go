@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/upload"
+	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -60,10 +61,12 @@ func TestUntestedKafka(t *testing.T) {
 		n.awaitUnsupported(t, "replica selector", "relay", "produce pipelining")
 		require.NoError(t, upload.AwaitEnd(t.Context(), n.zone.Daemon, n.Admin(), allPartitions))
 		require.Contains(t, strings.Join(n.agentLog(t), "\n"), "The relay is disabled: Kafka "+version+" is untested")
+		fixture.AwaitOutput(t, []string{"status", "--target", n.zone.Daemon.Target()}, 0, "backing up")
+		fixture.AwaitOutput(t, []string{"status", "--cluster", "--bootstrap-server", n.zone.Broker.Address()}, 0, "backing up")
 
 		account := n.queryAccount(t).GetAccount()
-		require.Contains(t, account.GetDisabledFeatures()["replica selector"], "Kafka "+version+" is untested")
-		require.Contains(t, account.GetDisabledFeatures()["relay"], "Kafka "+version+" is untested")
+		require.Contains(t, feature.List(account.GetFeatures()).Get(feature.Selector).GetReason(), "Kafka "+version+" is untested")
+		require.Contains(t, feature.List(account.GetFeatures()).Get(feature.Relay).GetReason(), "Kafka "+version+" is untested")
 		counted := map[walbridgev1.Direction]uint64{}
 		for _, total := range account.GetTotals() {
 			counted[total.GetDirection()] += total.GetCounters().GetBytes()

@@ -14,8 +14,10 @@ import (
 
 	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/rpc"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 func TestStatus(t *testing.T) {
@@ -76,11 +78,12 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	status, err := d.Client().GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
 	require.NoError(t, err)
 	report := &walbridgev1.ReportAgentRequest{
+		State:  agenttest.State(feature.Backup),
 		Report: &walbridgev1.AgentReport{AgentVersion: status.GetVersion()},
 	}
 	_, err = d.Client().ReportAgent(t.Context(), report)
 	require.NoError(t, err)
-	doctor.expect(t, 0, "broker: agent connected; backup active")
+	doctor.expect(t, 0, "broker: agent connected; running: backup")
 	doctor.await(t, 1, "no agent is connected") // The agent sends no further report.
 
 	_, err = d.Client().ReportAgent(asBroker(t, 2), report)
@@ -88,12 +91,10 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	doctor.expect(t, 1, "problem  status: ", "broker 2 of cluster", "broker_id is 1", "# correct the daemon")
 }
 
-// connectAgent opens the session of an agent that has no feature enabled. It lasts until the daemon or the test ends.
+// connectAgent sends the reports of an agent that has no feature enabled, until the test ends.
 func connectAgent(t *testing.T, d *daemon.Daemon) {
 	t.Helper()
-	session, err := d.Client().Session(t.Context())
-	require.NoError(t, err)
-	require.NoError(t, session.Send(&walbridgev1.SessionRequest{}))
+	go agenttest.KeepReporting(t.Context(), d.Conn(), agenttest.State())
 	statusCommand(d.Target()).await(t, 0, "verdict")
 }
 

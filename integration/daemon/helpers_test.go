@@ -113,16 +113,9 @@ func (c command) expect(t *testing.T, exitCode int, want ...string) string {
 }
 
 // await polls the command until it has the exit code and output, and returns the output.
-func (c command) await(t *testing.T, exitCode int, want ...string) (output string) {
+func (c command) await(t *testing.T, exitCode int, want ...string) string {
 	t.Helper()
-	fixture.Eventually(t, c[0]+" reports the expected state", func(context.Context) error {
-		var code int
-		if code, output = c.run(t); code != exitCode {
-			return fmt.Errorf("exit code %d, want %d:\n%s", code, exitCode, output)
-		}
-		return checkContains(output, want...)
-	})
-	return output
+	return fixture.AwaitOutput(t, c, exitCode, want...)
 }
 
 func checkContains(text string, want ...string) error {

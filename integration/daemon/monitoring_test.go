@@ -36,6 +36,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/internal/command/zonesync"
+	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/subnets"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
@@ -188,6 +189,7 @@ func startRelayTraffic(t *testing.T) (buckets []*s3test.Server, metricsAddresses
 		t.Cleanup(d.Close)
 		require.NoError(t, d.Start(t.Context()))
 		agent.Conn = d.Conn()
+		go agenttest.KeepReporting(t.Context(), d.Conn(), agenttest.State(feature.Relay))
 		agents = append(agents, agent)
 	}
 	session, err := walbridgev1.NewAgentServiceClient(agents[0].Conn).Session(t.Context())

@@ -23,7 +23,7 @@ import (
 
 var (
 	bucketLink testbed.Link
-	// oneBroker has default settings. Its tests are in the package's last file, so that it does not run beside other clusters.
+	// oneBroker has default settings. Its tests are in the package's last files, so that it does not run beside other clusters.
 	oneBroker = fixture.Shared{Config: testbed.Config{
 		Zones: 1, BucketOnlyZones: 2, Latency: latency.Express, BucketLink: &bucketLink, Upload: asyncTopic,
 	}}
@@ -71,9 +71,12 @@ func TestBackupCombines(t *testing.T) {
 	})
 	t.Run("price", func(t *testing.T) {
 		const dollarsPerWritePerSecond = 3 * 0.00113 / 1000 * 730 * 3600 // Three buckets of S3 Express, for a month.
+		const dollarsPerBytePerSecond = 3 * 0.0032 / (1 << 30) * 730 * 3600
 		status := daemonStatus(t, c)
 		require.Positive(t, status.GetWritesPerSecond())
-		require.InEpsilon(t, dollarsPerWritePerSecond*status.GetWritesPerSecond(), status.GetWriteDollarsPerMonth(), 1e-6)
+		require.Positive(t, status.GetWriteBytesPerSecond())
+		want := dollarsPerWritePerSecond*status.GetWritesPerSecond() + dollarsPerBytePerSecond*status.GetWriteBytesPerSecond()
+		require.InEpsilon(t, want, status.GetWriteDollarsPerMonth(), 1e-6)
 	})
 }
 

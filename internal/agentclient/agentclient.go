@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
@@ -47,14 +48,15 @@ func Reports(ctx context.Context, client *kgo.Client) (map[int32]health.Report, 
 		if response.GetDenied() {
 			return nil, ErrDenied
 		}
+		state := response.GetState()
 		reports[id] = health.Report{
-			Status:       response.GetStatus(),
-			Failure:      response.GetError(),
-			NeedsDaemon:  response.GetNeedsDaemon(),
-			Clients:      response.GetClients(),
-			Selector:     response.GetSelector(),
-			BackupActive: response.GetBackupActive(),
-			Faults:       response.GetFaults(),
+			Status:      response.GetStatus(),
+			Failure:     response.GetError(),
+			NeedsDaemon: state.GetUsesDaemon() && feature.Of(state).IsRunning(feature.Relay),
+			Clients:     response.GetClients(),
+			Selector:    response.GetSelector(),
+			State:       state,
+			Faults:      response.GetFaults(),
 		}
 	}
 	return reports, nil
@@ -77,10 +79,11 @@ func PollAccounts(ctx context.Context, client *kgo.Client, brokers []int32) Acco
 		if response.GetAccount() != nil {
 			poll.Accounts[id] = response.GetAccount()
 		}
-		if response.GetAccountingOffReason() != "" {
-			poll.AccountingOff[id] = response.GetAccountingOffReason()
+		offReason := feature.Of(response.GetState()).Get(feature.Accounting).GetReason()
+		if offReason != "" {
+			poll.AccountingOff[id] = offReason
 		}
-		if response.GetAccountingOffReason() != "" || response.GetError() == errNoAgent.Error() {
+		if offReason != "" || response.GetError() == errNoAgent.Error() {
 			poll.WithoutAccount = append(poll.WithoutAccount, id)
 		}
 	}

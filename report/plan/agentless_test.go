@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/subnets"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
@@ -130,11 +131,11 @@ func TestUnseenConsumersAreUnknown(t *testing.T) {
 }
 
 func TestNoActionNeedsADisabledFeature(t *testing.T) {
-	for feature, want := range map[string]string{ledger.SelectorFeature: "client_rack $540 relay $405", ledger.RelayFeature: "selector $540"} {
-		b := example{disabled: map[string]string{feature: "Kafka 9.9.0 is untested"}}.bill()
+	for name, want := range map[feature.Name]string{feature.Selector: "client_rack $540 relay $405", feature.Relay: "selector $540"} {
+		b := example{disabled: feature.List{{Name: name, State: feature.Off, Reason: "Kafka 9.9.0 is untested"}}}.bill()
 		require.Equal(t, want, b.savings())
-		require.Contains(t, b.words(), "The "+feature+" cannot run on brokers 0, 1, 2, so no action uses it: Kafka 9.9.0 is untested")
-		require.Equal(t, feature == ledger.SelectorFeature, b.action(KindClientRack).Steps != nil)
+		require.Contains(t, b.words(), "The "+feature.Title(name)+" cannot run on brokers 0, 1, 2, so no action uses it: Kafka 9.9.0 is untested")
+		require.Equal(t, name == feature.Selector, b.action(KindClientRack).Steps != nil)
 	}
 }
 

@@ -3,6 +3,7 @@ package plan
 import (
 	"slices"
 
+	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/server/cost"
@@ -174,8 +175,8 @@ func (e *environment) brokersWithoutAgent() []int32 {
 }
 
 // canRun reports whether every broker has an agent that can run a feature.
-func (e *environment) canRun(feature string) bool {
-	return len(e.brokersWithoutAgent()) == 0 && len(e.agents.DisabledReasons(feature)) == 0
+func (e *environment) canRun(name feature.Name) bool {
+	return len(e.brokersWithoutAgent()) == 0 && len(e.agents.DisabledReasons(name)) == 0
 }
 
 // newBill computes the bill and its actions.

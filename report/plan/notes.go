@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
@@ -250,7 +251,7 @@ func (s *state) consumerNotes() []Note {
 			leaderOnly.costs.add(f.peerName(), s.flowCost(f))
 		case s.quotas.excluded[f.Client]:
 			limited.costs.add(f.peerName(), s.flowCost(f))
-		case s.env.canRun(ledger.SelectorFeature) && s.cluster.Topics[f.Topic].IsCompacted:
+		case s.env.canRun(feature.Selector) && s.cluster.Topics[f.Topic].IsCompacted:
 			compacted.costs.add(f.Topic, s.flowCost(f))
 		}
 	}
@@ -260,8 +261,9 @@ func (s *state) consumerNotes() []Note {
 // disabledFeatureNotes explains why agents count no traffic, or cannot run the replica selector or the relay.
 func (e *environment) disabledFeatureNotes() []Note {
 	notes := notesByReason("The agent counts no traffic on %s: %s.", e.agents.AccountingOff)
-	for _, feature := range []string{ledger.SelectorFeature, ledger.RelayFeature} {
-		notes = append(notes, notesByReason("The "+feature+" cannot run on %s, so no action uses it: %s.", e.agents.DisabledReasons(feature))...)
+	for _, name := range []feature.Name{feature.Selector, feature.Relay} {
+		format := "The " + feature.Title(name) + " cannot run on %s, so no action uses it: %s."
+		notes = append(notes, notesByReason(format, e.agents.DisabledReasons(name))...)
 	}
 	return notes
 }

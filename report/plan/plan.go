@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/report/ledger"
 )
 
@@ -105,7 +106,7 @@ func (p *plan) considerRelay(measured *state) {
 	switch {
 	case len(env.brokersWithoutAgent()) > 0:
 		p.agentBenefit = describeAgentBenefit(choice, isWorthwhile)
-	case isWorthwhile && env.canRun(ledger.RelayFeature):
+	case isWorthwhile && env.canRun(feature.Relay):
 		p.add(p.result.relayAction(choice), choice.result)
 	case isWorthwhile:
 		reason = fmt.Sprintf("it would save %s, but some agents cannot run it", choice.describeSavings())

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 )
@@ -23,7 +24,7 @@ type selectors struct {
 }
 
 func (e *environment) measuredSelectors() selectors {
-	found := selectors{hasWalbridge: e.agents.IsEnabled(cluster.SelectorKey) && e.canRun(ledger.SelectorFeature), hasKafka: true}
+	found := selectors{hasWalbridge: e.agents.IsEnabled(cluster.SelectorKey) && e.canRun(feature.Selector), hasKafka: true}
 	for _, broker := range e.cluster.Brokers {
 		if broker.Selector == cluster.SelectorNone || broker.Selector == cluster.SelectorUnknown {
 			found.hasKafka = false

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 )
@@ -48,7 +49,7 @@ func proposeSelector(s *state) (Action, *state) {
 // It excludes the consumers that have a consumer_byte_rate quota. That quota applies to each broker separately. A redirected
 // consumer reads from the brokers of only one zone, and so would lose most of its allowance.
 func (s *state) enableWalbridgeSelector() (Action, *state) {
-	if s.selectors.hasWalbridge || !s.env.canRun(ledger.SelectorFeature) {
+	if s.selectors.hasWalbridge || !s.env.canRun(feature.Selector) {
 		return Action{}, s
 	}
 	next := s.clone()

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 
+	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
 )
@@ -20,6 +21,7 @@ func TestAgentReports(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	r := start(t, func(o *daemon.Options) { o.Registerer = registry })
 	require.Equal(t, []string{"no agent is connected"}, r.status(t).GetFaults())
+	require.Equal(t, map[string]float64{"connected": 0}, agentGauges(t, registry), "an unknown state has no gauge")
 	var last *walbridgev1.AgentReport
 	for n := range uint64(2) {
 		last = &walbridgev1.AgentReport{
@@ -37,32 +39,38 @@ func TestAgentReports(t *testing.T) {
 	require.EqualExportedValues(t, last, st.GetAgent().GetReport())
 	require.NotNil(t, st.GetAgent().GetTime())
 	require.True(t, st.GetHealthy())
-	families, err := registry.Gather()
-	require.NoError(t, err)
-	got := map[string]float64{}
-	for _, f := range families {
-		got[strings.TrimPrefix(f.GetName(), "walbridge_agent_")] = f.GetMetric()[0].GetGauge().GetValue()
-	}
-	require.Subset(t, got, map[string]float64{
+	require.Subset(t, agentGauges(t, registry), map[string]float64{
 		"lag_records": 1, "unrestorable_partitions": 1,
 	})
-	_, err = r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{})
+	_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{})
 	require.NoError(t, err)
 	require.Nil(t, r.status(t).GetAgent().GetReport(), "the backup has stopped")
 }
 
-// An unsupported feature makes the daemon unhealthy only if the broker enables it.
-func TestUnsupportedFeatures(t *testing.T) {
+// agentGauges returns the first value of each of the agent's gauges, by its name without the prefix.
+func agentGauges(t *testing.T, registry *prometheus.Registry) map[string]float64 {
+	t.Helper()
+	families, err := registry.Gather()
+	require.NoError(t, err)
+	gauges := map[string]float64{}
+	for _, f := range families {
+		if name, ok := strings.CutPrefix(f.GetName(), "walbridge_agent_"); ok {
+			gauges[name] = f.GetMetric()[0].GetGauge().GetValue()
+		}
+	}
+	return gauges
+}
+
+// A feature that cannot run makes the daemon unhealthy only while the broker enables it.
+func TestFailedFeature(t *testing.T) {
 	r := start(t, func(*daemon.Options) {})
-	for _, enabled := range []bool{true, false} {
-		features := []*walbridgev1.UnsupportedFeature{{Name: "relay", Reason: "no hook", Enabled: enabled}}
-		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
-			UnsupportedFeatures: features, Report: &walbridgev1.AgentReport{},
-		})
+	for _, state := range []walbridgev1.FeatureStatus_State{feature.Failed, feature.Off} {
+		agent := &walbridgev1.AgentState{Features: feature.List{{Name: feature.Relay, State: state, Reason: "no hook"}}}
+		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{State: agent})
 		require.NoError(t, err)
 		st := r.status(t)
-		require.EqualExportedValues(t, features, st.GetAgent().GetUnsupportedFeatures())
-		require.Equal(t, !enabled, st.GetHealthy())
+		require.EqualExportedValues(t, agent, st.GetAgent().GetState())
+		require.Equal(t, state == feature.Off, st.GetHealthy())
 	}
 }
 

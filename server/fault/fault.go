@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/shell"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -72,17 +74,69 @@ func findInAgent(s *walbridgev1.GetStatusResponse) []Fault {
 	if !s.GetAgentConnected() {
 		return []Fault{noAgent}
 	}
+	faults := FindInState(agent.GetState())
+	if feature.Of(agent.GetState()).IsRunning(feature.Relay) && !s.GetRelay().GetAgentConnected() {
+		remedy := "a starting broker connects within seconds; otherwise, search its log for: Fetches are direct"
+		faults = append(faults, Fault{"the relay is not connected", "replication to and from this broker is direct", remedy})
+	}
+	return faults
+}
+
+// FindInState returns the faults in an agent's own state, which need no daemon.
+func FindInState(state *walbridgev1.AgentState) []Fault {
 	var faults []Fault
-	for _, f := range agent.GetUnsupportedFeatures() {
-		if f.GetEnabled() {
+	for _, f := range state.GetFeatures() {
+		if f.GetState() == feature.Failed {
+			title := feature.Title(f.GetName())
 			faults = append(faults, Fault{
-				Summary: "the " + f.GetName() + " is enabled, but not supported",
-				Detail:  f.GetName() + ": " + f.GetReason(),
-				Remedy:  "disable it, or use a Kafka version that docs/reference/kafka-versions.md lists for it",
+				Summary: "the " + title + " is enabled, but cannot run",
+				Detail:  title + ": " + f.GetReason(),
+				Remedy:  "remove the cause and restart the broker, or switch the feature off with " + feature.OffSwitch(f.GetName()),
 			})
 		}
 	}
+	if len(state.GetIgnoredProperties()) > 0 {
+		faults = append(faults, Fault{
+			Summary: "a dynamic property is invalid, misspelled or not dynamic",
+			Detail:  "the agent ignores the dynamic value of " + listNames(state.GetIgnoredProperties()),
+			Remedy:  "delete it with kafka-configs.sh --delete-config, and find out who has set it",
+		})
+	}
 	return faults
+}
+
+// IneffectiveSettings returns the patterns and topic configurations that select nothing. They are no faults, because a topic may
+// be created later, and an operator may switch a feature off without deleting its topics.
+func IneffectiveSettings(state *walbridgev1.AgentState) []Fault {
+	var found []Fault
+	for _, selection := range state.GetSelections() {
+		property := selection.GetProperty()
+		if !feature.Of(state).IsEnabled(selection.GetFeature()) {
+			detail := property + " has no effect, because the " + feature.Title(selection.GetFeature()) + " is off"
+			found = append(found, Fault{Detail: detail, Remedy: "enable the feature, or delete the setting"})
+			continue
+		}
+		if len(selection.GetUnmatchedPatterns()) > 0 {
+			detail := "no topic matches " + listNames(selection.GetUnmatchedPatterns()) + " in " + property
+			remedy := "create the topic, or correct the pattern: it is a regular expression that must match a whole name"
+			found = append(found, Fault{Detail: detail, Remedy: remedy})
+		}
+		if len(selection.GetUnaffectedTopics()) > 0 {
+			detail := property + " has no effect on these RF=1 or internal topics: " + human.List(selection.GetUnaffectedTopics())
+			remedy := "delete it from them; to store an RF=1 topic in the buckets, list it in walbridge.backup.sync.topics"
+			found = append(found, Fault{Detail: detail, Remedy: remedy})
+		}
+	}
+	return found
+}
+
+// listNames lists texts that everyone with AlterConfigs can choose.
+func listNames(untrusted []string) string {
+	var names []string
+	for _, name := range untrusted {
+		names = append(names, shell.Name(name))
+	}
+	return human.List(names)
 }
 
 func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
@@ -94,10 +148,10 @@ func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 		f := Fault{Summary: "the backup has no quorum", Detail: "new records have no backup", Remedy: "bring a quorum of buckets back"}
 		if len(report.GetSyncPartitions()) > 0 {
 			f.Detail = "the acks of synchronous topics time out"
-			f.Remedy = release
+			f.Remedy += "; " + release
 		}
 		faults = append(faults, f)
-	case s.GetAgent().GetSyncStalled() && s.GetAgentConnected():
+	case IsSyncStalled(report):
 		detail := "acks time out, because uploads fail or do not run; see the broker's log"
 		faults = append(faults, Fault{"the synchronous backup is stalled", detail, release})
 	}
@@ -112,7 +166,7 @@ func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 		faults = append(faults, Fault{
 			Summary: "a selected topic is not synchronous",
 			Detail:  "risk of data loss: acks do not wait for the backup of " + human.ListUpTo(2, notSynchronous),
-			Remedy:  "remove it from walbridge.backup.sync.topics, or make it eligible",
+			Remedy:  "remove it from walbridge.backup.sync.topics; a pattern such as (?!_schemas$).* matches all topics but one",
 		})
 	}
 
@@ -181,7 +235,12 @@ func zoneNames(zones []*walbridgev1.ZoneStatus) string {
 
 // UsesBackup reports whether the backup is running, or has run since the daemon started.
 func UsesBackup(s *walbridgev1.GetStatusResponse) bool {
-	return s.GetBackupActive() || s.GetFramesWritten() > 0 || s.GetCopiesFailed() > 0
+	return feature.Of(s.GetAgent().GetState()).IsBackingUp() || s.GetFramesWritten() > 0
+}
+
+// IsSyncStalled reports whether the acks of a synchronous partition wait in vain.
+func IsSyncStalled(report *walbridgev1.AgentReport) bool {
+	return slices.ContainsFunc(report.GetSyncPartitions(), (*walbridgev1.SyncPartition).GetStalled)
 }
 
 // hasQuorum reports whether enough buckets accept writes to store the backup.

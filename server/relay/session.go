@@ -70,9 +70,6 @@ func (r *Relay) Session(ctx context.Context, stream walbridgev1.AgentService_Ses
 	}
 }
 
-// HasSession reports whether an agent has a session, and has sent its state.
-func (r *Relay) HasSession() bool { return r.metadata.Load() != nil }
-
 func (r *Relay) heartbeatInterval() time.Duration {
 	lastActive := time.Unix(0, r.lastActiveNanos.Load())
 	if time.Since(lastActive) < activePeriod {

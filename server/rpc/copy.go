@@ -33,7 +33,6 @@ func (s *Service) CopyLogSegmentData(stream copyStream) error {
 	defer evict(nil)
 	response, err := s.handleCopy(ctx, stream, evict)
 	if err != nil {
-		s.copiesFailed.Add(1)
 		return toStatus(err)
 	}
 	return stream.SendAndClose(response)
@@ -75,6 +74,15 @@ func (s *Service) handleCopy(
 		return nil, fmt.Errorf("receive copy: %w", context.Cause(ctx))
 	}
 	defer s.inflight.release(c.reserved)
+	response, err := s.storeCopy(ctx, c)
+	if err != nil && c.durability == walbridgev1.Durability_DURABILITY_BACKUP {
+		s.copiesFailed.Add(1)
+	}
+	return response, err
+}
+
+// storeCopy stores a copy, unless its reception has failed.
+func (s *Service) storeCopy(ctx context.Context, c copyRequest) (*walbridgev1.CopyLogSegmentDataResponse, error) {
 	if c.err != nil {
 		return nil, c.err
 	}
@@ -150,12 +158,13 @@ func (s *Service) receive(stream copyStream, c *copyRequest, evict func(error)) 
 		return err
 	}
 	header := first.GetHeader()
+	c.durability = header.GetDurability()
 	size, err := s.checkHeader(header)
 	if err != nil {
 		return err
 	}
 	c.store = s.store.Load()
-	if c.store == nil && header.GetDurability() != walbridgev1.Durability_DURABILITY_RELAY {
+	if c.store == nil && c.durability != walbridgev1.Durability_DURABILITY_RELAY {
 		return fmt.Errorf("%w for %s", errNotReady, *s.waitingFor.Load())
 	}
 	c.reserved = s.inflight.reserve(connectionOf(stream.Context()), size, evict)
@@ -164,7 +173,6 @@ func (s *Service) receive(stream copyStream, c *copyRequest, evict func(error)) 
 			errFull, s.inflight.used(), s.inflight.max, size)
 	}
 	c.id = header.GetCombinedSegmentId()
-	c.durability = header.GetDurability()
 	c.readers = header.GetReaders()
 	if header.GetBackground() {
 		c.urgency = combine.Background

@@ -144,13 +144,10 @@ func New(opts Options) *Service {
 	s.SetWaitReason("a quorum of buckets")
 	opts.Registerer.MustRegister(
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "walbridge_server_copies_failed_total", Help: "Failed copies, for the relay and the backup.",
+			Name: "walbridge_server_copies_failed_total", Help: "Failed copies for the backup.",
 		}, func() float64 { return float64(s.copiesFailed.Load()) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "walbridge_agent_connected", Help: "1 if the broker's agent is connected. Without it, nothing is relayed or backed up.",
-		}, func() float64 { return oneIf(s.isAgentConnected()) }),
+		&s.agent,
 	)
-	s.agent.registerMetrics(opts.Registerer)
 	return s
 }
 

@@ -18,10 +18,11 @@ import (
 func (s *Service) GetStatus(
 	ctx context.Context, request *walbridgev1.GetStatusRequest,
 ) (*walbridgev1.GetStatusResponse, error) {
+	agent := s.agent.status()
 	if !s.identity.isBound() {
 		r := &walbridgev1.GetStatusResponse{
 			Version: s.opts.Version, BrokerId: -1, WaitingFor: waitingForAgent,
-			Agent: s.agent.status(), AgentConnected: s.isAgentConnected(),
+			Agent: agent, AgentConnected: isConnected(agent),
 			Started: timestamppb.New(s.started), Uptime: durationpb.New(time.Since(s.started)),
 		}
 		r.Faults = fault.Summaries(r)
@@ -43,10 +44,9 @@ func (s *Service) GetStatus(
 		MaxInflightBytes:      uint64(s.inflight.max),
 		CopiesFailed:          s.copiesFailed.Load(),
 		FramesUnderReplicated: zones.UnderReplicated,
-		Agent:                 s.agent.status(),
-		AgentConnected:        s.isAgentConnected(),
+		Agent:                 agent,
+		AgentConnected:        isConnected(agent),
 	}
-	r.BackupActive = r.Agent.GetReport() != nil
 	s.addRack(r)
 	r.Relay = s.broker.Relay.Status()
 	if request.GetTopics() {
@@ -61,7 +61,7 @@ func (s *Service) GetStatus(
 		missing = store.Missing()
 		incomplete = store.Incomplete()
 		addStoreStatus(r, store)
-		r.WriteDollarsPerMonth = monthlyPrice(r.GetWritesPerSecond()*float64(len(zones.Zones)), s.opts.Prices)
+		r.WriteDollarsPerMonth = monthlyPrice(r, len(zones.Zones), s.opts.Prices)
 	}
 	for _, z := range zones.Zones {
 		zone := s.zoneStatus(z, missing[z.Name], failures[z.Name])
@@ -82,6 +82,7 @@ func addStoreStatus(r *walbridgev1.GetStatusResponse, store *Store) {
 	r.Pool = store.PoolStatus()
 	r.FramesWritten = stats.Frames
 	r.WritesPerSecond = stats.FramesPerSecond
+	r.WriteBytesPerSecond = stats.BytesPerSecond
 	r.BytesWritten = stats.Bytes
 	r.Writers = &walbridgev1.WriterStatus{
 		Writers: uint32(stats.Writers), Busy: uint32(stats.Busy), Queued: uint32(stats.Queued),
@@ -89,12 +90,16 @@ func addStoreStatus(r *walbridgev1.GetStatusResponse, store *Store) {
 	r.Gc = gcStatus(store.GC.Status())
 }
 
-// monthlyPrice returns the dollars that a rate of write requests costs in a month, or nil if their price is unknown.
-func monthlyPrice(requestsPerSecond float64, prices cost.Prices) *float64 {
-	if _, isKnown := prices[cost.Writes]; !isKnown {
-		return nil
+// monthlyPrice returns the dollars that the backup's current writes to all buckets cost in a month, or nil if a price is unknown.
+func monthlyPrice(r *walbridgev1.GetStatusResponse, buckets int, prices cost.Prices) *float64 {
+	bucketSeconds := float64(buckets) * cost.Month.Seconds()
+	usage := cost.Usage{cost.Writes: r.GetWritesPerSecond() * bucketSeconds, cost.Written: r.GetWriteBytesPerSecond() * bucketSeconds}
+	for _, item := range []cost.Item{cost.Writes, cost.Written} {
+		if _, isKnown := prices[item]; !isKnown {
+			return nil
+		}
 	}
-	return new(prices.Dollars(cost.Usage{cost.Writes: requestsPerSecond * cost.Month.Seconds()}))
+	return new(prices.Dollars(usage))
 }
 
 // zoneStatus describes one zone's bucket, which lacks missingObjects objects. checkErr is nil unless the bucket has

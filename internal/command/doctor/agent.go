@@ -3,12 +3,13 @@ package doctor
 import (
 	"archive/zip"
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"strings"
 
-	"github.com/walbridge/walbridge/internal/shell"
+	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/fault"
 )
@@ -18,20 +19,19 @@ func (ck *checker) checkBroker(status *walbridgev1.GetStatusResponse) {
 	if !status.GetAgentConnected() {
 		return
 	}
-	if status.GetBackupActive() {
-		ck.pass("broker", "agent connected; backup active")
-	} else {
-		ck.pass("broker", "agent connected; backup inactive")
-	}
 	agent := status.GetAgent()
-	for _, f := range agent.GetUnsupportedFeatures() {
-		if !f.GetEnabled() {
-			ck.pass("broker", "disabled and not supported: %s: %s", f.GetName(), f.GetReason())
+	var running []string
+	for _, f := range agent.GetState().GetFeatures() {
+		if f.GetState() == feature.Running {
+			running = append(running, feature.Title(f.GetName()))
+		}
+		if f.GetState() == feature.Off && f.GetReason() != "" {
+			ck.pass("broker", "the %s is off, and could not run: %s", feature.Title(f.GetName()), f.GetReason())
 		}
 	}
-	for _, name := range agent.GetIgnoredProperties() {
-		ck.warn("broker", "delete it with kafka-configs.sh --delete-config, and find out who has set it; "+
-			"a static property belongs in server.properties", "the agent ignores the dynamic value of %s", shell.Name(name))
+	ck.pass("broker", "agent connected; running: %s", cmp.Or(strings.Join(running, ", "), "nothing"))
+	for _, setting := range fault.IneffectiveSettings(agent.GetState()) {
+		ck.warn("broker", setting.Remedy, "%s", setting.Detail)
 	}
 	report := agent.GetReport()
 	unflushed := fault.UnflushedTopics(report)

@@ -7,14 +7,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/shell/shelltest"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 func TestRemediesAreShellScripts(t *testing.T) {
 	for _, name := range shelltest.HostileNames {
 		ck := &checker{}
-		agent := &walbridgev1.AgentStatus{IgnoredProperties: []string{"walbridge." + name}}
+		state := agenttest.State(feature.Backup)
+		state.Selections = []*walbridgev1.SelectedTopics{{Feature: feature.Backup, UnmatchedPatterns: []string{name}}}
+		agent := &walbridgev1.AgentStatus{State: state}
 		ck.checkBroker(&walbridgev1.GetStatusResponse{AgentConnected: true, Agent: agent})
 		ck.findings = ck.findings[1:] // The first is that the agent is connected.
 		require.Len(t, ck.findings, 1)

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/internal/shell"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -42,6 +44,7 @@ func (v *statusView) addDaemon(s *walbridgev1.GetStatusResponse) {
 	if fault.UsesBackup(s) {
 		v.addBackup(s)
 	}
+	v.addSelections(s.GetAgent().GetState())
 	v.addPool(s.GetPool())
 	v.addRelay(s.GetRelay())
 	v.addZoneWarnings(s)
@@ -62,17 +65,35 @@ func (v *statusView) addBuckets(s *walbridgev1.GetStatusResponse) {
 
 func (v *statusView) addBackup(s *walbridgev1.GetStatusResponse) {
 	report := s.GetAgent().GetReport()
-	if s.GetBackupActive() && report.GetPartitions() == 0 {
-		v.add("backup", "no partition; check that the lists of topics match a topic that this broker leads")
-	} else if s.GetBackupActive() {
-		v.add("backup", "%d partitions, of which %d are synchronous; %d records are not uploaded yet",
+	if feature.Of(s.GetAgent().GetState()).IsBackingUp() {
+		v.add("backup", "partitions: %d, synchronous: %d, records not uploaded yet: %d",
 			report.GetPartitions(), len(report.GetSyncPartitions()), report.GetLagRecords())
 	}
 	price := "their price is unknown"
 	if s.WriteDollarsPerMonth != nil {
-		price = fmt.Sprintf("their requests cost %s a month", human.Dollars(s.GetWriteDollarsPerMonth()))
+		price = fmt.Sprintf("they cost %s a month, without storage", human.Dollars(s.GetWriteDollarsPerMonth()))
 	}
-	v.add("writes", "%.1f a second in the last minute; %s", s.GetWritesPerSecond(), price)
+	v.add("writes", "%.1f a second and %s in the last minute; %s", s.GetWritesPerSecond(), formatRate(s.GetWriteBytesPerSecond()), price)
+}
+
+// addSelections adds the topics that each setting selects, and the settings that have no effect.
+func (v *statusView) addSelections(state *walbridgev1.AgentState) {
+	const maxTopics = 5
+	for _, selection := range state.GetSelections() {
+		topics := selection.GetTopics()
+		if len(topics) == 0 || !feature.Of(state).IsEnabled(selection.GetFeature()) {
+			continue
+		}
+		names := strings.Join(topics[:min(len(topics), maxTopics)], ", ")
+		if selection.GetTotal() > maxTopics {
+			names += fmt.Sprintf(" and %d more", selection.GetTotal()-maxTopics)
+		}
+		v.add("topics", "%s: %s", selection.GetProperty(), names)
+	}
+	for _, setting := range fault.IneffectiveSettings(state) {
+		v.add("WARNING", "%s", setting.Detail)
+		v.addRemedyOnce(v.fields, setting.Remedy, setting.Remedy)
+	}
 }
 
 // addPool adds the pre-warmed writers, once the relay or the backup has tried to open one.

@@ -12,16 +12,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/internal/agentclient"
+	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/human"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/fault"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 
 // unknownBroker is the broker id of a status that covers the whole cluster.
 const unknownBroker = -1
 
-// FromCluster queries the agents of all brokers. Its result has only the relay's health, the clients' traffic, and the
-// faults of the brokers that run the backup.
+// FromCluster queries the agents of all brokers. Its result has only the relay's health, the clients' traffic, the
+// features that run on some broker, and the brokers' faults.
 func FromCluster(ctx context.Context, client *kgo.Client) (*walbridgev1.GetStatusResponse, error) {
 	reports, err := agentclient.Reports(ctx, client)
 	if err != nil {
@@ -39,7 +41,7 @@ func FromCluster(ctx context.Context, client *kgo.Client) (*walbridgev1.GetStatu
 		relay.AgentConnected = true
 		// If a broker cannot price its savings, the cluster has no total. That broker's savings explain the reason.
 		savings := report.Status.GetSavings()
-		if savings.DollarsPerHour == nil {
+		if savings != nil && savings.DollarsPerHour == nil {
 			relay.Savings = savings
 		}
 	}
@@ -47,37 +49,61 @@ func FromCluster(ctx context.Context, client *kgo.Client) (*walbridgev1.GetStatu
 	faults := mergeFaults(reports)
 	isHealthy := isKnown && len(relay.Health.GetProblems()) == 0 && len(faults) == 0
 	return &walbridgev1.GetStatusResponse{
-		BrokerId: unknownBroker, Relay: relay, Healthy: isHealthy, Faults: faults, BackupActive: isBackupActive(reports),
+		BrokerId: unknownBroker, Relay: relay, Healthy: isHealthy, Faults: faults,
+		Agent: &walbridgev1.AgentStatus{State: &walbridgev1.AgentState{Features: runningFeatures(reports)}},
 	}, nil
 }
 
-// isBackupActive reports whether any broker runs the backup.
-func isBackupActive(reports map[int32]health.Report) bool {
-	for _, report := range reports {
-		if report.BackupActive {
-			return true
+// runningFeatures returns the features that run on at least one broker.
+func runningFeatures(reports map[int32]health.Report) feature.List {
+	var running feature.List
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		for _, f := range reports[id].State.GetFeatures() {
+			if f.GetState() == feature.Running && !running.IsRunning(f.GetName()) {
+				running = append(running, f)
+			}
 		}
 	}
-	return false
+	return running
 }
 
-// mergeFaults returns each fault once, with the brokers that have it. In a cluster that uses the backup, a broker without a
-// status has a fault too, because its acks may not wait for the backup.
+// faultsOf returns the faults of one broker, given the features that run in its cluster.
+func faultsOf(report health.Report, cluster feature.List) []string {
+	var faults []string
+	for _, f := range fault.FindInState(report.State) {
+		faults = append(faults, f.Summary)
+	}
+	hasAgent := report.State != nil
+	if hasAgent && cluster.IsRunning(feature.SyncBackup) && !feature.Of(report.State).IsEnabled(feature.SyncBackup) {
+		faults = append(faults, "walbridge.backup.sync.topics is empty, unlike on other brokers")
+	}
+	// Without the backup, the daemon's faults do not count: the relay works around them, and reports it if it cannot.
+	if !cluster.IsBackingUp() {
+		return faults
+	}
+	if report.Status == nil {
+		return append(faults, "the state of the backup is unknown")
+	}
+	for _, summary := range report.Faults {
+		if !slices.Contains(faults, summary) {
+			faults = append(faults, summary)
+		}
+	}
+	return faults
+}
+
+// mergeFaults returns each fault once, with the brokers that have it.
 func mergeFaults(reports map[int32]health.Report) []string {
-	needsStatus := isBackupActive(reports)
+	cluster := runningFeatures(reports)
 	brokersByFault := map[string][]string{}
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
-		report := reports[id]
-		if needsStatus && report.Status == nil {
-			report.Faults = []string{"the state of the backup is unknown"}
-		}
-		for _, fault := range report.Faults {
-			brokersByFault[fault] = append(brokersByFault[fault], fmt.Sprint(id))
+		for _, summary := range faultsOf(reports[id], cluster) {
+			brokersByFault[summary] = append(brokersByFault[summary], fmt.Sprint(id))
 		}
 	}
 	var faults []string
-	for _, fault := range slices.Sorted(maps.Keys(brokersByFault)) {
-		faults = append(faults, fmt.Sprintf("%s (broker %s)", fault, human.List(brokersByFault[fault])))
+	for _, summary := range slices.Sorted(maps.Keys(brokersByFault)) {
+		faults = append(faults, fmt.Sprintf("%s (broker %s)", summary, human.List(brokersByFault[summary])))
 	}
 	return faults
 }
@@ -87,8 +113,11 @@ func Verdict(s *walbridgev1.GetStatusResponse) string {
 	relay := s.GetRelay()
 	h := relay.GetHealth()
 	faults := s.GetFaults()
+	features := feature.Of(s.GetAgent().GetState())
 	isUnknown := h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
-	isDisabled := h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED
+	isRelayOff := features.Get(feature.Relay).GetState() == feature.Off
+	// A relay that cannot run on the broker's Kafka has no session, and so no verdict.
+	isDisabled := h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED || (isUnknown && isRelayOff)
 	isIdle := h.GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_IDLE
 	switch {
 	case len(h.GetProblems()) > 0:
@@ -98,11 +127,11 @@ func Verdict(s *walbridgev1.GetStatusResponse) string {
 		return "DEGRADED: " + strings.Join(faults, "; ")
 	case isUnknown && len(h.GetMissing()) > 0:
 		return "UNKNOWN: no broker's agent has responded"
-	case isDisabled && s.GetBackupActive():
+	case isDisabled && features.IsBackingUp():
 		return "backing up: the backup is running, and the relay is disabled"
-	case isDisabled && relay.GetClients().GetSelectorEnabled():
+	case isDisabled && features.IsRunning(feature.Selector):
 		return "selector only: the replica selector is enabled, and the relay is not"
-	case isDisabled && !relay.GetAgentConnected():
+	case isDisabled && !relay.GetAgentConnected() && !s.GetAgentConnected():
 		return "disabled: no broker runs the relay with a daemon"
 	case isDisabled:
 		return "disabled: neither the relay nor the backup is enabled"

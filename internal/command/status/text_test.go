@@ -7,9 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/prototext"
 
+	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/fault"
 	"github.com/walbridge/walbridge/server/relay/health"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 // render is like renderLines, but collapses all whitespace.
@@ -24,7 +26,9 @@ func renderLines(t *testing.T, o TextOptions, source string) string {
 	var status walbridgev1.GetStatusResponse
 	require.NoError(t, prototext.Unmarshal([]byte(source), &status))
 	status.AgentConnected = !strings.Contains(source, "agent_connected: false")
-	status.BackupActive = status.GetAgent().GetReport() != nil
+	if status.GetAgent().GetReport() != nil {
+		status.Agent.State = agenttest.State(feature.Backup)
+	}
 	if !o.WholeCluster {
 		status.Faults = fault.Summaries(&status)
 	}
@@ -45,12 +49,20 @@ func TestPrintStatus(t *testing.T) {
 		{"waiting", `waiting_for: "a quorum of buckets" zones {name: "a"}`,
 			[]string{"DEGRADED: the daemon is not ready", "waiting for a quorum of buckets", "buckets not in use yet"}},
 		{"nothing enabled", `relay {agent_connected: true health {verdict: RELAY_VERDICT_DISABLED}}`, []string{"neither the relay nor the backup"}},
-		{"no topic matches", `agent {report {}}`, []string{"backup no partition; check"}},
+		{"the relay cannot run on this Kafka", `agent {report {}}`, []string{"verdict backing up"}},
+		{"selections", `agent {state {features {name: NAME_SYNC_BACKUP state: STATE_RUNNING}
+			selections {property: "sync" feature: NAME_SYNC_BACKUP topics: ["a", "b", "c", "d", "e", "f"] total: 200 unmatched_patterns: "order"}
+			selections {property: "key" feature: NAME_RELAY topics: "g" total: 1}}}`, []string{
+			"topics sync: a, b, c, d, e and 195 more WARNING no topic matches order in sync # create the topic",
+			"WARNING key has no effect, because the relay is off",
+		}},
+		{"topic key without followers", `relay {agent_connected: true} agent {state {features {name: NAME_RELAY state: STATE_RUNNING}
+			selections {property: "key" feature: NAME_RELAY unaffected_topics: "a"}}}`, []string{"key has no effect on these RF=1 or internal topics: a"}},
 		{"missing objects", `zones {name: "a" missing_objects: 2}`, []string{"WARNING reduced durability: 2 objects"}},
 		{"agent report", `relay {health {verdict: RELAY_VERDICT_DISABLED}} agent {report {partitions: 12 lag_records: 34
 			sync_partitions {topic: "a"} sync_partitions {topic: "b" lacks_flush: true} unrestorable: ["clicks-1", "clicks-2"]` + ineligible + `}}`,
 			[]string{
-				"verdict backing up", "12 partitions, of which 2 are synchronous; 34 records", "completes: clicks-1, clicks-2",
+				"verdict backing up", "partitions: 12, synchronous: 2, records not uploaded yet: 34", "completes: clicks-1, clicks-2",
 				"not backed up: orders (compacted) WARNING", "need flush.messages=1 to survive a power loss: b",
 			}},
 		{"bucket refuses writes", `zones {name: "a" proxy: "squid:3128" state: ZONE_STATE_HEALTHY} relay {zones {name: "a" error: "denied"}}`,
@@ -90,9 +102,9 @@ func TestPrintStatus(t *testing.T) {
 		}},
 		{"a change in the last minute", `relay {agent_connected: true health {seconds_since_change: 20 dollars_per_hour: -2}}`,
 			[]string{"a daemon net savings -$1,460 per month on this broker, at the rate of the last minute, which the latest change"}},
-		{"price", `frames_written: 1 zones {name: "a"} zones {name: "b"} writes_per_second: 40 write_dollars_per_month: 237.6`,
-			[]string{"writes 40.0 a second in the last minute; their requests cost $238 a month"}},
-		{"unknown price", `frames_written: 1 writes_per_second: 4`, []string{"4.0 a second in the last minute; their price is unknown"}},
+		{"price", `frames_written: 1 zones {name: "a"} zones {name: "b"} writes_per_second: 40 write_bytes_per_second: 5e6 write_dollars_per_month: 237.6`,
+			[]string{"writes 40.0 a second and 5.00 MB/s in the last minute; they cost $238 a month"}},
+		{"unknown price", `frames_written: 1 writes_per_second: 4`, []string{"in the last minute; their price is unknown"}},
 		{"pool without the backup", `pool {ready: 6 created: 16 acquired: 10 acquired_warm: 9}`,
 			[]string{"pool 6 writers ready; 9 of 10 were ready when a write needed them"}},
 		{"quorum", `frames_written: 1 quorum: 1 zones {name: "a" state: ZONE_STATE_HEALTHY} zones {name: "b" state: ZONE_STATE_FAILING}`,
@@ -113,16 +125,34 @@ func TestPrintStatus(t *testing.T) {
 	}
 }
 
-func TestClusterNamesEachFaultOnce(t *testing.T) {
-	reports := map[int32]health.Report{1: {Faults: []string{"no quorum"}}, 2: {}, 3: {Faults: []string{"no quorum", "GC is halted"}}}
-	require.Equal(t, []string{"GC is halted (broker 3)", "no quorum (broker 1, 3)"}, mergeFaults(reports))
+// reportOf returns the report of a broker that runs these features, and whose daemon has these faults.
+func reportOf(running feature.Name, faults ...string) health.Report {
+	return health.Report{Status: &walbridgev1.RelayStatus{}, State: agenttest.State(running), Faults: faults}
 }
 
-func TestClusterWithBackupNeedsEveryAgent(t *testing.T) {
-	reports := map[int32]health.Report{1: {Status: &walbridgev1.RelayStatus{}}, 2: {Failure: "it does not run the agent"}}
-	require.Empty(t, mergeFaults(reports))
-	reports[3] = health.Report{Status: &walbridgev1.RelayStatus{}, BackupActive: true}
-	require.Equal(t, []string{"the state of the backup is unknown (broker 2)"}, mergeFaults(reports))
+func TestClusterFaults(t *testing.T) {
+	failed := &walbridgev1.AgentState{Features: feature.List{{Name: feature.SyncBackup, State: feature.Failed}}}
+	const cannotRun = "the synchronous backup is enabled, but cannot run"
+	noAgent := health.Report{Failure: "it does not run the agent"}
+	for _, tc := range []struct {
+		name          string
+		first, second health.Report
+		want          []string
+	}{
+		{"each fault is named once", reportOf(feature.Backup, "no quorum"), reportOf(feature.Backup, "no quorum", "GC is halted"),
+			[]string{"GC is halted (broker 2)", "no quorum (broker 1, 2)"}},
+		{"the relay reports its own problems", reportOf(feature.Relay, "no quorum"), noAgent, nil},
+		{"the backup needs every agent", reportOf(feature.Backup), noAgent, []string{"the state of the backup is unknown (broker 2)"}},
+		{"a failure needs no daemon", health.Report{State: failed}, noAgent, []string{cannotRun + " (broker 1)"}},
+		{"the daemon repeats a failure", reportOf(feature.SyncBackup),
+			health.Report{Status: &walbridgev1.RelayStatus{}, State: failed, Faults: []string{cannotRun}}, []string{cannotRun + " (broker 2)"}},
+		{"a broker lacks the list", reportOf(feature.SyncBackup), reportOf(feature.Accounting),
+			[]string{"walbridge.backup.sync.topics is empty, unlike on other brokers (broker 2)"}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			require.Equal(t, tc.want, mergeFaults(map[int32]health.Report{1: tc.first, 2: tc.second}))
+		})
+	}
 }
 
 func TestClusterListsTheCostliestFlows(t *testing.T) {
@@ -165,5 +195,6 @@ func TestStatusOmitsUnusedFeatures(t *testing.T) {
 
 	require.Equal(t, "verdict selector only: the replica selector is enabled, and the relay is not "+
 		"selector avoids 100% of 2.00 MB/s of cross-AZ consumption", render(t, TextOptions{WholeCluster: true},
-		`relay {health {verdict: RELAY_VERDICT_DISABLED} clients {selector_enabled: true per_second {consumed_avoided: 2e6}}}`))
+		`agent {state {features {name: NAME_SELECTOR state: STATE_RUNNING}}}
+		relay {health {verdict: RELAY_VERDICT_DISABLED} clients {selector_enabled: true per_second {consumed_avoided: 2e6}}}`))
 }

@@ -159,7 +159,7 @@ type GetStatusResponse struct {
 	InflightBytes uint64 `protobuf:"varint,10,opt,name=inflight_bytes,json=inflightBytes,proto3" json:"inflight_bytes,omitempty"`
 	// The limit for inflight_bytes.
 	MaxInflightBytes uint64 `protobuf:"varint,11,opt,name=max_inflight_bytes,json=maxInflightBytes,proto3" json:"max_inflight_bytes,omitempty"`
-	// frames_written, bytes_written and copies_failed count from the daemon's startup.
+	// frames_written, bytes_written and copies_failed count the backup's work since the daemon's startup.
 	FramesWritten uint64 `protobuf:"varint,12,opt,name=frames_written,json=framesWritten,proto3" json:"frames_written,omitempty"`
 	BytesWritten  uint64 `protobuf:"varint,13,opt,name=bytes_written,json=bytesWritten,proto3" json:"bytes_written,omitempty"`
 	CopiesFailed  uint64 `protobuf:"varint,14,opt,name=copies_failed,json=copiesFailed,proto3" json:"copies_failed,omitempty"`
@@ -175,7 +175,7 @@ type GetStatusResponse struct {
 	Gc *GCStatus `protobuf:"bytes,21,opt,name=gc,proto3" json:"gc,omitempty"`
 	// The backup's frames per second in the last minute. Each frame is one request to every bucket.
 	WritesPerSecond float64 `protobuf:"fixed64,22,opt,name=writes_per_second,json=writesPerSecond,proto3" json:"writes_per_second,omitempty"`
-	// The price of those requests for a month at that rate. It excludes bytes and storage. Unset if the price is unknown.
+	// The price of those requests and their bytes for a month at that rate. It excludes storage. Unset if a price is unknown.
 	WriteDollarsPerMonth *float64 `protobuf:"fixed64,23,opt,name=write_dollars_per_month,json=writeDollarsPerMonth,proto3,oneof" json:"write_dollars_per_month,omitempty"`
 	// The broker's rack, as last reported by its agent.
 	Rack string `protobuf:"bytes,24,opt,name=rack,proto3" json:"rack,omitempty"`
@@ -183,12 +183,12 @@ type GetStatusResponse struct {
 	LocalZone string `protobuf:"bytes,25,opt,name=local_zone,json=localZone,proto3" json:"local_zone,omitempty"`
 	// What is wrong with the daemon, its buckets or the backup, in one phrase each. The relay lists its problems itself.
 	Faults []string `protobuf:"bytes,26,rep,name=faults,proto3" json:"faults,omitempty"`
-	// Whether the broker's agent has a session, or has reported in the last five seconds.
+	// Whether the broker's agent has reported in the last five seconds.
 	AgentConnected bool `protobuf:"varint,27,opt,name=agent_connected,json=agentConnected,proto3" json:"agent_connected,omitempty"`
-	// Whether the agent reports that the backup is running.
-	BackupActive  bool `protobuf:"varint,28,opt,name=backup_active,json=backupActive,proto3" json:"backup_active,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The size of the backup's frames per second in the last minute.
+	WriteBytesPerSecond float64 `protobuf:"fixed64,28,opt,name=write_bytes_per_second,json=writeBytesPerSecond,proto3" json:"write_bytes_per_second,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -410,11 +410,11 @@ func (x *GetStatusResponse) GetAgentConnected() bool {
 	return false
 }
 
-func (x *GetStatusResponse) GetBackupActive() bool {
+func (x *GetStatusResponse) GetWriteBytesPerSecond() float64 {
 	if x != nil {
-		return x.BackupActive
+		return x.WriteBytesPerSecond
 	}
-	return false
+	return 0
 }
 
 // AgentStatus is the last report of the broker's agent. What the agent has reported expires after five seconds.
@@ -426,14 +426,10 @@ type AgentStatus struct {
 	// Set if the daemon rejected a broker with a different cluster id or broker id in the last minute, or if the broker's
 	// rack contradicts the daemon's local zone.
 	IdentityMismatch string `protobuf:"bytes,3,opt,name=identity_mismatch,json=identityMismatch,proto3" json:"identity_mismatch,omitempty"`
-	// Whether acks wait in vain for the synchronous backup: the report lists a stalled partition, or it lists synchronous
-	// partitions and is over a minute old.
-	SyncStalled         bool                  `protobuf:"varint,4,opt,name=sync_stalled,json=syncStalled,proto3" json:"sync_stalled,omitempty"`
-	UnsupportedFeatures []*UnsupportedFeature `protobuf:"bytes,5,rep,name=unsupported_features,json=unsupportedFeatures,proto3" json:"unsupported_features,omitempty"`
-	// As in ReportAgentRequest.
-	IgnoredProperties []string `protobuf:"bytes,6,rep,name=ignored_properties,json=ignoredProperties,proto3" json:"ignored_properties,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// With `status --cluster`, it has only the features that run on some broker.
+	State         *AgentState `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AgentStatus) Reset() {
@@ -487,23 +483,9 @@ func (x *AgentStatus) GetIdentityMismatch() string {
 	return ""
 }
 
-func (x *AgentStatus) GetSyncStalled() bool {
+func (x *AgentStatus) GetState() *AgentState {
 	if x != nil {
-		return x.SyncStalled
-	}
-	return false
-}
-
-func (x *AgentStatus) GetUnsupportedFeatures() []*UnsupportedFeature {
-	if x != nil {
-		return x.UnsupportedFeatures
-	}
-	return nil
-}
-
-func (x *AgentStatus) GetIgnoredProperties() []string {
-	if x != nil {
-		return x.IgnoredProperties
+		return x.State
 	}
 	return nil
 }
@@ -986,7 +968,7 @@ type RelayStatus struct {
 	// The cluster's other brokers.
 	Peers []*RelayPeer `protobuf:"bytes,1,rep,name=peers,proto3" json:"peers,omitempty"`
 	Zones []*RelayZone `protobuf:"bytes,2,rep,name=zones,proto3" json:"zones,omitempty"`
-	// Whether the broker's agent is connected.
+	// Whether the relay in the broker's agent has a session with the daemon.
 	AgentConnected bool          `protobuf:"varint,3,opt,name=agent_connected,json=agentConnected,proto3" json:"agent_connected,omitempty"`
 	Savings        *RelaySavings `protobuf:"bytes,4,opt,name=savings,proto3" json:"savings,omitempty"`
 	// The topics that followers fetched from this broker. It is set only if GetStatusRequest.topics is set.
@@ -2021,8 +2003,8 @@ type AgentResponse struct {
 	Denied bool `protobuf:"varint,1,opt,name=denied,proto3" json:"denied,omitempty"`
 	// The agent is querying its daemon, or building the account; repeat the request.
 	Pending bool `protobuf:"varint,2,opt,name=pending,proto3" json:"pending,omitempty"`
-	// Whether the broker has the relay enabled, and uses a daemon for it.
-	NeedsDaemon bool `protobuf:"varint,3,opt,name=needs_daemon,json=needsDaemon,proto3" json:"needs_daemon,omitempty"`
+	// Set unless the request is denied, or the response has an account.
+	State *AgentState `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	// Why there is no status.
 	Error  string       `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	Status *RelayStatus `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`
@@ -2031,12 +2013,8 @@ type AgentResponse struct {
 	Account *TrafficAccount `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
 	// Set with or without a status, unless the broker does not support the selector.
 	Selector *SelectorStatus `protobuf:"bytes,8,opt,name=selector,proto3" json:"selector,omitempty"`
-	// Why the agent counts no traffic. It replaces the account.
-	AccountingOffReason string `protobuf:"bytes,9,opt,name=accounting_off_reason,json=accountingOffReason,proto3" json:"accounting_off_reason,omitempty"`
-	// While the broker's backup runs: the faults in its daemon's status.
-	Faults []string `protobuf:"bytes,10,rep,name=faults,proto3" json:"faults,omitempty"`
-	// Whether the broker's backup runs, with a daemon.
-	BackupActive  bool `protobuf:"varint,11,opt,name=backup_active,json=backupActive,proto3" json:"backup_active,omitempty"`
+	// The faults in the daemon's status.
+	Faults        []string `protobuf:"bytes,9,rep,name=faults,proto3" json:"faults,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2085,11 +2063,11 @@ func (x *AgentResponse) GetPending() bool {
 	return false
 }
 
-func (x *AgentResponse) GetNeedsDaemon() bool {
+func (x *AgentResponse) GetState() *AgentState {
 	if x != nil {
-		return x.NeedsDaemon
+		return x.State
 	}
-	return false
+	return nil
 }
 
 func (x *AgentResponse) GetError() string {
@@ -2127,13 +2105,6 @@ func (x *AgentResponse) GetSelector() *SelectorStatus {
 	return nil
 }
 
-func (x *AgentResponse) GetAccountingOffReason() string {
-	if x != nil {
-		return x.AccountingOffReason
-	}
-	return ""
-}
-
 func (x *AgentResponse) GetFaults() []string {
 	if x != nil {
 		return x.Faults
@@ -2141,21 +2112,14 @@ func (x *AgentResponse) GetFaults() []string {
 	return nil
 }
 
-func (x *AgentResponse) GetBackupActive() bool {
-	if x != nil {
-		return x.BackupActive
-	}
-	return false
-}
-
 var File_walbridge_v1_admin_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x18walbridge/v1/admin.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x18walbridge/v1/agent.proto\x1a\x19walbridge/v1/health.proto\x1a\x1bwalbridge/v1/selector.proto\x1a\x1awalbridge/v1/traffic.proto\"O\n" +
+	"\x18walbridge/v1/admin.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x18walbridge/v1/agent.proto\x1a\x19walbridge/v1/health.proto\x1a\x1bwalbridge/v1/selector.proto\x1a\x18walbridge/v1/state.proto\x1a\x1awalbridge/v1/traffic.proto\"O\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\bR\x06topics\x12#\n" +
-	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\x80\t\n" +
+	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\x90\t\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2187,16 +2151,14 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"local_zone\x18\x19 \x01(\tR\tlocalZone\x12\x16\n" +
 	"\x06faults\x18\x1a \x03(\tR\x06faults\x12'\n" +
-	"\x0fagent_connected\x18\x1b \x01(\bR\x0eagentConnected\x12#\n" +
-	"\rbackup_active\x18\x1c \x01(\bR\fbackupActiveB\x1a\n" +
-	"\x18_write_dollars_per_month\"\xc4\x02\n" +
+	"\x0fagent_connected\x18\x1b \x01(\bR\x0eagentConnected\x123\n" +
+	"\x16write_bytes_per_second\x18\x1c \x01(\x01R\x13writeBytesPerSecondB\x1a\n" +
+	"\x18_write_dollars_per_month\"\xcd\x01\n" +
 	"\vAgentStatus\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12+\n" +
-	"\x11identity_mismatch\x18\x03 \x01(\tR\x10identityMismatch\x12!\n" +
-	"\fsync_stalled\x18\x04 \x01(\bR\vsyncStalled\x12S\n" +
-	"\x14unsupported_features\x18\x05 \x03(\v2 .walbridge.v1.UnsupportedFeatureR\x13unsupportedFeatures\x12-\n" +
-	"\x12ignored_properties\x18\x06 \x03(\tR\x11ignoredProperties\"\xbe\x02\n" +
+	"\x11identity_mismatch\x18\x03 \x01(\tR\x10identityMismatch\x12.\n" +
+	"\x05state\x18\x04 \x01(\v2\x18.walbridge.v1.AgentStateR\x05state\"\xbe\x02\n" +
 	"\n" +
 	"ZoneStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -2335,20 +2297,17 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\v2\x1e.walbridge.frame.v1.FrameIndexR\x05index\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\"(\n" +
 	"\fAgentRequest\x12\x18\n" +
-	"\aaccount\x18\x01 \x01(\bR\aaccount\"\xc7\x03\n" +
+	"\aaccount\x18\x01 \x01(\bR\aaccount\"\xfb\x02\n" +
 	"\rAgentResponse\x12\x16\n" +
 	"\x06denied\x18\x01 \x01(\bR\x06denied\x12\x18\n" +
-	"\apending\x18\x02 \x01(\bR\apending\x12!\n" +
-	"\fneeds_daemon\x18\x03 \x01(\bR\vneedsDaemon\x12\x14\n" +
+	"\apending\x18\x02 \x01(\bR\apending\x12.\n" +
+	"\x05state\x18\x03 \x01(\v2\x18.walbridge.v1.AgentStateR\x05state\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x121\n" +
 	"\x06status\x18\x05 \x01(\v2\x19.walbridge.v1.RelayStatusR\x06status\x125\n" +
 	"\aclients\x18\x06 \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\x126\n" +
 	"\aaccount\x18\a \x01(\v2\x1c.walbridge.v1.TrafficAccountR\aaccount\x128\n" +
-	"\bselector\x18\b \x01(\v2\x1c.walbridge.v1.SelectorStatusR\bselector\x122\n" +
-	"\x15accounting_off_reason\x18\t \x01(\tR\x13accountingOffReason\x12\x16\n" +
-	"\x06faults\x18\n" +
-	" \x03(\tR\x06faults\x12#\n" +
-	"\rbackup_active\x18\v \x01(\bR\fbackupActive*\x87\x01\n" +
+	"\bselector\x18\b \x01(\v2\x1c.walbridge.v1.SelectorStatusR\bselector\x12\x16\n" +
+	"\x06faults\x18\t \x03(\tR\x06faults*\x87\x01\n" +
 	"\tZoneState\x12\x1a\n" +
 	"\x16ZONE_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12ZONE_STATE_HEALTHY\x10\x01\x12\x13\n" +
@@ -2404,7 +2363,7 @@ var file_walbridge_v1_admin_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),        // 25: google.protobuf.Timestamp
 	(*durationpb.Duration)(nil),          // 26: google.protobuf.Duration
 	(*AgentReport)(nil),                  // 27: walbridge.v1.AgentReport
-	(*UnsupportedFeature)(nil),           // 28: walbridge.v1.UnsupportedFeature
+	(*AgentState)(nil),                   // 28: walbridge.v1.AgentState
 	(*RoutingConfig)(nil),                // 29: walbridge.v1.RoutingConfig
 	(*RelayHealth)(nil),                  // 30: walbridge.v1.RelayHealth
 	(*ClientTraffic)(nil),                // 31: walbridge.v1.ClientTraffic
@@ -2424,7 +2383,7 @@ var file_walbridge_v1_admin_proto_depIdxs = []int32{
 	7,  // 7: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
 	27, // 8: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
 	25, // 9: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
-	28, // 10: walbridge.v1.AgentStatus.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
+	28, // 10: walbridge.v1.AgentStatus.state:type_name -> walbridge.v1.AgentState
 	0,  // 11: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
 	25, // 12: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
 	25, // 13: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
@@ -2449,22 +2408,23 @@ var file_walbridge_v1_admin_proto_depIdxs = []int32{
 	25, // 32: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
 	25, // 33: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
 	33, // 34: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
-	10, // 35: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
-	31, // 36: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
-	34, // 37: walbridge.v1.AgentResponse.account:type_name -> walbridge.v1.TrafficAccount
-	35, // 38: walbridge.v1.AgentResponse.selector:type_name -> walbridge.v1.SelectorStatus
-	35, // 39: walbridge.v1.RelayStatus.SelectorsEntry.value:type_name -> walbridge.v1.SelectorStatus
-	1,  // 40: walbridge.v1.AdminService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	17, // 41: walbridge.v1.AdminService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	19, // 42: walbridge.v1.AdminService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
-	2,  // 43: walbridge.v1.AdminService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	18, // 44: walbridge.v1.AdminService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	20, // 45: walbridge.v1.AdminService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
-	43, // [43:46] is the sub-list for method output_type
-	40, // [40:43] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	28, // 35: walbridge.v1.AgentResponse.state:type_name -> walbridge.v1.AgentState
+	10, // 36: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
+	31, // 37: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
+	34, // 38: walbridge.v1.AgentResponse.account:type_name -> walbridge.v1.TrafficAccount
+	35, // 39: walbridge.v1.AgentResponse.selector:type_name -> walbridge.v1.SelectorStatus
+	35, // 40: walbridge.v1.RelayStatus.SelectorsEntry.value:type_name -> walbridge.v1.SelectorStatus
+	1,  // 41: walbridge.v1.AdminService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	17, // 42: walbridge.v1.AdminService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	19, // 43: walbridge.v1.AdminService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
+	2,  // 44: walbridge.v1.AdminService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	18, // 45: walbridge.v1.AdminService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	20, // 46: walbridge.v1.AdminService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
+	44, // [44:47] is the sub-list for method output_type
+	41, // [41:44] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_admin_proto_init() }
@@ -2475,6 +2435,7 @@ func file_walbridge_v1_admin_proto_init() {
 	file_walbridge_v1_agent_proto_init()
 	file_walbridge_v1_health_proto_init()
 	file_walbridge_v1_selector_proto_init()
+	file_walbridge_v1_state_proto_init()
 	file_walbridge_v1_traffic_proto_init()
 	file_walbridge_v1_admin_proto_msgTypes[1].OneofWrappers = []any{}
 	file_walbridge_v1_admin_proto_msgTypes[12].OneofWrappers = []any{}

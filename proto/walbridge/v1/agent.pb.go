@@ -749,14 +749,10 @@ func (x *SessionResponse) GetCopyPerReader() bool {
 type ReportAgentRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unset while the backup is inactive. The previous retention pins then apply.
-	Report *AgentReport `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
-	// The features that the agent cannot provide.
-	UnsupportedFeatures []*UnsupportedFeature `protobuf:"bytes,2,rep,name=unsupported_features,json=unsupportedFeatures,proto3" json:"unsupported_features,omitempty"`
-	// The broker's static or misspelled properties that have a dynamic value, which the agent ignores.
-	// The names are untrusted. There are at most 20, truncated to 128 characters.
-	IgnoredProperties []string `protobuf:"bytes,3,rep,name=ignored_properties,json=ignoredProperties,proto3" json:"ignored_properties,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	Report        *AgentReport `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
+	State         *AgentState  `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportAgentRequest) Reset() {
@@ -796,82 +792,11 @@ func (x *ReportAgentRequest) GetReport() *AgentReport {
 	return nil
 }
 
-func (x *ReportAgentRequest) GetUnsupportedFeatures() []*UnsupportedFeature {
+func (x *ReportAgentRequest) GetState() *AgentState {
 	if x != nil {
-		return x.UnsupportedFeatures
+		return x.State
 	}
 	return nil
-}
-
-func (x *ReportAgentRequest) GetIgnoredProperties() []string {
-	if x != nil {
-		return x.IgnoredProperties
-	}
-	return nil
-}
-
-// UnsupportedFeature is a feature that the agent cannot provide on this broker.
-type UnsupportedFeature struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// "relay", "produce pipelining", "backup" or "synchronous backup".
-	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Usually the Kafka version and the first hook that does not match it.
-	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Whether the broker's configuration enables the feature. The daemon is then not healthy.
-	Enabled       bool `protobuf:"varint,3,opt,name=enabled,proto3" json:"enabled,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *UnsupportedFeature) Reset() {
-	*x = UnsupportedFeature{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *UnsupportedFeature) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*UnsupportedFeature) ProtoMessage() {}
-
-func (x *UnsupportedFeature) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use UnsupportedFeature.ProtoReflect.Descriptor instead.
-func (*UnsupportedFeature) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *UnsupportedFeature) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *UnsupportedFeature) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
-}
-
-func (x *UnsupportedFeature) GetEnabled() bool {
-	if x != nil {
-		return x.Enabled
-	}
-	return false
 }
 
 type ReportAgentResponse struct {
@@ -882,7 +807,7 @@ type ReportAgentResponse struct {
 
 func (x *ReportAgentResponse) Reset() {
 	*x = ReportAgentResponse{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[10]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -894,7 +819,7 @@ func (x *ReportAgentResponse) String() string {
 func (*ReportAgentResponse) ProtoMessage() {}
 
 func (x *ReportAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[10]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -907,10 +832,10 @@ func (x *ReportAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAgentResponse.ProtoReflect.Descriptor instead.
 func (*ReportAgentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{9}
 }
 
-// AgentReport is the state of an agent and its broker.
+// AgentReport is the progress of an agent's backup.
 type AgentReport struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	AgentVersion string                 `protobuf:"bytes,1,opt,name=agent_version,json=agentVersion,proto3" json:"agent_version,omitempty"`
@@ -936,7 +861,7 @@ type AgentReport struct {
 
 func (x *AgentReport) Reset() {
 	*x = AgentReport{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[11]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -948,7 +873,7 @@ func (x *AgentReport) String() string {
 func (*AgentReport) ProtoMessage() {}
 
 func (x *AgentReport) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[11]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -961,7 +886,7 @@ func (x *AgentReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentReport.ProtoReflect.Descriptor instead.
 func (*AgentReport) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AgentReport) GetAgentVersion() string {
@@ -1042,7 +967,7 @@ type SyncPartition struct {
 
 func (x *SyncPartition) Reset() {
 	*x = SyncPartition{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[12]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1054,7 +979,7 @@ func (x *SyncPartition) String() string {
 func (*SyncPartition) ProtoMessage() {}
 
 func (x *SyncPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[12]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1067,7 +992,7 @@ func (x *SyncPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncPartition.ProtoReflect.Descriptor instead.
 func (*SyncPartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SyncPartition) GetTopic() string {
@@ -1113,7 +1038,7 @@ type RetentionPins struct {
 
 func (x *RetentionPins) Reset() {
 	*x = RetentionPins{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[13]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +1050,7 @@ func (x *RetentionPins) String() string {
 func (*RetentionPins) ProtoMessage() {}
 
 func (x *RetentionPins) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[13]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +1063,7 @@ func (x *RetentionPins) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionPins.ProtoReflect.Descriptor instead.
 func (*RetentionPins) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RetentionPins) GetPartitions() []*v1.Pin {
@@ -1178,7 +1103,7 @@ type RejectedSection struct {
 
 func (x *RejectedSection) Reset() {
 	*x = RejectedSection{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[14]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1115,7 @@ func (x *RejectedSection) String() string {
 func (*RejectedSection) ProtoMessage() {}
 
 func (x *RejectedSection) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[14]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1128,7 @@ func (x *RejectedSection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedSection.ProtoReflect.Descriptor instead.
 func (*RejectedSection) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RejectedSection) GetTopic() string {
@@ -1255,7 +1180,7 @@ type IneligiblePartition struct {
 
 func (x *IneligiblePartition) Reset() {
 	*x = IneligiblePartition{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[15]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1267,7 +1192,7 @@ func (x *IneligiblePartition) String() string {
 func (*IneligiblePartition) ProtoMessage() {}
 
 func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[15]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1280,7 +1205,7 @@ func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IneligiblePartition.ProtoReflect.Descriptor instead.
 func (*IneligiblePartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *IneligiblePartition) GetTopic() string {
@@ -1315,7 +1240,7 @@ var File_walbridge_v1_agent_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\n" +
-	"\x18walbridge/v1/agent.proto\x12\fwalbridge.v1\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x1ewalbridge/v1/replication.proto\x1a\x1awalbridge/v1/traffic.proto\"\x92\x03\n" +
+	"\x18walbridge/v1/agent.proto\x12\fwalbridge.v1\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x1ewalbridge/v1/replication.proto\x1a\x18walbridge/v1/state.proto\x1a\x1awalbridge/v1/traffic.proto\"\x92\x03\n" +
 	"\x0eSessionRequest\x12\x18\n" +
 	"\aenabled\x18\x01 \x01(\bR\aenabled\x12=\n" +
 	"\x05racks\x18\x02 \x03(\v2'.walbridge.v1.SessionRequest.RacksEntryR\x05racks\x125\n" +
@@ -1377,15 +1302,10 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\rinline_reason\x18\x04 \x01(\tR\finlineReason\x12\x1f\n" +
 	"\vfetch_bytes\x18\x05 \x01(\rR\n" +
 	"fetchBytes\x12&\n" +
-	"\x0fcopy_per_reader\x18\x06 \x01(\bR\rcopyPerReader\"\xcb\x01\n" +
+	"\x0fcopy_per_reader\x18\x06 \x01(\bR\rcopyPerReader\"w\n" +
 	"\x12ReportAgentRequest\x121\n" +
-	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12S\n" +
-	"\x14unsupported_features\x18\x02 \x03(\v2 .walbridge.v1.UnsupportedFeatureR\x13unsupportedFeatures\x12-\n" +
-	"\x12ignored_properties\x18\x03 \x03(\tR\x11ignoredProperties\"Z\n" +
-	"\x12UnsupportedFeature\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
-	"\aenabled\x18\x03 \x01(\bR\aenabled\"\x15\n" +
+	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
+	"\x05state\x18\x02 \x01(\v2\x18.walbridge.v1.AgentStateR\x05state\"\x15\n" +
 	"\x13ReportAgentResponse\"\xea\x03\n" +
 	"\vAgentReport\x12#\n" +
 	"\ragent_version\x18\x01 \x01(\tR\fagentVersion\x12#\n" +
@@ -1452,7 +1372,7 @@ func file_walbridge_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_walbridge_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_walbridge_v1_agent_proto_goTypes = []any{
 	(TopicRule)(0),              // 0: walbridge.v1.TopicRule
 	(*SessionRequest)(nil),      // 1: walbridge.v1.SessionRequest
@@ -1464,42 +1384,42 @@ var file_walbridge_v1_agent_proto_goTypes = []any{
 	(*TopicFollower)(nil),       // 7: walbridge.v1.TopicFollower
 	(*SessionResponse)(nil),     // 8: walbridge.v1.SessionResponse
 	(*ReportAgentRequest)(nil),  // 9: walbridge.v1.ReportAgentRequest
-	(*UnsupportedFeature)(nil),  // 10: walbridge.v1.UnsupportedFeature
-	(*ReportAgentResponse)(nil), // 11: walbridge.v1.ReportAgentResponse
-	(*AgentReport)(nil),         // 12: walbridge.v1.AgentReport
-	(*SyncPartition)(nil),       // 13: walbridge.v1.SyncPartition
-	(*RetentionPins)(nil),       // 14: walbridge.v1.RetentionPins
-	(*RejectedSection)(nil),     // 15: walbridge.v1.RejectedSection
-	(*IneligiblePartition)(nil), // 16: walbridge.v1.IneligiblePartition
-	nil,                         // 17: walbridge.v1.SessionRequest.RacksEntry
-	nil,                         // 18: walbridge.v1.ServedTopic.InlineBytesEntry
-	(*ClientTraffic)(nil),       // 19: walbridge.v1.ClientTraffic
-	(*FollowerState)(nil),       // 20: walbridge.v1.FollowerState
+	(*ReportAgentResponse)(nil), // 10: walbridge.v1.ReportAgentResponse
+	(*AgentReport)(nil),         // 11: walbridge.v1.AgentReport
+	(*SyncPartition)(nil),       // 12: walbridge.v1.SyncPartition
+	(*RetentionPins)(nil),       // 13: walbridge.v1.RetentionPins
+	(*RejectedSection)(nil),     // 14: walbridge.v1.RejectedSection
+	(*IneligiblePartition)(nil), // 15: walbridge.v1.IneligiblePartition
+	nil,                         // 16: walbridge.v1.SessionRequest.RacksEntry
+	nil,                         // 17: walbridge.v1.ServedTopic.InlineBytesEntry
+	(*ClientTraffic)(nil),       // 18: walbridge.v1.ClientTraffic
+	(*FollowerState)(nil),       // 19: walbridge.v1.FollowerState
+	(*AgentState)(nil),          // 20: walbridge.v1.AgentState
 	(*v1.Pin)(nil),              // 21: walbridge.frame.v1.Pin
 }
 var file_walbridge_v1_agent_proto_depIdxs = []int32{
-	17, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
+	16, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
 	5,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
 	4,  // 2: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
 	2,  // 3: walbridge.v1.SessionRequest.followers:type_name -> walbridge.v1.FollowerTraffic
-	19, // 4: walbridge.v1.SessionRequest.clients:type_name -> walbridge.v1.ClientTraffic
-	20, // 5: walbridge.v1.FollowerTraffic.state:type_name -> walbridge.v1.FollowerState
+	18, // 4: walbridge.v1.SessionRequest.clients:type_name -> walbridge.v1.ClientTraffic
+	19, // 5: walbridge.v1.FollowerTraffic.state:type_name -> walbridge.v1.FollowerState
 	3,  // 6: walbridge.v1.FollowerTraffic.topics:type_name -> walbridge.v1.ServedTopic
-	18, // 7: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
+	17, // 7: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
 	6,  // 8: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
 	0,  // 9: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
 	7,  // 10: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
-	12, // 11: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
-	10, // 12: walbridge.v1.ReportAgentRequest.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
-	16, // 13: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
-	14, // 14: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
-	13, // 15: walbridge.v1.AgentReport.sync_partitions:type_name -> walbridge.v1.SyncPartition
-	15, // 16: walbridge.v1.AgentReport.rejected_sections:type_name -> walbridge.v1.RejectedSection
+	11, // 11: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
+	20, // 12: walbridge.v1.ReportAgentRequest.state:type_name -> walbridge.v1.AgentState
+	15, // 13: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
+	13, // 14: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
+	12, // 15: walbridge.v1.AgentReport.sync_partitions:type_name -> walbridge.v1.SyncPartition
+	14, // 16: walbridge.v1.AgentReport.rejected_sections:type_name -> walbridge.v1.RejectedSection
 	21, // 17: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
 	1,  // 18: walbridge.v1.AgentService.Session:input_type -> walbridge.v1.SessionRequest
 	9,  // 19: walbridge.v1.AgentService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
 	8,  // 20: walbridge.v1.AgentService.Session:output_type -> walbridge.v1.SessionResponse
-	11, // 21: walbridge.v1.AgentService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	10, // 21: walbridge.v1.AgentService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
 	20, // [20:22] is the sub-list for method output_type
 	18, // [18:20] is the sub-list for method input_type
 	18, // [18:18] is the sub-list for extension type_name
@@ -1513,15 +1433,16 @@ func file_walbridge_v1_agent_proto_init() {
 		return
 	}
 	file_walbridge_v1_replication_proto_init()
+	file_walbridge_v1_state_proto_init()
 	file_walbridge_v1_traffic_proto_init()
-	file_walbridge_v1_agent_proto_msgTypes[15].OneofWrappers = []any{}
+	file_walbridge_v1_agent_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_agent_proto_rawDesc), len(file_walbridge_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   18,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

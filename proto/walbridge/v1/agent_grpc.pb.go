@@ -34,8 +34,8 @@ type AgentServiceClient interface {
 	// Paces the relay, and stays open while the broker runs. The daemon responds to every request, and whenever its own state
 	// changes. It also sends a heartbeat every second, and every 100 ms while it copies or fetches records.
 	Session(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SessionRequest, SessionResponse], error)
-	// Records the agent's state for status, doctor and the metrics. Each request replaces the previous one. Once the
-	// agent has had something to report, it calls this method every second.
+	// Records the agent's state for status, doctor and the metrics. Each request replaces the previous one. The
+	// agent calls this method every second, whichever features run.
 	ReportAgent(ctx context.Context, in *ReportAgentRequest, opts ...grpc.CallOption) (*ReportAgentResponse, error)
 }
 
@@ -79,8 +79,8 @@ type AgentServiceServer interface {
 	// Paces the relay, and stays open while the broker runs. The daemon responds to every request, and whenever its own state
 	// changes. It also sends a heartbeat every second, and every 100 ms while it copies or fetches records.
 	Session(grpc.BidiStreamingServer[SessionRequest, SessionResponse]) error
-	// Records the agent's state for status, doctor and the metrics. Each request replaces the previous one. Once the
-	// agent has had something to report, it calls this method every second.
+	// Records the agent's state for status, doctor and the metrics. Each request replaces the previous one. The
+	// agent calls this method every second, whichever features run.
 	ReportAgent(context.Context, *ReportAgentRequest) (*ReportAgentResponse, error)
 	mustEmbedUnimplementedAgentServiceServer()
 }

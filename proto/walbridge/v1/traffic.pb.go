@@ -153,10 +153,10 @@ type TrafficAccount struct {
 	BrokerZones map[int32]string `protobuf:"bytes,6,rep,name=broker_zones,json=brokerZones,proto3" json:"broker_zones,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// How often entries have been evicted. While it does not change, the entries include all records.
 	Evictions uint64 `protobuf:"varint,7,opt,name=evictions,proto3" json:"evictions,omitempty"`
-	// Why the agent cannot run a feature on this broker, by the feature's name, such as "replica selector" or "relay".
-	DisabledFeatures map[string]string `protobuf:"bytes,8,rep,name=disabled_features,json=disabledFeatures,proto3" json:"disabled_features,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// As in AgentState.
+	Features      []*FeatureStatus `protobuf:"bytes,8,rep,name=features,proto3" json:"features,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TrafficAccount) Reset() {
@@ -238,9 +238,9 @@ func (x *TrafficAccount) GetEvictions() uint64 {
 	return 0
 }
 
-func (x *TrafficAccount) GetDisabledFeatures() map[string]string {
+func (x *TrafficAccount) GetFeatures() []*FeatureStatus {
 	if x != nil {
-		return x.DisabledFeatures
+		return x.Features
 	}
 	return nil
 }
@@ -753,7 +753,7 @@ var File_walbridge_v1_traffic_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_traffic_proto_rawDesc = "" +
 	"\n" +
-	"\x1awalbridge/v1/traffic.proto\x12\fwalbridge.v1\"\x8b\x05\n" +
+	"\x1awalbridge/v1/traffic.proto\x12\fwalbridge.v1\x1a\x18walbridge/v1/state.proto\"\x9e\x04\n" +
 	"\x0eTrafficAccount\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\x06R\binstance\x12\x18\n" +
 	"\aseconds\x18\x02 \x01(\x01R\aseconds\x122\n" +
@@ -761,16 +761,13 @@ const file_walbridge_v1_traffic_proto_rawDesc = "" +
 	"\aentries\x18\x04 \x03(\v2\x1a.walbridge.v1.TrafficEntryR\aentries\x12F\n" +
 	"\bsettings\x18\x05 \x03(\v2*.walbridge.v1.TrafficAccount.SettingsEntryR\bsettings\x12P\n" +
 	"\fbroker_zones\x18\x06 \x03(\v2-.walbridge.v1.TrafficAccount.BrokerZonesEntryR\vbrokerZones\x12\x1c\n" +
-	"\tevictions\x18\a \x01(\x04R\tevictions\x12_\n" +
-	"\x11disabled_features\x18\b \x03(\v22.walbridge.v1.TrafficAccount.DisabledFeaturesEntryR\x10disabledFeatures\x1a;\n" +
+	"\tevictions\x18\a \x01(\x04R\tevictions\x127\n" +
+	"\bfeatures\x18\b \x03(\v2\x1b.walbridge.v1.FeatureStatusR\bfeatures\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
 	"\x10BrokerZonesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aC\n" +
-	"\x15DisabledFeaturesEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe9\x03\n" +
 	"\fTrafficEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x125\n" +
@@ -846,7 +843,7 @@ func file_walbridge_v1_traffic_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_traffic_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_walbridge_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_walbridge_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_walbridge_v1_traffic_proto_goTypes = []any{
 	(Direction)(0),          // 0: walbridge.v1.Direction
 	(ReplicationPath)(0),    // 1: walbridge.v1.ReplicationPath
@@ -857,14 +854,14 @@ var file_walbridge_v1_traffic_proto_goTypes = []any{
 	(*ClientBytes)(nil),     // 6: walbridge.v1.ClientBytes
 	nil,                     // 7: walbridge.v1.TrafficAccount.SettingsEntry
 	nil,                     // 8: walbridge.v1.TrafficAccount.BrokerZonesEntry
-	nil,                     // 9: walbridge.v1.TrafficAccount.DisabledFeaturesEntry
+	(*FeatureStatus)(nil),   // 9: walbridge.v1.FeatureStatus
 }
 var file_walbridge_v1_traffic_proto_depIdxs = []int32{
 	3,  // 0: walbridge.v1.TrafficAccount.totals:type_name -> walbridge.v1.TrafficEntry
 	3,  // 1: walbridge.v1.TrafficAccount.entries:type_name -> walbridge.v1.TrafficEntry
 	7,  // 2: walbridge.v1.TrafficAccount.settings:type_name -> walbridge.v1.TrafficAccount.SettingsEntry
 	8,  // 3: walbridge.v1.TrafficAccount.broker_zones:type_name -> walbridge.v1.TrafficAccount.BrokerZonesEntry
-	9,  // 4: walbridge.v1.TrafficAccount.disabled_features:type_name -> walbridge.v1.TrafficAccount.DisabledFeaturesEntry
+	9,  // 4: walbridge.v1.TrafficAccount.features:type_name -> walbridge.v1.FeatureStatus
 	0,  // 5: walbridge.v1.TrafficEntry.direction:type_name -> walbridge.v1.Direction
 	4,  // 6: walbridge.v1.TrafficEntry.counters:type_name -> walbridge.v1.TrafficCounters
 	1,  // 7: walbridge.v1.TrafficEntry.path:type_name -> walbridge.v1.ReplicationPath
@@ -882,6 +879,7 @@ func file_walbridge_v1_traffic_proto_init() {
 	if File_walbridge_v1_traffic_proto != nil {
 		return
 	}
+	file_walbridge_v1_state_proto_init()
 	file_walbridge_v1_traffic_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -889,7 +887,7 @@ func file_walbridge_v1_traffic_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_traffic_proto_rawDesc), len(file_walbridge_v1_traffic_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   8,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -21,9 +21,9 @@ type Report struct {
 	Clients *walbridgev1.ClientTraffic
 	// Selector is set if the broker's agent responded and supports the replica selector.
 	Selector *walbridgev1.SelectorStatus
-	// BackupActive is set if the broker runs the backup with a daemon.
-	BackupActive bool
-	// Faults are those of a broker that runs the backup.
+	// State is nil unless the broker's agent has responded.
+	State *walbridgev1.AgentState
+	// Faults are those in the status of the broker's daemon.
 	Faults []string
 }
 

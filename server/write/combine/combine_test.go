@@ -65,6 +65,7 @@ func TestSteadyUploadsCauseOneWritePerInterval(t *testing.T) {
 
 			time.Sleep(58 * time.Second)
 			require.InDelta(t, float64(wantWrites)/60, fx.Stats().FramesPerSecond, 1e-9)
+			require.InDelta(t, float64(fx.Stats().Bytes)/60, fx.Stats().BytesPerSecond, 1e-9)
 			time.Sleep(2 * time.Second)
 			require.Zero(t, fx.Stats().FramesPerSecond)
 		})

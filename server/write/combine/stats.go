@@ -21,12 +21,14 @@ type Stats struct {
 	FramesPerSecond float64
 	// Bytes is the total size of the durable frames.
 	Bytes uint64
+	// BytesPerSecond is the rate of those bytes in the last minute.
+	BytesPerSecond float64
 }
 
 // counters holds the counters of Stats, which the writers update concurrently.
 type counters struct {
-	frames, bytes atomic.Uint64
-	recentFrames  minuteRate
+	frames, bytes             atomic.Uint64
+	recentFrames, recentBytes minuteRate
 }
 
 // minuteRate measures the rate of events in the last minute. It is safe for concurrent use.
@@ -38,14 +40,14 @@ type minuteRate struct {
 
 type secondCount struct{ unixSecond, events int64 }
 
-func (r *minuteRate) add(now time.Time) {
+func (r *minuteRate) add(now time.Time, events int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	second := &r.seconds[now.Unix()%int64(len(r.seconds))]
 	if second.unixSecond != now.Unix() {
 		*second = secondCount{unixSecond: now.Unix()}
 	}
-	second.events++
+	second.events += events
 }
 
 func (r *minuteRate) perSecond(now time.Time) float64 {
@@ -99,6 +101,7 @@ func (c *Combiner) Stats() Stats {
 		Frames:          c.counters.frames.Load(),
 		FramesPerSecond: c.counters.recentFrames.perSecond(time.Now()),
 		Bytes:           c.counters.bytes.Load(),
+		BytesPerSecond:  c.counters.recentBytes.perSecond(time.Now()),
 	}
 	for _, q := range c.queues {
 		stats.Queued += q.length()

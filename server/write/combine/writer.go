@@ -86,7 +86,8 @@ func (w *writer) write(ctx context.Context, batch []*request) {
 	}
 	span.recordExtent(w.opts.Identity.ClusterID, extent)
 	w.counters.frames.Add(1)
-	w.counters.recentFrames.add(time.Now())
+	w.counters.recentFrames.add(time.Now(), 1)
+	w.counters.recentBytes.add(time.Now(), int64(f.Size()))
 	w.counters.bytes.Add(uint64(f.Size()))
 	completeBatch(batch, extent, f.Index.Entries)
 }

@@ -1,20 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
-import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.BrokerProperties;
 import io.walbridge.agent.broker.ClientText;
 import io.walbridge.agent.broker.MetaProperties;
 import io.walbridge.agent.daemon.DaemonClient;
-import io.walbridge.agent.pipelining.ProducePipelining;
-import io.walbridge.agent.relay.RelayConfig;
+import io.walbridge.agent.daemon.StatusCache;
 import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
-import io.walbridge.agent.zones.Zones;
-import io.walbridge.proto.v1.AgentReport;
+import io.walbridge.proto.v1.AgentResponse;
+import io.walbridge.proto.v1.AgentState;
 import io.walbridge.proto.v1.ReportAgentRequest;
-import io.walbridge.proto.v1.UnsupportedFeature;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.slf4j.Logger;
@@ -22,20 +19,17 @@ import org.slf4j.LoggerFactory;
 
 import java.io.IOException;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Optional;
 import java.util.concurrent.locks.LockSupport;
-import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * Sends the agent's state to the daemon every second: unsupported features, dynamic values that the agent ignores, and the backup's
- * status and retention pins. The broker may have no daemon, so the reports begin only once there is something to report.
+ * Publishes the agent's state (ADR 52). It sends the state to the daemon every second, with the backup's progress and retention
+ * pins, and it builds the response to {@code walbridge status --cluster}.
  *
- * <p>It needs no hook and has its own connection, so it works if no feature can run, and it cannot delay the relay (ADR 8).
+ * <p>It needs no hook and has its own connection, so it works if no feature can run, and it cannot delay the relay.
  */
 final class AgentReporter implements WorkerLoop.Step {
     private static final String THREAD = "walbridge-reporter";
@@ -48,32 +42,42 @@ final class AgentReporter implements WorkerLoop.Step {
 
     private static final Logger LOG = LoggerFactory.getLogger(AgentReporter.class);
 
-    private final Map<Feature, String> reasons;
+    private final FeatureStates features;
     private final AbstractConfig config;
-    private final Supplier<Optional<AgentReport>> backup;
+    private final StorageConfig storage;
+    private final Source source;
     private final WorkerLoop loop = new WorkerLoop(this, new LogThrottle(LOG_PERIOD));
     private final Thread thread = new Thread(this::run, THREAD);
+    private volatile List<String> ignoredProperties = List.of();
     private List<String> loggedNames = List.of();
-    /** Null until the first report. */
+    // These two fields are null until the first report, and with a third-party storage manager.
     private DaemonClient daemon;
+    private volatile StatusCache daemonStatus;
 
-    /**
-     * @param reasons why each unsupported feature cannot run
-     * @param config the KafkaConfig
-     * @param backup returns the backup's report, or empty if the backup is inactive
-     */
-    AgentReporter(Map<Feature, String> reasons, AbstractConfig config, Supplier<Optional<AgentReport>> backup) {
-        this.reasons = reasons;
+    /** The parts of a report that need Kafka's hooks. Only the reporter's thread calls these methods. */
+    interface Source {
+        /** Returns the {@link BrokerProperties}, with the dynamic values as they were stored if they are known. */
+        Map<String, ?> properties();
+
+        /** Adds what the cluster's metadata and the backup contribute to a report, as far as they are available. */
+        void complete(ReportAgentRequest.Builder report);
+    }
+
+    /** @param config the KafkaConfig */
+    AgentReporter(FeatureStates features, AbstractConfig config, Source source) {
+        this.features = features;
         this.config = config;
-        this.backup = backup;
+        this.source = source;
+        storage = new StorageConfig(BrokerProperties.of(config));
     }
 
     void start() {
         thread.setDaemon(true);
         thread.start();
+        LockSupport.unpark(thread); // The first report does not wait for the interval.
     }
 
-    /** Sends a last report, so that the daemon does not alert about synchronous partitions that have moved to other brokers. */
+    /** Sends a last report, which has the final retention pins. */
     void close() throws InterruptedException {
         loop.stop();
         LockSupport.unpark(thread);
@@ -87,39 +91,63 @@ final class AgentReporter implements WorkerLoop.Step {
         }
     }
 
+    /** Returns the state that every client with Describe on the cluster may read. Thread-safe, and it does not block. */
+    AgentState state() {
+        return AgentState.newBuilder()
+                .addAllFeatures(features.describe(BrokerProperties.of(config)))
+                .addAllIgnoredProperties(ignoredProperties)
+                .setUsesDaemon(storage.usesDaemon())
+                .build();
+    }
+
+    /** Returns the daemon's part of the response to {@code walbridge status --cluster}. Thread-safe, and it does not block. */
+    AgentResponse daemonStatus() {
+        if (!storage.usesDaemon()) {
+            return AgentResponse.newBuilder().setError("it uses a third-party storage manager, which has no status").build();
+        }
+        StatusCache status = daemonStatus;
+        return status == null ? AgentResponse.newBuilder().setPending(true).build() : status.get();
+    }
+
     @Override
     public void runOnce() {
         LockSupport.parkNanos(INTERVAL.toNanos());
-        ReportAgentRequest.Builder state = findProblems();
-        backup.get().ifPresent(state::setReport);
-        send(state.build());
-    }
-
-    private void send(ReportAgentRequest state) {
-        if (daemon == null && state.equals(ReportAgentRequest.getDefaultInstance())) {
+        ignoredProperties = findIgnoredProperties();
+        if (!hasDaemon()) {
             return;
         }
+        ReportAgentRequest.Builder report = ReportAgentRequest.newBuilder().setState(state());
+        source.complete(report);
         try {
-            if (daemon == null) {
-                daemon = new DaemonClient(clientConfig(BrokerProperties.of(config)), THREAD);
-            }
-            daemon.report(state, REPORT_TIMEOUT);
-        } catch (IOException | RuntimeException | LinkageError e) {
-            // The broker's log already has the problems, and failed uploads report an unreachable daemon.
+            daemon.report(report.build(), REPORT_TIMEOUT);
+        } catch (RuntimeException | LinkageError e) {
+            // The features that need the daemon log that it is unreachable.
             LOG.debug("Cannot report to the daemon", e);
         }
     }
 
-    /** Returns the ignored properties, and the unsupported features if the configuration enables any feature. */
-    private ReportAgentRequest.Builder findProblems() {
-        List<String> ignored = BrokerProperties.ignored(config).stream().limit(MAX_IGNORED).map(ClientText::truncate).toList();
-        logIfChanged(ignored);
-        ReportAgentRequest.Builder problems = ReportAgentRequest.newBuilder().addAllIgnoredProperties(ignored);
-        Map<String, Object> properties = BrokerProperties.of(config);
-        if (isAnyEnabled(properties)) {
-            problems.addAllUnsupportedFeatures(describe(reasons, properties));
+    /** Whether the daemon's socket exists. A broker that runs only the accounting and the selector has no daemon. */
+    private boolean hasDaemon() {
+        if (daemon == null && storage.usesDaemon()) {
+            try {
+                daemon = new DaemonClient(clientConfig(), THREAD);
+                daemonStatus = new StatusCache(daemon);
+            } catch (IOException | RuntimeException e) {
+                LOG.debug("Cannot read the broker's identity", e); // A broker in ZooKeeper mode gets it later.
+            }
         }
-        return problems;
+        return daemon != null && daemon.socketExists();
+    }
+
+    /** Returns the properties whose dynamic value is invalid, or that are not dynamic. A node without the agent has stored them. */
+    private List<String> findIgnoredProperties() {
+        List<String> notDynamic = BrokerProperties.ignored(config).stream().limit(MAX_IGNORED).map(ClientText::truncate).toList();
+        logIfChanged(notDynamic); // Each feature logs its own invalid values.
+        Map<String, ?> properties = source.properties();
+        Stream<String> invalid = BrokerProperties.DYNAMIC.keySet().stream()
+                .filter(name -> AgentKeys.ALL.findError(name, properties.get(name)).isPresent())
+                .sorted();
+        return Stream.concat(invalid, notDynamic.stream()).limit(MAX_IGNORED).toList();
     }
 
     private void logIfChanged(List<String> ignored) {
@@ -129,57 +157,13 @@ final class AgentReporter implements WorkerLoop.Step {
         loggedNames = ignored;
     }
 
-    /** Returns only the settings that are needed to reach the daemon, so that another invalid setting cannot prevent the report. */
-    private static GrpcRemoteWalStorageManagerConfig clientConfig(Map<String, ?> properties) throws IOException {
-        Object target = new StorageConfig(properties).storageManagerConfig().get(GrpcRemoteWalStorageManagerConfig.TARGET);
-        String daemonUser = Objects.toString(properties.get(GrpcRemoteWalStorageManagerConfig.BROKER_DAEMON_USER),
-                GrpcRemoteWalStorageManagerConfig.DEFAULT_DAEMON_USER);
-        String rack = Objects.toString(properties.get("broker.rack"), "").trim();
-        Map<String, Object> settings = Map.of(
-                GrpcRemoteWalStorageManagerConfig.TARGET, Objects.toString(target, GrpcRemoteWalStorageManagerConfig.DEFAULT_TARGET),
-                GrpcRemoteWalStorageManagerConfig.DAEMON_USER, daemonUser,
-                GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, MetaProperties.clusterId(properties),
-                GrpcRemoteWalStorageManagerConfig.BROKER_ID, MetaProperties.brokerId(properties),
-                GrpcRemoteWalStorageManagerConfig.BROKER_RACK, rack);
-        boolean logsSettings = false;
-        return new GrpcRemoteWalStorageManagerConfig(settings, logsSettings);
-    }
-
-    private static boolean isAnyEnabled(Map<String, ?> properties) {
-        return Stream.of(Feature.values()).anyMatch(feature -> isEnabled(feature, properties));
-    }
-
-    private static List<UnsupportedFeature> describe(Map<Feature, String> reasons, Map<String, ?> properties) {
-        List<UnsupportedFeature> features = new ArrayList<>();
-        reasons.forEach((feature, reason) -> features.add(UnsupportedFeature.newBuilder()
-                .setName(feature.toString())
-                .setReason(reason)
-                .setEnabled(isEnabled(feature, properties))
-                .build()));
-        return features;
-    }
-
-    /** Whether the configuration enables a feature. The daemon reports itself as unhealthy if such a feature is unsupported. */
-    private static boolean isEnabled(Feature feature, Map<String, ?> properties) {
-        return switch (feature) {
-            case ACCOUNTING -> false; // It has no setting.
-            case SELECTOR -> isTrue(properties.get(Zones.SELECTOR));
-            case RELAY -> isTrue(properties.get(RelayConfig.ENABLE));
-            case PRODUCE_PIPELINING -> {
-                Object pipelining = properties.get(ProducePipelining.ENABLE); // The default is true.
-                boolean isNeeded = isEnabled(Feature.RELAY, properties) || isEnabled(Feature.SYNC_BACKUP, properties);
-                yield isNeeded && (pipelining == null || isTrue(pipelining));
-            }
-            case BACKUP -> hasPatterns(properties.get(BackupConfig.TOPICS));
-            case SYNC_BACKUP -> hasPatterns(properties.get(BackupConfig.SYNC_TOPICS));
-        };
-    }
-
-    private static boolean hasPatterns(Object list) {
-        return !Objects.toString(list, "").isBlank();
-    }
-
-    private static boolean isTrue(Object value) {
-        return value != null && Boolean.parseBoolean(value.toString().trim());
+    /** Returns the shim's settings, with the identity from the broker's files. */
+    private GrpcRemoteWalStorageManagerConfig clientConfig() throws IOException {
+        Map<String, Object> properties = BrokerProperties.of(config);
+        Map<String, Object> settings = storage.storageManagerConfig();
+        settings.put(GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, MetaProperties.clusterId(properties));
+        settings.put(GrpcRemoteWalStorageManagerConfig.BROKER_ID, MetaProperties.brokerId(properties));
+        settings.put(GrpcRemoteWalStorageManagerConfig.BROKER_RACK, Objects.toString(properties.get("broker.rack"), "").trim());
+        return new GrpcRemoteWalStorageManagerConfig(settings, /* doLog= */ false);
     }
 }

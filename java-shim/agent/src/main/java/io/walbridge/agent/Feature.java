@@ -25,7 +25,7 @@ enum Feature {
         return this == ACCOUNTING || this == BACKUP || this == SYNC_BACKUP;
     }
 
-    /** Returns the name in the status and the documentation. The CLI identifies a feature by this name. */
+    /** Returns the name in the broker's log and in the documentation. */
     @Override
     public String toString() {
         return title;

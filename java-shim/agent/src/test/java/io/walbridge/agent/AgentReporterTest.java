@@ -2,7 +2,9 @@
 package io.walbridge.agent;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.grpc.Server;
 import io.grpc.Status;
@@ -13,9 +15,11 @@ import io.grpc.netty.shaded.io.netty.channel.epoll.EpollIoHandler;
 import io.grpc.netty.shaded.io.netty.channel.epoll.EpollServerDomainSocketChannel;
 import io.grpc.netty.shaded.io.netty.channel.unix.DomainSocketAddress;
 import io.grpc.stub.StreamObserver;
+import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.relay.RelayConfig;
-import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.AgentServiceGrpc;
+import io.walbridge.proto.v1.FeatureStatus;
+import io.walbridge.proto.v1.FeatureStatus.Name;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.ReportAgentResponse;
 import org.apache.kafka.common.config.AbstractConfig;
@@ -26,21 +30,25 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
+import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.atomic.AtomicReference;
 
 @Timeout(value = 60, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class AgentReporterTest {
     private final Map<String, Object> properties = new ConcurrentHashMap<>();
     private final BlockingQueue<ReportAgentRequest> requests = new LinkedBlockingQueue<>();
     private final EventLoopGroup threads = new MultiThreadIoEventLoopGroup(1, EpollIoHandler.newFactory());
-    private volatile Optional<AgentReport> backup = Optional.empty();
+    private final FeatureStates features = new FeatureStates();
+    private Path socket;
     private Server daemon;
     private AgentReporter reporter;
 
@@ -55,7 +63,7 @@ class AgentReporterTest {
 
     @BeforeEach
     void startDaemon(@TempDir Path dir) throws Exception {
-        Path socket = dir.resolve("s");
+        socket = dir.resolve("s");
         daemon = NettyServerBuilder.forAddress(new DomainSocketAddress(socket.toFile()))
                 .channelType(EpollServerDomainSocketChannel.class)
                 .bossEventLoopGroup(threads)
@@ -72,7 +80,15 @@ class AgentReporterTest {
                 return new HashMap<>(properties);
             }
         };
-        reporter = new AgentReporter(Map.of(Feature.SYNC_BACKUP, "no hook"), config, () -> backup);
+        reporter = new AgentReporter(features, config, new AgentReporter.Source() {
+            @Override
+            public Map<String, ?> properties() {
+                return properties;
+            }
+
+            @Override
+            public void complete(ReportAgentRequest.Builder report) {}
+        });
     }
 
     @AfterEach
@@ -83,24 +99,58 @@ class AgentReporterTest {
     }
 
     @Test
-    void reportsUnsupportedFeaturesOnlyOnceAFeatureIsEnabled() throws InterruptedException {
-        reporter.runOnce();
-        assertNull(requests.poll());
-        properties.put(RelayConfig.ENABLE, "true");
+    void reportsEveryFeatureEvenIfNoneIsEnabled() throws InterruptedException {
         reporter.start();
-        assertEquals("no hook", requests.take().getUnsupportedFeatures(0).getReason());
+        assertEquals(Feature.values().length, requests.take().getState().getFeaturesCount());
+        assertEquals(reporter.state(), requests.take().getState());
     }
 
     @Test
-    void reportsThatTheBackupHasStopped() throws InterruptedException {
-        backup = Optional.of(AgentReport.newBuilder().setPartitions(3).build());
+    void aFeatureFailsOnlyWhileItIsEnabled() {
+        features.disable(Feature.RELAY, "no hook");
+        assertEquals("STATE_OFF no hook", stateOf(Name.NAME_RELAY));
+        properties.put(RelayConfig.ENABLE, "true");
+        assertEquals("STATE_FAILED no hook", stateOf(Name.NAME_RELAY));
+        assertEquals("STATE_RUNNING ", stateOf(Name.NAME_PRODUCE_PIPELINING));
+    }
+
+    @Test
+    void theSynchronousBackupFailsWithTheBackup() {
+        properties.put(BackupConfig.SYNC_TOPICS, "a");
+        assertEquals("STATE_RUNNING ", stateOf(Name.NAME_SYNC_BACKUP));
+        features.disable(Feature.BACKUP, "no thread");
+        assertEquals("STATE_FAILED no thread", stateOf(Name.NAME_SYNC_BACKUP));
+        assertEquals("STATE_OFF no thread", stateOf(Name.NAME_BACKUP));
+    }
+
+    @Test
+    void aFailureAfterTheStartCanEnd() {
+        AtomicReference<String> failure = new AtomicReference<>("no storage manager");
+        features.watch(Feature.BACKUP, () -> Optional.ofNullable(failure.get()));
+        properties.put(BackupConfig.TOPICS, "a");
+        assertEquals("STATE_FAILED no storage manager", stateOf(Name.NAME_BACKUP));
+        failure.set(null);
+        assertEquals("STATE_RUNNING ", stateOf(Name.NAME_BACKUP));
+    }
+
+    @Test
+    void reportsStoredValuesThatItIgnores() throws InterruptedException {
+        properties.putAll(Map.of(BackupConfig.SYNC_TOPICS, "*", "walbridge.backup.topic", "a", BackupConfig.TOPICS, "a"));
         reporter.start();
-        ReportAgentRequest request = requests.take();
-        assertEquals(3, request.getReport().getPartitions());
-        backup = Optional.empty();
-        while (request.hasReport()) {
-            request = requests.take();
-        }
-        assertEquals(ReportAgentRequest.getDefaultInstance(), request);
+        assertEquals(List.of(BackupConfig.SYNC_TOPICS, "walbridge.backup.topic"), requests.take().getState().getIgnoredPropertiesList());
+    }
+
+    @Test
+    void respondsAtOnceWithoutADaemon() throws IOException {
+        Files.delete(socket);
+        reporter.runOnce();
+        assertNull(requests.poll());
+        assertFalse(reporter.daemonStatus().getPending());
+        assertTrue(reporter.daemonStatus().getError().contains("cannot find the Unix socket"));
+    }
+
+    private String stateOf(Name name) {
+        FeatureStatus status = reporter.state().getFeaturesList().stream().filter(f -> f.getName() == name).findAny().orElseThrow();
+        return status.getState() + " " + status.getReason();
     }
 }

@@ -45,7 +45,7 @@ class BrokerConfigReferenceTest {
             and a change of any other Walbridge property. Lists do not support the operations APPEND and SUBTRACT.
 
             **A node without the agent hides the values, and accepts anything.** The agent logs and ignores such a value if it is
-            invalid, or if its property is not dynamic. `walbridge doctor` names the properties of the second kind.
+            invalid, or if its property is not dynamic. `walbridge status` and `walbridge doctor` then fail, and name it.
 
             ## Zones and the replica selector
 

@@ -148,7 +148,7 @@ public final class Accounting implements AutoCloseable {
             }
         }
         account.putSettings(FETCHERS, metadata.config().getInt(FETCHERS).toString());
-        account.putAllDisabledFeatures(features.disabledFeatures());
+        account.addAllFeatures(features.states());
         return account.build();
     }
 

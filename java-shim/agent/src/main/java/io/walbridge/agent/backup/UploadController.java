@@ -48,6 +48,8 @@ public final class UploadController implements BackupMXBean {
     private volatile BackupRun manager;
     private volatile boolean hasDynamicUpdate;
     private volatile boolean hasRun;
+    /** Whether the latest configuration could not be applied. */
+    private volatile boolean hasApplyFailed;
 
     public UploadController(Broker broker, WatermarkCap cap) {
         this.broker = broker;
@@ -96,10 +98,9 @@ public final class UploadController implements BackupMXBean {
         }
     }
 
-    /** Whether some topics are selected, and their storage manager is the shim. */
-    public boolean needsDaemon() {
-        BackupConfig current = config;
-        return current != null && current.enabled() && current.storage().usesDaemon();
+    /** Whether the latest configuration should have started the backup, but has not. The acks of synchronous topics then time out. */
+    public boolean hasFailedToStart() {
+        return hasApplyFailed && manager == null;
     }
 
     /**
@@ -154,10 +155,13 @@ public final class UploadController implements BackupMXBean {
             } else {
                 applyTopics(previous);
             }
+            hasApplyFailed = false;
         } catch (ConfigException e) {
+            hasApplyFailed = true;
             LOG.error("Invalid backup configuration; {}: {}",
                     manager == null ? "the backup is disabled" : "keeping the previous one", e.getMessage());
         } catch (Exception | Error e) {
+            hasApplyFailed = true;
             LOG.error("Cannot apply the backup configuration", e);
         }
     }

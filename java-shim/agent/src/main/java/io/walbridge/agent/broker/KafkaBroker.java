@@ -15,6 +15,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import java.util.SortedMap;
+import java.util.TreeMap;
 
 /** Implements {@link Broker} with the hooks into kafka.server.ReplicaManager. */
 public final class KafkaBroker implements Broker {
@@ -145,9 +147,31 @@ public final class KafkaBroker implements Broker {
         return metadata.topicIds();
     }
 
+    /** Returns the names of all topics in the cluster. */
+    public List<String> topicNames() {
+        return topicIds().stream().map(metadata::topicName).toList();
+    }
+
+    /** Returns whether each topic with {@link TopicRules#TOPIC_KEY}=true has followers, for the topics that this broker leads. */
+    public SortedMap<String, Boolean> keyedTopics() {
+        SortedMap<String, Boolean> topics = new TreeMap<>();
+        for (LeaderPartition leader : leaderPartitions()) {
+            if (((KafkaLeaderPartition) leader).hasTopicKey()) {
+                topics.merge(leader.id().topic(), leader.isReplicated(), Boolean::logicalOr);
+            }
+        }
+        return topics;
+    }
+
     @Override
     public List<Integer> liveBrokers() {
         return metadata.liveBrokers();
+    }
+
+    /** Returns the number of unfenced brokers, or 0 unless this broker is one of them. */
+    public int servingBrokers() {
+        List<Integer> live = liveBrokers();
+        return hasStarted() && live.contains(id) ? live.size() : 0;
     }
 
     @Override

@@ -262,6 +262,11 @@ public final class KafkaLeaderPartition implements LeaderPartition {
         return logConfig().getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
     }
 
+    /** Whether the topic's own configuration selects it for the relay. */
+    boolean hasTopicKey() {
+        return logConfig().values().get(TopicRules.TOPIC_KEY) instanceof String value && Boolean.parseBoolean(value);
+    }
+
     private AbstractConfig logConfig() {
         return HookCallException.call(() -> (AbstractConfig) (Object) hooks.logConfig.invokeExact(log));
     }

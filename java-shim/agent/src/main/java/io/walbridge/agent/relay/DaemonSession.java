@@ -5,13 +5,11 @@ import io.grpc.Status;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.agent.daemon.DaemonClient;
-import io.walbridge.proto.v1.AgentResponse;
-import io.walbridge.proto.v1.GetStatusResponse;
+import io.walbridge.agent.daemon.DaemonErrors;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 
 import java.time.Duration;
-import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * The {@link Storage} of the shim. It keeps one Session stream to the local daemon open: each request reports the broker's state,
@@ -26,9 +24,6 @@ final class DaemonSession implements Storage {
     private static final long MIN_BYTES_PER_MS = 33_000;
     /** How long to wait before reconnecting to a daemon that has rejected the session, such as the daemon of another broker. */
     private static final Duration REJECTION_BACKOFF = Duration.ofSeconds(10);
-    private static final Duration STATUS_TIMEOUT = Duration.ofSeconds(2);
-    /** How long the result of a status query is served before the daemon is queried again. */
-    private static final Duration STATUS_TTL = Duration.ofSeconds(1);
     /** The pacing while the daemon is unavailable. Its inline reason stops the withholding of records. */
     private static final SessionResponse UNAVAILABLE_PACING = SessionResponse.newBuilder()
             .setCopyIntervalMicros(25_000)
@@ -47,15 +42,8 @@ final class DaemonSession implements Storage {
     /** The earliest time at which a closed stream is reopened. */
     private volatile long reconnectAt = lastHeartbeat;
     private volatile boolean isStreamOpen;
-    /** Whether the broker had the relay enabled in its latest report. */
-    private volatile boolean isRelayEnabled;
     /** The sending side of the stream. It belongs to the router's thread. */
     private ClientCallStreamObserver<SessionRequest> requests;
-
-    /** Allows only one status query at a time. */
-    private final AtomicBoolean isQueryingStatus = new AtomicBoolean();
-    private volatile AgentResponse cachedStatus;
-    private volatile long statusExpiresAt = lastHeartbeat;
 
     /** @param onAvailabilityChange called when the daemon has become available or unavailable; must not block */
     DaemonSession(DaemonClient daemon, Runnable onAvailabilityChange) {
@@ -65,12 +53,11 @@ final class DaemonSession implements Storage {
 
     @Override
     public void report(SessionRequest state) {
-        isRelayEnabled = state.getEnabled();
         long now = System.nanoTime();
         if (isStreamOpen) {
             send(state, now);
         } else if (!daemon.socketExists()) {
-            setFailure(Failure.unavailable(describeMissingSocket()));
+            setFailure(Failure.unavailable(DaemonErrors.describeMissingSocket(daemon)));
         } else if (now - reconnectAt >= 0) {
             openStream(state, now);
         }
@@ -145,54 +132,6 @@ final class DaemonSession implements Storage {
         }
     }
 
-    /**
-     * A request handler must not wait for the daemon. Without a recent result, this method therefore starts a query and returns
-     * {@code pending}, and the CLI repeats its request.
-     */
-    @Override
-    public AgentResponse status() {
-        // Check the socket first, because the first call to the daemon loads gRPC, which takes seconds on a busy host.
-        if (!daemon.socketExists()) {
-            return AgentResponse.newBuilder().setNeedsDaemon(isRelayEnabled).setError(describeMissingSocket()).build();
-        }
-        if (System.nanoTime() - statusExpiresAt < 0) {
-            return cachedStatus;
-        }
-        if (isQueryingStatus.compareAndSet(false, true)) {
-            daemon.status(STATUS_TIMEOUT).whenComplete(this::cacheStatus);
-        }
-        return AgentResponse.newBuilder().setPending(true).build();
-    }
-
-    /** Ends a status query, which has either a response or an error. */
-    private void cacheStatus(GetStatusResponse response, Throwable error) {
-        AgentResponse.Builder status = AgentResponse.newBuilder().setNeedsDaemon(isRelayEnabled);
-        Failure sessionFailure = failure;
-        if (error == null) {
-            status.setStatus(response.getRelay()).addAllFaults(response.getFaultsList());
-        } else if (sessionFailure != null) {
-            status.setError(sessionFailure.detail());
-        } else {
-            status.setError(describeError(error));
-        }
-        cachedStatus = status.build();
-        statusExpiresAt = System.nanoTime() + STATUS_TTL.toNanos();
-        isQueryingStatus.set(false);
-    }
-
-    private String describeMissingSocket() {
-        return "cannot find the Unix socket of the " + daemon;
-    }
-
-    private String describeError(Throwable error) {
-        Status status = Status.fromThrowable(error);
-        if (status.getCode() == Status.Code.DEADLINE_EXCEEDED) {
-            return "the " + daemon + " timed out";
-        }
-        String detail = status.getCause() == null ? status.getDescription() : status.getCause().getMessage();
-        return daemon + ": " + detail;
-    }
-
     /** Must not run concurrently with {@link #report}. */
     @Override
     public void close() {
@@ -215,9 +154,9 @@ final class DaemonSession implements Storage {
         public void onError(Throwable error) {
             boolean isUnreachable = Status.fromThrowable(error).getCode() == Status.Code.UNAVAILABLE;
             if (isUnreachable) {
-                onClosed(describeError(error), Duration.ZERO);
+                onClosed(DaemonErrors.describe(daemon, error), Duration.ZERO);
             } else {
-                onClosed(describeError(error), REJECTION_BACKOFF);
+                onClosed(DaemonErrors.describe(daemon, error), REJECTION_BACKOFF);
                 daemon.disconnect();
             }
         }

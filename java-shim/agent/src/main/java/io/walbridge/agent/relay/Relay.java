@@ -4,7 +4,6 @@ package io.walbridge.agent.relay;
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.DynamicSettings;
 import io.walbridge.agent.broker.LeaderPartition;
-import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.daemon.DaemonClient;
 import io.walbridge.agent.ledger.Ledger;
 import io.walbridge.agent.relay.hooks.ClusterView;
@@ -16,7 +15,6 @@ import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
-import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.ClientTraffic;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigException;
@@ -83,7 +81,7 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
      */
     public Relay(Broker broker, ClusterView view, Map<String, ?> properties, Ledger ledger,
             Supplier<ClientTraffic> clients, UnaryOperator<Map<Integer, String>> zonesOfRacks, Consumer<Set<String>> onRelayedTopics) {
-        super(Set.of(RelayConfig.ENABLE, TopicRules.TOPICS));
+        super(RelayConfig.DEFINITION.names());
         this.broker = broker;
         StorageConfig storageConfig = new StorageConfig(properties);
         PoolConfig poolConfig = new PoolConfig(properties);
@@ -116,9 +114,9 @@ public final class Relay extends DynamicSettings implements RelayMXBean, AutoClo
         startThread("walbridge-relay-mover", mover);
     }
 
-    /** Returns the response to {@code walbridge status --cluster}. It does not block. */
-    public AgentResponse status() {
-        return router.status();
+    /** Returns why the relay cannot create its storage manager, if so. It does not block. */
+    public Optional<String> startFailure() {
+        return router.startFailure();
     }
 
     /**

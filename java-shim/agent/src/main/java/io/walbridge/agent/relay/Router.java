@@ -5,7 +5,6 @@ import io.walbridge.agent.relay.Storage.Failure;
 import io.walbridge.agent.relay.hooks.ClusterView;
 import io.walbridge.agent.relay.hooks.LeaderTraffic;
 import io.walbridge.agent.worker.WorkerLoop;
-import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.TopicTraffic;
@@ -19,6 +18,7 @@ import org.slf4j.LoggerFactory;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
@@ -38,6 +38,7 @@ final class Router implements WorkerLoop.Step {
     private static final Duration DISABLED_REPORT_INTERVAL = Duration.ofSeconds(1);
     /** The time between two attempts to create the storage manager. */
     private static final Duration OPEN_BACKOFF = Duration.ofSeconds(10);
+    private static final Failure NOT_CREATED = Failure.unavailable("the storage manager is not created yet");
 
     private static final Logger LOG = LoggerFactory.getLogger(Router.class);
 
@@ -56,7 +57,7 @@ final class Router implements WorkerLoop.Step {
     private volatile boolean isEnabled;
     private volatile TopicSelector selector = new TopicSelector(Map.of());
     /** Why the storage manager does not exist, or null once it has been created. */
-    private volatile Failure openFailure = Failure.unavailable("the storage manager is not created yet");
+    private volatile Failure openFailure = NOT_CREATED;
     /** Whether a controlled shutdown has made all topics direct. */
     private volatile boolean isWithdrawn;
     /** The routes that are in effect: either {@link #decided}, or none. */
@@ -111,13 +112,9 @@ final class Router implements WorkerLoop.Step {
         return failure != null ? failure : storage.failure();
     }
 
-    /** Returns the response to {@code walbridge status --cluster}. Thread-safe. */
-    AgentResponse status() {
-        Failure failure = openFailure;
-        if (failure != null && isEnabled) {
-            return AgentResponse.newBuilder().setNeedsDaemon(true).setError(failure.detail()).build();
-        }
-        return storage.status();
+    /** Returns why the latest attempt to create the storage manager has failed, if it has. Thread-safe. */
+    Optional<String> startFailure() {
+        return Optional.ofNullable(openFailure).filter(failure -> !failure.equals(NOT_CREATED)).map(Failure::detail);
     }
 
     /** Makes all topics direct until the broker restarts, and returns the ids of the topics that were relayed. Thread-safe. */

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 
@@ -33,9 +32,6 @@ interface Storage extends AutoCloseable {
 
     /** Treats the storage manager as unavailable until its next heartbeat. */
     void markHeartbeatMissed();
-
-    /** Returns the response to {@code walbridge status --cluster}. */
-    AgentResponse status();
 
     @Override
     void close();

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 
@@ -45,11 +44,6 @@ final class ThirdPartyStorage implements Storage {
 
     @Override
     public void markHeartbeatMissed() {}
-
-    @Override
-    public AgentResponse status() {
-        return AgentResponse.newBuilder().setError("it uses a third-party storage manager, which has no status").build();
-    }
 
     @Override
     public void close() {}

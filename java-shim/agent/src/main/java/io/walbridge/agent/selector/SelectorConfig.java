@@ -18,8 +18,8 @@ import java.util.Objects;
 
 /** The dynamic broker properties that tune the replica selector. The property that enables it is in {@link Zones}. Thread-safe. */
 public final class SelectorConfig extends DynamicSettings {
-    static final String TOPICS = "walbridge.selector.topics";
-    static final String EXCLUDED_TOPICS = "walbridge.selector.exclude.topics";
+    public static final String TOPICS = "walbridge.selector.topics";
+    public static final String EXCLUDED_TOPICS = "walbridge.selector.exclude.topics";
     static final String CLIENTS = "walbridge.selector.clients";
     public static final String EXCLUDED_CLIENTS = "walbridge.selector.exclude.clients";
     static final String LIBRARIES = "walbridge.selector.libraries";

@@ -144,10 +144,12 @@ class UploadControllerTest {
         CountingStorage.failToConfigure = true;
         upload.configureInitial(config);
         await(() -> CountingStorage.CLOSED.get() == 1);
+        await(upload::hasFailedToStart);
         assertFalse(upload.isEnabled());
         CountingStorage.failToConfigure = false;
         upload.reconfigure(config);
         await(this::caughtUp);
+        assertFalse(upload.hasFailedToStart());
     }
 
     @Test

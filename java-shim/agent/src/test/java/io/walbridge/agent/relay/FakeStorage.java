@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 
@@ -41,11 +40,6 @@ final class FakeStorage implements Storage {
     @Override
     public void markHeartbeatMissed() {
         failure = Failure.unavailable("silent");
-    }
-
-    @Override
-    public AgentResponse status() {
-        return AgentResponse.getDefaultInstance();
     }
 
     @Override

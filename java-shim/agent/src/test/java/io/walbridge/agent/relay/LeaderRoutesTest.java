@@ -50,7 +50,7 @@ class LeaderRoutesTest {
         TopicSelector selector = new TopicSelector(Map.of(key, "a(b"));
         String error = selector.description().getError();
         assertTrue(error.contains(key) && error.contains("regular expression"), error);
-        assertTrue(RelayConfig.NAMES.contains(key), "Kafka must report the correction");
+        assertTrue(RelayConfig.DEFINITION.names().contains(key), "Kafka must report the correction");
         TopicTraffic selected = topic(selector.resolve("t", "true"), 2).build();
         assertEquals(LeaderRoutes.NONE, LeaderRoutes.decide(List.of(selected), Set.of(2)));
     }

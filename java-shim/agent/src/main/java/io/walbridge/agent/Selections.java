@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent;
+
+import io.walbridge.agent.backup.BackupConfig;
+import io.walbridge.agent.broker.ClientText;
+import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.agent.selector.SelectorConfig;
+import io.walbridge.proto.v1.FeatureStatus.Name;
+import io.walbridge.proto.v1.SelectedTopics;
+import org.apache.kafka.common.config.ConfigException;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.SortedMap;
+import java.util.SortedSet;
+import java.util.TreeSet;
+import java.util.regex.Pattern;
+
+/** Describes which topics the operator's settings select, so that the status can show a setting that misses its topic. */
+final class Selections {
+    private static final int MAX_NAMES = 100;
+    private static final List<TopicList> LISTS = List.of(
+            new TopicList(BackupConfig.SYNC_TOPICS, Name.NAME_SYNC_BACKUP),
+            new TopicList(BackupConfig.TOPICS, Name.NAME_BACKUP),
+            new TopicList(TopicRules.TOPICS, Name.NAME_RELAY),
+            new TopicList(SelectorConfig.TOPICS, Name.NAME_SELECTOR),
+            new TopicList(SelectorConfig.EXCLUDED_TOPICS, Name.NAME_SELECTOR));
+
+    private record TopicList(String property, Name feature) {}
+
+    private Selections() {}
+
+    /**
+     * Returns the effect of each setting that is in use.
+     *
+     * @param topics all topics of the cluster
+     * @param keyedTopics whether each topic with {@link TopicRules#TOPIC_KEY}=true has followers
+     */
+    static List<SelectedTopics> describe(Map<String, ?> properties, List<String> topics, SortedMap<String, Boolean> keyedTopics) {
+        List<String> selectable = topics.stream().filter(topic -> !isInternal(topic)).toList();
+        List<SelectedTopics> selections = new ArrayList<>();
+        for (TopicList list : LISTS) {
+            List<Pattern> patterns = validPatterns(properties, list.property());
+            if (!patterns.isEmpty()) {
+                selections.add(describeList(list, patterns, selectable));
+            }
+        }
+        if (!keyedTopics.isEmpty()) {
+            selections.add(describeTopicKey(keyedTopics));
+        }
+        return selections;
+    }
+
+    private static List<Pattern> validPatterns(Map<String, ?> properties, String property) {
+        try {
+            return TopicRules.patterns(properties, property);
+        } catch (ConfigException e) {
+            return List.of(); // The property is among the ignored ones.
+        }
+    }
+
+    private static SelectedTopics describeList(TopicList list, List<Pattern> patterns, List<String> topics) {
+        SortedSet<String> selected = new TreeSet<>();
+        List<String> unmatched = new ArrayList<>();
+        for (Pattern pattern : patterns) {
+            List<String> matches = topics.stream().filter(pattern.asMatchPredicate()).toList();
+            selected.addAll(matches);
+            if (matches.isEmpty()) {
+                unmatched.add(ClientText.truncate(pattern.pattern()));
+            }
+        }
+        return newSelection(list, List.copyOf(selected)).addAllUnmatchedPatterns(first(unmatched)).build();
+    }
+
+    private static SelectedTopics describeTopicKey(SortedMap<String, Boolean> keyedTopics) {
+        List<String> selected = new ArrayList<>();
+        List<String> unaffected = new ArrayList<>();
+        keyedTopics.forEach((topic, hasFollowers) -> {
+            if (hasFollowers && !isInternal(topic)) {
+                selected.add(topic);
+            } else {
+                unaffected.add(topic);
+            }
+        });
+        TopicList key = new TopicList(TopicRules.TOPIC_KEY, Name.NAME_RELAY);
+        return newSelection(key, selected).addAllUnaffectedTopics(first(unaffected)).build();
+    }
+
+    private static SelectedTopics.Builder newSelection(TopicList list, List<String> topics) {
+        return SelectedTopics.newBuilder()
+                .setProperty(list.property())
+                .setFeature(list.feature())
+                .addAllTopics(first(topics))
+                .setTotal(topics.size());
+    }
+
+    private static boolean isInternal(String topic) {
+        return topic.startsWith("__");
+    }
+
+    private static List<String> first(List<String> names) {
+        return names.subList(0, Math.min(names.size(), MAX_NAMES));
+    }
+}

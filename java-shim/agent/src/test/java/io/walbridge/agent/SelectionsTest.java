@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import io.walbridge.agent.backup.BackupConfig;
+import io.walbridge.proto.v1.SelectedTopics;
+import org.junit.jupiter.api.Test;
+
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.stream.IntStream;
+
+class SelectionsTest {
+    @Test
+    void namesTheTopicsOfAListAndThePatternsThatMissTheirs() {
+        Map<String, String> properties = Map.of(BackupConfig.SYNC_TOPICS, "[notes,order,n.*,_.*]", BackupConfig.TOPICS, "*");
+        List<SelectedTopics> selections = Selections.describe(properties, List.of("orders", "notes", "news", "__x"), new TreeMap<>());
+        assertEquals(1, selections.size());
+        assertEquals(List.of("news", "notes"), selections.get(0).getTopicsList());
+        assertEquals(List.of("order", "_.*"), selections.get(0).getUnmatchedPatternsList());
+    }
+
+    @Test
+    void theTopicKeyNeedsFollowers() {
+        var keyedTopics = new TreeMap<>(Map.of("single", false, "replicated", true, "__x", true));
+        SelectedTopics selection = Selections.describe(Map.of(), List.of(), keyedTopics).get(0);
+        assertEquals(List.of("replicated"), selection.getTopicsList());
+        assertEquals(List.of("__x", "single"), selection.getUnaffectedTopicsList());
+    }
+
+    @Test
+    void countsTheTopicsThatItDoesNotName() {
+        List<String> topics = IntStream.range(0, 150).mapToObj(i -> "t" + i).toList();
+        SelectedTopics selection = Selections.describe(Map.of(BackupConfig.TOPICS, ".*"), topics, new TreeMap<>()).get(0);
+        assertEquals(100, selection.getTopicsList().size());
+        assertEquals(150, selection.getTotal());
+    }
+}
