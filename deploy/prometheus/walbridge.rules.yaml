@@ -1,6 +1,8 @@
 # Alerts for Prometheus. Each alert has an entry in docs/runbook.md.
 # Test a change with: promtool test rules *.rules_test.yaml
 #
+# A critical alert means that records have lost their protection, or that acks have stopped. Planned maintenance raises none.
+#
 # The rules expect the job names walbridge, walbridge-exporter and walbridge-zones. A name may have a prefix that ends with a slash,
 # as in the jobs of the Prometheus Operator.
 groups:
@@ -14,6 +16,18 @@ groups:
             topk by (job, instance) (1, last_over_time({kafka_cluster!="",
               __name__=~"walbridge_relay_enabled|walbridge_exporter_brokers|walbridge_zones_last_sync_timestamp_seconds"}[1d]))
           or on (job, instance) up{job=~"(.+/)?walbridge(-exporter|-zones)?"} == 0
+
+      # 1 if any agent of the cluster has the feature enabled. It has no value while no agent reports.
+      - record: walbridge:feature_enabled
+        expr: max by (kafka_cluster, feature) (walbridge_agent_feature_enabled)
+
+      # The features that the cluster had enabled at its last report, unless the agent of every serving broker reports now.
+      # A broker that is stopped or unregistered is not serving, so it does not count.
+      - record: walbridge:feature_unconfirmed
+        expr: |
+          last_over_time(walbridge:feature_enabled[1d]) == 1
+          unless on (kafka_cluster)
+            count by (kafka_cluster) (walbridge_agent_serving_brokers > 0) >= max by (kafka_cluster) (walbridge_agent_serving_brokers)
 
       - alert: WalbridgeDown
         expr: walbridge:target_down{job=~"(.+/)?walbridge"}
@@ -51,6 +65,16 @@ groups:
         for: 30m
         labels: {severity: info}
         annotations: {summary: "The broker at {{ $labels.instance }} is stopped, or its agent is not connected"}
+
+      # The last term covers a broker that lacks the list of synchronous topics. A rolling restart that adds the list also matches it.
+      - alert: WalbridgeMisconfigured
+        expr: |
+          walbridge_agent_ignored_properties > 0
+          or walbridge_agent_feature_failed == 1
+          or walbridge_agent_feature_enabled{feature="sync_backup"} == 0 and on (kafka_cluster, feature) walbridge:feature_enabled == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The agent at {{ $labels.instance }} does not do what is configured; run walbridge status --cluster"}
 
       # The avoided share is the share of a broker's replication that does not cross AZs. The alert considers only brokers
       # whose avoided share exceeded 20 % over the past day, and fires in two cases:
@@ -112,29 +136,35 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} does not keep walbridge.subnets in step with the nodes"}
 
+      # The window is much shorter than the wait, so that occasional failures do not add up.
       - alert: WalbridgeUploadFailures
-        expr: increase(walbridge_server_copies_failed_total[5m]) > 0
+        expr: increase(walbridge_server_copies_failed_total[2m]) > 0
         for: 10m
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} cannot write the backup"}
 
-      # The second line covers a daemon that is down, and had synchronous partitions when it was last scraped.
-      - alert: WalbridgeSyncBackupStalled
+      # The last term covers a backup whose buckets have all been emptied.
+      - alert: WalbridgeBackupUnavailable
         expr: |
-          walbridge_agent_sync_stalled == 1
-          or walbridge:target_down and on (job, instance) last_over_time(walbridge_agent_sync_partitions[1d]) > 0
+          walbridge_agent_feature_failed{feature="backup"} == 1
+          or walbridge:feature_unconfirmed{feature="backup"}
+          or min by (kafka_cluster, instance) (walbridge_repair_bucket_incomplete) == 1
+            and on (kafka_cluster) walbridge:feature_enabled{feature=~"backup|sync_backup"} == 1
+        for: 10m
+        labels: {severity: critical}
+        annotations: {summary: "Selected records have no backup; run walbridge status --cluster"}
+
+      - alert: WalbridgeSyncBackupStalled
+        expr: walbridge_agent_sync_stalled == 1
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "Acks wait in vain for the synchronous backup at {{ $labels.instance }}; run walbridge status there"}
 
-      # The second line covers a broker that has had synchronous partitions, and now runs without the agent or not at all.
       - alert: WalbridgeSyncBackupUnavailable
-        expr: |
-          walbridge_agent_sync_unavailable == 1
-          or walbridge_agent_connected == 0 and on (job, instance) max_over_time(walbridge_agent_sync_partitions[1d]) > 0
+        expr: walbridge_agent_sync_unavailable == 1 or walbridge:feature_unconfirmed{feature="sync_backup"}
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "Selected topics at {{ $labels.instance }} are not synchronous, or the agent is missing; run walbridge status there"}
+        annotations: {summary: "Synchronous acks time out, or do not wait for the backup; run walbridge status --cluster"}
 
       - alert: WalbridgeUnrestorablePartitions
         expr: walbridge_agent_unrestorable_partitions > 0

@@ -29,8 +29,6 @@ tests:
       - {series: 'walbridge_server_copies_failed_total{instance="b"}', values: '7x120'}
       - {series: 'walbridge_agent_sync_stalled{instance="stalled"}', values: '1x120'}
       - {series: 'walbridge_agent_sync_stalled{instance="b"}', values: '0x120'}
-      - {series: 'walbridge_agent_sync_partitions{job="walbridge", instance="a"}', values: '2x10'}
-      - {series: 'walbridge_agent_sync_partitions{job="walbridge", instance="b"}', values: '2x120'}
       - {series: 'walbridge_repair_bucket_incomplete{instance="a", zone="b"}', values: '1x120'}
       - {series: 'walbridge_agent_sync_unavailable{instance="a"}', values: '1x120'}
       - {series: 'walbridge_agent_sync_unavailable{instance="b"}', values: '0x120'}
@@ -90,13 +88,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: stalled}
             exp_annotations: {summary: "Acks wait in vain for the synchronous backup at stalled; run walbridge status there"}
-          - exp_labels: {severity: critical, job: walbridge, instance: a}
-            exp_annotations: {summary: "Acks wait in vain for the synchronous backup at a; run walbridge status there"}
       - alertname: WalbridgeSyncBackupUnavailable
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
-            exp_annotations: {summary: "Selected topics at a are not synchronous, or the agent is missing; run walbridge status there"}
+            exp_annotations: {summary: "Synchronous acks time out, or do not wait for the backup; run walbridge status --cluster"}
       - alertname: WalbridgeBucketIncomplete
         eval_time: 2h
         exp_alerts:
@@ -150,3 +146,46 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, state: nat}
             exp_annotations: {summary: "a reaches its buckets through a NAT gateway; run walbridge status there"}
+
+  # Each case is a cluster. TestAlertsFire has the cases that real daemons can show within seconds.
+  - interval: 1m
+    input_series:
+      # One upload fails every four minutes.
+      - {series: 'walbridge_server_copies_failed_total{kafka_cluster="rare"}', values: '0x3 1x3 2x3 3x3 4x3 5x3 6x3 7x3'}
+      # A starting broker has an agent, but does not make up for a serving broker without one.
+      - {series: 'walbridge_agent_feature_enabled{kafka_cluster="masked", instance="a", feature="backup"}', values: '1x30'}
+      - {series: 'walbridge_agent_serving_brokers{kafka_cluster="masked", instance="a"}', values: '2x30'}
+      - {series: 'walbridge_agent_serving_brokers{kafka_cluster="masked", instance="starting"}', values: '0x30'}
+      # One bucket of two is emptied, and then the other.
+      - {series: 'walbridge_agent_feature_enabled{kafka_cluster="emptied", instance="a", feature="sync_backup"}', values: '1x30'}
+      - {series: 'walbridge_agent_serving_brokers{kafka_cluster="emptied", instance="a"}', values: '1x30'}
+      - {series: 'walbridge_repair_bucket_incomplete{kafka_cluster="emptied", instance="a", zone="a"}', values: '1x30'}
+      - {series: 'walbridge_repair_bucket_incomplete{kafka_cluster="emptied", instance="a", zone="b"}', values: '0x14 1x15'}
+      # A rolling restart adds the list of synchronous topics, and a third broker has a misspelled dynamic property.
+      - {series: 'walbridge_agent_feature_enabled{kafka_cluster="rollout", instance="a", feature="sync_backup"}', values: '1x30'}
+      - {series: 'walbridge_agent_feature_enabled{kafka_cluster="rollout", instance="b", feature="sync_backup"}', values: '0x30'}
+      - {series: 'walbridge_agent_serving_brokers{kafka_cluster="rollout", instance="a"}', values: '2x30'}
+      - {series: 'walbridge_agent_serving_brokers{kafka_cluster="rollout", instance="b"}', values: '2x30'}
+      - {series: 'walbridge_agent_ignored_properties{kafka_cluster="rollout", instance="c"}', values: '1x30'}
+    alert_rule_test:
+      - {alertname: WalbridgeUploadFailures, eval_time: 29m, exp_alerts: []}
+      - {alertname: WalbridgeSyncBackupUnavailable, eval_time: 29m, exp_alerts: []}
+      - alertname: WalbridgeBackupUnavailable
+        eval_time: 14m
+        exp_alerts:
+          - &masked
+            exp_labels: {severity: critical, kafka_cluster: masked, feature: backup}
+            exp_annotations: {summary: "Selected records have no backup; run walbridge status --cluster"}
+      - alertname: WalbridgeBackupUnavailable
+        eval_time: 29m
+        exp_alerts:
+          - *masked
+          - exp_labels: {severity: critical, kafka_cluster: emptied, instance: a}
+            exp_annotations: {summary: "Selected records have no backup; run walbridge status --cluster"}
+      - alertname: WalbridgeMisconfigured
+        eval_time: 29m
+        exp_alerts:
+          - exp_labels: {severity: warning, kafka_cluster: rollout, instance: b, feature: sync_backup}
+            exp_annotations: {summary: "The agent at b does not do what is configured; run walbridge status --cluster"}
+          - exp_labels: {severity: warning, kafka_cluster: rollout, instance: c}
+            exp_annotations: {summary: "The agent at c does not do what is configured; run walbridge status --cluster"}

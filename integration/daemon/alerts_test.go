@@ -5,11 +5,13 @@ package daemon_test
 import (
 	"context"
 	"fmt"
-	"maps"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,98 +19,266 @@ import (
 
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
+	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
-// monitoredHost is a daemon, and a fake agent that reports one synchronous partition.
-type monitoredHost struct {
-	*daemon.Daemon
-	metricsAddress string
-	// stopAgent returns once the agent has stopped.
-	stopAgent func()
+const (
+	// alertWait replaces the wait of every alert.
+	alertWait = 5 * time.Second
+	// outage is how long planned maintenance lasts at least. A daemon forgets its agent after five seconds.
+	outage = 5*time.Second + 2*alertWait
+)
+
+// alertCase is something that happens to a cluster, whose last host it affects.
+type alertCase struct {
+	name  string
+	hosts int
+	// isAsynchronous is set if the cluster uses the asynchronous backup instead of the synchronous one.
+	isAsynchronous bool
+	begin          func(h *monitoredHost)
+	// alert is the critical alert that a fault fires. It is empty for planned maintenance.
+	alert string
+	// remedy is what walbridge status prints about a fault.
+	remedy string
+	// end applies the remedy, or ends the maintenance.
+	end func(h *monitoredHost)
 }
 
-// Each fault is on its own host. The daemons, their buckets and Prometheus are real, and every alert waits for two seconds.
+func alertCases(t *testing.T) []alertCase {
+	launch := func(h *monitoredHost) { require.NoError(t, h.Launch()) }
+	stop := func(h *monitoredHost) { stopDaemon(t, h.Daemon) }
+	loseQuorum := func(h *monitoredHost) {
+		loseBucket(t, h.Daemon, "zone-a")
+		loseBucket(t, h.Daemon, "zone-b")
+	}
+	regainQuorum := func(h *monitoredHost) {
+		for _, zone := range []string{"zone-a", "zone-b"} {
+			require.NoError(t, os.Rename(h.ZoneDir(zone)+".lost", h.ZoneDir(zone)))
+		}
+	}
+	addAgent := func(h *monitoredHost) { h.hasAgent.Store(true) }
+	return []alertCase{
+		{
+			name: "no quorum", hosts: 1, isAsynchronous: true, begin: loseQuorum,
+			alert: "WalbridgeUploadFailures", remedy: "bring a quorum of buckets back", end: regainQuorum,
+		},
+		{
+			name: "no quorum at the start", hosts: 1,
+			begin: func(h *monitoredHost) {
+				stop(h)
+				loseQuorum(h)
+				launch(h)
+			},
+			alert: "WalbridgeSyncBackupStalled", remedy: "check the bucket", end: regainQuorum,
+		},
+		{
+			name: "the only daemon is down", hosts: 1, begin: stop,
+			alert: "WalbridgeSyncBackupUnavailable", remedy: "the daemon is not running", end: launch,
+		},
+		{
+			name: "a daemon of the asynchronous backup is down", hosts: 2, isAsynchronous: true, begin: stop,
+			alert: "WalbridgeBackupUnavailable", remedy: "the daemon is not running", end: launch,
+		},
+		{
+			name: "the only host restarts without the agent", hosts: 1,
+			begin: func(h *monitoredHost) {
+				h.hasAgent.Store(false)
+				stop(h)
+				launch(h)
+			},
+			alert: "WalbridgeSyncBackupUnavailable", remedy: "start the broker with -javaagent", end: addAgent,
+		},
+		{
+			name: newBroker, hosts: 2, begin: (*monitoredHost).startServing,
+			alert: "WalbridgeSyncBackupUnavailable", remedy: "start the broker with -javaagent", end: addAgent,
+		},
+		{
+			name: "the feature fails to start", hosts: 1,
+			begin: func(h *monitoredHost) { h.hasFailed.Store(true) },
+			alert: "WalbridgeSyncBackupUnavailable", remedy: "switch the feature off with walbridge.backup.sync.topics=[]",
+			end: func(h *monitoredHost) { h.cluster.isDeselected.Store(true) },
+		},
+		{
+			name: "a clean restart", hosts: 2,
+			begin: func(h *monitoredHost) {
+				h.stopBroker()
+				stop(h)
+			},
+			end: func(h *monitoredHost) {
+				launch(h)
+				addAgent(h)
+				statusCommand(h.Target()).await(t, 0)
+				h.startServing()
+			},
+		},
+		{name: "a decommission", hosts: 2, begin: (*monitoredHost).stopBroker, end: stop},
+		{
+			name: "an uninstallation", hosts: 2,
+			begin: func(h *monitoredHost) {
+				h.cluster.isDeselected.Store(true)
+				h.hasAgent.Store(false)
+			},
+			end: func(h *monitoredHost) {
+				for _, host := range h.cluster.hosts {
+					host.hasAgent.Store(false)
+					stop(host)
+				}
+			},
+		},
+	}
+}
+
+// newBroker is the case whose last broker has never served or had an agent before the case begins.
+const newBroker = "a new broker has no agent"
+
+// Each case has its own cluster. The daemons, their buckets and Prometheus are real, and the agents are fakes.
 func TestAlertsFire(t *testing.T) {
 	t.Parallel()
-	faults := map[string]struct {
-		alert  string
-		inject func(h *monitoredHost)
-	}{
-		"no quorum": {"WalbridgeUploadFailures", func(h *monitoredHost) {
-			loseBucket(t, h.Daemon, "zone-a")
-			loseBucket(t, h.Daemon, "zone-b")
-		}},
-		"no quorum at the start": {"WalbridgeSyncBackupStalled", func(h *monitoredHost) {
-			stopDaemon(t, h.Daemon)
-			loseBucket(t, h.Daemon, "zone-a")
-			loseBucket(t, h.Daemon, "zone-b")
-			require.NoError(t, h.Launch())
-		}},
-		"daemon down":              {"WalbridgeSyncBackupStalled", func(h *monitoredHost) { stopDaemon(t, h.Daemon) }},
-		"broker without the agent": {"WalbridgeSyncBackupUnavailable", func(h *monitoredHost) { h.stopAgent() }},
-		"restart without the agent": {"WalbridgeSyncBackupUnavailable", func(h *monitoredHost) {
-			h.stopAgent()
-			stopDaemon(t, h.Daemon)
-			editConfig(t, h.Daemon, "cluster_id: \"cluster\"\nbroker_id: 1\n", "")
-			require.NoError(t, h.Launch())
-		}},
-	}
-	healthy := startMonitoredHost(t)
-	hosts := map[string]*monitoredHost{}
-	addresses := []string{healthy.metricsAddress}
-	for name := range faults {
-		hosts[name] = startMonitoredHost(t)
-		addresses = append(addresses, hosts[name].metricsAddress)
-	}
-	rules := regexp.MustCompile(`for: \w+`).ReplaceAllString(fixture.ReadFile(t, fixture.RepoPath(t, alertRules)), "for: 2s")
+	cases := alertCases(t)
+	rules := regexp.MustCompile(`for: \w+`).ReplaceAllString(fixture.ReadFile(t, fixture.RepoPath(t, alertRules)), "for: "+alertWait.String())
+	rules = strings.ReplaceAll(rules, "[2m]", "[4s]")
 	for _, match := range regexp.MustCompile(`alert: (Walbridge\w+)(?:\n {8}.*)*severity: critical`).FindAllStringSubmatch(rules, -1) {
-		isTested := false
-		for _, fault := range faults {
-			isTested = isTested || fault.alert == match[1]
-		}
+		isTested := slices.ContainsFunc(cases, func(c alertCase) bool { return c.alert == match[1] })
 		require.True(t, isTested, "no fault fires %s", match[1])
 	}
-	server := startPrometheus(t, writeFile(t, filepath.Join(t.TempDir(), "rules.yaml"), rules), time.Second, addresses...)
-	fixture.Eventually(t, "Prometheus has scraped all hosts", func(context.Context) error {
-		return server.checkData(t, fmt.Sprintf("sum(walbridge_agent_sync_partitions) == %d", len(addresses)))
-	})
-
-	for name, fault := range faults {
-		fault.inject(hosts[name])
-	}
-	const firing = `ALERTS{alertstate="firing", severity="critical", instance=%q, alertname=~%q}`
-	for _, name := range slices.Sorted(maps.Keys(faults)) {
-		// `up` tells an alert about a fault from one about the moment in which the daemon was restarted.
-		query := fmt.Sprintf(firing, hosts[name].metricsAddress, faults[name].alert)
-		if name != "daemon down" {
-			query += " and on (instance) min_over_time(up[4s]) == 1"
+	var affected []*monitoredHost
+	var addresses []string
+	for i, c := range cases {
+		hosts := startMonitoredCluster(t, fmt.Sprint("cluster-", i), c).hosts
+		affected = append(affected, hosts[len(hosts)-1])
+		for _, h := range hosts {
+			addresses = append(addresses, h.metricsAddress)
 		}
-		fixture.Eventually(t, "the alert fires: "+name, func(context.Context) error { return server.checkData(t, query) })
 	}
-	require.Empty(t, server.queryRange(t, fmt.Sprintf(firing, healthy.metricsAddress, ".+")))
+	server := startPrometheus(t, writeFile(t, filepath.Join(t.TempDir(), "rules.yaml"), rules), time.Second, addresses...)
+	fixture.Eventually(t, "Prometheus knows that every cluster is healthy", func(context.Context) error {
+		return server.checkData(t, fmt.Sprintf("sum(walbridge:feature_enabled) == %d unless on () walbridge:feature_unconfirmed", len(cases)))
+	})
+	server.start = time.Now()
+	critical := func(h *monitoredHost, alert string) string {
+		return fmt.Sprintf(`ALERTS{alertstate="firing", severity="critical", kafka_cluster=%q, alertname=~%q}`, h.cluster.id, alert)
+	}
+
+	for i, c := range cases {
+		c.begin(affected[i])
+	}
+	time.Sleep(outage)
+	for i, c := range cases {
+		if c.alert != "" {
+			fixture.Eventually(t, "the alert fires: "+c.name, func(context.Context) error {
+				return server.fromNow().checkData(t, critical(affected[i], c.alert))
+			})
+			statusCommand(affected[i].Target()).await(t, 1, c.remedy)
+		}
+	}
+
+	for i, c := range cases {
+		c.end(affected[i])
+	}
+	time.Sleep(outage)
+	for i, c := range cases {
+		if c.alert == "" {
+			require.Empty(t, server.queryRange(t, critical(affected[i], ".+")), c.name)
+			continue
+		}
+		statusCommand(affected[i].Target()).await(t, 0)
+		fixture.Eventually(t, "the alert ends: "+c.name, func(context.Context) error {
+			firing := server.fromNow().queryRange(t, critical(affected[i], ".+"))
+			return fixture.ErrorUnless(len(firing) == 0, "%v", firing)
+		})
+	}
 }
 
-func startMonitoredHost(t *testing.T) *monitoredHost {
+// fromNow returns the same server, but its queries ignore the past.
+func (p prometheus) fromNow() prometheus {
+	p.start = time.Now()
+	return p
+}
+
+// monitoredCluster stands in for Kafka's metadata.
+type monitoredCluster struct {
+	id             string
+	backup         feature.Name
+	hosts          []*monitoredHost
+	servingBrokers atomic.Int32
+	isDeselected   atomic.Bool
+}
+
+// monitoredHost is a daemon, and a fake broker that leads one partition with a backup.
+type monitoredHost struct {
+	*daemon.Daemon
+	cluster                        *monitoredCluster
+	metricsAddress                 string
+	isServing, hasAgent, hasFailed atomic.Bool
+}
+
+func startMonitoredCluster(t *testing.T, id string, c alertCase) *monitoredCluster {
 	t.Helper()
-	address := freeAddress(t)
-	d := startDaemon(t, "metrics_listen: "+address+"\n")
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	running.Go(func() { runFakeAgent(ctx, d.Client(), d.Client()) })
-	t.Cleanup(running.Wait)
-	return &monitoredHost{Daemon: d, metricsAddress: address, stopAgent: func() {
-		cancel()
-		running.Wait()
-	}}
+	cluster := &monitoredCluster{id: id, backup: feature.SyncBackup}
+	if c.isAsynchronous {
+		cluster.backup = feature.Backup
+	}
+	for broker := range c.hosts {
+		address := freeAddress(t)
+		d, err := daemon.New(t.Context(), daemon.Config{
+			Dir: socketdir.New(t), ClusterID: id, BrokerID: broker, YAML: "metrics_listen: " + address + "\n",
+		})
+		require.NoError(t, err)
+		t.Cleanup(d.Close)
+		require.NoError(t, d.Start(t.Context()))
+		h := &monitoredHost{Daemon: d, cluster: cluster, metricsAddress: address}
+		cluster.hosts = append(cluster.hosts, h)
+		isNew := c.name == newBroker && broker == c.hosts-1
+		if !isNew {
+			h.hasAgent.Store(true)
+			h.startServing()
+		}
+		var running sync.WaitGroup
+		client := agenttest.NewClient(d.Conn())
+		running.Go(func() { h.runAgent(t.Context(), client) })
+		t.Cleanup(running.Wait)
+	}
+	return cluster
 }
 
-// runFakeAgent copies a section again and again, and reports its partition as stalled while that fails.
-func runFakeAgent(ctx context.Context, wal walbridgev1.WalServiceClient, agent walbridgev1.AgentServiceClient) {
-	for sleep(ctx, 200*time.Millisecond) {
-		_, err := newUpload(1000).Do(ctx, wal)
-		partition := &walbridgev1.SyncPartition{Topic: "orders", Stalled: err != nil}
-		report := &walbridgev1.AgentReport{SyncPartitions: []*walbridgev1.SyncPartition{partition}}
-		_, _ = agent.ReportAgent(ctx, &walbridgev1.ReportAgentRequest{Report: report}) // The daemon may be down.
+func (h *monitoredHost) startServing() {
+	h.isServing.Store(true)
+	h.cluster.servingBrokers.Add(1)
+}
+
+// stopBroker is a controlled shutdown.
+func (h *monitoredHost) stopBroker() {
+	h.isServing.Store(false)
+	h.cluster.servingBrokers.Add(-1)
+	h.hasAgent.Store(false)
+}
+
+// runAgent copies a section again and again, and reports a synchronous partition as stalled while that fails.
+func (h *monitoredHost) runAgent(ctx context.Context, client agenttest.Client) {
+	for sleep(ctx, 500*time.Millisecond) {
+		if !h.hasAgent.Load() {
+			continue
+		}
+		request := &walbridgev1.ReportAgentRequest{State: agenttest.State(h.cluster.backup)}
+		switch {
+		case h.cluster.isDeselected.Load():
+			request.State = agenttest.State()
+		case h.hasFailed.Load():
+			request.State.Features[0].State = feature.Failed
+		default:
+			copyCtx, cancel := context.WithTimeout(ctx, 2*time.Second) // The next report must arrive within five seconds.
+			_, err := newUpload(1000).Do(copyCtx, client)
+			cancel()
+			if h.cluster.backup == feature.SyncBackup {
+				request.Report = &walbridgev1.AgentReport{SyncPartitions: []*walbridgev1.SyncPartition{{Topic: "orders", Stalled: err != nil}}}
+			}
+		}
+		if h.isServing.Load() {
+			request.State.ServingBrokers = uint32(h.cluster.servingBrokers.Load())
+		}
+		_, _ = client.ReportAgent(ctx, request) // The daemon may be down.
 	}
 }
