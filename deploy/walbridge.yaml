@@ -36,7 +36,6 @@ zones:
 
 # limits:
 #   inflight_bytes: 128MiB       # all in-flight upload requests
-#   copy_bytes: 32MiB            # one upload request; at least the largest max.message.bytes
 
 # The daemon combines the records of many partitions into a frame, which is one write to a bucket.
 # combine:

@@ -23,7 +23,7 @@ func TestInvalidConfig(t *testing.T) {
 		want       []string
 	}{
 		{"unknown key", "brokr: 2", []string{":5:1", "brokr", "unknown key", "broker_id"}},
-		{"size without unit", "limits: {copy_bytes: 8}", []string{":5:22", "limits.copy_bytes", `"8"`, "MiB"}},
+		{"size without unit", "limits: {inflight_bytes: 8}", []string{":5:26", "limits.inflight_bytes", `"8"`, "MiB"}},
 		{"quorum too large", "quorum: 4", []string{":5:9", "quorum", `"4"`, "at most all"}},
 		{"duplicate bucket", `  - {name: b, url: "file:///srv/a"}`, []string{":5:", "zones[1].url", "no other zone"}},
 		{"unknown URL parameter", `  - {name: b, url: "s3://bucket?regoin=x"}`, []string{":5:", "zones[1].url", "regoin"}},

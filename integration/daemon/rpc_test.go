@@ -63,9 +63,10 @@ func TestShutdownDrainsAcceptedUploads(t *testing.T) {
 
 func TestInflightLimit(t *testing.T) {
 	t.Parallel()
-	d := startDaemon(t, "limits: {inflight_bytes: 1MiB, copy_bytes: 1MiB}\n")
-	finish := beginUpload(t.Context(), t, d, newUpload(900<<10))
-	awaitInflight(t, d, 900<<10)
+	d := startDaemon(t, "limits: {inflight_bytes: 32MiB}\n")
+	const almostAll = 32<<20 - 100<<10
+	finish := beginUpload(t.Context(), t, d, newUpload(almostAll))
+	awaitInflight(t, d, almostAll)
 	_, err := newUpload(200<<10).Do(t.Context(), d.Client())
 	requireStatus(t, err, codes.ResourceExhausted, "FULL")
 	finish()

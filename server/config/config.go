@@ -63,15 +63,14 @@ type Socket struct {
 	BrokerUser string `yaml:"broker_user"`
 }
 
+// MaxCopyBytes is the maximum size of an upload request, and so of a record batch in the backup. The agent rejects larger batches on
+// synchronous topics. It is also each bucket's memory limit for writes that continue after a quorum of others has completed them.
+const MaxCopyBytes = 32 << 20
+
 // Limits bounds the memory of upload requests.
 type Limits struct {
 	InflightBytes Bytes `yaml:"inflight_bytes"`
-	CopyBytes     Bytes `yaml:"copy_bytes"`
 }
-
-// StragglerBytes returns the memory limit, per bucket, for writes that are still in progress after a quorum of other
-// buckets has completed them. The limit is at least as large as the largest upload.
-func (l Limits) StragglerBytes() Bytes { return max(32<<20, l.CopyBytes) }
 
 // Combine configures how uploads are batched into frames, and frames into objects.
 type Combine struct {

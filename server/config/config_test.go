@@ -23,7 +23,7 @@ zones:
 combine:
   linger: 0s
 limits:
-  copy_bytes: 8MiB
+  inflight_bytes: 64MiB
 `
 
 // anyZone accepts every URL except those with the scheme "bad".
@@ -49,7 +49,7 @@ func TestParse(t *testing.T) {
 	want := Default()
 	want.ClusterID, want.BrokerID, want.Listen = "5L6g3nShT-eMCtK--X86sw", 1, "unix:///tmp/w.sock"
 	want.Zones = []Zone{{"a", "file:///srv/a"}, {"b", "file:///srv/b"}, {"c", "file:///srv/c"}}
-	want.Quorum, want.Combine.Linger, want.Limits.CopyBytes = 2, 0, 8<<20
+	want.Quorum, want.Combine.Linger, want.Limits.InflightBytes = 2, 0, 64<<20
 	require.Equal(t, want, mustParse(t, valid))
 	require.Equal(t, Duration(2*time.Second), want.Timeouts.Write)
 	require.Equal(t, 32, want.Combine.MaxFramesPerObject)
@@ -195,8 +195,8 @@ func TestParseErrors(t *testing.T) {
 			[]string{"w.yaml:2:12", "broker_id", "0 or more"}},
 		{"path traversal in cluster ID", replace("5L6g3nShT-eMCtK--X86sw", "../../etc"),
 			[]string{"w.yaml:1:13", "cluster_id", "../../etc"}},
-		{"bad unit", replace("copy_bytes: 8MiB", "copy_bytes: 8MB"),
-			[]string{"w.yaml:14:15", "copy_bytes", "8MB", "KiB"}},
+		{"bad unit", replace("64MiB", "8MB"),
+			[]string{"w.yaml:14:19", "inflight_bytes", "8MB", "KiB"}},
 		{"bare number", replace("linger: 0s", "linger: 5"),
 			[]string{"w.yaml:12:11", "combine.linger", `"5"`, "10ms", "0s to 1s"}},
 		{"negative duration", replace("linger: 0s", "linger: -5ms"), []string{"w.yaml:12:11", "-5ms"}},
@@ -238,8 +238,8 @@ func TestParseErrors(t *testing.T) {
 		{"second document", add("---"), []string{"w.yaml:4", "one YAML document"}},
 		{"empty document", add("---\n# c\n---"), []string{"w.yaml:6", "one YAML document"}},
 		{"not yaml", replace("zones:", "zones: ["), []string{"w.yaml"}},
-		{"limits contradict", replace("copy_bytes: 8MiB", "copy_bytes: 512MiB"),
-			[]string{"limits.inflight_bytes", "limits.copy_bytes"}},
+		{"no room for the largest copy", replace("64MiB", "31MiB"),
+			[]string{"limits.inflight_bytes", "32MiB"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			require.NotEqual(t, valid, tc.text, "the replacement did not match")
@@ -265,8 +265,7 @@ zones:
   - {name: c, url: "bad://c"}
 quorum: 9
 limits:
-  copy_bytes: 8MB
-  inflight_bytes: 16MiB
+  inflight_bytes: 8MB
 log: {level: loud, format: [xml]}
 `
 	_, err := parse(text, "WALBRIDGE_ZONE_X_URL=file:///x")
@@ -280,8 +279,8 @@ log: {level: loud, format: [xml]}
 	require.Equal(t, []string{
 		"environment variable WALBRIDGE_ZONE_X_URL matches no configured zone",
 		"1:13 cluster_id", "2:1 broker", "3:12 broker_id", "4:9 listen", "5:17 metrics_listen",
-		"8:12 zones[1].name", "8:20 zones[1].url", "9:20 zones[2].url", "10:9 quorum", "12:15 limits.copy_bytes",
-		"14:14 log.level", "14:28 log.format",
+		"8:12 zones[1].name", "8:20 zones[1].url", "9:20 zones[2].url", "10:9 quorum", "12:19 limits.inflight_bytes",
+		"13:14 log.level", "13:28 log.format",
 	}, keys, err)
 }
 

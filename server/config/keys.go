@@ -72,12 +72,9 @@ var Keys = []Key{
 		Doc: "The broker's user. Other members of the socket's group can only read the status. Root and the daemon's " +
 			"user have full access."},
 
-	{Path: "limits.inflight_bytes", Default: "128MiB", Valid: "at least limits.copy_bytes",
+	{Path: "limits.inflight_bytes", Default: "128MiB", Valid: "32MiB or more",
 		Doc: "The maximum total size of in-flight upload requests. At the limit, a new request is rejected, or " +
 			"evicts a partially received request of the connection that uses the most memory."},
-	{Path: "limits.copy_bytes", Default: "32MiB", Valid: "64KiB to 1GiB",
-		Doc: "The maximum size of an upload request (`CopyLogSegmentData`). It must be at least the largest " +
-			"`max.message.bytes` of any topic."},
 
 	{Path: "combine.linger", Default: "25ms", Valid: "0s to 1s",
 		Doc: "Backup only. The minimum time between two writes of records that a client waits for, unless 1 MB is waiting. " +

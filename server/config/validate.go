@@ -182,10 +182,7 @@ func (v *validator) checkListeners(c *Config) {
 }
 
 func (v *validator) checkLimits(c *Config) {
-	const maxSize = 1 << 30
-	v.require(c.Limits.CopyBytes >= 64<<10 && c.Limits.CopyBytes <= maxSize, "$.limits.copy_bytes", c.Limits.CopyBytes)
-	v.require(c.Limits.InflightBytes >= c.Limits.CopyBytes, "$.limits.inflight_bytes",
-		c.Limits.InflightBytes, fmt.Sprintf("at least limits.copy_bytes, %v", c.Limits.CopyBytes))
+	v.require(c.Limits.InflightBytes >= MaxCopyBytes, "$.limits.inflight_bytes", c.Limits.InflightBytes)
 }
 
 func (v *validator) checkCombine(c *Config) {

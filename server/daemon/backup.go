@@ -9,6 +9,7 @@ import (
 	"github.com/walbridge/walbridge/server/backup"
 	"github.com/walbridge/walbridge/server/backup/fence"
 	"github.com/walbridge/walbridge/server/backup/repair"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/rpc"
 	"github.com/walbridge/walbridge/server/write/combine"
@@ -100,7 +101,7 @@ func (d *instance) newWriter(claimed uint32) (*backup.Writer, error) {
 		Writers:            d.opts.Writers,
 		Interval:           time.Duration(c.Combine.Linger),
 		BackgroundInterval: max(time.Duration(c.Combine.Linger), minBackgroundInterval),
-		MaxCopyBytes:       int64(c.Limits.CopyBytes),
+		MaxCopyBytes:       config.MaxCopyBytes,
 		FrameTimeout:       time.Duration(c.Timeouts.Copy),
 		AttemptTimeout:     attemptTimeout,
 		Rotation:           combine.Rotation{Appends: c.Combine.MaxFramesPerObject, Age: time.Duration(c.Combine.ObjectAge)},

@@ -179,7 +179,7 @@ func (d *instance) openBuckets() (err error) {
 		Local:             c.LocalZone,
 		ZoneTimeout:       time.Duration(c.Timeouts.Write),
 		ReadTimeout:       time.Duration(c.Timeouts.Write) / 2,
-		MaxStragglerBytes: int64(c.Limits.StragglerBytes()),
+		MaxStragglerBytes: config.MaxCopyBytes,
 		Logger:            d.opts.Logger,
 		Registerer:        d.opts.Registerer,
 	})
@@ -269,7 +269,7 @@ func newService(opts Options) *rpc.Service {
 		URLs:             redactedURLs,
 		Proxies:          opts.Proxies,
 		MaxInflightBytes: int64(c.Limits.InflightBytes),
-		MaxCopyBytes:     int64(c.Limits.CopyBytes),
+		MaxCopyBytes:     config.MaxCopyBytes,
 		CopyTimeout:      time.Duration(c.Timeouts.Copy),
 		Prices:           opts.Storage.Prices,
 		GRPC:             opts.GRPC,

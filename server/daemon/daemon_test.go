@@ -57,7 +57,7 @@ func TestCopyErrors(t *testing.T) {
 		"relay without readers": func(h *walbridgev1.CopyHeader) { h.Durability = walbridgev1.Durability_DURABILITY_RELAY },
 		"no entry":              func(h *walbridgev1.CopyHeader) { h.Entries = nil },
 		"bad entry":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../x" },
-		"too large":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = 600 << 10 },
+		"too large":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = config.MaxCopyBytes + 1 },
 		"truncated":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Length++ },
 		"too long":              func(h *walbridgev1.CopyHeader) { h.Entries[0].Length-- },
 	} {
@@ -123,7 +123,7 @@ func TestFetchErrors(t *testing.T) {
 func TestInflightBound(t *testing.T) {
 	var appends *gate
 	r := start(t, func(o *daemon.Options) {
-		o.Config.Limits.InflightBytes, o.Config.Limits.CopyBytes = 1000, 1000
+		o.Config.Limits.InflightBytes = 1000
 		appends = gateAppends(o)
 	})
 	appends.closed.Store(true)
@@ -143,7 +143,7 @@ func TestInflightBound(t *testing.T) {
 
 // A stalled upload that has reserved the whole memory budget is evicted by another connection's upload.
 func TestStalledUploadIsEvicted(t *testing.T) {
-	r := start(t, func(o *daemon.Options) { o.Config.Limits.InflightBytes, o.Config.Limits.CopyBytes = 1000, 1000 })
+	r := start(t, func(o *daemon.Options) { o.Config.Limits.InflightBytes = 1000 })
 	stalled := r.startUpload(t, header(section(1000)))
 	r.awaitInflight(t, 1000)
 	conn, err := grpc.NewClient(r.conn.Target(), grpc.WithTransportCredentials(insecure.NewCredentials()))

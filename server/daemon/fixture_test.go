@@ -86,7 +86,7 @@ func launch(t *testing.T, l net.Listener, change func(*daemon.Options)) *testDae
 	r := &testDaemon{listening: make(chan struct{}), ready: make(chan struct{}), done: make(chan error, 1)}
 	c := config.Default()
 	c.ClusterID, c.BrokerID, c.Quorum = cluster, broker, 2
-	c.Limits.InflightBytes, c.Limits.CopyBytes = 1<<20, 512<<10
+	c.Limits.InflightBytes = 1 << 20
 	c.Combine.Linger, c.Combine.MaxFramesPerObject = config.Duration(time.Millisecond), 1
 	const long = config.Duration(time.Minute) // Tests of a timeout override it.
 	c.Timeouts = config.Timeouts{Write: long, Copy: long}

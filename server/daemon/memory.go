@@ -39,7 +39,7 @@ func limitMemory(c *config.Config) {
 	limit += int64(c.Relay.BufferSize)
 	limit += int64(c.Limits.InflightBytes)
 	limit += catalog.FetchMemory
-	limit += int64(len(c.Zones)) * int64(c.Limits.StragglerBytes())
+	limit += int64(len(c.Zones)) * config.MaxCopyBytes
 	if c.Archive != "" {
 		limit += compact.Memory
 	}

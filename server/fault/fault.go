@@ -178,8 +178,7 @@ func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 		faults = append(faults, Fault{
 			Summary: "the backup has stopped at a corrupt or oversized batch",
 			Detail:  "risk of data loss: " + human.ListUpTo(2, stopped),
-			Remedy: "for a large batch, raise limits.copy_bytes; for a corrupt batch, elect another leader, " +
-				"or run kafka-delete-records.sh with the offset after that batch",
+			Remedy:  "run kafka-delete-records.sh with the offset after that batch; for a corrupt batch, electing another leader may suffice",
 		})
 	}
 	return faults

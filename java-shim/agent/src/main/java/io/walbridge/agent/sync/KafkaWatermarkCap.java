@@ -18,6 +18,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.config.TopicConfig;
+import org.apache.kafka.common.errors.RecordTooLargeException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -44,6 +45,8 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
     /** An upload is stalled once it has had records, and has stored none of them, for this long. */
     private static final Duration STALL_TIME = Duration.ofSeconds(5);
     private static final long NOT_WAITING = -1;
+    /** An upload never splits a batch, and the daemon accepts at most this many bytes in one copy (config.MaxCopyBytes). */
+    private static final int MAX_BATCH_BYTES = 32 << 20;
 
     private static final Logger LOG = LoggerFactory.getLogger(KafkaWatermarkCap.class);
 
@@ -127,6 +130,34 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
             // If this method threw, the advice would suppress the exception, and Kafka would commit the records.
             LOG.debug("Cannot determine the limit of a high watermark", e);
             return frozen;
+        }
+    }
+
+    /**
+     * Rejects a client's batch that no upload could store. It would stop the high watermark forever, and the requests that wait for
+     * that partition would hold up other topics. An ineligible topic is checked too, because its owner can make it eligible.
+     *
+     * @param records a MemoryRecords with one batch
+     * @param origin an AppendOrigin
+     * @throws RecordTooLargeException if the topic is selected, and the batch is too large
+     */
+    void checkBatchSize(Object log, Object records, Object origin) {
+        if (isOversized(log, records, origin)) {
+            throw new RecordTooLargeException("The synchronous backup stores batches of at most " + MAX_BATCH_BYTES + " bytes");
+        }
+    }
+
+    private boolean isOversized(Object log, Object records, Object origin) {
+        try {
+            int bytes = (int) hooks.recordsSize.invokeExact(records);
+            if (bytes <= MAX_BATCH_BYTES || origin != (Object) syncHooks.clientOrigin.invokeExact()) {
+                return false;
+            }
+            TopicPartition name = (TopicPartition) (Object) syncHooks.logName.invokeExact(log);
+            return topics.contains(name.topic());
+        } catch (Throwable e) {
+            LOG.debug("Cannot check the size of a batch", e); // Its acks still wait for the backup.
+            return false;
         }
     }
 

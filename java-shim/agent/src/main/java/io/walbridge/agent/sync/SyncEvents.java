@@ -25,6 +25,14 @@ public final class SyncEvents {
         return Optional.ofNullable(cap);
     }
 
+    /** See {@link KafkaWatermarkCap#checkBatchSize}. */
+    public static void appending(Object log, Object records, Object origin) {
+        KafkaWatermarkCap installed = cap;
+        if (installed != null) {
+            installed.checkBatchSize(log, records, origin);
+        }
+    }
+
     /** Caps a proposed high watermark of a UnifiedLog. It and the result are LogOffsetMetadata. */
     public static Object capHighWatermark(Object log, Object proposed) {
         KafkaWatermarkCap installed = cap;

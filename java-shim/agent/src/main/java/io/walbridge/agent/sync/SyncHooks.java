@@ -21,7 +21,9 @@ public final class SyncHooks extends HookResolver {
     private final Class<?> partition = type(PARTITION);
     private final Class<?> unifiedLog = type(UNIFIED_LOG);
     private final Class<?> logOffset = type(LOG_OFFSET_METADATA);
+    private final Class<?> appendOrigin = type("org.apache.kafka.storage.internals.log.AppendOrigin");
 
+    final MethodHandle clientOrigin = getter(appendOrigin, "CLIENT", appendOrigin);
     final MethodHandle resourceConfig = method(RESOURCE_CONFIG, Map.class, type(CONFIG_RESOURCE));
     final MethodHandle logName = method(unifiedLog, "topicPartition", TopicPartition.class);
     final MethodHandle unknownOffset = getter(logOffset, "UNKNOWN_OFFSET_METADATA", logOffset);
