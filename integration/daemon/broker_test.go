@@ -35,6 +35,7 @@ func TestBrokerDiagnostics(t *testing.T) {
 	t.Run("doctor reports a healthy broker", func(t *testing.T) {
 		jar, err := artifact.AgentJar()
 		require.NoError(t, err)
+		statusCommand(d.Target()).await(t, 0, "walbridge.backup.topics: orders")
 		require.NotContains(t, doctorCommand(d).with("--agent", jar).await(t, 0, "running: traffic accounting, backup"), "warning  broker")
 	})
 	t.Run("trace starts in the shim", func(t *testing.T) {

@@ -71,7 +71,7 @@ type timedStatus struct {
 }
 
 // statusAfterStartup requests the daemon's status. systemd reports a daemon as started before it has opened its buckets, so
-// the request is repeated while a new daemon waits for them, or for the agent.
+// the request is repeated while a new daemon waits for them, for the agent, or for the relay's session.
 func statusAfterStartup(ctx context.Context, client walbridgev1.AdminServiceClient) (timedStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, startupTime+statusTimeout)
 	defer cancel()
@@ -81,7 +81,7 @@ func statusAfterStartup(ctx context.Context, client walbridgev1.AdminServiceClie
 		if err != nil {
 			return timedStatus{}, err
 		}
-		isReady := status.GetWaitingFor() == "" && status.GetAgentConnected()
+		isReady := status.GetWaitingFor() == "" && status.GetAgentConnected() && len(status.GetFaults()) == 0
 		isNew := status.GetUptime().AsDuration() < startupTime
 		if isReady || !isNew {
 			return timedStatus{status: status, latency: time.Since(start)}, nil
