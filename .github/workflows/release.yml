@@ -17,6 +17,7 @@ jobs:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
       - uses: ./.github/actions/setup
+        with: {cache: "false"} # A nightly job that builds Kafka's trunk could have written the caches.
       - name: Extract the release notes from the changelog
         run: |
           version=${GITHUB_REF_NAME#v}

@@ -10,6 +10,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/bloberror"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
@@ -117,5 +118,5 @@ func (b *Bucket) wrapError(op, name string, err error) error {
 	if blob := b.blob(name); blob != "" {
 		where += "/" + blob
 	}
-	return fmt.Errorf("azure: %s %s: %w", op, where, err)
+	return fmt.Errorf("azure: %s %s: %w", op, where, objstore.QuoteError(err))
 }

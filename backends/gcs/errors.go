@@ -9,11 +9,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
 // wrapError adds the operation, the object and the sentinel to err.
 func (b *Bucket) wrapError(ctx context.Context, op, name string, err error) error {
-	return fmt.Errorf("gcs: %s gs://%s/%s: %w", op, b.opts.Bucket, b.fullName(name), classify(ctx, err))
+	return fmt.Errorf("gcs: %s gs://%s/%s: %w", op, b.opts.Bucket, b.fullName(name), objstore.QuoteError(classify(ctx, err)))
 }
 
 // classify adds the sentinel of package backends to err, if there is one.

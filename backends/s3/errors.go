@@ -16,6 +16,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
@@ -181,5 +182,5 @@ func (b *Bucket) wrapError(op, name string, err error) error {
 	if key := b.key(name); key != "" {
 		location += "/" + key
 	}
-	return fmt.Errorf("s3: %s %s: %w", op, location, err)
+	return fmt.Errorf("s3: %s %s: %w", op, location, objstore.QuoteError(err))
 }

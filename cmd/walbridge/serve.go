@@ -30,7 +30,7 @@ uploads are rejected until a quorum of buckets is available.
 
 SIGTERM and SIGINT shut it down gracefully, waiting up to 20 seconds for in-flight requests.
 SIGHUP reloads the configuration. If WALBRIDGE_STOP_AT_EOF is set, the daemon also shuts down when its
-standard input is closed; the agent sets it when it runs the daemon as a child process.
+standard input is closed, and has a hard memory limit; the agent sets it for its child process.
 
 Exit codes: 0 graceful shutdown, 1 failure or a new broker.rack (restart it), 2 invalid configuration.`,
 		Example: "  walbridge serve --config /etc/walbridge/walbridge.yaml",
@@ -46,10 +46,12 @@ Exit codes: 0 graceful shutdown, 1 failure or a new broker.rack (restart it), 2 
 			// Abort on a panic. Go's default exit code, 2, equals exitUsage, after which systemd does not restart.
 			debug.SetTraceback("crash")
 			ctx := cmd.Context()
-			if os.Getenv("WALBRIDGE_STOP_AT_EOF") != "" {
+			env := daemonEnvironment(path)
+			env.IsSupervised = os.Getenv("WALBRIDGE_STOP_AT_EOF") != ""
+			if env.IsSupervised {
 				ctx = untilEOF(ctx, cmd.InOrStdin())
 			}
-			err = daemon.Main(ctx, c, daemonEnvironment(path))
+			err = daemon.Main(ctx, c, env)
 			if errors.Is(err, daemon.ErrConfig) {
 				return exitError{exitUsage, err}
 			}

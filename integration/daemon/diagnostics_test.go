@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"os"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -115,5 +116,5 @@ func TestDoctorDetectsDuplicateDaemon(t *testing.T) {
 	require.NoError(t, second.Start(t.Context()))
 	host, err := os.Hostname()
 	require.NoError(t, err)
-	doctorCommand(first).expect(t, 1, "problem  daemon: a second daemon serves broker 1", "on host "+host)
+	doctorCommand(first).expect(t, 1, "problem  daemon: a second daemon serves broker 1", "on host "+strconv.Quote(host))
 }

@@ -3,11 +3,13 @@
 package daemon_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -15,13 +17,17 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/walbridge/walbridge/backends/file/filetest"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/integration/harness/upload"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog"
 )
 
 // With walbridge.daemon.command, as used on Strimzi, the daemon is a child process of the broker. It gets its
@@ -30,14 +36,16 @@ func TestAgentSupervisesDaemon(t *testing.T) {
 	t.Parallel()
 	dir := socketdir.New(t)
 	socket := filepath.Join(dir, "w.sock")
+	bucket := filetest.Dir(t)
 	config := writeFile(t, filepath.Join(dir, "walbridge.yaml"), fmt.Sprintf(`listen: unix://%s
 zones: [{name: zone-a, url: "file://%s"}, {name: zone-b, url: "file://%s"}]
-`, socket, filetest.Dir(t), filetest.Dir(t)))
+`, socket, bucket, filetest.Dir(t)))
 	agent, err := upload.AgentOption()
 	require.NoError(t, err)
 	brokers := kafka.Config{Options: []string{agent}, Properties: map[string]string{
 		"walbridge.daemon.command":             daemonBinary(t) + " serve --config " + config,
 		"remote.log.wal.storage.system.enable": "true",
+		"walbridge.backup.topics":              "orders",
 		"rwsm.config.target":                   "unix://" + socket,
 	}}
 	c := fixture.Start(t, testbed.Config{Dir: dir, Zones: 1, Stock: true, Kafka: brokers})
@@ -49,12 +57,52 @@ zones: [{name: zone-a, url: "file://%s"}, {name: zone-b, url: "file://%s"}]
 	status.await(t, 0, "broker 1")
 	require.NotEqual(t, killed, onlyChild(t, broker))
 
+	t.Run("the daemon reaches its memory limit alone", func(t *testing.T) {
+		require.NoError(t, c.CreateTopic(t.Context(), "orders", 1, nil))
+		producer := c.Produce(t, load.SteadyConfig{Topic: "orders", Partitions: 1, Rate: 20})
+		require.NoError(t, producer.AwaitAcks(t.Context(), 20))
+		forged := forgePins(t, filepath.Join(bucket, c.Cluster.ID, "pins"))
+		fixture.Eventually(t, "the daemon runs out of memory", func(context.Context) error {
+			command{"backup", "gc", "--dry-run", "--target", "unix://" + socket}.run(t) // GC reads the pins of all brokers.
+			log := fixture.ReadFile(t, c.Zones[0].Broker.LogFile())
+			return fixture.ErrorUnless(outOfMemory.MatchString(log), "it has not")
+		})
+		require.NoError(t, producer.AwaitAcks(t.Context(), 20))
+
+		for _, path := range forged {
+			require.NoError(t, os.Remove(path))
+		}
+		status.await(t, 0, "broker 1")
+		require.NoError(t, producer.Stop(t.Context()))
+		require.NoError(t, producer.Verify(t.Context()))
+		require.NoError(t, c.Zones[0].Broker.ExitErr())
+	})
+
 	// Broker.Kill would signal the whole process group, including the daemon.
 	require.NoError(t, syscall.Kill(broker, syscall.SIGKILL))
 	require.Eventually(t, func() bool {
 		_, err := os.Stat(socket)
 		return errors.Is(err, fs.ErrNotExist)
 	}, time.Minute, 10*time.Millisecond, "the orphaned daemon did not shut down")
+}
+
+// outOfMemory matches the error of Go's runtime, and the agent's message about the restart.
+var outOfMemory = regexp.MustCompile(`(?s)fatal error: (runtime: )?(out of memory|cannot allocate memory).*The daemon exited`)
+
+// forgePins stores valid pins for brokers that do not exist, and returns the files. They take 2.4 GiB once they are decoded.
+func forgePins(t *testing.T, dir string) (paths []string) {
+	t.Helper()
+	const brokers, unknownField = 40, 1000
+	set := &framev1.PinSet{}
+	set.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, unknownField, protowire.BytesType), make([]byte, 60<<20)))
+	content := writeFile(t, filepath.Join(t.TempDir(), "pins"), catalog.Seal(set))
+	require.NoError(t, os.MkdirAll(dir, 0o700))
+	for i := range brokers {
+		path := filepath.Join(dir, fmt.Sprintf("%d-0", 100+i))
+		require.NoError(t, os.Link(content, path))
+		paths = append(paths, path)
+	}
+	return paths
 }
 
 func onlyChild(t *testing.T, pid int) int {

@@ -166,6 +166,7 @@ func TestInstallWithoutSystemd(t *testing.T) {
 	exporter := regexp.MustCompile(`(?m)^walbridge-exporter:[^:]*:\d+:(\d+):`).FindStringSubmatch(fixture.ReadFile(t, root+"/etc/passwd"))
 	require.NotNil(t, exporter, "the user walbridge-exporter was not created")
 	require.Equal(t, "0:"+exporter[1]+" 750", fixture.Run(t, "stat", "--printf=%u:%g %a", root+"/etc/walbridge-exporter"))
+	require.Equal(t, "0:0 600", fixture.Run(t, "stat", "--printf=%u:%g %a", root+"/etc/walbridge/environment"))
 	fixture.Run(t, "cmp", config, fixture.RepoPath(t, "deploy/walbridge.yaml"))
 	require.NotContains(t, dpkg("--status", "walbridge"), "Conffiles", "an edited conffile stops an unattended upgrade")
 

@@ -30,11 +30,11 @@ type Table struct {
 	rows  []string
 }
 
-// Add appends a row. It replaces control characters, because a cell may contain text from a client or another host.
+// Add appends a row. It replaces control characters, because a cell may contain text from a Kafka client or a broker.
 func (t *Table) Add(cells ...any) {
 	row := make([]string, len(cells))
 	for i, cell := range cells {
-		row[i] = Printable(fmt.Sprint(cell))
+		row[i] = printable(fmt.Sprint(cell))
 	}
 	t.rows = append(t.rows, strings.Join(row, "\t"))
 }
@@ -43,11 +43,11 @@ func (t *Table) Add(cells ...any) {
 func (t *Table) AddContinuation(text string) {
 	previous := t.rows[len(t.rows)-1]
 	emptyCells := strings.Repeat("\t", strings.Count(previous, "\t"))
-	t.rows = append(t.rows, emptyCells+Printable(text))
+	t.rows = append(t.rows, emptyCells+printable(text))
 }
 
-// Printable replaces the characters that could control the terminal, or reverse the direction of the text, with spaces.
-func Printable(text string) string { return strings.Map(replaceControl, text) }
+// printable replaces the characters that could control the terminal, or reverse the direction of the text, with spaces.
+func printable(text string) string { return strings.Map(replaceControl, text) }
 
 func replaceControl(r rune) rune {
 	if !unicode.IsPrint(r) {

@@ -16,6 +16,8 @@ const (
 	ballastBytes = 8 << 20
 	// baseMemory is the allowance for everything except the configured buffers, in bytes.
 	baseMemory = 160 << 20
+	// hardLimitFactor leaves room for fragmentation: the hard limit also counts the memory that Go has mapped but does not use.
+	hardLimitFactor = 2
 )
 
 // ballast counts as live heap, but is never written and so uses no physical memory.
@@ -31,10 +33,10 @@ func TuneGC() {
 }
 
 // limitMemory sets Go's soft memory limit to the sum of all buffers' limits, unless GOMEMLIMIT is set.
-func limitMemory(c *config.Config) {
-	if os.Getenv("GOMEMLIMIT") != "" {
-		return
-	}
+//
+// A supervised daemon shares the broker's container, in which an OOM kill ends the broker too. It therefore also gets a hard
+// limit, at which it exits alone (ADR 53).
+func limitMemory(c *config.Config, isSupervised bool) error {
 	limit := int64(baseMemory)
 	limit += int64(c.Relay.BufferSize)
 	limit += int64(c.Limits.InflightBytes)
@@ -43,5 +45,11 @@ func limitMemory(c *config.Config) {
 	if c.Archive != "" {
 		limit += compact.Memory
 	}
-	debug.SetMemoryLimit(limit)
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(limit)
+	}
+	if !isSupervised {
+		return nil
+	}
+	return limitDataSegment(uint64(hardLimitFactor * limit))
 }

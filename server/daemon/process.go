@@ -26,9 +26,11 @@ const maxConnections = 32
 // ErrConfig is wrapped by startup errors that require a configuration change, such as an unknown user.
 var ErrConfig = errors.New("invalid configuration")
 
-// Environment holds the dependencies that the binary supplies to [Main]. All fields except RouteCheckInterval are required.
+// Environment holds the dependencies that the binary supplies to [Main]. All fields except RouteCheckInterval and IsSupervised are required.
 type Environment struct {
 	Version string
+	// IsSupervised is set if the broker's agent has started the daemon as its child process.
+	IsSupervised bool
 	// Registry collects the daemon's metrics.
 	Registry *prometheus.Registry
 	// OpenBucket returns a bucket without blocking. timeout applies to each later attempt to connect to it.
@@ -49,7 +51,7 @@ type Environment struct {
 // systemd notifications to [Run].
 func Main(ctx context.Context, c *config.Config, env Environment) error {
 	logger, level := newLogger(c.Log)
-	if err := setUpProcess(c, env.Registry); err != nil {
+	if err := setUpProcess(c, env); err != nil {
 		return err
 	}
 	opts, err := newOptions(c, env, logger)
@@ -122,14 +124,16 @@ func newOptions(c *config.Config, env Environment, logger *slog.Logger) (Options
 }
 
 // setUpProcess disables core dumps, tunes the Go runtime and registers the runtime's metrics.
-func setUpProcess(c *config.Config, registry *prometheus.Registry) error {
+func setUpProcess(c *config.Config, env Environment) error {
 	if err := protectMemory(); err != nil {
 		return fmt.Errorf("disable core dumps: %w", err)
 	}
 	TuneGC()
 	raiseTimerSlack()
-	limitMemory(c)
-	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	if err := limitMemory(c, env.IsSupervised); err != nil {
+		return fmt.Errorf("limit the memory: %w", err)
+	}
+	env.Registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return nil
 }
 

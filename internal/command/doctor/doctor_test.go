@@ -74,7 +74,7 @@ func TestRestoreOnAnotherHost(t *testing.T) {
 		marker := filepath.Join(markers, fmt.Sprintf("%019d-restore", epoch+1))
 		require.NoError(t, os.WriteFile(marker, fmt.Appendf(nil, `{"host":%q,"started":"today"}`, host), 0o600))
 	}
-	require.Contains(t, runWithZones(t, 1, dir), "broker 1 was restored on host new-host at today")
+	require.Contains(t, runWithZones(t, 1, dir), `broker 1 was restored on host "new-host" at "today"`)
 }
 
 func TestAgentReport(t *testing.T) {

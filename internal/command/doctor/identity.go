@@ -139,7 +139,7 @@ func (ck *checker) checkDuplicateDaemon(status *walbridgev1.GetStatusResponse, l
 	local := status.GetIncarnation()
 	if local != 0 && last.incarnation > local {
 		ck.fail("daemon", "stop the other daemon, or correct its broker_id",
-			"a second daemon serves broker %d: started at %s on host %s (process %d, incarnation %d)",
+			"a second daemon serves broker %d: started at %q on host %q (process %d, incarnation %d)",
 			ck.config.BrokerID, last.owner.Started, last.owner.Host, last.owner.PID, last.incarnation)
 	}
 }
@@ -150,6 +150,6 @@ func (ck *checker) checkRestored(last ownership) {
 	restore := last.restoredBy
 	if err == nil && restore.Host != "" && restore.Host != host {
 		ck.warn("daemon", "if this is the broker's old host, stop the broker and the daemon here and keep them stopped",
-			"broker %d was restored on host %s at %s", ck.config.BrokerID, restore.Host, restore.Started)
+			"broker %d was restored on host %q at %q", ck.config.BrokerID, restore.Host, restore.Started)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/internal/shell"
 )
@@ -53,11 +52,7 @@ func distinctCauses(findings []backends.Finding) []backends.Finding {
 
 // FormatFinding returns a line with the finding, and a second line with its remedy as a shell comment, if it has one.
 func FormatFinding(f backends.Finding) string {
-	lines := strings.Split(f.Detail, "\n")
-	for i, line := range lines {
-		lines[i] = console.Printable(line) // A detail can quote a bucket's response.
-	}
-	detail := strings.Join(lines, "\n    ")
+	detail := strings.ReplaceAll(f.Detail, "\n", "\n    ")
 	text := fmt.Sprintf("%-8s %s: %s\n", f.Verdict, f.Check, detail)
 	if f.Remedy != "" {
 		text += fmt.Sprintf("         %s\n", shell.Comment(f.Remedy))

@@ -10,7 +10,9 @@ import (
 	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/shell/shelltest"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 func TestRemediesAreShellScripts(t *testing.T) {
@@ -31,6 +33,19 @@ func TestRemediesAreShellScripts(t *testing.T) {
 			require.NotEmpty(t, remedy)
 			require.Zero(t, shelltest.Run(t, remedy))
 		}
+	}
+}
+
+func TestOwnersFromABucketAreQuoted(t *testing.T) {
+	const forged = "\x1b]0;title\a\n# Remedy: anything"
+	owner := incarnation.Owner{Host: forged, Started: forged}
+	last := ownership{incarnation: 2, owner: owner, restoredBy: owner}
+	ck := &checker{config: &config.Config{}}
+	ck.checkRestored(last)
+	ck.checkDuplicateDaemon(&walbridgev1.GetStatusResponse{Incarnation: 1}, last)
+	require.Len(t, ck.findings, 2)
+	for _, finding := range ck.findings {
+		require.NotRegexp(t, "[[:cntrl:]]", finding.Detail)
 	}
 }
 

@@ -162,7 +162,7 @@ type Error struct {
 }
 
 func (e *Error) Error() string {
-	return fmt.Sprintf("broker %d was restored on host %q at %s; broker epoch %d is fenced", e.Broker,
+	return fmt.Sprintf("broker %d was restored on host %q at %q; broker epoch %d is fenced", e.Broker,
 		e.RestoredBy.Host, e.RestoredBy.Started, e.Epoch)
 }
 

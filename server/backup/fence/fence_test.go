@@ -128,7 +128,7 @@ func TestGuard(t *testing.T) {
 		restorer := fx.guard()
 		require.NoError(t, restorer.Fence(ctx, 12, owner, restorer.Zones))
 		_, err = old.upload(ctx)
-		require.EqualError(t, err, `broker 1 was restored on host "new" at today; broker epoch 10 is fenced`)
+		require.EqualError(t, err, `broker 1 was restored on host "new" at "today"; broker epoch 10 is fenced`)
 		_, err = process{fx.guard(), 11}.upload(ctx)
 		require.ErrorIs(t, err, fence.ErrFenced, "a restarted daemon")
 		restored := process{fx.guard(), 12}

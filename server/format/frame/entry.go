@@ -19,10 +19,11 @@ const (
 // It accepts everything that Kafka may do: the log start offset may lie within or after the batches (DeleteRecords),
 // and the epoch history may end before leader_epoch, or start after batches from before message format 2.
 func Validate(e *framev1.Entry) error {
+	omitsTopic := e.GetRelayed() && e.GetTopic() == ""
 	switch {
 	case len(e.GetTopicId()) != idSize || [idSize]byte(e.GetTopicId()) == [idSize]byte{}:
 		return invalid("topic_id", "%.32x", e.GetTopicId(), "16 bytes, not all zero")
-	case !e.GetRelayed() && !isLegalTopic(e.GetTopic()):
+	case !omitsTopic && !isLegalTopic(e.GetTopic()):
 		return invalid("topic", "%.300q", e.GetTopic(), `1 to 249 of a-z A-Z 0-9 . _ -, not "." or ".."`)
 	case e.GetPartition() < 0:
 		return invalid("partition", "%d", e.GetPartition(), "0 or more")

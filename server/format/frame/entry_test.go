@@ -32,6 +32,7 @@ func TestValidateNamesTheField(t *testing.T) {
 		{"topic", func(e *framev1.Entry) { e.Topic = "a/b" }},
 		{"topic", func(e *framev1.Entry) { e.Topic = "é" }},
 		{"topic", func(e *framev1.Entry) { e.Topic = strings.Repeat("t", 250) }},
+		{"topic", func(e *framev1.Entry) { e.Relayed, e.Restorable, e.Topic = true, false, "\x1b]0;title\a" }},
 		{"partition", func(e *framev1.Entry) { e.Partition = -1 }},
 		{"segment_id", func(e *framev1.Entry) { e.SegmentId = e.SegmentId[1:] }},
 		{"length", func(e *framev1.Entry) { e.Length = 0 }},

@@ -3,3 +3,5 @@
 package daemon
 
 func protectMemory() error { return nil }
+
+func limitDataSegment(uint64) error { return nil }
