@@ -121,8 +121,9 @@ type safeguard struct {
 	// invalidWrite describes the write that must fail with wantErr.
 	invalidWrite string
 	wantErr      error
-	// risk is the consequence if the server accepts the write.
-	risk string
+	// verdict, risk and remedy describe a server that accepts the write.
+	verdict      backends.Verdict
+	risk, remedy string
 }
 
 var (
@@ -131,14 +132,18 @@ var (
 		feature:      "If-None-Match",
 		invalidWrite: "a second write of the same name",
 		wantErr:      backends.ErrExists,
+		verdict:      backends.Problem,
 		risk:         "two writers could overwrite each other's objects",
+		remedy:       "upgrade the server, or use one that enforces If-None-Match",
 	}
 	checksums = safeguard{
 		check:        "checksums",
 		feature:      "CRC-32C",
 		invalidWrite: "a write with a wrong checksum",
 		wantErr:      backends.ErrChecksum,
-		risk:         "the server would store corrupt or truncated uploads",
+		verdict:      backends.Warning, // Frames have their own checksums, so corrupt data is never served.
+		risk:         "an upload that is corrupted in transit would be acknowledged, and noticed only when it is read",
+		remedy:       "use an https endpoint, and run walbridge backup verify regularly",
 	}
 )
 
@@ -150,7 +155,6 @@ func (d *diagnosis) expectRejection(s safeguard, writeErr error) {
 	case writeErr != nil:
 		d.add(backends.Problem, s.check, "%s failed for another reason: %v", s.invalidWrite, writeErr)
 	default:
-		remedy := "upgrade the server, or use one that enforces " + s.feature
-		d.addWithRemedy(backends.Problem, s.check, remedy, "%s was accepted, so %s", s.invalidWrite, s.risk)
+		d.addWithRemedy(s.verdict, s.check, s.remedy, "%s was accepted, so %s", s.invalidWrite, s.risk)
 	}
 }

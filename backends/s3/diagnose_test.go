@@ -53,12 +53,12 @@ func TestDiagnoseExpress(t *testing.T) {
 			severity: backends.Problem, want: "clock: the store's clock is -1h0m",
 		},
 		"ignores If-None-Match": {
-			fault:    s3test.Fault{Op: s3test.PutObject, Kind: s3test.IgnoreChecks},
+			fault:    s3test.Fault{Op: s3test.PutObject, Kind: s3test.NoCondition},
 			severity: backends.Problem, want: "conditional writes: a second write",
 		},
 		"ignores checksums": {
-			fault:    s3test.Fault{Op: s3test.PutObject, Kind: s3test.IgnoreChecks},
-			severity: backends.Problem, want: "checksums: a write with a wrong checksum",
+			fault:    s3test.Fault{Op: s3test.PutObject, Kind: s3test.NoChecksum},
+			severity: backends.Warning, want: "checksums: a write with a wrong checksum",
 		},
 		"expires": {
 			server:    s3test.Options{Lifecycle: rules(`<Filter><Prefix>wal/</Prefix></Filter>` + oneDay)},

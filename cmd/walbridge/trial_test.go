@@ -188,8 +188,8 @@ func TestTrial(t *testing.T) {
 		require.Contains(t, fmt.Sprint(report.Errors), "put other, HTTP 301, PermanentRedirect")
 
 		server.Heal()
-		server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: s3test.IgnoreChecks, Times: -1})
-		stdout := expect(t, exitFailed, "problem  zone hush: checksums", store.args("1s")...)
+		server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: s3test.NoCondition, Times: -1})
+		stdout := expect(t, exitFailed, "problem  zone hush: conditional writes", store.args("1s")...)
 		require.Equal(t, trial.CheckFailed, store.verify(t, stdout).Outcome)
 	})
 

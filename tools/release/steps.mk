@@ -22,6 +22,11 @@ RELEASE_STEPS += gcs
 step-gcs: gcs-server
 	$(call go-step,./backends/gcs,TestConformanceOverJSON)
 
+# The S3 backend and its diagnosis against MinIO and SeaweedFS.
+RELEASE_STEPS += s3-servers
+step-s3-servers: need-micromamba
+	$(call go-step,./backends/s3,TestConformanceMinIO TestConformanceSeaweedFS TestDiagnoseOldMinIO)
+
 # The agent disables itself on a Kafka that it does not support.
 RELEASE_STEPS += unsupported-kafka
 step-unsupported-kafka: brokers

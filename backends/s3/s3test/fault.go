@@ -31,7 +31,8 @@ const (
 	LostThenHang  // the request is executed, but there is no response until the client disconnects
 	SentTwice     // the request is executed twice, as by a proxy; the client gets the second response
 	Slow          // the request is executed half a second late
-	IgnoreChecks  // PutObject: condition and checksum are ignored
+	NoCondition   // PutObject: If-None-Match is ignored
+	NoChecksum    // PutObject: the checksum is ignored
 	Truncated     // the connection is reset in the middle of the response's body
 	Flipped       // the response body has a single-bit error
 	WrongRange    // the response has a range that starts one byte later

@@ -49,8 +49,10 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, q request, fault Ki
 	}
 	s.wait(r, q)
 	e := s.checkPut(r, content)
-	if fault == IgnoreChecks {
+	if fault == NoChecksum {
 		e = nil
+	}
+	if fault == NoCondition {
 		r.Header.Del("If-None-Match")
 	}
 	if e == nil {

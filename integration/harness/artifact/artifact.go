@@ -57,17 +57,8 @@ func JDK(release int) (string, error) {
 
 // InstallJDK21 returns the java command of a JDK 21 from conda-forge. The first call can take minutes, and logs to stderr.
 func InstallJDK21(ctx context.Context) (string, error) {
-	root, err := Root()
-	if err != nil {
-		return "", err
-	}
-	install := exec.CommandContext(ctx, filepath.Join(root, "integration/harness/conda/install"), "openjdk=21")
-	install.Stderr = os.Stderr
-	dir, err := install.Output()
-	if err != nil {
-		return "", fmt.Errorf("install JDK 21: %w", err)
-	}
-	return filepath.Join(strings.TrimSpace(string(dir)), "lib/jvm/bin/java"), nil
+	prefix, err := InstallConda(ctx, "openjdk=21")
+	return filepath.Join(prefix, "lib/jvm/bin/java"), err
 }
 
 // Daemon returns the path of the walbridge binary: $TEST_DAEMON if set, otherwise the output of `make build`.
@@ -115,6 +106,22 @@ func Librdkafka() (string, error) {
 // Azurite returns the path of the Azure Blob Storage emulator's main script.
 func Azurite(version string) (string, error) {
 	return built("Azurite", ".cache/azurite/"+version+"/node_modules/azurite/dist/src/blob/main.js", "integration/harness/azurite/install")
+}
+
+// InstallConda installs packages from conda-forge, each given as NAME=VERSION, and returns their prefix. The first call can take
+// minutes, and logs to stderr.
+func InstallConda(ctx context.Context, packages ...string) (prefix string, err error) {
+	root, err := Root()
+	if err != nil {
+		return "", err
+	}
+	install := exec.CommandContext(ctx, filepath.Join(root, "integration/harness/conda/install"), packages...)
+	install.Stderr = os.Stderr
+	output, err := install.Output()
+	if err != nil {
+		return "", fmt.Errorf("install %s: %w", strings.Join(packages, " "), err)
+	}
+	return strings.TrimSpace(string(output)), nil
 }
 
 // Install runs the install script of a harness directory, and returns the directory under .cache that it fills. The
