@@ -55,6 +55,8 @@ type offsetGroup struct {
 type span struct {
 	storedlog.Range
 	window string
+	// offsets is the number of the range's offsets that the window has.
+	offsets int64
 	// sections and bytes estimate how much of the window's data belongs to the range.
 	sections, bytes int64
 }
@@ -96,7 +98,6 @@ func (x *partitionIndex) addSpans(window string, g *framev1.SectionGroup, offset
 	}
 	for len(offsets) > 0 {
 		s := span{Range: offsets[0], window: window}
-		var offsetsInSpan int64
 		for len(offsets) > 0 {
 			next := offsets[0]
 			gap := next.First - s.Last
@@ -104,11 +105,11 @@ func (x *partitionIndex) addSpans(window string, g *framev1.SectionGroup, offset
 				break
 			}
 			s.Last = next.Last
-			offsetsInSpan += next.Len()
+			s.offsets += next.Len()
 			offsets = offsets[1:]
 		}
-		s.sections = scale(g.GetSections(), offsetsInSpan, offsetsInGroup)
-		s.bytes = scale(g.GetBytes(), offsetsInSpan, offsetsInGroup)
+		s.sections = scale(g.GetSections(), s.offsets, offsetsInGroup)
+		s.bytes = scale(g.GetBytes(), s.offsets, offsetsInGroup)
 		x.spans = append(x.spans, s)
 	}
 }
@@ -162,14 +163,24 @@ func (l *Log) Durable() storedlog.Ranges {
 	return durableLog.Stored()
 }
 
-// Bytes estimates the size of the stored record batches with the given offsets.
-func (l *Log) Bytes(offsets storedlog.Range) (bytes int64) {
+// Bytes estimates the size of the stored record batches with the given offsets, without duplicates.
+func (l *Log) Bytes(offsets storedlog.Range) int64 {
+	var bytes, uploaded, distinct int64
 	for _, s := range l.spans {
 		if both, ok := s.Intersect(offsets); ok {
 			bytes += scale(s.bytes, both.Len(), s.Len())
+			uploaded += scale(s.offsets, both.Len(), s.Len())
 		}
 	}
-	return bytes
+	for _, stored := range l.Stored() {
+		if both, ok := stored.Intersect(offsets); ok {
+			distinct += both.Len()
+		}
+	}
+	if distinct >= uploaded {
+		return bytes
+	}
+	return scale(bytes, distinct, uploaded)
 }
 
 // StoredAt returns the time at which the object with the newest section was opened.

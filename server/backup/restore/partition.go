@@ -189,14 +189,14 @@ func (l *Log) knownOffsets() storedlog.Range {
 
 // Plan returns the expected result of Write if all sections are readable. Bytes is an estimate.
 func (l *Log) Plan() Result {
-	result := l.result(l.selected(), nil)
+	result := l.Result(l.selected(), nil)
 	result.Bytes = l.Bytes(l.Offsets)
 	return result
 }
 
-// result describes a partition directory that holds the written offsets. Every known offset that it lacks is reported as
+// Result describes a copy of the log that holds the written offsets. Every known offset that it lacks is reported as
 // missing. unreadable provides the reasons for the sections that could not be read.
-func (l *Log) result(written storedlog.Ranges, unreadable []catalog.Gap) Result {
+func (l *Log) Result(written storedlog.Ranges, unreadable []catalog.Gap) Result {
 	result := Result{
 		Topic:      l.Topic,
 		TopicID:    l.TopicID.String(),
@@ -442,7 +442,7 @@ func (p *partitionWriter) finish() error {
 
 // result describes the finished partition.
 func (p *partitionWriter) result() Result {
-	result := p.log.result(p.segments.written, p.unreadable)
+	result := p.log.Result(p.segments.written, p.unreadable)
 	result.Next = max(p.segments.next, p.log.Offsets.First)
 	result.Bytes = p.segments.bytes
 	result.OpenTransactions = slices.Sorted(maps.Values(p.segments.openTransactions))
