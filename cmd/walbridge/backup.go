@@ -7,7 +7,7 @@ import (
 func backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",
-		Short: "Verify, restore and delete the backup of topics",
+		Short: "Restore, replay, verify and delete the backup of topics",
 		Long: `The backup is optional, and independent of the relay. Brokers upload the topics in
 walbridge.backup.topics to a quorum of buckets. The acks of the topics in
 walbridge.backup.sync.topics also wait for that upload. These commands work with the uploaded data.`,
@@ -15,7 +15,7 @@ walbridge.backup.sync.topics also wait for that upload. These commands work with
 	}
 	rejectUnknownSubcommands(cmd)
 	addGroup(cmd, "Read the backup:", verifyCommand(), exportCommand())
-	addGroup(cmd, "Recover from a lost broker:", restoreCommand())
+	addGroup(cmd, "Get records back:", restoreCommand(), replayCommand())
 	addGroup(cmd, "Delete objects:", gcCommand())
 	return cmd
 }

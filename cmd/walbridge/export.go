@@ -1,22 +1,29 @@
 package main
 
 import (
+	"context"
+	"io"
 	"math"
 
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/internal/command/backuprestore"
+	"github.com/walbridge/walbridge/server/config"
 )
 
+// missingRecords is the message of an export or a replay that exits with exitCorrupt.
+const missingRecords = "data loss: records are missing or corrupt"
+
 func exportCommand() *cobra.Command {
-	var o backuprestore.ExportOptions
-	var jobFlags recoveryFlags
+	var selection selectionFlags
+	var dir string
 	var output outputFormat
 	cmd := &cobra.Command{
 		Use:   "export --topic TOPIC --dir DIR",
 		Short: "Export the backup of a topic as Kafka segment files",
 		Long: `Read a topic from the buckets and the archive, and write one directory per partition in Kafka's log
-format. This needs a quorum of buckets, but no daemon or broker.
+format. This needs a quorum of buckets, but no daemon or broker. Do not copy the files into a cluster,
+which can then lose new records; use walbridge backup replay.
 
 A lower --start-offset also exports the deleted and the tiered records that the buckets still have.
 Record batches are not split, so the output may extend beyond the requested offsets.
@@ -27,29 +34,65 @@ Exit code 3 means that records are missing or corrupt; the output lists them.`,
   kafka-dump-log.sh --print-data-log --files "$(ls /tmp/orders/orders-3/*.log | head -1)"`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			switch {
-			case o.Topic == "" || o.Dir == "":
+			if selection.Topic == "" || dir == "" {
 				return usageErrorf("--topic and --dir are required")
-			case o.EndOffset < o.StartOffset:
-				return usageErrorf("--end-offset %d is before --start-offset %d", o.EndOffset, o.StartOffset)
 			}
-			c, err := jobFlags.config.load(cmd.Context())
+			job, err := selection.newJob(cmd.Context(), cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}
-			report, err := jobFlags.newJob(cmd.Context(), c, cmd.ErrOrStderr()).Export(cmd.Context(), o)
-			return finishRecovery(cmd.OutOrStdout(), output, report, err, "data loss: records are missing or corrupt")
+			report, err := job.Export(cmd.Context(), selection.Selection, dir)
+			return finishRecovery(cmd.OutOrStdout(), output, report, err, missingRecords)
 		},
 	}
-	flags := cmd.Flags()
-	flags.StringVar(&o.Topic, "topic", "", "topic name (required)")
-	flags.StringVar(&o.TopicID, "topic-id", "", "topic ID, if the topic was deleted and recreated")
-	flags.Int32Var(&o.Partition, "partition", -1, "partition to export (default: all)")
-	flags.Int64Var(&o.StartOffset, "start-offset", -1, "first offset (default: the first that is neither deleted nor tiered)")
-	flags.Int64Var(&o.EndOffset, "end-offset", math.MaxInt64-1, "last offset, inclusive (default: the last stored)")
-	flags.StringVar(&o.Dir, "dir", "", "output directory, created if necessary (required)")
-	hideDefaults(cmd, "partition", "start-offset", "end-offset")
-	jobFlags.addFlags(cmd)
+	selection.addFlags(cmd)
+	cmd.Flags().StringVar(&dir, "dir", "", "output directory, created if necessary (required)")
 	output.addFlag(cmd)
 	return cmd
+}
+
+// selectionFlags are the flags with which export and replay select records.
+type selectionFlags struct {
+	backuprestore.Selection
+	leaderEpochs map[string]int
+	configPath   string
+	clusterID    string
+}
+
+func (f *selectionFlags) addFlags(cmd *cobra.Command) {
+	addConfigFlag(cmd, &f.configPath)
+	flags := cmd.Flags()
+	flags.StringVar(&f.clusterID, "cluster-id", "", "read only this cluster's backup (default: the configuration's cluster_id, or all)")
+	flags.StringVar(&f.Topic, "topic", "", "topic name")
+	flags.StringVar(&f.TopicID, "topic-id", "", "topic ID, if several topics had that name")
+	flags.Int32Var(&f.Partition, "partition", -1, "only this partition")
+	flags.Int64Var(&f.StartOffset, "start-offset", -1, "first offset (default: the first that is neither deleted nor tiered)")
+	flags.Int64Var(&f.EndOffset, "end-offset", maxOffset, "last offset, inclusive (default: the last stored)")
+	flags.StringToIntVar(&f.leaderEpochs, "leader-epoch", nil, "use a partition's log as of this leader epoch, such as orders-3=5 (repeatable)")
+	hideDefaults(cmd, "partition", "start-offset", "end-offset", "leader-epoch")
+}
+
+// maxOffset is the highest offset that has a successor.
+const maxOffset = math.MaxInt64 - 1
+
+// newJob validates the flags. It never takes the cluster id from a running daemon, which may serve the cluster that replaces
+// the lost one.
+func (f *selectionFlags) newJob(ctx context.Context, stderr io.Writer) (backuprestore.Job, error) {
+	if f.EndOffset < max(f.StartOffset, 0) {
+		return backuprestore.Job{}, usageErrorf("--end-offset %d is before --start-offset %d", f.EndOffset, max(f.StartOffset, 0))
+	}
+	f.EndOffset = min(f.EndOffset, maxOffset)
+	c, err := loadConfig(f.configPath)
+	if err != nil {
+		return backuprestore.Job{}, err
+	}
+	if f.clusterID != "" {
+		if err := config.CheckClusterID(f.clusterID); err != nil {
+			return backuprestore.Job{}, usageErrorf("--cluster-id: %w", err)
+		}
+		c.ClusterID = f.clusterID
+	}
+	job := newRecoveryJob(ctx, c, stderr)
+	job.LeaderEpochs = f.leaderEpochs
+	return job, nil
 }

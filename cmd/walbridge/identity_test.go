@@ -21,7 +21,8 @@ func TestOfflineIdentity(t *testing.T) {
 	const verified = "1 objects, 2 frames"
 
 	run(exitUsage, "the daemon is not running", "backup", "verify")
-	run(exitUsage, "pass --cluster-id or --meta-properties", "backup", "export", "--topic", "t", "--dir", t.TempDir())
+	run(exitUsage, "pass --cluster-id or --meta-properties", "backup", "verify")
+	run(exitOK, "The buckets have no backup", "backup", "replay")
 	run(exitOK, verified, "backup", "verify", "--cluster-id", "cluster")
 	run(exitOK, verified, "backup", "verify", "--meta-properties", meta)
 	run(exitUsage, "pass --broker", "backup", "restore", "--cluster-id", "cluster", "--log-dir", t.TempDir(), "--bootstrap-server", "x:1")

@@ -20,7 +20,7 @@ import (
 type restoreOptions struct {
 	backuprestore.RestoreOptions
 	serverProperties string
-	job              recoveryFlags
+	config           configFlags
 	kafka            kafkaFlags
 	output           outputFormat
 }
@@ -56,7 +56,7 @@ broker of the cluster; without one, use walbridge backup replay.`,
 	flags.BoolVar(&o.AcceptDataLoss, "accept-data-loss", false, "format the log directories and exit with 0 even if records are missing")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "check the flags and print the plan, without fencing, reading records or writing")
 	hideDefaults(cmd, "broker")
-	o.job.config.addFlags(cmd)
+	o.config.addFlags(cmd)
 	flags.Lookup("cluster-id").Usage = "the Kafka cluster's id (default: from --bootstrap-server)"
 	o.kafka.addFlags(cmd)
 	o.output.addFlag(cmd)
@@ -92,7 +92,7 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 		return printReport(stdout, o.output, report)
 	}
 
-	c, err := o.job.config.loadWithoutDaemon()
+	c, err := o.config.loadWithoutDaemon()
 	if err != nil {
 		return err
 	}
@@ -112,36 +112,22 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 	o.BootstrapServers = strings.Split(o.kafka.bootstrap, ",")
 	o.Cluster = backuprestore.NewCluster(client)
 	o.Owner = incarnation.Self(buildVersion())
-	report, err = o.job.newJob(ctx, c, stderr).Restore(ctx, o.RestoreOptions)
+	report, err = newRecoveryJob(ctx, c, stderr).Restore(ctx, o.RestoreOptions)
 	const dataLoss = "records are or may be missing, so the broker cannot start. To start it without them, pass --accept-data-loss. " +
 		"If the buckets have them, " + backuprestore.ReplayCommand + " then returns them"
 	return finishRecovery(stdout, o.output, report, err, dataLoss)
 }
 
-// recoveryFlags are the flags that restore and export share.
-type recoveryFlags struct {
-	config       configFlags
-	leaderEpochs map[string]int
-}
-
-func (f *recoveryFlags) addFlags(cmd *cobra.Command) {
-	f.config.addFlags(cmd)
-	cmd.Flags().StringToIntVar(&f.leaderEpochs, "leader-epoch", nil,
-		"use a partition's log as of this leader epoch, such as orders-3=5 (repeatable)")
-	hideDefaults(cmd, "leader-epoch")
-}
-
-// newJob returns a job that shows its progress on stderr.
-func (f *recoveryFlags) newJob(ctx context.Context, c *config.Config, stderr io.Writer) backuprestore.Job {
+// newRecoveryJob returns a job that shows its progress on stderr.
+func newRecoveryJob(ctx context.Context, c *config.Config, stderr io.Writer) backuprestore.Job {
 	return backuprestore.Job{
-		Config:       c,
-		Open:         func(zones []config.Zone) []backends.Zone { return daemonconfig.OpenZones(ctx, zones) },
-		Progress:     func(line func() string) func() { return console.ShowProgress(stderr, line) },
-		LeaderEpochs: f.leaderEpochs,
+		Config:   c,
+		Open:     func(zones []config.Zone) []backends.Zone { return daemonconfig.OpenZones(ctx, zones) },
+		Progress: func(line func() string) func() { return console.ShowProgress(stderr, line) },
 	}
 }
 
-// finishRecovery prints the result of a restore or export and returns the command's error. The report is nil if
+// finishRecovery prints the result of a restore, an export or a replay, and returns the command's error. The report is nil if
 // the job failed before it wrote anything. dataLoss is the message for a report that is not OK.
 func finishRecovery(w io.Writer, output outputFormat, r *backuprestore.Report, err error, dataLoss string) error {
 	switch {

@@ -1,10 +1,11 @@
-// Package backuprestore implements the commands that bring back RF=1 partitions from the backup.
+// Package backuprestore implements the commands that get records back from the backup.
 //
-//   - [Job.Restore] writes a failed broker's partitions into its empty log directories. It can run before every start.
+//   - [Job.Restore] writes a failed broker's RF=1 partitions into its empty log directories. It can run before every start.
+//   - [Job.Replay] produces one topic into any cluster, and [Job.List] lists the topics.
 //   - [Job.Export] writes one topic into any directory, for inspection.
 //
-// Both read the catalog from the buckets, select logs, and have package restore write them as Kafka
-// segment files.
+// All of them read the catalog from the buckets, and select logs. Package restore writes those as Kafka segment files, and
+// package replay produces them.
 package backuprestore
 
 import (
@@ -31,7 +32,7 @@ const (
 	bulkTimeout = 10 * time.Minute
 )
 
-// Job holds the dependencies of a restore or export. All fields but LeaderEpochs are required.
+// Job holds the dependencies of a restore, an export or a replay. All fields but LeaderEpochs are required.
 type Job struct {
 	Config *config.Config
 	// Open returns new buckets for the zones. The job closes them.
@@ -52,6 +53,7 @@ type Report struct {
 	// Skipped is the reason why a restore had nothing to do.
 	Skipped    string           `json:"skipped,omitempty"`
 	Partitions []restore.Result `json:"partitions"`
+	Replay     *Replayed        `json:"replay,omitempty"`
 	// Losses are the reasons for an incomplete restore that Partitions does not show.
 	Losses []Loss `json:"losses,omitempty"`
 	// Warnings concern records that were not selected for the backup, and failed disks. They do not affect OK.
@@ -103,6 +105,13 @@ type UsageError struct{ error }
 
 func usageErrorf(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
 
+// inCluster returns a copy of the job that reads the backup of another cluster.
+func (j Job) inCluster(id string) Job {
+	j.Config = new(*j.Config)
+	j.Config.ClusterID = id
+	return j
+}
+
 // openStore opens the zones and the archive as one store. The caller must close it.
 func (j Job) openStore() (catalog.Store, error) {
 	c := j.Config
@@ -129,24 +138,14 @@ func (j Job) openStore() (catalog.Store, error) {
 type storedLogs struct {
 	logs    []restore.Log
 	catalog *catalog.Catalog
-	// ignoredUpTo has the highest offset that Job.LeaderEpochs has excluded from each log.
-	ignoredUpTo map[catalog.Partition]int64
 }
 
 // readLogs reads the indexes of the stored objects, and returns the selected logs. For a partition in j.LeaderEpochs,
 // it ignores the uploads of later leaders.
 func (j Job) readLogs(ctx context.Context, store catalog.Store, includes func(catalog.Partition) bool) (storedLogs, error) {
-	ignoredUpTo := map[catalog.Partition]int64{}
 	includesEntry := func(entry *framev1.Entry) bool {
 		partition := catalog.PartitionOf(entry)
-		if !includes(partition) {
-			return false
-		}
-		if j.isTooNew(partition, entry.GetLeaderEpoch()) {
-			ignoredUpTo[partition] = max(ignoredUpTo[partition], entry.GetLastOffset())
-			return false
-		}
-		return true
+		return includes(partition) && !j.isTooNew(partition, entry.GetLeaderEpoch())
 	}
 	c := catalog.New(j.Config.ClusterID, store, includesEntry)
 	stopProgress := j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })
@@ -158,15 +157,7 @@ func (j Job) readLogs(ctx context.Context, store catalog.Store, includes func(ca
 	c.Pins.Forget(func(pin *framev1.Pin) bool { // The offsets of a later leader belong to another version of the log.
 		return j.isTooNew(catalog.Partition{Topic: pin.GetTopic(), ID: pin.GetPartition()}, pin.GetLeaderEpoch())
 	})
-	logs := restore.Logs(c)
-	for name, epoch := range j.LeaderEpochs {
-		i := slices.IndexFunc(logs, func(l restore.Log) bool { return l.String() == name })
-		if i < 0 {
-			return storedLogs{}, usageErrorf("--leader-epoch: no selected partition %s has data of epoch %d or earlier",
-				name, epoch)
-		}
-	}
-	return storedLogs{logs: logs, catalog: c, ignoredUpTo: ignoredUpTo}, nil
+	return storedLogs{logs: restore.Logs(c), catalog: c}, nil
 }
 
 // isTooNew reports whether j.LeaderEpochs excludes a leader of a partition.

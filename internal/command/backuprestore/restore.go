@@ -200,10 +200,7 @@ func (r restoration) listClusters(ctx context.Context) (clusters []string, err e
 // hasLostBackupIn is hasLostBackup for one cluster. A daemon's claim does not count, because the daemon of a new broker may
 // be running already.
 func (r restoration) hasLostBackupIn(ctx context.Context, cluster string) (bool, error) {
-	job := r.Job
-	job.Config = new(*r.Config)
-	job.Config.ClusterID = cluster
-	store, err := job.openStore()
+	store, err := r.inCluster(cluster).openStore()
 	if err != nil {
 		return false, err
 	}

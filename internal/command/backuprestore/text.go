@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/server/backup/restore"
 )
 
 // WriteText writes the corrupt objects and, unless the job failed, the partitions with any data loss.
@@ -17,20 +18,38 @@ func (r *Report) WriteText(w io.Writer) error {
 	if r.Error != "" {
 		return nil
 	}
+	if r.Replay != nil {
+		return r.writeReplay(w)
+	}
 	if r.Skipped != "" {
 		_, err := fmt.Fprintf(w, "%sNothing to restore: %s.\n", r.notes(), r.Skipped)
 		return err
 	}
 	t := console.Table{Header: "DIRECTORY\tOFFSETS\tSIZE"}
-	var notes strings.Builder
 	var total int64
 	for _, p := range r.Partitions {
 		total += p.Bytes
-		offsets := fmt.Sprintf("%d to %d", p.First, p.Next-1)
-		if p.Next <= p.First {
-			offsets = "none"
-		}
-		t.Add(p.Dir, offsets, console.FormatBytes(p.Bytes))
+		t.Add(p.Dir, formatOffsets(p), console.FormatBytes(p.Bytes))
+	}
+	verb := "written"
+	if r.DryRun {
+		verb = "would be written"
+	}
+	t.Footer = r.notes() + fmt.Sprintf("%d partitions (%s) %s", len(r.Partitions), console.FormatBytes(total), verb)
+	return t.Print(w)
+}
+
+func formatOffsets(p restore.Result) string {
+	if p.Next <= p.First {
+		return "none"
+	}
+	return fmt.Sprintf("%d to %d", p.First, p.Next-1)
+}
+
+// notes returns the losses and the warnings, one per line.
+func (r *Report) notes() string {
+	var notes strings.Builder
+	for _, p := range r.Partitions {
 		for _, m := range p.Missing {
 			fmt.Fprintf(&notes, "DATA LOSS: %s: offsets %d to %d are missing: %s\n", p.Dir, m.First, m.Last, m.Reason)
 		}
@@ -42,18 +61,6 @@ func (r *Report) WriteText(w io.Writer) error {
 			fmt.Fprintf(&notes, "WARNING: %s: the transaction at offset %d has no end marker\n", p.Dir, offset)
 		}
 	}
-	notes.WriteString(r.notes())
-	verb := "written"
-	if r.DryRun {
-		verb = "would be written"
-	}
-	t.Footer = notes.String() + fmt.Sprintf("%d partitions (%s) %s", len(r.Partitions), console.FormatBytes(total), verb)
-	return t.Print(w)
-}
-
-// notes returns the lines that do not belong to a written partition.
-func (r *Report) notes() string {
-	var notes strings.Builder
 	for _, loss := range r.Losses {
 		fmt.Fprintf(&notes, "POSSIBLE DATA LOSS: %s: %s\n", loss.Partition, loss.Reason)
 	}
