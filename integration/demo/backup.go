@@ -40,7 +40,8 @@ func (c *cluster) createLedger(ctx context.Context) error {
 }
 
 // runBackupPhase writes to an RF=1 topic with the synchronous backup, while the first zone's bucket is lost. It then destroys
-// the disk of that zone's broker, and restores it. It returns the number of acknowledged records, which it has verified.
+// the disk of that zone's broker, and restores it. Finally, it deletes the topic, and replays it. It returns the number of
+// acknowledged records, which it has verified.
 func (c *cluster) runBackupPhase(ctx context.Context) (acked int, err error) {
 	zone := c.bed.Zones[0]
 	if err := c.createLedger(ctx); err != nil {
@@ -79,7 +80,28 @@ func (c *cluster) runBackupPhase(ctx context.Context) (acked int, err error) {
 		return 0, err
 	}
 	logf("restore has brought back all %d acknowledged records of %s, at their offsets", producer.Acked(), ledgerTopic)
+
+	if err := c.deleteAndReplay(ctx, zone); err != nil {
+		return 0, err
+	}
+	if err := producer.Verify(ctx); err != nil {
+		return 0, err
+	}
+	logf("deleted the topic %s; replay has brought back all %d records again", ledgerTopic, producer.Acked())
 	return producer.Acked(), nil
+}
+
+// deleteAndReplay deletes the ledger, and produces it again from the buckets.
+func (c *cluster) deleteAndReplay(ctx context.Context, zone *testbed.Zone) error {
+	showf("deleting %s, and running walbridge backup replay", ledgerTopic)
+	if _, err := c.bed.Admin().DeleteTopic(ctx, ledgerTopic); err != nil {
+		return err
+	}
+	out, err := zone.Daemon.Run(ctx, "backup", "replay", "--bootstrap-server", zone.Broker.Address(), "--topic", ledgerTopic)
+	if err != nil {
+		return fmt.Errorf("%w\n%s", err, out)
+	}
+	return nil
 }
 
 // awaitSynchronous waits until the partitions of a selected topic, which the first broker leads, are synchronous.

@@ -33,6 +33,8 @@ EOF
 run_java() { java -Xmx300m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$KAFKA_CLASSPATH" "$@"; }
 kafka-server-start.sh() { run_java $KAFKA_OPTS kafka.Kafka "$2" & }
 kafka-console-producer.sh() { run_java org.apache.kafka.tools.ConsoleProducer "$@"; }
+kafka-console-consumer.sh() { run_java org.apache.kafka.tools.consumer.ConsoleConsumer --timeout-ms 60000 "$@" | tee consumed.txt; }
+kafka-topics.sh() { run_java org.apache.kafka.tools.TopicCommand "$@"; }
 run_java kafka.tools.StorageTool format --cluster-id MkU3OEVBNTcwNTJENDM2Qk --config kafka/config/server.properties
 `
 
@@ -61,10 +63,12 @@ func TestReadmeBroker(t *testing.T) {
 			blocks = append(blocks, block[2])
 		}
 	}
-	require.Len(t, blocks, 3)
-	startDaemon, startBroker, findRecord := blocks[0], blocks[1], blocks[2]
+	require.Len(t, blocks, 4)
+	startDaemon, startBroker, writeRecord, replayRecord := blocks[0], blocks[1], blocks[2], blocks[3]
 
-	t.Run("as printed", func(t *testing.T) { runBesideBroker(t, properties, startDaemon+startBroker+findRecord, "") })
+	t.Run("as printed", func(t *testing.T) {
+		runBesideBroker(t, properties, startDaemon+startBroker+writeRecord+replayRecord+"grep -x hello consumed.txt\n", "")
+	})
 	t.Run("no agent", func(t *testing.T) {
 		withoutAgent := strings.Replace(startBroker, "KAFKA_OPTS=", "UNUSED=", 1)
 		runBesideBroker(t, properties, startDaemon+withoutAgent+expectNoAgent, "-javaagent")
