@@ -18,6 +18,7 @@ import (
 func TestStaticProperties(t *testing.T) {
 	const misspelled, bufferKey, relayTopicsKey = "walbridge.backup.sync.topic", "walbridge.backup.buffer.bytes", "walbridge.relay.topics"
 	c := oneBroker.Get(t)
+	selectSyncTopics(t, c) // A dynamic value from an earlier test would override the static one.
 	zone := c.Zones[0]
 	broker := zone.Broker
 	require.NoError(t, broker.Stop(t.Context()))
