@@ -63,7 +63,9 @@ linters:
           list-mode: lax
           files: ["${base-path}/server/**"]
           allow:
+            - github.com/walbridge/walbridge/internal/feature
             - github.com/walbridge/walbridge/internal/human
+            - github.com/walbridge/walbridge/internal/shell
             - github.com/walbridge/walbridge/internal/sim
             - github.com/walbridge/walbridge/internal/topiclist
           deny:

@@ -87,8 +87,8 @@ func startServer(t *testing.T, condaPackage, program, address string, args ...st
 		Env: []string{"MINIO_ROOT_USER=" + serverKey, "MINIO_ROOT_PASSWORD=" + serverSecret, "MINIO_BROWSER=off", "MINIO_UPDATE=off"},
 	}
 	server, err := process.Serve(within(t, 2*time.Minute), spec, "it has a bucket", func(ctx context.Context) error {
-		_, err := client.CreateBucket(ctx, &sdk.CreateBucketInput{Bucket: aws.String(serverBucket)})
-		return err
+		_, createErr := client.CreateBucket(ctx, &sdk.CreateBucketInput{Bucket: aws.String(serverBucket)})
+		return createErr
 	})
 	require.NoError(t, err)
 	t.Cleanup(server.Kill)
