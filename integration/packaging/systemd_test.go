@@ -160,7 +160,7 @@ printf '[Service]\nExecStartPre=touch /disk/kafka/meta.properties\nExecStart=sle
 
 	// The guide's check gets the unit's flags. This host has no cluster.
 	check := findInDocs(t, "(?m)^(systemd-run .* --dry-run)$")[0]
-	require.Contains(t, h.Run(t, check+" 2>&1 || true"), "no broker responds")
+	require.Contains(t, h.Run(t, check+" 2>&1 || true"), "cannot query the cluster")
 
 	const startFails = "\nif systemctl start kafka; then exit 1; fi; test ! -e /disk/kafka/meta.properties"
 	h.Run(t, "cp /etc/walbridge/environment /root; echo RESTORE_FLAGS=--wrong >>/etc/walbridge/environment\n"+

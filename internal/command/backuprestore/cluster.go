@@ -75,7 +75,7 @@ func (p partitionState) String() string { return p.id().String() }
 // isEligible reports whether the partition can ever have had a backup. The agent uploads no internal topic.
 func (p partitionState) isEligible() bool { return !strings.HasPrefix(p.Topic, "__") }
 
-var errNoCluster = errors.New("no broker responds")
+var errNoCluster = errors.New("cannot query the cluster")
 
 // describeWithin makes one attempt to describe the cluster. The error is errNoCluster unless the client lacks a permission.
 func describeWithin(ctx context.Context, cluster Cluster, timeout time.Duration) (*clusterState, error) {

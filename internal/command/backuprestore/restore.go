@@ -80,19 +80,8 @@ func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
 		return r.rehearse(ctx)
 	}
 
-	// The first brokers of a new cluster have no cluster to query.
-	if _, clusterErr := describeWithin(ctx, o.Cluster, newClusterTimeout); clusterErr != nil {
-		hasBackup, err := r.hasLostBackup(ctx)
-		if err != nil {
-			return nil, fmt.Errorf("cannot tell whether broker %d has a backup: %w; the cluster does not respond either: %w",
-				broker.ID, err, clusterErr)
-		}
-		if !hasBackup {
-			return skippedReport("the buckets have no backup of broker %d that its disks lack", broker.ID), nil
-		}
-		if err := broker.Check(); err != nil {
-			return nil, UsageError{err}
-		}
+	if _, err := describeWithin(ctx, o.Cluster, newClusterTimeout); err != nil {
+		return r.runWithoutCluster(ctx)
 	}
 	return r.run(ctx)
 }
@@ -102,6 +91,23 @@ type restoration struct {
 	Job
 	RestoreOptions
 	broker *restore.Broker
+}
+
+// runWithoutCluster waits for the cluster, unless the buckets show that nothing is at stake. The first brokers of a new cluster
+// have no cluster to query.
+func (r restoration) runWithoutCluster(ctx context.Context) (*Report, error) {
+	hasBackup, bucketErr := r.hasLostBackup(ctx)
+	if bucketErr == nil && !hasBackup {
+		return skippedReport("no cluster responds, and the buckets have no backup of broker %d that its disks lack", r.broker.ID), nil
+	}
+	if err := r.broker.Check(); err != nil && hasBackup {
+		return nil, UsageError{err}
+	}
+	report, err := r.run(ctx)
+	if bucketErr != nil && errors.Is(err, errNoCluster) {
+		return nil, fmt.Errorf("cannot tell whether broker %d has a backup: %w; %w", r.broker.ID, bucketErr, err)
+	}
+	return report, err
 }
 
 func (r restoration) run(ctx context.Context) (*Report, error) {
