@@ -5,6 +5,8 @@ import io.walbridge.simulator.check.HarmCheck;
 import io.walbridge.simulator.check.Outcome;
 import io.walbridge.simulator.check.RackAwareCheck;
 import io.walbridge.simulator.check.SelectorCost;
+import io.walbridge.simulator.fault.Timeline;
+import io.walbridge.simulator.observe.Invariant;
 import io.walbridge.simulator.observe.Violation;
 import io.walbridge.simulator.plan.Plan;
 
@@ -44,6 +46,13 @@ final class Simulator {
     Verdict judge(Plan plan) throws IOException, InterruptedException {
         Simulation simulation = new Simulation(plan, true, Duration.ZERO, isVerbose);
         Outcome outcome = simulation.run(scratch);
+        List<Violation> unmatched = outcome.timeline().stream()
+                .filter(Timeline.Entry::isUnmatched)
+                .map(entry -> new Violation(Invariant.FAULTS_MATCH, entry.fault() + " matches nothing"))
+                .toList();
+        if (plan.isScenario() && outcome.violations().isEmpty() && !unmatched.isEmpty()) {
+            return new Verdict(plan, outcome, Optional.empty(), List.of(), unmatched);
+        }
         if (plan.hasSyncBackup()) {
             return new Verdict(plan, outcome, Optional.empty(), List.of(), outcome.violations());
         }

@@ -46,8 +46,13 @@ public final class PromiseCheck {
         history.onCommitObserved(this::checkStored);
     }
 
+    /** Returns the records of stored batches, including those of aborted transactions. */
+    public static List<History.Received> recordsOf(ByteBuffer batches) {
+        return new PartitionLog(batches.duplicate()).records(false);
+    }
+
     private void addStored(ByteBuffer batches) {
-        for (History.Received record : new PartitionLog(batches).records(false)) {
+        for (History.Received record : recordsOf(batches)) {
             storedOffsets.computeIfAbsent(record.id(), any -> new HashSet<>()).add(record.offset());
         }
     }
@@ -83,7 +88,7 @@ public final class PromiseCheck {
             violations.addNow(Invariant.SYNC_EXPORT, "an export ends " + partition + " at offset " + export.endOffset()
                     + ", but offset " + records.lastKey() + " is promised");
         }
-        Set<History.Received> exported = new HashSet<>(new PartitionLog(export.batches()).records(false));
+        Set<History.Received> exported = new HashSet<>(recordsOf(export.batches()));
         records.tailMap(expiredBelow.getOrDefault(partition, 0L)).forEach((offset, record) -> {
             if (!exported.contains(new History.Received(offset, record.id()))) {
                 violations.addNow(Invariant.SYNC_EXPORT, "an export lacks " + record + " at offset " + offset);

@@ -16,9 +16,10 @@ import java.util.function.Consumer;
  * What a fault can act on.
  *
  * @param notes receives the choices that depend on the cluster's state, for the timeline
+ * @param onNoMatch is called if the fault has affected no thread or request
  */
 public record Injection(Cluster cluster, Operator operator, Workload workload, Network network, Duration duration,
-        Consumer<String> notes) {
+        Consumer<String> notes, Runnable onNoMatch) {
     /** Waits for the fault's duration. */
     void hold() throws InterruptedException {
         VirtualTime.sleep(duration);
@@ -31,6 +32,14 @@ public record Injection(Cluster cluster, Operator operator, Workload workload, N
 
     void note(String text) {
         notes.accept(text);
+    }
+
+    /** States how many threads or requests the fault has affected. A scenario fails if there were none. */
+    void matched(long count) {
+        if (count == 0) {
+            note("it matches no thread or request");
+            onNoMatch.run();
+        }
     }
 
     /** Returns the ids of all brokers for Operator.ALL_BROKERS, and otherwise the given id. */

@@ -26,9 +26,15 @@ public final class RelayFaults {
 
         @Override
         public void inject(Injection injection) throws InterruptedException {
+            long hitsBefore = hits(injection);
             set(injection, state);
             injection.hold();
             set(injection, StorageHost.BucketState.HEALTHY);
+            injection.matched(hits(injection) - hitsBefore);
+        }
+
+        private long hits(Injection injection) {
+            return injection.brokers(broker).stream().mapToLong(id -> injection.cluster().storageOf(id).bucketFaultHits(operation)).sum();
         }
 
         private void set(Injection injection, StorageHost.BucketState next) {
@@ -63,9 +69,15 @@ public final class RelayFaults {
 
         @Override
         public void inject(Injection injection) throws InterruptedException {
+            long hitsBefore = hits(injection);
             set(injection, state);
             injection.hold();
             set(injection, StorageHost.ProcessState.RUNNING);
+            injection.matched(hits(injection) - hitsBefore);
+        }
+
+        private long hits(Injection injection) {
+            return injection.brokers(broker).stream().mapToLong(id -> injection.cluster().storageOf(id).processFaultHits()).sum();
         }
 
         private void set(Injection injection, StorageHost.ProcessState next) {
@@ -131,9 +143,8 @@ public final class RelayFaults {
             Map<String, List<Task>> pools = Scheduler.tasksOf(injection.cluster().broker(broker).process()).stream()
                     .filter(task -> task.name().startsWith(prefix))
                     .collect(Collectors.groupingBy(task -> task.name().replaceAll("\\d", ""), TreeMap::new, Collectors.toList()));
-            if (pools.isEmpty()) {
-                injection.note("no such thread");
-            } else {
+            injection.matched(pools.size());
+            if (!pools.isEmpty()) {
                 List<Task> pool = List.copyOf(pools.values()).get(choice % pools.size());
                 Task task = pool.get(choice / pools.size() % pool.size());
                 task.suspendUntil(injection.end());

@@ -25,6 +25,7 @@ public final class Timeline {
         private final List<String> notes = new ArrayList<>();
         /** Null until the fault has been repaired. */
         private Duration end;
+        private boolean isUnmatched;
 
         private Entry(FaultSequence.Step step) {
             this.step = step;
@@ -37,6 +38,11 @@ public final class Timeline {
 
         public Fault fault() {
             return step.fault();
+        }
+
+        /** Whether the fault was meant for threads or requests, and has found none. */
+        public boolean isUnmatched() {
+            return isUnmatched;
         }
 
         public Interval interval() {
@@ -59,7 +65,8 @@ public final class Timeline {
             Entry entry = new Entry(step);
             entries.add(entry);
             log.append("FAULT begins: " + step.fault(), null);
-            step.fault().inject(new Injection(cluster, operator, workload, network, step.duration(), entry.notes::add));
+            step.fault().inject(new Injection(cluster, operator, workload, network, step.duration(), entry.notes::add,
+                    () -> entry.isUnmatched = true));
             entry.end = VirtualTime.now();
             log.append("FAULT ends: " + step.fault(), null);
         }

@@ -25,6 +25,7 @@ public enum Invariant {
     SELECTOR_COST("without a fault, consumers read in their zone, at most 6 ms later at p50 and 25 ms at p99, with at most 2.5 times the fetches"),
     FULL_ISR("only a broker's or the network's fault shrinks the ISR, unless it shrinks on stock Kafka"),
     BOUNDED_LOSS("a planned leader change loses no more acks=1 records than on stock Kafka"),
+    FAULTS_MATCH("each fault of a scenario affects a thread or a request, so that the scenario still reaches its case"),
     RECOVERY("replicas and clients catch up after the faults, unless they do not on stock Kafka");
 
     private final String statement;

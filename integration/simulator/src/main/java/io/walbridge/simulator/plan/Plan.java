@@ -19,6 +19,13 @@ import java.util.List;
  * @param seed seeds the scheduler and the clients
  */
 public record Plan(String name, String summary, long seed, ClusterSpec cluster, WorkloadSpec workload, List<FaultSequence> faults) {
+    /** The summary of a plan that is not random. */
+    static final String SCENARIO = "scenario";
+
+    public boolean isScenario() {
+        return summary.equals(SCENARIO);
+    }
+
     public List<Fault> allFaults() {
         return faults.stream().flatMap(sequence -> sequence.steps().stream()).map(FaultSequence.Step::fault).toList();
     }

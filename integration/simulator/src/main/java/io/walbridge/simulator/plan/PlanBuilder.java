@@ -36,7 +36,7 @@ public final class PlanBuilder {
     private final Map<String, String> brokerProperties = new TreeMap<>();
     private final Map<Integer, Map<String, String>> individualProperties = new HashMap<>();
     private final Set<Integer> stockBrokers = new HashSet<>();
-    private String summary = "scenario";
+    private String summary = Plan.SCENARIO;
     private int logDirectories = 1;
 
     public PlanBuilder(String name, StorageKind storage) {

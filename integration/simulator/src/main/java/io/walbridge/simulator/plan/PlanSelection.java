@@ -5,6 +5,7 @@ import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.LongStream;
+import java.util.stream.Stream;
 
 /** Parses the plans that a command line names. */
 public final class PlanSelection {
@@ -27,8 +28,10 @@ public final class PlanSelection {
             long first = Long.parseLong(seeds.group(1));
             long last = seeds.group(2) == null ? first : Long.parseLong(seeds.group(2));
             plans = LongStream.rangeClosed(first, last).mapToObj(isSync ? RandomSyncPlan::draw : RandomPlan::draw).toList();
+        } else if (selector.equals("scenarios")) {
+            plans = scenarios;
         } else {
-            plans = scenarios.stream().filter(plan -> selector.equals("scenarios") || item.equals(plan.name())).toList();
+            plans = Stream.concat(Scenarios.all().stream(), SyncScenarios.all().stream()).filter(plan -> item.equals(plan.name())).toList();
         }
         if (plans.isEmpty()) {
             throw new IllegalArgumentException("'" + item + "' is not a seed, a range of seeds, 'scenarios', or one of "

@@ -33,7 +33,7 @@ final class SyncScenarios {
 
     static List<Plan> all() {
         return List.of(noDaemon(), quickRestart(), stalledRestart(), election(), deselection(), logMove(), idleLogMove(), expiry(), restoreAfterShrink(),
-                secondLeadership());
+                secondLeadership(), asyncNewRecordsFirst());
     }
 
     /** Returns a plan with one partition, an idempotent producer and a consumer. The topic is not selected yet. */
@@ -160,6 +160,22 @@ final class SyncScenarios {
                 .fault(Duration.ofSeconds(9), new SyncFaults.StalledScanner(1), Duration.ofSeconds(8))
                 .concurrently()
                 .fault(Duration.ofSeconds(13), new LeaderChanges.Election(PARTITION, 0, false), Duration.ZERO)
+                .build();
+    }
+
+    /** A topic with only the asynchronous backup gets a new leader, which uploads the whole log again. New records must not wait. */
+    private static Plan asyncNewRecordsFirst() {
+        String bulk = "bulk";
+        return RandomSyncPlan.newPlan("async-new-records-first")
+                .brokerProperty(Settings.SYNC_TOPICS, TOPIC)
+                .brokerProperty("walbridge.backup.topics", bulk)
+                .topic(TOPIC, false, List.of(3))
+                .topicConfigs(Map.of("min.insync.replicas", "1"))
+                .producer(new ProducerSpec("producer", Zone.A, TOPIC, true, ProducerSpec.Style.PIPELINED, Duration.ofMillis(150), 3, 200))
+                .topic(bulk, false, List.of(1, 2))
+                .producer(new ProducerSpec("bulk", Zone.A, bulk, true, ProducerSpec.Style.PIPELINED, Duration.ofMillis(25), 3, 100_000))
+                .fault(Duration.ofSeconds(3), new LeaderChanges.Election(new TopicPartition(bulk, 0), 0, false), Duration.ZERO)
+                .fault(Duration.ZERO, new SyncFaults.ExpectNewRecordsStored(bulk, Duration.ofMillis(600)), SECOND)
                 .build();
     }
 

@@ -123,9 +123,9 @@ public final class BackupStore {
         return exchange(format(operation, daemon, randomQuorum(), List.of(arguments)));
     }
 
-    /** Sets the listener that receives the record batches of each section at the moment that a quorum has it. */
+    /** Adds a listener that receives the record batches of each section at the moment that a quorum has it. */
     public void onQuorum(Consumer<ByteBuffer> listener) {
-        quorumListener = listener;
+        quorumListener = quorumListener.andThen(listener);
     }
 
     /** Fences the running process of a broker, as a restore does before it reads. */

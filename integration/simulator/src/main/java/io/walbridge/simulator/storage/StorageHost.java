@@ -48,6 +48,9 @@ public final class StorageHost {
     private final Semaphore changes = new Semaphore(0);
     private ProcessState process = ProcessState.RUNNING;
     private int exits;
+    /** How often a request has met a faulty bucket, by operation, and how often a call has met a faulty process. */
+    private final Map<Operation, Long> bucketFaultHits = new EnumMap<>(Operation.class);
+    private long processFaultHits;
     private Duration lastRequestAt = Duration.ofDays(-1);
     private ReadCounts readCounts = new ReadCounts();
     /** Null until the daemon's current process is first used. */
@@ -214,10 +217,25 @@ public final class StorageHost {
     }
 
     BucketState bucket(Operation operation) {
-        return buckets.getOrDefault(operation, BucketState.HEALTHY);
+        BucketState state = buckets.getOrDefault(operation, BucketState.HEALTHY);
+        if (state != BucketState.HEALTHY) {
+            bucketFaultHits.merge(operation, 1L, Long::sum);
+        }
+        return state;
+    }
+
+    public long bucketFaultHits(Operation operation) {
+        return bucketFaultHits.getOrDefault(operation, 0L);
+    }
+
+    public long processFaultHits() {
+        return processFaultHits;
     }
 
     ProcessState process() {
+        if (process != ProcessState.RUNNING) {
+            processFaultHits++;
+        }
         return process;
     }
 
@@ -270,7 +288,7 @@ public final class StorageHost {
     }
 
     void awaitProcess(int exitsBefore) throws RemoteStorageException, InterruptedException {
-        while (process == ProcessState.HUNG) {
+        while (process() == ProcessState.HUNG) {
             VirtualTime.sleep(HANG_POLL);
         }
         if (process == ProcessState.EXITED || exits != exitsBefore) {
