@@ -107,6 +107,9 @@ func (r restoration) runWithoutCluster(ctx context.Context) (*Report, error) {
 	if bucketErr != nil && errors.Is(err, errNoCluster) {
 		return nil, fmt.Errorf("cannot tell whether broker %d has a backup: %w; %w", r.broker.ID, bucketErr, err)
 	}
+	if r.Config.ClusterID == "" && errors.Is(err, errNoCluster) {
+		return nil, fmt.Errorf("%w. If the backup is that of another cluster, pass this one's --cluster-id", err)
+	}
 	return report, err
 }
 
@@ -172,13 +175,9 @@ func (r restoration) hasLostBackup(ctx context.Context) (bool, error) {
 	if r.broker.IsUnfinished() {
 		return true, nil
 	}
-	clusters := []string{r.Config.ClusterID}
-	if r.Config.ClusterID == "" {
-		var err error
-		clusters, err = r.listClusters(ctx)
-		if err != nil {
-			return false, err
-		}
+	clusters, err := r.clustersToSearch(ctx)
+	if err != nil {
+		return false, err
 	}
 	for _, cluster := range clusters {
 		hasBackup, err := r.hasLostBackupIn(ctx, cluster)
@@ -187,20 +186,6 @@ func (r restoration) hasLostBackup(ctx context.Context) (bool, error) {
 		}
 	}
 	return false, nil
-}
-
-// listClusters returns the top-level directories of the zones. It needs all zones, because only a known cluster ID can show
-// that a zone has not been emptied.
-func (r restoration) listClusters(ctx context.Context) (clusters []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	for _, zone := range r.Open(r.Config.Zones) {
-		dirs, listErr := zone.Bucket.Dirs(ctx, "")
-		clusters = append(clusters, dirs...)
-		err = errors.Join(err, listErr, zone.Bucket.Close())
-	}
-	slices.Sort(clusters)
-	return slices.Compact(clusters), err
 }
 
 // hasLostBackupIn is hasLostBackup for one cluster. A daemon's claim does not count, because the daemon of a new broker may
