@@ -338,26 +338,9 @@ func (r restoration) rehearse(ctx context.Context) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cluster.checkID(r.broker.Cluster); err != nil {
+	if err := r.checkOptions(cluster); err != nil {
 		return nil, err
 	}
-	for _, dir := range r.broker.Formatted {
-		clusterID, nodeID, err := daemonconfig.ReadMetaProperties(filepath.Join(dir, "meta.properties"))
-		if err != nil {
-			return nil, err
-		}
-		if clusterID != cluster.id || nodeID != r.broker.ID {
-			return nil, usageErrorf("%s belongs to broker %d of cluster %s, but the flags describe broker %d of cluster %s",
-				dir, nodeID, clusterID, r.broker.ID, cluster.id)
-		}
-	}
-	if !slices.ContainsFunc(cluster.liveBrokers, func(id int32) bool { return id != r.broker.ID }) {
-		return nil, fmt.Errorf("broker %d is the only running broker. %s", r.broker.ID, noClusterRemedy)
-	}
-	if cluster.isOnlyBootstrapServer(r.broker.ID, r.BootstrapServers) {
-		return nil, usageErrorf("--bootstrap-server names only broker %d, which is down during its restore: add other brokers", r.broker.ID)
-	}
-
 	r.Config.ClusterID = cluster.id
 	store, err := r.openStore()
 	if err != nil {
@@ -373,4 +356,28 @@ func (r restoration) rehearse(ctx context.Context) (*Report, error) {
 	report.Skipped = fmt.Sprintf("the log directories are formatted. If they were lost, restore would write %d partitions", len(logs))
 	report.setRestoreResult(nil)
 	return report, nil
+}
+
+// checkOptions fails unless the options describe this healthy broker, and reach the cluster while it is down.
+func (r restoration) checkOptions(cluster *clusterState) error {
+	if err := cluster.checkID(r.broker.Cluster); err != nil {
+		return err
+	}
+	for _, dir := range r.broker.Formatted {
+		clusterID, nodeID, err := daemonconfig.ReadMetaProperties(filepath.Join(dir, "meta.properties"))
+		if err != nil {
+			return err
+		}
+		if clusterID != cluster.id || nodeID != r.broker.ID {
+			return usageErrorf("%s belongs to broker %d of cluster %s, but the flags describe broker %d of cluster %s",
+				dir, nodeID, clusterID, r.broker.ID, cluster.id)
+		}
+	}
+	if !slices.ContainsFunc(cluster.liveBrokers, func(id int32) bool { return id != r.broker.ID }) {
+		return fmt.Errorf("broker %d is the only running broker. %s", r.broker.ID, noClusterRemedy)
+	}
+	if cluster.isOnlyBootstrapServer(r.broker.ID, r.BootstrapServers) {
+		return usageErrorf("--bootstrap-server names only broker %d, which is down during its restore: add other brokers", r.broker.ID)
+	}
+	return nil
 }
