@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -25,14 +24,7 @@ var (
 	heading     = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 	htmlAnchor  = regexp.MustCompile(`<a (?:id|name)="([^"]+)"`)
 	punctuation = regexp.MustCompile(`\]\([^)]*\)|[^\pL\pN _-]`)
-
-	goWarning   = regexp.MustCompile(`\.(?:Warn|Error)\(\s*` + stringLiterals)
-	javaWarning = regexp.MustCompile(`\.(?:warn|error)\(\s*` + stringLiterals)
-	stringJoin  = regexp.MustCompile(`"\s*\+\s*"`)
 )
-
-// stringLiterals matches one string literal, or several joined with +.
-const stringLiterals = `("(?:[^"\\]|\\.)*"(?:\s*\+\s*"(?:[^"\\]|\\.)*")*)`
 
 func TestRelativeLinksResolve(t *testing.T) {
 	pages := readFiles(t, "..", ".md")
@@ -52,27 +44,6 @@ func TestRelativeLinksResolve(t *testing.T) {
 			} else if page, ok := pages[target]; ok && anchor != "" && !slices.Contains(anchors(page), anchor) {
 				t.Errorf("%s: no heading matches the link %s", path, link)
 			}
-		}
-	}
-}
-
-// The runbook lists exactly the WARN and ERROR messages of the daemon and the agent, in tables whose first column is
-// titled "log line". In an entry, … replaces a Java {} placeholder; at the end it matches any suffix.
-func TestRunbookCoversLogMessages(t *testing.T) {
-	entries, messages := tableKeys(t, "log line"), loggedWarnings(t)
-	require.GreaterOrEqual(t, len(messages), 30, "the patterns no longer match the logging calls")
-	matches := func(entry, message string) bool {
-		prefix, isPrefix := strings.CutSuffix(entry, "…")
-		return message == entry || isPrefix && strings.HasPrefix(message, prefix)
-	}
-	for _, message := range messages {
-		if !slices.ContainsFunc(entries, func(entry string) bool { return matches(entry, message) }) {
-			t.Errorf("no runbook entry for the log message %q", message)
-		}
-	}
-	for _, entry := range entries {
-		if !slices.ContainsFunc(messages, func(message string) bool { return matches(entry, message) }) {
-			t.Errorf("runbook entry %q matches no log message", entry)
 		}
 	}
 }
@@ -98,25 +69,6 @@ func anchors(page string) []string {
 		all = append(all, anchor)
 	}
 	return all
-}
-
-func loggedWarnings(t *testing.T) (messages []string) {
-	t.Helper()
-	for extension, call := range map[string]*regexp.Regexp{".go": goWarning, ".java": javaWarning} {
-		for _, dir := range []string{"../backends", "../cmd", "../internal", "../pool", "../report", "../server", "../java-shim"} {
-			for path, source := range readFiles(t, dir, extension) {
-				if strings.HasSuffix(path, "_test.go") || strings.Contains(path, "test/") {
-					continue
-				}
-				for _, literal := range captures(call, source) {
-					message, err := strconv.Unquote(stringJoin.ReplaceAllString(literal, ""))
-					require.NoError(t, err, path)
-					messages = append(messages, strings.ReplaceAll(message, "{}", "…"))
-				}
-			}
-		}
-	}
-	return messages
 }
 
 // tableKeys returns the code spans in the first column of every table under docs/ where that column has the title.

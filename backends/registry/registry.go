@@ -80,7 +80,7 @@ func Open(ctx context.Context, bucketURL string, logger *slog.Logger) (backends.
 	}
 	if proxy := location.Proxy(ctx); proxy != "" {
 		logger.Warn("bucket requests use an HTTP proxy; its traffic may cost more than the relay saves",
-			"url", backends.RedactURL(bucketURL), "proxy", proxy)
+			"url", backends.RedactURL(bucketURL), "proxy", proxy, "remedy", "add the bucket's domain to NO_PROXY, and restart the daemon")
 	}
 	bucket, err := location.open(ctx, logger)
 	return bucket, backends.RedactError(err, bucketURL)

@@ -52,7 +52,8 @@ func (r rackChecker) check(rack string) error {
 	hasConfiguredZone := r.loaded.LocalZone != ""
 	switch {
 	case rackZone == "" && !hasConfiguredZone:
-		r.logger.Warn("no bucket is configured for this host's availability zone", "rack", rack)
+		r.logger.Warn("no bucket is configured for this host's availability zone", "rack", rack,
+			"remedy", "name the zones after the racks, unless this zone has no bucket")
 		return nil
 	case rackZone == "" || rackZone == r.localZone:
 		return nil

@@ -99,7 +99,7 @@ public final class CheckpointVerifier {
                 resumePoint.markValid();
             } else {
                 LOG.warn("The last uploaded section of {} is missing from the backup or differs from the log; "
-                        + "re-uploading the log from its start", leader);
+                        + "re-uploading the log from its start. Check the buckets' lifecycle rules with walbridge doctor", leader);
                 resumePoints.remove(leader.id(), resumePoint);
                 resumePoint.markInvalid();
                 invalidCount.incrementAndGet();
