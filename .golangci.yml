@@ -75,12 +75,12 @@ linters:
           list-mode: lax
           files: ["${base-path}/server/{relay,write,format}/**"]
           deny:
-            - {pkg: github.com/walbridge/walbridge/server/backup, desc: the relay and the shared write path work without the backup (ADR 34)}
+            - {pkg: github.com/walbridge/walbridge/server/backup, desc: the relay and the shared write path work without the backup}
         backup:
           list-mode: lax
           files: ["${base-path}/server/{backup,write,format}/**"]
           deny:
-            - {pkg: github.com/walbridge/walbridge/server/relay, desc: the backup and the shared write path work without the relay (ADR 34)}
+            - {pkg: github.com/walbridge/walbridge/server/relay, desc: the backup and the shared write path work without the relay}
         server:
           list-mode: lax
           files: ["${base-path}/server/**", "!**/*test/*.go", "!$test"]

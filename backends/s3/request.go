@@ -23,7 +23,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
-// GetObject and PutObject bypass the SDK's middleware, which costs more CPU time than the rest of a small request (ADR 6).
+// GetObject and PutObject bypass the SDK's middleware, which costs more CPU time than the rest of a small request.
 // The SDK still resolves their endpoint and signs them, and their errors have its types.
 // TestResponsesMatchSDK compares the two paths.
 

@@ -13,7 +13,7 @@ import (
 )
 
 // crypto/tls makes one system call for each record of 16 KiB. The types in this file put buffers between TLS and the socket,
-// so that a typical object needs two to four calls (ADR 42).
+// so that a typical object needs two to four calls.
 const (
 	// socketReadBytes is the size of each connection's read buffer.
 	socketReadBytes = 64 << 10

@@ -87,7 +87,7 @@ func (g *group) assign(member *Member, topic string, partitions []int32) {
 //
 // A member reads its partitions as fast as they grow, provided that its group has ever committed an offset on the topic. That
 // commit proves that the group may read there. No other reads are confirmed, because an offset is not a reader's position:
-// MirrorMaker 2 copies offsets to a cluster on which nobody reads (ADR 37).
+// MirrorMaker 2 copies offsets to a cluster on which nobody reads.
 type readCounter struct {
 	// logs must include the latest sample.
 	logs map[PartitionID]*logGrowth

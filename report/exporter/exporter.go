@@ -1,5 +1,6 @@
 // Package exporter presents the traffic of package ledger as Prometheus metrics. `walbridge exporter` passes each [Poll] of
-// a [Poller] to an [Exporter], and serves that exporter over HTTP. A [Trigger] starts a poll for each scrape.
+// a [Poller] to an [Exporter], and serves that exporter over HTTP. A [Trigger] starts a poll for each scrape, because counters
+// that advance on a timer would turn a constant rate into a sawtooth.
 //
 // Clients choose their own ids, so there could be any number of applications, but the number of series must be limited.
 // There are therefore two kinds of series:

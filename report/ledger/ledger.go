@@ -13,7 +13,11 @@
 //
 // A [Meter] takes a [Poll] of both sources, and returns the [Traffic] since the previous poll. `walbridge exporter` adds that
 // traffic to its metrics. `walbridge savings` uses a [Measurement], which sums the traffic of many polls, and separates the
-// rates from one-time traffic. ADR 30 and ADR 37 give the reasons for this design.
+// rates from one-time traffic.
+//
+// The agents keep complete client ids, and this package groups them into applications, because the rules for that change more
+// often than brokers restart. Clients without a reliable zone are spread evenly over the zones. Leaving them out would show a
+// known cost as zero.
 package ledger
 
 import (

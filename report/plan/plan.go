@@ -26,7 +26,7 @@ type plan struct {
 type proposer func(*state) (Action, *state)
 
 // newPlan chooses the action with the largest saving, and repeats that on the resulting state. It does not search for the
-// best order, because an operator takes the actions one at a time, and may stop after any of them (ADR 37).
+// best order, because an operator takes the actions one at a time, and may stop after any of them.
 //
 // The relay comes last. It saves money only above a minimum rate, and the other actions can take a leader below that rate.
 func newPlan(measured *state) plan {

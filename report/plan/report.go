@@ -2,7 +2,7 @@
 // reduce it. It does not connect to the cluster, and package render presents its result. All amounts of money are US dollars
 // per month, and all rates are per second, unless a comment names another unit.
 //
-// [NewReport] works in three steps (ADR 37):
+// [NewReport] works in three steps:
 //
 //  1. It builds a state, which is a model of the cluster and its traffic (state.go and flows.go).
 //  2. It plans the actions (plan.go). Each kind of action has a function that takes a state, and returns the state that

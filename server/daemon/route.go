@@ -35,7 +35,10 @@ const (
 )
 
 // routeMonitor checks the network path from this host to the zones' buckets, at startup and then periodically. Its result
-// suspends the relay behind a NAT gateway, and appears in the status, the log and a metric. See ADR 38.
+// suspends the relay behind a NAT gateway, and appears in the status, the log and a metric.
+//
+// The backup continues on any route, because acks may wait for it. An unknown route does not suspend the relay, because most
+// EKS pods cannot read their route, and would never relay.
 type routeMonitor struct {
 	checks    []backends.RouteCheck
 	allowsNAT bool

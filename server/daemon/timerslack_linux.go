@@ -14,7 +14,7 @@ const (
 )
 
 // raiseTimerSlack lets the kernel delay this process's timers by up to timerSlack. Otherwise the Go runtime's monitor thread
-// wakes every 70 µs while a request is running (ADR 42). It keeps a value that the operator has set, for example with
+// wakes every 70 µs while a request is running. It keeps a value that the operator has set, for example with
 // TimerSlackNSec in a systemd unit.
 func raiseTimerSlack() {
 	current, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)

@@ -48,7 +48,7 @@ type Options struct {
 	Prices cost.Prices
 	// BufferSize bounds the bytes of the writes and reads in progress. Records that do not fit are sent inline.
 	BufferSize int64
-	// BucketRoute returns the latest result of the route check, which can suspend the relay (ADR 38). It must not block.
+	// BucketRoute returns the latest result of the route check, which can suspend the relay. It must not block.
 	// The function and its result may be nil, if the route is not checked.
 	BucketRoute func() *walbridgev1.BucketRoute
 	Logger      *slog.Logger

@@ -16,7 +16,7 @@ import (
 )
 
 // rawRequest is a CopyLogSegmentDataRequest as received. Nearly all bytes that the daemon receives are in chunks.
-// Ordinary decoding would copy them twice before they are copied into the frame (ADR 1).
+// Ordinary decoding would copy them twice before they are copied into the frame.
 type rawRequest struct {
 	data mem.BufferSlice
 }

@@ -3,7 +3,9 @@
 // package relay handles relayed records.
 //
 // A [Service] starts in three steps. After [New] it serves only the status, until the configuration or the first agent
-// identifies the broker (ADR 8). [Service.Bind] then enables reads, and [Service.Open] enables copies.
+// identifies the broker. [Service.Bind] then enables reads, and [Service.Open] enables copies.
+//
+// The identity is not saved on disk. Otherwise a host with a cloned disk would write to the buckets in the name of a live broker.
 package rpc
 
 import (

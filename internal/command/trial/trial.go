@@ -1,4 +1,4 @@
-// Package trial implements `walbridge trial`, which measures the relay on real buckets without Kafka (ADR 39).
+// Package trial implements `walbridge trial`, which measures the relay on real buckets without Kafka.
 //
 // A trial has four stages:
 //
@@ -10,6 +10,7 @@
 //  4. It deletes its objects (objects.go), regardless of how the earlier stages ended.
 //
 // The result is a [Report], which contains no identifiers and can be published. Errors and findings do contain them.
+// The report is built from an allow-list, because a server can put any name into the text of an error.
 package trial
 
 import (

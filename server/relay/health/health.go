@@ -1,4 +1,4 @@
-// Package health derives the relay's verdict, such as working or failing, from observed replication traffic (ADR 30). It
+// Package health derives the relay's verdict, such as working or failing, from observed replication traffic. It
 // has no clock and does no I/O.
 //
 // A [Flow] is the replication from one leader to one follower. Once per second, the daemon ends a [Sample] of each flow,

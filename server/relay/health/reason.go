@@ -18,7 +18,7 @@ const (
 	Slow          Reason = "slow"
 )
 
-// The reasons for which a daemon suspends the relay (ADR 38). Its broker then replicates directly, but sends records
+// The reasons for which a daemon suspends the relay. Its broker then replicates directly, but sends records
 // inline until its followers have switched routes.
 const (
 	NATRoute   Reason = "nat_route"

@@ -1,4 +1,4 @@
-// Package cooldown models how a follower's agent backs off after failed bucket reads (ADR 40). The agent's own rule is in
+// Package cooldown models how a follower's agent backs off after failed bucket reads. The agent's own rule is in
 // LocalFetchers.java and Cooldown.java. The trial and the scale simulations run without brokers, and use this model instead.
 package cooldown
 

@@ -101,7 +101,7 @@ public final class RelayFaults {
     }
 
     /**
-     * A broker's daemon suspends the relay because of its route to the buckets (ADR 38).
+     * A broker's daemon suspends the relay because of its route to the buckets.
      *
      * @param reason {@link DaemonConstants#NAT_ROUTE} or {@link DaemonConstants#ROUTE_CHECK}
      */

@@ -18,7 +18,7 @@ import java.util.function.Function;
 import java.util.function.LongSupplier;
 
 /**
- * The broker's only table of traffic (ADR 37). The accounting and the relay write to it. The account for the CLI and the reports to
+ * The broker's only table of traffic. The accounting and the relay write to it. The account for the CLI and the reports to
  * the daemon are views of it. Thread-safe; a lookup takes a lock only to create an entry.
  *
  * <p>The totals are exact. The number of entries is limited, because clients choose their own ids. The table keeps the largest

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /**
- * The broker's one table of traffic (ADR 37).
+ * The broker's one table of traffic.
  *
  * <p>{@link io.walbridge.agent.ledger.Ledger} maps each {@code Key}, which is a client or a follower together with a topic, to an
  * {@code Entry} with one number for each {@code Counter}. Every entry also adds to a <em>total</em>, which has neither a client nor a

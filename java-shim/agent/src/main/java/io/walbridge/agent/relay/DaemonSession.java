@@ -113,7 +113,7 @@ final class DaemonSession implements Storage {
         }
     }
 
-    /** Returns why the daemon has suspended the relay, or null if it has not. See ADR 38. */
+    /** Returns why the daemon has suspended the relay, or null if it has not. */
     static Failure suspensionOf(SessionResponse response) {
         return switch (response.getInlineReason()) {
             case Reasons.NAT_ROUTE -> new Failure(Reasons.NAT_ROUTE, "the host reaches the buckets through a NAT gateway");

@@ -36,7 +36,7 @@ import java.util.function.LongSupplier;
  * response to a tagged request.
  *
  * <p>This class also counts the record bytes of those responses in the ledger, because only it knows whether they were sent as
- * pointers, inline or directly. The accounting counts the record bytes of all other responses (ADR 37).
+ * pointers, inline or directly. The accounting counts the record bytes of all other responses.
  */
 final class Followers implements FollowerFetches {
     /** How long after its last fetch a follower still appears in the reports to the daemon. */
