@@ -23,7 +23,7 @@ var (
 	ciCommand = regexp.MustCompile(`^(make( (demo|playground|check|test|test-integration))+)?\s*(#.*)?\n$`)
 )
 
-// Every shell block in README.md and under docs/ must work verbatim. Its info string selects how it is tested:
+// Every shell block in README.md, SECURITY.md and under docs/ must work verbatim. Its info string selects how it is tested:
 //
 //	sh by-ci      contains only make targets that CI already covers
 //	sh build      runs in a built checkout
@@ -70,7 +70,7 @@ func forEachScript(t *testing.T, kind string, test func(t *testing.T, script str
 
 func readDocs(t *testing.T) map[string]string {
 	t.Helper()
-	return readMarkdown(t, fixture.RepoPath(t, "."), "README.md", "docs")
+	return readMarkdown(t, fixture.RepoPath(t, "."), "README.md", "SECURITY.md", "docs")
 }
 
 // findInDocs returns the distinct values of the pattern's first group. There must be at least one.
