@@ -24,7 +24,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
-// The tests in this file cover the table of servers in docs/guides/s3-compatible.md.
+// The tests in this file cover the table of servers in docs/guides/buckets.md.
 
 const serverBucket, serverKey, serverSecret = "zone-a", "walbridge", "walbridge-secret"
 
