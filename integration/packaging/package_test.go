@@ -63,8 +63,12 @@ func TestPackage(t *testing.T) {
 			assert.FileExists(t, filepath.Join(dir, path))
 		}
 		relativeLink := regexp.MustCompile(`\]\(([^)#:]+)(#[^)]*)?\)`)
+		sourceCode := regexp.MustCompile(`^(agent|backends|java-shim|pool|server)(/|$)`)
 		for path, text := range readMarkdown(t, dir, ".") {
 			for _, link := range relativeLink.FindAllStringSubmatch(text, -1) {
+				if path == "README.md" && sourceCode.MatchString(link[1]) {
+					continue // The README links to the code, which no package includes.
+				}
 				_, err := os.Stat(filepath.Join(dir, filepath.Dir(path), link[1]))
 				assert.NoError(t, err, "%s links to a file that tools/package does not include", path)
 			}
