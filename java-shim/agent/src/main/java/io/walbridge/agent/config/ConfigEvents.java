@@ -60,7 +60,8 @@ public final class ConfigEvents {
         settings.define(TopicRules.TOPIC_KEY, ConfigDef.Type.STRING, TopicRules.AUTO,
                 (name, value) -> TopicRules.parseSetting(value), ConfigDef.Importance.MEDIUM,
                 "Whether this topic is relayed through object storage: true, false or auto. With auto, it is relayed "
-                        + "only if the broker property `" + TopicRules.TOPICS + "` matches its name.");
+                        + "only if the broker property `" + TopicRules.TOPICS + "` matches its name. The relay needs a follower, "
+                        + "so with RF=1 this setting stores nothing; use `walbridge.backup.sync.topics` instead.");
     }
 
     /**
