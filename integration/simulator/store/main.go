@@ -1,4 +1,4 @@
-// Store runs the daemon's fencing, retention pins and export for the cluster simulator, on buckets in memory (ADR 35).
+// Store runs the daemon's fencing, retention pins and export for the cluster simulator, on buckets in memory.
 // The simulator decides when each step happens and whether it fails. This program only executes the steps, one at a time,
 // and its responses depend on nothing but the requests.
 //

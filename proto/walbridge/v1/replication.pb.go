@@ -513,7 +513,7 @@ type RelayObject struct {
 	Ulid []byte `protobuf:"bytes,3,opt,name=ulid,proto3" json:"ulid,omitempty"`
 	// The position of the frame's data in the object.
 	DataPosition int64 `protobuf:"varint,4,opt,name=data_position,json=dataPosition,proto3" json:"data_position,omitempty"`
-	// The frame's AES-256 key, 32 bytes (ADR 26).
+	// The frame's AES-256 key, 32 bytes.
 	Key           []byte `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -13,7 +13,9 @@ import (
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 )
 
-// An encrypted batch consists of the batch's length, its ciphertext, and the tag that authenticates it (ADR 26).
+// An encrypted batch consists of the batch's length, its ciphertext, and the tag that authenticates it.
+// Each batch is a separate AES-GCM message, because a follower may need any run of batches. Each frame has its own random key,
+// so there is no key to configure or rotate.
 const (
 	lengthSize = 4
 	tagSize    = 16

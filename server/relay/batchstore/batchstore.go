@@ -1,6 +1,6 @@
 // Package batchstore writes the record batches of relayed partitions to object storage (ADR 24). An upload becomes one
 // frame in a single bucket, because Kafka's replication provides the durability. Each frame is encrypted with its own
-// key, which exists only in the pointers (ADR 26). Whenever an upload is not stored, the leader sends its records inline,
+// key, which exists only in the pointers. Whenever an upload is not stored, the leader sends its records inline,
 // in its Fetch responses.
 //
 // upload.go decides whether an upload is worth storing, and writes it. A slow write is hedged: a second request writes the
