@@ -1,5 +1,5 @@
 // Package costmodel is the relay's cost model. It decides whether a leader stores records in a bucket or sends them
-// inline, which means in the Fetch response as stock Kafka does, and it paces the uploads (ADR 24). The daemon acts on the
+// inline, which means in the Fetch response as stock Kafka does, and it paces the uploads. The daemon acts on the
 // model, and `walbridge savings` and `walbridge doctor` use it to predict the daemon. All functions are pure.
 //
 // # The trade-off

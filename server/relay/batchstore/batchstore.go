@@ -1,4 +1,4 @@
-// Package batchstore writes the record batches of relayed partitions to object storage (ADR 24). An upload becomes one
+// Package batchstore writes the record batches of relayed partitions to object storage. An upload becomes one
 // frame in a single bucket, because Kafka's replication provides the durability. Each frame is encrypted with its own
 // key, which exists only in the pointers. Whenever an upload is not stored, the leader sends its records inline,
 // in its Fetch responses.

@@ -39,8 +39,11 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 
 /**
- * The upload policy of relayed partitions (ADR 24). They start at the log end, skip a backlog, and are never retried,
+ * The upload policy of relayed partitions. They start at the log end, skip a backlog, and are never retried,
  * because followers receive missing batches inline.
+ *
+ * <p>Records are uploaded when they are appended, and not when a follower fetches them. Otherwise each fetch would wait for a write and
+ * a read, during which more records would accumulate, and make the next fetch slower still.
  */
 final class RelayPolicy implements UploadPolicy {
     /** An upload that is further behind the log end than this is of no use to in-sync followers. */
