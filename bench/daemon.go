@@ -294,7 +294,7 @@ func (r *rig) Fetch(ctx context.Context, follower int32, pointers []pointer.Poin
 			indexes[p.Object], request.Locations = uint32(len(request.Locations)), append(request.Locations, encoded)
 		}
 		request.Sections = append(request.Sections, &walbridgev1.SectionRange{
-			Location: indexes[p.Object], Position: uint32(p.Position), Length: uint32(p.Length),
+			LocationIndex: indexes[p.Object], Position: uint32(p.Position), Length: uint32(p.Length),
 		})
 	}
 	d := r.daemons[int(follower-scale.LeaderID)%len(r.daemons)]

@@ -30,7 +30,7 @@ func TestUnsupportedKafka(t *testing.T) {
 	reason := "Kafka " + kafka.Newest + " lacks the hook kafka.cluster.Partition.leaderLogIfLocal(): scala.Option"
 
 	n.awaitUnsupported(t, "relay", "backup (failed)", "synchronous backup")
-	account := n.queryAccount(t).GetAccount()
+	account := n.queryAccount(t).GetLedger()
 	require.Contains(t, feature.List(account.GetFeatures()).Get(feature.Relay).GetReason(), reason)
 	require.NotEmpty(t, account.GetEntries())
 
@@ -63,7 +63,7 @@ func TestUnsupportedKafka(t *testing.T) {
 // queryAccount returns the agent's response to the query of `walbridge savings`.
 func (n node) queryAccount(t *testing.T) *walbridgev1.AgentResponse {
 	const agentTag = 1176
-	query, err := proto.Marshal(&walbridgev1.AgentRequest{Account: true})
+	query, err := proto.Marshal(&walbridgev1.AgentRequest{Ledger: true})
 	require.NoError(t, err)
 	client, err := kgo.NewClient(n.Client()...)
 	require.NoError(t, err)

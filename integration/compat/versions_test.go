@@ -64,7 +64,7 @@ func TestUntestedKafka(t *testing.T) {
 		fixture.AwaitOutput(t, []string{"status", "--target", n.zone.Daemon.Target()}, 0, "backing up")
 		fixture.AwaitOutput(t, []string{"status", "--cluster", "--bootstrap-server", n.zone.Broker.Address()}, 0, "backing up")
 
-		account := n.queryAccount(t).GetAccount()
+		account := n.queryAccount(t).GetLedger()
 		require.Contains(t, feature.List(account.GetFeatures()).Get(feature.Selector).GetReason(), "Kafka "+version+" is untested")
 		require.Contains(t, feature.List(account.GetFeatures()).Get(feature.Relay).GetReason(), "Kafka "+version+" is untested")
 		counted := map[walbridgev1.Direction]uint64{}

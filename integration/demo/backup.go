@@ -155,7 +155,7 @@ func logJobs(ctx context.Context, zone *testbed.Zone) error {
 	logf("  quorum writes: each of %d writes was acknowledged by %d of %d buckets; %d never reached the third",
 		status.GetFramesWritten(), status.GetQuorum(), len(status.GetZones()), status.GetFramesUnderReplicated())
 
-	fullest := slices.MaxFunc(frames, func(a, b *walbridgev1.ListCombinedSegmentsResponse) int { return frameBytes(a) - frameBytes(b) })
+	fullest := slices.MaxFunc(frames, func(a, b *walbridgev1.ListFramesResponse) int { return frameBytes(a) - frameBytes(b) })
 	read, err := readFirstSection(ctx, zone, fullest)
 	if err != nil {
 		return err
@@ -165,16 +165,16 @@ func logJobs(ctx context.Context, zone *testbed.Zone) error {
 }
 
 // listFrames returns the ledger's first frames. There is at least one.
-func listFrames(ctx context.Context, zone *testbed.Zone) ([]*walbridgev1.ListCombinedSegmentsResponse, error) {
+func listFrames(ctx context.Context, zone *testbed.Zone) ([]*walbridgev1.ListFramesResponse, error) {
 	const sampledFrames = 50
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	request := &walbridgev1.ListCombinedSegmentsRequest{BrokerId: new(zone.Daemon.BrokerID()), Topic: ledgerTopic}
-	stream, err := zone.Daemon.Client().ListCombinedSegments(ctx, request)
+	request := &walbridgev1.ListFramesRequest{BrokerId: new(zone.Daemon.BrokerID()), Topic: ledgerTopic}
+	stream, err := zone.Daemon.Client().ListFrames(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	var frames []*walbridgev1.ListCombinedSegmentsResponse
+	var frames []*walbridgev1.ListFramesResponse
 	for len(frames) < sampledFrames {
 		frame, err := stream.Recv()
 		if err != nil {
@@ -186,7 +186,7 @@ func listFrames(ctx context.Context, zone *testbed.Zone) ([]*walbridgev1.ListCom
 }
 
 // frameBytes returns the size of a frame up to the end of its last section.
-func frameBytes(frame *walbridgev1.ListCombinedSegmentsResponse) int {
+func frameBytes(frame *walbridgev1.ListFramesResponse) int {
 	end := 0
 	for _, entry := range frame.GetIndex().GetEntries() {
 		end = max(end, int(entry.GetPosition()+entry.GetLength()))
@@ -195,7 +195,7 @@ func frameBytes(frame *walbridgev1.ListCombinedSegmentsResponse) int {
 }
 
 // readFirstSection reads a frame's first section with the KIP's fetchLogSegment, and returns the number of bytes.
-func readFirstSection(ctx context.Context, zone *testbed.Zone, frame *walbridgev1.ListCombinedSegmentsResponse) (int, error) {
+func readFirstSection(ctx context.Context, zone *testbed.Zone, frame *walbridgev1.ListFramesResponse) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	entry := frame.GetIndex().GetEntries()[0]

@@ -3,7 +3,7 @@ echo 'hello from the playground' | kafka-console-producer.sh --bootstrap-server 
 grep -rl 'hello from the playground' buckets
 
 # Ask the daemon where the record is, and read a range of its batch. The value starts at byte 67.
-grpcurl -plaintext -d '{"brokerId": 1, "topic": "notes"}' "$DAEMON" walbridge.v1.AdminService/ListCombinedSegments >frames.json
+grpcurl -plaintext -d '{"brokerId": 1, "topic": "notes"}' "$DAEMON" walbridge.v1.AdminService/ListFrames >frames.json
 jq -s '.[0] | {locations: [.location], sections: [.index.entries[0] | {position, length}], startPosition: 67, endPosition: 91}' frames.json |
   grpcurl -plaintext -d @ "$DAEMON" walbridge.v1.WalService/FetchLogSegment | jq -r '.chunk | @base64d' | cat -v
 

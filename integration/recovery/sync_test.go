@@ -182,7 +182,7 @@ func awaitSyncStatus(t *testing.T, z *testbed.Zone, synchronous, ineligible int)
 		status, err := z.Status(ctx)
 		report := status.GetAgent().GetReport()
 		selectedIneligible := 0
-		for _, p := range report.GetIneligiblePartitions() {
+		for _, p := range report.GetIneligibleTopics() {
 			if p.GetSyncSelected() {
 				selectedIneligible++
 			}

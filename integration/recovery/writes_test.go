@@ -162,7 +162,7 @@ type storedCounts struct{ frames, uploads, bytes int }
 
 func countStored(t *testing.T, c *fixture.Cluster, topic string) (counts storedCounts) {
 	t.Helper()
-	stream, err := c.Zones[0].Daemon.Client().ListCombinedSegments(t.Context(), &walbridgev1.ListCombinedSegmentsRequest{Topic: topic})
+	stream, err := c.Zones[0].Daemon.Client().ListFrames(t.Context(), &walbridgev1.ListFramesRequest{Topic: topic})
 	require.NoError(t, err)
 	for {
 		frame, err := stream.Recv()

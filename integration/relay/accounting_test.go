@@ -76,7 +76,7 @@ func TestAccountingIsBounded(t *testing.T) {
 	admin, err := kgo.NewClient(c.Client()...)
 	require.NoError(t, err)
 	defer admin.Close()
-	entries := queryAccount(t, admin).GetAccount().GetEntries()
+	entries := queryAccount(t, admin).GetLedger().GetEntries()
 	t.Logf("the live heap grew by %.1f MiB, with %d entries", float64(grown)/(1<<20), len(entries))
 	slices.SortFunc(entries, func(a, b *walbridgev1.TrafficEntry) int { return int(b.Counters.Bytes) - int(a.Counters.Bytes) })
 	for i, e := range entries[:heavy] {
@@ -87,7 +87,7 @@ func TestAccountingIsBounded(t *testing.T) {
 
 	fixture.Eventually(t, "the query has started the sampling", func(context.Context) error {
 		produce(1, func(int) (string, string, int) { return "zeros", topic(0), 100_000 })
-		sum := queryAccount(t, admin).GetAccount().GetTotals()[0].GetCounters()
+		sum := queryAccount(t, admin).GetLedger().GetTotals()[0].GetCounters()
 		return fixture.ErrorUnless(sum.CompressibleBytes > 99_000 && sum.UnkeyedBytes == sum.SampledBytes, "%v", sum)
 	})
 }

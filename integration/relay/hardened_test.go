@@ -217,7 +217,7 @@ func (c hardenedCluster) testEightFetchers(t *testing.T) {
 func (c hardenedCluster) testAccountingNeedsDescribe(t *testing.T) {
 	c.allowReader(t, kadm.NewACLs().Topics("*").Operations(kadm.OpAll))
 	admin := c.connect(t, fixture.User, fixture.Password)
-	require.NotNil(t, queryAccount(t, admin.Broker(1)).GetAccount())
+	require.NotNil(t, queryAccount(t, admin.Broker(1)).GetLedger())
 	denied := queryAccount(t, c.connect(t, reader, readerPassword).Broker(1))
 	require.True(t, proto.Equal(&walbridgev1.AgentResponse{Denied: true}, denied), "%.200v", denied)
 }
@@ -225,7 +225,7 @@ func (c hardenedCluster) testAccountingNeedsDescribe(t *testing.T) {
 // queryAccount requests the traffic accounting from a broker's agent.
 func queryAccount(t *testing.T, broker kmsg.Requestor) *walbridgev1.AgentResponse {
 	t.Helper()
-	field, err := proto.Marshal(&walbridgev1.AgentRequest{Account: true})
+	field, err := proto.Marshal(&walbridgev1.AgentRequest{Ledger: true})
 	require.NoError(t, err)
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.UnknownTags.Set(tag, field)

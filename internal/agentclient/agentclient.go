@@ -65,7 +65,7 @@ func Reports(ctx context.Context, client *kgo.Client) (map[int32]health.Report, 
 // AccountPoll is the result of one query for the traffic accounts. A broker that has not responded is in none of its fields.
 type AccountPoll struct {
 	// Accounts has the account of each broker that returned one, by id.
-	Accounts map[int32]*walbridgev1.TrafficAccount
+	Accounts map[int32]*walbridgev1.TrafficLedger
 	// AccountingOff has the reason of each broker whose agent runs but cannot count traffic, by id.
 	AccountingOff map[int32]string
 	// WithoutAccount lists the brokers that have no agent, and those in AccountingOff.
@@ -74,10 +74,10 @@ type AccountPoll struct {
 
 // PollAccounts queries the brokers for their traffic accounts.
 func PollAccounts(ctx context.Context, client *kgo.Client, brokers []int32) AccountPoll {
-	poll := AccountPoll{Accounts: map[int32]*walbridgev1.TrafficAccount{}, AccountingOff: map[int32]string{}}
-	for id, response := range queryAll(ctx, client, brokers, &walbridgev1.AgentRequest{Account: true}) {
-		if response.GetAccount() != nil {
-			poll.Accounts[id] = response.GetAccount()
+	poll := AccountPoll{Accounts: map[int32]*walbridgev1.TrafficLedger{}, AccountingOff: map[int32]string{}}
+	for id, response := range queryAll(ctx, client, brokers, &walbridgev1.AgentRequest{Ledger: true}) {
+		if response.GetLedger() != nil {
+			poll.Accounts[id] = response.GetLedger()
 		}
 		offReason := feature.Of(response.GetState()).Get(feature.Accounting).GetReason()
 		if offReason != "" {

@@ -4,7 +4,7 @@
 // [Estimate] derives its traffic from the growth of the logs and from the consumer groups.
 //
 // Each agent counts the traffic of its broker from the time at which the broker started. An account is a snapshot of
-// those counters (walbridge.v1.TrafficAccount), and has two lists:
+// those counters (walbridge.v1.TrafficLedger), and has two lists:
 //
 //   - The totals have no topic and no client. They are exact.
 //   - The entries divide the totals by topic and client. An agent keeps only its largest entries, and evicts the others.

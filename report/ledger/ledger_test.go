@@ -17,7 +17,7 @@ const (
 )
 
 type (
-	account  = walbridgev1.TrafficAccount
+	account  = walbridgev1.TrafficLedger
 	entry    = walbridgev1.TrafficEntry
 	counters = walbridgev1.TrafficCounters
 )

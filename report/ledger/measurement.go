@@ -49,7 +49,7 @@ func (m *Measurement) AddPoll(poll Poll) {
 }
 
 // Add records a poll that has only the accounts of the agents, by broker id.
-func (m *Measurement) Add(accounts map[int32]*walbridgev1.TrafficAccount) {
+func (m *Measurement) Add(accounts map[int32]*walbridgev1.TrafficLedger) {
 	m.AddPoll(Poll{Accounts: accounts})
 }
 

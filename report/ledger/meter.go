@@ -13,7 +13,7 @@ import (
 // Poll is the result of querying both sources of the ledger once.
 type Poll struct {
 	// Accounts has the account of each broker that has returned one, by id.
-	Accounts map[int32]*walbridgev1.TrafficAccount
+	Accounts map[int32]*walbridgev1.TrafficLedger
 	// WithoutAccount lists the brokers that have responded, but do not count their traffic.
 	WithoutAccount []int32
 	// Cluster, Activity and Subnets are the inputs of [Estimate].
@@ -51,7 +51,7 @@ type Meter struct {
 // brokerState is what a [Meter] remembers about one broker between two polls.
 type brokerState struct {
 	// lastAccount is the latest account that the broker has returned.
-	lastAccount *walbridgev1.TrafficAccount
+	lastAccount *walbridgev1.TrafficLedger
 	// entriesAhead has the traffic that the entries have already shown, but their total has not, by the key of the total.
 	// An agent does not read all of its counters at the same instant, so the same bytes can appear in an entry and in its
 	// total in different accounts.
@@ -79,7 +79,7 @@ func (m *Meter) HasAccount(broker int32) bool { return m.brokers[broker] != nil 
 //
 // If an agent has evicted an entry, the entry's traffic since the previous account counts as the rest. If a broker has
 // restarted, its traffic between the previous account and the shutdown is lost.
-func (m *Meter) Add(accounts map[int32]*walbridgev1.TrafficAccount) Interval {
+func (m *Meter) Add(accounts map[int32]*walbridgev1.TrafficLedger) Interval {
 	if m.brokers == nil {
 		m.brokers = map[int32]*brokerState{}
 	}
@@ -197,7 +197,7 @@ func (m *Meter) BrokerZones() map[int32]string {
 	return zones
 }
 
-// Setting returns the value of a broker property, or "" if it is not set. walbridge.v1.TrafficAccount lists the properties
+// Setting returns the value of a broker property, or "" if it is not set. walbridge.v1.TrafficLedger lists the properties
 // that the agents report. If the brokers have different values, isUniform is false, and the value is that of any broker.
 func (m *Meter) Setting(key string) (value string, isUniform bool) {
 	distinctValues := map[string]bool{}

@@ -59,7 +59,7 @@ type accountChange struct {
 
 // subtractAccounts returns the change from the previous account to the latest account. If previous is nil, the change is
 // everything that the agent has counted. It ignores traffic in a direction that this version does not know.
-func subtractAccounts(latest, previous *walbridgev1.TrafficAccount, brokerZone string) accountChange {
+func subtractAccounts(latest, previous *walbridgev1.TrafficLedger, brokerZone string) accountChange {
 	previousByID := map[uint64]*walbridgev1.TrafficCounters{}
 	for _, entry := range slices.Concat(previous.GetTotals(), previous.GetEntries()) {
 		previousByID[entry.GetId()] = entry.GetCounters()

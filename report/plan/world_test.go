@@ -264,11 +264,11 @@ func (w *world) measured() (cluster.Cluster, cluster.Load) {
 // report runs `walbridge savings`. The relay must be disabled.
 func (w *world) report() *plan.Report {
 	const seconds = 1e6 // It is long enough to make rounding irrelevant.
-	first := map[int32]*walbridgev1.TrafficAccount{}
-	second := map[int32]*walbridgev1.TrafficAccount{}
+	first := map[int32]*walbridgev1.TrafficLedger{}
+	second := map[int32]*walbridgev1.TrafficLedger{}
 	for id, zone := range w.zones {
-		first[int32(id)] = &walbridgev1.TrafficAccount{}
-		second[int32(id)] = &walbridgev1.TrafficAccount{Seconds: seconds, Settings: w.settings, BrokerZones: map[int32]string{int32(id): zone}}
+		first[int32(id)] = &walbridgev1.TrafficLedger{}
+		second[int32(id)] = &walbridgev1.TrafficLedger{Seconds: seconds, Settings: w.settings, BrokerZones: map[int32]string{int32(id): zone}}
 	}
 	count := func(rate float64, isCounted bool) uint64 {
 		if !isCounted {

@@ -86,13 +86,13 @@ func (e example) report(t *testing.T) *plan.Report {
 	c := cluster.Cluster{ID: "example", Platform: e.platform, Brokers: map[int32]cluster.Broker{}, Topics: map[string]cluster.TopicConfig{}}
 	load := cluster.Load{Duration: seconds * time.Second}
 	activity := cluster.Activity{Seconds: seconds}
-	first := map[int32]*walbridgev1.TrafficAccount{}
-	second := map[int32]*walbridgev1.TrafficAccount{}
+	first := map[int32]*walbridgev1.TrafficLedger{}
+	second := map[int32]*walbridgev1.TrafficLedger{}
 	for i, zone := range zones {
 		id := int32(i)
 		c.Brokers[id] = cluster.Broker{Zone: zone, HasAgent: e.hasAgents, Selector: cluster.SelectorNone}
-		first[id] = &walbridgev1.TrafficAccount{}
-		second[id] = &walbridgev1.TrafficAccount{Seconds: seconds, BrokerZones: map[int32]string{id: zone}}
+		first[id] = &walbridgev1.TrafficLedger{}
+		second[id] = &walbridgev1.TrafficLedger{Seconds: seconds, BrokerZones: map[int32]string{id: zone}}
 		for _, topic := range e.topics {
 			c.Topics[topic.name] = cluster.TopicConfig{IsCompacted: topic.isCompacted}
 			flow := cluster.Flow{

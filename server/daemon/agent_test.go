@@ -27,7 +27,7 @@ func TestAgentReports(t *testing.T) {
 		last = &walbridgev1.AgentReport{
 			AgentVersion: "1.2", KafkaVersion: "4.0.2",
 			Partitions: 12, LagRecords: n,
-			IneligiblePartitions: []*walbridgev1.IneligiblePartition{{Topic: "compacted", Reason: "is compacted"}},
+			IneligibleTopics: []*walbridgev1.IneligibleTopic{{Topic: "compacted", Reason: "is compacted"}},
 			Unrestorable:         []string{"orders-1"},
 		}
 		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{

@@ -47,7 +47,7 @@ func TestFetchFromArchive(t *testing.T) {
 	rng.LastOffset++
 	_, err = r.client.Fetch(t.Context(), agenttest.Whole(extent, rng))
 	require.Equal(t, codes.NotFound, status.Code(err), "offsets that were never stored: %v", err)
-	names := r.list(t, &walbridgev1.ListCombinedSegmentsRequest{})
+	names := r.list(t, &walbridgev1.ListFramesRequest{})
 	require.Len(t, names, 2)
 	require.NotEqual(t, id.Name(cluster), names[0], "the archive is not listed")
 }

@@ -21,7 +21,7 @@ func TestCopySetsMaxTimestamp(t *testing.T) {
 	require.NoError(t, err)
 	r.wantStored(t, response, sections...)
 
-	frames := r.listFrames(t, &walbridgev1.ListCombinedSegmentsRequest{})
+	frames := r.listFrames(t, &walbridgev1.ListFramesRequest{})
 	require.Len(t, frames, 1)
 	entries := frames[0].GetIndex().GetEntries()
 	require.EqualValues(t, 8888, entries[0].GetMaxTimestampMs())

@@ -16,6 +16,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
@@ -55,6 +56,9 @@ func TestCopyErrors(t *testing.T) {
 		"unknown durability":    func(h *walbridgev1.CopyHeader) { h.Durability = 99 },
 		"backup with readers":   func(h *walbridgev1.CopyHeader) { h.Readers = []*walbridgev1.Readers{{Ids: []int32{1}}} },
 		"relay without readers": func(h *walbridgev1.CopyHeader) { h.Durability = walbridgev1.Durability_DURABILITY_RELAY },
+		"backup that is relayed": func(h *walbridgev1.CopyHeader) {
+			h.Entries[0] = &framev1.Entry{TopicId: id16, Length: 100, Relayed: true, Encrypted: true}
+		},
 		"no entry":              func(h *walbridgev1.CopyHeader) { h.Entries = nil },
 		"bad entry":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../x" },
 		"too large":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = config.MaxCopyBytes + 1 },
@@ -79,7 +83,7 @@ func TestCopyErrors(t *testing.T) {
 
 func wantNothingStored(t *testing.T, r *testDaemon) {
 	t.Helper()
-	require.Empty(t, r.list(t, &walbridgev1.ListCombinedSegmentsRequest{}))
+	require.Empty(t, r.list(t, &walbridgev1.ListFramesRequest{}))
 	require.Zero(t, r.status(t).GetInflightBytes())
 }
 
@@ -200,14 +204,14 @@ func TestQuorumLost(t *testing.T) {
 func TestListAndIncarnation(t *testing.T) {
 	r := start(t, nil)
 	resp := r.upload(t)
-	found := r.listFrames(t, &walbridgev1.ListCombinedSegmentsRequest{})
+	found := r.listFrames(t, &walbridgev1.ListFramesRequest{})
 	require.Len(t, found, 1)
 	require.Equal(t, resp.GetLocation(), found[0].GetLocation())
 	require.Equal(t, "orders", found[0].GetIndex().GetEntries()[0].GetTopic())
 	require.NotZero(t, found[0].GetIndex().GetIncarnation())
 	otherBroker := int32(broker + 1)
-	require.Empty(t, r.list(t, &walbridgev1.ListCombinedSegmentsRequest{BrokerId: &otherBroker}))
-	require.Empty(t, r.list(t, &walbridgev1.ListCombinedSegmentsRequest{Topic: "other"}))
+	require.Empty(t, r.list(t, &walbridgev1.ListFramesRequest{BrokerId: &otherBroker}))
+	require.Empty(t, r.list(t, &walbridgev1.ListFramesRequest{Topic: "other"}))
 }
 
 // A shutdown completes in-flight uploads.
@@ -243,7 +247,7 @@ func TestListSkipsCorruptReplica(t *testing.T) {
 		want[string(resp.GetLocation())] = true
 	}
 	objects := map[string]bool{}
-	for _, m := range r.listFrames(t, &walbridgev1.ListCombinedSegmentsRequest{}) {
+	for _, m := range r.listFrames(t, &walbridgev1.ListFramesRequest{}) {
 		require.Empty(t, m.GetError())
 		objects[m.GetObject()] = true
 		delete(want, string(m.GetLocation()))

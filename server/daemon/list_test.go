@@ -51,13 +51,13 @@ func TestListResumes(t *testing.T) {
 		}
 	}
 	slices.Sort(names)
-	require.Equal(t, names, r.list(t, &walbridgev1.ListCombinedSegmentsRequest{}))
+	require.Equal(t, names, r.list(t, &walbridgev1.ListFramesRequest{}))
 	for i, name := range names {
-		require.Equal(t, names[i:], r.list(t, &walbridgev1.ListCombinedSegmentsRequest{StartAt: name}))
+		require.Equal(t, names[i:], r.list(t, &walbridgev1.ListFramesRequest{StartAt: name}))
 	}
 	broker := int32(7)
 	window := frame.WindowDir(cluster, 7, 12, origin.Add(time.Minute))
-	got := r.list(t, &walbridgev1.ListCombinedSegmentsRequest{BrokerId: &broker, StartAt: window})
+	got := r.list(t, &walbridgev1.ListFramesRequest{BrokerId: &broker, StartAt: window})
 	require.Equal(t, names[14:], got)
 }
 
@@ -94,7 +94,7 @@ func (r *testDaemon) put(t *testing.T, id frame.ObjectID) *frame.Frame {
 }
 
 // list returns the names of the objects in the order of the listing.
-func (r *testDaemon) list(t *testing.T, req *walbridgev1.ListCombinedSegmentsRequest) (names []string) {
+func (r *testDaemon) list(t *testing.T, req *walbridgev1.ListFramesRequest) (names []string) {
 	t.Helper()
 	for _, m := range r.listFrames(t, req) {
 		names = append(names, m.GetObject())
@@ -102,11 +102,11 @@ func (r *testDaemon) list(t *testing.T, req *walbridgev1.ListCombinedSegmentsReq
 	return names
 }
 
-func (r *testDaemon) listFrames(t *testing.T, req *walbridgev1.ListCombinedSegmentsRequest) (
-	frames []*walbridgev1.ListCombinedSegmentsResponse,
+func (r *testDaemon) listFrames(t *testing.T, req *walbridgev1.ListFramesRequest) (
+	frames []*walbridgev1.ListFramesResponse,
 ) {
 	t.Helper()
-	frames, err := receiveAll(r.client.ListCombinedSegments(t.Context(), req))
+	frames, err := receiveAll(r.client.ListFrames(t.Context(), req))
 	require.NoError(t, err)
 	return frames
 }

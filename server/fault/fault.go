@@ -75,7 +75,7 @@ func findInAgent(s *walbridgev1.GetStatusResponse) []Fault {
 		return []Fault{noAgent}
 	}
 	faults := FindInState(agent.GetState())
-	if feature.Of(agent.GetState()).IsRunning(feature.Relay) && !s.GetRelay().GetAgentConnected() {
+	if feature.Of(agent.GetState()).IsRunning(feature.Relay) && !s.GetRelay().GetHasSession() {
 		remedy := "a starting broker connects within seconds; otherwise, search its log for: Fetches are direct"
 		faults = append(faults, Fault{"the relay is not connected", "replication to and from this broker is direct", remedy})
 	}
@@ -157,7 +157,7 @@ func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 	}
 
 	var notSynchronous []string
-	for _, p := range report.GetIneligiblePartitions() {
+	for _, p := range report.GetIneligibleTopics() {
 		if p.GetSyncSelected() {
 			notSynchronous = append(notSynchronous, fmt.Sprintf("%s (%s)", p.GetTopic(), p.GetReason()))
 		}

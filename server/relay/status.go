@@ -20,7 +20,7 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 	observation := r.observe()
 	md := r.metadata.Load()
 	status := &walbridgev1.RelayStatus{
-		AgentConnected: observation.AgentConnected,
+		HasSession: observation.AgentConnected,
 		Enabled:        observation.Enabled,
 		Health:         health.Assess(observation),
 		Routes:         r.topics.status(time.Now()),

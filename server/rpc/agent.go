@@ -69,8 +69,8 @@ func (a *agentState) record(r *walbridgev1.ReportAgentRequest) {
 		a.pinsReportedAt = time.Now()
 		report.RetentionPins = nil
 	}
-	if len(report.GetIneligiblePartitions()) > maxIneligible {
-		report.IneligiblePartitions = report.IneligiblePartitions[:maxIneligible]
+	if len(report.GetIneligibleTopics()) > maxIneligible {
+		report.IneligibleTopics = report.IneligibleTopics[:maxIneligible]
 	}
 	a.request = r
 	a.reportedAt = time.Now()

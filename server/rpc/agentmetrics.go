@@ -60,7 +60,7 @@ func (a *agentState) Collect(metrics chan<- prometheus.Metric) {
 	gauge(servingDesc, float64(agent.GetState().GetServingBrokers()))
 
 	report := agent.GetReport()
-	selectsIneligibleTopic := slices.ContainsFunc(report.GetIneligiblePartitions(), (*walbridgev1.IneligiblePartition).GetSyncSelected)
+	selectsIneligibleTopic := slices.ContainsFunc(report.GetIneligibleTopics(), (*walbridgev1.IneligibleTopic).GetSyncSelected)
 	gauge(lagDesc, float64(report.GetLagRecords()))
 	gauge(unrestorableDesc, float64(len(report.GetUnrestorable())))
 	gauge(syncPartitionsDesc, float64(len(report.GetSyncPartitions())))

@@ -140,7 +140,7 @@ func TestStreamTimeouts(t *testing.T) {
 		after        time.Duration
 	}{
 		{"watch", watch, wait(5 * time.Hour), 0, codes.OK, 5 * time.Hour},
-		{"list", walbridgev1.AdminService_ListCombinedSegments_FullMethodName, wait(5 * time.Hour), 0, codes.OK, 5 * time.Hour},
+		{"list", walbridgev1.AdminService_ListFrames_FullMethodName, wait(5 * time.Hour), 0, codes.OK, 5 * time.Hour},
 		{"watch, stop", watch, wait(5 * time.Hour), time.Hour, codes.Unavailable, time.Hour},
 		{"watch, stalled client", watch, send, 0, codes.DeadlineExceeded, readTimeout},
 	} {

@@ -246,7 +246,10 @@ func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error)
 		return 0, fmt.Errorf("%w: a copy needs at least one entry", errInvalid)
 	}
 	for i, e := range h.GetEntries() {
-		if len(e.GetSegmentId()) == 0 && !e.GetRelayed() {
+		if e.GetRelayed() || e.GetEncrypted() {
+			return 0, fmt.Errorf("%w: entry %d: relayed and encrypted must be unset; the header's durability decides them", errInvalid, i)
+		}
+		if len(e.GetSegmentId()) == 0 {
 			e.SegmentId = make([]byte, idBytes) // The format requires this id, but nothing depends on its value.
 		}
 		if err := frame.Validate(e); err != nil {

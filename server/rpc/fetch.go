@@ -52,7 +52,7 @@ func checkFetch(r *walbridgev1.FetchLogSegmentRequest) error {
 	totalBytes := 0
 	for i, section := range r.GetSections() {
 		totalBytes += int(section.GetLength())
-		if int(section.GetLocation()) >= len(r.GetLocations()) || section.GetLength() == 0 || totalBytes > maxFetchBytes {
+		if int(section.GetLocationIndex()) >= len(r.GetLocations()) || section.GetLength() == 0 || totalBytes > maxFetchBytes {
 			return fmt.Errorf("sections[%d] needs a location below %d and a positive length; the total may be %d bytes",
 				i, len(r.GetLocations()), maxFetchBytes)
 		}
@@ -106,11 +106,11 @@ func (s *Service) fetchBackup(ctx context.Context, r *walbridgev1.FetchLogSegmen
 		return nil
 	}
 	for _, section := range r.GetSections() {
-		extent, err := frame.ParseExtent(r.GetLocations()[section.GetLocation()])
+		extent, err := frame.ParseExtent(r.GetLocations()[section.GetLocationIndex()])
 		if err != nil {
 			// The error of ParseExtent shows the bytes, which can include a key.
 			return fmt.Errorf("%w: locations[%d] is not from a daemon, or differs in durability from the first; "+
-				"configure the same storage manager on all brokers", errInvalid, section.GetLocation())
+				"configure the same storage manager on all brokers", errInvalid, section.GetLocationIndex())
 		}
 		if err := s.fetchSection(ctx, extent, section, send); err != nil {
 			return err

@@ -16,11 +16,11 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-type listStream = grpc.ServerStreamingServer[walbridgev1.ListCombinedSegmentsResponse]
+type listStream = grpc.ServerStreamingServer[walbridgev1.ListFramesResponse]
 
-// ListCombinedSegments streams the index of every stored frame in object name order. It lists one window at a time,
+// ListFrames streams the index of every stored frame in object name order. It lists one window at a time,
 // which bounds memory and lets a client resume with start_at.
-func (s *Service) ListCombinedSegments(r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
+func (s *Service) ListFrames(r *walbridgev1.ListFramesRequest, stream listStream) error {
 	root := catalog.Root(s.Identity().ClusterID, r.BrokerId)
 	visit := func(dir catalog.Dir) error {
 		if isEntirelyBefore(dir.Path, r.GetStartAt()) {
@@ -41,7 +41,7 @@ func isEntirelyBefore(dir, name string) bool {
 }
 
 // listWindow streams one window. Listings are serialized across all clients so that they do not slow down uploads.
-func (s *Service) listWindow(dir string, r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
+func (s *Service) listWindow(dir string, r *walbridgev1.ListFramesRequest, stream listStream) error {
 	if err := acquire(stream.Context(), s.listSlots); err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic st
 		case errors.Is(err, backends.ErrNotFound):
 			return nil // Deleted since it was listed.
 		case errors.Is(err, backends.ErrChecksum):
-			return stream.Send(&walbridgev1.ListCombinedSegmentsResponse{Object: object.Name, Error: err.Error()})
+			return stream.Send(&walbridgev1.ListFramesResponse{Object: object.Name, Error: err.Error()})
 		case err != nil:
 			return fmt.Errorf("read %s: %w", object.Name, err)
 		}
@@ -82,7 +82,7 @@ func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic st
 		if err != nil {
 			return err
 		}
-		response := &walbridgev1.ListCombinedSegmentsResponse{Object: object.Name, Location: extent, Index: f.Index}
+		response := &walbridgev1.ListFramesResponse{Object: object.Name, Location: extent, Index: f.Index}
 		if err := stream.Send(response); err != nil {
 			return err
 		}

@@ -78,7 +78,7 @@ func parsePointers(r *walbridgev1.FetchLogSegmentRequest) ([]pointer.Pointer, er
 	}
 	pointers := make([]pointer.Pointer, len(r.GetSections()))
 	for i, section := range r.GetSections() {
-		object := objects[section.GetLocation()]
+		object := objects[section.GetLocationIndex()]
 		pointers[i] = pointer.Pointer{Object: object, Position: int(section.GetPosition()), Length: int(section.GetLength())}
 	}
 	return pointers, nil

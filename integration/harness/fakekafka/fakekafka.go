@@ -199,7 +199,7 @@ func (f *fake) describeLogDirs(r kmsg.Request) kmsg.Response {
 
 func (f *fake) account(r kmsg.Request) kmsg.Response {
 	response := r.ResponseKind().(*kmsg.DescribeClusterResponse)
-	account := &walbridgev1.TrafficAccount{Seconds: time.Since(f.start).Seconds(), BrokerZones: map[int32]string{}}
+	account := &walbridgev1.TrafficLedger{Seconds: time.Since(f.start).Seconds(), BrokerZones: map[int32]string{}}
 	for id, rack := range f.Racks {
 		account.BrokerZones[int32(id)] = rack
 	}
@@ -208,7 +208,7 @@ func (f *fake) account(r kmsg.Request) kmsg.Response {
 		e.Id, e.Counters.Bytes = uint64(i), uint64(float64(e.Counters.Bytes)*account.Seconds)
 		account.Entries = append(account.Entries, e)
 	}
-	if field, err := proto.Marshal(&walbridgev1.AgentResponse{Account: account}); err == nil && f.Clients != nil {
+	if field, err := proto.Marshal(&walbridgev1.AgentResponse{Ledger: account}); err == nil && f.Clients != nil {
 		response.UnknownTags.Set(1176, field)
 	}
 	return response

@@ -205,7 +205,7 @@ func sendInvalidFields(ctx context.Context, target Target) error {
 			agenttest.Whole(nil, invalidSection),
 			agenttest.Whole([]byte{0: 1, 63: 0}, &walbridgev1.SectionRange{Length: 1}), // Only the extent's version is valid.
 			agenttest.Whole([]byte{0}, &walbridgev1.SectionRange{Length: 1}),           // Only the relay's tag is valid.
-			{Sections: []*walbridgev1.SectionRange{{Location: math.MaxUint32, Length: 1}}},
+			{Sections: []*walbridgev1.SectionRange{{LocationIndex: math.MaxUint32, Length: 1}}},
 		} {
 			_, err = client.Fetch(connected, request)
 			checkRejected(request, err)

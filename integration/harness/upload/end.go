@@ -62,9 +62,9 @@ func End(start int64, entries []*framev1.Entry) int64 {
 func Stored(ctx context.Context, d *daemon.Daemon) (map[load.Partition][]*framev1.Entry, error) {
 	stored := map[load.Partition][]*framev1.Entry{}
 	broker := d.BrokerID()
-	stream, err := d.Client().ListCombinedSegments(ctx, &walbridgev1.ListCombinedSegmentsRequest{BrokerId: &broker})
+	stream, err := d.Client().ListFrames(ctx, &walbridgev1.ListFramesRequest{BrokerId: &broker})
 	for err == nil {
-		var r *walbridgev1.ListCombinedSegmentsResponse
+		var r *walbridgev1.ListFramesResponse
 		r, err = stream.Recv()
 		for _, e := range r.GetIndex().GetEntries() {
 			partition := load.Partition{Topic: e.Topic, ID: e.Partition}

@@ -130,7 +130,7 @@ func TestStoppedDaemon(t *testing.T) {
 
 func TestRelayProblemsFail(t *testing.T) {
 	var ck checker
-	status := &walbridgev1.RelayStatus{AgentConnected: true, Health: &walbridgev1.RelayHealth{}}
+	status := &walbridgev1.RelayStatus{HasSession: true, Health: &walbridgev1.RelayHealth{}}
 	ck.checkRelay(status)
 	require.Zero(t, CountProblems(ck.findings))
 	status.Health.Problems = []*walbridgev1.RelayProblem{{
@@ -175,7 +175,7 @@ func TestAgentVersionWithoutJar(t *testing.T) {
 		nil:                    backends.Skipped,
 		reporting("1.2.0"):     backends.OK,
 		reporting("1.1.0"):     backends.Problem,
-		{AgentConnected: true}: backends.Skipped,
+		{HasSession: true}: backends.Skipped,
 	} {
 		ck := &checker{Options: Options{Version: "1.2.0", AgentJar: "/nonexistent"}}
 		ck.checkAgentVersion(status)

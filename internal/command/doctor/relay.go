@@ -13,7 +13,7 @@ func (ck *checker) checkRelay(relay *walbridgev1.RelayStatus) {
 	for _, problem := range problems {
 		ck.fail("relay", problem.GetCause().GetRemedy(), "%s", health.DescribeProblem(problem))
 	}
-	if len(problems) == 0 && relay.GetAgentConnected() { // A missing agent is a fault.
+	if len(problems) == 0 && relay.GetHasSession() { // A missing agent is a fault.
 		ck.pass("relay", "%s", health.Describe(relay.GetHealth()))
 	}
 	if relay.GetSizing() != nil {

@@ -139,7 +139,7 @@ func (v *statusView) addBackupWarnings(report *walbridgev1.AgentReport) {
 		v.add("WARNING", "risk of data loss: not restorable until the initial upload completes: %s", human.List(report.GetUnrestorable()))
 	}
 	var ineligible []string
-	for _, p := range report.GetIneligiblePartitions() {
+	for _, p := range report.GetIneligibleTopics() {
 		if !p.GetSyncSelected() { // The others are faults.
 			ineligible = append(ineligible, fmt.Sprintf("%s (%s)", p.GetTopic(), p.GetReason()))
 		}

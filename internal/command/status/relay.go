@@ -42,7 +42,7 @@ func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 		v.add("avoided", "%s of %s of cross-AZ replication %s, over the last 10 s",
 			formatPercent(traffic.GetAvoidedRatio()), formatRate(traffic.GetReplicatedBytesPerSecond()), scope)
 	}
-	if r.GetAgentConnected() && h.GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED {
+	if r.GetHasSession() && h.GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED {
 		v.addSavings(h, r.GetSavings(), wholeCluster)
 	}
 	v.addBucketRoutes(h, wholeCluster)

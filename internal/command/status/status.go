@@ -38,7 +38,7 @@ func FromCluster(ctx context.Context, client *kgo.Client) (*walbridgev1.GetStatu
 		if report.Status == nil {
 			continue
 		}
-		relay.AgentConnected = true
+		relay.HasSession = true
 		// If a broker cannot price its savings, the cluster has no total. That broker's savings explain the reason.
 		savings := report.Status.GetSavings()
 		if savings != nil && savings.DollarsPerHour == nil {
@@ -131,7 +131,7 @@ func Verdict(s *walbridgev1.GetStatusResponse) string {
 		return "backing up: the backup is running, and the relay is disabled"
 	case isDisabled && features.IsRunning(feature.Selector):
 		return "selector only: the replica selector is enabled, and the relay is not"
-	case isDisabled && !relay.GetAgentConnected() && !s.GetAgentConnected():
+	case isDisabled && !relay.GetHasSession() && !s.GetAgentConnected():
 		return "disabled: no broker runs the relay with a daemon"
 	case isDisabled:
 		return "disabled: neither the relay nor the backup is enabled"

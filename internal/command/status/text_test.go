@@ -40,7 +40,7 @@ func renderLines(t *testing.T, o TextOptions, source string) string {
 }
 
 func TestPrintStatus(t *testing.T) {
-	ineligible := strings.Repeat(` ineligible_partitions {topic: "orders" partition: 0 reason: "compacted"}`, 25)
+	ineligible := strings.Repeat(` ineligible_topics {topic: "orders" reason: "compacted"}`, 25)
 	for _, tc := range []struct {
 		name, status string // status is in protobuf text format
 		want         []string
@@ -48,7 +48,7 @@ func TestPrintStatus(t *testing.T) {
 		{"no agent", `agent_connected: false`, []string{"verdict DEGRADED: no agent is connected problem nothing is", "# start the broker"}},
 		{"waiting", `waiting_for: "a quorum of buckets" zones {name: "a"}`,
 			[]string{"DEGRADED: the daemon is not ready", "waiting for a quorum of buckets", "buckets not in use yet"}},
-		{"nothing enabled", `relay {agent_connected: true health {verdict: RELAY_VERDICT_DISABLED}}`, []string{"neither the relay nor the backup"}},
+		{"nothing enabled", `relay {has_session: true health {verdict: RELAY_VERDICT_DISABLED}}`, []string{"neither the relay nor the backup"}},
 		{"the relay cannot run on this Kafka", `agent {report {}}`, []string{"verdict backing up"}},
 		{"selections", `agent {state {features {name: NAME_SYNC_BACKUP state: STATE_RUNNING}
 			selections {property: "sync" feature: NAME_SYNC_BACKUP topics: ["a", "b", "c", "d", "e", "f"] total: 200 unmatched_patterns: "order"}
@@ -56,7 +56,7 @@ func TestPrintStatus(t *testing.T) {
 			"topics sync: a, b, c, d, e and 195 more WARNING no topic matches order in sync # create the topic",
 			"WARNING key has no effect, because the relay is off",
 		}},
-		{"topic key without followers", `relay {agent_connected: true} agent {state {features {name: NAME_RELAY state: STATE_RUNNING}
+		{"topic key without followers", `relay {has_session: true} agent {state {features {name: NAME_RELAY state: STATE_RUNNING}
 			selections {property: "key" feature: NAME_RELAY unaffected_topics: "a"}}}`, []string{"key has no effect on these RF=1 or internal topics: a"}},
 		{"missing objects", `zones {name: "a" missing_objects: 2}`, []string{"WARNING reduced durability: 2 objects"}},
 		{"agent report", `relay {health {verdict: RELAY_VERDICT_DISABLED}} agent {report {partitions: 12 lag_records: 34
@@ -67,7 +67,7 @@ func TestPrintStatus(t *testing.T) {
 			}},
 		{"bucket refuses writes", `zones {name: "a" proxy: "squid:3128" state: ZONE_STATE_HEALTHY} relay {zones {name: "a" error: "denied"}}`,
 			[]string{"the relay avoids the bucket in a: denied", "a via squid:3128"}},
-		{"failing", `relay {agent_connected: true savings {dollars_per_hour: -0.02} health {
+		{"failing", `relay {has_session: true savings {dollars_per_hour: -0.02} health {
 			verdict: RELAY_VERDICT_FAILING dollars_per_hour: 0.384 missing {key: 2 value: "refused\x1b"} missing {key: 3 value: "refused\x1b"}
 			traffic {replicated_bytes_per_second: 8e6 avoided_ratio: 0.499}
 			problems {leaders: 2 followers: 1 cause {reason: "a" detail: "refused" remedy: "start it"}}}}`, []string{
@@ -76,7 +76,7 @@ func TestPrintStatus(t *testing.T) {
 		}},
 		{"direct topic", `relay {health {direct_topics {topic: "orders" bytes_per_second: 4e6 cause {reason: "policy" detail: "slow" remedy: "batch"}}}}`,
 			[]string{"orders 4.00 MB/s unknown slow # batch"}},
-		{"actions", `relay {agent_connected: true health {
+		{"actions", `relay {has_session: true health {
 			direct_topics {topic: "orders" bytes_per_second: 4e6 dollars_per_month: 210.2 relay_topics: "[it's,orders]"}}}`,
 			[]string{"orders 4.00 MB/s $210", "# To relay orders: set walbridge.relay.topics=[it's,orders]"}},
 		{"no broker reports", `relay {health {missing {key: 2 value: "refused"}}}`,
@@ -100,7 +100,7 @@ func TestPrintStatus(t *testing.T) {
 			"changing the relay was started, stopped or reconfigured 4 s ago, and that is still taking effect; check again in 16 s",
 			"changing the replica selector was switched 0 s ago",
 		}},
-		{"a change in the last minute", `relay {agent_connected: true health {seconds_since_change: 20 dollars_per_hour: -2}}`,
+		{"a change in the last minute", `relay {has_session: true health {seconds_since_change: 20 dollars_per_hour: -2}}`,
 			[]string{"a daemon net savings -$1,460 per month on this broker, at the rate of the last minute, which the latest change"}},
 		{"price", `frames_written: 1 zones {name: "a"} zones {name: "b"} writes_per_second: 40 write_bytes_per_second: 5e6 write_dollars_per_month: 237.6`,
 			[]string{"writes 40.0 a second and 5.00 MB/s in the last minute; they cost $238 a month"}},
@@ -110,11 +110,11 @@ func TestPrintStatus(t *testing.T) {
 		{"quorum", `frames_written: 1 quorum: 1 zones {name: "a" state: ZONE_STATE_HEALTHY} zones {name: "b" state: ZONE_STATE_FAILING}`,
 			[]string{"verdict DEGRADED: unavailable bucket in b", "buckets 1 of 2 are available; the backup needs 1"}},
 		{"GC fails", `gc {zones {name: "a" last_error: "denied"}}`, []string{"gc the last pass failed in a: denied"}},
-		{"unknown prices", `relay {agent_connected: true savings {unknown_prices: ["write_1000", "read_gb"]}}`,
+		{"unknown prices", `relay {has_session: true savings {unknown_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"set relay.prices to a file with write_1000, read_gb"}},
-		{"assumed prices", `relay {agent_connected: true savings {assumed_prices: ["write_1000", "read_gb"]}}`,
+		{"assumed prices", `relay {has_session: true savings {assumed_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"prices assumed to be those of AWS us-east-1", "a file with write_1000, read_gb"}},
-		{"free cross-AZ traffic", `relay {agent_connected: true savings {cross_az_free: true}}`,
+		{"free cross-AZ traffic", `relay {has_session: true savings {cross_az_free: true}}`,
 			[]string{"savings none"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -167,7 +167,7 @@ func TestClusterListsTheCostliestFlows(t *testing.T) {
 // A large broker uses every feature, and then loses its buckets.
 func TestStatusFitsOnAScreen(t *testing.T) {
 	const cause = `cause {reason: "policy" detail: "not selected" remedy: "select it"}`
-	relay := `relay {agent_connected: true savings {avoided_bytes: 1} clients {selector_enabled: true} routes {topic: "a" relayed: true}
+	relay := `relay {has_session: true savings {avoided_bytes: 1} clients {selector_enabled: true} routes {topic: "a" relayed: true}
 		health {verdict: RELAY_VERDICT_WORKING dollars_per_hour: 1 traffic {replicated_bytes_per_second: 1e6 avoided_ratio: 0.9}` +
 		strings.Repeat(` flows {traffic {replicated_bytes_per_second: 1e6} `+cause+`}`, 100) +
 		strings.Repeat(` direct_topics {topic: "b" bytes_per_second: 1e6 relay_topics: "[a,b]" `+cause+`}`, 100) + `}}`
@@ -187,7 +187,7 @@ func TestStatusFitsOnAScreen(t *testing.T) {
 }
 
 func TestStatusOmitsUnusedFeatures(t *testing.T) {
-	follower := render(t, TextOptions{}, `gc {retention {seconds: 3600} zones {name: "a"}} relay {agent_connected: true
+	follower := render(t, TextOptions{}, `gc {retention {seconds: 3600} zones {name: "a"}} relay {has_session: true
 		health {verdict: RELAY_VERDICT_IDLE direct_topics {topic: "tiny" bytes_per_second: 100 relay_topics: "[tiny]"}}
 		zones {name: "a" reads: 7 read_bytes: 20971520} zones {name: "b"} clients {per_second {unknown_zone: 1 consumed_avoided: 5e6}}
 		peers {broker_id: 2 reads: 7 read_bytes: 20971520 mean_read {nanos: 5000000}} peers {broker_id: 3}}`)

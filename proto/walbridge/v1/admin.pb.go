@@ -969,8 +969,8 @@ type RelayStatus struct {
 	Peers []*RelayPeer `protobuf:"bytes,1,rep,name=peers,proto3" json:"peers,omitempty"`
 	Zones []*RelayZone `protobuf:"bytes,2,rep,name=zones,proto3" json:"zones,omitempty"`
 	// Whether the relay in the broker's agent has a session with the daemon.
-	AgentConnected bool          `protobuf:"varint,3,opt,name=agent_connected,json=agentConnected,proto3" json:"agent_connected,omitempty"`
-	Savings        *RelaySavings `protobuf:"bytes,4,opt,name=savings,proto3" json:"savings,omitempty"`
+	HasSession bool          `protobuf:"varint,3,opt,name=has_session,json=hasSession,proto3" json:"has_session,omitempty"`
+	Savings    *RelaySavings `protobuf:"bytes,4,opt,name=savings,proto3" json:"savings,omitempty"`
 	// The topics that followers fetched from this broker. It is set only if GetStatusRequest.topics is set.
 	Topics []*RelayTopic `protobuf:"bytes,5,rep,name=topics,proto3" json:"topics,omitempty"`
 	// The routes of the replicated topics that this broker leads: the 1,000 busiest, in descending order. Empty unless
@@ -1037,9 +1037,9 @@ func (x *RelayStatus) GetZones() []*RelayZone {
 	return nil
 }
 
-func (x *RelayStatus) GetAgentConnected() bool {
+func (x *RelayStatus) GetHasSession() bool {
 	if x != nil {
-		return x.AgentConnected
+		return x.HasSession
 	}
 	return false
 }
@@ -1814,7 +1814,7 @@ func (x *RunGCResponse) GetBrokerId() int32 {
 	return 0
 }
 
-type ListCombinedSegmentsRequest struct {
+type ListFramesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only objects of this broker; unset means every broker of the cluster.
 	BrokerId *int32 `protobuf:"varint,1,opt,name=broker_id,json=brokerId,proto3,oneof" json:"broker_id,omitempty"`
@@ -1827,20 +1827,20 @@ type ListCombinedSegmentsRequest struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ListCombinedSegmentsRequest) Reset() {
-	*x = ListCombinedSegmentsRequest{}
+func (x *ListFramesRequest) Reset() {
+	*x = ListFramesRequest{}
 	mi := &file_walbridge_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ListCombinedSegmentsRequest) String() string {
+func (x *ListFramesRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ListCombinedSegmentsRequest) ProtoMessage() {}
+func (*ListFramesRequest) ProtoMessage() {}
 
-func (x *ListCombinedSegmentsRequest) ProtoReflect() protoreflect.Message {
+func (x *ListFramesRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_walbridge_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1852,33 +1852,33 @@ func (x *ListCombinedSegmentsRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ListCombinedSegmentsRequest.ProtoReflect.Descriptor instead.
-func (*ListCombinedSegmentsRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use ListFramesRequest.ProtoReflect.Descriptor instead.
+func (*ListFramesRequest) Descriptor() ([]byte, []int) {
 	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
-func (x *ListCombinedSegmentsRequest) GetBrokerId() int32 {
+func (x *ListFramesRequest) GetBrokerId() int32 {
 	if x != nil && x.BrokerId != nil {
 		return *x.BrokerId
 	}
 	return 0
 }
 
-func (x *ListCombinedSegmentsRequest) GetTopic() string {
+func (x *ListFramesRequest) GetTopic() string {
 	if x != nil {
 		return x.Topic
 	}
 	return ""
 }
 
-func (x *ListCombinedSegmentsRequest) GetStartAt() string {
+func (x *ListFramesRequest) GetStartAt() string {
 	if x != nil {
 		return x.StartAt
 	}
 	return ""
 }
 
-type ListCombinedSegmentsResponse struct {
+type ListFramesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The object's name within a bucket.
 	Object string `protobuf:"bytes,1,opt,name=object,proto3" json:"object,omitempty"`
@@ -1892,20 +1892,20 @@ type ListCombinedSegmentsResponse struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ListCombinedSegmentsResponse) Reset() {
-	*x = ListCombinedSegmentsResponse{}
+func (x *ListFramesResponse) Reset() {
+	*x = ListFramesResponse{}
 	mi := &file_walbridge_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ListCombinedSegmentsResponse) String() string {
+func (x *ListFramesResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ListCombinedSegmentsResponse) ProtoMessage() {}
+func (*ListFramesResponse) ProtoMessage() {}
 
-func (x *ListCombinedSegmentsResponse) ProtoReflect() protoreflect.Message {
+func (x *ListFramesResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_walbridge_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1917,33 +1917,33 @@ func (x *ListCombinedSegmentsResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ListCombinedSegmentsResponse.ProtoReflect.Descriptor instead.
-func (*ListCombinedSegmentsResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use ListFramesResponse.ProtoReflect.Descriptor instead.
+func (*ListFramesResponse) Descriptor() ([]byte, []int) {
 	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
-func (x *ListCombinedSegmentsResponse) GetObject() string {
+func (x *ListFramesResponse) GetObject() string {
 	if x != nil {
 		return x.Object
 	}
 	return ""
 }
 
-func (x *ListCombinedSegmentsResponse) GetLocation() []byte {
+func (x *ListFramesResponse) GetLocation() []byte {
 	if x != nil {
 		return x.Location
 	}
 	return nil
 }
 
-func (x *ListCombinedSegmentsResponse) GetIndex() *v1.FrameIndex {
+func (x *ListFramesResponse) GetIndex() *v1.FrameIndex {
 	if x != nil {
 		return x.Index
 	}
 	return nil
 }
 
-func (x *ListCombinedSegmentsResponse) GetError() string {
+func (x *ListFramesResponse) GetError() string {
 	if x != nil {
 		return x.Error
 	}
@@ -1953,8 +1953,8 @@ func (x *ListCombinedSegmentsResponse) GetError() string {
 // AgentRequest is the tagged field 1176 of a DescribeCluster request.
 type AgentRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Requests the traffic account instead of the status.
-	Account       bool `protobuf:"varint,1,opt,name=account,proto3" json:"account,omitempty"`
+	// Requests the traffic ledger instead of the status.
+	Ledger        bool `protobuf:"varint,1,opt,name=ledger,proto3" json:"ledger,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1989,9 +1989,9 @@ func (*AgentRequest) Descriptor() ([]byte, []int) {
 	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
-func (x *AgentRequest) GetAccount() bool {
+func (x *AgentRequest) GetLedger() bool {
 	if x != nil {
-		return x.Account
+		return x.Ledger
 	}
 	return false
 }
@@ -2001,16 +2001,16 @@ type AgentResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The client lacks Describe on the cluster. No other field is set.
 	Denied bool `protobuf:"varint,1,opt,name=denied,proto3" json:"denied,omitempty"`
-	// The agent is querying its daemon, or building the account; repeat the request.
+	// The agent is querying its daemon, or building the ledger; repeat the request.
 	Pending bool `protobuf:"varint,2,opt,name=pending,proto3" json:"pending,omitempty"`
-	// Set unless the request is denied, or the response has an account.
+	// Set unless the request is denied, or the response has a ledger.
 	State *AgentState `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	// Why there is no status.
 	Error  string       `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	Status *RelayStatus `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`
 	// The broker's client traffic. It needs no daemon, so it is set even if there is no status.
-	Clients *ClientTraffic  `protobuf:"bytes,6,opt,name=clients,proto3" json:"clients,omitempty"`
-	Account *TrafficAccount `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
+	Clients *ClientTraffic `protobuf:"bytes,6,opt,name=clients,proto3" json:"clients,omitempty"`
+	Ledger  *TrafficLedger `protobuf:"bytes,7,opt,name=ledger,proto3" json:"ledger,omitempty"`
 	// Set with or without a status, unless the broker does not support the selector.
 	Selector *SelectorStatus `protobuf:"bytes,8,opt,name=selector,proto3" json:"selector,omitempty"`
 	// The faults in the daemon's status.
@@ -2091,9 +2091,9 @@ func (x *AgentResponse) GetClients() *ClientTraffic {
 	return nil
 }
 
-func (x *AgentResponse) GetAccount() *TrafficAccount {
+func (x *AgentResponse) GetLedger() *TrafficLedger {
 	if x != nil {
-		return x.Account
+		return x.Ledger
 	}
 	return nil
 }
@@ -2200,11 +2200,12 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x0fdeleted_objects\x18\x02 \x01(\x04R\x0edeletedObjects\x12=\n" +
 	"\flast_success\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\vlastSuccess\x12\x1d\n" +
 	"\n" +
-	"last_error\x18\x04 \x01(\tR\tlastError\"\x87\x06\n" +
+	"last_error\x18\x04 \x01(\tR\tlastError\"\xff\x05\n" +
 	"\vRelayStatus\x12-\n" +
 	"\x05peers\x18\x01 \x03(\v2\x17.walbridge.v1.RelayPeerR\x05peers\x12-\n" +
-	"\x05zones\x18\x02 \x03(\v2\x17.walbridge.v1.RelayZoneR\x05zones\x12'\n" +
-	"\x0fagent_connected\x18\x03 \x01(\bR\x0eagentConnected\x124\n" +
+	"\x05zones\x18\x02 \x03(\v2\x17.walbridge.v1.RelayZoneR\x05zones\x12\x1f\n" +
+	"\vhas_session\x18\x03 \x01(\bR\n" +
+	"hasSession\x124\n" +
 	"\asavings\x18\x04 \x01(\v2\x1a.walbridge.v1.RelaySavingsR\asavings\x120\n" +
 	"\x06topics\x18\x05 \x03(\v2\x18.walbridge.v1.RelayTopicR\x06topics\x120\n" +
 	"\x06routes\x18\x06 \x03(\v2\x18.walbridge.v1.TopicRouteR\x06routes\x12B\n" +
@@ -2284,28 +2285,28 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x18\n" +
 	"\aexpired\x18\x04 \x01(\bR\aexpired\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1b\n" +
-	"\tbroker_id\x18\x06 \x01(\x05R\bbrokerId\"~\n" +
-	"\x1bListCombinedSegmentsRequest\x12 \n" +
+	"\tbroker_id\x18\x06 \x01(\x05R\bbrokerId\"t\n" +
+	"\x11ListFramesRequest\x12 \n" +
 	"\tbroker_id\x18\x01 \x01(\x05H\x00R\bbrokerId\x88\x01\x01\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
 	"\bstart_at\x18\x03 \x01(\tR\astartAtB\f\n" +
 	"\n" +
-	"_broker_id\"\x9e\x01\n" +
-	"\x1cListCombinedSegmentsResponse\x12\x16\n" +
+	"_broker_id\"\x94\x01\n" +
+	"\x12ListFramesResponse\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\tR\x06object\x12\x1a\n" +
 	"\blocation\x18\x02 \x01(\fR\blocation\x124\n" +
 	"\x05index\x18\x03 \x01(\v2\x1e.walbridge.frame.v1.FrameIndexR\x05index\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"(\n" +
-	"\fAgentRequest\x12\x18\n" +
-	"\aaccount\x18\x01 \x01(\bR\aaccount\"\xfb\x02\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"&\n" +
+	"\fAgentRequest\x12\x16\n" +
+	"\x06ledger\x18\x01 \x01(\bR\x06ledger\"\xf8\x02\n" +
 	"\rAgentResponse\x12\x16\n" +
 	"\x06denied\x18\x01 \x01(\bR\x06denied\x12\x18\n" +
 	"\apending\x18\x02 \x01(\bR\apending\x12.\n" +
 	"\x05state\x18\x03 \x01(\v2\x18.walbridge.v1.AgentStateR\x05state\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x121\n" +
 	"\x06status\x18\x05 \x01(\v2\x19.walbridge.v1.RelayStatusR\x06status\x125\n" +
-	"\aclients\x18\x06 \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\x126\n" +
-	"\aaccount\x18\a \x01(\v2\x1c.walbridge.v1.TrafficAccountR\aaccount\x128\n" +
+	"\aclients\x18\x06 \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\x123\n" +
+	"\x06ledger\x18\a \x01(\v2\x1b.walbridge.v1.TrafficLedgerR\x06ledger\x128\n" +
 	"\bselector\x18\b \x01(\v2\x1c.walbridge.v1.SelectorStatusR\bselector\x12\x16\n" +
 	"\x06faults\x18\t \x03(\tR\x06faults*\x87\x01\n" +
 	"\tZoneState\x12\x1a\n" +
@@ -2313,11 +2314,12 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x12ZONE_STATE_HEALTHY\x10\x01\x12\x13\n" +
 	"\x0fZONE_STATE_DOWN\x10\x02\x12\x16\n" +
 	"\x12ZONE_STATE_FAILING\x10\x03\x12\x19\n" +
-	"\x15ZONE_STATE_INCOMPLETE\x10\x042\x91\x02\n" +
+	"\x15ZONE_STATE_INCOMPLETE\x10\x042\xf3\x01\n" +
 	"\fAdminService\x12L\n" +
 	"\tGetStatus\x12\x1e.walbridge.v1.GetStatusRequest\x1a\x1f.walbridge.v1.GetStatusResponse\x12B\n" +
-	"\x05RunGC\x12\x1a.walbridge.v1.RunGCRequest\x1a\x1b.walbridge.v1.RunGCResponse0\x01\x12o\n" +
-	"\x14ListCombinedSegments\x12).walbridge.v1.ListCombinedSegmentsRequest\x1a*.walbridge.v1.ListCombinedSegmentsResponse0\x01BX\n" +
+	"\x05RunGC\x12\x1a.walbridge.v1.RunGCRequest\x1a\x1b.walbridge.v1.RunGCResponse0\x01\x12Q\n" +
+	"\n" +
+	"ListFrames\x12\x1f.walbridge.v1.ListFramesRequest\x1a .walbridge.v1.ListFramesResponse0\x01BX\n" +
 	"\x15io.walbridge.proto.v1P\x01Z=github.com/walbridge/walbridge/proto/walbridge/v1;walbridgev1b\x06proto3"
 
 var (
@@ -2335,42 +2337,42 @@ func file_walbridge_v1_admin_proto_rawDescGZIP() []byte {
 var file_walbridge_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_walbridge_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_walbridge_v1_admin_proto_goTypes = []any{
-	(ZoneState)(0),                       // 0: walbridge.v1.ZoneState
-	(*GetStatusRequest)(nil),             // 1: walbridge.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),            // 2: walbridge.v1.GetStatusResponse
-	(*AgentStatus)(nil),                  // 3: walbridge.v1.AgentStatus
-	(*ZoneStatus)(nil),                   // 4: walbridge.v1.ZoneStatus
-	(*PoolStatus)(nil),                   // 5: walbridge.v1.PoolStatus
-	(*WriterStatus)(nil),                 // 6: walbridge.v1.WriterStatus
-	(*GCStatus)(nil),                     // 7: walbridge.v1.GCStatus
-	(*ArchiveStatus)(nil),                // 8: walbridge.v1.ArchiveStatus
-	(*GCZoneStatus)(nil),                 // 9: walbridge.v1.GCZoneStatus
-	(*RelayStatus)(nil),                  // 10: walbridge.v1.RelayStatus
-	(*RelaySizing)(nil),                  // 11: walbridge.v1.RelaySizing
-	(*TopicRoute)(nil),                   // 12: walbridge.v1.TopicRoute
-	(*RelaySavings)(nil),                 // 13: walbridge.v1.RelaySavings
-	(*RelayTopic)(nil),                   // 14: walbridge.v1.RelayTopic
-	(*RelayPeer)(nil),                    // 15: walbridge.v1.RelayPeer
-	(*RelayZone)(nil),                    // 16: walbridge.v1.RelayZone
-	(*RunGCRequest)(nil),                 // 17: walbridge.v1.RunGCRequest
-	(*RunGCResponse)(nil),                // 18: walbridge.v1.RunGCResponse
-	(*ListCombinedSegmentsRequest)(nil),  // 19: walbridge.v1.ListCombinedSegmentsRequest
-	(*ListCombinedSegmentsResponse)(nil), // 20: walbridge.v1.ListCombinedSegmentsResponse
-	(*AgentRequest)(nil),                 // 21: walbridge.v1.AgentRequest
-	(*AgentResponse)(nil),                // 22: walbridge.v1.AgentResponse
-	nil,                                  // 23: walbridge.v1.RelayStatus.SelectorsEntry
-	nil,                                  // 24: walbridge.v1.RelayPeer.InlineBytesEntry
-	(*timestamppb.Timestamp)(nil),        // 25: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),          // 26: google.protobuf.Duration
-	(*AgentReport)(nil),                  // 27: walbridge.v1.AgentReport
-	(*AgentState)(nil),                   // 28: walbridge.v1.AgentState
-	(*RoutingConfig)(nil),                // 29: walbridge.v1.RoutingConfig
-	(*RelayHealth)(nil),                  // 30: walbridge.v1.RelayHealth
-	(*ClientTraffic)(nil),                // 31: walbridge.v1.ClientTraffic
-	(TopicRule)(0),                       // 32: walbridge.v1.TopicRule
-	(*v1.FrameIndex)(nil),                // 33: walbridge.frame.v1.FrameIndex
-	(*TrafficAccount)(nil),               // 34: walbridge.v1.TrafficAccount
-	(*SelectorStatus)(nil),               // 35: walbridge.v1.SelectorStatus
+	(ZoneState)(0),                // 0: walbridge.v1.ZoneState
+	(*GetStatusRequest)(nil),      // 1: walbridge.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),     // 2: walbridge.v1.GetStatusResponse
+	(*AgentStatus)(nil),           // 3: walbridge.v1.AgentStatus
+	(*ZoneStatus)(nil),            // 4: walbridge.v1.ZoneStatus
+	(*PoolStatus)(nil),            // 5: walbridge.v1.PoolStatus
+	(*WriterStatus)(nil),          // 6: walbridge.v1.WriterStatus
+	(*GCStatus)(nil),              // 7: walbridge.v1.GCStatus
+	(*ArchiveStatus)(nil),         // 8: walbridge.v1.ArchiveStatus
+	(*GCZoneStatus)(nil),          // 9: walbridge.v1.GCZoneStatus
+	(*RelayStatus)(nil),           // 10: walbridge.v1.RelayStatus
+	(*RelaySizing)(nil),           // 11: walbridge.v1.RelaySizing
+	(*TopicRoute)(nil),            // 12: walbridge.v1.TopicRoute
+	(*RelaySavings)(nil),          // 13: walbridge.v1.RelaySavings
+	(*RelayTopic)(nil),            // 14: walbridge.v1.RelayTopic
+	(*RelayPeer)(nil),             // 15: walbridge.v1.RelayPeer
+	(*RelayZone)(nil),             // 16: walbridge.v1.RelayZone
+	(*RunGCRequest)(nil),          // 17: walbridge.v1.RunGCRequest
+	(*RunGCResponse)(nil),         // 18: walbridge.v1.RunGCResponse
+	(*ListFramesRequest)(nil),     // 19: walbridge.v1.ListFramesRequest
+	(*ListFramesResponse)(nil),    // 20: walbridge.v1.ListFramesResponse
+	(*AgentRequest)(nil),          // 21: walbridge.v1.AgentRequest
+	(*AgentResponse)(nil),         // 22: walbridge.v1.AgentResponse
+	nil,                           // 23: walbridge.v1.RelayStatus.SelectorsEntry
+	nil,                           // 24: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
+	(*AgentReport)(nil),           // 27: walbridge.v1.AgentReport
+	(*AgentState)(nil),            // 28: walbridge.v1.AgentState
+	(*RoutingConfig)(nil),         // 29: walbridge.v1.RoutingConfig
+	(*RelayHealth)(nil),           // 30: walbridge.v1.RelayHealth
+	(*ClientTraffic)(nil),         // 31: walbridge.v1.ClientTraffic
+	(TopicRule)(0),                // 32: walbridge.v1.TopicRule
+	(*v1.FrameIndex)(nil),         // 33: walbridge.frame.v1.FrameIndex
+	(*TrafficLedger)(nil),         // 34: walbridge.v1.TrafficLedger
+	(*SelectorStatus)(nil),        // 35: walbridge.v1.SelectorStatus
 }
 var file_walbridge_v1_admin_proto_depIdxs = []int32{
 	25, // 0: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
@@ -2407,19 +2409,19 @@ var file_walbridge_v1_admin_proto_depIdxs = []int32{
 	26, // 31: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
 	25, // 32: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
 	25, // 33: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	33, // 34: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	33, // 34: walbridge.v1.ListFramesResponse.index:type_name -> walbridge.frame.v1.FrameIndex
 	28, // 35: walbridge.v1.AgentResponse.state:type_name -> walbridge.v1.AgentState
 	10, // 36: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
 	31, // 37: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
-	34, // 38: walbridge.v1.AgentResponse.account:type_name -> walbridge.v1.TrafficAccount
+	34, // 38: walbridge.v1.AgentResponse.ledger:type_name -> walbridge.v1.TrafficLedger
 	35, // 39: walbridge.v1.AgentResponse.selector:type_name -> walbridge.v1.SelectorStatus
 	35, // 40: walbridge.v1.RelayStatus.SelectorsEntry.value:type_name -> walbridge.v1.SelectorStatus
 	1,  // 41: walbridge.v1.AdminService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
 	17, // 42: walbridge.v1.AdminService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	19, // 43: walbridge.v1.AdminService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
+	19, // 43: walbridge.v1.AdminService.ListFrames:input_type -> walbridge.v1.ListFramesRequest
 	2,  // 44: walbridge.v1.AdminService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
 	18, // 45: walbridge.v1.AdminService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	20, // 46: walbridge.v1.AdminService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
+	20, // 46: walbridge.v1.AdminService.ListFrames:output_type -> walbridge.v1.ListFramesResponse
 	44, // [44:47] is the sub-list for method output_type
 	41, // [41:44] is the sub-list for method input_type
 	41, // [41:41] is the sub-list for extension type_name

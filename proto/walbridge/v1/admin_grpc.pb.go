@@ -21,9 +21,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	AdminService_GetStatus_FullMethodName            = "/walbridge.v1.AdminService/GetStatus"
-	AdminService_RunGC_FullMethodName                = "/walbridge.v1.AdminService/RunGC"
-	AdminService_ListCombinedSegments_FullMethodName = "/walbridge.v1.AdminService/ListCombinedSegments"
+	AdminService_GetStatus_FullMethodName  = "/walbridge.v1.AdminService/GetStatus"
+	AdminService_RunGC_FullMethodName      = "/walbridge.v1.AdminService/RunGC"
+	AdminService_ListFrames_FullMethodName = "/walbridge.v1.AdminService/ListFrames"
 )
 
 // AdminServiceClient is the client API for AdminService service.
@@ -32,13 +32,14 @@ const (
 //
 // AdminService shows and maintains what a daemon has stored. Errors are as in WalService.
 type AdminServiceClient interface {
-	// Returns the daemon's health and counters.
+	// Returns the daemon's health and counters. This call, and the messages that only it returns, are unstable until 1.0.
+	// Everything else in this package is stable: it only gains fields and calls.
 	GetStatus(ctx context.Context, in *GetStatusRequest, opts ...grpc.CallOption) (*GetStatusResponse, error)
 	// Runs a GC pass now, in addition to the one every minute, and returns the decision for each time window. Fails with
 	// UNAVAILABLE if some expired objects could not be deleted.
 	RunGC(ctx context.Context, in *RunGCRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RunGCResponse], error)
 	// Lists the frames in the buckets, ordered by object name. This can take hours; use start_at to resume.
-	ListCombinedSegments(ctx context.Context, in *ListCombinedSegmentsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListCombinedSegmentsResponse], error)
+	ListFrames(ctx context.Context, in *ListFramesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListFramesResponse], error)
 }
 
 type adminServiceClient struct {
@@ -78,13 +79,13 @@ func (c *adminServiceClient) RunGC(ctx context.Context, in *RunGCRequest, opts .
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AdminService_RunGCClient = grpc.ServerStreamingClient[RunGCResponse]
 
-func (c *adminServiceClient) ListCombinedSegments(ctx context.Context, in *ListCombinedSegmentsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListCombinedSegmentsResponse], error) {
+func (c *adminServiceClient) ListFrames(ctx context.Context, in *ListFramesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListFramesResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &AdminService_ServiceDesc.Streams[1], AdminService_ListCombinedSegments_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &AdminService_ServiceDesc.Streams[1], AdminService_ListFrames_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	x := &grpc.GenericClientStream[ListCombinedSegmentsRequest, ListCombinedSegmentsResponse]{ClientStream: stream}
+	x := &grpc.GenericClientStream[ListFramesRequest, ListFramesResponse]{ClientStream: stream}
 	if err := x.ClientStream.SendMsg(in); err != nil {
 		return nil, err
 	}
@@ -95,7 +96,7 @@ func (c *adminServiceClient) ListCombinedSegments(ctx context.Context, in *ListC
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type AdminService_ListCombinedSegmentsClient = grpc.ServerStreamingClient[ListCombinedSegmentsResponse]
+type AdminService_ListFramesClient = grpc.ServerStreamingClient[ListFramesResponse]
 
 // AdminServiceServer is the server API for AdminService service.
 // All implementations must embed UnimplementedAdminServiceServer
@@ -103,13 +104,14 @@ type AdminService_ListCombinedSegmentsClient = grpc.ServerStreamingClient[ListCo
 //
 // AdminService shows and maintains what a daemon has stored. Errors are as in WalService.
 type AdminServiceServer interface {
-	// Returns the daemon's health and counters.
+	// Returns the daemon's health and counters. This call, and the messages that only it returns, are unstable until 1.0.
+	// Everything else in this package is stable: it only gains fields and calls.
 	GetStatus(context.Context, *GetStatusRequest) (*GetStatusResponse, error)
 	// Runs a GC pass now, in addition to the one every minute, and returns the decision for each time window. Fails with
 	// UNAVAILABLE if some expired objects could not be deleted.
 	RunGC(*RunGCRequest, grpc.ServerStreamingServer[RunGCResponse]) error
 	// Lists the frames in the buckets, ordered by object name. This can take hours; use start_at to resume.
-	ListCombinedSegments(*ListCombinedSegmentsRequest, grpc.ServerStreamingServer[ListCombinedSegmentsResponse]) error
+	ListFrames(*ListFramesRequest, grpc.ServerStreamingServer[ListFramesResponse]) error
 	mustEmbedUnimplementedAdminServiceServer()
 }
 
@@ -126,8 +128,8 @@ func (UnimplementedAdminServiceServer) GetStatus(context.Context, *GetStatusRequ
 func (UnimplementedAdminServiceServer) RunGC(*RunGCRequest, grpc.ServerStreamingServer[RunGCResponse]) error {
 	return status.Error(codes.Unimplemented, "method RunGC not implemented")
 }
-func (UnimplementedAdminServiceServer) ListCombinedSegments(*ListCombinedSegmentsRequest, grpc.ServerStreamingServer[ListCombinedSegmentsResponse]) error {
-	return status.Error(codes.Unimplemented, "method ListCombinedSegments not implemented")
+func (UnimplementedAdminServiceServer) ListFrames(*ListFramesRequest, grpc.ServerStreamingServer[ListFramesResponse]) error {
+	return status.Error(codes.Unimplemented, "method ListFrames not implemented")
 }
 func (UnimplementedAdminServiceServer) mustEmbedUnimplementedAdminServiceServer() {}
 func (UnimplementedAdminServiceServer) testEmbeddedByValue()                      {}
@@ -179,16 +181,16 @@ func _AdminService_RunGC_Handler(srv interface{}, stream grpc.ServerStream) erro
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AdminService_RunGCServer = grpc.ServerStreamingServer[RunGCResponse]
 
-func _AdminService_ListCombinedSegments_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(ListCombinedSegmentsRequest)
+func _AdminService_ListFrames_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ListFramesRequest)
 	if err := stream.RecvMsg(m); err != nil {
 		return err
 	}
-	return srv.(AdminServiceServer).ListCombinedSegments(m, &grpc.GenericServerStream[ListCombinedSegmentsRequest, ListCombinedSegmentsResponse]{ServerStream: stream})
+	return srv.(AdminServiceServer).ListFrames(m, &grpc.GenericServerStream[ListFramesRequest, ListFramesResponse]{ServerStream: stream})
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type AdminService_ListCombinedSegmentsServer = grpc.ServerStreamingServer[ListCombinedSegmentsResponse]
+type AdminService_ListFramesServer = grpc.ServerStreamingServer[ListFramesResponse]
 
 // AdminService_ServiceDesc is the grpc.ServiceDesc for AdminService service.
 // It's only intended for direct use with grpc.RegisterService,
@@ -209,8 +211,8 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 			ServerStreams: true,
 		},
 		{
-			StreamName:    "ListCombinedSegments",
-			Handler:       _AdminService_ListCombinedSegments_Handler,
+			StreamName:    "ListFrames",
+			Handler:       _AdminService_ListFrames_Handler,
 			ServerStreams: true,
 		},
 	},

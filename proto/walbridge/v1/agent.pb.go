@@ -845,7 +845,7 @@ type AgentReport struct {
 	// The number of records in those partitions that are not stored yet.
 	LagRecords uint64 `protobuf:"varint,4,opt,name=lag_records,json=lagRecords,proto3" json:"lag_records,omitempty"`
 	// Selected topics and partitions that cannot be uploaded. The daemon keeps the first 1,000.
-	IneligiblePartitions []*IneligiblePartition `protobuf:"bytes,5,rep,name=ineligible_partitions,json=ineligiblePartitions,proto3" json:"ineligible_partitions,omitempty"`
+	IneligibleTopics []*IneligibleTopic `protobuf:"bytes,5,rep,name=ineligible_topics,json=ineligibleTopics,proto3" json:"ineligible_topics,omitempty"`
 	// Unset while the broker's metadata may be stale; the previous pins then apply. GetStatus omits them.
 	RetentionPins *RetentionPins `protobuf:"bytes,6,opt,name=retention_pins,json=retentionPins,proto3" json:"retention_pins,omitempty"`
 	// Selected partitions, as topic-partition, whose logs are not fully uploaded yet. At most 1,000.
@@ -917,9 +917,9 @@ func (x *AgentReport) GetLagRecords() uint64 {
 	return 0
 }
 
-func (x *AgentReport) GetIneligiblePartitions() []*IneligiblePartition {
+func (x *AgentReport) GetIneligibleTopics() []*IneligibleTopic {
 	if x != nil {
-		return x.IneligiblePartitions
+		return x.IneligibleTopics
 	}
 	return nil
 }
@@ -1166,32 +1166,31 @@ func (x *RejectedSection) GetReason() string {
 	return ""
 }
 
-// IneligiblePartition is a partition that cannot be uploaded, or a whole topic if `partition` is unset.
-type IneligiblePartition struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	Partition *int32                 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	Reason    string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+// IneligibleTopic is a selected topic that cannot be uploaded.
+type IneligibleTopic struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Topic  string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Whether walbridge.backup.sync.topics selects the topic. Its acks do not wait for the backup nevertheless.
-	SyncSelected  bool `protobuf:"varint,4,opt,name=sync_selected,json=syncSelected,proto3" json:"sync_selected,omitempty"`
+	SyncSelected  bool `protobuf:"varint,3,opt,name=sync_selected,json=syncSelected,proto3" json:"sync_selected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *IneligiblePartition) Reset() {
-	*x = IneligiblePartition{}
+func (x *IneligibleTopic) Reset() {
+	*x = IneligibleTopic{}
 	mi := &file_walbridge_v1_agent_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *IneligiblePartition) String() string {
+func (x *IneligibleTopic) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*IneligiblePartition) ProtoMessage() {}
+func (*IneligibleTopic) ProtoMessage() {}
 
-func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
+func (x *IneligibleTopic) ProtoReflect() protoreflect.Message {
 	mi := &file_walbridge_v1_agent_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1203,33 +1202,26 @@ func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use IneligiblePartition.ProtoReflect.Descriptor instead.
-func (*IneligiblePartition) Descriptor() ([]byte, []int) {
+// Deprecated: Use IneligibleTopic.ProtoReflect.Descriptor instead.
+func (*IneligibleTopic) Descriptor() ([]byte, []int) {
 	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{14}
 }
 
-func (x *IneligiblePartition) GetTopic() string {
+func (x *IneligibleTopic) GetTopic() string {
 	if x != nil {
 		return x.Topic
 	}
 	return ""
 }
 
-func (x *IneligiblePartition) GetPartition() int32 {
-	if x != nil && x.Partition != nil {
-		return *x.Partition
-	}
-	return 0
-}
-
-func (x *IneligiblePartition) GetReason() string {
+func (x *IneligibleTopic) GetReason() string {
 	if x != nil {
 		return x.Reason
 	}
 	return ""
 }
 
-func (x *IneligiblePartition) GetSyncSelected() bool {
+func (x *IneligibleTopic) GetSyncSelected() bool {
 	if x != nil {
 		return x.SyncSelected
 	}
@@ -1306,7 +1298,7 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\x12ReportAgentRequest\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.walbridge.v1.AgentStateR\x05state\"\x15\n" +
-	"\x13ReportAgentResponse\"\xea\x03\n" +
+	"\x13ReportAgentResponse\"\xde\x03\n" +
 	"\vAgentReport\x12#\n" +
 	"\ragent_version\x18\x01 \x01(\tR\fagentVersion\x12#\n" +
 	"\rkafka_version\x18\x02 \x01(\tR\fkafkaVersion\x12\x1e\n" +
@@ -1314,8 +1306,8 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"partitions\x18\x03 \x01(\rR\n" +
 	"partitions\x12\x1f\n" +
 	"\vlag_records\x18\x04 \x01(\x04R\n" +
-	"lagRecords\x12V\n" +
-	"\x15ineligible_partitions\x18\x05 \x03(\v2!.walbridge.v1.IneligiblePartitionR\x14ineligiblePartitions\x12B\n" +
+	"lagRecords\x12J\n" +
+	"\x11ineligible_topics\x18\x05 \x03(\v2\x1d.walbridge.v1.IneligibleTopicR\x10ineligibleTopics\x12B\n" +
 	"\x0eretention_pins\x18\x06 \x01(\v2\x1b.walbridge.v1.RetentionPinsR\rretentionPins\x12\"\n" +
 	"\funrestorable\x18\a \x03(\tR\funrestorable\x12D\n" +
 	"\x0fsync_partitions\x18\b \x03(\v2\x1b.walbridge.v1.SyncPartitionR\x0esyncPartitions\x12J\n" +
@@ -1339,14 +1331,11 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"baseOffset\x12\x1f\n" +
 	"\vlast_offset\x18\x04 \x01(\x03R\n" +
 	"lastOffset\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x99\x01\n" +
-	"\x13IneligiblePartition\x12\x14\n" +
-	"\x05topic\x18\x01 \x01(\tR\x05topic\x12!\n" +
-	"\tpartition\x18\x02 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\x12#\n" +
-	"\rsync_selected\x18\x04 \x01(\bR\fsyncSelectedB\f\n" +
-	"\n" +
-	"_partition*\xa9\x01\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"d\n" +
+	"\x0fIneligibleTopic\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12#\n" +
+	"\rsync_selected\x18\x03 \x01(\bR\fsyncSelected*\xa9\x01\n" +
 	"\tTopicRule\x12\x1a\n" +
 	"\x16TOPIC_RULE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13TOPIC_RULE_INTERNAL\x10\x01\x12\x1d\n" +
@@ -1389,7 +1378,7 @@ var file_walbridge_v1_agent_proto_goTypes = []any{
 	(*SyncPartition)(nil),       // 12: walbridge.v1.SyncPartition
 	(*RetentionPins)(nil),       // 13: walbridge.v1.RetentionPins
 	(*RejectedSection)(nil),     // 14: walbridge.v1.RejectedSection
-	(*IneligiblePartition)(nil), // 15: walbridge.v1.IneligiblePartition
+	(*IneligibleTopic)(nil),     // 15: walbridge.v1.IneligibleTopic
 	nil,                         // 16: walbridge.v1.SessionRequest.RacksEntry
 	nil,                         // 17: walbridge.v1.ServedTopic.InlineBytesEntry
 	(*ClientTraffic)(nil),       // 18: walbridge.v1.ClientTraffic
@@ -1411,7 +1400,7 @@ var file_walbridge_v1_agent_proto_depIdxs = []int32{
 	7,  // 10: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
 	11, // 11: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
 	20, // 12: walbridge.v1.ReportAgentRequest.state:type_name -> walbridge.v1.AgentState
-	15, // 13: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
+	15, // 13: walbridge.v1.AgentReport.ineligible_topics:type_name -> walbridge.v1.IneligibleTopic
 	13, // 14: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
 	12, // 15: walbridge.v1.AgentReport.sync_partitions:type_name -> walbridge.v1.SyncPartition
 	14, // 16: walbridge.v1.AgentReport.rejected_sections:type_name -> walbridge.v1.RejectedSection
@@ -1435,7 +1424,6 @@ func file_walbridge_v1_agent_proto_init() {
 	file_walbridge_v1_replication_proto_init()
 	file_walbridge_v1_state_proto_init()
 	file_walbridge_v1_traffic_proto_init()
-	file_walbridge_v1_agent_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -133,8 +133,8 @@ func (ReplicationPath) EnumDescriptor() ([]byte, []int) {
 	return file_walbridge_v1_traffic_proto_rawDescGZIP(), []int{1}
 }
 
-// TrafficAccount is a snapshot of one broker's counters. The difference between two is the traffic in between.
-type TrafficAccount struct {
+// TrafficLedger is a snapshot of one broker's counters. The difference between two is the traffic in between.
+type TrafficLedger struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A random number that changes when the broker restarts. Only snapshots of the same instance can be subtracted.
 	Instance uint64 `protobuf:"fixed64,1,opt,name=instance,proto3" json:"instance,omitempty"`
@@ -159,20 +159,20 @@ type TrafficAccount struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *TrafficAccount) Reset() {
-	*x = TrafficAccount{}
+func (x *TrafficLedger) Reset() {
+	*x = TrafficLedger{}
 	mi := &file_walbridge_v1_traffic_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *TrafficAccount) String() string {
+func (x *TrafficLedger) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*TrafficAccount) ProtoMessage() {}
+func (*TrafficLedger) ProtoMessage() {}
 
-func (x *TrafficAccount) ProtoReflect() protoreflect.Message {
+func (x *TrafficLedger) ProtoReflect() protoreflect.Message {
 	mi := &file_walbridge_v1_traffic_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -184,61 +184,61 @@ func (x *TrafficAccount) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use TrafficAccount.ProtoReflect.Descriptor instead.
-func (*TrafficAccount) Descriptor() ([]byte, []int) {
+// Deprecated: Use TrafficLedger.ProtoReflect.Descriptor instead.
+func (*TrafficLedger) Descriptor() ([]byte, []int) {
 	return file_walbridge_v1_traffic_proto_rawDescGZIP(), []int{0}
 }
 
-func (x *TrafficAccount) GetInstance() uint64 {
+func (x *TrafficLedger) GetInstance() uint64 {
 	if x != nil {
 		return x.Instance
 	}
 	return 0
 }
 
-func (x *TrafficAccount) GetSeconds() float64 {
+func (x *TrafficLedger) GetSeconds() float64 {
 	if x != nil {
 		return x.Seconds
 	}
 	return 0
 }
 
-func (x *TrafficAccount) GetTotals() []*TrafficEntry {
+func (x *TrafficLedger) GetTotals() []*TrafficEntry {
 	if x != nil {
 		return x.Totals
 	}
 	return nil
 }
 
-func (x *TrafficAccount) GetEntries() []*TrafficEntry {
+func (x *TrafficLedger) GetEntries() []*TrafficEntry {
 	if x != nil {
 		return x.Entries
 	}
 	return nil
 }
 
-func (x *TrafficAccount) GetSettings() map[string]string {
+func (x *TrafficLedger) GetSettings() map[string]string {
 	if x != nil {
 		return x.Settings
 	}
 	return nil
 }
 
-func (x *TrafficAccount) GetBrokerZones() map[int32]string {
+func (x *TrafficLedger) GetBrokerZones() map[int32]string {
 	if x != nil {
 		return x.BrokerZones
 	}
 	return nil
 }
 
-func (x *TrafficAccount) GetEvictions() uint64 {
+func (x *TrafficLedger) GetEvictions() uint64 {
 	if x != nil {
 		return x.Evictions
 	}
 	return 0
 }
 
-func (x *TrafficAccount) GetFeatures() []*FeatureStatus {
+func (x *TrafficLedger) GetFeatures() []*FeatureStatus {
 	if x != nil {
 		return x.Features
 	}
@@ -753,14 +753,14 @@ var File_walbridge_v1_traffic_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_traffic_proto_rawDesc = "" +
 	"\n" +
-	"\x1awalbridge/v1/traffic.proto\x12\fwalbridge.v1\x1a\x18walbridge/v1/state.proto\"\x9e\x04\n" +
-	"\x0eTrafficAccount\x12\x1a\n" +
+	"\x1awalbridge/v1/traffic.proto\x12\fwalbridge.v1\x1a\x18walbridge/v1/state.proto\"\x9b\x04\n" +
+	"\rTrafficLedger\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\x06R\binstance\x12\x18\n" +
 	"\aseconds\x18\x02 \x01(\x01R\aseconds\x122\n" +
 	"\x06totals\x18\x03 \x03(\v2\x1a.walbridge.v1.TrafficEntryR\x06totals\x124\n" +
-	"\aentries\x18\x04 \x03(\v2\x1a.walbridge.v1.TrafficEntryR\aentries\x12F\n" +
-	"\bsettings\x18\x05 \x03(\v2*.walbridge.v1.TrafficAccount.SettingsEntryR\bsettings\x12P\n" +
-	"\fbroker_zones\x18\x06 \x03(\v2-.walbridge.v1.TrafficAccount.BrokerZonesEntryR\vbrokerZones\x12\x1c\n" +
+	"\aentries\x18\x04 \x03(\v2\x1a.walbridge.v1.TrafficEntryR\aentries\x12E\n" +
+	"\bsettings\x18\x05 \x03(\v2).walbridge.v1.TrafficLedger.SettingsEntryR\bsettings\x12O\n" +
+	"\fbroker_zones\x18\x06 \x03(\v2,.walbridge.v1.TrafficLedger.BrokerZonesEntryR\vbrokerZones\x12\x1c\n" +
 	"\tevictions\x18\a \x01(\x04R\tevictions\x127\n" +
 	"\bfeatures\x18\b \x03(\v2\x1b.walbridge.v1.FeatureStatusR\bfeatures\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
@@ -847,21 +847,21 @@ var file_walbridge_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_walbridge_v1_traffic_proto_goTypes = []any{
 	(Direction)(0),          // 0: walbridge.v1.Direction
 	(ReplicationPath)(0),    // 1: walbridge.v1.ReplicationPath
-	(*TrafficAccount)(nil),  // 2: walbridge.v1.TrafficAccount
+	(*TrafficLedger)(nil),   // 2: walbridge.v1.TrafficLedger
 	(*TrafficEntry)(nil),    // 3: walbridge.v1.TrafficEntry
 	(*TrafficCounters)(nil), // 4: walbridge.v1.TrafficCounters
 	(*ClientTraffic)(nil),   // 5: walbridge.v1.ClientTraffic
 	(*ClientBytes)(nil),     // 6: walbridge.v1.ClientBytes
-	nil,                     // 7: walbridge.v1.TrafficAccount.SettingsEntry
-	nil,                     // 8: walbridge.v1.TrafficAccount.BrokerZonesEntry
+	nil,                     // 7: walbridge.v1.TrafficLedger.SettingsEntry
+	nil,                     // 8: walbridge.v1.TrafficLedger.BrokerZonesEntry
 	(*FeatureStatus)(nil),   // 9: walbridge.v1.FeatureStatus
 }
 var file_walbridge_v1_traffic_proto_depIdxs = []int32{
-	3,  // 0: walbridge.v1.TrafficAccount.totals:type_name -> walbridge.v1.TrafficEntry
-	3,  // 1: walbridge.v1.TrafficAccount.entries:type_name -> walbridge.v1.TrafficEntry
-	7,  // 2: walbridge.v1.TrafficAccount.settings:type_name -> walbridge.v1.TrafficAccount.SettingsEntry
-	8,  // 3: walbridge.v1.TrafficAccount.broker_zones:type_name -> walbridge.v1.TrafficAccount.BrokerZonesEntry
-	9,  // 4: walbridge.v1.TrafficAccount.features:type_name -> walbridge.v1.FeatureStatus
+	3,  // 0: walbridge.v1.TrafficLedger.totals:type_name -> walbridge.v1.TrafficEntry
+	3,  // 1: walbridge.v1.TrafficLedger.entries:type_name -> walbridge.v1.TrafficEntry
+	7,  // 2: walbridge.v1.TrafficLedger.settings:type_name -> walbridge.v1.TrafficLedger.SettingsEntry
+	8,  // 3: walbridge.v1.TrafficLedger.broker_zones:type_name -> walbridge.v1.TrafficLedger.BrokerZonesEntry
+	9,  // 4: walbridge.v1.TrafficLedger.features:type_name -> walbridge.v1.FeatureStatus
 	0,  // 5: walbridge.v1.TrafficEntry.direction:type_name -> walbridge.v1.Direction
 	4,  // 6: walbridge.v1.TrafficEntry.counters:type_name -> walbridge.v1.TrafficCounters
 	1,  // 7: walbridge.v1.TrafficEntry.path:type_name -> walbridge.v1.ReplicationPath

@@ -248,6 +248,7 @@ type CopyHeader struct {
 	// Optional. The KIP's combinedSegmentId, 16 bytes; echoed in the response.
 	CombinedSegmentId []byte `protobuf:"bytes,1,opt,name=combined_segment_id,json=combinedSegmentId,proto3" json:"combined_segment_id,omitempty"`
 	// The index entry of each section. Leave `position` and `crc32c` unset: the daemon assigns positions, and the trailer has the checksums.
+	// Leave `relayed` and `encrypted` unset too, because the daemon derives them from `durability`.
 	// An entry that is not restorable needs only topic, topic_id, partition and length.
 	//
 	// A restorable section must match its entry: complete v2 record batches with valid CRCs, ascending offsets from
@@ -499,7 +500,7 @@ func (x *CopyLogSegmentDataResponse) GetInlineReason() string {
 type SectionRange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An index into FetchLogSegmentRequest.locations.
-	Location uint32 `protobuf:"varint,1,opt,name=location,proto3" json:"location,omitempty"`
+	LocationIndex uint32 `protobuf:"varint,1,opt,name=location_index,json=locationIndex,proto3" json:"location_index,omitempty"`
 	// The section's position in the combined segment and its stored length, in bytes, as its copy has returned them.
 	Position uint32 `protobuf:"varint,2,opt,name=position,proto3" json:"position,omitempty"`
 	Length   uint32 `protobuf:"varint,3,opt,name=length,proto3" json:"length,omitempty"`
@@ -543,9 +544,9 @@ func (*SectionRange) Descriptor() ([]byte, []int) {
 	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{6}
 }
 
-func (x *SectionRange) GetLocation() uint32 {
+func (x *SectionRange) GetLocationIndex() uint32 {
 	if x != nil {
-		return x.Location
+		return x.LocationIndex
 	}
 	return 0
 }
@@ -743,9 +744,9 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x13combined_segment_id\x18\x01 \x01(\fR\x11combinedSegmentId\x12\x1f\n" +
 	"\blocation\x18\x02 \x01(\fB\x03\x80\x01\x01R\blocation\x126\n" +
 	"\bsections\x18\x03 \x03(\v2\x1a.walbridge.v1.SectionRangeR\bsections\x12#\n" +
-	"\rinline_reason\x18\x04 \x01(\tR\finlineReason\"\xd9\x01\n" +
-	"\fSectionRange\x12\x1a\n" +
-	"\blocation\x18\x01 \x01(\rR\blocation\x12\x1a\n" +
+	"\rinline_reason\x18\x04 \x01(\tR\finlineReason\"\xe4\x01\n" +
+	"\fSectionRange\x12%\n" +
+	"\x0elocation_index\x18\x01 \x01(\rR\rlocationIndex\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\rR\bposition\x12\x16\n" +
 	"\x06length\x18\x03 \x01(\rR\x06length\x12\x19\n" +
 	"\btopic_id\x18\x04 \x01(\fR\atopicId\x12\x1c\n" +

@@ -5,13 +5,13 @@ import io.grpc.Channel;
 import io.walbridge.proto.frame.v1.Entry;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.v1.AdminServiceGrpc;
-import io.walbridge.proto.v1.ListCombinedSegmentsRequest;
-import io.walbridge.proto.v1.ListCombinedSegmentsResponse;
+import io.walbridge.proto.v1.ListFramesRequest;
+import io.walbridge.proto.v1.ListFramesResponse;
 import io.walbridge.shim.ProtoMapping;
 import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
-import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.time.Duration;
@@ -31,8 +31,8 @@ final class Listing {
 
     static Listing of(Channel daemon, int brokerId, Duration timeout) {
         Listing listing = new Listing();
-        var request = ListCombinedSegmentsRequest.newBuilder().setBrokerId(brokerId).build();
-        AdminServiceGrpc.newBlockingStub(daemon).withDeadlineAfter(timeout).listCombinedSegments(request).forEachRemaining(listing::add);
+        var request = ListFramesRequest.newBuilder().setBrokerId(brokerId).build();
+        AdminServiceGrpc.newBlockingStub(daemon).withDeadlineAfter(timeout).listFrames(request).forEachRemaining(listing::add);
         return listing;
     }
 
@@ -48,7 +48,7 @@ final class Listing {
         return entries.getOrDefault(partition, List.of());
     }
 
-    private void add(ListCombinedSegmentsResponse frame) {
+    private void add(ListFramesResponse frame) {
         // Skip unreadable frames. A torn append was never acknowledged, and the comparison detects any gap.
         if (!frame.hasIndex()) {
             return;
@@ -63,19 +63,20 @@ final class Listing {
         }
     }
 
-    private static RemoteWalLogSegmentMetadata metadata(ListCombinedSegmentsResponse frame, Entry entry) {
+    private static RemoteWalLogSegmentMetadata metadata(ListFramesResponse frame, Entry entry) {
         TopicIdPartition partition = new TopicIdPartition(ProtoMapping.uuid(entry.getTopicId()),
                 entry.getPartition(), entry.getTopic());
         long position = Integer.toUnsignedLong(entry.getPosition());
-        return new RemoteWalLogSegmentMetadata(
-                new RemoteLogSegmentId(partition, ProtoMapping.uuid(entry.getSegmentId())),
-                entry.getBaseOffset(), entry.getLastOffset(), entry.getMaxTimestampMs(),
-                frame.getIndex().getBrokerId(), entry.getBrokerEpoch(), 0, entry.getLeaderEpoch(),
-                entry.getLineageList().stream()
-                        .collect(Collectors.toMap(EpochStart::getEpoch, EpochStart::getStartOffset)),
-                entry.getLogStartOffset(), ProtoMapping.uuid(entry.getLogDirId()), entry.getSegmentBytes(),
-                Optional.of(new CustomMetadata(frame.getLocation().toByteArray())),
-                RemoteLogSegmentState.COPY_SEGMENT_FINISHED, Optional.empty(),
-                position, position + Integer.toUnsignedLong(entry.getLength()) - 1);
+        return RemoteWalLogSegmentMetadata.builder(new RemoteLogSegmentId(partition, ProtoMapping.uuid(entry.getSegmentId())), entry.getBaseOffset(), entry.getLastOffset())
+                .leaderEpochs(entry.getLeaderEpoch(), entry.getLineageList().stream().collect(Collectors.toMap(EpochStart::getEpoch, EpochStart::getStartOffset)))
+                .maxTimestampMs(entry.getMaxTimestampMs())
+                .brokerId(frame.getIndex().getBrokerId())
+                .brokerEpoch(entry.getBrokerEpoch())
+                .eventTimestampMs(0)
+                .logStartOffset(entry.getLogStartOffset())
+                .logDirId(ProtoMapping.uuid(entry.getLogDirId()))
+                .segmentBytes(entry.getSegmentBytes())
+                .copied(Uuid.ZERO_UUID, Optional.of(new CustomMetadata(frame.getLocation().toByteArray())), position, position + Integer.toUnsignedLong(entry.getLength()) - 1)
+                .build();
     }
 }

@@ -198,9 +198,15 @@ class PartitionCheckTest {
 
     private static RemoteWalLogSegmentMetadata metadata(Uuid topic, int epoch, long base, long last) {
         Map<Integer, Long> epochHistory = epoch == 0 ? Map.of(0, 0L) : Map.of(0, 0L, 1, 5L);
-        return new RemoteWalLogSegmentMetadata(
-                new RemoteLogSegmentId(new TopicIdPartition(topic, 0, "t"), Uuid.randomUuid()),
-                base, last, -1, 1, 1, 1, epoch, epochHistory, 0, Uuid.randomUuid(), 1 << 20);
+        return RemoteWalLogSegmentMetadata.builder(new RemoteLogSegmentId(new TopicIdPartition(topic, 0, "t"), Uuid.randomUuid()), base, last)
+                .leaderEpochs(epoch, epochHistory)
+                .brokerId(1)
+                .brokerEpoch(1)
+                .eventTimestampMs(1)
+                .logStartOffset(0)
+                .logDirId(Uuid.randomUuid())
+                .segmentBytes(1 << 20)
+                .build();
     }
 
     private static byte[] bytes(ByteBuffer... batches) {

@@ -6,6 +6,7 @@ import io.walbridge.proto.v1.CopyHeader;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
 import io.walbridge.proto.v1.Readers;
 import org.apache.kafka.common.record.Records;
+import org.apache.kafka.server.log.remote.storage.CopyDeclinedException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;

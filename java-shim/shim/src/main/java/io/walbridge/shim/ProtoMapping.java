@@ -144,7 +144,7 @@ public final class ProtoMapping {
                 request.addLocations(ByteString.copyFrom(location.value()));
             }
             request.addSectionsBuilder()
-                    .setLocation(locationIndexes.get(location))
+                    .setLocationIndex(locationIndexes.get(location))
                     .setPosition(toUint32(start, segment))
                     .setLength(toUint32(length, segment));
         }

@@ -7,6 +7,8 @@ import com.google.rpc.ErrorInfo;
 import io.grpc.Status;
 import io.grpc.StatusException;
 import io.grpc.protobuf.StatusProto;
+import org.apache.kafka.server.log.remote.storage.BrokerFencedException;
+import org.apache.kafka.server.log.remote.storage.CopyRejectedException;
 import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
@@ -22,16 +24,21 @@ final class StatusMapping {
     private StatusMapping() {
     }
 
-    /** Returns the exception to throw for a failed call. */
-    static RemoteStorageException exception(String operation, StatusException e) {
-        Status status = e.getStatus();
-        String reason = reason(e);
-        String reasonSuffix = reason.isEmpty() ? "" : " (" + reason + ")";
-        String message = operation + ": " + status.getCode() + reasonSuffix + ": " + description(status);
-        if (reason.equals(FENCED)) {
-            return new BrokerFencedException(message, e);
+    /** Returns the exception to throw for a failed copy. */
+    static RemoteStorageException copyException(String operation, StatusException e) {
+        if (reason(e).equals(FENCED)) {
+            return new BrokerFencedException(message(operation, e), e);
         }
-        return switch (status.getCode()) {
+        if (e.getStatus().getCode() == Status.Code.INVALID_ARGUMENT) {
+            return new CopyRejectedException(message(operation, e), description(e.getStatus()), e);
+        }
+        return exception(operation, e);
+    }
+
+    /** Returns the exception to throw for any other failed call. */
+    static RemoteStorageException exception(String operation, StatusException e) {
+        String message = message(operation, e);
+        return switch (e.getStatus().getCode()) {
             case NOT_FOUND -> new RemoteResourceNotFoundException(message, e);
             case UNAVAILABLE, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, ABORTED -> retriable(message, e);
             default -> new RemoteStorageException(message, e);
@@ -42,6 +49,12 @@ final class StatusMapping {
     static RemoteStorageException interrupted(String operation, InterruptedException e) {
         Thread.currentThread().interrupt();
         return new RemoteStorageException(operation + ": interrupted", e);
+    }
+
+    private static String message(String operation, StatusException e) {
+        String reason = reason(e);
+        String reasonSuffix = reason.isEmpty() ? "" : " (" + reason + ")";
+        return operation + ": " + e.getStatus().getCode() + reasonSuffix + ": " + description(e.getStatus());
     }
 
     private static String description(Status status) {

@@ -59,7 +59,7 @@ public final class WalClient implements AutoCloseable {
             new CopySender(call).send(header, sections);
             return call.finish();
         } catch (StatusException e) {
-            throw StatusMapping.exception(describe(header, trace), e);
+            throw StatusMapping.copyException(describe(header, trace), e);
         } catch (InterruptedException e) {
             throw StatusMapping.interrupted(describe(header, trace), e);
         } catch (IOException e) {

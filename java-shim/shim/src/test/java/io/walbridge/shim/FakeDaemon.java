@@ -205,7 +205,7 @@ final class FakeDaemon implements AutoCloseable {
         private ByteString read(FetchLogSegmentRequest request) {
             ByteString all = ByteString.EMPTY;
             for (SectionRange section : request.getSectionsList()) {
-                ByteString stored = copies.get(request.getLocations(section.getLocation()));
+                ByteString stored = copies.get(request.getLocations(section.getLocationIndex()));
                 all = all.concat(stored.substring(section.getPosition()).substring(0, section.getLength()));
             }
             long end = request.hasEndPosition() ? Math.min(request.getEndPosition() + 1, all.size()) : all.size();

@@ -54,9 +54,17 @@ final class Fixture {
         List<RemoteWalLogSegmentMetadata> segments = new ArrayList<>();
         for (int i = 0; i < n; i++) {
             var partition = new TopicIdPartition(topic, new TopicPartition("orders", i));
-            segments.add(new RemoteWalLogSegmentMetadata(RemoteLogSegmentId.generateNew(partition), 100 + i, 200 + i,
-                    1_700_000_000_000L + i, BROKER, 42, 1_700_000_000_001L, 5, new TreeMap<>(Map.of(0, 0L, 5, 90L)),
-                    7, Uuid.randomUuid(), 1 << 30).withHighWatermark(95));
+            segments.add(RemoteWalLogSegmentMetadata.builder(RemoteLogSegmentId.generateNew(partition), 100 + i, 200 + i)
+                    .leaderEpochs(5, new TreeMap<>(Map.of(0, 0L, 5, 90L)))
+                    .maxTimestampMs(1_700_000_000_000L + i)
+                    .brokerId(BROKER)
+                    .brokerEpoch(42)
+                    .eventTimestampMs(1_700_000_000_001L)
+                    .logStartOffset(7)
+                    .logDirId(Uuid.randomUuid())
+                    .segmentBytes(1 << 30)
+                    .highWatermark(95)
+                    .build());
         }
         return segments;
     }

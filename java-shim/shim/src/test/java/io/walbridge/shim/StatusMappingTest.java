@@ -7,6 +7,8 @@ import static org.junit.jupiter.api.Assertions.assertThrowsExactly;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.grpc.Status;
+import org.apache.kafka.server.log.remote.storage.BrokerFencedException;
+import org.apache.kafka.server.log.remote.storage.CopyRejectedException;
 import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.junit.jupiter.api.Test;
@@ -32,6 +34,7 @@ class StatusMappingTest extends DaemonTest {
 
     private static Class<? extends Throwable> expected(Status.Code code) {
         return switch (code) {
+            case INVALID_ARGUMENT -> CopyRejectedException.class;
             case NOT_FOUND -> RemoteResourceNotFoundException.class;
             case UNAVAILABLE, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, ABORTED -> retriable();
             default -> RemoteStorageException.class;

@@ -5,7 +5,7 @@ import io.walbridge.agent.broker.TaggedField;
 import io.walbridge.proto.v1.AgentRequest;
 import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.Direction;
-import io.walbridge.proto.v1.TrafficAccount;
+import io.walbridge.proto.v1.TrafficLedger;
 import io.walbridge.proto.v1.TrafficCounters;
 import io.walbridge.proto.v1.TrafficEntry;
 import io.walbridge.simulator.cluster.Cluster;
@@ -94,21 +94,21 @@ public final class AccountingCheck {
         return counted;
     }
 
-    private TrafficAccount awaitAccount() throws IOException, InterruptedException {
+    private TrafficLedger awaitAccount() throws IOException, InterruptedException {
         DescribeClusterRequestData request = new DescribeClusterRequestData();
-        TaggedField.add(request, AgentRequest.newBuilder().setAccount(true).build());
+        TaggedField.add(request, AgentRequest.newBuilder().setLedger(true).build());
         try (RawConnection connection = new RawConnection(broker.address(), "savings")) {
             for (int query = 0; query < MAX_QUERIES; query++) {
                 var response = new DescribeClusterResponseData(connection.call(request, DESCRIBE_CLUSTER_VERSION), DESCRIBE_CLUSTER_VERSION);
                 AgentResponse answer = AgentResponse.parseFrom(TaggedField.get(response));
                 if (!answer.getPending()) {
-                    return answer.getAccount();
+                    return answer.getLedger();
                 }
                 VirtualTime.sleep(QUERY_INTERVAL);
             }
         }
         violations.add(Invariant.ACCOUNTING, "broker " + broker.id() + " did not build its account");
-        return TrafficAccount.getDefaultInstance();
+        return TrafficLedger.getDefaultInstance();
     }
 
     /** A flow has an entry for each follower, path and reason, or for each library. */

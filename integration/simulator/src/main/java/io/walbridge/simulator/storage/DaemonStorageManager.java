@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.simulator.storage;
 
-import io.walbridge.shim.CopyDeclinedException;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
+import org.apache.kafka.server.log.remote.storage.CopyDeclinedException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;

@@ -2,7 +2,7 @@
 package io.walbridge.agent.accounting;
 
 import io.walbridge.proto.v1.AgentResponse;
-import io.walbridge.proto.v1.TrafficAccount;
+import io.walbridge.proto.v1.TrafficLedger;
 
 import java.util.concurrent.TimeUnit;
 import java.util.function.LongSupplier;
@@ -21,7 +21,7 @@ final class AccountCache {
 
     private record Response(byte[] bytes, long builtAt) {}
 
-    private final Supplier<TrafficAccount> buildAccount;
+    private final Supplier<TrafficLedger> buildAccount;
     private final Runnable wakeBuilder;
     private final LongSupplier nanoClock;
     /** The latest response, or null. */
@@ -30,7 +30,7 @@ final class AccountCache {
     private volatile boolean isRequested;
 
     /** @param wakeBuilder makes another thread call {@link #refresh} */
-    AccountCache(Supplier<TrafficAccount> buildAccount, Runnable wakeBuilder, LongSupplier nanoClock) {
+    AccountCache(Supplier<TrafficLedger> buildAccount, Runnable wakeBuilder, LongSupplier nanoClock) {
         this.buildAccount = buildAccount;
         this.wakeBuilder = wakeBuilder;
         this.nanoClock = nanoClock;
@@ -54,7 +54,7 @@ final class AccountCache {
         }
         response = null;
         if (isRequested) {
-            byte[] bytes = AgentResponse.newBuilder().setAccount(buildAccount.get()).build().toByteArray();
+            byte[] bytes = AgentResponse.newBuilder().setLedger(buildAccount.get()).build().toByteArray();
             isRequested = false;
             response = new Response(bytes, nanoClock.getAsLong());
         }

@@ -12,7 +12,7 @@ import io.walbridge.agent.worker.Threads;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.agent.zones.Zones;
 import io.walbridge.proto.v1.ClientTraffic;
-import io.walbridge.proto.v1.TrafficAccount;
+import io.walbridge.proto.v1.TrafficLedger;
 
 import java.time.Duration;
 import java.util.Map;
@@ -130,8 +130,8 @@ public final class Accounting implements AutoCloseable {
         return new Ledger.Names(brokerZones, metadata::topicName);
     }
 
-    private TrafficAccount buildAccount() {
-        TrafficAccount.Builder account = TrafficAccount.newBuilder()
+    private TrafficLedger buildAccount() {
+        TrafficLedger.Builder account = TrafficLedger.newBuilder()
                 .setInstance(instanceId)
                 .setSeconds((System.nanoTime() - startedAt) / NANOS_PER_SECOND)
                 .putAllBrokerZones(brokerZones);

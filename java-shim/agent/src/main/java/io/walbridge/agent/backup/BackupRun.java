@@ -15,7 +15,7 @@ import io.walbridge.agent.upload.UploadPolicy;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.Threads;
 import io.walbridge.proto.v1.AgentReport;
-import io.walbridge.proto.v1.IneligiblePartition;
+import io.walbridge.proto.v1.IneligibleTopic;
 import io.walbridge.proto.v1.RetentionPins;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
@@ -136,11 +136,11 @@ final class BackupRun {
         status.ineligibleTopics().entrySet().stream()
                 .sorted(Map.Entry.comparingByKey())
                 .limit(MAX_REPORTED_NAMES)
-                .map(topic -> IneligiblePartition.newBuilder()
+                .map(topic -> IneligibleTopic.newBuilder()
                         .setTopic(topic.getKey())
                         .setReason(topic.getValue())
                         .setSyncSelected(cap.selects(topic.getKey())))
-                .forEach(report::addIneligiblePartitions);
+                .forEach(report::addIneligibleTopics);
         status.unrestorable().limit(MAX_REPORTED_NAMES).forEach(report::addUnrestorable);
         status.rejectedSections().limit(MAX_REPORTED_NAMES).forEach(report::addRejectedSections);
         pins().ifPresent(report::setRetentionPins);

@@ -5,7 +5,6 @@ import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
-import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.io.ByteArrayInputStream;
@@ -120,10 +119,17 @@ final class CheckpointFile {
         long endFilePosition = in.readLong();
 
         RemoteLogSegmentId id = new RemoteLogSegmentId(new TopicIdPartition(topicId, partition, topic), sectionId);
-        RemoteWalLogSegmentMetadata section = new RemoteWalLogSegmentMetadata(id, startOffset, endOffset, maxTimestampMs,
-                brokerId, brokerEpoch, eventTimestampMs, leaderEpoch, epochHistory, logStartOffset, logDirId, segmentBytes,
-                customMetadata, RemoteLogSegmentState.COPY_SEGMENT_FINISHED, Optional.of(combinedSegmentId),
-                startFilePosition, endFilePosition);
+        RemoteWalLogSegmentMetadata section = RemoteWalLogSegmentMetadata.builder(id, startOffset, endOffset)
+                .leaderEpochs(leaderEpoch, epochHistory)
+                .maxTimestampMs(maxTimestampMs)
+                .brokerId(brokerId)
+                .brokerEpoch(brokerEpoch)
+                .eventTimestampMs(eventTimestampMs)
+                .logStartOffset(logStartOffset)
+                .logDirId(logDirId)
+                .segmentBytes(segmentBytes)
+                .copied(combinedSegmentId, customMetadata, startFilePosition, endFilePosition)
+                .build();
         return new UploadPosition(section, offset);
     }
 

@@ -2,7 +2,7 @@
 package io.walbridge.agent.ledger;
 
 import io.walbridge.proto.v1.Direction;
-import io.walbridge.proto.v1.TrafficAccount;
+import io.walbridge.proto.v1.TrafficLedger;
 import io.walbridge.proto.v1.TrafficEntry;
 import org.apache.kafka.common.Uuid;
 
@@ -171,7 +171,7 @@ public final class Ledger {
     }
 
     private static int serializedSize(Collection<TrafficEntry> described) {
-        return TrafficAccount.newBuilder().addAllEntries(described).build().getSerializedSize();
+        return TrafficLedger.newBuilder().addAllEntries(described).build().getSerializedSize();
     }
 
     private static Map<Entry, TrafficEntry> describeAll(Map<Key, Entry> table, Names names) {

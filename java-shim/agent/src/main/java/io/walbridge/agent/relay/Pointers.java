@@ -13,7 +13,6 @@ import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.errors.CorruptRecordException;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
-import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.nio.ByteBuffer;
@@ -32,9 +31,6 @@ import java.util.Optional;
  * response lists each combined segment once, and a pointer describes one segment relative to its combined segment.
  */
 final class Pointers {
-    /** The value of the metadata fields that a pointer does not have, because only a restore needs them. */
-    private static final int UNKNOWN = -1;
-
     private final FetchResponseTag.Builder tag;
     /** The position of each combined segment in the tag's list, by id. */
     private final Map<Uuid, Integer> combinedSegmentIndexes = new HashMap<>();
@@ -109,24 +105,11 @@ final class Pointers {
             Optional<CustomMetadata> customMetadata) {
         Uuid segmentId = new Uuid(combinedId.getMostSignificantBits(), combinedId.getLeastSignificantBits() + pointer.getNumber());
         long endFilePosition = pointer.getPosition() + pointer.getLength() - 1;
-        return new RemoteWalLogSegmentMetadata(
-                new RemoteLogSegmentId(partition, segmentId),
-                /* startOffset= */ pointer.getBaseOffset(),
-                /* endOffset= */ lastOffsetOf(pointer),
-                /* maxTimestampMs= */ UNKNOWN,
-                /* brokerId= */ leader,
-                /* brokerEpoch= */ UNKNOWN,
-                /* eventTimestampMs= */ UNKNOWN,
-                pointer.getLeaderEpoch(),
-                /* segmentLeaderEpochs= */ Map.of(pointer.getLeaderEpoch(), pointer.getBaseOffset()),
-                /* logStartOffset= */ UNKNOWN,
-                /* logDirId= */ Uuid.ZERO_UUID,
-                /* segmentBytes= */ UNKNOWN,
-                customMetadata,
-                RemoteLogSegmentState.COPY_SEGMENT_FINISHED,
-                Optional.of(combinedId),
-                /* startFilePosition= */ pointer.getPosition(),
-                endFilePosition);
+        return RemoteWalLogSegmentMetadata.builder(new RemoteLogSegmentId(partition, segmentId), pointer.getBaseOffset(), lastOffsetOf(pointer))
+                .leaderEpochs(pointer.getLeaderEpoch(), Map.of(pointer.getLeaderEpoch(), pointer.getBaseOffset()))
+                .brokerId(leader)
+                .copied(combinedId, customMetadata, pointer.getPosition(), endFilePosition)
+                .build();
     }
 
     private static Optional<CustomMetadata> customMetadataOf(CombinedSegment combined) {

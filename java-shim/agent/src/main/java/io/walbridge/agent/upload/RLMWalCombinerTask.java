@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.grpc.Status;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.WorkerLoop;
+import org.apache.kafka.server.log.remote.storage.CopyRejectedException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
 import java.time.Duration;
@@ -97,9 +97,8 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
             if (Thread.interrupted()) {
                 throw new InterruptedException();
             }
-            Status status = Status.fromThrowable(e);
-            if (status.getCode() == Status.Code.INVALID_ARGUMENT) {
-                handleRejection(request, String.valueOf(status.getDescription()));
+            if (e instanceof CopyRejectedException rejection) {
+                handleRejection(request, String.valueOf(rejection.reason()));
                 failureLog.failed(request, e);
             } else {
                 handleFailure(request, e);

@@ -4,9 +4,9 @@ package io.walbridge.agent.upload;
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.RecordBatches;
-import io.walbridge.shim.BrokerFencedException;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.record.Records;
+import org.apache.kafka.server.log.remote.storage.BrokerFencedException;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
@@ -148,10 +148,18 @@ public final class SectionUploader {
     private RemoteWalLogSegmentMetadata describe(PendingSection section, long nowMs, Uuid sectionId) {
         LeaderPartition leader = section.partition().leader();
         RecordBatches.Run batches = section.batches();
-        return new RemoteWalLogSegmentMetadata(new RemoteLogSegmentId(leader.id(), sectionId),
-                batches.baseOffset(), batches.lastOffset(), batches.maxTimestamp(), broker.id(), broker.epoch(), nowMs,
-                leader.leaderEpoch(), epochHistory(section), leader.logStartOffset(), leader.logDirId(),
-                leader.segmentBytes()).withHighWatermark(section.highWatermark());
+        RemoteLogSegmentId id = new RemoteLogSegmentId(leader.id(), sectionId);
+        return RemoteWalLogSegmentMetadata.builder(id, batches.baseOffset(), batches.lastOffset())
+                .leaderEpochs(leader.leaderEpoch(), epochHistory(section))
+                .maxTimestampMs(batches.maxTimestamp())
+                .brokerId(broker.id())
+                .brokerEpoch(broker.epoch())
+                .eventTimestampMs(nowMs)
+                .logStartOffset(leader.logStartOffset())
+                .logDirId(leader.logDirId())
+                .segmentBytes(leader.segmentBytes())
+                .highWatermark(section.highWatermark())
+                .build();
     }
 
     /**

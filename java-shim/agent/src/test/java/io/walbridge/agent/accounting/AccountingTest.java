@@ -14,7 +14,7 @@ import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.ClientBytes;
 import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.Direction;
-import io.walbridge.proto.v1.TrafficAccount;
+import io.walbridge.proto.v1.TrafficLedger;
 import org.apache.kafka.common.Uuid;
 import org.junit.jupiter.api.Test;
 
@@ -56,7 +56,7 @@ class AccountingTest {
 
     @Test
     void accountIsBuiltOnDemandAndAtMostOnceASecond() throws IOException {
-        AccountCache cache = new AccountCache(() -> TrafficAccount.newBuilder().setInstance(++builds).build(), () -> {}, () -> now);
+        AccountCache cache = new AccountCache(() -> TrafficLedger.newBuilder().setInstance(++builds).build(), () -> {}, () -> now);
         cache.refresh();
         assertTrue(AgentResponse.parseFrom(cache.get()).getPending());
         assertEquals(0, builds, "neither an idle thread nor a query builds it");
@@ -66,7 +66,7 @@ class AccountingTest {
             cache.get();
             cache.refresh();
         }
-        assertEquals(5, AgentResponse.parseFrom(cache.get()).getAccount().getInstance());
+        assertEquals(5, AgentResponse.parseFrom(cache.get()).getLedger().getInstance());
         assertSame(cache.get(), cache.get());
 
         now += TimeUnit.SECONDS.toNanos(1);

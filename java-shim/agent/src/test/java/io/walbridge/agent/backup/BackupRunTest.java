@@ -53,8 +53,8 @@ class BackupRunTest extends UploadTest {
         AgentReport report = manager.report().build();
         assertEquals(1, report.getPartitions());
         assertEquals(partition.end(), report.getLagRecords());
-        assertEquals("t-compacted", report.getIneligiblePartitions(0).getTopic());
-        assertTrue(report.getIneligiblePartitions(0).getReason().contains("compacted"));
+        assertEquals("t-compacted", report.getIneligibleTopics(0).getTopic());
+        assertTrue(report.getIneligibleTopics(0).getReason().contains("compacted"));
         assertEquals(List.of(partition.id().topicPartition().toString()), report.getUnrestorableList());
         assertTrue(report.hasRetentionPins());
         storage.down = false;

@@ -5,7 +5,6 @@ import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
-import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.util.NavigableMap;
@@ -17,9 +16,16 @@ public final class Sections {
 
     public static RemoteWalLogSegmentMetadata stored(TopicIdPartition id, NavigableMap<Integer, Long> epochHistory,
             long base, long last) {
-        return new RemoteWalLogSegmentMetadata(new RemoteLogSegmentId(id, Uuid.randomUuid()), base, last, 1, 1, 5,
-                77, epochHistory.lastKey(), epochHistory, 0, Uuid.randomUuid(), 1 << 20,
-                Optional.of(new CustomMetadata(new byte[48])), RemoteLogSegmentState.COPY_SEGMENT_FINISHED,
-                Optional.of(Uuid.randomUuid()), 100, 199);
+        return RemoteWalLogSegmentMetadata.builder(new RemoteLogSegmentId(id, Uuid.randomUuid()), base, last)
+                .leaderEpochs(epochHistory.lastKey(), epochHistory)
+                .maxTimestampMs(1)
+                .brokerId(1)
+                .brokerEpoch(5)
+                .eventTimestampMs(77)
+                .logStartOffset(0)
+                .logDirId(Uuid.randomUuid())
+                .segmentBytes(1 << 20)
+                .copied(Uuid.randomUuid(), Optional.of(new CustomMetadata(new byte[48])), 100, 199)
+                .build();
     }
 }

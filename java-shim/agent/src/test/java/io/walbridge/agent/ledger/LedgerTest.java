@@ -5,7 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.proto.v1.Direction;
-import io.walbridge.proto.v1.TrafficAccount;
+import io.walbridge.proto.v1.TrafficLedger;
 import io.walbridge.proto.v1.TrafficCounters;
 import io.walbridge.proto.v1.TrafficEntry;
 import org.apache.kafka.common.Uuid;
@@ -59,7 +59,7 @@ class LedgerTest {
         assertEquals(0, ledger.evictions());
 
         List<TrafficEntry> entries = ledger.entries(NAMES);
-        assertTrue(TrafficAccount.newBuilder().addAllEntries(entries).build().getSerializedSize() <= 1 << 20);
+        assertTrue(TrafficLedger.newBuilder().addAllEntries(entries).build().getSerializedSize() <= 1 << 20);
         assertTrue(entries.size() > 250, "only the entries that do not fit are evicted");
         assertTrue(ledger.evictions() > 0, "a reader must learn that the entries are incomplete");
         assertEquals(List.of("heavy 1000000"), largest(1));

@@ -28,7 +28,6 @@ import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.errors.CorruptRecordException;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
-import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.RepeatedTest;
@@ -103,9 +102,11 @@ class FollowersTest {
         long from = batches.get(0).baseOffset();
         var id = new RemoteLogSegmentId(partition.id(), new Uuid(uploaded, 7));
         objects.put(id, bytes);
-        var segment = new RemoteWalLogSegmentMetadata(id, from, partition.end() - 1, -1, 1, -1, -1, 1, Map.of(1, from), -1,
-                Uuid.ZERO_UUID, -1, Optional.of(new CustomMetadata(new byte[] {42})), RemoteLogSegmentState.COPY_SEGMENT_FINISHED,
-                Optional.of(new Uuid(uploaded, 4)), 0, bytes.length - 1);
+        var segment = RemoteWalLogSegmentMetadata.builder(id, from, partition.end() - 1)
+                .leaderEpochs(1, Map.of(1, from))
+                .brokerId(1)
+                .copied(new Uuid(uploaded, 4), Optional.of(new CustomMetadata(new byte[] {42})), 0, bytes.length - 1)
+                .build();
         return new Result(partition.leader(), from, partition.end(), bytes.length,
                 inlineReason == null ? Map.of(1, segment) : Map.of(), inlineReason);
     }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.grpc.Status;
 import org.apache.kafka.common.record.Records;
+import org.apache.kafka.server.log.remote.storage.CopyRejectedException;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
 import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundException;
@@ -39,7 +39,7 @@ public class FakeStorage implements RemoteWalStorageManager {
     public volatile int maxDelayMs;
     public volatile boolean down;
     public volatile Predicate<RemoteWalLogSegmentMetadata> rejected = segment -> false;
-    /** The sections that fail with INVALID_ARGUMENT, like a corrupt batch. */
+    /** The sections that are rejected, like a corrupt batch. */
     public volatile Predicate<RemoteWalLogSegmentMetadata> invalid = segment -> false;
     /** The uploads for which nobody waits are held until this latch is open. */
     public volatile CountDownLatch backgroundWrite = new CountDownLatch(0);
@@ -53,7 +53,7 @@ public class FakeStorage implements RemoteWalStorageManager {
             List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
         delay(combined);
         if (segments.stream().anyMatch(invalid)) {
-            throw new RemoteStorageException("invalid", Status.INVALID_ARGUMENT.withDescription("corrupt batch").asException());
+            throw new CopyRejectedException("invalid", "corrupt batch", null);
         }
         Supplier<Error> thrown = error;
         if (thrown != null) {

@@ -25,7 +25,7 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
     /** The fields that no update changes. */
     private record Section(RemoteLogSegmentId remoteLogSegmentId, long startOffset, long endOffset, long maxTimestampMs,
                            long brokerEpoch, int leaderEpoch, NavigableMap<Integer, Long> segmentLeaderEpochs,
-                           long logStartOffset, Uuid logDirId, int segmentBytes) {}
+                           long logStartOffset, OptionalLong highWatermark, Uuid logDirId, int segmentBytes) {}
 
     /** The state and location of the copy, which an update replaces. */
     private record Copy(int brokerId, long eventTimestampMs, Optional<CustomMetadata> customMetadata,
@@ -33,88 +33,23 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
                         long endFilePosition) {}
 
     private final Section section;
-    private final OptionalLong highWatermark;
     private final Copy copy;
 
+    private RemoteWalLogSegmentMetadata(Section section, Copy copy) {
+        super(copy.brokerId, copy.eventTimestampMs);
+        this.section = section;
+        this.copy = copy;
+    }
+
     /**
-     * Describes a section in any state. The accessors explain the other parameters.
+     * Starts to describe a section.
      *
      * @param startOffset the first offset
      * @param endOffset the last offset, inclusive
-     * @param maxTimestampMs see {@link #maxTimestampMs()}
-     * @param brokerId the broker that makes the copy
-     * @param eventTimestampMs when the copy is made, in Unix milliseconds
-     * @param segmentLeaderEpochs see {@link #segmentLeaderEpochs()}
-     * @throws IllegalArgumentException if startOffset is negative or above endOffset, or there is no leader epoch
+     * @throws IllegalArgumentException if startOffset is negative or above endOffset
      */
-    public RemoteWalLogSegmentMetadata(RemoteLogSegmentId remoteLogSegmentId,
-                                       long startOffset,
-                                       long endOffset,
-                                       long maxTimestampMs,
-                                       int brokerId,
-                                       long brokerEpoch,
-                                       long eventTimestampMs,
-                                       int leaderEpoch,
-                                       Map<Integer, Long> segmentLeaderEpochs,
-                                       long logStartOffset,
-                                       Uuid logDirId,
-                                       int segmentBytes,
-                                       Optional<CustomMetadata> customMetadata,
-                                       RemoteLogSegmentState state,
-                                       Optional<Uuid> combinedSegmentId,
-                                       long startFilePosition,
-                                       long endFilePosition) {
-        super(brokerId, eventTimestampMs);
-        Objects.requireNonNull(remoteLogSegmentId, "remoteLogSegmentId can not be null");
-        if (startOffset < 0) {
-            throw new IllegalArgumentException("Unexpected start offset = " + startOffset + ". StartOffset for a "
-                    + "remote segment cannot be negative");
-        }
-        if (endOffset < startOffset) {
-            throw new IllegalArgumentException("Unexpected end offset = " + endOffset + ". EndOffset for a remote "
-                    + "segment cannot be less than startOffset = " + startOffset);
-        }
-        if (segmentLeaderEpochs == null || segmentLeaderEpochs.isEmpty()) {
-            throw new IllegalArgumentException("segmentLeaderEpochs can not be null or empty");
-        }
-        Objects.requireNonNull(logDirId, "logDirId can not be null");
-        Objects.requireNonNull(customMetadata, "customMetadata can not be null");
-        Objects.requireNonNull(state, "state can not be null");
-        Objects.requireNonNull(combinedSegmentId, "combinedSegmentId can not be null");
-        section = new Section(remoteLogSegmentId, startOffset, endOffset, maxTimestampMs, brokerEpoch, leaderEpoch,
-                Collections.unmodifiableNavigableMap(new TreeMap<>(segmentLeaderEpochs)), logStartOffset, logDirId,
-                segmentBytes);
-        highWatermark = OptionalLong.empty();
-        copy = new Copy(brokerId, eventTimestampMs, customMetadata, state, combinedSegmentId, startFilePosition,
-                endFilePosition);
-    }
-
-    /**
-     * Describes a section that is about to be copied, and belongs to no combined segment yet. The parameters are those of the
-     * other constructor.
-     */
-    public RemoteWalLogSegmentMetadata(RemoteLogSegmentId remoteLogSegmentId,
-                                       long startOffset,
-                                       long endOffset,
-                                       long maxTimestampMs,
-                                       int brokerId,
-                                       long brokerEpoch,
-                                       long eventTimestampMs,
-                                       int leaderEpoch,
-                                       Map<Integer, Long> segmentLeaderEpochs,
-                                       long logStartOffset,
-                                       Uuid logDirId,
-                                       int segmentBytes) {
-        this(remoteLogSegmentId, startOffset, endOffset, maxTimestampMs, brokerId, brokerEpoch, eventTimestampMs,
-                leaderEpoch, segmentLeaderEpochs, logStartOffset, logDirId, segmentBytes, Optional.empty(),
-                RemoteLogSegmentState.COPY_SEGMENT_STARTED, Optional.empty(), -1, -1);
-    }
-
-    private RemoteWalLogSegmentMetadata(Section section, OptionalLong highWatermark, Copy copy) {
-        super(copy.brokerId, copy.eventTimestampMs);
-        this.section = section;
-        this.highWatermark = highWatermark;
-        this.copy = copy;
+    public static Builder builder(RemoteLogSegmentId remoteLogSegmentId, long startOffset, long endOffset) {
+        return new Builder(remoteLogSegmentId, startOffset, endOffset);
     }
 
     /** Returns the section's id, which includes its partition. */
@@ -160,9 +95,12 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
         return section.logStartOffset;
     }
 
-    /** Returns the partition's high watermark just before the batches were read, if it is known. */
+    /**
+     * Returns the partition's high watermark just before the batches were read, if it is known. A restore needs it to tell a lost
+     * record from an unacknowledged one.
+     */
     public OptionalLong highWatermark() {
-        return highWatermark;
+        return section.highWatermark;
     }
 
     /** Returns the id of the log directory that has the partition. */
@@ -205,14 +143,9 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
         return remoteLogSegmentId().topicIdPartition();
     }
 
-    /** Returns a copy that has a {@link #highWatermark()}. A restore needs it to tell a lost record from an unacknowledged one. */
-    public RemoteWalLogSegmentMetadata withHighWatermark(long offset) {
-        return new RemoteWalLogSegmentMetadata(section, OptionalLong.of(offset), copy);
-    }
-
     /** Returns a copy that belongs to the combined segment. */
     public RemoteWalLogSegmentMetadata createWithUpdate(Uuid combinedSegmentId) {
-        return new RemoteWalLogSegmentMetadata(section, highWatermark, new Copy(brokerId(), eventTimestampMs(), customMetadata(),
+        return new RemoteWalLogSegmentMetadata(section, new Copy(brokerId(), eventTimestampMs(), customMetadata(),
                 state(), Optional.of(combinedSegmentId), startFilePosition(), endFilePosition()));
     }
 
@@ -225,7 +158,7 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
         if (!remoteLogSegmentId().equals(rwlsmUpdate.remoteLogSegmentId())) {
             throw new IllegalArgumentException("Given rwlsmUpdate does not have this instance's remoteLogSegmentId.");
         }
-        return new RemoteWalLogSegmentMetadata(section, highWatermark, new Copy(rwlsmUpdate.brokerId(), rwlsmUpdate.eventTimestampMs(),
+        return new RemoteWalLogSegmentMetadata(section, new Copy(rwlsmUpdate.brokerId(), rwlsmUpdate.eventTimestampMs(),
                 rwlsmUpdate.customMetadata(), rwlsmUpdate.state(), Optional.of(rwlsmUpdate.combinedSegmentId()),
                 rwlsmUpdate.startFilePosition(), rwlsmUpdate.endFilePosition()));
     }
@@ -233,16 +166,121 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
     @Override
     public boolean equals(Object o) {
         return o instanceof RemoteWalLogSegmentMetadata that && getClass() == o.getClass()
-                && section.equals(that.section) && highWatermark.equals(that.highWatermark) && copy.equals(that.copy);
+                && section.equals(that.section) && copy.equals(that.copy);
     }
 
     @Override
     public int hashCode() {
-        return Objects.hash(section, highWatermark, copy);
+        return Objects.hash(section, copy);
     }
 
     @Override
     public String toString() {
-        return "RemoteWalLogSegmentMetadata{" + section + ", highWatermark=" + highWatermark + ", " + copy + "}";
+        return "RemoteWalLogSegmentMetadata{" + section + ", " + copy + "}";
+    }
+
+    /**
+     * Builds the description of a section. Each method sets the value of the accessor with its name. Only {@link #leaderEpochs} is
+     * required; the other numbers default to -1. Not thread-safe.
+     */
+    public static final class Builder {
+        private static final int UNKNOWN = -1;
+
+        private final RemoteLogSegmentId remoteLogSegmentId;
+        private final long startOffset;
+        private final long endOffset;
+        private long maxTimestampMs = UNKNOWN;
+        private int brokerId = UNKNOWN;
+        private long brokerEpoch = UNKNOWN;
+        private long eventTimestampMs = UNKNOWN;
+        private long logStartOffset = UNKNOWN;
+        private int segmentBytes = UNKNOWN;
+        private int leaderEpoch = UNKNOWN;
+        private NavigableMap<Integer, Long> segmentLeaderEpochs = Collections.emptyNavigableMap();
+        private OptionalLong highWatermark = OptionalLong.empty();
+        private Uuid logDirId = Uuid.ZERO_UUID;
+        private Optional<CustomMetadata> customMetadata = Optional.empty();
+        private RemoteLogSegmentState state = RemoteLogSegmentState.COPY_SEGMENT_STARTED;
+        private Optional<Uuid> combinedSegmentId = Optional.empty();
+        private long startFilePosition = UNKNOWN;
+        private long endFilePosition = UNKNOWN;
+
+        private Builder(RemoteLogSegmentId remoteLogSegmentId, long startOffset, long endOffset) {
+            if (startOffset < 0 || endOffset < startOffset) {
+                throw new IllegalArgumentException("invalid offsets: " + startOffset + " to " + endOffset);
+            }
+            this.remoteLogSegmentId = Objects.requireNonNull(remoteLogSegmentId, "remoteLogSegmentId");
+            this.startOffset = startOffset;
+            this.endOffset = endOffset;
+        }
+
+        /** Sets the partition's current leader epoch, and the start offset of each leader epoch up to it. */
+        public Builder leaderEpochs(int leaderEpoch, Map<Integer, Long> segmentLeaderEpochs) {
+            this.leaderEpoch = leaderEpoch;
+            this.segmentLeaderEpochs = Collections.unmodifiableNavigableMap(new TreeMap<>(segmentLeaderEpochs));
+            return this;
+        }
+
+        public Builder maxTimestampMs(long maxTimestampMs) {
+            this.maxTimestampMs = maxTimestampMs;
+            return this;
+        }
+
+        public Builder brokerId(int brokerId) {
+            this.brokerId = brokerId;
+            return this;
+        }
+
+        public Builder brokerEpoch(long brokerEpoch) {
+            this.brokerEpoch = brokerEpoch;
+            return this;
+        }
+
+        public Builder eventTimestampMs(long eventTimestampMs) {
+            this.eventTimestampMs = eventTimestampMs;
+            return this;
+        }
+
+        public Builder logStartOffset(long logStartOffset) {
+            this.logStartOffset = logStartOffset;
+            return this;
+        }
+
+        public Builder segmentBytes(int segmentBytes) {
+            this.segmentBytes = segmentBytes;
+            return this;
+        }
+
+        public Builder highWatermark(long highWatermark) {
+            this.highWatermark = OptionalLong.of(highWatermark);
+            return this;
+        }
+
+        public Builder logDirId(Uuid logDirId) {
+            this.logDirId = Objects.requireNonNull(logDirId, "logDirId");
+            return this;
+        }
+
+        /** Describes a section whose copy has finished, with its location and the positions of its first and last byte. */
+        public Builder copied(Uuid combinedSegmentId, Optional<CustomMetadata> customMetadata, long startFilePosition,
+                              long endFilePosition) {
+            this.state = RemoteLogSegmentState.COPY_SEGMENT_FINISHED;
+            this.combinedSegmentId = Optional.of(combinedSegmentId);
+            this.customMetadata = Objects.requireNonNull(customMetadata, "customMetadata");
+            this.startFilePosition = startFilePosition;
+            this.endFilePosition = endFilePosition;
+            return this;
+        }
+
+        /** @throws IllegalArgumentException if there is no leader epoch */
+        public RemoteWalLogSegmentMetadata build() {
+            if (segmentLeaderEpochs.isEmpty()) {
+                throw new IllegalArgumentException("a section needs at least one leader epoch");
+            }
+            Section section = new Section(remoteLogSegmentId, startOffset, endOffset, maxTimestampMs, brokerEpoch, leaderEpoch,
+                    segmentLeaderEpochs, logStartOffset, highWatermark, logDirId, segmentBytes);
+            Copy copy = new Copy(brokerId, eventTimestampMs, customMetadata, state, combinedSegmentId, startFilePosition, endFilePosition);
+            return new RemoteWalLogSegmentMetadata(section, copy);
+        }
     }
 }

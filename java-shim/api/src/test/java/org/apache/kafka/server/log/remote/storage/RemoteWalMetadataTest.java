@@ -11,6 +11,7 @@ import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata.RemoteLogSegmentMetadataEntry;
+import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata.Builder;
 import org.junit.jupiter.api.Test;
 
 import java.io.InputStream;
@@ -21,6 +22,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.stream.Stream;
 
 class RemoteWalMetadataTest {
 
@@ -53,7 +55,7 @@ class RemoteWalMetadataTest {
 
     @Test
     void copyTakesASectionFromStartedToFinished() {
-        var started = section();
+        var started = builder().build();
         assertEquals(STARTED, started.state());
         assertEquals(Optional.empty(), started.combinedSegmentId());
         assertEquals(-1, started.startFilePosition());
@@ -64,8 +66,7 @@ class RemoteWalMetadataTest {
 
         var finished = combined.createWithUpdate(new RemoteWalLogSegmentMetadataUpdate(FIRST, 200, EXTENT, FINISHED, 1,
                 COMBINED, FIRST.topicIdPartition(), 5, 24));
-        assertEquals(new RemoteWalLogSegmentMetadata(FIRST, 10, 19, 1_000, 1, 7, 200, 3, Map.of(0, 0L, 3, 10L), 2,
-                new Uuid(5, 6), 1 << 30, EXTENT, FINISHED, Optional.of(COMBINED), 5, 24), finished);
+        assertEquals(builder().brokerId(1).eventTimestampMs(200).copied(COMBINED, EXTENT, 5, 24).build(), finished);
 
         var other = new RemoteWalLogSegmentMetadataUpdate(SECOND, 200, EXTENT, FINISHED, 1, COMBINED,
                 FIRST.topicIdPartition(), 5, 24);
@@ -113,33 +114,32 @@ class RemoteWalMetadataTest {
                 new RemoteWalLogSegmentMetadataUpdate(FIRST, 1, none, STARTED, 1, COMBINED, q, 0, 1),
                 new RemoteWalLogSegmentMetadataUpdate(FIRST, 1, none, STARTED, 1, COMBINED, p, 1, 1),
                 new RemoteWalLogSegmentMetadataUpdate(FIRST, 1, none, STARTED, 1, COMBINED, p, 0, 2)));
-        Uuid dir = new Uuid(5, 6);
-        var epochs = Map.of(0, 0L);
-        assertAllDiffer(List.of(
-                new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 1, 1, epochs, 1, dir, 1),
-                new RemoteWalLogSegmentMetadata(SECOND, 5, 9, 1, 1, 1, 1, 1, epochs, 1, dir, 1),
-                new RemoteWalLogSegmentMetadata(FIRST, 6, 9, 1, 1, 1, 1, 1, epochs, 1, dir, 1),
-                new RemoteWalLogSegmentMetadata(FIRST, 5, 8, 1, 1, 1, 1, 1, epochs, 1, dir, 1),
-                new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 2, 1, 1, 1, 1, epochs, 1, dir, 1),
-                new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 2, 1, 1, 1, epochs, 1, dir, 1),
-                new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 2, 1, 1, epochs, 1, dir, 1),
-                new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 2, 1, epochs, 1, dir, 1),
-                new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 1, 2, epochs, 1, dir, 1),
-                new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 1, 1, Map.of(1, 0L), 1, dir, 1),
-                new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 1, 1, epochs, 2, dir, 1),
-                new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 1, 1, epochs, 1, TOPIC, 1),
-                new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 1, 1, epochs, 1, dir, 2),
-                full(EXTENT, STARTED, Optional.empty(), -1, -1),
-                full(none, FINISHED, Optional.empty(), -1, -1),
-                full(none, STARTED, Optional.of(COMBINED), -1, -1),
-                full(none, STARTED, Optional.empty(), 1, -1),
-                full(none, STARTED, Optional.empty(), -1, 1)));
+        assertAllDiffer(Stream.of(
+                builder(),
+                builder(SECOND, 5, 9),
+                builder(FIRST, 6, 9),
+                builder(FIRST, 5, 8),
+                builder().maxTimestampMs(2),
+                builder().brokerId(2),
+                builder().brokerEpoch(2),
+                builder().eventTimestampMs(2),
+                builder().leaderEpochs(2, Map.of(0, 0L)),
+                builder().leaderEpochs(1, Map.of(1, 0L)),
+                builder().logStartOffset(2),
+                builder().highWatermark(2),
+                builder().logDirId(TOPIC),
+                builder().segmentBytes(2),
+                builder().copied(COMBINED, none, 0, 1),
+                builder().copied(TOPIC, none, 0, 1),
+                builder().copied(COMBINED, EXTENT, 0, 1),
+                builder().copied(COMBINED, none, 1, 1),
+                builder().copied(COMBINED, none, 0, 2)).map(Builder::build).toList());
     }
 
     @Test
     void constructorsMakeDefensiveCopies() {
         Map<Integer, Long> epochs = new HashMap<>(Map.of(0, 0L));
-        var section = new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 1, 1, epochs, 1, TOPIC, 1);
+        var section = builder().leaderEpochs(1, epochs).build();
         epochs.put(1, 7L);
         assertEquals(Map.of(0, 0L), section.segmentLeaderEpochs());
         assertThrows(UnsupportedOperationException.class, () -> section.segmentLeaderEpochs().clear());
@@ -152,15 +152,10 @@ class RemoteWalMetadataTest {
 
     @Test
     void rejectsInvalidArguments() {
-        var epochs = Map.of(0, 0L);
-        assertThrows(IllegalArgumentException.class,
-                () -> new RemoteWalLogSegmentMetadata(FIRST, -1, 9, 1, 1, 1, 1, 1, epochs, 1, TOPIC, 1));
-        assertThrows(IllegalArgumentException.class,
-                () -> new RemoteWalLogSegmentMetadata(FIRST, 5, 4, 1, 1, 1, 1, 1, epochs, 1, TOPIC, 1));
-        assertThrows(IllegalArgumentException.class,
-                () -> new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 1, 1, Map.of(), 1, TOPIC, 1));
-        assertThrows(NullPointerException.class,
-                () -> new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 1, 1, epochs, 1, null, 1));
+        assertThrows(IllegalArgumentException.class, () -> builder(FIRST, -1, 9));
+        assertThrows(IllegalArgumentException.class, () -> builder(FIRST, 5, 4));
+        assertThrows(IllegalArgumentException.class, () -> RemoteWalLogSegmentMetadata.builder(FIRST, 5, 9).build());
+        assertThrows(NullPointerException.class, () -> builder().logDirId(null));
         assertThrows(IllegalArgumentException.class,
                 () -> new RemoteWalCombinedLogSegmentMetadata(COMBINED, List.of(), 1, 1));
     }
@@ -192,7 +187,7 @@ class RemoteWalMetadataTest {
             public void close() {
             }
         };
-        assertSame(update, printed.copyLogSegmentData(combined, List.of(), List.of(section())));
+        assertSame(update, printed.copyLogSegmentData(combined, List.of(), List.of(builder().build())));
     }
 
     private static void assertAllDiffer(List<?> values) {
@@ -202,15 +197,12 @@ class RemoteWalMetadataTest {
         assertEquals(values.size(), printed.size(), () -> "duplicate toString: " + values);
     }
 
-    private static RemoteWalLogSegmentMetadata section() {
-        return new RemoteWalLogSegmentMetadata(FIRST, 10, 19, 1_000, 1, 7, 100, 3, Map.of(0, 0L, 3, 10L), 2,
-                new Uuid(5, 6), 1 << 30);
+    private static Builder builder() {
+        return builder(FIRST, 5, 9);
     }
 
-    private static RemoteWalLogSegmentMetadata full(Optional<CustomMetadata> custom, RemoteLogSegmentState state,
-                                                    Optional<Uuid> combined, long start, long end) {
-        return new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 1, 1, Map.of(0, 0L), 1, new Uuid(5, 6), 1, custom,
-                state, combined, start, end);
+    private static Builder builder(RemoteLogSegmentId id, long startOffset, long endOffset) {
+        return RemoteWalLogSegmentMetadata.builder(id, startOffset, endOffset).leaderEpochs(1, Map.of(0, 0L));
     }
 
     private static RemoteLogSegmentId segmentId(int partition) {

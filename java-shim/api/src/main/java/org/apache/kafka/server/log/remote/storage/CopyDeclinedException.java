@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-package io.walbridge.shim;
+package org.apache.kafka.server.log.remote.storage;
 
-import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
-
-/** Thrown if the daemon has not stored an upload of the relay. The leader must send its records inline, in the Fetch response. */
+/**
+ * Thrown if a storage manager chooses not to store a copy for the relay, for example because that would cost more than it saves.
+ * The leader then sends the records inline, in the Fetch response. Not in the KIP.
+ */
 public final class CopyDeclinedException extends RemoteStorageException {
     private static final long serialVersionUID = 1L;
 
@@ -11,10 +12,11 @@ public final class CopyDeclinedException extends RemoteStorageException {
 
     /** @param reason a RelayCause.reason of health.proto, such as below_min_size */
     public CopyDeclinedException(String reason) {
-        super("the daemon declined the copy: " + reason);
+        super("the copy was declined: " + reason);
         this.reason = reason;
     }
 
+    /** Returns the cause under which the status counts the inline records. */
     public String reason() {
         return reason;
     }
