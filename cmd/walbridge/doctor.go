@@ -54,8 +54,7 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 	flags.StringVar(&o.AgentJar, "agent", agentJar, "path of the agent jar")
 	flags.DurationVar(&o.timeout, "timeout", time.Minute, "timeout for the whole command")
 	o.config.addFlags(cmd)
-	addTargetFlag(cmd, &o.Daemon, "")
-	flags.Lookup("target").Usage += " (default: listen in --config)"
+	addTargetFlag(cmd, &o.Daemon)
 	o.output.addFlag(cmd)
 	return cmd
 }

@@ -44,12 +44,36 @@ func hideDefaults(cmd *cobra.Command, names ...string) {
 	}
 }
 
-func addTargetFlag(cmd *cobra.Command, target *daemonclient.Target, defaultValue string) {
-	cmd.Flags().StringVar((*string)(target), "target", defaultValue, "the daemon's socket: unix:///path")
+func addTargetFlag(cmd *cobra.Command, target *daemonclient.Target) {
+	cmd.Flags().StringVar((*string)(target), "target", "", "the daemon's socket: unix:///path (default: listen in --config)")
 }
 
-func dialDaemon(target daemonclient.Target) (*grpc.ClientConn, error) {
-	conn, err := target.Dial()
+// daemonFlags locate the daemon, for a command that needs nothing else from its configuration.
+type daemonFlags struct {
+	target     daemonclient.Target
+	configPath string
+}
+
+func (f *daemonFlags) addFlags(cmd *cobra.Command) {
+	addConfigFlag(cmd, &f.configPath)
+	addTargetFlag(cmd, &f.target)
+}
+
+// dial sets f.target, and returns a client of the daemon. The default configuration file may be missing or unreadable, so
+// the default socket then applies.
+func (f *daemonFlags) dial() (*grpc.ClientConn, error) {
+	if f.target == "" {
+		c, err := loadConfig(f.configPath)
+		switch {
+		case err == nil:
+			f.target = daemonclient.Target(c.Listen)
+		case f.configPath == defaultConfig:
+			f.target = defaultTarget
+		default:
+			return nil, err
+		}
+	}
+	conn, err := f.target.Dial()
 	if err != nil {
 		return nil, exitError{exitUsage, err}
 	}

@@ -8,11 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/internal/command/backupgc"
-	"github.com/walbridge/walbridge/internal/daemonclient"
 )
 
 type gcOptions struct {
-	daemon  daemonclient.Target
+	daemon  daemonFlags
 	dryRun  bool
 	output  outputFormat
 	timeout time.Duration
@@ -23,7 +22,8 @@ func gcCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gc",
 		Short: "Delete expired objects now, and show why the others are retained",
-		Long: `Run a garbage collection pass in the daemon. The daemon also runs one every minute.
+		Long: `Run a garbage collection pass in the daemon. The daemon also runs one every minute, but only this
+one rewrites every object that has expired records.
 
 For each one-minute window of stored data, gc prints whether it is retained or expired, and why.`,
 		Example: "  walbridge backup gc --dry-run",
@@ -36,16 +36,16 @@ For each one-minute window of stored data, gc prints whether it is retained or e
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "list the windows without deleting objects")
 	cmd.Flags().DurationVar(&o.timeout, "timeout", time.Hour, "timeout for the whole command")
-	addTargetFlag(cmd, &o.daemon, defaultTarget)
+	o.daemon.addFlags(cmd)
 	o.output.addFlag(cmd)
 	return cmd
 }
 
 func (o *gcOptions) run(ctx context.Context, w io.Writer) error {
-	conn, err := dialDaemon(o.daemon)
+	conn, err := o.daemon.dial()
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	return backupgc.GC{Daemon: o.daemon, DryRun: o.dryRun, JSON: o.output == "json"}.Run(ctx, conn, w)
+	return backupgc.GC{Daemon: o.daemon.target, DryRun: o.dryRun, JSON: o.output == "json"}.Run(ctx, conn, w)
 }

@@ -1,7 +1,7 @@
 // Command walbridge is the daemon and its command-line tools.
 //
 // Each subcommand has a file with its name, which defines its flags and help, validates them, and calls a package in
-// internal, report or server. flags.go, identity.go and metrics.go have what several subcommands share.
+// internal, report or server. flags.go, help.go, identity.go and metrics.go have what several subcommands share.
 package main
 
 import (
@@ -60,16 +60,19 @@ func cancelOnHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "walbridge",
-		Short: "Show and cut Kafka's cross-AZ bill",
-		Long: `Walbridge shows and cuts the cross-AZ bill of a stock Apache Kafka cluster.
-You can stop after any of these steps, and undo each one.
+		Short: "Cut Kafka's cross-AZ bill, and back up its topics",
+		Long: `Walbridge implements KIP-1176, replication through object storage, on stock
+Apache Kafka. An agent in each broker and a daemon beside it add three features:
 
-1. See the bill: run walbridge savings. It lists the cost of each topic and
-   application, and the settings that reduce it.
-2. Keep consumers in their zone: load the agent into each broker, and set
-   walbridge.selector.enable=true. Check the result with walbridge status.
-3. Relay replication: test your buckets with walbridge trial, run walbridge
-   serve next to each broker, and select topics with walbridge.relay.topics.
+  relay     Followers read new records from a bucket, not from another zone.
+  selector  Consumers read from a replica in their zone, without client.rack.
+  backup    Records go to a quorum of buckets, and come back after an accident.
+
+To cut the cross-AZ bill, take these steps. You can undo each one.
+
+1. See the bill: run walbridge savings. It needs nothing on the brokers.
+2. Keep consumers in their zone: set walbridge.selector.enable=true.
+3. Relay replication: run walbridge serve, and set walbridge.relay.topics.
 
 Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 corrupt or
 missing data.`,
@@ -87,9 +90,10 @@ missing data.`,
 		}
 		return exitError{exitUsage, err}
 	})
-	addGroup(root, "See the bill:", savingsCommand(), zonesCommand(), exporterCommand())
-	addGroup(root, "Cut the bill:", statusCommand(), syncZonesCommand(), trialCommand(), configCommand(), serveCommand(), doctorCommand())
-	addGroup(root, "Protect records:", backupCommand())
+	useShortFlagUsages(root)
+	addGroup(root, "Run the relay and the backup:", serveCommand(), statusCommand(), doctorCommand(), backupCommand(), trialCommand(),
+		configCommand())
+	addGroup(root, "See the bill, and map clients to zones:", savingsCommand(), exporterCommand(), zonesCommand(), syncZonesCommand())
 	root.AddCommand(copyAgentCommand(), versionCommand(), manCommand(root))
 	return root
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
@@ -121,6 +122,10 @@ func TestCommandsHaveExampleAndJSONOutput(t *testing.T) {
 		cmd := queue[0]
 		queue = append(queue, cmd.Commands()...)
 		require.Contains(t, cmd.Example, cmd.CommandPath())
+		for line := range strings.Lines(expect(t, exitOK, "", append(strings.Fields(cmd.CommandPath())[1:], "--help")...)) {
+			assert.LessOrEqual(t, len(line), helpColumns+1, line)
+			assert.NotRegexp(t, `true\|false|string(Array|Slice|ToInt)|default (false|\[\])`, line)
+		}
 		if !cmd.HasSubCommands() && !slices.Contains(withoutOutput, cmd.Name()) {
 			require.NoError(t, cmd.Flags().Set("output", "json"), cmd.CommandPath())
 		}
@@ -144,6 +149,14 @@ func readFile(t *testing.T, path ...string) string {
 func requireFile(t *testing.T, want []byte, path ...string) {
 	t.Helper()
 	require.Equal(t, string(want), readFile(t, path...))
+}
+
+func TestDaemonCommandsAcceptConfig(t *testing.T) {
+	config := writeFile(t, `{listen: "unix:///none/w.sock", zones: [{name: a, url: "file:///nonexistent"}]}`)
+	for _, command := range []string{"status", "backup gc", "doctor"} {
+		expect(t, exitFailed, "no socket at /none/w.sock", append(strings.Fields(command), "--config", config)...)
+		expect(t, exitUsage, "/none.yaml", append(strings.Fields(command), "--config", "/none.yaml")...)
+	}
 }
 
 func TestConfigCheck(t *testing.T) {

@@ -43,7 +43,7 @@ func cliReference() string {
 	new(kafkaFlags).addFlags(&shared)
 	new(configFlags).addFlags(&shared)
 	new(outputFormat).addFlag(&shared)
-	return commandReference(rootCommand(), shared.Flags()) + "\n## Shared flags\n\n```text\n" + shared.Flags().FlagUsages() + "```\n"
+	return commandReference(rootCommand(), shared.Flags()) + "\n## Shared flags\n\n```text\n" + flagUsages(shared.Flags()) + "```\n"
 }
 
 // usageReference returns a command's examples and flags. It only names the shared flags.
@@ -59,7 +59,7 @@ func usageReference(cmd *cobra.Command, shared *pflag.FlagSet) string {
 	})
 	text := "\n```text\n" + cmd.Example + "\n"
 	if own.HasFlags() {
-		text += "\n" + own.FlagUsages()
+		text += "\n" + flagUsages(own)
 	}
 	text += "```\n"
 	if len(sharedNames) > 0 {

@@ -40,7 +40,8 @@ change or at once delete these ones. If it is interrupted, run it again with the
 Exit code 3 means that records are missing or corrupt. The output lists them, and the others are replayed.`,
 		Example: `  walbridge backup replay
   walbridge backup replay --topic orders --bootstrap-server broker-1:9092
-  walbridge backup replay --topic orders --to-topic orders-old --since 2026-12-17T10:00:00Z --bootstrap-server broker-1:9092`,
+  walbridge backup replay --topic orders --to-topic orders-old --since 2026-12-17T10:00:00Z \
+    --bootstrap-server broker-1:9092`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())

@@ -42,8 +42,10 @@ stay unformatted until a run is complete or has --accept-data-loss.
 
 On a healthy broker, --dry-run checks the flags, the cluster and the buckets. A restore needs another
 broker of the cluster; without one, use walbridge backup replay.`,
-		Example: `  sudo walbridge backup restore --server-properties /etc/kafka/server.properties --bootstrap-server broker-2:9092
-  sudo walbridge backup restore --broker 1 --log-dir /disk1/kafka --log-dir /disk2/kafka --bootstrap-server broker-2:9092 --dry-run`,
+		Example: `  sudo walbridge backup restore --server-properties /etc/kafka/server.properties \
+    --bootstrap-server broker-2:9092
+  sudo walbridge backup restore --broker 1 --log-dir /disk1/kafka --log-dir /disk2/kafka \
+    --bootstrap-server broker-2:9092 --dry-run`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())

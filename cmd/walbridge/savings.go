@@ -67,7 +67,8 @@ not billed, or no-agent if the brokers cannot load the agent. An example is --cl
 To override list prices, pass a YAML file with entries such as "cross_az_gb: 0.012". The other prices are
 those of the relay's buckets. They apply to zonal buckets, unless you pass --bucket-class regional.`,
 		Example: `  walbridge savings --bootstrap-server broker-1:9092 --for 1m
-  walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output json >bill.json
+  walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties \
+    --for 1h --output json >bill.json
   walbridge savings --from bill.json --output html >bill.html`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {

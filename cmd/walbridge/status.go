@@ -15,7 +15,7 @@ import (
 )
 
 type statusOptions struct {
-	daemon  daemonclient.Target
+	daemon  daemonFlags
 	kafka   kafkaFlags
 	output  outputFormat
 	cluster bool
@@ -49,7 +49,7 @@ Exit code 1 means that the relay or the backup has a problem, or that no daemon 
 			return o.run(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
-	addTargetFlag(cmd, &o.daemon, defaultTarget)
+	o.daemon.addFlags(cmd)
 	o.kafka.addFlags(cmd)
 	o.output.addFlag(cmd)
 	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "show the traffic between all brokers")
@@ -78,7 +78,7 @@ func (o *statusOptions) run(ctx context.Context, w io.Writer) error {
 }
 
 func (o *statusOptions) queryDaemon(ctx context.Context) (*walbridgev1.GetStatusResponse, error) {
-	conn, err := dialDaemon(o.daemon)
+	conn, err := o.daemon.dial()
 	if err != nil {
 		return nil, err
 	}
@@ -86,9 +86,12 @@ func (o *statusOptions) queryDaemon(ctx context.Context) (*walbridgev1.GetStatus
 	request := &walbridgev1.GetStatusRequest{Topics: o.output == "json", CheckBuckets: true}
 	current, err := walbridgev1.NewAdminServiceClient(conn).GetStatus(ctx, request)
 	if err != nil {
-		err = o.daemon.Explain(err)
+		err = o.daemon.target.Explain(err)
 		if errors.Is(err, daemonclient.ErrNotRunning) {
 			err = fmt.Errorf("%w; until it runs, the acks of any topics in walbridge.backup.sync.topics time out", err)
+			if o.daemon.target == defaultTarget {
+				err = fmt.Errorf("%w. If it has another socket, pass --config", err)
+			}
 		}
 		return nil, err
 	}

@@ -42,7 +42,8 @@ needs DescribeConfigs and AlterConfigs on the cluster.
 If a sync fails, the brokers keep their value. The log and /readyz then report the cause and the value's
 age. /metrics has the time of the last successful sync. --output sets the format of the log.`,
 		Example: `  walbridge sync-zones --bootstrap-server kafka:9092 --listen :9479
-  walbridge sync-zones --bootstrap-server kafka:9092 --selector pool=applications --subnets 10.0.48.0/24=unknown`,
+  walbridge sync-zones --bootstrap-server kafka:9092 --selector pool=applications \
+    --subnets 10.0.48.0/24=unknown`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.kafka.bootstrap == "" {

@@ -37,7 +37,8 @@ You can combine both sources. Addresses that appear in more than one zone are ma
 zones must be named like the brokers' broker.rack, so pass --zone-ids if the racks are AZ IDs.`,
 		Example: `  walbridge zones --region us-east-1 --vpc vpc-0123456789abcdef0
   setting=$(kubectl get nodes -o json | walbridge zones --nodes -) &&
-    kafka-configs.sh --bootstrap-server broker-1:9092 --alter --entity-type brokers --entity-default --add-config "$setting"`,
+    kafka-configs.sh --bootstrap-server broker-1:9092 --alter --entity-type brokers --entity-default \
+      --add-config "$setting"`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}

@@ -204,7 +204,7 @@ func (m *trafficMeter) compareTraffic(t *testing.T) {
 				continue
 			}
 			s := runStatus(t, z).GetRelay()
-			if !s.GetAgentConnected() {
+			if !s.GetHasSession() {
 				continue
 			}
 			sent := z.Host().CrossAZSent()

@@ -28,7 +28,7 @@ func TestAgentReports(t *testing.T) {
 			AgentVersion: "1.2", KafkaVersion: "4.0.2",
 			Partitions: 12, LagRecords: n,
 			IneligibleTopics: []*walbridgev1.IneligibleTopic{{Topic: "compacted", Reason: "is compacted"}},
-			Unrestorable:         []string{"orders-1"},
+			Unrestorable:     []string{"orders-1"},
 		}
 		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
 			Report: last,

@@ -38,7 +38,7 @@ func TestCopyAndFetch(t *testing.T) {
 	require.Equal(t, sections[2][1:4], got, "the end position is inclusive")
 
 	second := r.upload(t)
-	second.Sections[0].Location = 1
+	second.Sections[0].LocationIndex = 1
 	request := agenttest.Whole(resp.GetLocation(), resp.GetSections()[2], second.GetSections()[0])
 	request.Locations = append(request.Locations, second.GetLocation())
 	request.StartPosition = 1990
@@ -59,11 +59,11 @@ func TestCopyErrors(t *testing.T) {
 		"backup that is relayed": func(h *walbridgev1.CopyHeader) {
 			h.Entries[0] = &framev1.Entry{TopicId: id16, Length: 100, Relayed: true, Encrypted: true}
 		},
-		"no entry":              func(h *walbridgev1.CopyHeader) { h.Entries = nil },
-		"bad entry":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../x" },
-		"too large":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = config.MaxCopyBytes + 1 },
-		"truncated":             func(h *walbridgev1.CopyHeader) { h.Entries[0].Length++ },
-		"too long":              func(h *walbridgev1.CopyHeader) { h.Entries[0].Length-- },
+		"no entry":  func(h *walbridgev1.CopyHeader) { h.Entries = nil },
+		"bad entry": func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../x" },
+		"too large": func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = config.MaxCopyBytes + 1 },
+		"truncated": func(h *walbridgev1.CopyHeader) { h.Entries[0].Length++ },
+		"too long":  func(h *walbridgev1.CopyHeader) { h.Entries[0].Length-- },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, h := start(t, nil), header(s)

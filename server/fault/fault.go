@@ -45,7 +45,7 @@ func Find(s *walbridgev1.GetStatusResponse) []Fault {
 func findInBuckets(s *walbridgev1.GetStatusResponse) []Fault {
 	if s.GetWaitingFor() != "" {
 		detail := "the daemon is waiting for " + human.ShortError(s.GetWaitingFor())
-		return []Fault{{"the daemon is not ready", detail, bucketRemedy}}
+		return []Fault{{"the daemon is not ready", detail, BucketRemedy}}
 	}
 	faults := findInZones(s)
 	if len(faults) == 0 && s.GetGc().GetHaltReason() != "" {
@@ -184,7 +184,8 @@ func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 	return faults
 }
 
-const bucketRemedy = "check the bucket, the network and the daemon's credentials; the daemon retries by itself"
+// BucketRemedy is the remedy for a daemon that cannot use a bucket.
+const BucketRemedy = "check the bucket, the network and the daemon's credentials; the daemon retries by itself"
 
 // findInZones returns one fault for all failing buckets, with the error of the first, and one for all incomplete buckets.
 func findInZones(s *walbridgev1.GetStatusResponse) []Fault {
@@ -192,7 +193,7 @@ func findInZones(s *walbridgev1.GetStatusResponse) []Fault {
 	failing := zonesIn(s, walbridgev1.ZoneState_ZONE_STATE_FAILING, walbridgev1.ZoneState_ZONE_STATE_DOWN)
 	if len(failing) > 0 {
 		detail := failing[0].GetUrl() + ": " + human.ShortError(failing[0].GetLastError())
-		faults = append(faults, Fault{"unavailable bucket in " + zoneNames(failing), detail, bucketRemedy})
+		faults = append(faults, Fault{"unavailable bucket in " + zoneNames(failing), detail, BucketRemedy})
 	}
 	incomplete := zonesIn(s, walbridgev1.ZoneState_ZONE_STATE_INCOMPLETE)
 	switch {

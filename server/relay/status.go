@@ -21,13 +21,13 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 	md := r.metadata.Load()
 	status := &walbridgev1.RelayStatus{
 		HasSession: observation.AgentConnected,
-		Enabled:        observation.Enabled,
-		Health:         health.Assess(observation),
-		Routes:         r.topics.status(time.Now()),
-		Peers:          r.peerStatuses(md, observation.Flows),
-		Zones:          r.zoneStatuses(),
-		MeanWrite:      durationpb.New(r.stats.meanWrite()),
-		Savings:        r.savingsStatus(),
+		Enabled:    observation.Enabled,
+		Health:     health.Assess(observation),
+		Routes:     r.topics.status(time.Now()),
+		Peers:      r.peerStatuses(md, observation.Flows),
+		Zones:      r.zoneStatuses(),
+		MeanWrite:  durationpb.New(r.stats.meanWrite()),
+		Savings:    r.savingsStatus(),
 	}
 	if md != nil {
 		status.RoutingConfig = md.routingConfig

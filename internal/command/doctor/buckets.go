@@ -19,12 +19,14 @@ import (
 	"github.com/walbridge/walbridge/server/config"
 )
 
-// checkBuckets checks every bucket. status is nil if the daemon is unreachable.
-func (ck *checker) checkBuckets(ctx context.Context, status *walbridgev1.GetStatusResponse) {
+// checkBuckets checks every bucket, and reports whether all are usable. status is nil if the daemon is unreachable.
+func (ck *checker) checkBuckets(ctx context.Context, status *walbridgev1.GetStatusResponse) (areUsable bool) {
+	areUsable = true
 	waitForRoutes := ck.startRouteChecks(ctx)
 	var latest ownership
 	for _, result := range ck.checkBucketsInParallel(ctx) {
 		ck.findings = append(ck.findings, result.findings...)
+		areUsable = areUsable && result.isUsable
 		if result.isUsable && ck.config.HasIdentity() {
 			latest = mergeOwnership(latest, ck.checkIdentity(ctx, result.zone))
 		}
@@ -33,6 +35,7 @@ func (ck *checker) checkBuckets(ctx context.Context, status *walbridgev1.GetStat
 	ck.checkSharedDisks()
 	ck.checkDuplicateDaemon(status, latest)
 	ck.checkRestored(latest)
+	return areUsable
 }
 
 // bucketResult is the outcome of checkBucket for one zone.
@@ -57,18 +60,6 @@ func (ck *checker) checkBucketsInParallel(ctx context.Context) []bucketResult {
 	}
 	checks.Wait()
 	return results
-}
-
-// isOneRegionalBucket reports whether the only bucket is an S3 general purpose or regional GCS bucket, which tolerates
-// an AZ outage by itself.
-func isOneRegionalBucket(zones []config.Zone) bool {
-	if len(zones) != 1 {
-		return false
-	}
-	u, _ := url.Parse(zones[0].URL) // config.Load has validated it.
-	// An Azure container also spans a region, but it tolerates an AZ outage only with some kinds of redundancy.
-	isS3OrGCS := u.Scheme == "s3" || u.Scheme == "gs"
-	return isS3OrGCS && parseLocation(zones[0]).Regional
 }
 
 // checkBucket checks a bucket's settings and permissions, and reports whether the bucket is usable.

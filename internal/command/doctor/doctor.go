@@ -8,10 +8,12 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/internal/daemonclient"
 	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/fault"
 )
 
 // Options configure [Run].
@@ -33,7 +35,7 @@ func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding
 	configCopy := *c // checkDaemon adds the daemon's identity to it.
 	ck := &checker{Options: opts, config: &configCopy}
 	ck.pass("configuration", "%d zones, quorum %d", len(c.Zones), c.Quorum)
-	if len(c.Zones) == c.Quorum && !isOneRegionalBucket(c.Zones) {
+	if len(c.Zones) > 1 && len(c.Zones) == c.Quorum {
 		ck.warn("configuration", "add a zone to tolerate an outage",
 			"the quorum requires all %d zones: backup uploads fail if one is down", len(c.Zones))
 	}
@@ -43,7 +45,10 @@ func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding
 	status := ck.checkDaemon(ctx)
 	ck.checkAgentVersion(status)
 	ck.progress("checking the buckets")
-	ck.checkBuckets(ctx, status)
+	areUsable := ck.checkBuckets(ctx, status)
+	if !areUsable && status.GetWaitingFor() != "" { // That the daemon waits for its buckets is no further problem.
+		ck.findings = slices.DeleteFunc(ck.findings, func(f backends.Finding) bool { return f.Remedy == fault.BucketRemedy })
+	}
 	return ck.findings
 }
 

@@ -54,15 +54,6 @@ func TestSwappedZones(t *testing.T) {
 	}
 }
 
-func TestIsOneRegionalBucket(t *testing.T) {
-	for url, want := range map[string]bool{
-		"s3://wal?region=us-east-1": true, "s3://wal--use1-az4--x-s3?region=us-east-1": false,
-		"gs://wal?mode=regional": true, "gs://wal?mode=zonal": false, "file:///srv/wal": false,
-	} {
-		require.Equal(t, want, isOneRegionalBucket([]config.Zone{{URL: url}}), url)
-	}
-}
-
 func TestRestoreOnAnotherHost(t *testing.T) {
 	dir := filetest.Dir(t)
 	markers := filepath.Join(dir, "c", "1", "epochs")
@@ -172,10 +163,10 @@ func TestAgentVersionWithoutJar(t *testing.T) {
 		return &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{AgentVersion: version}}}
 	}
 	for status, want := range map[*walbridgev1.GetStatusResponse]backends.Verdict{
-		nil:                    backends.Skipped,
-		reporting("1.2.0"):     backends.OK,
-		reporting("1.1.0"):     backends.Problem,
-		{HasSession: true}: backends.Skipped,
+		nil:                backends.Skipped,
+		reporting("1.2.0"): backends.OK,
+		reporting("1.1.0"): backends.Problem,
+		{AgentConnected: true}: backends.Skipped,
 	} {
 		ck := &checker{Options: Options{Version: "1.2.0", AgentJar: "/nonexistent"}}
 		ck.checkAgentVersion(status)

@@ -101,8 +101,11 @@ func (v *statusView) addPool(pool *walbridgev1.PoolStatus) {
 	if pool.GetCreated() == 0 && pool.GetFailed() == 0 {
 		return
 	}
-	v.add("pool", "%d writers ready; %d of %d were ready when a write needed them; %d failed to open",
-		pool.GetReady(), pool.GetAcquiredWarm(), pool.GetAcquired(), pool.GetFailed())
+	text := fmt.Sprintf("pre-warmed writers: %d ready, %d used", pool.GetReady(), pool.GetAcquiredWarm())
+	if pool.GetFailed() > 0 {
+		text += fmt.Sprintf(", %d failed to open", pool.GetFailed())
+	}
+	v.add("pool", "%s", text)
 }
 
 // addZoneWarnings adds what is wrong with the buckets that are available. The others are faults.

@@ -47,11 +47,13 @@ func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 	}
 	v.addBucketRoutes(h, wholeCluster)
 	v.addSelector(r.GetClients(), h.GetCrossAzPrice())
+	missing := maps.Clone(h.GetMissing()) // It loses the reasons that a problem has already given.
 	for _, p := range h.GetProblems() {
 		v.add("problem", "%s", health.DescribeProblem(p))
 		v.addRemedy(v.fields, p.GetCause())
+		maps.DeleteFunc(missing, func(_ int32, reason string) bool { return reason == p.GetCause().GetDetail() })
 	}
-	v.addMissing(h.GetMissing())
+	v.addMissing(missing)
 }
 
 // addMissing adds the brokers without a status. Brokers with the same reason share a line.

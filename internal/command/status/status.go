@@ -81,6 +81,9 @@ func faultsOf(report health.Report, cluster feature.List) []string {
 	if !cluster.IsBackingUp() {
 		return faults
 	}
+	if report.Status == nil && hasAgent {
+		return append(faults, "the daemon does not respond")
+	}
 	if report.Status == nil {
 		return append(faults, "the state of the backup is unknown")
 	}
