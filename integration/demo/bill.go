@@ -85,8 +85,7 @@ type outcome struct{ before, after bill }
 func (o outcome) saved() float64        { return o.before.total() - o.after.total() }
 func (o outcome) savedPercent() float64 { return 100 * o.saved() / o.before.total() }
 
-// replicationBill returns the part of a sample's monthly bill that is cross-AZ replication.
-func replicationBill(s sample, prices cost.Prices) float64 {
-	s.crossAZ = [3]int64{replication: s.crossAZ[replication]}
-	return monthlyBill(s, prices).crossAZ
+// outcomeOf compares the bill with the relay to that of stock Kafka.
+func outcomeOf(phases []phase, prices cost.Prices) outcome {
+	return outcome{monthlyBill(phases[stockPhase].sum(), prices), monthlyBill(phases[relayPhase].sum(), prices)}
 }

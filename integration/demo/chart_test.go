@@ -33,10 +33,10 @@ func TestChart(t *testing.T) {
 	prices, err := listPrices()
 	require.NoError(t, err)
 	svg := drawChart("a store", phases, prices)
-	require.Regexp(t, `(?s)saves 10 %.*saves 50 %.*saves 30 %.*75 % of replication`, svg)
+	require.Regexp(t, `(?s)by 90 %, from \$0.49 to \$0.05 a month.*saves \$0.05.*saves \$0.24.*saves \$0.15`, svg)
 	require.NoError(t, xml.Unmarshal([]byte(svg), new(struct{})))
 	require.NotContains(t, svg, "NaN", "the chart plots samples without records")
-	for _, want := range []string{"replicate", "a &lt;bucket&gt; lost", "a store", "MB/s", "acks=all producers", "end to end"} {
+	for _, want := range []string{"replication", "a &lt;bucket&gt; lost", "a store", "MB/s", "not relayed", "end to end"} {
 		require.Contains(t, svg, want)
 	}
 }

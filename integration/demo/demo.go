@@ -41,8 +41,10 @@ const (
 	// warmUp is how long the load runs before anything is measured.
 	warmUp = 8 * time.Second
 	// settleTime is how long a setting gets to take effect, and phaseLength how long its effect is measured.
-	settleTime  = 5 * time.Second
-	phaseLength = 12 * time.Second
+	settleTime  = 4 * time.Second
+	phaseLength = 8 * time.Second
+	// relaySettleTime also lets the brokers compile the relay's code, and the daemons open their connections.
+	relaySettleTime = 12 * time.Second
 	// lowSaving is the percentage of the bill below which the demo prints the status.
 	lowSaving = 70
 )
@@ -119,12 +121,13 @@ func (c *cluster) demonstrate(ctx context.Context, workDir string) (string, erro
 	if err != nil {
 		return "", err
 	}
-	result := outcome{monthlyBill(phases[stockPhase].sum(), c.prices), monthlyBill(phases[relayPhase].sum(), c.prices)}
+	result := outcomeOf(phases, c.prices)
 	verdict := "ok"
 	if result.savedPercent() < lowSaving {
 		status, _ := c.walbridge(ctx, "status", "--cluster").CombinedOutput() // It exits with 1 if the relay is failing.
-		logf("the saving is below %d %%; the machine may be overloaded:\n%s", lowSaving, status)
-		verdict = "low saving (see above)"
+		logf("the saving is below %d %%:\n%s", lowSaving, status)
+		verdict = fmt.Sprintf("low saving (the CPU was %.0f %% busy; without spare CPU, followers fall back to direct replication)",
+			phases[relayPhase].sum().busyPercent())
 	}
 	chart := filepath.Join(workDir, "demo.svg")
 	if err := os.WriteFile(chart, []byte(drawChart(c.store.name, phases, c.prices)), 0o644); err != nil {
@@ -241,9 +244,9 @@ func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []ph
 	logf(row, "", directions[0], directions[1], directions[2], ordersTopic+" producer", bulkTopic+" producer", bulkTopic+" consumer", "CPU busy")
 	for _, next := range []step{
 		{"stock settings", 0, savings.Start},
-		{"+ Kafka's KIP-1123", settleTime, func() error { return errors.Join(savings.Wait(), c.clients.setProducers(true)) }},
+		{"+ rack-aware producers", settleTime, func() error { return errors.Join(savings.Wait(), c.clients.setProducers(true)) }},
 		{"+ replica selector", settleTime, func() error { return c.configure(ctx, "walbridge.selector.enable", "true") }},
-		{"+ relay", settleTime, func() error { return c.enableRelay(ctx) }},
+		{"+ relay", relaySettleTime, func() error { return c.enableRelay(ctx) }},
 		{"one bucket lost", 0, func() error { return c.store.lose(c.bed.Zones[0]) }},
 	} {
 		p, err := c.runPhase(ctx, next)
@@ -255,7 +258,7 @@ func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []ph
 		logf(row, p.name, rate(0), rate(1), rate(2), s.orders, s.bulk, s.consumer, fmt.Sprintf("%.0f %%", s.busyPercent()))
 		phases = append(phases, p)
 	}
-	logf("the rows with + begin %v after their settings; the last row includes the moment of the loss", settleTime)
+	logf("rack-aware producers are Kafka's own KIP-1123; each row begins once its setting has settled, except for the last one")
 	return phases, c.logRoutes(ctx)
 }
 

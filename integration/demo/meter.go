@@ -16,9 +16,6 @@ const sampleInterval = time.Second
 // directions names the elements of sample.crossAZ.
 var directions = [3]string{"produce", "replicate", "consume"}
 
-// replication is an index of sample.crossAZ.
-const replication = 1
-
 // sample holds the measurements of one interval.
 type sample struct {
 	// end is relative to the start of the first phase.

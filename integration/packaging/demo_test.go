@@ -49,7 +49,7 @@ func buildDemo(t *testing.T) string {
 	return path
 }
 
-var demoSummary = regexp.MustCompile(`\ndemo: (?:ok|low saving \(see above\)) records=\d{4,} ` +
+var demoSummary = regexp.MustCompile(`\ndemo: (?:ok|low saving \(the CPU was .*\)) records=\d{4,} ` +
 	`lost=0 saved=-?\d+% net_saving=\$-?\d+/month\n$`)
 
 // runDemo runs the demo and requires that it relayed the bulk topic only, and lost no records.

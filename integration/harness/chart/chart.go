@@ -21,7 +21,7 @@ const style = `<style>
 text { font: 12px -apple-system, "Segoe UI", Helvetica, Arial, sans-serif; fill: #59636e }
 .title { font-size: 17px; font-weight: 600; fill: #1f2328 }
 .strong { font-weight: 600; fill: #1f2328 }
-.saved { font-size: 14px; font-weight: 700; fill: #1a7f37 }
+.saved { font-size: 14px; font-weight: 700; fill: #1f2328 }
 .page { fill: #ffffff; stroke: #d1d9e0 }
 .grid { stroke: #d1d9e0; stroke-width: 1 }
 .phase { stroke: #818b98; stroke-width: 1; stroke-dasharray: 3 3 }
@@ -29,14 +29,16 @@ text { font: 12px -apple-system, "Segoe UI", Helvetica, Arial, sans-serif; fill:
 .area-blue { fill: #54aeff }
 .area-orange { fill: #fb8f44 }
 .area-green { fill: #4ac26b }
-.blue, .orange, .green, .thin { fill: none; stroke: #0969da; stroke-width: 2; stroke-linejoin: round }
+.area-gray { fill: #818b98 }
+.blue, .orange, .green, .gray, .thin { fill: none; stroke: #0969da; stroke-width: 2; stroke-linejoin: round }
 .orange, .thin { stroke: #bc4c00 }
 .green { stroke: #1a7f37 }
+.gray { stroke: #818b98 }
 .thin { stroke-width: 1; stroke-opacity: .7 }
 @media (prefers-color-scheme: dark) {
   text { fill: #9198a1 }
   .title, .strong { fill: #f0f6fc }
-  .saved { fill: #3fb950 }
+  .saved { fill: #f0f6fc }
   .page { fill: #0d1117; stroke: #3d444d }
   .grid { stroke: #2a313c }
   .phase { stroke: #656c76 }
@@ -121,7 +123,7 @@ func (c *Chart) Mark(second float64, from, to int) {
 	fmt.Fprintf(&c.out, `<path class="phase" d="M%.1f %dV%d"/>`+"\n", c.X(second), from, to)
 }
 
-// Curve draws points between two heights. The class is blue, orange, green or thin. The classes area and
+// Curve draws points between two heights. The class is blue, orange, green, gray or thin. The classes area and
 // area-<color> go down to the axis.
 func (c *Chart) Curve(class string, from, to int, top float64, points []Point) {
 	var path strings.Builder
