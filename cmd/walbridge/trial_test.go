@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	ossignal "os/signal"
 	"strings"
 	"syscall"
 	"testing"
@@ -228,8 +229,11 @@ func TestTrialSignals(t *testing.T) {
 			reader, writer, err := os.Pipe()
 			require.NoError(t, err)
 			defer writer.Close()
-			// A child inherits ignored signals, as under nohup. GNU env resets them.
-			child := exec.CommandContext(t.Context(), "env", "--default-signal", os.Args[0], "-test.run=^TestTrialSignals$")
+			// A child inherits ignored signals, as under nohup, but gets the default action for those that this process handles.
+			handled := make(chan os.Signal, 1)
+			ossignal.Notify(handled, syscall.SIGINT, syscall.SIGHUP)
+			defer ossignal.Stop(handled)
+			child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestTrialSignals$")
 			child.Env = append(os.Environ(), trialArgsVariable+"="+strings.Join(store.args("1h"), "\n"))
 			child.Stdout = writer
 			child.Stderr = writer
