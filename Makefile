@@ -28,7 +28,7 @@ CACHE   := $(CURDIR)/.cache
 BIN     := $(CACHE)/bin
 LOGS    := $(CACHE)/logs
 HARNESS := integration/harness
-JARS    := java-shim/agent/target/walbridge-agent.jar integration/verify/target/walbridge-verify.jar
+JARS    := agent/target/walbridge-agent.jar integration/verify/target/walbridge-verify.jar
 export PATH := $(BIN):$(CACHE)/npm/node_modules/.bin:$(PATH)
 
 # Everything except the race detector uses the release's flags (static, reproducible), and so shares one build cache.
@@ -269,8 +269,8 @@ build: ## build the daemon into bin/
 agent: $(JARS) ## build walbridge-agent.jar without running its tests
 
 # Rebuild only when a source has changed: test brokers may be running from these jars.
-SOURCES := java-shim/pom.xml $(wildcard java-shim/*/pom.xml) integration/verify/pom.xml report/library/libraries.json \
-	$(shell find java-shim/*/src/main integration/verify/src/main proto/walbridge -type f)
+SOURCES := java-shim/pom.xml $(wildcard java-shim/*/pom.xml) agent/pom.xml integration/verify/pom.xml report/library/libraries.json \
+	$(shell find java-shim/*/src/main agent/src/main integration/verify/src/main proto/walbridge -type f)
 $(JARS) &: $(filter-out %.go,$(SOURCES))
 	@tools/need java javac mvn
 	@tools/mvn -q package -DskipTests -Dmaven.test.skip
@@ -301,7 +301,7 @@ ci-deps: ## install the Debian packages that CI needs; requires root
 	@.ci/install
 
 clean: ## remove build output, but not .cache/
-	@rm -rf bin dist java-shim/*/target integration/*/target
+	@rm -rf bin dist agent/target java-shim/*/target integration/*/target
 
 .PHONY: generators package-tools
 package-tools: $(BIN)/goreleaser $(BIN)/syft $(BIN)/ociarchive

@@ -15,7 +15,7 @@
   <modules>
     <module>api</module>
     <module>shim</module>
-    <module>agent</module>
+    <module>../agent</module>
     <module>../integration/verify</module>
   </modules>
 

@@ -44,4 +44,4 @@ jobs:
       - run: ./gradlew --no-daemon jar
         working-directory: kafka-trunk
       # Exit code 3 means that all hooks match but the version is untested, which trunk always is.
-      - run: java -jar java-shim/agent/target/walbridge-agent.jar check kafka-trunk || [ $? -eq 3 ]
+      - run: java -jar agent/target/walbridge-agent.jar check kafka-trunk || [ $? -eq 3 ]

@@ -80,7 +80,7 @@ func AgentJar() (string, error) {
 	if path := os.Getenv("TEST_AGENT"); path != "" {
 		return path, nil
 	}
-	return built("the agent", "java-shim/agent/target/walbridge-agent.jar", "make agent")
+	return built("the agent", "agent/target/walbridge-agent.jar", "make agent")
 }
 
 // VerifyJar returns the path of the Java test tools, which include the backup verifier.

@@ -43,7 +43,7 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 class KafkaHooksTest {
-    private static final Path PAGE = Path.of("../../docs/reference/kafka-versions.md");
+    private static final Path PAGE = Path.of("../docs/reference/kafka-versions.md");
 
     private static Map<Feature, String> unsupported(ClassLoader loader) {
         return unsupported(loader, "4.4.0");

@@ -24,8 +24,8 @@ import java.util.stream.Stream;
 
 /** A Kafka distribution installed by integration/harness/kafka. */
 public record StockKafka(String version) {
-    private static final Path CACHE = Path.of("..", "..", ".cache", "kafka");
-    private static final Path POMS = Path.of("..", "..", "integration", "harness", "kafka");
+    private static final Path CACHE = Path.of("..", ".cache", "kafka");
+    private static final Path POMS = Path.of("..", "integration", "harness", "kafka");
 
     static {
         // Otherwise closing a loader would close the jars from which the loaders of parallel tests read resources.

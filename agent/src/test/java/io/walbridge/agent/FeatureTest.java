@@ -52,7 +52,7 @@ class FeatureTest {
     @Test
     void mavenTestsTheNewestVersion() throws IOException {
         String property = "<kafka.newest.version>" + StockKafka.newest().version() + "<";
-        assertTrue(Files.readString(Path.of("../pom.xml")).contains(property), "java-shim/pom.xml must have " + property);
+        assertTrue(Files.readString(Path.of("../java-shim/pom.xml")).contains(property), "java-shim/pom.xml must have " + property);
     }
 
     @ParameterizedTest

@@ -9,6 +9,7 @@
     <groupId>io.walbridge</groupId>
     <artifactId>walbridge-parent</artifactId>
     <version>dev</version>
+    <relativePath>../java-shim</relativePath>
   </parent>
   <artifactId>walbridge-agent</artifactId>
   <name>Walbridge agent</name>
@@ -58,7 +59,7 @@
     <resources>
       <!-- The table of client libraries, which the agent shares with the report. -->
       <resource>
-        <directory>../../report/library</directory>
+        <directory>../report/library</directory>
         <includes>
           <include>libraries.json</include>
         </includes>

@@ -25,7 +25,7 @@ import java.util.TreeMap;
 
 /** Generates the broker configuration reference from the ConfigDefs. With -Dupdate it rewrites the file. */
 class BrokerConfigReferenceTest {
-    private static final Path PAGE = Path.of("../../docs/reference/broker-config.md");
+    private static final Path PAGE = Path.of("../docs/reference/broker-config.md");
     private static final String TEMPLATE = """
             # Broker configuration
 
