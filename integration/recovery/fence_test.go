@@ -71,7 +71,7 @@ func testForgedMarkers(t *testing.T, c *fixture.Cluster, z *testbed.Zone) {
 func awaitFencedUpload(t *testing.T, z *testbed.Zone) {
 	t.Helper()
 	fixture.Eventually(t, "an upload is fenced", func(context.Context) error {
-		isLogged := strings.Contains(fixture.ReadFile(t, z.Broker.LogFile()), "BrokerFencedException")
+		isLogged := strings.Contains(fixture.ReadFile(t, z.Broker.LogFile()), "RemoteWalFencedException")
 		return fixture.ErrorUnless(isLogged, "see %s", z.Broker.LogFile())
 	})
 }

@@ -2,8 +2,8 @@
 package io.walbridge.agent.ledger;
 
 import io.walbridge.proto.v1.Direction;
-import io.walbridge.proto.v1.TrafficLedger;
 import io.walbridge.proto.v1.TrafficEntry;
+import io.walbridge.proto.v1.TrafficLedger;
 import org.apache.kafka.common.Uuid;
 
 import java.time.Duration;

@@ -14,8 +14,8 @@ import io.walbridge.agent.upload.UploadPolicy;
 import io.walbridge.agent.worker.LogThrottle;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
-import org.apache.kafka.server.log.remote.storage.CopyDeclinedException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
+import org.apache.kafka.server.log.remote.storage.RemoteWalDeclinedException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -221,7 +221,7 @@ final class RelayPolicy implements UploadPolicy {
                 one.readers().forEach(id -> segments.put(id, one.metadata()));
             }
             stored.forEach((section, segments) -> results.add(result(section, segments, null)));
-        } catch (CopyDeclinedException e) {
+        } catch (RemoteWalDeclinedException e) {
             needed.forEach(section -> results.add(result(section, Map.of(), e.reason())));
         } catch (RemoteStorageException | RuntimeException | Error e) {
             if (Thread.interrupted()) {

@@ -3,8 +3,8 @@ package io.walbridge.agent.upload;
 
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.WorkerLoop;
-import org.apache.kafka.server.log.remote.storage.CopyRejectedException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
+import org.apache.kafka.server.log.remote.storage.RemoteWalRejectedException;
 
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -97,7 +97,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
             if (Thread.interrupted()) {
                 throw new InterruptedException();
             }
-            if (e instanceof CopyRejectedException rejection) {
+            if (e instanceof RemoteWalRejectedException rejection) {
                 handleRejection(request, String.valueOf(rejection.reason()));
                 failureLog.failed(request, e);
             } else {

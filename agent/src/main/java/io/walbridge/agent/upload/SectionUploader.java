@@ -6,13 +6,13 @@ import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.RecordBatches;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.record.Records;
-import org.apache.kafka.server.log.remote.storage.BrokerFencedException;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata.Durability;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata.RemoteLogSegmentMetadataEntry;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;
+import org.apache.kafka.server.log.remote.storage.RemoteWalFencedException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadataUpdate;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
@@ -64,7 +64,7 @@ public final class SectionUploader {
         List<Entry> entries = sections.stream().map(section -> new Entry(section, List.of())).toList();
         try {
             return send(entries, Durability.BACKUP);
-        } catch (BrokerFencedException e) {
+        } catch (RemoteWalFencedException e) {
             haltIfReplaced(e);
             throw e;
         }
@@ -75,7 +75,7 @@ public final class SectionUploader {
      * can write to a bucket can forge it. A controlled shutdown would wait minutes for the controllers, which no longer accept
      * this broker epoch.
      */
-    private void haltIfReplaced(BrokerFencedException cause) {
+    private void haltIfReplaced(RemoteWalFencedException cause) {
         if (broker.isReplaced()) {
             LOG.error("This broker is fenced because it was restored on another host; halting. Do not restart it on "
                     + "this host: {}", cause.getMessage());

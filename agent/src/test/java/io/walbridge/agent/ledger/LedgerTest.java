@@ -5,9 +5,9 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.proto.v1.Direction;
-import io.walbridge.proto.v1.TrafficLedger;
 import io.walbridge.proto.v1.TrafficCounters;
 import io.walbridge.proto.v1.TrafficEntry;
+import io.walbridge.proto.v1.TrafficLedger;
 import org.apache.kafka.common.Uuid;
 import org.junit.jupiter.api.Test;
 

@@ -2,7 +2,6 @@
 package io.walbridge.agent.upload;
 
 import org.apache.kafka.common.record.Records;
-import org.apache.kafka.server.log.remote.storage.CopyRejectedException;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
 import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundException;
@@ -11,6 +10,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMet
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata.RemoteLogSegmentMetadataEntry;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
+import org.apache.kafka.server.log.remote.storage.RemoteWalRejectedException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 
 import java.io.ByteArrayInputStream;
@@ -53,7 +53,7 @@ public class FakeStorage implements RemoteWalStorageManager {
             List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
         delay(combined);
         if (segments.stream().anyMatch(invalid)) {
-            throw new CopyRejectedException("invalid", "corrupt batch", null);
+            throw new RemoteWalRejectedException("invalid", "corrupt batch", null);
         }
         Supplier<Error> thrown = error;
         if (thrown != null) {

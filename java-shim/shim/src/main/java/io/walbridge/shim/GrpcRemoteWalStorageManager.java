@@ -6,10 +6,10 @@ import io.walbridge.proto.v1.CopyHeader;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
 import io.walbridge.proto.v1.Readers;
 import org.apache.kafka.common.record.Records;
-import org.apache.kafka.server.log.remote.storage.CopyDeclinedException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;
+import org.apache.kafka.server.log.remote.storage.RemoteWalDeclinedException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 
@@ -29,7 +29,7 @@ import java.util.concurrent.Future;
  * errors, interrupts and memory use.
  *
  * <p>The custom metadata of a copy is its <em>location</em>, which only daemons decode. A retried copy gets a new location, and
- * both remain readable. A copy for the relay fails with {@link CopyDeclinedException} if it is not stored.
+ * both remain readable. A copy for the relay fails with {@link RemoteWalDeclinedException} if it is not stored.
  *
  * <p>A copy accepts MemoryRecords and FileRecords, and sends their bytes to the daemon.
  */
@@ -140,7 +140,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 .build();
         CopyLogSegmentDataResponse response = client.copy(header, sections);
         if (!response.getInlineReason().isEmpty()) {
-            throw new CopyDeclinedException(response.getInlineReason());
+            throw new RemoteWalDeclinedException(response.getInlineReason());
         }
         return ProtoMapping.update(combined, entries, response, System.currentTimeMillis());
     }

@@ -7,10 +7,10 @@ import com.google.rpc.ErrorInfo;
 import io.grpc.Status;
 import io.grpc.StatusException;
 import io.grpc.protobuf.StatusProto;
-import org.apache.kafka.server.log.remote.storage.BrokerFencedException;
-import org.apache.kafka.server.log.remote.storage.CopyRejectedException;
 import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
+import org.apache.kafka.server.log.remote.storage.RemoteWalFencedException;
+import org.apache.kafka.server.log.remote.storage.RemoteWalRejectedException;
 
 /**
  * Maps gRPC statuses to Kafka's exceptions. Messages have the form {@code operation: code (reason): description}, where
@@ -27,10 +27,10 @@ final class StatusMapping {
     /** Returns the exception to throw for a failed copy. */
     static RemoteStorageException copyException(String operation, StatusException e) {
         if (reason(e).equals(FENCED)) {
-            return new BrokerFencedException(message(operation, e), e);
+            return new RemoteWalFencedException(message(operation, e), e);
         }
         if (e.getStatus().getCode() == Status.Code.INVALID_ARGUMENT) {
-            return new CopyRejectedException(message(operation, e), description(e.getStatus()), e);
+            return new RemoteWalRejectedException(message(operation, e), description(e.getStatus()), e);
         }
         return exception(operation, e);
     }

@@ -7,10 +7,10 @@ import static org.junit.jupiter.api.Assertions.assertThrowsExactly;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.grpc.Status;
-import org.apache.kafka.server.log.remote.storage.BrokerFencedException;
-import org.apache.kafka.server.log.remote.storage.CopyRejectedException;
 import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
+import org.apache.kafka.server.log.remote.storage.RemoteWalFencedException;
+import org.apache.kafka.server.log.remote.storage.RemoteWalRejectedException;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
@@ -27,14 +27,14 @@ class StatusMappingTest extends DaemonTest {
     }
 
     @Test
-    void mapsFencedToBrokerFencedException() {
+    void mapsFencedToRemoteWalFencedException() {
         daemon.faults.status = FakeDaemon.error(Status.Code.FAILED_PRECONDITION, "FENCED", "restored on host b");
-        assertThrows(BrokerFencedException.class, this::copySmall);
+        assertThrows(RemoteWalFencedException.class, this::copySmall);
     }
 
     private static Class<? extends Throwable> expected(Status.Code code) {
         return switch (code) {
-            case INVALID_ARGUMENT -> CopyRejectedException.class;
+            case INVALID_ARGUMENT -> RemoteWalRejectedException.class;
             case NOT_FOUND -> RemoteResourceNotFoundException.class;
             case UNAVAILABLE, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, ABORTED -> retriable();
             default -> RemoteStorageException.class;

@@ -2,10 +2,10 @@
 package io.walbridge.simulator.storage;
 
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
-import org.apache.kafka.server.log.remote.storage.CopyDeclinedException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;
+import org.apache.kafka.server.log.remote.storage.RemoteWalDeclinedException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.io.InputStream;
@@ -53,7 +53,7 @@ public final class DaemonStorageManager extends SimulatedStorageManager {
             List records) throws RemoteStorageException {
         String declinedReason = host.admitUpload();
         if (!declinedReason.isEmpty()) {
-            throw new CopyDeclinedException(declinedReason);
+            throw new RemoteWalDeclinedException(declinedReason);
         }
         return super.copyLogSegmentData(combined, records);
     }

@@ -37,9 +37,9 @@ public interface RemoteWalStorageManager extends Configurable, Closeable {
      * @param remoteWalCombinedLogSegmentMetadata has one entry for each section
      * @param recordsList the record batches of each section, in the order of the entries
      * @return the location of the combined segment, and the positions of each section in it
-     * @throws CopyDeclinedException if a copy for the relay is not worth storing
-     * @throws CopyRejectedException if a retry cannot store these sections
-     * @throws BrokerFencedException if the broker was restored on another host
+     * @throws RemoteWalDeclinedException if a copy for the relay is not worth storing
+     * @throws RemoteWalRejectedException if a retry cannot store these sections
+     * @throws RemoteWalFencedException if the broker was restored on another host
      * @throws RemoteStorageException in every other case in which some sections are not known to be stored
      */
     RemoteWalCombinedLogSegmentMetadataUpdate copyLogSegmentData(

@@ -5,7 +5,7 @@ package org.apache.kafka.server.log.remote.storage;
  * Thrown if a copy can never be stored, for example because one of its record batches is corrupt. The caller then copies the
  * sections separately, so that the invalid one does not block the others. Not in the KIP.
  */
-public final class CopyRejectedException extends RemoteStorageException {
+public final class RemoteWalRejectedException extends RemoteStorageException {
     private static final long serialVersionUID = 1L;
 
     private final String reason;
@@ -14,7 +14,7 @@ public final class CopyRejectedException extends RemoteStorageException {
      * @param reason what is wrong with the copy, for an operator
      * @param cause may be null
      */
-    public CopyRejectedException(String message, String reason, Throwable cause) {
+    public RemoteWalRejectedException(String message, String reason, Throwable cause) {
         super(message, cause);
         this.reason = reason;
     }
