@@ -126,13 +126,11 @@ var testMethod = regexp.MustCompile(`(?s)@(?:Parameterized|Repeated)?Test\b.*?\b
 
 // listClasses returns the test classes of all Maven modules. The artifact of the directory NAME is walbridge-NAME.
 func listClasses(repository fs.FS) ([]class, error) {
-	sourceDirs, err := fs.Glob(repository, "*/*/src/test/java")
-	if err != nil {
-		return nil, err
-	}
+	topLevel, _ := fs.Glob(repository, "*/src/test/java") // Glob fails only for a malformed pattern.
+	nested, _ := fs.Glob(repository, "*/*/src/test/java")
 	var classes []class
-	for _, dir := range sourceDirs {
-		module := ":walbridge-" + strings.Split(dir, "/")[1]
+	for _, dir := range slices.Concat(topLevel, nested) {
+		module := ":walbridge-" + path.Base(strings.TrimSuffix(dir, "/src/test/java"))
 		err := fs.WalkDir(repository, dir, func(file string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(file, "Test.java") && !strings.HasSuffix(file, "IT.java") {
 				return err
