@@ -60,3 +60,7 @@ func isAlreadyExists(err error) bool {
 	code := status.Code(err)
 	return code == codes.FailedPrecondition || code == codes.AlreadyExists
 }
+
+// isSealed reports whether a writer has failed because another client has taken over or finalized its object. That is no
+// failure of the bucket.
+func isSealed(err error) bool { return status.Code(err) == codes.FailedPrecondition }

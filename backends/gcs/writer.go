@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 
 	"cloud.google.com/go/storage"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/internal/objstore"
@@ -107,7 +105,7 @@ func (w *zonalWriter) runUntilDone(ctx context.Context, call func() error) error
 func (w *zonalWriter) append(ctx context.Context, p []byte, _ uint32, off int64) error {
 	want := off + int64(len(p))
 	err := w.runUntilDone(ctx, func() error { return w.write(p, want) })
-	if status.Code(err) == codes.FailedPrecondition { // The object was sealed, which is no failure of the bucket.
+	if isSealed(err) {
 		return fmt.Errorf("%w: %w", backends.ErrClosed, err)
 	}
 	if err != nil {
@@ -140,7 +138,8 @@ func (w *zonalWriter) close(ctx context.Context, failed bool) error {
 	if failed {
 		return nil
 	}
-	if err := w.runUntilDone(ctx, w.sdk.Close); err != nil {
+	err := w.runUntilDone(ctx, w.sdk.Close)
+	if err != nil && !isSealed(err) {
 		return w.bucket.wrapError(ctx, "close", w.name, err)
 	}
 	return nil

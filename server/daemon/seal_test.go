@@ -27,7 +27,7 @@ const (
 	appendLatency = 5 * time.Millisecond
 )
 
-// gcsDaemon is a daemon with the default settings of the write path, on the fake of GCS. It needs a synctest bubble.
+// gcsDaemon is a daemon with the default combiner and timeouts, on the fake of GCS. It needs a synctest bubble.
 type gcsDaemon struct {
 	*testDaemon
 	server *gcstest.Server
@@ -48,6 +48,7 @@ func startOnGCS(t *testing.T, regional ...string) gcsDaemon {
 		o.Zones = d.openZones(t)
 		o.Logger = slog.New(slog.NewTextHandler(d.warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		o.Config.Combine = config.Default().Combine
+		o.Config.Pool.MinDepth = 8 // As many failures in a row would open a circuit breaker.
 		o.Config.Timeouts = config.Default().Timeouts
 	})
 	for range 8 { // Each writer takes an object.
@@ -105,6 +106,11 @@ func TestAckReadsFenceWithMixedBuckets(t *testing.T) {
 
 // After the loss of a disk, the restore seals the warm objects of the daemon that will serve the restored broker.
 func TestDaemonContinuesAfterSeal(t *testing.T) {
+	t.Run("the objects are used", func(t *testing.T) { testUploadsAfterSeal(t, 0) })
+	t.Run("the objects expire", func(t *testing.T) { testUploadsAfterSeal(t, config.Default().MaxObjectOpenTime()) })
+}
+
+func testUploadsAfterSeal(t *testing.T, pause time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		d := startOnGCS(t)
 		restorer, err := quorum.New(d.openZones(t), quorum.Options{})
@@ -112,6 +118,7 @@ func TestDaemonContinuesAfterSeal(t *testing.T) {
 		defer restorer.Close()
 		markers := fence.Broker{Zones: restorer, Cluster: cluster, ID: broker}
 		require.NoError(t, markers.Fence(t.Context(), 8, incarnation.Owner{}, restorer))
+		time.Sleep(pause)
 
 		_, err = d.tryUpload(t.Context())
 		wantError(t, err, codes.FailedPrecondition, "FENCED")
