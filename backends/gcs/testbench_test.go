@@ -3,14 +3,19 @@
 package gcs_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"os"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"cloud.google.com/go/storage"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/api/option"
+	"google.golang.org/grpc"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
@@ -40,11 +45,43 @@ func TestConformanceOfTestbench(t *testing.T) {
 			backendtest.Run(t, func(t *testing.T) backends.Bucket {
 				name := fmt.Sprintf("walbridge-%d-%d", started, n.Add(1))
 				require.NoError(t, client.Bucket(name).Create(t.Context(), "p", attrs))
-				b, err := gcs.Open(t.Context(), gcs.Options{Bucket: name, Mode: mode, ClientOptions: options})
+				b := new(disconnectingBucket)
+				dialer := option.WithGRPCDialOption(grpc.WithContextDialer(b.dial))
+				opened, err := gcs.Open(t.Context(), gcs.Options{Bucket: name, Mode: mode, ClientOptions: append(options, dialer)})
 				require.NoError(t, err)
-				t.Cleanup(func() { _ = b.Close() })
+				t.Cleanup(func() { _ = opened.Close() })
+				b.Bucket = opened
 				return b
 			})
 		})
 	}
+}
+
+// disconnectingBucket breaks its connections after each Seal. Unlike the real service, the testbench checks a writer only
+// when its stream opens, so only the rejection of a reconnect can be tested there.
+type disconnectingBucket struct {
+	*gcs.Bucket
+	mu    sync.Mutex
+	conns []net.Conn
+}
+
+func (b *disconnectingBucket) dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.conns = append(b.conns, conn)
+	return conn, nil
+}
+
+func (b *disconnectingBucket) Seal(ctx context.Context, dir string) error {
+	err := b.Bucket.Seal(ctx, dir)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, conn := range b.conns {
+		_ = conn.Close()
+	}
+	return err
 }
