@@ -174,7 +174,7 @@ test-bucket: ## run the backends' conformance suite on a real bucket, below a ne
 simulate-ci:
 	@tools/simulate $(NEWEST) --help >/dev/null
 	@printf '%s --check-replay %s\n' \
-		$(NEWEST) scenarios,sync-scenarios \
+		$(NEWEST) scenarios,sync-scenarios,sealed-sync-restore-under-load,sealed-sync-restore-after-shrink \
 		$(firstword $(KAFKAS)) 12-31 \
 		$(NEWEST) 1-11,sync-1-4 | xargs -L 1 -P 2 tools/simulate
 

@@ -100,7 +100,7 @@ final class Simulation {
     Outcome run(Path scratch) throws IOException, InterruptedException {
         Path directory = Files.createDirectory(scratch.resolve("cluster"));
         if (plan.hasSyncBackup()) {
-            backup = BackupStore.install(violations);
+            backup = BackupStore.install(plan.hasSealingBuckets(), violations);
         }
         Scheduler.begin(plan.seed(), new Node("supervisor"), crash -> violations.addNow(Invariant.NO_CRASH, crash));
         try {

@@ -21,6 +21,8 @@ import java.util.List;
 public record Plan(String name, String summary, long seed, ClusterSpec cluster, WorkloadSpec workload, List<FaultSequence> faults) {
     /** The summary of a plan that is not random. */
     static final String SCENARIO = "scenario";
+    /** It starts the name of a plan whose buckets can seal. */
+    static final String SEALED_PREFIX = "sealed-";
 
     public boolean isScenario() {
         return summary.equals(SCENARIO);
@@ -33,6 +35,15 @@ public record Plan(String name, String summary, long seed, ClusterSpec cluster, 
     /** Whether it runs the synchronous backup. Such a plan has its own checks. */
     public boolean hasSyncBackup() {
         return cluster.broker(1).properties().containsKey(Settings.SYNC_TOPICS);
+    }
+
+    /** Whether the backup's buckets can seal, like those of GCS Rapid. */
+    public boolean hasSealingBuckets() {
+        return name.startsWith(SEALED_PREFIX);
+    }
+
+    Plan withSealingBuckets() {
+        return new Plan(SEALED_PREFIX + name, summary, seed, cluster, workload, faults);
     }
 
     /** Whether a fault can change leaders or an ISR. */

@@ -15,10 +15,13 @@ public final class PlanSelection {
 
     /**
      * @param item a seed, a range of seeds, the name of a scenario, or "scenarios". With the prefix "sync-", it selects
-     *     among the plans with the synchronous backup.
+     *     among the plans with the synchronous backup. With "sealed-sync-", their buckets can seal.
      * @throws IllegalArgumentException if it selects nothing
      */
     public static List<Plan> parse(String item) {
+        if (item.startsWith(Plan.SEALED_PREFIX + RandomSyncPlan.PREFIX)) {
+            return parse(item.substring(Plan.SEALED_PREFIX.length())).stream().map(Plan::withSealingBuckets).toList();
+        }
         boolean isSync = item.startsWith(RandomSyncPlan.PREFIX);
         String selector = isSync ? item.substring(RandomSyncPlan.PREFIX.length()) : item;
         List<Plan> scenarios = isSync ? SyncScenarios.all() : Scenarios.all();

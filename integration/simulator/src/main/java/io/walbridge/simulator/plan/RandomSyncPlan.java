@@ -129,7 +129,7 @@ final class RandomSyncPlan {
     private void drawHostFaults() {
         for (int i = 0; i < HOST_FAULTS; i++) {
             Duration pause = dice.pick(dice.millis(0, 600), dice.millis(600, 3000));
-            Failure failure = dice.pick(Failure.SHUTDOWN, Failure.CRASH, Failure.CRASH, Failure.FREEZE, Failure.ZOMBIE);
+            Failure failure = dice.pick(Failure.SHUTDOWN, Failure.CRASH, Failure.CRASH, Failure.FREEZE, Failure.ZOMBIE, Failure.FENCED);
             boolean staysAlive = failure == Failure.FREEZE || failure == Failure.ZOMBIE;
             Duration duration = staysAlive ? dice.millis(2200, 6000) : dice.millis(0, 3000);
             if (failure == Failure.CRASH && dice.oneIn(4)) {

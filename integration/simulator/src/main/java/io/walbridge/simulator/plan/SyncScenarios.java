@@ -33,7 +33,7 @@ final class SyncScenarios {
 
     static List<Plan> all() {
         return List.of(noDaemon(), quickRestart(), stalledRestart(), election(), deselection(), logMove(), idleLogMove(), expiry(), restoreAfterShrink(),
-                secondLeadership(), asyncNewRecordsFirst());
+                restoreUnderLoad(), secondLeadership(), asyncNewRecordsFirst());
     }
 
     /** Returns a plan with one partition, an idempotent producer and a consumer. The topic is not selected yet. */
@@ -144,6 +144,14 @@ final class SyncScenarios {
                 .concurrently()
                 .fault(Duration.ofMillis(1100), new SyncFaults.ReassignThrough(2, PARTITION, List.of(1)), Duration.ZERO)
                 .fault(Duration.ofMillis(2500), new SyncFaults.Restore(1, PARTITION), Duration.ofSeconds(8))
+                .build();
+    }
+
+    /** A broker is restored while it acknowledges records. In buckets that seal, its daemon has objects that it has checked earlier. */
+    private static Plan restoreUnderLoad() {
+        return newPlan("restore-under-load")
+                .brokerProperty(Settings.SYNC_TOPICS, TOPIC)
+                .fault(SECOND, new SyncFaults.Restore(1, PARTITION), Duration.ofSeconds(2))
                 .build();
     }
 

@@ -73,7 +73,7 @@ public final class BackupClient implements AutoCloseable {
         broker = config.getInt("broker.id");
     }
 
-    /** Writes a frame, and then checks the fence. */
+    /** Writes a frame, and then confirms that the broker is not fenced. */
     public CopyLogSegmentDataResponse copy(CopyHeader header, List<? extends Section> sections) throws RemoteStorageException {
         return call(daemon -> {
             List<ByteString> frame = new ArrayList<>(List.of(header.toByteString()));
@@ -84,7 +84,11 @@ public final class BackupClient implements AutoCloseable {
             VirtualTime.sleep(schedule.delay());
             awaitProcess(daemon);
             CopyLogSegmentDataResponse response = CopyLogSegmentDataResponse.parseFrom(write(daemon, frame));
-            awaitRead(daemon);
+            if (store.seals()) {
+                awaitProcess(daemon);
+            } else {
+                awaitRead(daemon);
+            }
             store.call(BackupStore.Operation.CONFIRM, daemon, header.toByteString(), response.getLocation());
             return response;
         });

@@ -40,6 +40,7 @@ public final class BackupStore {
     private static BackupStore current;
 
     private final Process child;
+    private final boolean seals;
     private final Violations violations;
     private final List<PendingWrite> pendingWrites = new ArrayList<>();
     private Consumer<ByteBuffer> quorumListener = batches -> {};
@@ -67,15 +68,17 @@ public final class BackupStore {
         }
     }
 
-    private BackupStore(Process child, Violations violations) {
+    private BackupStore(Process child, boolean seals, Violations violations) {
         this.child = child;
+        this.seals = seals;
         this.violations = violations;
     }
 
     /** Starts a store with empty buckets. Call it before the simulation begins, because the JDK starts a thread for the child. */
-    public static BackupStore install(Violations violations) throws IOException {
-        Process child = new ProcessBuilder(System.getProperty(EXECUTABLE)).redirectError(ProcessBuilder.Redirect.INHERIT).start();
-        current = new BackupStore(child, violations);
+    public static BackupStore install(boolean seals, Violations violations) throws IOException {
+        ProcessBuilder command = new ProcessBuilder(System.getProperty(EXECUTABLE), "-seals=" + seals);
+        Process child = command.redirectError(ProcessBuilder.Redirect.INHERIT).start();
+        current = new BackupStore(child, seals, violations);
         return current;
     }
 
@@ -89,6 +92,11 @@ public final class BackupStore {
     /** Returns null unless the simulation has a backup. */
     public static BackupStore current() {
         return current;
+    }
+
+    /** Whether the buckets can seal, so that an ack reads nothing. */
+    boolean seals() {
+        return seals;
     }
 
     /** Returns a bit mask with one bucket. */

@@ -25,6 +25,7 @@ class PlanSelectionTest {
     @Test
     void aPrefixSelectsPlansWithTheSynchronousBackup() {
         assertEquals(List.of("sync-7", "sync-8"), names("sync-7-8"));
+        assertEquals(List.of("sealed-sync-7", "sealed-sync-8"), names("sealed-sync-7-8"));
         assertEquals(List.of("sync-election"), names("sync-election"));
         assertEquals(SyncScenarios.all().size(), names("sync-scenarios").size());
         assertEquals(PlanSelection.parse("sync-1-50"), PlanSelection.parse("sync-1-50"));
