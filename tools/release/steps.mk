@@ -96,6 +96,12 @@ RELEASE_STEPS += restore
 step-restore: brokers
 	$(call go-step,./integration/recovery,TestRestore TestRestoreAfterAsyncBackup TestRestoreOfAllBrokers)
 
+# Buckets that seal: the restore of a frozen broker on the fake of GCS Rapid, and the simulator. With RUN, only the Go test runs.
+RELEASE_STEPS += sealing
+step-sealing: brokers
+	$(call go-step,./integration/recovery,TestSealedRestore)
+	$(if $(WALBRIDGE_RUN),,tools/simulate $(NEWEST) sealed-sync-scenarios sealed-sync-1-40)
+
 # `make demo` with each store.
 RELEASE_STEPS += demo
 step-demo: need-root brokers install-versitygw
