@@ -82,7 +82,8 @@ var Keys = []Key{
 	{Path: "combine.max_frames_per_object", Default: "32", Valid: "1 to 10000",
 		Doc: "Backup only. The maximum number of frames in an object. It applies only if all buckets support appends."},
 	{Path: "combine.object_age", Default: "1m", Valid: "1s or more",
-		Doc: "The age at which an object is rolled. An unused pre-warmed writer is discarded at twice this age."},
+		Doc: "The age at which an object is rolled. An unused pre-warmed writer is discarded at twice this age. " +
+			"Above 80s, some acks on GCS Rapid wait for a read of the fence."},
 
 	{Path: "pool.min_depth", Default: "4", Valid: "1 to 256",
 		Doc: "Backup only. The minimum number of pre-warmed writers. The pool is empty until the first upload."},
