@@ -25,8 +25,9 @@ import (
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
-// poolDepth is the number of open objects that a daemon keeps ready if the buckets can seal.
-const poolDepth = 4
+// poolDepth is the number of objects that a daemon opens at once if the buckets can seal. An object has only one frame here,
+// so this is also the number of frames between two checks of the fence, like combine.max_frames_per_object.
+const poolDepth = 32
 
 // daemon is the state of one daemon process. Each operation's comment names its arguments and results.
 type daemon struct {
@@ -119,24 +120,33 @@ func (d *daemon) store(ctx context.Context, f *frame.Frame) (frame.ObjectID, err
 	return frame.ObjectID{}, errors.New("a new object has rejected its first append")
 }
 
-// takeObject removes the oldest object from the pool, which it refills first.
+// takeObject removes the oldest object from the pool.
 func (d *daemon) takeObject(ctx context.Context) (combine.Object, error) {
-	depth := 0
-	if d.buckets.Caps().Seals {
-		depth = poolDepth
-	}
-	for len(d.pool) <= depth {
-		name := ulid.MustNew(ulid.Timestamp(d.now), d.entropy)
-		id := frame.ObjectID{Broker: d.identity.BrokerID, Incarnation: d.identity.Incarnation, ULID: name}
-		w, err := d.guard.Create(ctx, id.Name(cluster))
-		if err != nil {
+	if len(d.pool) == 0 {
+		if err := d.fillPool(ctx); err != nil {
 			return combine.Object{}, err
 		}
-		d.pool = append(d.pool, combine.Object{ID: id, Writer: w})
 	}
 	oldest := d.pool[0]
 	d.pool = d.pool[1:]
 	return oldest, nil
+}
+
+func (d *daemon) fillPool(ctx context.Context) error {
+	depth := 1
+	if d.buckets.Caps().Seals {
+		depth = poolDepth
+	}
+	for range depth {
+		name := ulid.MustNew(ulid.Timestamp(d.now), d.entropy)
+		id := frame.ObjectID{Broker: d.identity.BrokerID, Incarnation: d.identity.Incarnation, ULID: name}
+		w, err := d.guard.Create(ctx, id.Name(cluster))
+		if err != nil {
+			return err
+		}
+		d.pool = append(d.pool, combine.Object{ID: id, Writer: w})
+	}
+	return nil
 }
 
 // encode verifies each section against its entry, and returns their frame.
