@@ -163,9 +163,9 @@ func TestAgentVersionWithoutJar(t *testing.T) {
 		return &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{AgentVersion: version}}}
 	}
 	for status, want := range map[*walbridgev1.GetStatusResponse]backends.Verdict{
-		nil:                backends.Skipped,
-		reporting("1.2.0"): backends.OK,
-		reporting("1.1.0"): backends.Problem,
+		nil:                    backends.Skipped,
+		reporting("1.2.0"):     backends.OK,
+		reporting("1.1.0"):     backends.Problem,
 		{AgentConnected: true}: backends.Skipped,
 	} {
 		ck := &checker{Options: Options{Version: "1.2.0", AgentJar: "/nonexistent"}}
