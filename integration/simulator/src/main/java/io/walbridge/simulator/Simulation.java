@@ -145,7 +145,7 @@ final class Simulation {
         cluster.start();
         operator = new Operator(cluster);
         operator.createTopics();
-        traffic.observeFetches(new WatermarkCheck(cluster, violations));
+        traffic.observeResponses(new WatermarkCheck(cluster, violations));
         VirtualTime.sleepUntil(CLIENTS_START);
         workload = new Workload(plan.workload(), plan.seed(), cluster, network, launcher, violations);
         if (plan.hasSyncBackup()) {

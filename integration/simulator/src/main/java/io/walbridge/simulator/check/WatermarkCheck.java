@@ -21,7 +21,7 @@ import java.util.Map;
  * <p>The <em>committed offset</em> of a partition is the highest high watermark that any of its leaders has had. It does not fall after
  * an unclean election or a re-creation of the topic, so the check is blind until the new log has passed it.
  */
-public final class WatermarkCheck implements Traffic.FetchObserver {
+public final class WatermarkCheck implements Traffic.ResponseObserver {
     private final Cluster cluster;
     private final Violations violations;
     private final Map<TopicPartition, Long> committed = new HashMap<>();
@@ -34,31 +34,36 @@ public final class WatermarkCheck implements Traffic.FetchObserver {
     }
 
     @Override
-    public void onResponse(int broker, Map<TopicPartition, Long> highWatermarks) {
-        cluster.topics().partitions().forEach(this::checkReplicas);
+    public void onFetchResponse(int broker, Map<TopicPartition, Long> highWatermarks) {
+        for (TopicPartition partition : cluster.topics().partitions()) {
+            sampleLeaders(partition);
+            checkFollowers(partition);
+        }
         highWatermarks.forEach((partition, highWatermark) -> check(broker, "sent", partition, highWatermark));
     }
 
-    private void checkReplicas(TopicPartition partition) {
+    /** A leader without followers can commit records, and lose its partition, between two Fetch responses. */
+    @Override
+    public void onProduceResponse() {
+        cluster.topics().partitions().forEach(this::sampleLeaders);
+    }
+
+    private void sampleLeaders(TopicPartition partition) {
         List<LocalReplica> leaders = new ArrayList<>();
-        long highestOnFollower = -1;
-        int highestFollower = -1;
         for (KafkaNode broker : cluster.brokers()) {
-            LocalReplica replica = broker.replicaOf(partition).orElse(null);
-            if (replica == null) {
-                continue;
-            }
-            if (replica.isLeader()) {
-                leaders.add(replica);
-            } else if (replica.highWatermark() > highestOnFollower) {
-                highestOnFollower = replica.highWatermark();
-                highestFollower = broker.id();
-            }
+            broker.replicaOf(partition).filter(LocalReplica::isLeader).ifPresent(leaders::add);
         }
         raiseCommittedOffset(partition, previousLeaders.getOrDefault(partition, List.of()));
         raiseCommittedOffset(partition, leaders);
         previousLeaders.put(partition, leaders);
-        check(highestFollower, "has", partition, highestOnFollower);
+    }
+
+    private void checkFollowers(TopicPartition partition) {
+        for (KafkaNode broker : cluster.brokers()) {
+            broker.replicaOf(partition)
+                    .filter(replica -> !replica.isLeader())
+                    .ifPresent(follower -> check(broker.id(), "has", partition, follower.highWatermark()));
+        }
     }
 
     private void raiseCommittedOffset(TopicPartition partition, List<LocalReplica> leaders) {

@@ -116,10 +116,11 @@ final class ConnectionParser implements Network.ConnectionObserver {
         RequestHeader header = request.header;
         ResponseHeader.parse(frame, header.apiKey().responseHeaderVersion(header.apiVersion()));
         if (header.apiKey() == ApiKeys.PRODUCE) {
+            traffic.responseObserver().onProduceResponse();
             countProduce(request, new ProduceResponseData(new ByteBufferAccessor(frame), header.apiVersion()));
         } else if (header.apiKey() == ApiKeys.FETCH) {
             FetchResponseData response = new FetchResponseData(new ByteBufferAccessor(frame), header.apiVersion());
-            traffic.fetchObserver().onResponse(broker.id(), highWatermarks(response));
+            traffic.responseObserver().onFetchResponse(broker.id(), highWatermarks(response));
             if (follower == null) {
                 countConsumption(header.clientId(), response);
             } else {

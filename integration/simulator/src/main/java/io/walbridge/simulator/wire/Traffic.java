@@ -38,12 +38,14 @@ public final class Traffic implements Network.Tap {
     private final List<Redirect> redirects = new ArrayList<>();
     private final Set<Uuid> topicsWithPointers = new LinkedHashSet<>();
     private final Function<String, String> topicOfProducer;
-    private FetchObserver fetchObserver = (broker, highWatermarks) -> { };
+    private ResponseObserver responseObserver = new ResponseObserver() { };
 
-    /** Is called when a broker sends a Fetch response to a consumer or a follower. */
-    public interface FetchObserver {
-        /** @param highWatermarks those in the response, except for internal topics */
-        void onResponse(int broker, Map<TopicPartition, Long> highWatermarks);
+    /** Is called when a broker sends a response. */
+    public interface ResponseObserver {
+        /** @param highWatermarks those in the response to a consumer or a follower, except for internal topics */
+        default void onFetchResponse(int broker, Map<TopicPartition, Long> highWatermarks) {}
+
+        default void onProduceResponse() {}
     }
 
     /** The key of the agent's accounting. The client id is empty for replication. */
@@ -105,12 +107,12 @@ public final class Traffic implements Network.Tap {
         this.violations = violations;
     }
 
-    public void observeFetches(FetchObserver observer) {
-        fetchObserver = observer;
+    public void observeResponses(ResponseObserver observer) {
+        responseObserver = observer;
     }
 
-    FetchObserver fetchObserver() {
-        return fetchObserver;
+    ResponseObserver responseObserver() {
+        return responseObserver;
     }
 
     @Override
