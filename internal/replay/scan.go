@@ -47,7 +47,7 @@ func (p *partition) selects(r *kgo.Record) bool {
 func (p *partition) scanChunk(c catalog.Chunk) error {
 	if c.Lost != nil {
 		p.unreadable = append(p.unreadable, catalog.Gap{Range: c.Range, Reason: c.Lost.Error()})
-		return nil //nolint:nilerr // The result reports the gap, and the other records are still replayed.
+		return nil // The result reports the gap, and the other records are still replayed.
 	}
 	followsGap := len(p.readable) > 0 && c.First > p.readable[len(p.readable)-1].Last+1
 	if followsGap { // The gap may have had abort markers, so the next marker proves nothing about the records before it.
