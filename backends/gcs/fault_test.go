@@ -128,7 +128,7 @@ func TestStaleStream(t *testing.T) {
 		codes.Unavailable:        nil,
 		codes.Internal:           nil,
 		codes.Aborted:            errAny,
-		codes.FailedPrecondition: errAny,
+		codes.FailedPrecondition: backends.ErrClosed, // The service reports a sealed object this way.
 		codes.Canceled:           errAny,
 		codes.OK:                 nil,
 	} {
