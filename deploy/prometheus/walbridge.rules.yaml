@@ -22,10 +22,12 @@ groups:
         expr: max by (kafka_cluster, feature) (walbridge_agent_feature_enabled)
 
       # The features that the cluster had enabled at its last report, unless the agent of every serving broker reports now.
-      # A broker that is stopped or unregistered is not serving, so it does not count.
+      # A broker that is stopped or unregistered is not serving, so it does not count. While only daemons respond, the
+      # rule keeps its own result, so that an alert does not end after a day.
       - record: walbridge:feature_unconfirmed
         expr: |
-          last_over_time(walbridge:feature_enabled[1d]) == 1
+          (last_over_time(walbridge:feature_enabled[1d]) == 1
+            or walbridge:feature_unconfirmed and on (kafka_cluster) walbridge_agent_connected unless walbridge:feature_enabled)
           unless on (kafka_cluster)
             count by (kafka_cluster) (walbridge_agent_serving_brokers > 0) >= max by (kafka_cluster) (walbridge_agent_serving_brokers)
 
@@ -66,12 +68,12 @@ groups:
         labels: {severity: info}
         annotations: {summary: "The broker at {{ $labels.instance }} is stopped, or its agent is not connected"}
 
-      # The last term covers a broker that lacks the list of synchronous topics. A rolling restart that adds the list also matches it.
+      # The last term covers a broker that lacks a list of topics to back up. A rolling restart that adds the list also matches it.
       - alert: WalbridgeMisconfigured
         expr: |
           walbridge_agent_ignored_properties > 0
           or walbridge_agent_feature_failed == 1
-          or walbridge_agent_feature_enabled{feature="sync_backup"} == 0 and on (kafka_cluster, feature) walbridge:feature_enabled == 1
+          or walbridge_agent_feature_enabled{feature=~"backup|sync_backup"} == 0 and on (kafka_cluster, feature) walbridge:feature_enabled == 1
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "The agent at {{ $labels.instance }} does not do what is configured; run walbridge status --cluster"}

@@ -189,3 +189,17 @@ tests:
             exp_annotations: {summary: "The agent at b does not do what is configured; run walbridge status --cluster"}
           - exp_labels: {severity: warning, kafka_cluster: rollout, instance: c}
             exp_annotations: {summary: "The agent at c does not do what is configured; run walbridge status --cluster"}
+
+  # All agents vanish, and their daemons remain. The operator empties the list of topics two days later.
+  - interval: 5m
+    input_series:
+      - {series: 'walbridge_agent_connected{kafka_cluster="gone", instance="a"}', values: '1x2 0x573 1x10'}
+      - {series: 'walbridge_agent_feature_enabled{kafka_cluster="gone", instance="a", feature="sync_backup"}', values: '1x2 stale _x573 0x10'}
+      - {series: 'walbridge_agent_serving_brokers{kafka_cluster="gone", instance="a"}', values: '2x2 stale _x573 2x10'}
+    alert_rule_test:
+      - alertname: WalbridgeSyncBackupUnavailable
+        eval_time: 47h
+        exp_alerts:
+          - exp_labels: {severity: critical, kafka_cluster: gone, feature: sync_backup}
+            exp_annotations: {summary: "Synchronous acks time out, or do not wait for the backup; run walbridge status --cluster"}
+      - {alertname: WalbridgeSyncBackupUnavailable, eval_time: 48h30m, exp_alerts: []}
