@@ -38,7 +38,8 @@
 //  3. A bucket that is still creating an object when the check begins never counts for that object (backends/quorum).
 //  4. The restore reads only the buckets that it has sealed (backends/quorum).
 //
-// The proof compares no clocks, and assumes no speed. It needs only that the times in one daemon's names never decrease.
+// The proof compares no clocks, and assumes no speed. It needs only that the times in one daemon's names never decrease,
+// and that a quorum keeps the markers: if all buckets lose them, a running daemon waits for a notice number that is never used.
 package fence
 
 import (
