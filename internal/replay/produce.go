@@ -56,7 +56,10 @@ func (t *Target) Produce(ctx context.Context, source *Source, positions map[int3
 	return err
 }
 
-var errDiverged = errors.New("another producer writes to the topic, or its log was truncated")
+var (
+	errDiverged = errors.New("another producer writes to the topic, or its log was truncated")
+	errStalled  = errors.New("timed out waiting for acks; if the topic has the synchronous backup, check it with walbridge status")
+)
 
 // producer sends records in rounds, and checks their offsets.
 type producer struct {
@@ -83,9 +86,12 @@ func (p *producer) add(ctx context.Context, r *kgo.Record) error {
 func (p *producer) flush(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stalled := time.AfterFunc(progressTimeout, func() { cancel(errors.New("timed out waiting for acks")) })
+	stalled := time.AfterFunc(progressTimeout, func() { cancel(errStalled) })
 	defer stalled.Stop()
-	onAck := func(r *kgo.Record, err error) {
+	onAck := func(r *kgo.Record, err error) { // The client serializes these calls.
+		if err == nil {
+			err = p.checkOffset(r)
+		}
 		if err != nil {
 			cancel(fmt.Errorf("partition %d: %w", r.Partition, err))
 		}
@@ -98,15 +104,16 @@ func (p *producer) flush(ctx context.Context) error {
 	if flushErr != nil || ctx.Err() != nil {
 		return fmt.Errorf("produce to topic %s: %w", p.topic, context.Cause(ctx))
 	}
-
-	for _, r := range p.buffered {
-		if r.Offset != p.nextOffsets[r.Partition] {
-			return fmt.Errorf("%s-%d: %w: a record got offset %d instead of %d; replay into a new topic",
-				p.topic, r.Partition, errDiverged, r.Offset, p.nextOffsets[r.Partition])
-		}
-		p.nextOffsets[r.Partition]++
-	}
 	p.buffered = nil
 	p.bufferedBytes = 0
+	return nil
+}
+
+func (p *producer) checkOffset(r *kgo.Record) error {
+	want := p.nextOffsets[r.Partition]
+	if r.Offset != want {
+		return fmt.Errorf("%w: a record got offset %d instead of %d; replay into a new topic", errDiverged, r.Offset, want)
+	}
+	p.nextOffsets[r.Partition]++
 	return nil
 }
