@@ -46,6 +46,11 @@ cat doctor.txt
 grep -A1 'problem  status: no agent' doctor.txt | grep -e "$REMEDY"
 `
 
+// expectNoWarning is a script that requires a status without warnings.
+const expectNoWarning = `
+if bin/walbridge status --config /tmp/walbridge/walbridge.yaml | grep WARNING; then exit 1; fi
+`
+
 // withoutGroup is a script that gives the socket to another group, and takes from the broker root's right to open any file.
 const withoutGroup = `
 until test -S /tmp/walbridge/walbridge.sock; do sleep 0.1; done
@@ -67,7 +72,7 @@ func TestReadmeBroker(t *testing.T) {
 	startDaemon, startBroker, writeRecord, replayRecord := blocks[0], blocks[1], blocks[2], blocks[3]
 
 	t.Run("as printed", func(t *testing.T) {
-		runBesideBroker(t, properties, startDaemon+startBroker+writeRecord+replayRecord+"grep -x hello consumed.txt\n", "")
+		runBesideBroker(t, properties, startDaemon+startBroker+writeRecord+expectNoWarning+replayRecord+"grep -x hello consumed.txt\n", "")
 	})
 	t.Run("no agent", func(t *testing.T) {
 		withoutAgent := strings.Replace(startBroker, "KAFKA_OPTS=", "UNUSED=", 1)

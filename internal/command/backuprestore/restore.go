@@ -25,7 +25,8 @@ const ReplayCommand = "`walbridge backup replay --config FILE --bootstrap-server
 // noClusterRemedy ends the error of a broker that has a backup, but no other broker to query.
 const noClusterRemedy = "A restore needs the cluster's metadata from another broker. If the controllers are intact, start a spare " +
 	"broker with a new node.id, and add it to --bootstrap-server. If the metadata is lost too, as with a single broker, format " +
-	"the disk with a new cluster id, start the broker, and run " + ReplayCommand + "; without --topic, it lists the backup"
+	"the disk with a new cluster id, restart the daemon, start the broker, and run " + ReplayCommand +
+	"; without --topic, it lists the backup"
 
 // RestoreOptions describe the broker to restore.
 type RestoreOptions struct {

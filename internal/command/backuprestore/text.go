@@ -71,8 +71,8 @@ func (r *Report) notes() string {
 		fmt.Fprintf(&notes, "The loss is accepted. If the buckets have records that the logs lack, %s returns them.\n", ReplayCommand)
 	}
 	if !r.EvidenceTime.IsZero() {
-		fmt.Fprintf(&notes, "The broker last reported its offsets at %s, %v ago. What it has acknowledged since then without the "+
-			"synchronous backup may be missing unnoticed.\n", r.EvidenceTime.UTC().Format(time.RFC3339), time.Since(r.EvidenceTime).Round(time.Second))
+		fmt.Fprintf(&notes, "The broker last reported its offsets at %s, %v ago. If the buckets lack records that it has "+
+			"acknowledged since then, this restore cannot notice it.\n", r.EvidenceTime.UTC().Format(time.RFC3339), time.Since(r.EvidenceTime).Round(time.Second))
 	}
 	return notes.String()
 }
