@@ -43,6 +43,7 @@ func (d *instance) startBackup(ctx context.Context) error {
 	d.running.start(w.Objects.Run) // The pool starts before its combiner, so that the combiner stops first.
 	d.running.start(w.Run)
 	d.combiner.Store(w.Combiner)
+	d.running.start(w.Guard.Prefetch)
 	d.running.start(repairer.Run)
 	if len(d.opts.Zones) > 1 {
 		d.running.start(repairer.RunRebuilds)

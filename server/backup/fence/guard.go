@@ -26,7 +26,7 @@ type Guard struct {
 	shared singleflight.Group
 
 	mu   sync.Mutex
-	view *view // nil until the first check
+	view *view // nil until the markers have been listed
 	// sealable is the set of the objects that a check has followed, and that a later restore would seal.
 	sealable map[frame.ObjectID]bool
 }
@@ -43,6 +43,13 @@ type view struct {
 // objects, and must never go back.
 func NewGuard(b Broker, now func() time.Time) *Guard {
 	return &Guard{Broker: b, now: now, sealable: map[frame.ObjectID]bool{}}
+}
+
+// Prefetch lists the markers, so that the first upload does not wait for that. If it fails, the first check lists them.
+func (g *Guard) Prefetch(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	_ = g.renewView(ctx, 1)
 }
 
 // Create opens an object for frames. If all buckets can seal, it then checks the fence, so that Confirm need not. If that
