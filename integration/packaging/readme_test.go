@@ -30,20 +30,24 @@ controller.quorum.voters=1@$CONTROLLER
 log.dirs=$KAFKA_HOME/data
 $PROPERTIES
 EOF
-run_java() { java -Xmx300m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$KAFKA_CLASSPATH" "$@"; }
-kafka-server-start.sh() { run_java $KAFKA_OPTS kafka.Kafka "$2" & }
+trap 'cat broker.log' ERR
+java=(java -Xmx300m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$KAFKA_CLASSPATH")
+run_java() { "${java[@]}" "$@"; }
+kafka-server-start.sh() { "${java[@]}" $KAFKA_OPTS kafka.Kafka "$2" >broker.log 2>&1 & broker_pid=$!; }
+kafka-server-stop.sh() { kill "$broker_pid"; wait "$broker_pid" || true; }
 kafka-console-producer.sh() { run_java org.apache.kafka.tools.ConsoleProducer "$@"; }
 kafka-console-consumer.sh() { run_java org.apache.kafka.tools.consumer.ConsoleConsumer --timeout-ms 60000 "$@" | tee consumed.txt; }
 kafka-topics.sh() { run_java org.apache.kafka.tools.TopicCommand "$@"; }
 run_java kafka.tools.StorageTool format --cluster-id MkU3OEVBNTcwNTJENDM2Qk --config kafka/config/server.properties
 `
 
-// expectNoAgent is a script that waits for the broker, and then requires doctor to fail and to name $REMEDY.
+// expectNoAgent is a script that waits for the broker, and then requires doctor to fail and to name $REMEDY. It stops the broker.
 const expectNoAgent = `
 until (: </dev/tcp/${BROKER/://}) 2>/dev/null; do sleep 0.5; done
 if bin/walbridge doctor --config /tmp/walbridge/walbridge.yaml >doctor.txt; then exit 1; fi
 cat doctor.txt
 grep -A1 'problem  status: no agent' doctor.txt | grep -e "$REMEDY"
+kafka-server-stop.sh
 `
 
 // expectNoWarning is a script that requires a status without warnings.
@@ -55,10 +59,27 @@ if bin/walbridge status --config /tmp/walbridge/walbridge.yaml | grep WARNING; t
 const withoutGroup = `
 until test -S /tmp/walbridge/walbridge.sock; do sleep 0.1; done
 chown nobody:nogroup /tmp/walbridge/walbridge.sock
-java() { setpriv --bounding-set=-dac_override java "$@"; }
+java=(setpriv --bounding-set=-dac_override "${java[@]}")
 `
 
-// TestReadmeBroker runs the section "On a broker" as printed, except for its directory and its port.
+// joinGroup is a script that adds the broker to the socket's group.
+const joinGroup = `
+java=(setpriv --groups nogroup "${java[@]}")
+`
+
+// expectNoBroker is a script that requires the broker to fail at startup, and to name $REMEDY.
+const expectNoBroker = `
+if wait "$broker_pid"; then exit 1; fi
+grep ConfigException broker.log | grep -e "$REMEDY"
+`
+
+// correctClassName is a script that corrects the mistyped class name.
+const correctClassName = `
+sed -i s/GRPCRemote/GrpcRemote/ kafka/config/server.properties
+`
+
+// TestReadmeBroker runs the section "On a broker" as printed, except for its directory and its port. It also makes typical
+// mistakes, and corrects them as the messages advise; writeRecord then requires doctor to succeed.
 func TestReadmeBroker(t *testing.T) {
 	readme := readDocs(t)["README.md"]
 	properties := regexp.MustCompile("(?ms)^```properties\n(.*?)^```").FindStringSubmatch(readme)[1]
@@ -76,14 +97,15 @@ func TestReadmeBroker(t *testing.T) {
 	})
 	t.Run("no agent", func(t *testing.T) {
 		withoutAgent := strings.Replace(startBroker, "KAFKA_OPTS=", "UNUSED=", 1)
-		runBesideBroker(t, properties, startDaemon+withoutAgent+expectNoAgent, "-javaagent")
+		runBesideBroker(t, properties, startDaemon+withoutAgent+expectNoAgent+startBroker+writeRecord, "-javaagent")
 	})
 	t.Run("not in the socket's group", func(t *testing.T) {
-		runBesideBroker(t, properties, startDaemon+withoutGroup+startBroker+expectNoAgent, "socket's group")
+		script := startDaemon + withoutGroup + startBroker + expectNoAgent + joinGroup + startBroker + writeRecord
+		runBesideBroker(t, properties, script, "socket's group")
 	})
 	t.Run("mistyped class name", func(t *testing.T) {
 		mistyped := strings.Replace(properties, "GrpcRemote", "GRPCRemote", 1)
-		runBesideBroker(t, mistyped, startDaemon+startBroker+expectNoAgent, "class.name")
+		runBesideBroker(t, mistyped, startDaemon+startBroker+expectNoBroker+correctClassName+startBroker+writeRecord, "class.name")
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,6 +25,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 const (
@@ -126,6 +128,14 @@ func TestSyncBackup(t *testing.T) {
 		awaitSyncStatus(t, other, 0, 1)
 		record := &kgo.Record{Topic: compactedTopic, Key: []byte("key")}
 		require.NoError(t, newClient(t, c).ProduceSync(fixture.Deadline(t, time.Minute), record).FirstErr())
+
+		selectSyncTopics(t, c, "(?!"+compactedTopic+"$).*") // The remedy that the status prints.
+		fixture.Eventually(t, "the fault has ended", func(ctx context.Context) error {
+			status, err := other.Status(ctx)
+			report := status.GetAgent().GetReport()
+			isFaulty := slices.ContainsFunc(report.GetIneligibleTopics(), (*walbridgev1.IneligibleTopic).GetSyncSelected)
+			return errors.Join(err, fixture.ErrorUnless(!isFaulty && len(report.GetSyncPartitions()) > 0, "report: %v", report))
+		})
 	})
 }
 

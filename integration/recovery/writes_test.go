@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
@@ -93,7 +95,7 @@ func TestBackupIsolation(t *testing.T) {
 		producer := c.Produce(t, load.SteadyConfig{Topic: topic, Partitions: 1, Bytes: recordBytes})
 		require.NoError(t, producer.Send(fixture.Deadline(t, time.Minute), bytes/recordBytes))
 	}
-	corruptFirstBatch(t, filepath.Join(c.Zones[0].Broker.LogDirs[0], corruptTopic+"-0"))
+	afterCorruptBatch := corruptFirstBatch(t, filepath.Join(c.Zones[0].Broker.LogDirs[0], corruptTopic+"-0"))
 
 	// An ack takes two delays. Each MB of the backlog takes 120 ms to reach three buckets.
 	bucketLink.Limit(25e6, 50*time.Millisecond)
@@ -131,15 +133,31 @@ func TestBackupIsolation(t *testing.T) {
 	require.False(t, status.GetHealthy())
 	require.LessOrEqual(t, countStored(t, c, corruptTopic).bytes, 2*corruptBytes)
 	require.LessOrEqual(t, countStored(t, c, backlogTopic).bytes, 2*backlogBytes)
+
+	// Apply the remedy that the status prints.
+	var logStart kadm.Offsets
+	logStart.AddOffset(corruptTopic, 0, afterCorruptBatch, -1)
+	deleted, err := c.Admin().DeleteRecords(t.Context(), logStart)
+	require.NoError(t, errors.Join(err, deleted.Error()))
+	fixture.Eventually(t, "the fault has ended", func(context.Context) error {
+		status := daemonStatus(t, c)
+		isDone := status.GetHealthy() && len(status.GetAgent().GetReport().GetUnrestorable()) == 0
+		return fixture.ErrorUnless(isDone, "report: %v", status.GetAgent().GetReport())
+	})
 }
 
-// corruptFirstBatch changes the records at the start of a partition's log, but not their batch's header.
-func corruptFirstBatch(t *testing.T, partitionDir string) {
+// corruptFirstBatch changes the records at the start of a partition's log, but not their batch's header. It returns the offset
+// after that batch.
+func corruptFirstBatch(t *testing.T, partitionDir string) int64 {
 	t.Helper()
-	segment, err := os.OpenFile(filepath.Join(partitionDir, "00000000000000000000.log"), os.O_WRONLY, 0)
+	path := filepath.Join(partitionDir, "00000000000000000000.log")
+	var batch kmsg.RecordBatch
+	require.NoError(t, batch.ReadFrom([]byte(fixture.ReadFile(t, path))))
+	segment, err := os.OpenFile(path, os.O_WRONLY, 0)
 	require.NoError(t, err)
 	_, err = segment.WriteAt([]byte("corrupt"), 1000)
 	require.NoError(t, errors.Join(err, segment.Close()))
+	return batch.FirstOffset + int64(batch.LastOffsetDelta) + 1
 }
 
 func meanLatency(acks []load.Ack) time.Duration {
