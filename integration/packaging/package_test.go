@@ -127,7 +127,7 @@ func TestExampleConfigErrors(t *testing.T) {
 		{"quorum too large", []string{"# quorum: 2", "quorum: 4"}, []string{"quorum", `"4"`, "at most all"}},
 		{"TCP listener", []string{"\n# listen: ", "\nlisten: tcp://0.0.0.0:9476 # "},
 			[]string{"listen", "0.0.0.0", "unix:///absolute/path"}},
-		{"retention too short", []string{"# retention: 1h", "retention: 30s"}, []string{"retention", `"30s"`, "1m or more"}},
+		{"retention too short", []string{"# retention: 24h", "retention: 30s"}, []string{"retention", `"30s"`, "1m or more"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			text, line := example, 0

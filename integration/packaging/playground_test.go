@@ -66,7 +66,7 @@ func TestPlayground(t *testing.T) {
 	wanted := []string{
 		`^(buckets/zone-[abc]/.*\n){2,3}$`,
 		`^hello from the playground\n$`,
-		`(?s)^(buckets/zone-[bc]/[^\n]*\n){2}verdict .*unavailable bucket in zone-a\n.*2 of 3 are available.*writers ready`,
+		`(?s)^(buckets/zone-[bc]/[^\n]*\n){2}verdict .*unavailable bucket in zone-a\n.*2 of 3 are available.*pre-warmed writers`,
 		`^$`,
 		`broker 2`,
 		`Cross-AZ traffic costs`,
