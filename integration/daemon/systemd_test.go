@@ -94,7 +94,7 @@ func TestStartWithoutQuorum(t *testing.T) {
 	systemd.discard(t)
 	awaitLog(t, d, "waiting for a quorum of buckets")
 	statusCommand(d.Target()).expect(t, 1, "waiting for", "a quorum of buckets", "no such file or directory")
-	doctorCommand(d).expect(t, 1, "the daemon is waiting for a quorum of buckets")
+	doctorCommand(d).expect(t, 1, "problem  zone zone-a", "problem  zone zone-b", "no such file or directory")
 
 	require.NoError(t, file.Init(d.ZoneDir("zone-b")))
 	awaitLog(t, d, "msg=serving")
