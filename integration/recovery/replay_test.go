@@ -37,14 +37,17 @@ var allowLargeRecords = map[string]string{"max.message.bytes": "4194304"}
 
 // TestReplay has two clusters that share their buckets. The second one is a single broker, which is lost.
 func TestReplay(t *testing.T) {
-	const deletedTopic, lostTopic = "deleted", "lost"
+	const deletedTopic, lostTopic, continuedTopic = "deleted", "lost", "continued"
 	ctx := t.Context()
 	buckets := t.TempDir()
 	archive := filepath.Join(buckets, "archive")
 	require.NoError(t, file.Init(archive))
-	backUpAll := kafka.Config{Properties: map[string]string{syncTopicsKey: "[a-z].*"}}
+	backUp := func(topics ...string) kafka.Config {
+		return kafka.Config{Properties: map[string]string{syncTopicsKey: strings.Join(topics, ",")}}
+	}
+	// Broker 1 backs up only deletedTopic, so that no other topic keeps its windows from GC.
 	c := fixture.Start(t, testbed.Config{
-		ZonesDir: buckets, Kafka: backUpAll, DaemonYAML: shortRetention + "archive: file://" + archive + "\n",
+		ZonesDir: buckets, Kafka: backUp(deletedTopic, continuedTopic), DaemonYAML: shortRetention + "archive: file://" + archive + "\n",
 	})
 	// The operator has only this file. It names no cluster and no daemon.
 	yaml := "archive: file://" + archive + "\nzones:\n"
@@ -64,7 +67,7 @@ func TestReplay(t *testing.T) {
 	require.NoError(t, c.Reassign(ctx, deletedTopic, 2, 3, 1))
 	produceEveryKind(t, c, deletedTopic)
 
-	single := fixture.Start(t, testbed.Config{Zones: 1, BucketOnlyZones: 2, ZonesDir: buckets, Kafka: backUpAll})
+	single := fixture.Start(t, testbed.Config{Zones: 1, BucketOnlyZones: 2, ZonesDir: buckets, Kafka: backUp(lostTopic)})
 	require.NoError(t, single.CreateTopicLedBy(ctx, lostTopic, replayPartitions, 1))
 	produceEveryKind(t, single, lostTopic)
 	lostRecords := readCommitted(t, single, lostTopic)
@@ -85,10 +88,10 @@ func TestReplay(t *testing.T) {
 
 	// The killed replay leaves records beyond the high watermark, which is capped while the daemons are paused.
 	t.Run("killed and continued", func(t *testing.T) {
-		const target = "continued"
+		const target = continuedTopic
 		args := []string{"--topic", lostTopic, "--cluster-id", single.Cluster.ID, "--to-topic", target}
-		leader := c.Zones[0]
-		require.NoError(t, c.CreateTopicLedBy(ctx, target, replayPartitions, 1))
+		leader := c.Zones[2]
+		require.NoError(t, c.CreateTopicLedBy(ctx, target, replayPartitions, 3))
 		out, err := replay(t, args...)
 		require.Equal(t, 2, exitCode(err))
 		require.Contains(t, out, "would reject the largest record; set max.message.bytes=")
