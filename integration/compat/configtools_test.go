@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && release
 
 package compat_test
 
@@ -25,8 +25,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
-
-const relayEnable = "remote.log.wal.storage.system.enable"
 
 // configCluster is a broker with the agent, and a dedicated controller.
 type configCluster struct {

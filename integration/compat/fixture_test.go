@@ -29,6 +29,8 @@ const (
 	records    = 12_000
 )
 
+const relayEnable = "remote.log.wal.storage.system.enable"
+
 var allPartitions = load.Partitions(partitions, topic)
 
 // node is a single broker that uploads one topic, and its daemon.

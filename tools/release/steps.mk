@@ -42,7 +42,7 @@ step-kafka-versions: brokers install-javaagents
 # Kafka's configuration tools and MirrorMaker 2, and hostile dynamic values on the oldest Kafka.
 RELEASE_STEPS += config-tools
 step-config-tools: brokers install-upstream install-frameworks
-	$(call go-step,./integration/compat,TestConfigToolsAndMirrorMaker TestDynamicConfigOnOldestKafka)
+	$(call go-step,./integration/compat,TestConfigTools TestConfigToolsAndMirrorMaker TestDynamicConfigOnOldestKafka)
 
 # The report on stock brokers against the packet counters, before and after its client.rack action.
 # The report with agents on shared UUIDs, a wrong rack, a reassignment and a replay.
@@ -76,10 +76,10 @@ RELEASE_STEPS += relay-overload
 step-relay-overload: need-root brokers
 	$(call go-step,./integration/relay,TestSlowDaemon TestLayoutAndBacklog TestAccountingIsBounded TestBreakEven)
 
-# The producer guide, Connect and Streams.
+# The producer guide, Connect and Streams, and brokers that use mTLS.
 RELEASE_STEPS += relay-clients
 step-relay-clients: need-root ci-deps brokers install-librdkafka install-frameworks
-	$(call go-step,./integration/relay,TestProducers TestFrameworks)
+	$(call go-step,./integration/relay,TestProducers TestFrameworks TestMutualTLS)
 
 # A rolling Kafka upgrade, and a rolling installation and removal of the agent.
 RELEASE_STEPS += relay-upgrade
