@@ -163,13 +163,13 @@ printf '[Service]\nExecStartPre=touch /disk/kafka/meta.properties\nExecStart=sle
 	require.Contains(t, h.Run(t, check+" 2>&1 || true"), "cannot query the cluster")
 
 	const startFails = "\nif systemctl start kafka; then exit 1; fi; test ! -e /disk/kafka/meta.properties"
-	h.Run(t, "cp /etc/walbridge/environment /root; echo RESTORE_FLAGS=--wrong >>/etc/walbridge/environment\n"+
+	h.Run(t, "cp /etc/walbridge/environment /run; echo RESTORE_FLAGS=--wrong >>/etc/walbridge/environment\n"+
 		"rm /disk/kafka/meta.properties; systemctl kill --signal=KILL kafka")
 	h.await(t, restoreLog, "Failed with result")
 	h.Run(t, startFails)
 
 	// The disk cannot be mounted, so its mount point looks like an empty disk.
-	h.Run(t, `systemctl stop kafka; cp /root/environment /etc/walbridge
+	h.Run(t, `systemctl stop kafka; cp /run/environment /etc/walbridge
 printf '[Mount]\nWhat=none\nWhere=/disk\nType=nonexistent\n' >/etc/systemd/system/disk.mount
 systemctl daemon-reload`+startFails)
 	h.await(t, restoreLog, "Dependency failed")
