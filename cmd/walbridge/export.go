@@ -3,11 +3,11 @@ package main
 import (
 	"context"
 	"io"
-	"math"
 
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/internal/command/backuprestore"
+	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/config"
 )
 
@@ -67,13 +67,10 @@ func (f *selectionFlags) addFlags(cmd *cobra.Command) {
 	flags.StringVar(&f.TopicID, "topic-id", "", "topic ID, if several topics had that name")
 	flags.Int32Var(&f.Partition, "partition", -1, "only this partition")
 	flags.Int64Var(&f.StartOffset, "start-offset", -1, "first offset (default: the first that is neither deleted nor tiered)")
-	flags.Int64Var(&f.EndOffset, "end-offset", maxOffset, "last offset, inclusive (default: the last stored)")
+	flags.Int64Var(&f.EndOffset, "end-offset", storedlog.MaxOffset, "last offset, inclusive (default: the last stored)")
 	flags.StringToIntVar(&f.leaderEpochs, "leader-epoch", nil, "use a partition's log as of this leader epoch, such as orders-3=5 (repeatable)")
 	hideDefaults(cmd, "partition", "start-offset", "end-offset", "leader-epoch")
 }
-
-// maxOffset is the highest offset that has a successor.
-const maxOffset = math.MaxInt64 - 1
 
 // newJob validates the flags. It never takes the cluster id from a running daemon, which may serve the cluster that replaces
 // the lost one.
@@ -81,7 +78,7 @@ func (f *selectionFlags) newJob(ctx context.Context, stderr io.Writer) (backupre
 	if f.EndOffset < max(f.StartOffset, 0) {
 		return backuprestore.Job{}, usageErrorf("--end-offset %d is before --start-offset %d", f.EndOffset, max(f.StartOffset, 0))
 	}
-	f.EndOffset = min(f.EndOffset, maxOffset)
+	f.EndOffset = min(f.EndOffset, storedlog.MaxOffset)
 	c, err := loadConfig(f.configPath)
 	if err != nil {
 		return backuprestore.Job{}, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -44,7 +43,7 @@ func (t *Target) Produce(ctx context.Context, source *Source, positions map[int3
 	for _, partition := range source.partitions {
 		id := partition.log.ID
 		p.nextOffsets[id] = positions[id].Records
-		offsets[id] = storedlog.Range{First: positions[id].nextOffset, Last: math.MaxInt64 - 1}
+		offsets[id] = storedlog.Range{First: positions[id].nextOffset, Last: storedlog.MaxOffset}
 	}
 	err = source.read(ctx, offsets, func(r *kgo.Record) error { return p.add(ctx, r) })
 	if err == nil {

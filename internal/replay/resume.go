@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"hash"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -217,7 +216,7 @@ func digestSource(ctx context.Context, source *Source, counts map[int32]int64) (
 	offsets := map[int32]storedlog.Range{}
 	var remaining int64
 	for id, count := range counts {
-		offsets[id] = storedlog.Range{Last: math.MaxInt64 - 1}
+		offsets[id] = storedlog.Range{Last: storedlog.MaxOffset}
 		remaining += count
 	}
 	err := source.read(ctx, offsets, func(r *kgo.Record) error {

@@ -12,7 +12,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -72,7 +71,7 @@ func (s *Source) Scan(ctx context.Context) ([]Scanned, error) {
 	var selections []catalog.Selection
 	for _, p := range s.partitions {
 		// The marker that ends a transaction may follow the selected offsets.
-		toEnd := storedlog.Range{First: p.log.Offsets.First, Last: math.MaxInt64 - 1}
+		toEnd := storedlog.Range{First: p.log.Offsets.First, Last: storedlog.MaxOffset}
 		selections = append(selections, catalog.Selection{Log: &p.log.Log, Range: toEnd})
 	}
 	if err := s.readChunks(ctx, selections, (*partition).scanChunk); err != nil {

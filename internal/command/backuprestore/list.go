@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
 	"time"
 
 	"github.com/walbridge/walbridge/internal/console"
@@ -61,7 +60,7 @@ func (j Job) describeTopics(ctx context.Context, topics []storedTopic) (*Listing
 			Last:       last,
 		}
 		for _, l := range t.logs {
-			listed.Bytes += l.Bytes(storedlog.Range{Last: math.MaxInt64 - 1})
+			listed.Bytes += l.Bytes(storedlog.Range{Last: storedlog.MaxOffset})
 		}
 		listing.Topics = append(listing.Topics, listed)
 	}

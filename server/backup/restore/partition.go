@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -57,7 +56,7 @@ func EmptyLog(p catalog.Partition, pin *framev1.Pin) Log {
 // Kafka would serve those holes instead of the remote records. pin may be nil, and is ignored if a later leader has
 // stored records.
 func newLog(stored catalog.Log, pin *framev1.Pin) Log {
-	l := Log{Log: stored, Offsets: storedlog.Range{First: max(stored.Start, stored.Released), Last: math.MaxInt64 - 1}}
+	l := Log{Log: stored, Offsets: storedlog.Range{First: max(stored.Start, stored.Released), Last: storedlog.MaxOffset}}
 	if pin.GetLeaderEpoch() >= l.Newest.Leader.Epoch {
 		l.applyPin(pin)
 	}
@@ -452,7 +451,7 @@ func (p *partitionWriter) result() Result {
 
 // durableEnd returns the first offset that is neither known to be committed nor in a quorum of buckets.
 func (l *Log) durableEnd() int64 {
-	uncommitted := storedlog.Range{First: max(l.Start, l.Released, l.Committed), Last: math.MaxInt64 - 1}
+	uncommitted := storedlog.Range{First: max(l.Start, l.Released, l.Committed), Last: storedlog.MaxOffset}
 	return l.Durable().Gaps(uncommitted)[0].First
 }
 

@@ -2,8 +2,12 @@ package storedlog
 
 import (
 	"cmp"
+	"math"
 	"slices"
 )
+
+// MaxOffset is the last offset that a Range can include: the offset after it must fit an int64.
+const MaxOffset = math.MaxInt64 - 1
 
 // Range is an inclusive range of offsets.
 type Range struct {
