@@ -117,7 +117,7 @@ func testSupervision(t *testing.T, h *host) {
 }
 
 func testSocketActivation(t *testing.T, h *host) {
-	const status = "runuser -u kafka -- walbridge status"
+	const status = "runuser -u kafka -- walbridge status --target unix:///run/walbridge/walbridge.sock"
 	h.Run(t, "echo 'listen: unix:///nonexistent/w.sock' >>"+configFile) // The inherited socket takes precedence.
 	h.Run(t, `usermod -aG walbridge kafka; systemctl disable --now walbridge; systemctl enable --now walbridge.socket`)
 	require.Equal(t, "inactive", h.property(t, "ActiveState"))
@@ -169,7 +169,7 @@ printf '[Service]\nExecStartPre=touch /disk/kafka/meta.properties\nExecStart=sle
 	h.Run(t, startFails)
 
 	// The disk cannot be mounted, so its mount point looks like an empty disk.
-	h.Run(t, `systemctl stop kafka; cp /run/environment /etc/walbridge
+	h.Run(t, `systemctl stop kafka; umount /disk; cp /run/environment /etc/walbridge
 printf '[Mount]\nWhat=none\nWhere=/disk\nType=nonexistent\n' >/etc/systemd/system/disk.mount
 systemctl daemon-reload`+startFails)
 	h.await(t, restoreLog, "Dependency failed")
@@ -178,7 +178,7 @@ systemctl daemon-reload`+startFails)
 func testUpgradeAndPurge(t *testing.T, h *host) {
 	// Both the user and the new version have changed the example configuration.
 	pid, config := h.property(t, "MainPID"), h.Run(t, "echo 'retention: 2h' >>"+configFile+"; cat "+configFile)
-	h.Run(t, `cd /root; dpkg-deb --raw-extract /shared/*.deb new
+	h.Run(t, `cd /var/tmp; dpkg-deb --raw-extract /shared/*.deb new
 sed -i 's/^Version:.*/Version: 999/' new/DEBIAN/control
 sed -i '/^$/d' new/DEBIAN/conffiles # nFPM writes an empty line, which dpkg accepts but dpkg-deb rejects.
 find new -name walbridge.yaml -exec sed -i '$a # new_key: 1' {} +

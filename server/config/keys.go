@@ -36,7 +36,7 @@ var Keys = []Key{
 		Doc: "Restricts the daemon to this `node.id`. Default: that of the first broker whose agent connects. If " +
 			"`cluster_id` is set as well, the daemon starts without the agent, and so also needs `local_zone`."},
 	{Path: "listen", Default: "unix:///run/walbridge/walbridge.sock", Valid: "unix:///absolute/path",
-		Doc: "The gRPC socket for the agent and the CLI. Ignored with systemd socket activation."},
+		Doc: "The gRPC socket for the agent and the CLI. With systemd socket activation, only the CLI uses it."},
 	{Path: "metrics_listen", Valid: "host:port such as 127.0.0.1:9477, or empty to disable",
 		Doc: "The HTTP address for Prometheus metrics (/metrics) and the liveness probe (/livez). It has no " +
 			"authentication."},
