@@ -94,6 +94,11 @@ public final class BrokerProperties {
 
     @SuppressWarnings("unchecked")
     private static Map<String, Object> staticProperties(AbstractConfig kafkaConfig) {
-        return HookCallException.call(() -> new HashMap<>((Map<String, ?>) STATIC_ORIGINALS.invokeExact(kafkaConfig)));
+        Map<String, Object> properties =
+                HookCallException.call(() -> new HashMap<>((Map<String, ?>) STATIC_ORIGINALS.invokeExact(kafkaConfig)));
+        // Kafka has resolved all references. With this property, every other AbstractConfig would instantiate the providers again,
+        // and would fail if the JVM allows them only for the broker's own configuration.
+        properties.remove(AbstractConfig.CONFIG_PROVIDERS_CONFIG);
+        return properties;
     }
 }
