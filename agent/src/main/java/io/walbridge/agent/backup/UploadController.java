@@ -2,6 +2,7 @@
 package io.walbridge.agent.backup;
 
 import io.walbridge.agent.broker.Broker;
+import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.upload.StorageManagerLoader;
 import io.walbridge.agent.upload.UploadMetrics;
@@ -14,6 +15,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -142,11 +144,11 @@ public final class UploadController implements BackupMXBean {
         }
     }
 
-    /** Applies the broker's properties, unless they are invalid. */
+    /** Applies the broker's properties. */
     private void apply(Map<String, ?> properties) {
         BackupConfig previous = config;
         try {
-            BackupConfig updated = new BackupConfig(properties);
+            BackupConfig updated = new BackupConfig(withValidLists(properties));
             config = updated;
             if (!updated.enabled()) {
                 stopUpload(Duration.ZERO);
@@ -156,14 +158,24 @@ public final class UploadController implements BackupMXBean {
                 applyTopics(previous);
             }
             hasApplyFailed = false;
-        } catch (ConfigException e) {
-            hasApplyFailed = true;
-            LOG.error("Invalid backup configuration; {}: {}",
-                    manager == null ? "the backup is disabled" : "keeping the previous one", e.getMessage());
         } catch (Exception | Error e) {
             hasApplyFailed = true;
             LOG.error("Cannot apply the backup configuration", e);
         }
+    }
+
+    /** Replaces an invalid topic list with its previous value, so that it cannot block the other list. */
+    private Map<String, ?> withValidLists(Map<String, ?> properties) {
+        Map<String, Object> valid = new HashMap<>(properties);
+        for (String key : reconfigurableConfigs()) {
+            try {
+                TopicRules.patterns(properties, key);
+            } catch (ConfigException e) {
+                LOG.error("Invalid topic list; keeping the previous one: {}", e.getMessage());
+                valid.put(key, config == null ? "" : config.originals().getOrDefault(key, ""));
+            }
+        }
+        return valid;
     }
 
     /** Refreshes even if the patterns are the same, because one may have moved to or from the synchronous topics. */

@@ -139,6 +139,15 @@ class UploadControllerTest {
         assertEquals(List.of("t"), upload.getTopics());
     }
 
+    /** Otherwise the acks of a synchronous topic would wait for an upload that never starts. */
+    @Test
+    void anInvalidListDoesNotBlockTheOther() {
+        config.put(BackupConfig.TOPICS, "*");
+        upload.configureInitial(config);
+        upload.reconfigure(configured(BackupConfig.SYNC_TOPICS, "t"));
+        await(this::caughtUp);
+    }
+
     @Test
     void failedStartReleasesItsResources() {
         CountingStorage.failToConfigure = true;
