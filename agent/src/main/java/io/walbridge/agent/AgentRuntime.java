@@ -270,6 +270,8 @@ final class AgentRuntime {
 
     /** Connects the reporter to the parts that have started. */
     private final class ReportSource implements AgentReporter.Source {
+        private final Selections selections = new Selections();
+
         @Override
         public Map<String, ?> properties() {
             return dynamicConfig == null ? BrokerProperties.of(config) : dynamicConfig.properties();
@@ -280,7 +282,7 @@ final class AgentRuntime {
             if (broker != null && broker.hasStarted()) {
                 report.getStateBuilder()
                         .setServingBrokers(broker.servingBrokers())
-                        .addAllSelections(Selections.describe(properties(), broker.topicNames(), broker.keyedTopics()));
+                        .addAllSelections(selections.describe(properties(), broker.topicNames(), broker.keyedTopics()));
             }
             if (backup != null) {
                 backup.report().ifPresent(report::setReport);

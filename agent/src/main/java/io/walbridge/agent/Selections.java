@@ -17,7 +17,10 @@ import java.util.SortedSet;
 import java.util.TreeSet;
 import java.util.regex.Pattern;
 
-/** Describes which topics the operator's settings select, so that the status can show a setting that misses its topic. */
+/**
+ * Describes which topics the operator's settings select, so that the status can show a setting that misses its topic.
+ * Not thread-safe.
+ */
 final class Selections {
     private static final int MAX_NAMES = 100;
     private static final List<TopicList> LISTS = List.of(
@@ -29,7 +32,10 @@ final class Selections {
 
     private record TopicList(String property, Name feature) {}
 
-    private Selections() {}
+    private record Input(Map<String, ?> properties, List<String> topics, SortedMap<String, Boolean> keyedTopics) {}
+
+    private Input lastInput;
+    private List<SelectedTopics> lastResult;
 
     /**
      * Returns the effect of each setting that is in use.
@@ -37,17 +43,26 @@ final class Selections {
      * @param topics all topics of the cluster
      * @param keyedTopics whether each topic with {@link TopicRules#TOPIC_KEY}=true has followers
      */
-    static List<SelectedTopics> describe(Map<String, ?> properties, List<String> topics, SortedMap<String, Boolean> keyedTopics) {
-        List<String> selectable = topics.stream().filter(topic -> !isInternal(topic)).toList();
+    List<SelectedTopics> describe(Map<String, ?> properties, List<String> topics, SortedMap<String, Boolean> keyedTopics) {
+        Input input = new Input(properties, topics, keyedTopics);
+        if (!input.equals(lastInput)) { // Matching every pattern against every topic is too slow for each report.
+            lastResult = match(input);
+            lastInput = input;
+        }
+        return lastResult;
+    }
+
+    private static List<SelectedTopics> match(Input input) {
+        List<String> selectable = input.topics().stream().filter(topic -> !isInternal(topic)).toList();
         List<SelectedTopics> selections = new ArrayList<>();
         for (TopicList list : LISTS) {
-            List<Pattern> patterns = validPatterns(properties, list.property());
+            List<Pattern> patterns = validPatterns(input.properties(), list.property());
             if (!patterns.isEmpty()) {
                 selections.add(describeList(list, patterns, selectable));
             }
         }
-        if (!keyedTopics.isEmpty()) {
-            selections.add(describeTopicKey(keyedTopics));
+        if (!input.keyedTopics().isEmpty()) {
+            selections.add(describeTopicKey(input.keyedTopics()));
         }
         return selections;
     }

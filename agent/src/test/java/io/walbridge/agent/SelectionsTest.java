@@ -2,6 +2,7 @@
 package io.walbridge.agent;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertSame;
 
 import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.proto.v1.SelectedTopics;
@@ -13,10 +14,12 @@ import java.util.TreeMap;
 import java.util.stream.IntStream;
 
 class SelectionsTest {
+    private final Selections reporter = new Selections();
+
     @Test
     void namesTheTopicsOfAListAndThePatternsThatMissTheirs() {
         Map<String, String> properties = Map.of(BackupConfig.SYNC_TOPICS, "[notes,order,n.*,_.*]", BackupConfig.TOPICS, "*");
-        List<SelectedTopics> selections = Selections.describe(properties, List.of("orders", "notes", "news", "__x"), new TreeMap<>());
+        List<SelectedTopics> selections = reporter.describe(properties, List.of("orders", "notes", "news", "__x"), new TreeMap<>());
         assertEquals(1, selections.size());
         assertEquals(List.of("news", "notes"), selections.get(0).getTopicsList());
         assertEquals(List.of("order", "_.*"), selections.get(0).getUnmatchedPatternsList());
@@ -25,7 +28,7 @@ class SelectionsTest {
     @Test
     void theTopicKeyNeedsFollowers() {
         var keyedTopics = new TreeMap<>(Map.of("single", false, "replicated", true, "__x", true));
-        SelectedTopics selection = Selections.describe(Map.of(), List.of(), keyedTopics).get(0);
+        SelectedTopics selection = reporter.describe(Map.of(), List.of(), keyedTopics).get(0);
         assertEquals(List.of("replicated"), selection.getTopicsList());
         assertEquals(List.of("__x", "single"), selection.getUnaffectedTopicsList());
     }
@@ -33,8 +36,17 @@ class SelectionsTest {
     @Test
     void countsTheTopicsThatItDoesNotName() {
         List<String> topics = IntStream.range(0, 150).mapToObj(i -> "t" + i).toList();
-        SelectedTopics selection = Selections.describe(Map.of(BackupConfig.TOPICS, ".*"), topics, new TreeMap<>()).get(0);
+        SelectedTopics selection = reporter.describe(Map.of(BackupConfig.TOPICS, ".*"), topics, new TreeMap<>()).get(0);
         assertEquals(100, selection.getTopicsList().size());
         assertEquals(150, selection.getTotal());
+    }
+
+    @Test
+    void matchesAgainOnlyAfterAChange() {
+        Map<String, String> properties = Map.of(BackupConfig.TOPICS, "a.*");
+        List<SelectedTopics> first = reporter.describe(properties, List.of("a1"), new TreeMap<>());
+        assertSame(first, reporter.describe(properties, List.of("a1"), new TreeMap<>()));
+        assertEquals(2, reporter.describe(properties, List.of("a1", "a2"), new TreeMap<>()).get(0).getTotal());
+        assertEquals(List.of(), reporter.describe(Map.of(), List.of("a1", "a2"), new TreeMap<>()));
     }
 }
