@@ -21,14 +21,14 @@ type evidence struct {
 	stored storedLogs
 }
 
-// isSelected reports whether a partition is selected for the backup. Its pin states that. If the pin is missing or outdated,
-// for example because the partition is seconds old, the topic lists decide.
+// isSelected reports whether a partition is selected for the backup. Its pin states that. Unless the broker has stored a
+// current pin, for example because the partition is seconds old, the topic lists can select it too.
 func (e evidence) isSelected(p partitionState, broker int32) bool {
 	pin := e.pins.Of(p.topicID, p.Partition)
 	if pin.GetBackedUp() {
 		return true
 	}
-	if pin != nil && !e.pins.IsOutdated(broker) {
+	if e.pins.IsStoredBy(pin, broker) && !e.pins.IsOutdated(broker) {
 		return false
 	}
 	return p.isEligible() && slices.ContainsFunc(e.topicLists, func(list string) bool {
@@ -80,7 +80,7 @@ func (e evidence) planLogs(broker *restore.Broker, report *Report) (logs []resto
 			logs = append(logs, restore.EmptyLog(p.id(), pin))
 		}
 		switch {
-		case pin == nil:
+		case !e.pins.IsStoredBy(pin, broker.ID): // An earlier leader cannot know where the log ends.
 			report.addLoss(p.id(), "the buckets have no retention pin of its leader, so its end offset is unknown")
 		case e.pins.IsOutdated(broker.ID):
 			report.addLoss(p.id(), "the broker's latest retention pins are corrupt, so its end offset is unknown")

@@ -33,6 +33,8 @@ type Pins struct {
 	deleted map[TopicID]bool
 	// sets has the content of each broker's latest intact pins object.
 	sets map[int32]*framev1.PinSet
+	// authors maps each pin in sets to its broker.
+	authors map[*framev1.Pin]int32
 	// isOutdated reports for each broker whether a newer object than that one is in a quorum of buckets, but corrupt.
 	isOutdated map[int32]bool
 }
@@ -121,6 +123,7 @@ func (l pinsListing) read(ctx context.Context, store Store) (*Pins, error) {
 		isOutdated: map[int32]bool{},
 		deleted:    map[TopicID]bool{},
 		sets:       map[int32]*framev1.PinSet{},
+		authors:    map[*framev1.Pin]int32{},
 	}
 	for broker := range l.sequences {
 		if err := p.readLatest(ctx, store, broker); err != nil {
@@ -154,6 +157,7 @@ func (p *Pins) readLatest(ctx context.Context, store Store, broker int32) error 
 func (p *Pins) add(broker int32, set *framev1.PinSet, isDurable bool) {
 	p.sets[broker] = set
 	for _, pin := range set.GetPartitions() {
+		p.authors[pin] = broker
 		keepLatest(p.latest, pin)
 		if isDurable {
 			keepLatest(p.durable, pin)
@@ -184,6 +188,12 @@ func (p *Pins) StoredBy(broker int32) (pins []*framev1.Pin) {
 		}
 	}
 	return pins
+}
+
+// IsStoredBy reports whether a pin, which may be nil, is from a broker's object.
+func (p *Pins) IsStoredBy(pin *framev1.Pin, broker int32) bool {
+	author, ok := p.authors[pin]
+	return ok && author == broker
 }
 
 // ReportedAt returns when a broker's agent reported the pins that the broker has stored, or the zero time if there are none.
