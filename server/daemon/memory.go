@@ -42,9 +42,7 @@ func limitMemory(c *config.Config, isSupervised bool) error {
 	limit += int64(c.Limits.InflightBytes)
 	limit += catalog.FetchMemory
 	limit += int64(len(c.Zones)) * config.MaxCopyBytes
-	if c.Archive != "" {
-		limit += compact.Memory
-	}
+	limit += compact.Memory
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(limit)
 	}
