@@ -19,8 +19,10 @@ type partition struct {
 	period Period
 
 	// span is log.Offsets, without the records at its start that precede the period and those at its end that follow it.
-	// Only the offsets in span can be missing.
 	span storedlog.Range
+	// lastMarker is the highest offset at which the unread marker of a selected record may be, or 0. The offsets after both span
+	// and lastMarker cannot be missing.
+	lastMarker int64
 	// hasReachedPeriod is set once the scan has seen a record that does not precede the period.
 	hasReachedPeriod bool
 	readable         storedlog.Ranges
@@ -51,7 +53,7 @@ func (p *partition) scanChunk(c catalog.Chunk) error {
 	}
 	followsGap := len(p.readable) > 0 && c.First > p.readable[len(p.readable)-1].Last+1
 	if followsGap { // The gap may have had abort markers, so the next marker proves nothing about the records before it.
-		p.abandonOpenTransactions()
+		p.abandonOpenTransactions(c.First - 1)
 	}
 	p.readable = p.readable.Add(c.Range)
 	for batch, header := range recordbatch.All(c.Batches) {
@@ -127,25 +129,31 @@ func (p *partition) endTransaction(producerID int64, isCommitted bool) {
 	p.uncommittedRecords += open.stats.records
 }
 
-func (p *partition) abandonOpenTransactions() {
-	for producerID := range p.open {
+// abandonOpenTransactions omits the open transactions, whose markers may be among the unread offsets up to lastUnread.
+func (p *partition) abandonOpenTransactions(lastUnread int64) {
+	for producerID, open := range p.open {
+		if open.stats.records > 0 {
+			p.lastMarker = lastUnread
+		}
 		p.endTransaction(producerID, false)
 	}
 }
 
 func (p *partition) finishScan() Scanned {
-	p.abandonOpenTransactions()
-	var read storedlog.Ranges
-	for _, r := range p.readable {
-		if both, ok := r.Intersect(p.span); ok {
-			read = append(read, both)
-		}
+	p.abandonOpenTransactions(storedlog.MaxOffset)
+	result := p.resultOf(p.span)
+	result.Bytes = p.log.Bytes(p.span)
+	if p.lastMarker > max(p.span.Last, 0) {
+		result.Missing = p.resultOf(storedlog.Range{First: p.span.First, Last: p.lastMarker}).Missing
 	}
-	narrowed := p.log
-	narrowed.Offsets = p.span
-	result := narrowed.Result(read, p.unreadable)
-	result.Bytes = narrowed.Bytes(p.span)
 	return Scanned{Result: result, Records: p.committed.records, Uncommitted: p.uncommittedRecords}
+}
+
+// resultOf describes the readable records with the given offsets.
+func (p *partition) resultOf(offsets storedlog.Range) restore.Result {
+	narrowed := p.log
+	narrowed.Offsets = offsets
+	return narrowed.Result(p.readable.Within(offsets), p.unreadable)
 }
 
 // stats has the properties of a set of records that decide whether a topic accepts and keeps them.

@@ -198,6 +198,13 @@ func TestReplaySelection(t *testing.T) {
 		}},
 		{name: "a gap next to the period", log: "a - c", want: "c", isIncomplete: true, prepare: func(s *replayScene) { s.Since = minute(1) }},
 		{name: "offsets", log: "a b@1 c commit@1", want: "b", prepare: func(s *replayScene) { s.StartOffset, s.EndOffset = 1, 1 }},
+		{name: "a lost marker after the offsets", log: "a@1 b - commit@1", want: "b", isIncomplete: true, text: "offsets 2 to 2 are missing",
+			prepare: func(s *replayScene) { s.EndOffset = 1 }},
+		{name: "a lost tail after the period", log: "a@1 b c -", want: "b", isIncomplete: true, text: "offsets 3 to 3 are missing",
+			prepare: func(s *replayScene) { s.Until = minute(1).Add(time.Second) }},
+		{name: "a lost marker of later records", log: "a b@1 - c", want: "a", prepare: func(s *replayScene) { s.EndOffset = 0 }},
+		{name: "an unknown partition", log: "a", want: "a", isIncomplete: true, text: "orders-1: the buckets have neither",
+			prepare: func(s *replayScene) { s.PutFrame(nil, s.Section(2, encodeBatch(0, "b"), 0, 0)) }},
 		{name: "a lost partition", log: "a", want: "a", isIncomplete: true, text: "with 3 partitions", prepare: func(s *replayScene) {
 			s.pins.Partitions = append(s.pins.Partitions, &framev1.Pin{TopicId: catalogtest.TopicID[:], Partition: 2, HighWatermark: 1})
 		}},

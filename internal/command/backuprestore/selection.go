@@ -138,6 +138,17 @@ func (t storedTopic) partitionCount() int32 {
 	return logs[len(logs)-1].ID + 1
 }
 
+// reportUnknownPartitions reports the partitions that allLogs lacks, although a higher ID shows that they existed.
+func (t storedTopic) reportUnknownPartitions(report *Report) {
+	next := catalog.Partition{Topic: t.name, TopicID: t.id}
+	for _, l := range t.allLogs() {
+		if l.ID > next.ID {
+			report.addLoss(next, fmt.Sprintf("the buckets have neither records nor a retention pin of partitions %d to %d", next.ID, l.ID-1))
+		}
+		next.ID = l.ID + 1
+	}
+}
+
 // selectLogs returns the selected logs of a topic, and a report with the losses that those logs do not show.
 func (j Job) selectLogs(topic storedTopic, s Selection) ([]restore.Log, *Report, error) {
 	report := newReport(topic.catalog)
@@ -161,6 +172,9 @@ func (j Job) selectLogs(topic storedTopic, s Selection) ([]restore.Log, *Report,
 	if len(logs) == 0 {
 		return nil, nil, usageErrorf("no data found for partition %d of topic %s, which had %d partitions",
 			s.Partition, s.Topic, topic.partitionCount())
+	}
+	if s.Partition < 0 {
+		topic.reportUnknownPartitions(report)
 	}
 	for name, epoch := range j.LeaderEpochs {
 		if !slices.ContainsFunc(logs, func(l restore.Log) bool { return l.String() == name && len(l.Sections) > 0 }) {

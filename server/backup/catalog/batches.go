@@ -329,11 +329,7 @@ func (c *cursor) skipTo(next int64) error {
 	}
 	skipped := storedlog.Range{First: c.First, Last: next - 1}
 	c.First = next
-	for _, stored := range c.Log.Stored() {
-		lost, ok := stored.Intersect(skipped)
-		if !ok {
-			continue
-		}
+	for _, lost := range c.Log.Stored().Within(skipped) {
 		chunk := Chunk{Range: lost, Lost: c.explainLoss(lost)}
 		if err := c.yield(chunk); err != nil {
 			return err

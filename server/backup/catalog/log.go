@@ -172,10 +172,8 @@ func (l *Log) Bytes(offsets storedlog.Range) int64 {
 			uploaded += scale(s.offsets, both.Len(), s.Len())
 		}
 	}
-	for _, stored := range l.Stored() {
-		if both, ok := stored.Intersect(offsets); ok {
-			distinct += both.Len()
-		}
+	for _, stored := range l.Stored().Within(offsets) {
+		distinct += stored.Len()
 	}
 	if distinct >= uploaded {
 		return bytes

@@ -146,14 +146,7 @@ func (r Result) HasSupersededCommits() bool {
 }
 
 // selected returns the stored offsets within l.Offsets.
-func (l *Log) selected() (ranges storedlog.Ranges) {
-	for _, r := range l.Stored() {
-		if both, ok := r.Intersect(l.Offsets); ok {
-			ranges = append(ranges, both)
-		}
-	}
-	return ranges
-}
+func (l *Log) selected() storedlog.Ranges { return l.Stored().Within(l.Offsets) }
 
 // HasRecords reports whether any selected offset is stored.
 func (l *Log) HasRecords() bool { return len(l.selected()) > 0 }

@@ -53,6 +53,16 @@ func (r Ranges) Overlaps(offsets Range) bool {
 	return !slices.Equal(r.Gaps(offsets), Ranges{offsets})
 }
 
+// Within returns the offsets of r that are in a range.
+func (r Ranges) Within(offsets Range) (selected Ranges) {
+	for _, present := range r {
+		if both, ok := present.Intersect(offsets); ok {
+			selected = append(selected, both)
+		}
+	}
+	return selected
+}
+
 // Gaps returns the offsets in within that are not in r.
 func (r Ranges) Gaps(within Range) (missing Ranges) {
 	next := within.First
