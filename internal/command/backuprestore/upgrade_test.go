@@ -1,0 +1,105 @@
+package backuprestore
+
+import (
+	"encoding/json"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
+	"github.com/walbridge/walbridge/server/backup/fence"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/incarnation"
+)
+
+// baselineFile has the objects of a bucket that Walbridge 0.1.0 wrote for a real broker, in base64 by name. Never change or
+// regenerate it: users have such buckets, and every later version must read them.
+//
+// Broker 1 had two synchronous topics with one partition and RF=1:
+//
+//   - orders received "expired", "first", and the transactions "committed" and "aborted". DeleteRecords removed "expired".
+//     The broker then lost its disk, was restored, and received "restored".
+//   - deleted received "recoverable", and was deleted.
+const baselineFile = "testdata/bucket-0.1.0.json"
+
+const (
+	baselineCluster = "KEIREpvDLsavq82aXE1ADg"
+	// baselineRestoreEpoch is the lowest broker epoch that the restore has not fenced.
+	baselineRestoreEpoch = 68
+	baselineIncarnation  = 31684226
+)
+
+func loadBaseline(t *testing.T, f *catalogtest.Fixture) {
+	content, err := os.ReadFile(baselineFile)
+	require.NoError(t, err)
+	var objects map[string][]byte
+	require.NoError(t, json.Unmarshal(content, &objects))
+	for name, object := range objects {
+		for zone := range f.Buckets {
+			f.Put(zone, name, object)
+		}
+	}
+}
+
+// TestUpgrade uses the backup of the first release. The golden vectors check that the writers still produce its format.
+func TestUpgrade(t *testing.T) {
+	for _, tc := range []struct {
+		name, topic, want string
+		since             time.Time
+	}{
+		{name: "replay", topic: "orders", want: "first committed restored"},
+		{name: "replay deleted records", topic: "orders", since: time.UnixMilli(1), want: "expired first committed restored"},
+		{name: "replay a deleted topic", topic: "deleted", want: "recoverable"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			s := newReplayScene(t, "")
+			loadBaseline(t, s.Fixture)
+			s.Topic = tc.topic
+			s.Since = tc.since
+			report, text, err := s.replay()
+			require.NoError(t, err)
+			require.True(t, report.OK, text)
+			require.Equal(t, tc.want, s.targetValues())
+		})
+	}
+
+	t.Run("restore", func(t *testing.T) {
+		s := newScene(t)
+		loadBaseline(t, s.Fixture)
+		s.job.Config.ClusterID = baselineCluster
+		topics, closeStores, err := s.job.findTopics(t.Context(), "")
+		defer closeStores()
+		require.NoError(t, err)
+		require.Len(t, topics, 2)
+		deleted, orders := topics[0], topics[1]
+		require.True(t, deleted.catalog.Pins.IsDeleted(deleted.id))
+
+		s.cluster.id = baselineCluster
+		s.cluster.partitions[0].topicID = orders.id
+		s.cluster.nextBrokerEpoch = 2 * baselineRestoreEpoch
+		ok, output := s.restore()
+		require.True(t, ok, output)
+		require.Contains(t, output, "orders-0 1 to 6")
+		require.NotContains(t, output, "WARNING")
+	})
+
+	t.Run("daemon", func(t *testing.T) {
+		f := catalogtest.New(t)
+		loadBaseline(t, f)
+		zones := f.Quorum().Strict(baselineCluster) // It uses only the buckets that are marked as complete.
+		last, owner, err := incarnation.Last(t.Context(), zones, baselineCluster, 1)
+		require.NoError(t, err)
+		require.EqualValues(t, baselineIncarnation, last)
+		require.NotEmpty(t, owner.Host)
+
+		guard := fence.NewGuard(fence.Broker{Zones: zones, Cluster: baselineCluster, ID: 1}, time.Now)
+		confirm := func(brokerEpoch int64) error {
+			return guard.Confirm(t.Context(), []*framev1.Entry{{Restorable: true, BrokerEpoch: brokerEpoch}}, frame.Extent{})
+		}
+		require.ErrorIs(t, confirm(baselineRestoreEpoch-1), fence.ErrFenced)
+		require.NoError(t, confirm(baselineRestoreEpoch))
+	})
+}
