@@ -42,7 +42,9 @@ func limitMemory(c *config.Config, isSupervised bool) error {
 	limit += int64(c.Limits.InflightBytes)
 	limit += catalog.FetchMemory
 	limit += int64(len(c.Zones)) * config.MaxCopyBytes
-	limit += compact.Memory
+	if c.Archive != "" { // Otherwise compaction is rare, and garbage would usually fill its share.
+		limit += compact.Memory
+	}
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(limit)
 	}
