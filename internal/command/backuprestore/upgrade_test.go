@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/backends/faulty"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/fence"
@@ -89,7 +90,10 @@ func TestUpgrade(t *testing.T) {
 	t.Run("daemon", func(t *testing.T) {
 		f := catalogtest.New(t)
 		loadBaseline(t, f)
-		zones := f.Quorum().Strict(baselineCluster) // It uses only the buckets that are marked as complete.
+		outage := faulty.NewPlan(1) // Two buckets suffice only if they are marked as complete.
+		outage.Set(faulty.Faults{Fail: 1, Err: errInjected}, faulty.Read, faulty.List)
+		f.Buckets[0] = faulty.Wrap(f.Buckets[0], outage)
+		zones := f.Quorum().Strict(baselineCluster)
 		last, owner, err := incarnation.Last(t.Context(), zones, baselineCluster, 1)
 		require.NoError(t, err)
 		require.EqualValues(t, baselineIncarnation, last)
