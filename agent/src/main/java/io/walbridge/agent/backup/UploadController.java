@@ -44,6 +44,8 @@ public final class UploadController implements BackupMXBean {
     private final BackupRun.RetainedState retained = new BackupRun.RetainedState();
     private final UploadMetrics metrics = retained.metrics();
     private final ExecutorService executor = Threads.onDemand(1, UploadController::newThread);
+    /** The last valid value of each topic list, which may be null. Only the executor uses it. */
+    private final Map<String, Object> validLists = new HashMap<>();
     /** The last valid configuration, or null if there has been none. */
     private volatile BackupConfig config;
     /** Null while the backup is not running. */
@@ -170,10 +172,11 @@ public final class UploadController implements BackupMXBean {
         for (String key : reconfigurableConfigs()) {
             try {
                 TopicRules.patterns(properties, key);
+                validLists.put(key, properties.get(key));
             } catch (ConfigException e) {
                 LOG.error("Invalid topic list; keeping the previous one: {}", e.getMessage());
-                valid.put(key, config == null ? "" : config.originals().getOrDefault(key, ""));
             }
+            valid.put(key, Objects.requireNonNullElse(validLists.get(key), ""));
         }
         return valid;
     }
