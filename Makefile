@@ -169,10 +169,14 @@ test-bucket: ## run the backends' conformance suite on a real bucket, below a ne
 	@$(if $(value BUCKET),,$(error BUCKET is required: the URL of a bucket, as in the daemon's zones))
 	@go test -count=1 -timeout 30m -v -run '^TestBucketConformance$$' ./backends/registry
 
-# The scenarios run on one core, and 35 seeds on the other. The first command builds the simulator.
-.PHONY: simulate-ci
-simulate-ci:
+# Builds the simulator, so that parallel runs need not.
+.PHONY: simulator
+simulator:
 	@tools/simulate $(NEWEST) --help >/dev/null
+
+# The scenarios run on one core, and 35 seeds on the other.
+.PHONY: simulate-ci
+simulate-ci: simulator
 	@printf '%s --check-replay %s\n' \
 		$(NEWEST) scenarios,sync-scenarios,sealed-sync-restore-under-load,sealed-sync-restore-after-shrink \
 		$(firstword $(KAFKAS)) 12-31 \

@@ -35,9 +35,9 @@ step-unsupported-kafka: brokers
 # Every supported Kafka version, JDK 21 and 25, and other Java agents. On each version, the simulator also runs the scenarios
 # of the synchronous backup, and of the retries after a restart. With RUN, only the Go tests run.
 RELEASE_STEPS += kafka-versions
-step-kafka-versions: brokers install-javaagents
+step-kafka-versions: brokers simulator install-javaagents
 	$(call go-step,./integration/compat,TestKafkaVersions)
-	$(if $(WALBRIDGE_RUN),,printf '%s all-replicas-crash,sync-scenarios\n' $(or $(filter $(KAFKA),$(KAFKAS)),$(KAFKAS)) | xargs -L 1 tools/simulate)
+	$(if $(WALBRIDGE_RUN),,printf '%s all-replicas-crash,sync-scenarios\n' $(or $(filter $(KAFKA),$(KAFKAS)),$(KAFKAS)) | xargs -L 1 -P 2 tools/simulate)
 
 # Kafka's configuration tools and MirrorMaker 2, and hostile dynamic values on the oldest Kafka.
 RELEASE_STEPS += config-tools
