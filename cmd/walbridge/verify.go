@@ -24,13 +24,14 @@ func verifyCommand() *cobra.Command {
 		Use:   "verify [BUCKET-URL|OBJECT-URL]",
 		Short: "Verify the integrity of stored data",
 		Long: `Read the objects in all buckets and the archive, verify their checksums and record batches, and compare
-their replicas. No daemon is needed.
+their replicas. No daemon is needed. An object that all buckets have lost goes unnoticed; export
+reports such gaps.
 
 With a URL, read only that bucket or object, verify its checksums, and list its frames and entries.
 This needs no configuration. The URL is that of a bucket, optionally followed by an object name. JSON
 output then has one line per object. Empty objects were pre-warmed but never written, which is normal.
 
-Exit codes: 0 verified, 1 some data could not be read, 3 data is corrupt.`,
+Exit codes: 0 verified, 1 some data could not be read or none was found, 3 data is corrupt.`,
 		Example: `  walbridge backup verify --since 30m
   walbridge backup verify --since 2026-12-17T10:00:00Z --rate 200MiB --output json
   walbridge backup verify --output json file:///srv/walbridge/zone-a | jq .frames[].entries[].topic`,

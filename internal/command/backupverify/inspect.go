@@ -119,27 +119,25 @@ func (n *lister) reportObject(ctx context.Context, name string) error {
 }
 
 // reportBucket reports every object whose name is that of an object with frames. In text output, a summary follows.
+// It fails if there is no such object.
 func (n *lister) reportBucket(ctx context.Context) error {
-	skipped := 0
 	for object, err := range n.zone.Bucket.List(ctx, "") {
 		if err != nil {
 			return fmt.Errorf("list %s: %w", n.zone.Name, err)
 		}
 		if !isFrameObject(object.Name) {
-			skipped++ // The object is metadata, or belongs to another program.
-			continue
+			continue // The object is metadata, or belongs to another program.
 		}
 		err = n.reportObject(ctx, object.Name)
 		if err != nil && !errors.Is(err, backends.ErrNotFound) { // The object may have been deleted since it was listed.
 			return err
 		}
 	}
-	if n.isJSON {
-		return nil
+	if n.objects == 0 {
+		return fmt.Errorf("no data found in %s: check the URL's prefix", n.zone.Name)
 	}
-	fmt.Fprintf(n.w, "%d objects, %d corrupt\n", n.objects, n.corrupt)
-	if n.objects == 0 && skipped > 0 {
-		fmt.Fprintf(n.w, "skipped %d objects with unrecognized names: check the URL's prefix\n", skipped)
+	if !n.isJSON {
+		fmt.Fprintf(n.w, "%d objects, %d corrupt\n", n.objects, n.corrupt)
 	}
 	return nil
 }

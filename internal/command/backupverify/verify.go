@@ -41,7 +41,7 @@ type Result struct {
 }
 
 // Run verifies the objects and compares their replicas. It writes the result to stdout, and shows its progress on stderr.
-// It fails with [ErrCorrupt] if it finds corrupt data, and with another error if it cannot read all objects.
+// It fails with [ErrCorrupt] if it finds corrupt data, and with another error if it cannot read all objects or finds no data.
 func (v Verification) Run(ctx context.Context, c *config.Config, stdout, stderr io.Writer) error {
 	buckets := daemonconfig.OpenZones(ctx, c.Buckets())
 	for _, z := range buckets {
@@ -70,8 +70,13 @@ func (v Verification) Run(ctx context.Context, c *config.Config, stdout, stderr 
 		result.Archive = &archiveReport
 		err = errors.Join(err, archiveErr)
 	}
+	if err == nil && isEmpty(result.Report) && (result.Archive == nil || isEmpty(*result.Archive)) {
+		err = fmt.Errorf("no data found for cluster %s: check the buckets, --cluster-id, --broker and --since", c.ClusterID)
+	}
 	return v.finish(stdout, result, err)
 }
+
+func isEmpty(r verify.Report) bool { return r.Frames == 0 && r.Corrupt == 0 }
 
 // verifyBuckets verifies a set of buckets that are replicas of each other.
 func verifyBuckets(ctx context.Context, stderr io.Writer, opts verify.Options) (verify.Report, error) {
