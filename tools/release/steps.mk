@@ -167,8 +167,3 @@ step-chaos: need-root ci-deps brokers install-librdkafka
 NIGHTLY_STEPS += upstream
 step-upstream: need-root brokers install-upstream
 	$(call go-step,./integration/relay,TestUpstreamSuites)
-
-# Twelve real brokers against the scale simulation.
-NIGHTLY_STEPS += twelve-brokers
-step-twelve-brokers: need-root brokers bin/walbridge-x40
-	$(call go-step,./integration/relay,TestTwelveBrokers)

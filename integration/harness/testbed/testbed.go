@@ -21,7 +21,6 @@ import (
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/netns"
@@ -38,8 +37,6 @@ type Config struct {
 	Zones int
 	// Brokers are assigned to the zones in turn. Default: one per zone.
 	Brokers int
-	// TimeScale, if set, selects [artifact.ScaledDaemon]. Latency must be scaled by the same factor.
-	TimeScale int
 	// BucketOnlyZones is the number of additional zones that have a bucket but no broker.
 	BucketOnlyZones int
 	// Kafka configures the brokers. The testbed overrides their number, directory and networks.
@@ -149,13 +146,7 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 		for _, z := range t.Zones {
 			z.Broker.Options = []string{agent}
 		}
-		var binary string
-		if cfg.TimeScale > 0 {
-			if binary, err = artifact.ScaledDaemon(cfg.TimeScale); err != nil {
-				return nil, err
-			}
-		}
-		if err := t.startDaemons(ctx, binary); err != nil {
+		if err := t.startDaemons(ctx); err != nil {
 			return nil, err
 		}
 	}

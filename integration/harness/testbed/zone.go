@@ -82,8 +82,8 @@ func (t *Testbed) startBucket(index int) (*s3test.Server, error) {
 }
 
 // startDaemons starts the buckets and the daemons.
-func (t *Testbed) startDaemons(ctx context.Context, binary string) error {
-	cfg := daemon.Config{Binary: binary, ClusterID: t.Cluster.ID, ZonesDir: t.cfg.ZonesDir, URLs: t.cfg.Buckets, Env: t.cfg.Env}
+func (t *Testbed) startDaemons(ctx context.Context) error {
+	cfg := daemon.Config{ClusterID: t.Cluster.ID, ZonesDir: t.cfg.ZonesDir, URLs: t.cfg.Buckets, Env: t.cfg.Env}
 	for i := range t.cfg.Zones + t.cfg.BucketOnlyZones {
 		cfg.Zones = append(cfg.Zones, zoneName(i))
 	}
