@@ -37,7 +37,7 @@ func (s sample) rate(from, to int) (rate float64) {
 	return rate
 }
 
-// busyPercent returns the share of the machine's CPU time that was in use.
+// busyPercent returns the share of the available CPU time that was in use.
 func (s sample) busyPercent() float64 { return 100 * (1 - s.idle.Seconds()/s.duration.Seconds()) }
 
 // latencies has one entry per record.

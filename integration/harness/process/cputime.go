@@ -2,6 +2,8 @@ package process
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -19,7 +21,7 @@ func CPUTime(pid int) (time.Duration, error) {
 	return time.Duration(t.Nano()), nil
 }
 
-// CPUs describes the machine's CPUs.
+// CPUs describes the CPUs that this process may use. Under taskset or in a cpuset, they are not all of the machine's.
 type CPUs struct {
 	Count int
 	// MeanIdle is the mean time for which a CPU has been idle since boot. Time that a hypervisor withheld is not idle.
@@ -36,6 +38,22 @@ func ReadCPUs() (CPUs, error) {
 	if err != nil {
 		return CPUs{}, err
 	}
-	idleSeconds := (stat.CPUTotal.Idle + stat.CPUTotal.Iowait) / float64(len(stat.CPU))
-	return CPUs{Count: len(stat.CPU), MeanIdle: time.Duration(idleSeconds * float64(time.Second))}, nil
+	self, err := proc.Self()
+	if err != nil {
+		return CPUs{}, err
+	}
+	status, err := self.NewStatus()
+	if err != nil {
+		return CPUs{}, err
+	}
+	// A container's /proc/stat may already have only the allowed CPUs, under other numbers.
+	if allowed := status.CpusAllowedList; len(allowed) < len(stat.CPU) {
+		maps.DeleteFunc(stat.CPU, func(id int64, _ procfs.CPUStat) bool { return !slices.Contains(allowed, uint64(id)) })
+	}
+	var idleSeconds float64
+	for _, cpu := range stat.CPU {
+		idleSeconds += cpu.Idle + cpu.Iowait
+	}
+	idle := time.Duration(idleSeconds * float64(time.Second))
+	return CPUs{Count: len(stat.CPU), MeanIdle: idle / time.Duration(len(stat.CPU))}, nil
 }

@@ -1,0 +1,17 @@
+package process_test
+
+import (
+	"runtime"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/integration/harness/process"
+)
+
+// The runtime counts only the CPUs that the process may use. To tell them from the machine's, run this test under taskset.
+func TestReadCPUsCountsAllowedCPUs(t *testing.T) {
+	cpus, err := process.ReadCPUs()
+	require.NoError(t, err)
+	require.Equal(t, runtime.NumCPU(), cpus.Count)
+}
