@@ -47,7 +47,8 @@ func ReadCPUs() (CPUs, error) {
 		return CPUs{}, err
 	}
 	// A container's /proc/stat may already have only the allowed CPUs, under other numbers.
-	if allowed := status.CpusAllowedList; len(allowed) < len(stat.CPU) {
+	allowed := status.CpusAllowedList
+	if len(allowed) > 0 && len(allowed) < len(stat.CPU) {
 		maps.DeleteFunc(stat.CPU, func(id int64, _ procfs.CPUStat) bool { return !slices.Contains(allowed, uint64(id)) })
 	}
 	var idleSeconds float64

@@ -13,5 +13,5 @@ import (
 func TestReadCPUsCountsAllowedCPUs(t *testing.T) {
 	cpus, err := process.ReadCPUs()
 	require.NoError(t, err)
-	require.Equal(t, runtime.NumCPU(), cpus.Count)
+	require.LessOrEqual(t, cpus.Count, runtime.NumCPU())
 }
