@@ -24,8 +24,7 @@ func verifyCommand() *cobra.Command {
 		Use:   "verify [BUCKET-URL|OBJECT-URL]",
 		Short: "Verify the integrity of stored data",
 		Long: `Read the objects in all buckets and the archive, verify their checksums and record batches, and compare
-their replicas. No daemon is needed. An object that all buckets have lost goes unnoticed; export
-reports such gaps.
+their replicas. No daemon is needed. An object that all buckets have lost goes unnoticed.
 
 With a URL, read only that bucket or object, verify its checksums, and list its frames and entries.
 This needs no configuration. The URL is that of a bucket, optionally followed by an object name. JSON

@@ -100,6 +100,8 @@ type lister struct {
 	// objects counts the reported objects, of which corrupt are corrupt.
 	objects int
 	corrupt int
+	// frames counts the intact frames of those objects.
+	frames int
 }
 
 func (n *lister) reportObject(ctx context.Context, name string) error {
@@ -108,6 +110,7 @@ func (n *lister) reportObject(ctx context.Context, name string) error {
 		return err
 	}
 	n.objects++
+	n.frames += len(report.Frames)
 	if report.State == "corrupt" {
 		n.corrupt++
 	}
@@ -119,7 +122,7 @@ func (n *lister) reportObject(ctx context.Context, name string) error {
 }
 
 // reportBucket reports every object whose name is that of an object with frames. In text output, a summary follows.
-// It fails if there is no such object.
+// It fails if the bucket has no data, for example only pre-warmed objects.
 func (n *lister) reportBucket(ctx context.Context) error {
 	for object, err := range n.zone.Bucket.List(ctx, "") {
 		if err != nil {
@@ -133,7 +136,7 @@ func (n *lister) reportBucket(ctx context.Context) error {
 			return err
 		}
 	}
-	if n.objects == 0 {
+	if n.frames == 0 && n.corrupt == 0 {
 		return fmt.Errorf("no data found in %s: check the URL's prefix", n.zone.Name)
 	}
 	if !n.isJSON {

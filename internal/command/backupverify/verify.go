@@ -70,13 +70,8 @@ func (v Verification) Run(ctx context.Context, c *config.Config, stdout, stderr 
 		result.Archive = &archiveReport
 		err = errors.Join(err, archiveErr)
 	}
-	if err == nil && isEmpty(result.Report) && (result.Archive == nil || isEmpty(*result.Archive)) {
-		err = fmt.Errorf("no data found for cluster %s: check the buckets, --cluster-id, --broker and --since", c.ClusterID)
-	}
-	return v.finish(stdout, result, err)
+	return v.finish(stdout, c.ClusterID, result, err)
 }
-
-func isEmpty(r verify.Report) bool { return r.Frames == 0 && r.Corrupt == 0 }
 
 // verifyBuckets verifies a set of buckets that are replicas of each other.
 func verifyBuckets(ctx context.Context, stderr io.Writer, opts verify.Options) (verify.Report, error) {
@@ -90,10 +85,15 @@ func verifyBuckets(ctx context.Context, stderr io.Writer, opts verify.Options) (
 }
 
 // finish prints the result and returns the command's error.
-func (v Verification) finish(w io.Writer, r Result, err error) error {
+func (v Verification) finish(w io.Writer, cluster string, r Result, err error) error {
+	frames := r.Frames
 	corrupt := r.Corrupt
 	if r.Archive != nil {
+		frames += r.Archive.Frames
 		corrupt += r.Archive.Corrupt
+	}
+	if err == nil && frames == 0 && corrupt == 0 {
+		err = fmt.Errorf("no data found for cluster %s: check the buckets, --cluster-id, --broker and --since", cluster)
 	}
 	r.OK = err == nil && corrupt == 0
 	if err != nil {
