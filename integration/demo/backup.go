@@ -152,8 +152,8 @@ func logJobs(ctx context.Context, zone *testbed.Zone) error {
 	logf("  pre-warming:   %d of %d writers were open before a write needed them, which saves time on GCS Rapid",
 		pool.GetAcquiredWarm(), pool.GetAcquired())
 
-	logf("  quorum writes: each of %d writes was acknowledged by %d of %d buckets; %d never reached the third",
-		status.GetFramesWritten(), status.GetQuorum(), len(status.GetZones()), status.GetFramesUnderReplicated())
+	logf("  quorum writes: %d writes never reached the lost bucket, and were acknowledged by %d of %d buckets",
+		status.GetFramesUnderReplicated(), status.GetQuorum(), len(status.GetZones()))
 
 	fullest := slices.MaxFunc(frames, func(a, b *walbridgev1.ListFramesResponse) int { return frameBytes(a) - frameBytes(b) })
 	read, err := readFirstSection(ctx, zone, fullest)
