@@ -29,8 +29,9 @@ their replicas. No daemon is needed. An object that all buckets have lost goes u
 With a URL, read only that bucket or object, verify its checksums, and list its frames and entries.
 This needs no configuration. The URL is that of a bucket, optionally followed by an object name. JSON
 output then has one line per object. Empty objects were pre-warmed but never written, which is normal.
+A truncated object counts as corrupt, because no other replica is read.
 
-Exit codes: 0 verified, 1 some data could not be read or none was found, 3 data is corrupt.`,
+Exit codes: 0 verified, 1 some data could not be read or a bucket has no backup, 3 data is corrupt.`,
 		Example: `  walbridge backup verify --since 30m
   walbridge backup verify --since 2026-12-17T10:00:00Z --rate 200MiB --output json
   walbridge backup verify --output json file:///srv/walbridge/zone-a | jq .frames[].entries[].topic`,

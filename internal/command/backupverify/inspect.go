@@ -100,8 +100,8 @@ type lister struct {
 	// objects counts the reported objects, of which corrupt are corrupt.
 	objects int
 	corrupt int
-	// frames counts the intact frames of those objects.
-	frames int
+	// hasBackup is set once an object has an intact frame that is not the relay's.
+	hasBackup bool
 }
 
 func (n *lister) reportObject(ctx context.Context, name string) error {
@@ -110,7 +110,9 @@ func (n *lister) reportObject(ctx context.Context, name string) error {
 		return err
 	}
 	n.objects++
-	n.frames += len(report.Frames)
+	if len(report.Frames) > 0 && !report.Frames[0].Entries[0].Relayed {
+		n.hasBackup = true
+	}
 	if report.State == "corrupt" {
 		n.corrupt++
 	}
@@ -122,7 +124,7 @@ func (n *lister) reportObject(ctx context.Context, name string) error {
 }
 
 // reportBucket reports every object whose name is that of an object with frames. In text output, a summary follows.
-// It fails if the bucket has no data, for example only pre-warmed objects.
+// It fails if the bucket has no backup, for example only pre-warmed objects and those of the relay.
 func (n *lister) reportBucket(ctx context.Context) error {
 	for object, err := range n.zone.Bucket.List(ctx, "") {
 		if err != nil {
@@ -136,8 +138,8 @@ func (n *lister) reportBucket(ctx context.Context) error {
 			return err
 		}
 	}
-	if n.frames == 0 && n.corrupt == 0 {
-		return fmt.Errorf("no data found in %s: check the URL's prefix", n.zone.Name)
+	if !n.hasBackup && n.corrupt == 0 {
+		return fmt.Errorf("no backup found in %s: check the URL's prefix", n.zone.Name)
 	}
 	if !n.isJSON {
 		fmt.Fprintf(n.w, "%d objects, %d corrupt\n", n.objects, n.corrupt)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/walbridge/walbridge/internal/console"
@@ -41,7 +42,8 @@ type Result struct {
 }
 
 // Run verifies the objects and compares their replicas. It writes the result to stdout, and shows its progress on stderr.
-// It fails with [ErrCorrupt] if it finds corrupt data, and with another error if it cannot read all objects or finds no data.
+// It fails with [ErrCorrupt] if it finds corrupt data, and with another error if it cannot read all objects or
+// a zone has no backup.
 func (v Verification) Run(ctx context.Context, c *config.Config, stdout, stderr io.Writer) error {
 	buckets := daemonconfig.OpenZones(ctx, c.Buckets())
 	for _, z := range buckets {
@@ -86,14 +88,12 @@ func verifyBuckets(ctx context.Context, stderr io.Writer, opts verify.Options) (
 
 // finish prints the result and returns the command's error.
 func (v Verification) finish(w io.Writer, cluster string, r Result, err error) error {
-	frames := r.Frames
 	corrupt := r.Corrupt
 	if r.Archive != nil {
-		frames += r.Archive.Frames
 		corrupt += r.Archive.Corrupt
 	}
-	if err == nil && frames == 0 && corrupt == 0 {
-		err = fmt.Errorf("no data found for cluster %s: check the buckets, --cluster-id, --broker and --since", cluster)
+	if err == nil && corrupt == 0 {
+		err = checkBackupExists(r, cluster)
 	}
 	r.OK = err == nil && corrupt == 0
 	if err != nil {
@@ -118,6 +118,22 @@ func (v Verification) finish(w io.Writer, cluster string, r Result, err error) e
 	return nil
 }
 
+// checkBackupExists fails if a zone has nothing of the backup, unless all of the backup has moved to the archive.
+func checkBackupExists(r Result, cluster string) error {
+	var emptyZones []string
+	for _, z := range r.Zones {
+		if z.BackupFrames == 0 {
+			emptyZones = append(emptyZones, z.Name)
+		}
+	}
+	isAllArchived := len(emptyZones) == len(r.Zones) && r.Archive != nil && r.Archive.Zones[0].BackupFrames > 0
+	if len(emptyZones) == 0 || isAllArchived {
+		return nil
+	}
+	return fmt.Errorf("no backup of cluster %s found in zone %s: check the buckets, --cluster-id, --broker and --since",
+		cluster, strings.Join(emptyZones, ", "))
+}
+
 func printBucketReport(w io.Writer, r verify.Report) {
 	for _, problem := range r.Problems {
 		location := problem.Object
@@ -130,7 +146,7 @@ func printBucketReport(w io.Writer, r verify.Report) {
 		fmt.Fprintf(w, "and %d more\n", r.Corrupt-len(r.Problems))
 	}
 	for _, z := range r.Zones {
-		fmt.Fprintf(w, "zone %s: %d objects\n", z.Name, z.Objects)
+		fmt.Fprintf(w, "zone %s: %d objects, %d frames of the backup\n", z.Name, z.Objects, z.BackupFrames)
 	}
 	fmt.Fprintf(w, "%d windows, %d objects, %d frames, %d entries: %d corrupt\n",
 		r.Windows, r.Objects, r.Frames, r.Entries, r.Corrupt)

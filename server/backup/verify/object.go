@@ -77,8 +77,8 @@ func (rs *replicaSet) verifyFrame(ctx context.Context, position int64) (*frame.F
 	if f == nil {
 		return nil, ctx.Err()
 	}
-	needsQuorum := !f.Index.GetEntries()[0].GetRelayed() // Relayed frames have a single replica.
-	if needsQuorum && replicas < v.opts.Quorum && rs.mayBeOpen() {
+	isBackup := !f.Index.GetEntries()[0].GetRelayed() // Relayed frames have a single replica.
+	if isBackup && replicas < v.opts.Quorum && rs.mayBeOpen() {
 		if err := rs.recheck(ctx, position, frames); err != nil {
 			return nil, err
 		}
@@ -90,8 +90,13 @@ func (rs *replicaSet) verifyFrame(ctx context.Context, position int64) (*frame.F
 	if problem := rs.checkContent(f); problem != nil {
 		v.addProblem(Problem{Object: rs.name, Error: fmt.Sprintf("frame at %d: %v", position, problem)})
 	}
+	for i, replica := range frames {
+		if isBackup && replica != nil {
+			v.zones[i].backupFrames.Add(1)
+		}
+	}
 	possibleReplicas := replicas + v.failedZones() // A bucket that has failed may have the frame too.
-	isBelowQuorum := needsQuorum && !rs.deleted && possibleReplicas < v.opts.Quorum
+	isBelowQuorum := isBackup && !rs.deleted && possibleReplicas < v.opts.Quorum
 	v.updateReport(func(r *Report) {
 		r.Frames++
 		r.Entries += len(f.Index.GetEntries())

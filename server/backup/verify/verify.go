@@ -54,6 +54,8 @@ type Report struct {
 type ZoneReport struct {
 	Name    string `json:"name"`
 	Objects int    `json:"objects"`
+	// BackupFrames counts the bucket's intact frames, except for the relay's, from which nothing can be restored.
+	BackupFrames int `json:"backup_frames"`
 	// Error is set if the bucket could not be read completely.
 	Error string `json:"error,omitempty"`
 }
@@ -129,7 +131,7 @@ func (v *Verifier) Run(ctx context.Context) (Report, error) {
 	defer v.mu.Unlock()
 	r := v.report
 	for _, z := range v.zones {
-		zoneReport := ZoneReport{Name: z.Name, Objects: int(z.objects.Load())}
+		zoneReport := ZoneReport{Name: z.Name, Objects: int(z.objects.Load()), BackupFrames: int(z.backupFrames.Load())}
 		if failed := z.failed.Load(); failed != nil {
 			zoneReport.Error = (*failed).Error()
 			err = errors.Join(err, fmt.Errorf("zone %s: %w", z.Name, *failed))

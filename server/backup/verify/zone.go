@@ -21,6 +21,8 @@ type zone struct {
 	verifier *Verifier
 	// objects counts the objects that were listed in the bucket.
 	objects atomic.Int64
+	// backupFrames counts the intact frames that were read from the bucket, except for the relay's.
+	backupFrames atomic.Int64
 	// failed holds the error that has excluded the bucket from the run, or nil.
 	failed atomic.Pointer[error]
 }
