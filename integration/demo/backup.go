@@ -64,7 +64,7 @@ func (c *cluster) runBackupPhase(ctx context.Context) (acked int, err error) {
 	for _, ack := range producer.Acks(c.startedAt) {
 		ackLatencies = append(ackLatencies, ack.Latency)
 	}
-	logf("%s: RF=1 with the synchronous backup; without one bucket, acks=all takes %v (p50 / p99)", ledgerTopic, ackLatencies)
+	logf("%s: RF=1 with the synchronous backup; with one bucket lost, acks=all takes %v (p50 / p99)", ledgerTopic, ackLatencies)
 	if err := logJobs(ctx, zone); err != nil {
 		return 0, err
 	}

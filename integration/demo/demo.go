@@ -142,8 +142,8 @@ func (c *cluster) demonstrate(ctx context.Context, workDir string) (string, erro
 		return "", fmt.Errorf("synchronous backup: %w", err)
 	}
 	logf("the chart and the report are %s and bill.html next to it", chart)
-	logf("a month at %d MB/s costs $%.0f on stock Kafka, and $%.0f with Walbridge: $%.0f of cross-AZ traffic and $%.0f for the buckets",
-		modeledMBps, result.before.total(), result.after.total(), result.after.crossAZ, result.after.buckets)
+	logf("a month at %d MB/s costs $%.0f on stock Kafka; with KIP-1123 and Walbridge, $%.0f of cross-AZ traffic plus $%.0f for the buckets",
+		modeledMBps, result.before.total(), result.after.crossAZ, result.after.buckets)
 	return fmt.Sprintf("%s records=%d lost=0 saved=%.0f%% net_saving=$%.0f/month", verdict, c.ackedRecords()+restored,
 		result.savedPercent(), result.saved()), nil
 }
@@ -258,7 +258,8 @@ func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []ph
 		logf(row, p.name, rate(0), rate(1), rate(2), s.orders, s.bulk, s.consumer, fmt.Sprintf("%.0f %%", s.busyPercent()))
 		phases = append(phases, p)
 	}
-	logf("rack-aware producers are Kafka's own KIP-1123; each row begins once its setting has settled, except for the last one")
+	logf("rack-aware producers are Kafka's own KIP-1123")
+	logf("each setting is measured after it has taken effect; the last row includes the moment at which the bucket fails")
 	return phases, c.logRoutes(ctx)
 }
 
@@ -305,7 +306,7 @@ func (c *cluster) logRoutes(ctx context.Context) error {
 			logf("%s: %s (%s)", r.GetTopic(), map[bool]string{true: "relayed", false: "direct"}[r.GetRelayed()], r.GetReason())
 		}
 	}
-	logf("broker 1's followers fetched %.1f MB through the store", float64(status.GetRelay().GetSavings().GetAvoidedBytes())/1e6)
+	logf("broker 1's followers fetched %.1f MB through the buckets", float64(status.GetRelay().GetSavings().GetAvoidedBytes())/1e6)
 	return err
 }
 
