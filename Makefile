@@ -107,9 +107,8 @@ build-demo:
 build-in-parallel:
 	@($(MAKE) agent && $(HARNESS)/kafka/install $(NEWEST)) & $(MAKE) build; status=$$?; wait $$! && exit $$status
 
-# Each package's linker can take 1 GB. This allows one for every 2 GB of memory, and at most four.
-PARALLEL_PACKAGES = $(shell awk '/^MemTotal/ {n = int($$2 / 1900000); print (n < 1 ? 1 : n > 4 ? 4 : n)}' /proc/meminfo)
-UNIT = $(if $(FULL),tools/race) tools/isolate tools/gotest -short -p $(PARALLEL_PACKAGES) $(if $(FULL),-race)
+# Each package's linker can take 1 GB, so two packages at a time fit into 4 GB of memory.
+UNIT = $(if $(FULL),tools/race) tools/isolate tools/gotest -short $(if $(FULL),-p 4 -race,-p 2)
 
 # FULL=1 is for CI. It adds the race detector, Error Prone, random seeds, the older Kafka versions and the slowest tests.
 # TestScale is too slow for the race detector, so test-integration runs it.
