@@ -130,7 +130,7 @@ func checkBackupExists(r Result, cluster string) error {
 	if len(emptyZones) == 0 || isAllArchived {
 		return nil
 	}
-	return fmt.Errorf("no backup of cluster %s found in zone %s: check the buckets, --cluster-id, --broker and --since",
+	return fmt.Errorf("zones without a backup of cluster %s: %s; check the buckets, --cluster-id, --broker and --since",
 		cluster, strings.Join(emptyZones, ", "))
 }
 
