@@ -112,6 +112,11 @@ public final class Main implements Callable<Integer> {
             System.err.println("Plan " + plans.get(0).name() + " does not replay exactly. To find out where two runs diverge, use --trace.");
             return 1;
         }
+        long retainedClusters = Simulation.countRetainedClusters();
+        if (retainedClusters > 1) {
+            System.err.println(retainedClusters + " clusters are still in memory, so a long run would exhaust the heap.");
+            return 1;
+        }
         return havePassed ? 0 : 1;
     }
 

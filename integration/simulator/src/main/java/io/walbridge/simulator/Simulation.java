@@ -35,6 +35,7 @@ import io.walbridge.simulator.workload.Workload;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
 import java.io.IOException;
+import java.lang.ref.WeakReference;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -58,6 +59,8 @@ final class Simulation {
     private static final Duration EXPORT_INTERVAL = Duration.ofSeconds(1);
     private static final Duration TIME_LIMIT = Duration.ofMinutes(10);
     private static final Duration SUPERVISION_INTERVAL = Duration.ofMillis(200);
+
+    private static final List<WeakReference<Cluster>> CLUSTERS = new ArrayList<>();
 
     private final Plan plan;
     private final boolean hasAgent;
@@ -105,16 +108,24 @@ final class Simulation {
         Scheduler.begin(plan.seed(), new Node("supervisor"), crash -> violations.addNow(Invariant.NO_CRASH, crash));
         try {
             cluster = new Cluster(plan.cluster(), topics, directory, launcher, hasAgent);
+            CLUSTERS.add(new WeakReference<>(cluster));
             supervise(launcher.startClient(Zone.A, "operator", this::runPhases));
             return outcome();
         } finally {
             launcher.killAll();
             Scheduler.end();
+            KafkaNode.removeGauges();
             if (backup != null) {
                 backup.stop();
             }
             delete(directory);
         }
+    }
+
+    /** Counts the clusters that are still in memory. The latest one stays there until the next simulation replaces it. */
+    static long countRetainedClusters() {
+        System.gc();
+        return CLUSTERS.stream().filter(reference -> !reference.refersTo(null)).count();
     }
 
     /** Returns what the finished run has measured of the selector's cost. */

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.simulator.cluster;
 
+import com.yammer.metrics.core.Gauge;
+import com.yammer.metrics.core.MetricsRegistry;
 import io.walbridge.agent.broker.BrokerEvents;
 import io.walbridge.agent.broker.BrokerLifecycle;
 import io.walbridge.simulator.rewrite.WalbridgeAgent;
@@ -14,6 +16,7 @@ import org.apache.kafka.common.metrics.KafkaMetric;
 import org.apache.kafka.common.metrics.Metrics;
 import org.apache.kafka.common.metrics.stats.CumulativeSum;
 import org.apache.kafka.common.utils.Time;
+import org.apache.kafka.server.metrics.KafkaYammerMetrics;
 
 import java.io.IOException;
 import java.io.OutputStream;
@@ -163,6 +166,19 @@ public final class KafkaNode {
 
     public void kill() throws IOException, InterruptedException {
         Scheduler.kill(process);
+    }
+
+    /**
+     * Removes all gauges from Kafka's registry, which the whole JVM shares. A killed broker leaves its gauges there, and they
+     * would keep its cluster in memory.
+     */
+    public static void removeGauges() {
+        MetricsRegistry registry = KafkaYammerMetrics.defaultRegistry();
+        registry.allMetrics().forEach((name, metric) -> {
+            if (metric instanceof Gauge) {
+                registry.removeMetric(name);
+            }
+        });
     }
 
     /** Performs a controlled shutdown, like SIGTERM. */

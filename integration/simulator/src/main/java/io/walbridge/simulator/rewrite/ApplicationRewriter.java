@@ -16,6 +16,7 @@ final class ApplicationRewriter extends ClassVisitor {
             "com/yammer/metrics/core/Histogram", "update",
             "com/yammer/metrics/core/Meter", "mark",
             "com/yammer/metrics/reporting/JmxReporter", "start",
+            "org/apache/kafka/server/metrics/FilteringJmxReporter", "updatePredicate",
             "org/apache/kafka/common/network/Selector$SelectorMetrics", "record",
             "org/apache/kafka/clients/consumer/internals/FetchMetricsManager", "record",
             "org/apache/kafka/clients/producer/internals/Sender$SenderMetrics", "updateProduceRequestMetrics");
