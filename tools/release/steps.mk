@@ -144,8 +144,8 @@ step-kafka-rotation: need-root ci-deps brokers install-librdkafka
 
 # Simulated clusters, with more seeds than in CI.
 NIGHTLY_STEPS += cluster-simulations
-step-cluster-simulations:
-	$(call command-step,tools/simulate $(KAFKA_OF_THE_DAY) 101-200 sync-scenarios sync-1-100)
+step-cluster-simulations: install-kafka simulator
+	$(call command-step,printf '%s\n' '101-200 sync-scenarios' sync-1-100 | xargs -L 1 -P 2 tools/simulate $(KAFKA_OF_THE_DAY))
 
 # The unit tests, with their simulations at full size.
 NIGHTLY_STEPS += unit-simulations
