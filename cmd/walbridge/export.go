@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/internal/command/backuprestore"
+	"github.com/walbridge/walbridge/internal/command/recovery"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/config"
 )
@@ -53,7 +53,7 @@ Exit code 3 means that records are missing or corrupt; the output lists them.`,
 
 // selectionFlags are the flags with which export and replay select records.
 type selectionFlags struct {
-	backuprestore.Selection
+	recovery.Selection
 	leaderEpochs map[string]int
 	configPath   string
 	clusterID    string
@@ -74,18 +74,18 @@ func (f *selectionFlags) addFlags(cmd *cobra.Command) {
 
 // newJob validates the flags. It never takes the cluster id from a running daemon, which may serve the cluster that replaces
 // the lost one.
-func (f *selectionFlags) newJob(ctx context.Context, stderr io.Writer) (backuprestore.Job, error) {
+func (f *selectionFlags) newJob(ctx context.Context, stderr io.Writer) (recovery.Job, error) {
 	if f.EndOffset < max(f.StartOffset, 0) {
-		return backuprestore.Job{}, usageErrorf("--end-offset %d is before --start-offset %d", f.EndOffset, max(f.StartOffset, 0))
+		return recovery.Job{}, usageErrorf("--end-offset %d is before --start-offset %d", f.EndOffset, max(f.StartOffset, 0))
 	}
 	f.EndOffset = min(f.EndOffset, storedlog.MaxOffset)
 	c, err := loadConfig(f.configPath)
 	if err != nil {
-		return backuprestore.Job{}, err
+		return recovery.Job{}, err
 	}
 	if f.clusterID != "" {
 		if err := config.CheckClusterID(f.clusterID); err != nil {
-			return backuprestore.Job{}, usageErrorf("--cluster-id: %w", err)
+			return recovery.Job{}, usageErrorf("--cluster-id: %w", err)
 		}
 		c.ClusterID = f.clusterID
 	}

@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/internal/command/backuprestore"
+	"github.com/walbridge/walbridge/internal/command/recovery"
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/kafkaclient"
-	"github.com/walbridge/walbridge/internal/replay"
 	"github.com/walbridge/walbridge/internal/shell"
+	"github.com/walbridge/walbridge/server/backup/replay"
 )
 
 type replayOptions struct {
@@ -84,7 +84,7 @@ func (o *replayOptions) run(ctx context.Context, stdout, stderr io.Writer) error
 	if o.kafka.properties != "" {
 		toolFlags += " --command-config " + shell.Quote(o.kafka.properties)
 	}
-	report, err := job.Replay(ctx, backuprestore.ReplayOptions{
+	report, err := job.Replay(ctx, recovery.ReplayOptions{
 		Selection: o.selection.Selection,
 		Period:    replay.Period{Since: o.since.Time, Until: o.until.Time},
 		ToTopic:   cmp.Or(o.toTopic, topic),
@@ -97,7 +97,7 @@ func (o *replayOptions) run(ctx context.Context, stdout, stderr io.Writer) error
 	return finishRecovery(stdout, o.output, report, err, missingRecords)
 }
 
-func (o *replayOptions) list(ctx context.Context, job backuprestore.Job, w io.Writer) error {
+func (o *replayOptions) list(ctx context.Context, job recovery.Job, w io.Writer) error {
 	listing, err := job.List(ctx)
 	if err != nil {
 		return err

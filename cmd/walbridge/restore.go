@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/internal/command/backuprestore"
+	"github.com/walbridge/walbridge/internal/command/recovery"
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/daemonconfig"
 	"github.com/walbridge/walbridge/server/config"
@@ -18,7 +18,7 @@ import (
 )
 
 type restoreOptions struct {
-	backuprestore.RestoreOptions
+	recovery.RestoreOptions
 	serverProperties string
 	config           configFlags
 	kafka            kafkaFlags
@@ -66,19 +66,19 @@ broker of the cluster; without one, use walbridge backup replay.`,
 }
 
 // broker returns the broker that the flags describe. Its NodeID may be unknownBroker.
-func (o *restoreOptions) broker() (backuprestore.ServerProperties, error) {
+func (o *restoreOptions) broker() (recovery.ServerProperties, error) {
 	switch {
 	case o.serverProperties == "" && len(o.LogDirs) == 0:
-		return backuprestore.ServerProperties{}, errors.New("--server-properties or --log-dir is required")
+		return recovery.ServerProperties{}, errors.New("--server-properties or --log-dir is required")
 	case o.kafka.bootstrap == "":
-		return backuprestore.ServerProperties{}, errors.New("--bootstrap-server is required; without a surviving broker, use " +
-			backuprestore.ReplayCommand)
+		return recovery.ServerProperties{}, errors.New("--bootstrap-server is required; without a surviving broker, use " +
+			recovery.ReplayCommand)
 	case o.serverProperties == "":
 		return o.ServerProperties, nil
 	case len(o.LogDirs) > 0 || o.NodeID != unknownBroker:
-		return backuprestore.ServerProperties{}, errors.New("--server-properties replaces --log-dir and --broker")
+		return recovery.ServerProperties{}, errors.New("--server-properties replaces --log-dir and --broker")
 	}
-	return backuprestore.ReadServerProperties(o.serverProperties)
+	return recovery.ReadServerProperties(o.serverProperties)
 }
 
 func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
@@ -86,7 +86,7 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
-	report, err := backuprestore.CheckFormatted(broker.LogDirs)
+	report, err := recovery.CheckFormatted(broker.LogDirs)
 	if err != nil {
 		return err
 	}
@@ -112,17 +112,17 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 	defer client.Close()
 	o.ServerProperties = broker
 	o.BootstrapServers = strings.Split(o.kafka.bootstrap, ",")
-	o.Cluster = backuprestore.NewCluster(client)
+	o.Cluster = recovery.NewCluster(client)
 	o.Owner = incarnation.Self(buildVersion())
 	report, err = newRecoveryJob(ctx, c, stderr).Restore(ctx, o.RestoreOptions)
 	const dataLoss = "records are or may be missing, so the broker cannot start. To start it without them, pass --accept-data-loss. " +
-		"If the buckets have them, " + backuprestore.ReplayCommand + " then returns them"
+		"If the buckets have them, " + recovery.ReplayCommand + " then returns them"
 	return finishRecovery(stdout, o.output, report, err, dataLoss)
 }
 
 // newRecoveryJob returns a job that shows its progress on stderr.
-func newRecoveryJob(ctx context.Context, c *config.Config, stderr io.Writer) backuprestore.Job {
-	return backuprestore.Job{
+func newRecoveryJob(ctx context.Context, c *config.Config, stderr io.Writer) recovery.Job {
+	return recovery.Job{
 		Config:   c,
 		Open:     func(zones []config.Zone) []backends.Zone { return daemonconfig.OpenZones(ctx, zones) },
 		Progress: func(line func() string) func() { return console.ShowProgress(stderr, line) },
@@ -131,9 +131,9 @@ func newRecoveryJob(ctx context.Context, c *config.Config, stderr io.Writer) bac
 
 // finishRecovery prints the result of a restore, an export or a replay, and returns the command's error. The report is nil if
 // the job failed before it wrote anything. dataLoss is the message for a report that is not OK.
-func finishRecovery(w io.Writer, output outputFormat, r *backuprestore.Report, err error, dataLoss string) error {
+func finishRecovery(w io.Writer, output outputFormat, r *recovery.Report, err error, dataLoss string) error {
 	switch {
-	case errors.As(err, new(backuprestore.UsageError)):
+	case errors.As(err, new(recovery.UsageError)):
 		return exitError{exitUsage, err}
 	case r == nil:
 		return err
@@ -143,7 +143,7 @@ func finishRecovery(w io.Writer, output outputFormat, r *backuprestore.Report, e
 	return errors.Join(err, printReport(w, output, r))
 }
 
-func printReport(w io.Writer, output outputFormat, r *backuprestore.Report) error {
+func printReport(w io.Writer, output outputFormat, r *recovery.Report) error {
 	if output == "json" {
 		return console.PrintJSON(w, r)
 	}

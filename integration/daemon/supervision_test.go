@@ -95,7 +95,7 @@ func forgePins(t *testing.T, dir string) (paths []string) {
 	const brokers, unknownField = 40, 1000
 	set := &framev1.PinSet{}
 	set.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, unknownField, protowire.BytesType), make([]byte, 60<<20)))
-	content := writeFile(t, filepath.Join(t.TempDir(), "pins"), catalog.Seal(set))
+	content := writeFile(t, filepath.Join(t.TempDir(), "pins"), catalog.MarshalChecksummed(set))
 	require.NoError(t, os.MkdirAll(dir, 0o700))
 	for i := range brokers {
 		path := filepath.Join(dir, fmt.Sprintf("%d-0", 100+i))

@@ -276,7 +276,7 @@ func (c *Collector) storeSummary(ctx context.Context, plan *Plan, w measuredWind
 	// A failed delete is counted in the zone's status. It must not prevent the write of a summary with another name.
 	_ = c.deleteObjects(ctx, plan, &catalog.Window{Dir: w.Dir, Summaries: w.Summaries})
 	var errs []error
-	content := catalog.Seal(&framev1.WindowSummary{Groups: summary.Groups})
+	content := catalog.MarshalChecksummed(&framev1.WindowSummary{Groups: summary.Groups})
 	for i, z := range c.zones {
 		isInWindowsTier := c.isArchive(i) == w.isArchived
 		if isInWindowsTier && plan.zones[i].err == nil {

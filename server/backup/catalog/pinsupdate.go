@@ -32,7 +32,7 @@ func (p *Pins) Update(broker int32, report *framev1.PinSet, minSequence int64) P
 		sequence = max(sequence, stored[0]+1)
 	}
 	merged := p.merge(p.sets[broker], report)
-	return PinsUpdate{Name: p.listing.name(broker, sequence), Sequence: sequence, Content: Seal(merged)}
+	return PinsUpdate{Name: p.listing.name(broker, sequence), Sequence: sequence, Content: MarshalChecksummed(merged)}
 }
 
 // merge combines a broker's stored pins with its report. A pin that is not reported again is kept until a later leader's

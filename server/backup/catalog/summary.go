@@ -220,13 +220,13 @@ func keyOf(e *framev1.Entry, isDurable bool) groupKey {
 	}
 }
 
-// Seal returns the content of a summary or pins object: the message, followed by its CRC-32C.
-func Seal(m proto.Message) []byte {
+// MarshalChecksummed returns the content of a summary or pins object: the message, followed by its CRC-32C.
+func MarshalChecksummed(m proto.Message) []byte {
 	b, _ := proto.MarshalOptions{Deterministic: true}.Marshal(m) // Topic names are valid UTF-8.
 	return binary.BigEndian.AppendUint32(b, backends.Checksum(b))
 }
 
-// readMessage reads an object whose content is from Seal. It fails with backends.ErrChecksum if it is corrupt.
+// readMessage reads an object whose content is from MarshalChecksummed. It fails with backends.ErrChecksum if it is corrupt.
 func readMessage(ctx context.Context, store Store, o backends.Object, m proto.Message) error {
 	messageBytes := o.Size - checksumBytes
 	if messageBytes < 0 || messageBytes > maxMessageBytes {

@@ -78,7 +78,7 @@ func TestCompactionPreservesLogs(t *testing.T) {
 			summary, err := w.Summarize(t.Context(), store)
 			require.NoError(t, err)
 			if !summary.IsStored && random.IntN(2) == 0 {
-				f.Put(0, w.SummaryName(), catalog.Seal(&framev1.WindowSummary{Groups: summary.Groups}))
+				f.Put(0, w.SummaryName(), catalog.MarshalChecksummed(&framev1.WindowSummary{Groups: summary.Groups}))
 			}
 			for _, g := range summary.Groups {
 				sections += g.GetSections()

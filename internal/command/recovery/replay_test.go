@@ -1,4 +1,4 @@
-package backuprestore
+package recovery
 
 import (
 	"context"
@@ -131,7 +131,7 @@ func (s *replayScene) storePins() {
 	for zone := range s.Buckets {
 		_, err := s.Buckets[zone].Delete(s.t.Context(), []string{"c/pins/1-0"})
 		require.NoError(s.t, err)
-		s.Put(zone, "c/pins/1-0", catalog.Seal(s.pins))
+		s.Put(zone, "c/pins/1-0", catalog.MarshalChecksummed(s.pins))
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package backuprestore implements the commands that get records back from the backup.
+// Package recovery implements the commands that get records back from the backup.
 //
 //   - [Job.Restore] writes a failed broker's RF=1 partitions into its empty log directories. It can run before every start.
 //   - [Job.Replay] produces one topic into any cluster, and [Job.List] lists the topics.
@@ -6,7 +6,7 @@
 //
 // All of them read the catalog from the buckets, and select logs. Package restore writes those as Kafka segment files, and
 // package replay produces them.
-package backuprestore
+package recovery
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package backuprestore
+package recovery
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/console"
-	"github.com/walbridge/walbridge/internal/replay"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
+	"github.com/walbridge/walbridge/server/backup/replay"
 )
 
 // Listing describes the topics of which the buckets have records. It is the JSON output of a replay without a topic.

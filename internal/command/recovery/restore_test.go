@@ -1,4 +1,4 @@
-package backuprestore
+package recovery
 
 import (
 	"context"
@@ -136,7 +136,7 @@ func (s *scene) storePin() {
 	}
 	name := fmt.Sprintf("c/pins/%d-0", s.pinAuthor)
 	for zone := range s.Buckets {
-		s.Put(zone, name, catalog.Seal(&framev1.PinSet{Partitions: []*framev1.Pin{s.pin}, ReportedAtMs: s.reportedAt.UnixMilli()}))
+		s.Put(zone, name, catalog.MarshalChecksummed(&framev1.PinSet{Partitions: []*framev1.Pin{s.pin}, ReportedAtMs: s.reportedAt.UnixMilli()}))
 	}
 }
 

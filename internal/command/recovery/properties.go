@@ -1,4 +1,4 @@
-package backuprestore
+package recovery
 
 import (
 	"cmp"

@@ -1,4 +1,4 @@
-package backuprestore
+package recovery
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/console"
-	"github.com/walbridge/walbridge/internal/replay"
+	"github.com/walbridge/walbridge/server/backup/replay"
 	"github.com/walbridge/walbridge/server/backup/restore"
 )
 
