@@ -2,8 +2,13 @@
 # services, so the endpoint that many VPCs already have for S3 does not cover S3 Express.
 
 locals {
-  endpoint_service = "com.amazonaws.${var.region}.${local.uses_express ? "s3express" : "s3"}"
-  vpc_ids          = distinct([for subnet in data.aws_subnet.broker : subnet.vpc_id])
+  # Each of these services needs an endpoint. The keys are "s3express" and "s3", and the values are their full names.
+  services = merge(
+    local.uses_express ? { s3express = "com.amazonaws.${var.region}.s3express" } : {},
+    local.uses_standard ? { s3 = "com.amazonaws.${var.region}.s3" } : {},
+  )
+
+  vpc_ids = distinct([for subnet in data.aws_subnet.broker : subnet.vpc_id])
 }
 
 data "aws_vpc" "brokers" {
@@ -36,12 +41,14 @@ locals {
 
 # The destination of an endpoint's route is a prefix list, which holds the IP addresses of the service.
 data "aws_ec2_managed_prefix_list" "service" {
-  name = local.endpoint_service
+  for_each = local.services
+
+  name = each.value
 
   # This lookup fails in a region without S3 Express.
   lifecycle {
     precondition {
-      condition     = local.has_enough_express_zones || !local.uses_express
+      condition     = local.has_enough_express_zones || each.key != "s3express"
       error_message = <<-EOT
         The backup needs S3 Express in two of the brokers' AZs (${join(", ", keys(local.zone_name_by_id))}), and the relay in one.
         Check express_zone_ids, set relay_only if you do not use the backup, or set storage to "standard".
@@ -51,11 +58,13 @@ data "aws_ec2_managed_prefix_list" "service" {
 }
 
 data "aws_route_tables" "with_endpoint" {
+  for_each = local.services
+
   vpc_id = data.aws_vpc.brokers.id
 
   filter {
     name   = "route.destination-prefix-list-id"
-    values = [data.aws_ec2_managed_prefix_list.service.id]
+    values = [data.aws_ec2_managed_prefix_list.service[each.key].id]
   }
 }
 
@@ -63,8 +72,10 @@ data "aws_route_tables" "with_endpoint" {
 # must therefore use that endpoint instead of creating its own. This resource remembers what the first apply found.
 # Otherwise the second apply would find the module's own endpoint, and destroy it as unnecessary.
 resource "terraform_data" "found_endpoint" {
-  input            = length(setintersection(local.route_table_ids, data.aws_route_tables.with_endpoint.ids)) > 0
-  triggers_replace = [data.aws_vpc.brokers.id, local.endpoint_service]
+  for_each = local.services
+
+  input            = length(setintersection(local.route_table_ids, data.aws_route_tables.with_endpoint[each.key].ids)) > 0
+  triggers_replace = [data.aws_vpc.brokers.id, each.value]
 
   lifecycle {
     ignore_changes = [input]
@@ -72,16 +83,17 @@ resource "terraform_data" "found_endpoint" {
 }
 
 locals {
-  uses_existing_endpoint = var.gateway_endpoint_id != null || terraform_data.found_endpoint.input
-  endpoint_id            = one(concat(data.aws_vpc_endpoint.existing[*].id, aws_vpc_endpoint.created[*].id))
+  services_with_endpoint = toset([
+    for service, found in terraform_data.found_endpoint : service if found.input || contains(keys(var.gateway_endpoint_ids), service)
+  ])
 }
 
 data "aws_vpc_endpoint" "existing" {
-  count = local.uses_existing_endpoint ? 1 : 0
+  for_each = local.services_with_endpoint
 
-  id           = var.gateway_endpoint_id
+  id           = lookup(var.gateway_endpoint_ids, each.key, null)
   vpc_id       = data.aws_vpc.brokers.id
-  service_name = local.endpoint_service
+  service_name = local.services[each.key]
 
   filter {
     name   = "vpc-endpoint-type"
@@ -90,30 +102,35 @@ data "aws_vpc_endpoint" "existing" {
 }
 
 resource "aws_vpc_endpoint" "created" {
-  count = local.uses_existing_endpoint ? 0 : 1
+  for_each = setsubtract(keys(local.services), local.services_with_endpoint)
 
   vpc_id            = data.aws_vpc.brokers.id
-  service_name      = local.endpoint_service
+  service_name      = local.services[each.key]
   vpc_endpoint_type = "Gateway"
   route_table_ids   = local.route_table_ids
-  tags              = { Name = var.name }
+  tags              = { Name = "${var.name}-${each.key}" }
 }
 
 locals {
-  served_route_table_ids   = local.uses_existing_endpoint ? data.aws_vpc_endpoint.existing[0].route_table_ids : local.route_table_ids
-  unserved_route_table_ids = setsubtract(local.route_table_ids, local.served_route_table_ids)
+  endpoint_ids = { for service, endpoint in merge(data.aws_vpc_endpoint.existing, aws_vpc_endpoint.created) : service => endpoint.id }
+
+  missing_associations = flatten([
+    for endpoint in data.aws_vpc_endpoint.existing : [
+      for table in setsubtract(local.route_table_ids, endpoint.route_table_ids) : "${endpoint.id} with ${table}"
+    ]
+  ])
 }
 
-output "gateway_endpoint_id" {
-  description = "The gateway endpoint through which the brokers reach the buckets."
-  value       = local.endpoint_id
+output "gateway_endpoint_ids" {
+  description = "The gateway endpoints through which the brokers reach the buckets, by service."
+  value       = local.endpoint_ids
 
   # The module does not add route tables to an existing endpoint, because the endpoint's owner might remove them again.
   precondition {
-    condition     = length(local.unserved_route_table_ids) == 0
+    condition     = length(local.missing_associations) == 0
     error_message = <<-EOT
-      The VPC's existing gateway endpoint for ${local.endpoint_service} does not serve all of the brokers' subnets.
-      Associate it with these route tables, and apply again: ${join(", ", local.unserved_route_table_ids)}.
+      An existing gateway endpoint of the VPC does not serve all of the brokers' subnets.
+      Associate ${join(", ", local.missing_associations)}, and apply again.
     EOT
   }
 }

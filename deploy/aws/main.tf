@@ -1,7 +1,7 @@
 # Creates what the relay and the backup need on AWS, for the brokers in the given subnets:
 #
-#   main.tf      the buckets: one S3 Express One Zone bucket per AZ, or else one S3 Standard bucket
-#   endpoint.tf  a gateway VPC endpoint, through which the brokers reach the buckets without a per-GB charge
+#   main.tf      the buckets: one S3 Express One Zone bucket per AZ or one S3 Standard bucket, and the backup's archive
+#   endpoint.tf  the gateway VPC endpoints, through which the brokers reach the buckets without a per-GB charge
 #   role.tf      a least-privilege IAM role for EC2 instances or for an EKS service account
 #
 # This module has been planned against mocks, but never applied. docs/guides/aws.md explains how to use it.
@@ -37,7 +37,10 @@ locals {
     for subnet in data.aws_subnet.broker : { (subnet.availability_zone_id) = subnet.availability_zone }
   ]...)
 
-  uses_express = var.storage == "express"
+  uses_express  = var.storage == "express"
+  has_archive   = !var.relay_only
+  uses_standard = var.storage == "standard" || local.has_archive
+
   broker_zones_with_express = toset([
     for id in keys(local.zone_name_by_id) : id if length(var.express_zone_ids) == 0 || contains(var.express_zone_ids, id)
   ])
@@ -69,4 +72,15 @@ resource "aws_s3_bucket" "standard" {
   count = local.uses_express ? 0 : 1
 
   bucket = "${local.bucket_prefix}-${var.region}"
+}
+
+# The daemons move the backup to this S3 Standard bucket after an hour. It then has the only copy.
+resource "aws_s3_bucket" "archive" {
+  count = local.has_archive ? 1 : 0
+
+  bucket = "${local.bucket_prefix}-${var.region}-archive"
+}
+
+locals {
+  standard_buckets = concat(aws_s3_bucket.standard, aws_s3_bucket.archive)
 }

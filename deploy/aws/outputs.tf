@@ -8,11 +8,12 @@ locals {
   zone_lines = [
     for name, bucket in local.bucket_by_zone_name : "  - {name: ${name}, url: \"s3://${bucket}?region=${var.region}\"}\n"
   ]
+  archive_lines = [for archive in aws_s3_bucket.archive : "archive: \"s3://${archive.bucket}?region=${var.region}\"\n"]
 }
 
 output "zones" {
   description = "A complete walbridge.yaml, which is the same for all brokers."
-  value       = "zones:\n${join("", local.zone_lines)}"
+  value       = join("", ["zones:\n"], local.zone_lines, local.archive_lines)
 }
 
 output "instance_profile" {

@@ -12,14 +12,14 @@ locals {
       Condition = { StringEquals = { "s3express:SessionMode" = "ReadWrite" } }
     },
     {
-      Sid      = "WalbridgeDoctor"
+      Sid      = "WalbridgeDoctorExpress"
       Effect   = "Allow"
       Action   = ["s3express:GetLifecycleConfiguration"]
       Resource = local.express_bucket_arns
     },
   ]
 
-  standard_bucket_arns = aws_s3_bucket.standard[*].arn
+  standard_bucket_arns = local.standard_buckets[*].arn
   standard_object_arns = [for arn in local.standard_bucket_arns : "${arn}/*"]
   standard_statements = [
     {
@@ -35,7 +35,7 @@ locals {
       Resource = local.standard_bucket_arns
     },
     {
-      Sid      = "WalbridgeDoctor"
+      Sid      = "WalbridgeDoctorS3"
       Effect   = "Allow"
       Action   = ["s3:GetLifecycleConfiguration", "s3:GetBucketVersioning", "s3:GetEncryptionConfiguration"]
       Resource = local.standard_bucket_arns
@@ -51,16 +51,30 @@ locals {
     Resource = ["*"]
   }
 
-  # A request that passed a NAT gateway has no aws:SourceVpce, so StringNotEquals matches it. CreateSession goes to the
-  # same host as the requests for objects, and so takes the same route. The restriction is in the role's policy instead
-  # of the bucket's, so that Terraform and operators outside the VPC keep their access.
-  require_endpoint_statement = {
-    Sid       = "WalbridgeRequireEndpoint"
-    Effect    = "Deny"
-    Action    = local.uses_express ? ["s3express:CreateSession"] : ["s3:PutObject", "s3:GetObject", "s3:DeleteObject", "s3:ListBucket"]
-    Resource  = concat(local.express_bucket_arns, local.standard_bucket_arns, local.standard_object_arns)
-    Condition = { StringNotEquals = { "aws:SourceVpce" = local.endpoint_id } }
+  # By service, the requests that must pass its gateway endpoint. CreateSession goes to the same host as the requests for
+  # objects, and so takes the same route.
+  restricted = {
+    s3express = {
+      actions   = ["s3express:CreateSession"]
+      resources = local.express_bucket_arns
+    }
+    s3 = {
+      actions   = ["s3:PutObject", "s3:GetObject", "s3:DeleteObject", "s3:ListBucket"]
+      resources = concat(local.standard_bucket_arns, local.standard_object_arns)
+    }
   }
+
+  # A request that passed a NAT gateway has no aws:SourceVpce, so StringNotEquals matches it. The restriction is in the
+  # role's policy instead of the bucket's, so that Terraform and operators outside the VPC keep their access.
+  require_endpoint_statements = [
+    for service, endpoint_id in local.endpoint_ids : {
+      Sid       = "WalbridgeRequireEndpoint${title(service)}"
+      Effect    = "Deny"
+      Action    = local.restricted[service].actions
+      Resource  = local.restricted[service].resources
+      Condition = { StringNotEquals = { "aws:SourceVpce" = endpoint_id } }
+    }
+  ]
 }
 
 resource "aws_iam_role_policy" "buckets" {
@@ -72,9 +86,9 @@ resource "aws_iam_role_policy" "buckets" {
     Version = "2012-10-17"
     Statement = concat(
       [for statement in local.express_statements : statement if local.uses_express],
-      [for statement in local.standard_statements : statement if !local.uses_express],
+      [for statement in local.standard_statements : statement if local.uses_standard],
       [local.network_statement],
-      [for statement in [local.require_endpoint_statement] : statement if var.require_gateway_endpoint],
+      [for statement in local.require_endpoint_statements : statement if var.require_gateway_endpoint],
     )
   })
 }

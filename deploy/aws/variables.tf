@@ -23,10 +23,10 @@ variable "name" {
   type        = string
   default     = "walbridge"
 
-  # A bucket's name has at most 63 characters. The longest suffix, "-111122223333--apne1-az1--x-s3", takes 30 of them.
+  # A bucket's name has at most 63 characters. The longest suffix, "-111122223333-ap-northeast-1-archive", takes 36 of them.
   validation {
-    condition     = can(regex("^[a-z0-9]+(-[a-z0-9]+)*$", var.name)) && length(var.name) <= 30
-    error_message = "The name must consist of at most 30 lowercase letters and digits, with single hyphens between them."
+    condition     = can(regex("^[a-z0-9]+(-[a-z0-9]+)*$", var.name)) && length(var.name) <= 27
+    error_message = "The name must consist of at most 27 lowercase letters and digits, with single hyphens between them."
   }
 }
 
@@ -56,19 +56,27 @@ variable "express_zone_ids" {
 }
 
 variable "relay_only" {
-  description = "Accept a single S3 Express bucket. That is enough for the relay, but the backup would be lost with the bucket's AZ."
+  description = "Set this if you do not use the backup. The module then creates no archive, and accepts a single S3 Express bucket."
   type        = bool
   default     = false
 }
 
-variable "gateway_endpoint_id" {
-  description = "The existing gateway endpoint of the brokers' route tables. Set this only if the VPC has several for the same service."
-  type        = string
-  default     = null
+variable "gateway_endpoint_ids" {
+  description = <<-EOT
+    The existing gateway endpoints of the brokers' route tables, by service, as in {s3 = "vpce-…"}. Set an entry only if the
+    VPC has several endpoints for that service.
+  EOT
+  type        = map(string)
+  default     = {}
+
+  validation {
+    condition     = length(setsubtract(keys(var.gateway_endpoint_ids), ["s3", "s3express"])) == 0
+    error_message = "The services are s3 and s3express."
+  }
 }
 
 variable "require_gateway_endpoint" {
-  description = "Deny the role's requests that bypass the gateway endpoint. Through a NAT gateway, the relay costs more than it saves."
+  description = "Deny the role's requests that bypass the gateway endpoints. Through a NAT gateway, the relay costs more than it saves."
   type        = bool
   default     = true
 }

@@ -1,4 +1,4 @@
-# Creates one Rapid bucket in each of the brokers' three zones, and a service account for the daemons.
+# Creates one Rapid bucket in each of the brokers' three zones, the backup's archive, and a service account for the daemons.
 #
 # This module has been planned against mocks, but never applied. docs/guides/gcp.md explains how to use it.
 
@@ -44,6 +44,23 @@ resource "google_storage_bucket" "walbridge" {
   force_destroy = false
 }
 
+# The daemons move the backup to this regional bucket after an hour. It then has the only copy. Without it, the backup
+# would fill the project's quota for Rapid storage.
+resource "google_storage_bucket" "archive" {
+  name          = "${var.name}-archive"
+  location      = upper(var.region)
+  storage_class = "STANDARD"
+
+  uniform_bucket_level_access = true
+  public_access_prevention    = "enforced"
+
+  # These settings have the same reasons as above.
+  soft_delete_policy {
+    retention_duration_seconds = 0
+  }
+  force_destroy = false
+}
+
 resource "google_service_account" "daemon" {
   account_id   = var.name
   display_name = "Walbridge daemons"
@@ -66,7 +83,7 @@ resource "google_project_iam_custom_role" "daemon" {
 }
 
 resource "google_storage_bucket_iam_member" "daemon" {
-  for_each = google_storage_bucket.walbridge
+  for_each = merge(google_storage_bucket.walbridge, { archive = google_storage_bucket.archive })
 
   bucket = each.value.name
   role   = google_project_iam_custom_role.daemon.id

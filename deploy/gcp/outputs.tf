@@ -1,7 +1,8 @@
 output "zones" {
   description = "A complete walbridge.yaml. If several Kafka clusters share the buckets, add a different path to each cluster's URLs."
   value = yamlencode({
-    zones = [for zone in var.zones : { name = zone, url = "gs://${google_storage_bucket.walbridge[zone].name}?mode=zonal" }]
+    zones   = [for zone in var.zones : { name = zone, url = "gs://${google_storage_bucket.walbridge[zone].name}?mode=zonal" }]
+    archive = "gs://${google_storage_bucket.archive.name}?mode=regional"
   })
 }
 

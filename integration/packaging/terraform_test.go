@@ -9,13 +9,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/goccy/go-yaml"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 )
 
 // TestTerraform validates and plans each module with the real provider's schema and validators. Only the calls to the
-// cloud are mocked, in testdata/terraform.
+// cloud are mocked, in testdata/terraform. Each plan's output must be a valid configuration. On AWS and Google Cloud, it
+// must have an archive, and the role must have every permission that the daemon uses on each bucket.
 func TestTerraform(t *testing.T) {
 	env := conda(t, "terraform=1.15.5",
 		"terraform-provider-aws=6.46.0", "terraform-provider-google=7.33.0", "terraform-provider-azurerm=4.74.0")
@@ -24,7 +27,7 @@ func TestTerraform(t *testing.T) {
 	for _, cloud := range []string{"aws", "gcp", "azure"} {
 		t.Run(cloud, func(t *testing.T) {
 			dir := t.TempDir()
-			fixture.Run(t, "cp", "-r", fixture.RepoPath(t, "deploy/"+cloud)+"/.", "testdata/terraform/"+cloud+".tftest.hcl", dir)
+			fixture.Run(t, "cp", "-r", fixture.RepoPath(t, "deploy/"+cloud)+"/.", "testdata/terraform/"+cloud+"/.", dir)
 			terraform := func(args ...string) string {
 				return fixture.Run(t, filepath.Join(env, "bin/terraform"), append([]string{"-chdir=" + dir}, append(args, "-no-color")...)...)
 			}
@@ -32,11 +35,15 @@ func TestTerraform(t *testing.T) {
 			terraform("init", "-plugin-dir="+filepath.Join(env, "plugins"))
 			require.NotContains(t, terraform("validate"), "Warning")
 
-			outputs := plannedZones(terraform("test", "-verbose"))
+			log := terraform("test", "-verbose")
+			outputs, grants := plannedOutput(log, "zones"), plannedOutput(log, "grants")
 			require.NotEmpty(t, outputs)
 			for run, zones := range outputs {
 				t.Run(run, func(t *testing.T) {
 					checkConfig(t, zones)
+					if cloud != "azure" {
+						checkBuckets(t, zones, grants[run], run != "relay_only")
+					}
 					if cloud != "aws" {
 						return
 					}
@@ -50,24 +57,42 @@ func TestTerraform(t *testing.T) {
 			}
 			for _, host := range []string{"ec2", "eks"} {
 				for region, buckets := range map[string]int{"three_express_zones": 3, "two_express_zones": 2, "no_express_zone": 1} {
-					require.Equal(t, buckets, strings.Count(outputs[region+"_on_"+host], "s3://"), "%s on %s", region, host)
+					require.Equal(t, buckets, strings.Count(outputs[region+"_on_"+host], "url:"), "%s on %s", region, host)
 				}
 			}
 		})
 	}
 }
 
-// zonesOutput matches the output `zones` in a plan. Its groups are all its lines, and the first line's indentation.
-var zonesOutput = regexp.MustCompile(`(?s)\+ zones += <<-EOT\n(( +).*?\n) +EOT\n`)
+// checkBuckets checks a configuration against the lines of the output `grants`, which testdata/terraform adds to the module.
+func checkBuckets(t *testing.T, config, grants string, wantsArchive bool) {
+	t.Helper()
+	var parsed struct {
+		Zones   []struct{ URL string }
+		Archive string
+	}
+	require.NoError(t, yaml.Unmarshal([]byte(config), &parsed))
+	require.Equal(t, wantsArchive, parsed.Archive != "", "whether there is an archive in:\n%s", config)
+	granted := strings.Split(grants, "\n")
+	require.NotEmpty(t, parsed.Zones)
+	for _, zone := range parsed.Zones {
+		assert.Subset(t, granted, requiredGrants(t, zone.URL))
+	}
+	if wantsArchive {
+		assert.Subset(t, granted, requiredGrants(t, parsed.Archive))
+	}
+}
 
-// plannedZones returns the output `zones` of each plan in the log of `terraform test -verbose`, by the name of the run. It
-// parses the text, because the JSON log repeats the provider's whole schema for every run. It omits the runs with bad
-// input, whose plans are incomplete.
-func plannedZones(log string) map[string]string {
+// plannedOutput returns an output of each plan in the log of `terraform test -verbose`, by the name of the run. The output
+// must have several lines. It parses the text, because the JSON log repeats the provider's whole schema for every run. It
+// omits the runs with bad input, whose plans are incomplete.
+func plannedOutput(log, name string) map[string]string {
+	// The groups are all lines of the output, and the first line's indentation.
+	pattern := regexp.MustCompile(`(?s)\+ ` + name + ` += <<-EOT\n(( +).*?\n) +EOT\n`)
 	outputs := map[string]string{}
 	for _, section := range strings.Split(log, "\n  run \"")[1:] {
 		run, _, _ := strings.Cut(section, `"`)
-		match := zonesOutput.FindStringSubmatch(section)
+		match := pattern.FindStringSubmatch(section)
 		if match == nil || strings.HasPrefix(run, "reject_") {
 			continue
 		}

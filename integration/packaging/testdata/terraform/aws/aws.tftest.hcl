@@ -1,4 +1,4 @@
-# TestTerraform also passes the output `zones` of every plan to `walbridge config check`.
+# TestTerraform also checks the outputs `zones` and `grants` of every plan.
 
 mock_provider "aws" {
   override_during = plan
@@ -21,9 +21,6 @@ mock_provider "aws" {
   mock_data "aws_iam_openid_connect_provider" {
     defaults = { arn = "arn:aws:iam::111122223333:oidc-provider/oidc.example.com/id/1" }
   }
-  mock_resource "aws_vpc_endpoint" {
-    defaults = { id = "vpce-created" }
-  }
   mock_resource "aws_iam_role" {
     defaults = { arn = "arn:aws:iam::111122223333:role/broker" }
   }
@@ -33,6 +30,28 @@ mock_provider "aws" {
   mock_resource "aws_s3_bucket" {
     defaults = { arn = "arn:aws:s3:::standard" }
   }
+}
+
+# Resources of one type get different IDs, so that a policy cannot name the wrong one unnoticed.
+override_resource {
+  target          = aws_s3_bucket.archive
+  override_during = plan
+  values          = { arn = "arn:aws:s3:::archive" }
+}
+override_resource {
+  target          = aws_s3_directory_bucket.express["use1-az5"]
+  override_during = plan
+  values          = { arn = "arn:aws:s3express:us-east-1:111122223333:bucket/express-az5" }
+}
+override_resource {
+  target          = aws_vpc_endpoint.created["s3"]
+  override_during = plan
+  values          = { id = "vpce-s3" }
+}
+override_resource {
+  target          = aws_vpc_endpoint.created["s3express"]
+  override_during = plan
+  values          = { id = "vpce-s3express" }
 }
 
 # Each subnet is named after the ID of its AZ. As in a real account, the AZ names are in another order than the IDs.
@@ -101,23 +120,24 @@ run "three_express_zones_on_ec2" {
         - {name: us-east-1a, url: "s3://walbridge-111122223333--use1-az6--x-s3?region=us-east-1"}
         - {name: us-east-1c, url: "s3://walbridge-111122223333--use1-az4--x-s3?region=us-east-1"}
         - {name: us-east-1f, url: "s3://walbridge-111122223333--use1-az5--x-s3?region=us-east-1"}
+      archive: "s3://walbridge-111122223333-us-east-1-archive?region=us-east-1"
     EOT
     error_message = "Each bucket must have the name of its AZ in this account."
   }
   assert {
-    condition     = aws_vpc_endpoint.created[0].service_name == "com.amazonaws.us-east-1.s3express"
-    error_message = "The endpoint must be for S3 Express."
+    condition     = values(aws_vpc_endpoint.created)[*].service_name == ["com.amazonaws.us-east-1.s3", "com.amazonaws.us-east-1.s3express"]
+    error_message = "The archive and the S3 Express buckets each need an endpoint."
   }
   assert {
-    condition     = aws_vpc_endpoint.created[0].route_table_ids == toset(["rtb-az4", "rtb-main"])
-    error_message = "The endpoint must serve every subnet."
+    condition     = alltrue([for e in aws_vpc_endpoint.created : e.route_table_ids == toset(["rtb-az4", "rtb-main"])])
+    error_message = "Each endpoint must serve every subnet."
   }
   assert {
-    condition     = one([for s in jsondecode(aws_iam_role_policy.buckets.policy).Statement : s if s.Effect == "Deny"]).Condition.StringNotEquals["aws:SourceVpce"] == "vpce-created"
-    error_message = "The endpoint must be required by default."
+    condition     = one([for s in jsondecode(aws_iam_role_policy.buckets.policy).Statement : s if s.Sid == "WalbridgeRequireEndpointS3"]).Resource == ["arn:aws:s3:::archive", "arn:aws:s3:::archive/*"]
+    error_message = "The archive and its objects must be denied outside the endpoint."
   }
   assert {
-    condition     = one([for s in jsondecode(aws_iam_role_policy.buckets.policy).Statement : s if s.Effect == "Deny"]).Action == ["s3express:CreateSession"]
+    condition     = one([for s in jsondecode(aws_iam_role_policy.buckets.policy).Statement : s if s.Sid == "WalbridgeRequireEndpointS3express"]).Action == ["s3express:CreateSession"]
     error_message = "Sessions must be denied outside the endpoint."
   }
   assert {
@@ -183,16 +203,17 @@ run "no_express_zone_on_ec2" {
     condition     = output.zones == <<-EOT
       zones:
         - {name: eu-west-3, url: "s3://walbridge-111122223333-eu-west-3?region=eu-west-3"}
+      archive: "s3://walbridge-111122223333-eu-west-3-archive?region=eu-west-3"
     EOT
-    error_message = "There must be one S3 Standard bucket."
+    error_message = "There must be one S3 Standard bucket besides the archive."
   }
   assert {
-    condition     = aws_vpc_endpoint.created[0].service_name == "com.amazonaws.eu-west-3.s3"
+    condition     = one(values(aws_vpc_endpoint.created)).service_name == "com.amazonaws.eu-west-3.s3"
     error_message = "The endpoint must be for S3 Standard."
   }
   assert {
-    condition     = one([for s in jsondecode(aws_iam_role_policy.buckets.policy).Statement : s if s.Effect == "Deny"]).Resource == ["arn:aws:s3:::standard", "arn:aws:s3:::standard/*"]
-    error_message = "The bucket and its objects must be denied outside the endpoint."
+    condition     = one([for s in jsondecode(aws_iam_role_policy.buckets.policy).Statement : s if s.Effect == "Deny"]).Resource == ["arn:aws:s3:::standard", "arn:aws:s3:::archive", "arn:aws:s3:::standard/*", "arn:aws:s3:::archive/*"]
+    error_message = "The buckets and their objects must be denied outside the endpoint."
   }
 }
 
@@ -210,7 +231,7 @@ run "no_express_zone_on_eks" {
   }
 }
 
-run "one_express_zone" {
+run "relay_only" {
   command = plan
   variables {
     express_zone_ids = ["use1-az4"]
@@ -219,6 +240,10 @@ run "one_express_zone" {
   assert {
     condition     = keys(aws_s3_directory_bucket.express) == ["use1-az4"]
     error_message = "One S3 Express bucket is enough for the relay."
+  }
+  assert {
+    condition     = length(aws_s3_bucket.archive) == 0 && keys(aws_vpc_endpoint.created) == ["s3express"]
+    error_message = "The relay needs no archive, and must not reroute the traffic to S3 Standard."
   }
 }
 
@@ -239,42 +264,53 @@ run "longest_name" {
   variables {
     region     = "ap-northeast-1"
     subnet_ids = ["subnet-apne1-az1", "subnet-apne1-az4"]
-    name       = "a23456789-123456789-1234567890"
+    name       = "a23456789-123456789-1234567"
   }
   assert {
-    condition     = alltrue([for b in aws_s3_directory_bucket.express : length(b.bucket) <= 63])
+    condition     = alltrue([for b in concat(values(aws_s3_directory_bucket.express), aws_s3_bucket.archive) : length(b.bucket) <= 63])
     error_message = "A bucket's name has at most 63 characters."
   }
 }
 
+# This is the usual case: the VPC has an endpoint for S3 Standard, but none for S3 Express.
 run "existing_endpoint" {
   command = plan
   variables {
-    region     = "eu-west-3"
-    storage    = "standard"
-    subnet_ids = ["subnet-euw3-az1", "subnet-euw3-az2", "subnet-euw3-az3"]
+    subnet_ids = ["subnet-use1-az5", "subnet-use1-az6"]
   }
   override_data {
-    target = data.aws_route_tables.with_endpoint
+    target = data.aws_route_tables.with_endpoint["s3"]
     values = { ids = ["rtb-main"] }
   }
   assert {
-    condition     = length(aws_vpc_endpoint.created) == 0
-    error_message = "A second endpoint would conflict with the existing one."
+    condition     = keys(aws_vpc_endpoint.created) == ["s3express"]
+    error_message = "A second endpoint for S3 Standard would conflict with the existing one."
   }
   assert {
-    condition     = one([for s in jsondecode(aws_iam_role_policy.buckets.policy).Statement : s if s.Effect == "Deny"]).Condition.StringNotEquals["aws:SourceVpce"] == "vpce-existing"
+    condition     = one([for s in jsondecode(aws_iam_role_policy.buckets.policy).Statement : s if s.Sid == "WalbridgeRequireEndpointS3"]).Condition.StringNotEquals["aws:SourceVpce"] == "vpce-existing"
     error_message = "The existing endpoint must be required."
+  }
+}
+
+run "named_endpoint" {
+  command = plan
+  variables {
+    subnet_ids           = ["subnet-use1-az5", "subnet-use1-az6"]
+    gateway_endpoint_ids = { s3express = "vpce-named" }
+  }
+  assert {
+    condition     = output.gateway_endpoint_ids == { s3 = "vpce-s3", s3express = "vpce-named" }
+    error_message = "The named endpoint must be used, and only for its service."
   }
 }
 
 run "reject_endpoint_that_misses_a_subnet" {
   command = plan
   override_data {
-    target = data.aws_route_tables.with_endpoint
+    target = data.aws_route_tables.with_endpoint["s3"]
     values = { ids = ["rtb-main"] }
   }
-  expect_failures = [output.gateway_endpoint_id]
+  expect_failures = [output.gateway_endpoint_ids]
 }
 
 run "reject_one_express_zone_for_the_backup" {
@@ -301,12 +337,14 @@ run "reject_invalid_variables" {
   command = plan
   variables {
     subnet_ids       = ["10.0.0.0/20"]
-    name             = "a23456789-123456789-12345678901"
+    name             = "a23456789-123456789-12345678"
     storage          = "glacier"
     express_zone_ids = ["us-east-1a"]
     eks              = { cluster = "prod", namespace = "streaming", service_account = "kafka", credentials = "keys" }
+
+    gateway_endpoint_ids = { express = "vpce-named" }
   }
-  expect_failures = [var.subnet_ids, var.name, var.storage, var.express_zone_ids, var.eks]
+  expect_failures = [var.subnet_ids, var.name, var.storage, var.express_zone_ids, var.eks, var.gateway_endpoint_ids]
 }
 
 # The remaining runs share the state that this run creates. Mocks with override_during = plan cannot be applied, so it
@@ -331,7 +369,7 @@ run "second_apply_keeps_its_own_endpoint" {
     subnet_ids = ["subnet-euw3-az1", "subnet-euw3-az2", "subnet-euw3-az3"]
   }
   override_data {
-    target = data.aws_route_tables.with_endpoint
+    target = data.aws_route_tables.with_endpoint["s3"]
     values = { ids = ["rtb-main"] }
   }
   assert {
@@ -343,16 +381,15 @@ run "second_apply_keeps_its_own_endpoint" {
 run "change_of_storage_looks_for_an_endpoint_again" {
   command = plan
   variables {
-    region           = "eu-west-1"
-    express_zone_ids = ["euw1-az1", "euw1-az3"]
-    subnet_ids       = ["subnet-euw1-az1", "subnet-euw1-az2", "subnet-euw1-az3"]
+    region     = "eu-west-3"
+    subnet_ids = ["subnet-euw3-az1", "subnet-euw3-az2", "subnet-euw3-az3"]
   }
   override_data {
     target = data.aws_route_tables.with_endpoint
     values = { ids = ["rtb-main"] }
   }
   assert {
-    condition     = length(aws_vpc_endpoint.created) == 0
-    error_message = "The other service already has an endpoint."
+    condition     = keys(aws_vpc_endpoint.created) == ["s3"]
+    error_message = "S3 Express already has an endpoint, and the archive still needs the module's own."
   }
 }
