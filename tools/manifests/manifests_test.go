@@ -65,6 +65,10 @@ func testExample(t *testing.T, dir string) {
 			assert.Contains(t, []string{"daemon", "restore"}, filepath.Base(dir))
 			checkConfiguration(t, resource.GetDataMap()["walbridge.yaml"]+appendedZones)
 		}
+		// Kafka's image turns the variables of a Service named kafka-walbridge-… into properties that stop the broker.
+		if manifest := resource.MustYaml(); strings.Contains(manifest, "-javaagent:") {
+			assert.Contains(t, manifest, " enableServiceLinks: false\n", "a pod with the agent")
+		}
 	}
 }
 

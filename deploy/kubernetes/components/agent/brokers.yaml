@@ -6,6 +6,9 @@ metadata:
 spec:
   template:
     spec:
+      # Kubernetes would otherwise give the pod variables for every Service, such as KAFKA_WALBRIDGE_EXPORTER_PORT for one named
+      # kafka-walbridge-exporter. Kafka's image turns them into properties, and an unknown property of Walbridge stops the broker.
+      enableServiceLinks: false
       initContainers:
         # This container copies the agent's jar to a volume, from which the broker loads it.
         - name: walbridge-agent

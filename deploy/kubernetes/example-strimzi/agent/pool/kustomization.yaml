@@ -17,6 +17,7 @@ patches:
             volumeMounts:
               - {name: walbridge, mountPath: /mnt/walbridge, readOnly: true}
           pod:
+            enableServiceLinks: false # A precaution for other images; see components/agent/brokers.yaml.
             volumes:
               - name: walbridge
                 image: {reference: walbridge-agent}
