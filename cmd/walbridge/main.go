@@ -71,8 +71,11 @@ Apache Kafka. An agent in each broker and a daemon beside it add three features:
 To cut the cross-AZ bill, take these steps. You can undo each one.
 
 1. See the bill: run walbridge savings. It needs nothing on the brokers.
-2. Keep consumers in their zone: set walbridge.selector.enable=true.
-3. Relay replication: run walbridge serve, and set walbridge.relay.topics.
+2. Keep consumers in their zone: load the agent, and set
+   walbridge.selector.enable=true.
+3. Relay replication: run walbridge serve, set
+   remote.log.wal.storage.system.enable=true, and list the topics in
+   walbridge.relay.topics.
 
 Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 corrupt or
 missing data.`,

@@ -17,7 +17,7 @@ public enum Invariant {
     ACCOUNTING("the agents' counters equal the bytes that the network and the storage carried"),
     THROTTLING("the replication quotas of leaders and followers count relayed records at their real size"),
     SAVING("without a fault, the relay carries most bytes and followers do not fall back"),
-    FALLBACK("a follower stops using the relay after each fault that docs/guides/relay.md lists, in the documented time"),
+    FALLBACK("a follower stops using the relay in time after each lasting fault of a daemon or of the buckets"),
     BOUNDED_COST("during a fault of two minutes or more, the relay costs at most 10 % more than direct replication"),
     BOUNDED_STALLS("no client stalls for longer than its bound, unless it does on stock Kafka"),
     LOCAL_READS("no consumer stalls much longer than one on the leader, unless its zone's broker is frozen or unreachable"),
