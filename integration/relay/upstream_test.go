@@ -25,8 +25,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
-// These are the classes of Kafka's own tests, in two groups of similar duration. docs/reference/guarantees.md lists the tests
-// that are left out.
+// These are the classes of Kafka's own tests, in two groups of similar duration.
 var (
 	kafkaReplicationTests = strings.Fields(`server.DelayedFetchTest server.ReplicaManagerQuotasTest server.IsrExpirationTest
 		server.AbstractFetcherThreadTest server.ConfigAdminManagerTest server.ControllerConfigurationValidatorTest
@@ -93,7 +92,7 @@ func testKafkaTests(t *testing.T, classes []string) {
 	run := func(name string, jvmOptions []string, filters ...string) (results map[testName]string) {
 		args := append(jvmOptions, "-Xmx2g", "-Xss4m", "-XX:TieredStopAtLevel=1", "-Djava.io.tmpdir="+dir, "-Djunit.jupiter.testinstance.lifecycle.default=per_method",
 			"-cp", libs, "org.junit.platform.console.ConsoleLauncher", "execute", "--reports-dir", filepath.Join(dir, name),
-			`--exclude-methodname=.*#shouldBootstrapTwoBrokersWithFollowerThrottle`) // KAFKA-18536
+			`--exclude-methodname=.*#shouldBootstrapTwoBrokersWithFollowerThrottle`) // It has a race: KAFKA-18536.
 		args = append(args, filters...)
 		for _, class := range classes {
 			args = append(args, "--select-class=kafka."+class)

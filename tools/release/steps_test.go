@@ -89,16 +89,3 @@ func TestStepsNameExistingTests(t *testing.T) {
 		}
 	}
 }
-
-func TestGuaranteesNameExistingTests(t *testing.T) {
-	const page = "docs/reference/guarantees.md"
-	tests := listTests(t, "integration", "release")
-	for _, match := range regexp.MustCompile("`(Test\\w+)`").FindAllStringSubmatch(readFile(t, page), -1) {
-		name := match[1]
-		if name == "TestGroupETL" || name == "TestTxnEtl" {
-			continue // These are franz-go's.
-		}
-		exists := slices.ContainsFunc(tests, func(test gotests.Test) bool { return test.Name == name })
-		assert.True(t, exists, "%s names %s, which does not exist", page, name)
-	}
-}
