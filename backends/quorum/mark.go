@@ -53,7 +53,11 @@ func (b *Bucket) Marked(ctx context.Context, name string) (bool, error) {
 	return found, cmp.Or(err, quorumErr)
 }
 
-// findMarker is one attempt of Marked. If no quorum has the marker, it returns the zones that reported it missing.
+// findMarker is one attempt of Marked. It returns true as soon as one zone has the marker. Otherwise it returns the zones that
+// reported the marker missing, which are at least a read quorum, or an error if too few zones did.
+//
+// The zones vote on the marker's absence: a yes vote means "absent", and a no vote means that the read has failed. A read
+// quorum intersects every write quorum, so the verdict Committed proves that no write quorum has the marker.
 func (b *Bucket) findMarker(ctx context.Context, operation, name string, awaitAll bool) (bool, []*zone, error) {
 	zones := slices.DeleteFunc(slices.Clone(b.zones), (*zone).isDown)
 	if len(zones) < b.readQuorum() || awaitAll {
@@ -65,8 +69,7 @@ func (b *Bucket) findMarker(ctx context.Context, operation, name string, awaitAl
 	defer zonePoll.detach()
 	wait, stop := context.WithCancel(ctx)
 	defer stop()
-	var without []*zone
-	// A zone votes yes if it lacks the marker, so Committed means that no write quorum has the marker.
+	var without []*zone // the zones that have voted yes: they lack the marker
 	tally := NewTally(len(zones), b.readQuorum())
 	for !tally.Complete() {
 		i, err := zonePoll.next(wait)
@@ -75,7 +78,7 @@ func (b *Bucket) findMarker(ctx context.Context, operation, name string, awaitAl
 			return false, nil, zonePoll.failure(ctx.Err())
 		case err == nil || errors.Is(err, backends.ErrRange): // It is empty: its writer was interrupted, or is not done.
 			return true, nil, nil
-		case wait.Err() != nil:
+		case wait.Err() != nil: // The timer below has fired, so the verdict is Committed.
 			return false, without, nil
 		case errors.Is(err, backends.ErrNotFound):
 			without = append(without, zones[i])
@@ -83,11 +86,11 @@ func (b *Bucket) findMarker(ctx context.Context, operation, name string, awaitAl
 		before := tally.Verdict()
 		tally.Vote(i, errors.Is(err, backends.ErrNotFound))
 		switch {
-		case tally.Verdict() == Lost:
+		case tally.Verdict() == Lost: // Too many reads have failed to prove the absence.
 			return false, nil, zonePoll.failure()
 		case tally.Verdict() == before || awaitAll:
 			continue
-		case b.cluster == "": // This is not a Strict view.
+		case b.cluster == "": // This vote has proved the absence, which suffices unless b is a Strict view.
 			return false, without, nil
 		default: // If the remaining zones respond soon, a Strict view needs no further reads.
 			timer := time.AfterFunc(b.opts.HedgeDelay, stop)
@@ -97,17 +100,25 @@ func (b *Bucket) findMarker(ctx context.Context, operation, name string, awaitAl
 	return false, without, nil
 }
 
-// poll is one operation running concurrently in several zones.
+// poll is one operation running concurrently in several zones. Only the goroutine that has dispatched it may use it. A zone's
+// index is its position among the polled zones, which can be fewer than the Bucket's.
 type poll struct {
+	// operation describes the operation in errors, as in "mark x".
 	operation string
-	ops       []*op
+	// ops has the operations that have started. It lacks the zones that have rejected theirs, so it is not indexed by zone.
+	ops []*op
+	// responses gets exactly one reply for each polled zone. It has room for all of them, so a zone never blocks after the
+	// caller has returned.
 	responses chan reply
-	errs      []error
+	// errs has each zone's error, by index. An entry is nil if the zone has succeeded, or if next has not returned its reply yet.
+	errs []error
 }
 
-// reply is the result from the i-th polled zone.
+// reply is the result of one zone.
 type reply struct {
-	i   int
+	// i is the zone's index among the zones that were asked.
+	i int
+	// err is nil if the zone's operation has succeeded.
 	err error
 }
 

@@ -16,8 +16,11 @@ const maxOpenLag = 250 * time.Millisecond
 
 var errUnsealed = errors.New("the bucket could not be sealed")
 
-// Seal implements backends.Bucket. It seals dir in a read quorum, and waits for the other zones as List does. From then
-// on, b and its views treat a zone that is not sealed as unreachable for reads, because an Append can still complete there.
+// Seal implements backends.Bucket. It seals dir in a read quorum, and waits for the other zones as List does.
+//
+// A read quorum intersects every write quorum, so no later Append to those objects is committed. But a zone that Seal has
+// missed can still accept one, and a reader must not see those bytes. Seal therefore sets that zone's isUnsealed: from then
+// on, b and its views treat the zone as unreachable for reads.
 //
 // Every zone that can seal is sealed, even if another cannot: a writer may have an earlier configuration of the zones.
 func (b *Bucket) Seal(ctx context.Context, dir string) error {
@@ -29,7 +32,7 @@ func (b *Bucket) Seal(ctx context.Context, dir string) error {
 		return nil
 	}
 	seal := func(ctx context.Context, zone backends.Bucket) error { return zone.Seal(ctx, dir) }
-	var sealed []*zone
+	var sealed []*zone // the zones that have confirmed the last attempt
 	var err error
 	quorumErr := b.withReadQuorum(ctx, operation, func(awaitAll bool) []*zone {
 		sealed, err = b.callZones(ctx, operation, awaitAll, seal)
@@ -53,7 +56,10 @@ func (z *zone) maySeal() bool {
 }
 
 // dropLateZones waits up to maxOpenLag for the zones that are still opening the object, and then drops them. Such a zone
-// could create the object after a Seal.
+// could create the object after a Seal, and keep it open.
+//
+// This establishes the invariant on which Seal relies: once Create has returned, the object exists in every zone that can
+// still get a frame.
 func (w *writer) dropLateZones(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, maxOpenLag)
 	defer cancel()

@@ -27,7 +27,8 @@ type zone struct {
 	running group
 	// completeID is the last ID with which the bucket was found to be complete, or nil.
 	completeID atomic.Pointer[string]
-	// isUnsealed is set once a Seal has succeeded without this zone.
+	// isUnsealed is set once a Seal has succeeded without this zone, and is never cleared. The zone then gets no reads and
+	// no listings.
 	isUnsealed atomic.Bool
 
 	mu sync.Mutex

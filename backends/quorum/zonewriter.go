@@ -6,36 +6,58 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// zoneState is the state of a zone for one writer's object.
+// zoneState is the state of a zone for one writer's object. Any state can change to dropped, which is final. The only other
+// changes are:
+//
+//	notStarted → opening → ready ⇄ appending
 type zoneState int
 
 const (
-	notStarted zoneState = iota
-	opening              // the object is being opened
-	ready                // it has all frames so far and accepts the next
-	appending            // a frame is being appended
-	dropped              // it was dropped from the object
+	notStarted zoneState = iota // it has had no task, for example because it is held in reserve
+	opening                     // the object is being opened
+	ready                       // it has all frames so far and accepts the next
+	appending                   // a frame is being appended
+	dropped                     // it gets no more tasks: it has failed or fallen behind, or the writer has finished
 )
 
 // zoneWriter is one zone's part of a writer. One goroutine opens, appends and closes, in this order; nothing else calls
 // the store's Writer. Its fields are guarded by writer.mu.
 type zoneWriter struct {
+	// w and zone are set before the first task, and never change.
 	w    *writer
 	zone *zone
 
-	state   zoneState
-	running bool // whether the goroutine is running
-	tasks   chan task
-	// dropErr is the first error that dropped the zone from the object, and reason is its metric label.
+	// state decides whether the zone gets the next frame. Only a ready zone does, so a zone's frames have no gap.
+	state zoneState
+	// running is true from the first task until the goroutine has ended. A dropped zone can still be running, to finish
+	// its last task and to close the object.
+	//
+	// Invariant: w.running is the number of the writer's zones in which running is true.
+	running bool
+	// tasks passes the frames to the goroutine. It is nil until the first task, and is closed when the zone is dropped.
+	//
+	// Invariant: it is empty while the zone is ready, so a send never blocks.
+	tasks chan task
+	// dropErr is the first error that dropped the zone, and never changes afterwards. It is the zone's vote on every later
+	// frame. It is nil in a zone that was dropped only because the writer has finished.
+	//
+	// Invariant: if dropErr is set, state is dropped.
 	dropErr error
-	reason  string
+	// reason is the metric label of dropErr, and is set together with it.
+	reason string
+	// counted is true once the zone's replica has been counted as abandoned. A failed Create abandons no replica.
+	//
+	// Invariant: counted is true exactly if dropErr is set and w.opened is true.
 	counted bool
 }
 
-// task is the next job of the goroutine.
+// task is one call of the store: the Create of the object, or the Append of a frame.
 type task struct {
-	op  *op
-	p   []byte
+	// op is the call's operation. The goroutine ends it exactly once, which casts the zone's vote unless it has timed out.
+	op *op
+	// p is the frame, which all zones share and none changes. It is nil for the Create.
+	p []byte
+	// crc is the caller's CRC-32C of p.
 	crc uint32
 }
 
