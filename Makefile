@@ -198,7 +198,7 @@ suite-deps:
 	@$(if $(call selected,compat),$(MAKE) install-mskiam)
 	@$(if $(call selected,daemon packaging),$(MAKE) daemon-tools)
 	@$(if $(call selected,packaging),$(MAKE) package-tools tools && $(HARNESS)/kafka/install-tools $(NEWEST))
-	@$(if $(call selected,backends),echo $(patsubst %,$(HARNESS)/%/install,versitygw s3mock azurite) | xargs -n 1 -P 3 sh)
+	@$(if $(call selected,backends),echo $(patsubst %,$(HARNESS)/%/install,versitygw azurite) | xargs -n 1 -P 2 sh)
 
 test-tools: $(addprefix $(BIN)/,gotestsum testgate testselect testsummary)
 brokers: build agent install-kafka

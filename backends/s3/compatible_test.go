@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	sdk "github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
@@ -38,6 +39,33 @@ func TestConformanceMinIO(t *testing.T) {
 			conformance(t, endpoint, serverBucket, func(b backends.Bucket) backends.Bucket { return b })
 		})
 	}
+}
+
+// A real server, with versioning and a lifecycle rule.
+func TestDiagnoseMinIO(t *testing.T) {
+	endpoint := startMinIO(t, "2025.01.20.14.49.07")
+	o := parse(t, zoneURL(serverBucket, "wal", endpoint))
+	findings := s3.Diagnose(within(t, time.Minute), o, time.Hour)
+	wantFinding(t, findings, backends.OK, "conditional writes: If-None-Match is enforced")
+	wantFinding(t, findings, backends.OK, "versioning: disabled")
+
+	client := newServerClient(endpoint)
+	_, err := client.PutBucketVersioning(t.Context(), &sdk.PutBucketVersioningInput{
+		Bucket:                  aws.String(serverBucket),
+		VersioningConfiguration: &types.VersioningConfiguration{Status: types.BucketVersioningStatusEnabled},
+	})
+	require.NoError(t, err)
+	_, err = client.PutBucketLifecycleConfiguration(t.Context(), &sdk.PutBucketLifecycleConfigurationInput{
+		Bucket: aws.String(serverBucket),
+		LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: []types.LifecycleRule{{
+			ID: aws.String("tidy"), Status: types.ExpirationStatusEnabled,
+			Filter:     &types.LifecycleRuleFilter{Prefix: aws.String("")},
+			Expiration: &types.LifecycleExpiration{Days: aws.Int32(1)},
+		}}},
+	})
+	require.NoError(t, err)
+	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, time.Hour), backends.Warning, "versioning: enabled")
+	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, 48*time.Hour), backends.Problem, `lifecycle: rule "tidy"`)
 }
 
 func TestDiagnoseOldMinIO(t *testing.T) {
@@ -78,10 +106,7 @@ func startServer(t *testing.T, condaPackage, program, address string, args ...st
 	require.NoError(t, err)
 	environment(t, serverKey, serverSecret) // SeaweedFS also reads these keys.
 	endpoint = "http://" + address
-	client := sdk.New(sdk.Options{
-		BaseEndpoint: &endpoint, UsePathStyle: true, Region: "us-east-1", RetryMaxAttempts: 1,
-		Credentials: credentials.NewStaticCredentialsProvider(serverKey, serverSecret, ""),
-	})
+	client := newServerClient(endpoint)
 	spec := process.Spec{
 		Name: program, Path: filepath.Join(prefix, "bin", program), Args: args, Log: filepath.Join(t.TempDir(), "log"),
 		Env: []string{"MINIO_ROOT_USER=" + serverKey, "MINIO_ROOT_PASSWORD=" + serverSecret, "MINIO_BROWSER=off", "MINIO_UPDATE=off"},
@@ -93,6 +118,13 @@ func startServer(t *testing.T, condaPackage, program, address string, args ...st
 	require.NoError(t, err)
 	t.Cleanup(server.Kill)
 	return endpoint
+}
+
+func newServerClient(endpoint string) *sdk.Client {
+	return sdk.New(sdk.Options{
+		BaseEndpoint: &endpoint, UsePathStyle: true, Region: "us-east-1", RetryMaxAttempts: 1,
+		Credentials: credentials.NewStaticCredentialsProvider(serverKey, serverSecret, ""),
+	})
 }
 
 // diagnoseServer returns the checks of walbridge doctor that end with a verdict.

@@ -25,7 +25,7 @@ step-gcs: gcs-server
 # The S3 backend and its diagnosis against MinIO and SeaweedFS.
 RELEASE_STEPS += s3-servers
 step-s3-servers: need-micromamba
-	$(call go-step,./backends/s3,TestConformanceMinIO TestConformanceSeaweedFS TestDiagnoseOldMinIO)
+	$(call go-step,./backends/s3,TestConformanceMinIO TestConformanceSeaweedFS TestDiagnoseMinIO TestDiagnoseOldMinIO)
 
 # The agent disables itself on a Kafka that it does not support.
 RELEASE_STEPS += unsupported-kafka
