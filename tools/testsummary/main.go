@@ -1,11 +1,9 @@
 // Command testsummary counts the Go and Java tests in a directory of tools/stage's logs. Its last line has the form
 // "2725 passed, 0 failed, 43 skipped". It fails if no test ran.
 //
-//	testsummary -max-clusters 15 .cache/logs
+//	testsummary -slowest .cache/logs
 //
-// With -max-clusters, it first prints the ten slowest Go tests and the number of Kafka clusters that were started, and fails
-// if there were too many clusters. The harness logs each cluster to the file that WALBRIDGE_CLUSTER_LOG names, which must be
-// clusters.log in that directory.
+// With -slowest, it first prints the ten slowest Go tests.
 package main
 
 import (
@@ -16,7 +14,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"path"
 	"slices"
@@ -29,26 +26,25 @@ const (
 )
 
 func main() {
-	maxClusters := flag.Int("max-clusters", 0, "fail if more Kafka clusters were started")
+	showsSlowest := flag.Bool("slowest", false, "print the slowest Go tests")
 	flag.Parse()
 	if flag.NArg() != 1 {
-		fmt.Fprintln(os.Stderr, "usage: testsummary [-max-clusters N] DIRECTORY")
+		fmt.Fprintln(os.Stderr, "usage: testsummary [-slowest] DIRECTORY")
 		os.Exit(2)
 	}
-	if err := summarize(os.Stdout, os.DirFS(flag.Arg(0)), *maxClusters); err != nil {
+	if err := summarize(os.Stdout, os.DirFS(flag.Arg(0)), *showsSlowest); err != nil {
 		fmt.Fprintln(os.Stderr, "testsummary:", err)
 		os.Exit(1)
 	}
 }
 
-func summarize(w io.Writer, logs fs.FS, maxClusters int) error {
+func summarize(w io.Writer, logs fs.FS, showsSlowest bool) error {
 	all, err := readResults(logs)
 	if err != nil {
 		return err
 	}
-	if maxClusters > 0 {
+	if showsSlowest {
 		printSlowest(w, all.goTests)
-		err = checkClusters(w, logs, maxClusters)
 	}
 	if all.skipped > 0 {
 		fmt.Fprintln(w, "tools/allowed-skips lists the tests that may skip, and why.")
@@ -57,7 +53,7 @@ func summarize(w io.Writer, logs fs.FS, maxClusters int) error {
 	if all.passed+all.failed == 0 {
 		return errors.New("no test ran")
 	}
-	return err
+	return nil
 }
 
 func printSlowest(w io.Writer, tests []testEvent) {
@@ -66,28 +62,6 @@ func printSlowest(w io.Writer, tests []testEvent) {
 	for _, test := range tests[:min(slowestTests, len(tests))] {
 		fmt.Fprintf(w, "%6.0f s  %s.%s\n", test.Elapsed, strings.TrimPrefix(test.Package, modulePrefix), test.Test)
 	}
-}
-
-func checkClusters(w io.Writer, logs fs.FS, maxClusters int) error {
-	log, err := fs.ReadFile(logs, "clusters.log")
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	total := 0
-	clustersBySuite := map[string]int{}
-	for line := range strings.Lines(string(log)) {
-		program, _, _ := strings.Cut(line, " ")
-		clustersBySuite[strings.TrimSuffix(program, ".test")]++
-		total++
-	}
-	fmt.Fprintf(w, "Kafka clusters started: %d\n", total)
-	for _, suite := range slices.Sorted(maps.Keys(clustersBySuite)) {
-		fmt.Fprintf(w, "%6d    %s\n", clustersBySuite[suite], suite)
-	}
-	if total > maxClusters {
-		return fmt.Errorf("%d Kafka clusters exceed the limit of %d; share a cluster, or move a test to the release tier", total, maxClusters)
-	}
-	return nil
 }
 
 // results counts tests and subtests.

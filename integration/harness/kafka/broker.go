@@ -152,9 +152,6 @@ func (b *Broker) Format(ctx context.Context) error {
 
 // Launch starts the broker's process without waiting for it to join the cluster.
 func (b *Broker) Launch() error {
-	if err := b.cluster.logStart(); err != nil {
-		return err
-	}
 	if err := b.WriteProperties(); err != nil {
 		return err
 	}

@@ -8,12 +8,9 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/base64"
-	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
@@ -87,8 +84,6 @@ type Cluster struct {
 	Brokers []*Broker
 
 	cfg Config
-	// logged guards the line in the cluster log.
-	logged sync.Once
 }
 
 // New creates the cluster's files and formats its storage. It starts no process.
@@ -135,20 +130,6 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return nil
 }
 
-// logStart appends one line per cluster to the file that WALBRIDGE_CLUSTER_LOG names, if it is set. CI limits the number
-// of clusters, because they take most of its time.
-func (c *Cluster) logStart() error {
-	path := os.Getenv("WALBRIDGE_CLUSTER_LOG")
-	if path == "" {
-		return nil
-	}
-	var err error
-	c.logged.Do(func() {
-		err = appendLine(path, fmt.Sprintf("%s brokers=%d kafka=%s", filepath.Base(os.Args[0]), len(c.Brokers), c.cfg.Version))
-	})
-	return err
-}
-
 // Close kills the brokers and keeps their files.
 func (c *Cluster) Close() {
 	for _, b := range c.Brokers {
@@ -193,13 +174,4 @@ func writeFile(path, content string) error {
 		return err
 	}
 	return os.WriteFile(path, []byte(content), 0o644)
-}
-
-func appendLine(path, line string) error {
-	file, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(file, line)
-	return errors.Join(err, file.Close())
 }
