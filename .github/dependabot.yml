@@ -15,7 +15,7 @@ updates:
       # A new Kafka version needs the steps in CONTRIBUTING.md.
       - dependency-name: "org.apache.kafka:*"
   - package-ecosystem: github-actions
-    directories: [/, /.github/actions/setup]
+    directories: [/, /.github/actions/setup, /.github/actions/upload-logs]
     schedule: {interval: monthly}
     groups:
       actions: {patterns: ["*"]}

@@ -23,9 +23,9 @@ jobs:
       - run: |
           export JAVA_HOME=$JAVA_HOME_${{ matrix.jdk }}_X64
           PATH=$JAVA_HOME/bin:$PATH make ${{ matrix.target }}
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: ./.github/actions/upload-logs
         if: failure()
-        with: {name: "report-${{ strategy.job-index }}", path: .cache/logs, include-hidden-files: true}
+        with: {name: "report-${{ strategy.job-index }}"}
   integration:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
@@ -37,6 +37,6 @@ jobs:
       - uses: ./.github/actions/setup
       # Network namespaces and the packaging tests require root.
       - run: sudo -E env "PATH=$PATH" "JAVA_HOME_25=$JAVA_HOME_25_X64" make test-integration SUITE=${{ matrix.suite }}
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: ./.github/actions/upload-logs
         if: failure()
-        with: {name: "report-${{ matrix.suite }}", path: .cache/logs, include-hidden-files: true}
+        with: {name: "report-${{ matrix.suite }}"}

@@ -29,9 +29,9 @@ jobs:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - uses: ./.github/actions/setup
       - run: sudo -E env "PATH=$PATH" "JAVA_HOME_25=$JAVA_HOME_25_X64" make test-release STEP=${{ matrix.step }}
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: ./.github/actions/upload-logs
         if: failure()
-        with: {name: "report-${{ matrix.step }}", path: .cache/logs, include-hidden-files: true}
+        with: {name: "report-${{ matrix.step }}"}
   kafka-trunk:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -183,7 +183,8 @@ func TestUnitFiles(t *testing.T) {
 		return path
 	}
 	service, socket := copyUnit("walbridge.service"), copyUnit("walbridge.socket")
-	require.Empty(t, fixture.Run(t, "systemd-analyze", "verify", "--man=no", service, socket))
+	// Without --recursive-errors=no, it also warns about the host's own units.
+	require.Empty(t, fixture.Run(t, "systemd-analyze", "verify", "--man=no", "--recursive-errors=no", service, socket))
 	// The threshold is in tenths: the exposure score must not exceed 2.0.
 	fixture.Run(t, "systemd-analyze", "security", "--offline=true", "--threshold=20", "--no-pager", service)
 }

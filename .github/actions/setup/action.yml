@@ -18,7 +18,7 @@ runs:
         java-version: |
           25
           17
-    - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+    - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
       with: {init-shell: none}
     - run: sudo env "PATH=$PATH" make ci-deps
       shell: bash
