@@ -1,4 +1,4 @@
-# Runs the soak tests and the rotation of Kafka versions, and checks the hooks on Kafka's trunk. It does not gate a release.
+# Runs the release steps and the nightly steps of tools/release/steps.mk, and checks the hooks on Kafka's trunk.
 name: nightly
 on:
   schedule: [{cron: "17 2 * * *"}]
@@ -15,7 +15,7 @@ jobs:
       - id: list
         shell: bash
         run: |
-          steps=$(make release-steps NIGHTLY=1 | jq --raw-input --null-input --compact-output '[inputs]')
+          steps=$( (make release-steps && make release-steps NIGHTLY=1) | jq --raw-input --null-input --compact-output '[inputs]')
           echo "steps=$steps" >>"$GITHUB_OUTPUT"
   step:
     needs: list
@@ -25,6 +25,10 @@ jobs:
       fail-fast: false
       matrix:
         step: ${{ fromJSON(needs.list.outputs.steps) }}
+        # The steps that these runners cannot host. tools/release/steps_test.go requires a reason for each.
+        exclude:
+          - step: kubernetes # It needs cgroup v1, and the runners boot with only cgroup v2.
+          - step: report-in-browser # It installs Debian's package chromium-headless-shell, which Ubuntu does not have.
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
       - uses: ./.github/actions/setup

@@ -5,12 +5,17 @@
 #   $(call go-step,PACKAGES,TESTS)   runs the Go tests; TEST/NAME runs one subtest
 #   $(call command-step,COMMAND)     runs any other command
 #
-# steps_test.go checks that a step runs each test that is tagged `release`.
+# steps_test.go checks that a step runs each test that is tagged `release`, and that the nightly workflow runs each step.
 
-# Attacks on the daemon's socket, and hostile names in the HTML report.
+# Attacks on the daemon's socket.
 RELEASE_STEPS += hostile-clients
-step-hostile-clients: build debian-chromium
-	$(call go-step,./integration/daemon,TestHostileClients TestReportInBrowser)
+step-hostile-clients: build
+	$(call go-step,./integration/daemon,TestHostileClients)
+
+# Hostile names in the HTML report.
+RELEASE_STEPS += report-in-browser
+step-report-in-browser: build debian-chromium
+	$(call go-step,./integration/daemon,TestReportInBrowser)
 
 # The daemon as a child process of the broker, as on Strimzi.
 RELEASE_STEPS += supervision

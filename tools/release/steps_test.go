@@ -46,6 +46,16 @@ func readSteps(t *testing.T) []step {
 	return steps
 }
 
+// stepNames returns the names of all steps, including those that run no Go test.
+func stepNames(t *testing.T) (names []string) {
+	t.Helper()
+	for _, target := range regexp.MustCompile(`(?m)^step-(\S+):`).FindAllStringSubmatch(readFile(t, "tools/release/steps.mk"), -1) {
+		names = append(names, target[1])
+	}
+	require.NotEmpty(t, names)
+	return names
+}
+
 func readFile(t *testing.T, path string) string {
 	t.Helper()
 	content, err := os.ReadFile(filepath.Join(root, path))
@@ -75,8 +85,29 @@ func TestEveryTaggedTestHasAStep(t *testing.T) {
 
 func TestEveryStepIsInATier(t *testing.T) {
 	makefile := readFile(t, "tools/release/steps.mk")
-	for _, target := range regexp.MustCompile(`(?m)^step-(\S+):`).FindAllStringSubmatch(makefile, -1) {
-		assert.True(t, strings.Contains(makefile, "_STEPS += "+target[1]+"\n"), "no tier runs the step %s", target[1])
+	for _, name := range stepNames(t) {
+		assert.True(t, strings.Contains(makefile, "_STEPS += "+name+"\n"), "no tier runs the step %s", name)
+	}
+}
+
+// The nightly workflow has a job for each step that its commands list, except those that it excludes with a comment.
+func TestEveryStepHasAWorkflowOrAReason(t *testing.T) {
+	workflow := readFile(t, ".github/workflows/nightly.yml")
+	require.Contains(t, workflow, "step: ${{ fromJSON(needs.list.outputs.steps) }}")
+	require.Contains(t, workflow, "make test-release STEP=${{ matrix.step }}")
+	var listed []string
+	for _, command := range regexp.MustCompile(`make release-steps( \w+=\w+)*`).FindAllString(workflow, -1) {
+		output, err := checkout{root}.shell(command)
+		require.NoError(t, err, output)
+		listed = append(listed, strings.Fields(output)...)
+	}
+	for _, name := range stepNames(t) {
+		assert.Contains(t, listed, name, "no workflow runs this step")
+	}
+	for _, exclusion := range regexp.MustCompile(`- \{?step: ([\w-]+)(.*)`).FindAllStringSubmatch(workflow, -1) {
+		name, comment := exclusion[1], exclusion[2]
+		assert.Contains(t, listed, name, "the excluded step does not exist")
+		assert.Regexp(t, `# \S`, comment, "no workflow runs the step %s; state the reason beside its exclusion", name)
 	}
 }
 
