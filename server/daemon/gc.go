@@ -58,12 +58,13 @@ func (d *instance) newCollector(claimed uint32, repairer *repair.Repairer) (*gc.
 
 // gcReport converts the agent's retention pins, which mark the records that GC must keep. If pins is nil, the report
 // has no pin set, which tells GC that the pins are unknown.
-func gcReport(pins *walbridgev1.RetentionPins, reportedAt time.Time) gc.Report {
+func gcReport(pins *walbridgev1.RetentionPins) gc.Report {
 	if pins == nil {
 		return gc.Report{}
 	}
-	set := &framev1.PinSet{
-		Partitions: pins.GetPartitions(), DeletedTopicIds: pins.GetDeletedTopicIds(), ReportedAtMs: reportedAt.UnixMilli(),
+	set := &framev1.PinSet{Partitions: pins.GetPartitions(), ReportedAtMs: pins.GetReportedAtMs()}
+	for _, id := range pins.GetDeletedTopicIds() {
+		set.DeletedTopics = append(set.DeletedTopics, &framev1.DeletedTopic{TopicId: id})
 	}
 	return gc.Report{Pins: set, LiveBrokers: pins.GetLiveBrokers()}
 }

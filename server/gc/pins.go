@@ -30,7 +30,7 @@ type pinsWrite struct {
 	state   map[pinState]bool
 }
 
-// pinState is what a report states about a partition or a deleted topic, except for the high watermark.
+// pinState is what a report states about a partition or a deleted topic, except for the high watermark and the time.
 type pinState struct {
 	topicID                 string
 	partition, epoch        int32
@@ -50,8 +50,8 @@ func stateOf(report *framev1.PinSet) map[pinState]bool {
 			isBackedUp:    pin.GetBackedUp(),
 		}] = true
 	}
-	for _, id := range report.GetDeletedTopicIds() {
-		state[pinState{topicID: string(id), isDeleted: true}] = true
+	for _, deleted := range report.GetDeletedTopics() {
+		state[pinState{topicID: string(deleted.GetTopicId()), isDeleted: true}] = true
 	}
 	return state
 }
@@ -110,7 +110,7 @@ func (c *Collector) writePins(ctx context.Context, report *framev1.PinSet, last 
 	if err != nil {
 		return pinsWrite{}, err
 	}
-	update := pins.Update(c.opts.BrokerID, report, minSequence)
+	update := pins.Update(c.opts.BrokerID, report, minSequence, catalog.DeletionExpiry{Retention: c.opts.Retention})
 	if err := backends.Write(ctx, c.opts.Zonal, update.Name, update.Content); err != nil {
 		return pinsWrite{}, fmt.Errorf("store retention pins: %w", err)
 	}

@@ -209,10 +209,10 @@ func TestReplaySelection(t *testing.T) {
 			s.pins.Partitions = append(s.pins.Partitions, &framev1.Pin{TopicId: catalogtest.TopicID[:], Partition: 2, HighWatermark: 1})
 		}},
 		{name: "deleted topic", log: "a", want: "a", text: "It has retention.ms=-1", prepare: func(s *replayScene) {
-			s.pins.DeletedTopicIds = [][]byte{catalogtest.TopicID[:]}
+			s.pins.DeletedTopics = []*framev1.DeletedTopic{{TopicId: catalogtest.TopicID[:]}}
 		}},
 		{name: "deleted topic without pins", log: "a", want: "a", isIncomplete: true, text: "no retention pin", prepare: func(s *replayScene) {
-			s.pins = &framev1.PinSet{DeletedTopicIds: [][]byte{catalogtest.TopicID[:]}}
+			s.pins = &framev1.PinSet{DeletedTopics: []*framev1.DeletedTopic{{TopicId: catalogtest.TopicID[:]}}}
 		}},
 		{name: "superseded records", log: "a b", want: "a b", prepare: func(s *replayScene) {
 			s.Epochs = []*framev1.EpochStart{{Epoch: 2}}
@@ -319,7 +319,7 @@ func TestList(t *testing.T) {
 	s.Opened = s.Opened.Add(time.Hour)
 	batch := encodeBatch(0, "a")
 	s.PutFrame(nil, s.Section(0, batch, 0, 0))
-	s.pins.DeletedTopicIds = [][]byte{catalogtest.TopicID[:]}
+	s.pins.DeletedTopics = []*framev1.DeletedTopic{{TopicId: catalogtest.TopicID[:]}}
 	s.deleteRecords(2)
 	s.storePins()
 	listing, err := s.job.List(t.Context())

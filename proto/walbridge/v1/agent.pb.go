@@ -1026,12 +1026,14 @@ func (x *SyncPartition) GetLacksFlush() bool {
 // RetentionPins tells GC which records are still needed.
 type RetentionPins struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The partitions that the broker leads.
+	// The partitions that the broker leads. The daemon sets their reported_at_ms.
 	Partitions []*v1.Pin `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// The topics that the agent has seen in the cluster's metadata, and that have been gone for ten minutes.
+	// The topics that the agent has seen in the cluster's metadata, and that have left it within the last day.
 	DeletedTopicIds [][]byte `protobuf:"bytes,2,rep,name=deleted_topic_ids,json=deletedTopicIds,proto3" json:"deleted_topic_ids,omitempty"`
 	// The unfenced brokers.
-	LiveBrokers   []int32 `protobuf:"varint,3,rep,packed,name=live_brokers,json=liveBrokers,proto3" json:"live_brokers,omitempty"`
+	LiveBrokers []int32 `protobuf:"varint,3,rep,packed,name=live_brokers,json=liveBrokers,proto3" json:"live_brokers,omitempty"`
+	// When the agent began to read the partitions' offsets, in Unix milliseconds.
+	ReportedAtMs  int64 `protobuf:"varint,4,opt,name=reported_at_ms,json=reportedAtMs,proto3" json:"reported_at_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1085,6 +1087,13 @@ func (x *RetentionPins) GetLiveBrokers() []int32 {
 		return x.LiveBrokers
 	}
 	return nil
+}
+
+func (x *RetentionPins) GetReportedAtMs() int64 {
+	if x != nil {
+		return x.ReportedAtMs
+	}
+	return 0
 }
 
 // RejectedSection is a range of offsets at which the backup of a partition cannot continue.
@@ -1317,13 +1326,14 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x18\n" +
 	"\astalled\x18\x03 \x01(\bR\astalled\x12\x1f\n" +
 	"\vlacks_flush\x18\x04 \x01(\bR\n" +
-	"lacksFlush\"\x97\x01\n" +
+	"lacksFlush\"\xbd\x01\n" +
 	"\rRetentionPins\x127\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
 	"partitions\x12*\n" +
 	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\x12!\n" +
-	"\flive_brokers\x18\x03 \x03(\x05R\vliveBrokers\"\x9f\x01\n" +
+	"\flive_brokers\x18\x03 \x03(\x05R\vliveBrokers\x12$\n" +
+	"\x0ereported_at_ms\x18\x04 \x01(\x03R\freportedAtMs\"\x9f\x01\n" +
 	"\x0fRejectedSection\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1f\n" +

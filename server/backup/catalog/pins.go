@@ -58,9 +58,9 @@ func CheckPins(set *framev1.PinSet) error {
 			return fmt.Errorf("a pin has the invalid topic name %.80q", pin.GetTopic())
 		}
 	}
-	for _, id := range set.GetDeletedTopicIds() {
-		if len(id) != len(TopicID{}) {
-			return fmt.Errorf("a deleted topic's id has %d bytes, want 16", len(id))
+	for _, deleted := range set.GetDeletedTopics() {
+		if len(deleted.GetTopicId()) != len(TopicID{}) {
+			return fmt.Errorf("a deleted topic's id has %d bytes, want 16", len(deleted.GetTopicId()))
 		}
 	}
 	return nil
@@ -163,8 +163,8 @@ func (p *Pins) add(broker int32, set *framev1.PinSet, isDurable bool) {
 			keepLatest(p.durable, pin)
 		}
 	}
-	for _, id := range set.GetDeletedTopicIds() {
-		p.deleted[TopicID(id)] = true
+	for _, deleted := range set.GetDeletedTopics() {
+		p.deleted[TopicID(deleted.GetTopicId())] = true
 	}
 }
 
@@ -196,9 +196,15 @@ func (p *Pins) IsStoredBy(pin *framev1.Pin, broker int32) bool {
 	return ok && author == broker
 }
 
-// ReportedAt returns when a broker's agent reported the pins that the broker has stored, or the zero time if there are none.
-func (p *Pins) ReportedAt(broker int32) time.Time {
-	milliseconds := p.sets[broker].GetReportedAtMs()
+// ReportedAt returns the time of the latest report that a broker has stored, or the zero time if there is none.
+func (p *Pins) ReportedAt(broker int32) time.Time { return timeOf(p.sets[broker].GetReportedAtMs()) }
+
+// PinTime returns the time at which a pin was reported, or the zero time if the pin is nil. The records that were committed by
+// then are below the pin's high watermark.
+func PinTime(pin *framev1.Pin) time.Time { return timeOf(pin.GetReportedAtMs()) }
+
+// timeOf converts a time in Unix milliseconds, which may be unset.
+func timeOf(milliseconds int64) time.Time {
 	if milliseconds <= 0 {
 		return time.Time{}
 	}
@@ -226,6 +232,15 @@ func (p *Pins) OfTopic(topic TopicID) (pins []*framev1.Pin) {
 		}
 	}
 	return pins
+}
+
+// PartitionCount returns the highest number of partitions that a topic's pins state, or 0 if the topic has no pin.
+func (p *Pins) PartitionCount(topic TopicID) int32 {
+	var count int32
+	for _, pin := range p.OfTopic(topic) {
+		count = max(count, pin.GetPartitionCount())
+	}
+	return count
 }
 
 // Retains reports whether the log may have the records of a section. That is so unless the section's topic was deleted, or

@@ -5,17 +5,31 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
-const (
-	// maxDeletedTopics bounds the deleted topics that a broker remembers. GC needs a topic's ID only until the topic's data
-	// has expired.
-	maxDeletedTopics = 10_000
-	// maxDeletedPins bounds the pins that a broker keeps for deleted topics.
-	maxDeletedPins = 10_000
-)
+// deletionMargin is how long a deletion remains recent after the retention period. Other daemons copy it within that time.
+const deletionMargin = 24 * time.Hour
+
+// DeletionExpiry determines how long a broker lists a deleted topic. GC retains the sections of a topic that no broker lists
+// any more, so a deletion is listed until GC has used it. With the zero value, it is listed forever.
+type DeletionExpiry struct {
+	// Retention is how long a record stays in the backup after Kafka has deleted it.
+	Retention time.Duration
+	// StoredTopics is the set of topics that may have sections in the windows that the broker's daemon collects.
+	StoredTopics map[TopicID]bool
+	// IsComplete reports whether the daemon has inspected all of those windows.
+	IsComplete bool
+}
+
+// isRecent reports whether a deletion is recent at the time of the pins object with the given sequence number.
+func (e DeletionExpiry) isRecent(deleted *framev1.DeletedTopic, sequence int64) bool {
+	return sequence-deleted.GetSequence() < seconds(e.Retention+deletionMargin)
+}
 
 // PinsUpdate is the object that stores a broker's new pins.
 type PinsUpdate struct {
@@ -24,66 +38,114 @@ type PinsUpdate struct {
 	Content  []byte
 }
 
-// Update merges a broker's valid report with the broker's stored pins. The sequence number of the result is at least
-// minSequence, and exceeds those of the broker's other objects. Update does not modify p.
-func (p *Pins) Update(broker int32, report *framev1.PinSet, minSequence int64) PinsUpdate {
+// Update merges a broker's valid report with the broker's stored pins. Each reported pin gets the time of the report. The
+// sequence number of the result is at least minSequence, and exceeds those of the broker's other objects. Update modifies neither
+// p nor the report.
+func (p *Pins) Update(broker int32, report *framev1.PinSet, minSequence int64, expiry DeletionExpiry) PinsUpdate {
 	sequence := minSequence
 	if stored := p.listing.sequences[broker]; len(stored) > 0 {
 		sequence = max(sequence, stored[0]+1)
 	}
-	merged := p.merge(p.sets[broker], report)
+	pins := p.mergePins(broker, report)
+	deletions := p.mergeDeletions(broker, report, sequence, expiry)
+
+	// The pins of a deleted topic show where its logs ended. They matter only while its backup can be replayed.
+	isBackedUp := map[TopicID]bool{}
+	for key, pin := range pins {
+		if pin.GetBackedUp() {
+			isBackedUp[key.topic] = true
+		}
+	}
+	maps.DeleteFunc(pins, func(key partitionKey, _ *framev1.Pin) bool {
+		deleted := deletions[key.topic]
+		return deleted != nil && (!isBackedUp[key.topic] || !expiry.isRecent(deleted, sequence))
+	})
+
+	merged := &framev1.PinSet{
+		Partitions: slices.SortedFunc(maps.Values(pins), func(a, b *framev1.Pin) int {
+			return cmp.Or(bytes.Compare(a.GetTopicId(), b.GetTopicId()), cmp.Compare(a.GetPartition(), b.GetPartition()))
+		}),
+		DeletedTopics: slices.SortedFunc(maps.Values(deletions), func(a, b *framev1.DeletedTopic) int {
+			return bytes.Compare(a.GetTopicId(), b.GetTopicId())
+		}),
+		ReportedAtMs: report.GetReportedAtMs(),
+	}
 	return PinsUpdate{Name: p.listing.name(broker, sequence), Sequence: sequence, Content: MarshalChecksummed(merged)}
 }
 
-// merge combines a broker's stored pins with its report. A pin that is not reported again is kept until a later leader's
-// pin is durable: if all records have expired, the pin is the only evidence of the log end offset. The pins of a deleted
-// topic stay for the same reason, if the topic was backed up.
-func (p *Pins) merge(stored, report *framev1.PinSet) *framev1.PinSet {
+// mergePins combines a broker's stored pins with its report. A pin that is not reported again is kept until a later leader's
+// pin is durable: if all records have expired, the pin is the only evidence of the log end offset.
+func (p *Pins) mergePins(broker int32, report *framev1.PinSet) map[partitionKey]*framev1.Pin {
 	pins := map[partitionKey]*framev1.Pin{}
-	deletedIDs := slices.Concat(stored.GetDeletedTopicIds(), report.GetDeletedTopicIds())
-	for _, pin := range slices.Concat(stored.GetPartitions(), report.GetPartitions()) {
+	add := func(pin *framev1.Pin) {
 		key := keyOfPin(pin)
 		hasLaterLeader := pin.GetLeaderEpoch() < p.durable[key].GetLeaderEpoch()
 		if !hasLaterLeader {
 			pins[key] = pin
 		}
-		if p.deleted[key.topic] { // This broker may have been down at the time.
-			deletedIDs = append(deletedIDs, pin.GetTopicId())
-		}
 	}
-	deletedIDs = withoutDuplicates(deletedIDs)
-
-	pinsByTopic := map[TopicID][]*framev1.Pin{}
-	for key, pin := range pins {
-		pinsByTopic[key.topic] = append(pinsByTopic[key.topic], pin)
+	for _, pin := range p.sets[broker].GetPartitions() {
+		add(pin)
 	}
-	forgotten := max(len(deletedIDs)-maxDeletedTopics, 0)
-	deletedPins := 0
-	for i, id := range slices.Backward(deletedIDs) {
-		topicPins := pinsByTopic[TopicID(id)]
-		isWanted := i >= forgotten && slices.ContainsFunc(topicPins, (*framev1.Pin).GetBackedUp)
-		if isWanted && deletedPins < maxDeletedPins {
-			deletedPins += len(topicPins)
-		} else {
-			delete(pinsByTopic, TopicID(id))
-		}
+	for _, reported := range report.GetPartitions() {
+		pin := proto.CloneOf(reported)
+		pin.ReportedAtMs = report.GetReportedAtMs()
+		add(pin)
 	}
-
-	kept := slices.Concat(slices.Collect(maps.Values(pinsByTopic))...)
-	slices.SortFunc(kept, func(a, b *framev1.Pin) int {
-		return cmp.Or(bytes.Compare(a.GetTopicId(), b.GetTopicId()), cmp.Compare(a.GetPartition(), b.GetPartition()))
-	})
-	return &framev1.PinSet{Partitions: kept, DeletedTopicIds: deletedIDs[forgotten:], ReportedAtMs: report.GetReportedAtMs()}
+	return pins
 }
 
-// withoutDuplicates keeps the first occurrence of each topic ID.
-func withoutDuplicates(ids [][]byte) (unique [][]byte) {
-	isSeen := map[TopicID]bool{}
-	for _, id := range ids {
-		if !isSeen[TopicID(id)] {
-			isSeen[TopicID(id)] = true
-			unique = append(unique, id)
+// mergeDeletions returns the deleted topics that a broker lists in its object with the given sequence number.
+func (p *Pins) mergeDeletions(
+	broker int32, report *framev1.PinSet, sequence int64, expiry DeletionExpiry,
+) map[TopicID]*framev1.DeletedTopic {
+	// needed is the set of deletions that are listed whatever their age. The broker may have been down when a topic was deleted,
+	// so it copies the deletions that concern its pins or its windows from the other brokers.
+	needed := map[TopicID]bool{}
+	for _, deleted := range report.GetDeletedTopics() {
+		needed[TopicID(deleted.GetTopicId())] = true
+	}
+	for _, pin := range slices.Concat(p.sets[broker].GetPartitions(), report.GetPartitions()) {
+		topic := TopicID(pin.GetTopicId())
+		if p.deleted[topic] {
+			needed[topic] = true
 		}
 	}
-	return unique
+	for topic := range p.deleted {
+		if expiry.StoredTopics[topic] {
+			needed[topic] = true
+		}
+	}
+
+	deletions := map[TopicID]*framev1.DeletedTopic{}
+	for topic := range needed {
+		deletions[topic] = &framev1.DeletedTopic{TopicId: topic[:], Sequence: sequence}
+	}
+	missed := p.missedDeletions()
+	for _, deleted := range p.sets[broker].GetDeletedTopics() {
+		topic := TopicID(deleted.GetTopicId())
+		if needed[topic] || missed[topic] || !expiry.IsComplete || expiry.isRecent(deleted, sequence) {
+			deletions[topic] = deleted
+		}
+	}
+	return deletions
+}
+
+// missedDeletions returns the deleted topics of which some broker has a pin, but not the deletion. That broker is down or
+// decommissioned. If no other broker listed the deletion either, its pin would suggest that the topic's backup is lost.
+func (p *Pins) missedDeletions() map[TopicID]bool {
+	missed := map[TopicID]bool{}
+	for _, set := range p.sets {
+		isListed := map[TopicID]bool{}
+		for _, deleted := range set.GetDeletedTopics() {
+			isListed[TopicID(deleted.GetTopicId())] = true
+		}
+		for _, pin := range set.GetPartitions() {
+			topic := TopicID(pin.GetTopicId())
+			if p.deleted[topic] && !isListed[topic] {
+				missed[topic] = true
+			}
+		}
+	}
+	return missed
 }

@@ -511,11 +511,10 @@ func (x *SectionGroup) GetBytes() int64 {
 
 // PinSet is the content of the object in which a broker stores its retention pins.
 type PinSet struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Partitions []*Pin                 `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// The ids of deleted topics, oldest first.
-	DeletedTopicIds [][]byte `protobuf:"bytes,2,rep,name=deleted_topic_ids,json=deletedTopicIds,proto3" json:"deleted_topic_ids,omitempty"`
-	// When the daemon received the agent's latest pins, in Unix milliseconds by the clock of the broker's host.
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partitions    []*Pin                 `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	DeletedTopics []*DeletedTopic        `protobuf:"bytes,2,rep,name=deleted_topics,json=deletedTopics,proto3" json:"deleted_topics,omitempty"`
+	// The time of the agent's latest report, in Unix milliseconds by the clock of the broker's host.
 	ReportedAtMs  int64 `protobuf:"varint,3,opt,name=reported_at_ms,json=reportedAtMs,proto3" json:"reported_at_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -558,9 +557,9 @@ func (x *PinSet) GetPartitions() []*Pin {
 	return nil
 }
 
-func (x *PinSet) GetDeletedTopicIds() [][]byte {
+func (x *PinSet) GetDeletedTopics() []*DeletedTopic {
 	if x != nil {
-		return x.DeletedTopicIds
+		return x.DeletedTopics
 	}
 	return nil
 }
@@ -568,6 +567,61 @@ func (x *PinSet) GetDeletedTopicIds() [][]byte {
 func (x *PinSet) GetReportedAtMs() int64 {
 	if x != nil {
 		return x.ReportedAtMs
+	}
+	return 0
+}
+
+// DeletedTopic is a topic that has left the cluster's metadata.
+type DeletedTopic struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Kafka's topic id, 16 bytes, big-endian.
+	TopicId []byte `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// The sequence number of the broker's first pins object that listed the topic.
+	Sequence      int64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeletedTopic) Reset() {
+	*x = DeletedTopic{}
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeletedTopic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeletedTopic) ProtoMessage() {}
+
+func (x *DeletedTopic) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeletedTopic.ProtoReflect.Descriptor instead.
+func (*DeletedTopic) Descriptor() ([]byte, []int) {
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DeletedTopic) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *DeletedTopic) GetSequence() int64 {
+	if x != nil {
+		return x.Sequence
 	}
 	return 0
 }
@@ -591,14 +645,19 @@ type Pin struct {
 	// Whether the leader uploads the partition. If not, the log may have records that nothing in the buckets shows.
 	BackedUp bool `protobuf:"varint,8,opt,name=backed_up,json=backedUp,proto3" json:"backed_up,omitempty"`
 	// The leader epoch history, as in Entry. It is set only if tiered storage has records, whose sections may all be deleted.
-	Lineage       []*EpochStart `protobuf:"bytes,9,rep,name=lineage,proto3" json:"lineage,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Lineage []*EpochStart `protobuf:"bytes,9,rep,name=lineage,proto3" json:"lineage,omitempty"`
+	// The time of the report that this pin is from, in Unix milliseconds by the clock of the broker's host. The records that
+	// were committed by then are below high_watermark. The pin of a former leader is older than its PinSet.
+	ReportedAtMs int64 `protobuf:"varint,10,opt,name=reported_at_ms,json=reportedAtMs,proto3" json:"reported_at_ms,omitempty"`
+	// The number of partitions that the topic had at that time.
+	PartitionCount int32 `protobuf:"varint,11,opt,name=partition_count,json=partitionCount,proto3" json:"partition_count,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Pin) Reset() {
 	*x = Pin{}
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[6]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -610,7 +669,7 @@ func (x *Pin) String() string {
 func (*Pin) ProtoMessage() {}
 
 func (x *Pin) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[6]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -623,7 +682,7 @@ func (x *Pin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pin.ProtoReflect.Descriptor instead.
 func (*Pin) Descriptor() ([]byte, []int) {
-	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{6}
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Pin) GetTopicId() []byte {
@@ -689,6 +748,20 @@ func (x *Pin) GetLineage() []*EpochStart {
 	return nil
 }
 
+func (x *Pin) GetReportedAtMs() int64 {
+	if x != nil {
+		return x.ReportedAtMs
+	}
+	return 0
+}
+
+func (x *Pin) GetPartitionCount() int32 {
+	if x != nil {
+		return x.PartitionCount
+	}
+	return 0
+}
+
 var File_walbridge_frame_v1_frame_proto protoreflect.FileDescriptor
 
 const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
@@ -745,13 +818,16 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"offsetRuns\x12\x18\n" +
 	"\adurable\x18\x04 \x01(\bR\adurable\x12\x1a\n" +
 	"\bsections\x18\x05 \x01(\x03R\bsections\x12\x14\n" +
-	"\x05bytes\x18\x06 \x01(\x03R\x05bytes\"\x93\x01\n" +
+	"\x05bytes\x18\x06 \x01(\x03R\x05bytes\"\xb0\x01\n" +
 	"\x06PinSet\x127\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
-	"partitions\x12*\n" +
-	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\x12$\n" +
-	"\x0ereported_at_ms\x18\x03 \x01(\x03R\freportedAtMs\"\xd3\x02\n" +
+	"partitions\x12G\n" +
+	"\x0edeleted_topics\x18\x02 \x03(\v2 .walbridge.frame.v1.DeletedTopicR\rdeletedTopics\x12$\n" +
+	"\x0ereported_at_ms\x18\x03 \x01(\x03R\freportedAtMs\"E\n" +
+	"\fDeletedTopic\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1a\n" +
+	"\bsequence\x18\x02 \x01(\x03R\bsequence\"\xa2\x03\n" +
 	"\x03Pin\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
@@ -761,7 +837,10 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\x0ehigh_watermark\x18\x06 \x01(\x03R\rhighWatermark\x12\x14\n" +
 	"\x05topic\x18\a \x01(\tR\x05topic\x12\x1b\n" +
 	"\tbacked_up\x18\b \x01(\bR\bbackedUp\x128\n" +
-	"\alineage\x18\t \x03(\v2\x1e.walbridge.frame.v1.EpochStartR\alineageB`\n" +
+	"\alineage\x18\t \x03(\v2\x1e.walbridge.frame.v1.EpochStartR\alineage\x12$\n" +
+	"\x0ereported_at_ms\x18\n" +
+	" \x01(\x03R\freportedAtMs\x12'\n" +
+	"\x0fpartition_count\x18\v \x01(\x05R\x0epartitionCountB`\n" +
 	"\x1bio.walbridge.proto.frame.v1P\x01Z?github.com/walbridge/walbridge/proto/walbridge/frame/v1;framev1b\x06proto3"
 
 var (
@@ -776,7 +855,7 @@ func file_walbridge_frame_v1_frame_proto_rawDescGZIP() []byte {
 	return file_walbridge_frame_v1_frame_proto_rawDescData
 }
 
-var file_walbridge_frame_v1_frame_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_walbridge_frame_v1_frame_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_walbridge_frame_v1_frame_proto_goTypes = []any{
 	(*FrameIndex)(nil),    // 0: walbridge.frame.v1.FrameIndex
 	(*Entry)(nil),         // 1: walbridge.frame.v1.Entry
@@ -784,20 +863,22 @@ var file_walbridge_frame_v1_frame_proto_goTypes = []any{
 	(*WindowSummary)(nil), // 3: walbridge.frame.v1.WindowSummary
 	(*SectionGroup)(nil),  // 4: walbridge.frame.v1.SectionGroup
 	(*PinSet)(nil),        // 5: walbridge.frame.v1.PinSet
-	(*Pin)(nil),           // 6: walbridge.frame.v1.Pin
+	(*DeletedTopic)(nil),  // 6: walbridge.frame.v1.DeletedTopic
+	(*Pin)(nil),           // 7: walbridge.frame.v1.Pin
 }
 var file_walbridge_frame_v1_frame_proto_depIdxs = []int32{
 	1, // 0: walbridge.frame.v1.FrameIndex.entries:type_name -> walbridge.frame.v1.Entry
 	2, // 1: walbridge.frame.v1.Entry.lineage:type_name -> walbridge.frame.v1.EpochStart
 	4, // 2: walbridge.frame.v1.WindowSummary.groups:type_name -> walbridge.frame.v1.SectionGroup
 	1, // 3: walbridge.frame.v1.SectionGroup.last_entry:type_name -> walbridge.frame.v1.Entry
-	6, // 4: walbridge.frame.v1.PinSet.partitions:type_name -> walbridge.frame.v1.Pin
-	2, // 5: walbridge.frame.v1.Pin.lineage:type_name -> walbridge.frame.v1.EpochStart
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	7, // 4: walbridge.frame.v1.PinSet.partitions:type_name -> walbridge.frame.v1.Pin
+	6, // 5: walbridge.frame.v1.PinSet.deleted_topics:type_name -> walbridge.frame.v1.DeletedTopic
+	2, // 6: walbridge.frame.v1.Pin.lineage:type_name -> walbridge.frame.v1.EpochStart
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_frame_v1_frame_proto_init() }
@@ -812,7 +893,7 @@ func file_walbridge_frame_v1_frame_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_frame_v1_frame_proto_rawDesc), len(file_walbridge_frame_v1_frame_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

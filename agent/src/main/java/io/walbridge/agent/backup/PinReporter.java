@@ -49,16 +49,21 @@ final class PinReporter {
         if (!broker.hasStarted() || !liveBrokers.contains(broker.id())) {
             return Optional.empty();
         }
-        RetentionPins.Builder pins = RetentionPins.newBuilder().addAllLiveBrokers(liveBrokers);
+        RetentionPins.Builder pins = RetentionPins.newBuilder()
+                .setReportedAtMs(System.currentTimeMillis())
+                .addAllLiveBrokers(liveBrokers);
         for (LeaderPartition leader : broker.leaderPartitions()) {
-            addPin(pins, leader, isSelected);
+            int partitionCount = broker.partitionCount(leader.id().topicId());
+            if (partitionCount > 0) { // Kafka removes a deleted topic from the metadata before it stops the partitions.
+                addPin(pins, leader, partitionCount, isSelected);
+            }
         }
         trackDeletions(broker.topicIds(), nowNanos);
         missingSince.keySet().forEach(topic -> pins.addDeletedTopicIds(ProtoMapping.bytes(topic)));
         return Optional.of(pins.build());
     }
 
-    private void addPin(RetentionPins.Builder pins, LeaderPartition leader, Predicate<String> isSelected) {
+    private void addPin(RetentionPins.Builder pins, LeaderPartition leader, int partitionCount, Predicate<String> isSelected) {
         String topic = leader.id().topic();
         boolean isEligible = TopicSelection.ineligibilityReason(topic, leader.isCompacted()).isEmpty();
         long logStart = leader.logStartOffset();
@@ -71,6 +76,7 @@ final class PinReporter {
                 .setFirstRequiredOffset(firstRequired)
                 .setHighWatermark(leader.highWatermark()) // A restore names the offsets below it that it cannot find.
                 .setTopic(topic)
+                .setPartitionCount(partitionCount)
                 .setBackedUp(isEligible && isSelected.test(topic));
         if (firstRequired > logStart) { // The remote tier has records, and GC deletes the sections with their leader epochs.
             leader.epochHistory().forEach((epoch, start) -> pin.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(start)));

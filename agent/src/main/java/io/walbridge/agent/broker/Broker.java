@@ -50,6 +50,9 @@ public interface Broker {
     /** Returns the ids of the topics in the cluster metadata. */
     Set<Uuid> topicIds();
 
+    /** Returns the number of a topic's partitions in the cluster metadata, or 0 if the topic has been deleted. */
+    int partitionCount(Uuid topic);
+
     /** Returns the ids of the brokers that are not fenced. */
     List<Integer> liveBrokers();
 

@@ -80,6 +80,19 @@ public class BrokerState extends BrokerMetadata {
         });
     }
 
+    /** See {@link Broker#partitionCount}. */
+    public int partitionCount(Uuid topic) {
+        return HookCallException.call(() -> {
+            Object topics = (Object) hooks.topics.invokeExact(image());
+            Object topicImage = (Object) hooks.topicById.invokeExact(topics, (Object) topic);
+            if (topicImage == null) {
+                return 0;
+            }
+            Map<?, ?> partitions = (Map<?, ?>) (Object) hooks.partitions.invokeExact(topicImage);
+            return partitions.size();
+        });
+    }
+
     /** Returns the ids of the brokers that are not fenced. */
     public List<Integer> liveBrokers() {
         return HookCallException.call(() -> {

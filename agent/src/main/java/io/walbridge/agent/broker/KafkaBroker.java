@@ -147,6 +147,11 @@ public final class KafkaBroker implements Broker {
         return metadata.topicIds();
     }
 
+    @Override
+    public int partitionCount(Uuid topic) {
+        return metadata.partitionCount(topic);
+    }
+
     /** Returns the names of all topics in the cluster. */
     public List<String> topicNames() {
         return topicIds().stream().map(metadata::topicName).toList();

@@ -2,6 +2,7 @@
 package io.walbridge.agent.backup;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.proto.frame.v1.EpochStart;
@@ -37,6 +38,18 @@ class PinReporterTest extends UploadTest {
         partition.tier(partition.end());
         assertEquals(List.of(1, 3), pins().get(0).getLineageList().stream().map(EpochStart::getEpoch).toList());
         assertEquals(partition.end(), pins().get(0).getHighWatermark());
+    }
+
+    @Test
+    void aReportHasItsTimeAndThePartitionCounts() {
+        FakePartition partition = broker.create("t", 2);
+        partition.lead(1);
+        start();
+        long beforeMs = System.currentTimeMillis();
+        assertTrue(manager.pins().orElseThrow().getReportedAtMs() >= beforeMs);
+        assertEquals(3, pins().get(0).getPartitionCount());
+        broker.deletedTopics.add(partition.id().topicId());
+        assertEquals(List.of(), pins());
     }
 
     private List<String> backedUpTopics() {

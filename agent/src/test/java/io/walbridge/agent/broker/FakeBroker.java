@@ -100,6 +100,15 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
+    public int partitionCount(Uuid topic) {
+        if (deletedTopics.contains(topic)) {
+            return 0;
+        }
+        return partitions.stream().filter(partition -> partition.id.topicId().equals(topic))
+                .mapToInt(partition -> partition.id.partition() + 1).max().orElse(0);
+    }
+
+    @Override
     public List<Integer> liveBrokers() {
         return List.of(id());
     }
