@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/walbridge/walbridge/backends/file"
+	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
@@ -67,6 +70,8 @@ func TestRestore(t *testing.T) {
 		awaitProgress(t, steady)
 	}
 	produce(t)
+	require.True(t, t.Run("dead JBOD disk", func(t *testing.T) { testDeadDisk(t, c) }))
+	require.True(t, t.Run("rebooted host", func(t *testing.T) { testRebootedHost(t, c) }))
 	awaitArchived(t, c, steady, archive)
 
 	cases := []struct {
@@ -117,6 +122,89 @@ func TestRestore(t *testing.T) {
 	}
 	stopAndVerify(t, steady)
 	require.NoError(t, c.ExitErr())
+}
+
+// testDeadDisk restarts a broker with a dead disk, and replaces that disk later.
+func testDeadDisk(t *testing.T, c *fixture.Cluster) {
+	const topic, partitions = "jbod", 12
+	ctx, z := t.Context(), c.Zones[0]
+	createTopic(t, c, topic, slices.Repeat([]int32{1}, partitions)...)
+	producer := c.Produce(t, load.SteadyConfig{Topic: topic, Partitions: partitions, Rate: 100})
+	awaitProgress(t, producer)
+	awaitPin(t, c, topic, (*framev1.Pin).GetBackedUp)
+	survivor, dead := z.Broker.LogDirs[0], z.Broker.LogDirs[1]
+	countLogs := func() int {
+		logs, err := filepath.Glob(filepath.Join(survivor, topic+"-*"))
+		require.NoError(t, err)
+		return len(logs)
+	}
+	intact := countLogs()
+
+	z.Broker.Kill()
+	deleteDirs(t, dead)
+	require.NoError(t, os.Symlink(dead, dead)) // Like on a dead disk, every access fails, but not with ENOENT.
+	require.NoError(t, z.Broker.Start(ctx))
+	require.Greater(t, countLogs(), intact, "Kafka has created no blank log, so this test shows nothing")
+
+	require.NoError(t, z.Broker.Stop(fixture.Deadline(t, time.Minute)))
+	deleteDirs(t, dead)
+	out, err := z.StartAfterRestore(ctx)
+	require.NoError(t, err, "%s", out)
+	awaitLeaders(t, c, topic, steadyTopic, mixedTopic)
+	stopAndVerify(t, producer)
+	deleteTopic(t, c, topic)
+}
+
+// testRebootedHost lets the old host return and acknowledge records while a new disk is being restored.
+func testRebootedHost(t *testing.T, c *fixture.Cluster) {
+	const topic, exitFailed = "reboot", 1
+	ctx, z := t.Context(), c.Zones[0]
+	createTopic(t, c, topic, 1)
+	producer := c.Produce(t, load.SteadyConfig{Topic: topic, Partitions: 1, Rate: 100})
+	awaitProgress(t, producer)
+	awaitPin(t, c, topic, (*framev1.Pin).GetBackedUp)
+	z.Broker.Kill()
+
+	newDisk := z.Broker.LogDirs[0] + ".new"
+	args := []string{"backup", "restore", "--broker", "1", "--log-dir", newDisk, "--bootstrap-server", controller(c).Address()}
+	var output strings.Builder
+	restore := z.Daemon.Command(ctx, args...)
+	restore.Stdout, restore.Stderr = &output, &output
+	for _, bucket := range c.Buckets { // The restore begins to write with a listing, so it cannot finish before it is stopped.
+		bucket.Inject(s3test.Fault{Op: s3test.ListObjects, Kind: s3test.Slow, Times: -1})
+	}
+	require.NoError(t, restore.Start())
+	fixture.Eventually(t, "the restore is writing", func(context.Context) error {
+		_, err := os.Stat(filepath.Join(newDisk, "walbridge-restore"))
+		return err
+	})
+	require.NoError(t, restore.Process.Signal(syscall.SIGSTOP))
+	healBuckets(c)
+
+	require.NoError(t, z.Broker.Start(ctx))
+	awaitLeaders(t, c, topic, steadyTopic, mixedTopic)
+	awaitProgress(t, producer)
+	z.Broker.Kill()
+	awaitSessionExpiry(t, c, z.Broker)
+	require.NoError(t, restore.Process.Signal(syscall.SIGCONT))
+	require.Equal(t, exitFailed, exitCode(restore.Wait()), output.String())
+	require.Contains(t, output.String(), "the old broker has led")
+
+	out, err := z.Daemon.Run(ctx, args...)
+	require.NoError(t, err, "%s", out)
+	deleteDirs(t, z.Broker.LogDirs...)
+	require.NoError(t, os.Rename(newDisk, z.Broker.LogDirs[0]))
+	out, err = z.StartAfterRestore(ctx)
+	require.NoError(t, err, "%s", out)
+	awaitLeaders(t, c, topic, steadyTopic, mixedTopic)
+	stopAndVerify(t, producer)
+	deleteTopic(t, c, topic)
+}
+
+// deleteTopic deletes the topic of one case, because the later cases count the partitions.
+func deleteTopic(t *testing.T, c *fixture.Cluster, topic string) {
+	_, err := c.Admin().DeleteTopic(t.Context(), topic)
+	require.NoError(t, err)
 }
 
 // replaceDisks empties the broker's log directories, restores them, and compares the result with the original logs.
@@ -183,13 +271,12 @@ func awaitArchived(t *testing.T, c *fixture.Cluster, producer *load.Steady, arch
 // TestRestoreOfAllBrokers destroys the disks of all brokers that have partitions. Broker 3 has the controller, and stands for the
 // spare broker of the restore guide.
 func TestRestoreOfAllBrokers(t *testing.T) {
-	const replicatedTopic, exitIncomplete = "replicated", 3
+	const replicatedTopic = "replicated"
 	ctx := t.Context()
 	properties := map[string]string{syncTopicsKey: steadyTopic + "," + replicatedTopic}
 	c := fixture.Start(t, testbed.Config{Kafka: kafka.Config{OneController: true, Properties: properties}})
 	createTopic(t, c, steadyTopic, 1, 2)
 	require.NoError(t, c.CreateTopicOn(ctx, replicatedTopic, nil, []int32{1, 2}))
-	require.NoError(t, c.CreateTopicOn(ctx, "unselected", nil, []int32{1, 2}))
 	steady := c.Produce(t, load.SteadyConfig{Topic: steadyTopic, Partitions: 2, Rate: 100, Bytes: 1000, Pipelined: true})
 	awaitProgress(t, steady)
 	awaitPin(t, c, replicatedTopic, (*framev1.Pin).GetBackedUp)
@@ -202,20 +289,10 @@ func TestRestoreOfAllBrokers(t *testing.T) {
 	for _, z := range lost {
 		awaitSessionExpiry(t, c, z.Broker)
 	}
-	// Only a broker that may become the leader of the selected, replicated topic needs the operator's decision.
-	decisions := 0
 	for _, z := range lost {
 		out, err := z.StartAfterRestore(ctx)
-		if exitCode(err) == exitIncomplete {
-			decisions++
-			require.Contains(t, string(out), "POSSIBLE DATA LOSS: replicated-0")
-			require.NotContains(t, string(out), "LOSS: unselected")
-			require.ErrorContains(t, err, "walbridge backup replay")
-			out, err = z.StartAfterRestore(ctx, "--accept-data-loss")
-		}
 		require.NoError(t, err, "%s", out)
 	}
-	require.Positive(t, decisions)
 	awaitLeaders(t, c, steadyTopic, replicatedTopic)
 	awaitProgress(t, steady)
 	stopAndVerify(t, steady)

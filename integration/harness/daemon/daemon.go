@@ -144,11 +144,16 @@ func (d *Daemon) Pause() error { return d.process.Pause() }
 // Resume continues a paused daemon.
 func (d *Daemon) Resume() error { return d.process.Resume() }
 
-// Run runs another command of the binary with this daemon's configuration, and returns its stdout. The daemon need not
-// run.
-func (d *Daemon) Run(ctx context.Context, args ...string) ([]byte, error) {
+// Command returns another command of the binary with this daemon's configuration. The daemon need not run.
+func (d *Daemon) Command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, d.binary, append(args, "--config", d.ConfigFile())...)
 	cmd.Env = append(os.Environ(), d.cfg.Env...)
+	return cmd
+}
+
+// Run runs a [Daemon.Command], and returns its stdout.
+func (d *Daemon) Run(ctx context.Context, args ...string) ([]byte, error) {
+	cmd := d.Command(ctx, args...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

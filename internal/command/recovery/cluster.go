@@ -172,16 +172,32 @@ func (c *clusterState) lostPartitions(broker *restore.Broker) (lost []partitionS
 	return lost
 }
 
-// leaderlessPartitions returns the offline partitions with several replicas that may elect the broker's lost replica. The ISR
-// shows who will be elected, unless it is empty, as it is with eligible leader replicas (KIP-966).
-func (c *clusterState) leaderlessPartitions(broker *restore.Broker) (leaderless []partitionState) {
+// lostDuringReassignment returns the offline partitions whose only replica the broker has lost while a reassignment was adding
+// others.
+func (c *clusterState) lostDuringReassignment(broker *restore.Broker) (lost []partitionState) {
 	for _, p := range c.partitions {
-		mayElectBroker := p.Leader < 0 && (len(p.ISR) == 0 || slices.Contains(p.ISR, broker.ID))
-		if len(p.Replicas) > 1 && mayElectBroker && p.isLostBy(broker) {
-			leaderless = append(leaderless, p)
+		hadOneReplica := len(p.adding) > 0 && len(p.Replicas) == len(p.adding)+1
+		if hadOneReplica && p.Leader < 0 && p.isLostBy(broker) && !slices.Contains(p.adding, broker.ID) {
+			lost = append(lost, p)
 		}
 	}
-	return leaderless
+	return lost
+}
+
+// checkNoLeaderSince fails if one of the partitions, which were offline in an earlier state, has had a leader since.
+func (c *clusterState) checkNoLeaderSince(offline []partitionState) error {
+	leaderEpochs := map[catalog.Partition]int32{}
+	for _, p := range offline {
+		leaderEpochs[p.id()] = p.LeaderEpoch
+	}
+	for _, p := range c.partitions {
+		leaderEpoch, wasOffline := leaderEpochs[p.id()]
+		if wasOffline && p.LeaderEpoch != leaderEpoch {
+			return fmt.Errorf("the old broker has led %s during the restore, so the restored logs may lack records: "+
+				"stop the old broker, and run restore again", p)
+		}
+	}
+	return nil
 }
 
 func (c *clusterState) hasReplicaOn(broker int32) bool {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/backends/quorum"
 )
 
 var errInjected = errors.New("injected failure")
@@ -116,6 +117,32 @@ func blockPartitionFile(name string) func(*scene) {
 	}
 }
 
+// Condition 4 of package fence: the old daemon can still append in a bucket that was not sealed.
+func TestRestoreIgnoresAnUnsealedBucket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t)
+		id := strings.Repeat("0", quorum.IDLength)
+		for i := range s.Buckets {
+			s.Buckets[i] = mem.New(mem.Options{Seals: true})
+			s.Put(i, quorum.IDName("c"), []byte(id))
+			s.Put(i, quorum.CompleteMarker("c", id), []byte("complete"))
+		}
+		s.store(0, 9)
+		s.storePin()
+		isIndexing := s.during(whileIndexing, nil)
+		var reads atomic.Int64
+		s.Buckets[0] = failingBucket{s.Buckets[0], func(request string) bool {
+			if isIndexing.Load() {
+				reads.Add(1)
+			}
+			return strings.HasPrefix(request, "Seal ")
+		}}
+		ok, output := s.restore()
+		require.True(t, ok, output)
+		require.Zero(t, reads.Load())
+	})
+}
+
 // An error of Restore is never exit code 0, which TestRestoreExitCodes shows.
 func TestRestoreFailsAtEveryStep(t *testing.T) {
 	const window, control = "c/1/0000000007/2026", "no failure"
@@ -143,6 +170,8 @@ func TestRestoreFailsAtEveryStep(t *testing.T) {
 		"write the partition metadata": blockPartitionFile("partition.metadata"),
 		"write the log start offsets":  blockFile("log-start-offset-checkpoint"),
 		"write the high watermarks":    blockFile("replication-offset-checkpoint"),
+		"describe the cluster again":   func(s *scene) { s.during(whileWriting, func() { s.cluster.err = errInjected }) },
+		"find the old broker offline":  func(s *scene) { s.during(whileWriting, func() { s.cluster.liveBrokers = []int32{1} }) },
 		"format the directory":         blockFile("meta.properties"),
 	}
 	for name, breakStep := range steps {

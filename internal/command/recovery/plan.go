@@ -37,21 +37,16 @@ func (e evidence) isSelected(p partitionState, broker int32) bool {
 	})
 }
 
-// checkLeaders fails if the broker could become the leader of a selected partition with an empty log.
-func (e evidence) checkLeaders(cluster *clusterState, broker *restore.Broker) error {
-	for _, p := range cluster.leaderlessPartitions(broker) {
-		if e.isSelected(p, broker.ID) {
-			return fmt.Errorf("%s has no leader", p)
-		}
-	}
-	return nil
-}
-
 // plan returns the logs to write, and a report with the losses that their offsets do not show.
 func (e evidence) plan(broker *restore.Broker) ([]restore.Log, *Report) {
 	report := newReport(&catalog.Catalog{})
 	logs := e.planLogs(broker, report)
-	e.reportLeaderless(broker, report)
+	for _, p := range e.cluster.lostDuringReassignment(broker) {
+		if e.isSelected(p, broker.ID) {
+			report.addLoss(p.id(), "it has no leader and is being reassigned, so its new replicas may be incomplete. "+
+				"Cancel the reassignment first: kafka-reassign-partitions.sh --cancel")
+		}
+	}
 	if e.stored.catalog != nil && len(logs) > 0 {
 		report.addProblemsOf(e.stored.catalog, frame.Dir(broker.Cluster, broker.ID))
 	}
@@ -92,28 +87,6 @@ func (e evidence) planLogs(broker *restore.Broker, report *Report) (logs []resto
 		report.addWarning("these RF=1 partitions have no backup, and start empty: %s", strings.Join(unselected, ", "))
 	}
 	return logs
-}
-
-// reportLeaderless reports the replicated partitions of which the broker could become the leader with an empty log. The
-// other replicas would then truncate theirs. Stock Kafka does the same, so only a selected partition stops the start.
-func (e evidence) reportLeaderless(broker *restore.Broker, report *Report) {
-	var unselected []string
-	for _, p := range e.cluster.leaderlessPartitions(broker) {
-		switch {
-		case !e.isSelected(p, broker.ID):
-			unselected = append(unselected, p.String())
-		case len(p.adding) > 0:
-			report.addLoss(p.id(), "it has no leader and is being reassigned, so its new replicas may be incomplete. "+
-				"Cancel the reassignment first: kafka-reassign-partitions.sh --cancel")
-		default:
-			report.addLoss(p.id(), fmt.Sprintf("it has no leader, and would start empty on all replicas. If another replica has its "+
-				"log, elect that one first: kafka-leader-election.sh --election-type unclean --topic %s --partition %d", p.Topic, p.Partition))
-		}
-	}
-	if len(unselected) > 0 {
-		report.addWarning("these partitions have no leader and no backup, and may start empty on all replicas: %s",
-			strings.Join(unselected, ", "))
-	}
 }
 
 // addProblemsOf adds the corrupt objects of one broker. Another broker's object cannot hide the end of a log that this

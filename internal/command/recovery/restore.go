@@ -155,7 +155,7 @@ func (r restoration) awaitSessionExpiry(ctx context.Context) (*clusterState, err
 
 // needsBuckets reports whether the broker may have lost the only copy of a partition that has a backup.
 func (r restoration) needsBuckets(ctx context.Context, cluster *clusterState) (bool, error) {
-	endangered := slices.Concat(cluster.lostPartitions(r.broker), cluster.leaderlessPartitions(r.broker))
+	endangered := slices.Concat(cluster.lostPartitions(r.broker), cluster.lostDuringReassignment(r.broker))
 	if slices.ContainsFunc(endangered, partitionState.isEligible) {
 		return true, nil
 	}
@@ -224,21 +224,13 @@ func (r restoration) takeOver(ctx context.Context, store catalog.Store, cluster 
 	if err != nil {
 		return evidence{}, err
 	}
-	if !r.AcceptDataLoss && found.checkLeaders(cluster, r.broker) != nil {
-		// The other replicas may be starting too. If they do not return, the plan reports the loss.
-		_, _ = awaitCluster(ctx, r.Cluster, func(c *clusterState) error { return found.checkLeaders(c, r.broker) })
-		found.cluster, err = r.awaitSessionExpiry(ctx)
-		if err != nil {
-			return evidence{}, err
-		}
-	}
 
 	isLost := map[catalog.Partition]bool{}
-	for _, p := range found.cluster.lostPartitions(r.broker) {
+	for _, p := range cluster.lostPartitions(r.broker) {
 		isLost[p.id()] = true
 	}
 	if len(isLost) > 0 && !r.DryRun {
-		if err := r.fence(ctx, store, found.cluster.nextBrokerEpoch); err != nil {
+		if err := r.fence(ctx, store, cluster.nextBrokerEpoch); err != nil {
 			return evidence{}, fmt.Errorf("fence the old broker: %w", err)
 		}
 	}
@@ -325,11 +317,27 @@ func (r restoration) write(ctx context.Context, store catalog.Store, found evide
 	report.Partitions, err = r.broker.Restore(ctx, w, logs)
 	report.setRestoreResult(err)
 	if err == nil && (report.OK || r.AcceptDataLoss) {
-		err = r.broker.Commit()
+		err = r.commit(ctx, found.cluster)
 		report.setRestoreResult(err)
 		report.Accepted = err == nil && !report.OK
 	}
 	return report, err
+}
+
+// commit formats the directories, unless the old broker has returned since the cluster was described. A restart gives that
+// broker an epoch above the fence, so it can acknowledge records that the restore has not read.
+func (r restoration) commit(ctx context.Context, before *clusterState) error {
+	now, err := awaitCluster(ctx, r.Cluster, func(c *clusterState) error { return c.checkID(before.id) })
+	if err != nil {
+		return fmt.Errorf("check that the old broker has not returned: %w", err)
+	}
+	if err := now.checkNoLeaderSince(before.lostPartitions(r.broker)); err != nil {
+		return err
+	}
+	if err := now.checkOffline(r.broker.ID); err != nil {
+		return err
+	}
+	return r.broker.Commit()
 }
 
 // rehearse checks on a healthy broker that a restore of all its disks would reach the cluster and find the backup. It reads

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
@@ -23,6 +24,7 @@ import (
 	"github.com/walbridge/walbridge/server/backup/restore"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/recordbatch"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
@@ -33,10 +35,8 @@ type fakeCluster struct {
 	// sessionEnd is the time until which broker 1 is live.
 	sessionEnd time.Time
 	// startTime is when the cluster begins to respond.
-	startTime time.Time
-	// electionTime, unless it is zero, is when broker 2 becomes the leader of its partitions.
-	electionTime time.Time
-	hiddenTopic  string
+	startTime   time.Time
+	hiddenTopic string
 	// topicList selects topics on the live brokers. If listErr is set, it cannot be read.
 	topicList string
 	listErr   error
@@ -53,11 +53,6 @@ func (c *fakeCluster) describe(context.Context) (*clusterState, error) {
 		state.liveBrokers = []int32{1}
 	}
 	state.partitions = slices.Clone(state.partitions)
-	for i, p := range state.partitions {
-		if !c.electionTime.IsZero() && time.Now().After(c.electionTime) && slices.Contains(p.Replicas, 2) {
-			state.partitions[i].Leader = 2
-		}
-	}
 	return &state, c.err
 }
 
@@ -140,14 +135,23 @@ func (s *scene) storePin() {
 	}
 }
 
-// addFormattedDir adds a surviving log directory with these partitions.
-func (s *scene) addFormattedDir(partitions ...string) {
-	dir := s.t.TempDir()
+// addFormattedDir adds a surviving log directory, in which these partitions have records.
+func (s *scene) addFormattedDir(partitions ...string) (dir string) {
+	dir = s.t.TempDir()
 	require.NoError(s.t, os.WriteFile(filepath.Join(dir, "meta.properties"), nil, 0o600))
 	for _, name := range partitions {
-		require.NoError(s.t, os.Mkdir(filepath.Join(dir, name), 0o755))
+		s.addSegment(filepath.Join(dir, name), 0, "records")
 	}
 	s.LogDirs = append(s.LogDirs, dir)
+	return dir
+}
+
+// addSegment adds a segment and its index to a partition's directory.
+func (s *scene) addSegment(logDir string, baseOffset int64, content string) {
+	require.NoError(s.t, os.MkdirAll(logDir, 0o755))
+	segment := filepath.Join(logDir, fmt.Sprintf("%020d", baseOffset))
+	require.NoError(s.t, os.WriteFile(segment+".log", []byte(content), 0o600))
+	require.NoError(s.t, os.WriteFile(segment+".index", []byte("preallocated"), 0o600))
 }
 
 // restartOnEmptyDisk stores ten records, and then those of a leader that began again at offset 0.
@@ -349,17 +353,23 @@ func TestRestoreWithNothingToProtect(t *testing.T) {
 			s.cluster.partitions = append(s.cluster.partitions, partition("offline", -1, 1, 2))
 			s.addFormattedDir("orders-0", "offline-0")
 		}},
-		{"offline and unselected", "no leader and no backup, and may start empty on all replicas: orders-0", func(s *scene) {
+		{"the other replica is down, and so are the buckets", "0 partitions", func(s *scene) {
+			s.store(0, 9)
 			s.replicate(-1)
+			s.failBuckets()
+		}},
+		{"offline reassignment to this broker", "0 partitions", func(s *scene) {
+			s.replicate(-1)
+			s.cluster.partitions[0].adding = []int32{1}
+		}},
+		{"a new replica has become the leader", "0 partitions", func(s *scene) {
+			s.replicate(2)
+			s.cluster.partitions[0].adding = []int32{2}
+		}},
+		{"offline reassignment of an unselected topic", "0 partitions", func(s *scene) {
+			s.replicate(-1)
+			s.cluster.partitions[0].adding = []int32{2}
 			s.pin.BackedUp = false
-		}},
-		{"offline, but another replica will be elected", "0 partitions", func(s *scene) {
-			s.replicate(-1)
-			s.cluster.partitions[0].ISR = []int32{2}
-		}},
-		{"the other replica is starting", "0 partitions", func(s *scene) {
-			s.replicate(-1)
-			s.cluster.electionTime = time.Now().Add(time.Minute)
 		}},
 	}, func(t *testing.T, s *scene, _ string) {
 		require.True(t, s.isFormatted())
@@ -401,7 +411,6 @@ func TestIncompleteRestore(t *testing.T) {
 			s.addTenantTopic("tenant")
 			s.cluster.listErr = errInjected
 		}},
-		{"all brokers have lost their disks", "--election-type unclean --topic orders", func(s *scene) { s.replicate(-1) }},
 		{"offline reassignment", "Cancel the reassignment", func(s *scene) {
 			s.replicate(-1)
 			s.cluster.partitions[0].adding = []int32{2}
@@ -578,6 +587,87 @@ func TestRestoreWithADeadDisk(t *testing.T) {
 	require.True(t, report.OK)
 	require.Len(t, report.Warnings, 1)
 	require.Contains(t, report.Warnings[0], s.LogDirs[0])
+}
+
+// A broker that starts with a dead disk creates blank logs for that disk's partitions on its other disks.
+func TestRestoreReplacesOnlyBlankLogs(t *testing.T) {
+	for name, test := range map[string]struct {
+		create  func(s *scene, logDir string)
+		isBlank bool
+	}{
+		"empty first segment": {func(s *scene, logDir string) { s.addSegment(logDir, 0, "") }, true},
+		"no segment":          {func(s *scene, logDir string) { require.NoError(s.t, os.Mkdir(logDir, 0o755)) }, true},
+		"records":             {func(s *scene, logDir string) { s.addSegment(logDir, 0, "records") }, false},
+		"expired records":     {func(s *scene, logDir string) { s.addSegment(logDir, 10, "") }, false},
+		"records in a later segment": {func(s *scene, logDir string) {
+			s.addSegment(logDir, 0, "")
+			s.addSegment(logDir, 4, "records")
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			s.store(0, 9)
+			s.storePin()
+			s.addTenantTopic("tenant")
+			survivor := s.addFormattedDir()
+			test.create(s, filepath.Join(survivor, "orders-0"))
+			s.addSegment(filepath.Join(survivor, "tenant-0"), 0, "")
+			ok, output := s.restore()
+			require.True(t, ok, output)
+			require.DirExists(t, filepath.Join(survivor, "tenant-0"), "nothing replaces this blank log")
+			if test.isBlank {
+				require.NoDirExists(t, filepath.Join(survivor, "orders-0"))
+				require.Equal(t, int64(10), s.restoredEnd())
+			} else {
+				require.DirExists(t, filepath.Join(survivor, "orders-0"))
+				require.NoDirExists(t, filepath.Join(s.dir, "orders-0"))
+			}
+		})
+	}
+}
+
+// restoredEnd returns the offset after the last batch in the restored segments of orders-0.
+func (s *scene) restoredEnd() (end int64) {
+	segments, err := filepath.Glob(filepath.Join(s.dir, "orders-0", "*.log"))
+	require.NoError(s.t, err)
+	for _, segment := range segments {
+		content, err := os.ReadFile(segment)
+		require.NoError(s.t, err)
+		for len(content) > 0 {
+			var batch kmsg.RecordBatch
+			require.NoError(s.t, batch.ReadFrom(content))
+			require.Equal(s.t, end, batch.FirstOffset)
+			end += int64(batch.LastOffsetDelta) + 1
+			content = content[recordbatch.LogOverhead+batch.Length:]
+		}
+	}
+	return end
+}
+
+// The old host reboots after the fence, acknowledges records, and fails again before the restore ends.
+func TestRestoreNoticesTheOldBrokersReturn(t *testing.T) {
+	for _, phase := range []failurePhase{whileIndexing, whileWriting} {
+		t.Run(string(phase), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newScene(t)
+				s.store(0, 9)
+				s.storePin()
+				s.AcceptDataLoss = true
+				s.during(phase, func() { s.cluster.partitions[0].LeaderEpoch = 3 })
+				ok, output := s.restore()
+				require.False(t, ok)
+				require.Contains(t, output, "has led orders-0")
+				require.False(t, s.isFormatted())
+
+				s.Epochs = append(s.Epochs, &framev1.EpochStart{Epoch: 2, StartOffset: 10})
+				s.store(10, 29)
+				s.AcceptDataLoss = false
+				ok, output = s.restore()
+				require.True(t, ok, output)
+				require.Equal(t, int64(30), s.restoredEnd())
+			})
+		})
+	}
 }
 
 func TestRestoreNeedsAnEmptyDirectory(t *testing.T) {

@@ -260,22 +260,26 @@ func runWithControl(t *testing.T, o gcstest.Options, history func(t *testing.T, 
 	})
 }
 
-// Condition 1. The daemon opens an object just before the marker. The control seals first, and not again.
+// afterSeal calls a function after each Seal.
+type afterSeal struct {
+	backends.Bucket
+	call func()
+}
+
+func (b afterSeal) Seal(ctx context.Context, dir string) error {
+	defer b.call()
+	return b.Bucket.Seal(ctx, dir)
+}
+
+// Condition 1. The daemon opens an object just after the seal, so only the notice can stop its frames.
 func TestSealFollowsMarker(t *testing.T) {
-	runWithControl(t, gcstest.Options{}, func(t *testing.T, w *world, holds bool) []position {
+	runWorld(t, gcstest.Options{}, func(t *testing.T, w *world) {
 		old, restorer := w.newHost(), w.newHost()
-		if !holds {
-			require.NoError(t, restorer.zones.Seal(t.Context(), cluster))
-			for _, l := range restorer.links {
-				l.seal = func(context.Context, string) error { return nil }
-			}
-		}
-		o := old.open()
-		require.NoError(t, o.upload(oldEpoch))
-		found := restorer.restore()
-		_ = o.upload(oldEpoch)
-		require.ErrorIs(t, old.open().upload(oldEpoch), fence.ErrFenced)
-		return w.lost(found)
+		require.NoError(t, old.open().upload(oldEpoch))
+		var late *object
+		store := afterSeal{restorer.zones, func() { late = old.open() }}
+		require.NoError(t, restorer.guard.Fence(t.Context(), newEpoch, owner, store))
+		require.ErrorIs(t, late.upload(oldEpoch), fence.ErrFenced)
 	})
 }
 
@@ -435,6 +439,21 @@ func TestSealHorizon(t *testing.T) {
 			require.Empty(t, w.lost(found))
 		})
 	}
+}
+
+// The check of the newer object fails, so only its age shows that a restore would not seal the older one.
+func TestSealHorizonAfterAFailedCheck(t *testing.T) {
+	runWorld(t, gcstest.Options{}, func(t *testing.T, w *world) {
+		old, restorer := w.newHost(), w.newHost()
+		o := old.open()
+		time.Sleep(6 * time.Minute)
+		denied := gcstest.Fault{Code: codes.PermissionDenied}
+		w.server.Inject(gcstest.Read, denied, denied, denied)
+		old.open()
+		time.Sleep(time.Second)
+		restorer.restore()
+		require.Error(t, o.upload(oldEpoch))
+	})
 }
 
 // The daemon has restarted, or a second daemon has started on the new host. The objects of the first one are still open.

@@ -20,7 +20,7 @@ type Broker struct {
 	ID      int32
 	// Dirs are the log directories to restore. Each must be missing, empty, or contain an unfinished restore of this broker.
 	Dirs []string
-	// Formatted are the broker's other log directories. They are never modified.
+	// Formatted are the broker's other log directories. A restore only removes blank logs from them.
 	Formatted []string
 	// Failures are the errors of the directories on failed disks. Kafka starts without those directories.
 	Failures []error
@@ -56,9 +56,30 @@ func isOwner(dir string) bool {
 	return ok && int(owner.Uid) == os.Geteuid()
 }
 
-// Has reports whether a formatted directory has a partition, such as orders-3.
+// Has reports whether a formatted directory has the log of a partition, such as orders-3. A blank log does not count,
+// because Kafka creates one in place of a log on a failed disk.
 func (b *Broker) Has(partition string) bool {
-	return slices.ContainsFunc(b.Formatted, func(dir string) bool { return hasFile(dir, partition) })
+	return slices.ContainsFunc(b.Formatted, func(dir string) bool { return hasFile(dir, partition) && !isBlank(dir, partition) })
+}
+
+// isBlank reports whether a log directory has a partition's log, and that log has never had a record. A log whose records
+// have expired is not blank: the name of its empty segment shows its end offset.
+func isBlank(dir, partition string) bool {
+	const firstSegment = "00000000000000000000.log"
+	files, err := os.ReadDir(filepath.Join(dir, partition))
+	if err != nil {
+		return false
+	}
+	for _, file := range files {
+		if filepath.Ext(file.Name()) != ".log" {
+			continue
+		}
+		info, err := file.Info()
+		if err != nil || info.Size() > 0 || file.Name() != firstSegment {
+			return false
+		}
+	}
+	return true
 }
 
 // IsUnfinished reports whether an earlier run has begun to restore a directory.
@@ -166,7 +187,10 @@ func (b *Broker) Restore(ctx context.Context, w *Writer, logs []Log) ([]Result, 
 			return nil, err
 		}
 	}
-	if err := b.forEachDir(b.markUnfinished); err != nil {
+	if err := forEachDir(b.Dirs, b.markUnfinished); err != nil {
+		return nil, err
+	}
+	if err := forEachDir(b.Formatted, func(root *os.Root) error { return removeBlankLogs(root, logs) }); err != nil {
 		return nil, err
 	}
 	w.resume = true
@@ -174,19 +198,19 @@ func (b *Broker) Restore(ctx context.Context, w *Writer, logs []Log) ([]Result, 
 	if err != nil {
 		return results, err
 	}
-	return results, b.forEachDir(func(root *os.Root) error { return finishLogDir(root, results) })
+	return results, forEachDir(b.Dirs, func(root *os.Root) error { return finishLogDir(root, results) })
 }
 
 // Commit lets the broker use the restored directories. Each is complete by itself, so Commit can be interrupted.
 func (b *Broker) Commit() error {
-	return b.forEachDir(func(root *os.Root) error {
+	return forEachDir(b.Dirs, func(root *os.Root) error {
 		return errors.Join(root.Rename(markerFile, metaFile), syncDir(root, "."))
 	})
 }
 
-// forEachDir calls f for each of b.Dirs, until it fails.
-func (b *Broker) forEachDir(f func(*os.Root) error) error {
-	for _, dir := range b.Dirs {
+// forEachDir calls f for each log directory, until it fails.
+func forEachDir(dirs []string, f func(*os.Root) error) error {
+	for _, dir := range dirs {
 		root, err := os.OpenRoot(dir)
 		if err != nil {
 			return err
@@ -217,6 +241,19 @@ func createLogDir(dir string) error {
 
 func (b *Broker) markUnfinished(root *os.Root) error {
 	return errors.Join(writeFile(root, markerFile, b.properties()), syncDir(root, "."))
+}
+
+// removeBlankLogs removes the blank logs that the restored ones replace. Kafka does not start with two logs of one partition.
+func removeBlankLogs(root *os.Root, logs []Log) error {
+	for _, l := range logs {
+		if !isBlank(root.Name(), l.String()) {
+			continue
+		}
+		if err := root.RemoveAll(l.String()); err != nil {
+			return err
+		}
+	}
+	return syncDir(root, ".")
 }
 
 // finishLogDir writes a log directory's offset checkpoints and sets file ownership.

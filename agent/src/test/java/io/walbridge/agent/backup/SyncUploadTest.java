@@ -111,6 +111,20 @@ class SyncUploadTest extends UploadTest {
         assertEquals(committed, followed.storedEnd());
     }
 
+    /** An unknown part of an earlier upload may be lost, so no ack relies on it. */
+    @Test
+    void anAckTrustsNoEarlierUpload() {
+        isSelected = false;
+        append(partition, random, 3);
+        start();
+        awaitUploaded(partition);
+        storage.down = true;
+        isSelected = true;
+        partition.tier(0); // Any change makes the registry refresh.
+        await(() -> followed != null);
+        assertEquals(oldEnd, followed.storedEnd());
+    }
+
     @Test
     void aDeselectedTopicContinuesAfterTheStoredRecords() {
         start();
@@ -134,7 +148,9 @@ class SyncUploadTest extends UploadTest {
         };
         start();
         appendAndAwaitCommit();
+        awaitUploaded(partition);
         assertEquals(oldEnd, highWatermarks.get(oldEnd));
+        assertTrue(highWatermarks.get(0L) >= oldEnd, "an old section shows that the upload is behind");
     }
 
     @Test
