@@ -85,7 +85,8 @@ type Writer interface {
 type Object struct {
 	// Name is the object's full name, as given to Create.
 	Name string
-	// Size is the object's length in bytes. It is a hint: some stores update it late.
+	// Size is the object's length in bytes. Some stores update it late, so it may lack all but the first Append.
+	// It is 0 only if the object was empty.
 	Size int64
 	// DurableSize is the length, in bytes, that a quorum of buckets reports. Only a quorum listing sets it.
 	DurableSize int64

@@ -41,6 +41,20 @@ func listBoundaries(t testing.TB, b backends.Bucket) {
 	wantList(t, b, "list/a/b")
 }
 
+// Retention pins, summaries and claims have one Append, and are read by their listed size.
+func listSize(t testing.TB, b backends.Bucket) {
+	want := map[string]int64{"list/tiny": 1, "list/large": min(3<<20, b.Caps().MaxAppend)}
+	for name, size := range want {
+		Put(t, b, name, pattern(name, int(size)))
+	}
+	got := map[string]int64{}
+	for o, err := range b.List(deadline(t), "list") {
+		require.NoError(t, err)
+		got[o.Name] = o.Size
+	}
+	require.Equal(t, want, got)
+}
+
 // A listing spans several pages.
 // The stores' test servers have pages of at most 100 objects.
 func listMany(t testing.TB, b backends.Bucket) { ListMany(t, b, 120) }

@@ -200,6 +200,17 @@ var mutants = []mutant{
 			return filtered(b.List(ctx, dir), func(o backends.Object) bool { return o.Size > 0 })
 		}), []string{"Create/Empty"}},
 
+	{"sizes are listed late", lists(
+		func(b store, ctx context.Context, dir string) listing {
+			return func(yield func(backends.Object, error) bool) {
+				for o, err := range b.List(ctx, dir) {
+					if !yield(backends.Object{Name: o.Name}, err) {
+						return
+					}
+				}
+			}
+		}), []string{"List/Size"}},
+
 	{"directories are found by the start of their names", func(b store) store {
 		return &broken{Bucket: b, dirs: func(ctx context.Context, dir string) (dirs []string, err error) {
 			for o, err := range b.List(ctx, "") {

@@ -40,8 +40,10 @@ func namesValid(t testing.TB, b backends.Bucket) {
 	names := []string{
 		"a", "Z", "-", "_", "0", "names/A", "names/B", "names/b", "names/x.y", "names/x..", "names/-rf",
 		"names/5L6g3nShT-eMCtK--X86sw/1/0000000001/20260102T0304/01ARZ3NDEKTSV4RRFFQ69G5FAV",
-		strings.Repeat("0123456/", backends.MaxName/8-1) + "longest.",
 	}
+	// GCS Rapid allows 50 folders with 512 bytes in all, including the bucket's prefix. File systems allow 255 bytes per part.
+	folders := strings.Repeat(strings.Repeat("f", 31)+"/", 10)
+	names = append(names, folders+strings.Repeat("n", backends.MaxName-len(folders)-1)+".")
 	for _, name := range names {
 		Put(t, b, name, pattern(name, 20))
 	}

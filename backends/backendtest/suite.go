@@ -50,6 +50,7 @@ var checks = []check{
 	{"ReadAt/Confined", readConfined},
 	{"List/Recursive", listRecursive},
 	{"List/Boundaries", listBoundaries},
+	{"List/Size", listSize},
 	{"List/Many", listMany},
 	{"List/Stop", listStop},
 	{"List/DeleteDuring", listDeleteDuring},

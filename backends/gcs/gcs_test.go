@@ -2,9 +2,11 @@ package gcs_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+	"google.golang.org/grpc/codes"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
@@ -52,7 +54,7 @@ func TestConformance(t *testing.T) {
 		bucket gcs.Options
 	}{
 		"zonal":                    {bucket: gcs.Options{Bucket: "zonal"}},
-		"zonal with prefix":        {bucket: gcs.Options{Bucket: "zonal", Prefix: "a/b"}},
+		"zonal with prefix":        {gcstest.Options{SizeLag: time.Hour}, gcs.Options{Bucket: "zonal", Prefix: "a/b"}},
 		"zonal, keeps unfinalized": {gcstest.Options{KeepUnfinalized: true}, gcs.Options{Bucket: "zonal"}},
 		"regional":                 {bucket: gcs.Options{Bucket: "regional"}},
 		"regional with prefix":     {bucket: gcs.Options{Bucket: "regional", Prefix: "a"}},
@@ -66,4 +68,26 @@ func TestConformance(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestListFailsIfItCannotTellWhetherAnObjectIsEmpty(t *testing.T) {
+	s := start(t, gcstest.Options{SizeLag: time.Hour})
+	b := open(t, s, gcs.Options{Bucket: "zonal"})
+	backendtest.Put(t, b, "pins/1", "content")
+	s.Inject(gcstest.Read, gcstest.Fault{Code: codes.PermissionDenied})
+	names, err := backendtest.Names(t.Context(), b, "pins")
+	require.ErrorIs(t, err, backends.ErrDenied)
+	require.Empty(t, names)
+}
+
+func TestFullQuota(t *testing.T) {
+	b := open(t, start(t, gcstest.Options{Quota: 5}), gcs.Options{Bucket: "zonal"})
+	backendtest.Put(t, b, "old", "12345")
+	err := backends.Write(t.Context(), b, "rejected", []byte("6"))
+	require.ErrorIs(t, err, backends.ErrThrottled)
+	require.ErrorContains(t, err, "byte quota")
+
+	_, err = b.Delete(t.Context(), []string{"old"})
+	require.NoError(t, err)
+	backendtest.Put(t, b, "new", "6")
 }

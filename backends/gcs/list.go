@@ -1,36 +1,78 @@
 package gcs
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io"
 	"iter"
 	"slices"
 	"strings"
 
 	"cloud.google.com/go/storage"
 	"google.golang.org/api/iterator"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
-// List implements backends.Bucket. The size of an object that is being written may lag. It skips names that
-// backends.CheckName rejects, such as folder markers.
+// maxMeasured limits the bytes that a listing reads to find the size of one object. It exceeds the usual size of the objects
+// that are read by their size, such as retention pins.
+const maxMeasured = 4 << 20
+
+// List implements backends.Bucket. It skips names that backends.CheckName rejects, such as folder markers.
+//
+// A zonal bucket updates a size late, also after the writer has closed the object, and documents no bound for that delay
+// (https://cloud.google.com/storage/docs/rapid/rapid-bucket). List therefore reads each object that is listed as empty.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
 		query := new(storage.Query)
 		_ = query.SetAttrSelection([]string{"Name", "Size"}) // It fails only for unknown attributes.
-		err := b.list(ctx, dir, query, func(o *storage.ObjectAttrs) bool {
+		var measureErr error
+		listErr := b.list(ctx, dir, query, func(o *storage.ObjectAttrs) bool {
 			name, isValid := objstore.Name(b.opts.Prefix, o.Name)
 			if !isValid {
 				return true
 			}
-			return yield(backends.Object{Name: name, Size: o.Size}, nil)
+			size := o.Size
+			if size == 0 && b.isZonal {
+				size, measureErr = measure(ctx, b.reads.Object(o.Name))
+			}
+			return measureErr == nil && yield(backends.Object{Name: name, Size: size}, nil)
 		})
-		if err != nil {
+		if err := cmp.Or(listErr, measureErr); err != nil {
 			yield(backends.Object{}, b.wrapError(ctx, "list", dir, err))
 		}
 	}
+}
+
+// measure reads an object, and returns its size in bytes, but at most maxMeasured. An object that was deleted has the size 0.
+func measure(ctx context.Context, object *storage.ObjectHandle) (int64, error) {
+	var size int64
+	for size < maxMeasured { // The end of a stream need not be the end of the object.
+		n, err := discardRange(ctx, object, size, maxMeasured-size)
+		size += n
+		isEnd := status.Code(err) == codes.OutOfRange || errors.Is(err, storage.ErrObjectNotExist)
+		if err != nil && !isEnd {
+			return 0, err
+		}
+		if n == 0 {
+			break
+		}
+	}
+	return size, nil
+}
+
+// discardRange reads at most length bytes from off, and returns their number.
+func discardRange(ctx context.Context, object *storage.ObjectHandle, off, length int64) (int64, error) {
+	r, err := object.NewRangeReader(ctx, off, length)
+	if err != nil {
+		return 0, err
+	}
+	defer r.Close()
+	return io.Copy(io.Discard, io.LimitReader(r, length))
 }
 
 // Dirs implements backends.Bucket.

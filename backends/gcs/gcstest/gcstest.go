@@ -45,6 +45,10 @@ type Options struct {
 	KeepUnfinalized bool
 	// ReadDeleted keeps a deleted object readable through its read handles.
 	ReadDeleted bool
+	// SizeLag is the time from the end of a stream until the metadata has the size of its appendable object.
+	SizeLag time.Duration
+	// Quota is the capacity of each zonal bucket in bytes. Default: 1 TB, like the default quota of a zone.
+	Quota int64
 	// Discard keeps only the length of written data, for benchmarks: reads return zeros.
 	Discard bool
 	// InMemory connects clients without a socket, so that the Server and the SDK can run in a testing/synctest bubble.

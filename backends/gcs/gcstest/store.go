@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"strconv"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -18,6 +19,8 @@ type bucket struct {
 	zonal   bool
 	lost    bool
 	objects map[string]*object
+	// bytes is the total size of the objects.
+	bytes int64
 }
 
 type object struct {
@@ -27,8 +30,9 @@ type object struct {
 	data       []byte // shorter than size if the server discards data
 	size       int64
 	crc        uint32
-	// listedSize is the size in the metadata, which lags until a stream is closed.
+	// listedSize is the size in the metadata, until the time sizeUpdate. That is zero if no update is due.
 	listedSize int64
+	sizeUpdate time.Time
 	finalized  bool
 	// handle identifies the object's current writer; a writer that was taken over has an old one.
 	handle string
@@ -64,6 +68,9 @@ func (s *Server) get(resource, name string) (*object, error) {
 
 // create makes an object. The caller holds mu.
 func (s *Server) create(b *bucket, name string, spec message) (*object, error) {
+	if err := b.checkName(name); err != nil {
+		return nil, err
+	}
 	old := b.objects[name]
 	if spec.has("if_generation_match") {
 		want := spec.int("if_generation_match")
@@ -83,6 +90,7 @@ func (s *Server) create(b *bucket, name string, spec message) (*object, error) {
 // remove deletes the object and ends its writer's stream. The caller holds mu.
 func (s *Server) remove(o *object) {
 	delete(o.bucket.objects, o.name)
+	o.bucket.bytes -= o.size
 	if !s.opts.ReadDeleted {
 		delete(s.readHandles, o.readHandle)
 	}
@@ -97,6 +105,7 @@ func (s *Server) store(o *object, p []byte) {
 		o.data = append(o.data, p...)
 	}
 	o.size += int64(len(p))
+	o.bucket.bytes += int64(len(p))
 	o.crc = crc32.Update(o.crc, castagnoli, p)
 }
 
@@ -113,4 +122,10 @@ func (o *object) resource() message {
 
 // metadata describes o as listings do: the size and the checksum of an object that is not finalized lag. The caller
 // holds mu.
-func (o *object) metadata() message { return o.resource().set("size", o.listedSize) }
+func (o *object) metadata() message {
+	if !o.sizeUpdate.IsZero() && !time.Now().Before(o.sizeUpdate) {
+		o.listedSize = o.size
+		o.sizeUpdate = time.Time{}
+	}
+	return o.resource().set("size", o.listedSize)
+}

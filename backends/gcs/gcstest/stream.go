@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -81,13 +82,14 @@ func receiveAll(ctx context.Context, stream grpc.ServerStream, requests chan<- m
 	}
 }
 
-// unregister ends the stream and updates the metadata.
+// unregister ends the stream and schedules the update of the metadata.
 func (w *writeStream) unregister() {
 	w.server.mu.Lock()
 	defer w.server.mu.Unlock()
 	delete(w.server.streams, w)
 	if o := w.object; o != nil && o.owner == w {
-		o.owner, o.listedSize = nil, o.size
+		o.owner = nil
+		o.sizeUpdate = time.Now().Add(w.server.opts.SizeLag)
 	}
 }
 

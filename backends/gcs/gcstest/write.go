@@ -57,6 +57,9 @@ func (w *writeStream) fenced(o *object) error {
 func (w *writeStream) receive(req message) error {
 	data, off := req.message("checksummed_data"), req.int("write_offset")
 	content := data.bytes("content")
+	if len(content) > maxMessage {
+		return status.Errorf(codes.InvalidArgument, "a message has %d bytes of data, at most %d", len(content), maxMessage)
+	}
 	if data.has("crc32c") && data.uint32("crc32c") != crc32.Checksum(content, castagnoli) {
 		return status.Errorf(codes.InvalidArgument, "the content at offset %d has another checksum", off)
 	}
@@ -120,6 +123,11 @@ func (w *writeStream) store() error {
 		return status.Errorf(codes.FailedPrecondition, "object %q is finalized", o.name)
 	case o.handle != w.handle:
 		return w.fenced(o)
+	}
+	if len(w.pending) > 0 {
+		if err := w.server.checkQuota(w.bucket); err != nil {
+			return err
+		}
 	}
 	for _, p := range w.pending {
 		w.server.store(w.object, p)

@@ -48,7 +48,7 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, q request, fault Ki
 		panic(http.ErrAbortHandler) // Returning would send 200 OK for an object that was not stored.
 	}
 	s.wait(r, q)
-	e := s.checkPut(r, content)
+	e := s.checkPut(r, q.key, content)
 	if fault == NoChecksum {
 		e = nil
 	}
@@ -71,7 +71,11 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, q request, fault Ki
 }
 
 // checkPut checks the headers of a PUT.
-func (s *Server) checkPut(r *http.Request, content []byte) *apiError {
+func (s *Server) checkPut(r *http.Request, key string, content []byte) *apiError {
+	const maxKeyBytes = 1024 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/object-keys.html
+	if len(key) > maxKeyBytes {
+		return &apiError{http.StatusBadRequest, "KeyTooLongError", "Your key is too long."}
+	}
 	for _, name := range []string{"Content-Encoding", "Expect", "X-Amz-Write-Offset-Bytes"} {
 		if got := r.Header.Get(name); got != "" {
 			s.options.OnViolation("s3test: PutObject with %s %q", name, got)
