@@ -316,7 +316,7 @@ func (r *Repairer) rebuildWindow(ctx context.Context, dir string, incomplete buc
 		return err
 	}
 	noneUnreachable := make([]bool, len(r.buckets))
-	listings, err := r.listWindow(ctx, dir, noneUnreachable, nil)
+	listings, err := r.listWindow(ctx, dir, noneUnreachable)
 	if err != nil {
 		return err
 	}

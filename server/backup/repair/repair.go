@@ -1,7 +1,6 @@
-// Package repair restores the redundancy of the backup, for example after a bucket outage. It has three parts:
+// Package repair restores the redundancy of the backup, for example after a bucket outage. It has two parts:
 //
 //   - A repair pass copies the objects and markers that are missing from a bucket. GC supplies the directories to check.
-//   - Each pass also verifies one random frame, to detect corruption.
 //   - A rebuild copies the data of all brokers to a bucket that is new or was emptied, and then marks it as complete.
 //
 // Repair derives its work from listings, never overwrites an object, and deletes only its own incomplete copies, so it
@@ -71,8 +70,6 @@ type Repairer struct {
 	copyLimiter, listLimiter *rate.Limiter
 	// plans holds the submitted plan that has not started yet.
 	plans chan Plan
-	// damaged holds the corrupt replicas that sampling has found, by window. Only Run's goroutine uses it.
-	damaged map[string][]damage
 	// lastErr is the error with which the current failure began, or nil. Only Run's goroutine uses it.
 	lastErr error
 
@@ -128,7 +125,6 @@ func New(opts Options) (*Repairer, error) {
 		copyLimiter: rate.NewLimiter(bytesPerSecond, burstBytes),
 		listLimiter: rate.NewLimiter(windowsPerSecond, 1),
 		plans:       make(chan Plan, 1),
-		damaged:     map[string][]damage{},
 		windows:     map[string]*windowState{},
 	}
 	singleOpts := quorum.Relaxed
@@ -163,7 +159,6 @@ func (r *Repairer) Run(ctx context.Context) {
 		select {
 		case p := <-r.plans:
 			r.prune(p.Windows)
-			r.sample(ctx, p)
 			markersErr := r.repairMarkers(ctx, p)
 			windowsErr := r.runPass(ctx, p)
 			r.logStateChange(ctx, errors.Join(markersErr, windowsErr))
@@ -218,7 +213,6 @@ func (r *Repairer) prune(retained []string) {
 		}
 	}
 	r.windows = windows
-	maps.DeleteFunc(r.damaged, func(dir string, _ []damage) bool { return !slices.Contains(retained, dir) })
 }
 
 // repairWindow repairs one window, unless it is unchanged since the last pass. Buckets that reject a write are added to
@@ -233,7 +227,7 @@ func (r *Repairer) repairWindow(ctx context.Context, dir string, unreachable, un
 	if err := r.listLimiter.Wait(ctx); err != nil {
 		return err
 	}
-	listings, err := r.listWindow(ctx, dir, unreachable, r.damaged[dir])
+	listings, err := r.listWindow(ctx, dir, unreachable)
 	if err != nil {
 		return err
 	}
@@ -296,7 +290,7 @@ func (r *Repairer) copyError(object string, zone int, err error) error {
 
 // listWindow lists a window in each bucket, with the usable length of each replica. Unreachable buckets get an empty
 // listing.
-func (r *Repairer) listWindow(ctx context.Context, dir string, unreachable []bool, damaged []damage) ([]listing, error) {
+func (r *Repairer) listWindow(ctx context.Context, dir string, unreachable []bool) ([]listing, error) {
 	listings := make([]listing, len(r.buckets))
 	for i, bucket := range r.buckets {
 		listings[i] = listing{}
@@ -323,11 +317,6 @@ func (r *Repairer) listWindow(ctx context.Context, dir string, unreachable []boo
 				return nil, err
 			}
 			lengths[object] = length
-		}
-	}
-	for _, d := range damaged {
-		if length, exists := listings[d.zone][d.object]; exists {
-			listings[d.zone][d.object] = min(length, d.length)
 		}
 	}
 	return listings, nil

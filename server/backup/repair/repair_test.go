@@ -203,26 +203,10 @@ func TestRepairAfterOutage(t *testing.T) {
 			fx.run(repairer, time.Hour, false, false, true)
 			require.Equal(t, map[string]int{"a": 0, "b": 0, "c": 6}, repairer.Missing())
 		}
-		require.LessOrEqual(t, fx.plans[0].Count(faulty.List), 5+3, "one listing per window, plus samples")
+		require.LessOrEqual(t, fx.plans[0].Count(faulty.List), 5, "one listing per window")
 		fx.run(repairer, time.Hour, false, false, false)
 		require.Zero(t, repairer.Missing()["c"])
 		require.Zero(t, fx.missing(2))
-	})
-}
-
-func TestSamplingRepairsCorruption(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fx := newFixture(t, 1, mem.Options{})
-		name := fx.put(0, 3, 3, 3)
-		fx.corrupt(2, name)
-		repairer := fx.start()
-		for range 200 {
-			fx.run(repairer, time.Minute, false, false, false)
-		}
-		require.Zero(t, fx.missing(2), fx.log.String())
-		for _, want := range []string{"level=WARN", "zone=c", name, "offset="} {
-			require.Contains(t, fx.log.String(), want)
-		}
 	})
 }
 
