@@ -175,7 +175,7 @@ type javaProducer struct {
 	ackedKeys   []string // may be read only after the process has exited
 }
 
-// startJavaProducer returns when the first record is acknowledged.
+// startJavaProducer returns when the producer has warmed up its own JVM and those of the brokers.
 func startJavaProducer(ctx context.Context, dir string, bed *testbed.Testbed) (*javaProducer, error) {
 	root, rootErr := artifact.Root()
 	libs, err := artifact.KafkaLibs(kafka.Newest)
@@ -183,16 +183,18 @@ func startJavaProducer(ctx context.Context, dir string, bed *testbed.Testbed) (*
 		return nil, err
 	}
 	p := &javaProducer{}
+	acked := 0
 	p.process, err = process.Serve(ctx, process.Spec{
 		Name: "Java producer", Path: "java", Log: filepath.Join(dir, "producer.log"), Stdout: p,
 		Args: []string{
 			"-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(libs, "*"),
 			filepath.Join(root, "integration", "demo", "Orders.java"), strings.Join(bed.Cluster.Addresses(), ","),
-			ordersTopic, strconv.Itoa(ordersRate), strconv.Itoa(ordersRecordBytes),
+			ordersTopic, strconv.Itoa(ordersRate), strconv.Itoa(ordersRecordBytes), strconv.Itoa(warmUpRecords),
 		},
-	}, "a record is acknowledged", func(context.Context) error {
-		if len(p.drain()) == 0 {
-			return errors.New("no acknowledgement yet")
+	}, "it has warmed up", func(context.Context) error {
+		acked += len(p.drain())
+		if acked < warmUpRecords {
+			return fmt.Errorf("%d of %d records are acknowledged", acked, warmUpRecords)
 		}
 		return nil
 	})

@@ -38,6 +38,10 @@ const (
 	ordersRecordBytes = 1000
 	ordersRate        = 10 // records per second
 
+	// warmUpRecords are sent first, one per request. A JVM compiles a method after 200 calls, which would otherwise take each
+	// broker a minute at ordersRate, so that the row of stock Kafka would look slower than it is.
+	warmUpRecords = 1500
+
 	// warmUp is how long the load runs before anything is measured.
 	warmUp = 8 * time.Second
 	// settleTime is how long a setting gets to take effect, and phaseLength how long its effect is measured.
