@@ -41,7 +41,7 @@ export LC_ALL := C.UTF-8
 export GOLANGCI_LINT_CACHE := $(CACHE)/lint
 
 # Options count only on the command line, because a shell may use names such as KAFKA for something else.
-$(foreach option,FULL KAFKA NIGHTLY ROUNDS RUN SEED STEP SUITE VERBOSE ZONES,$(eval $(option) :=))
+$(foreach option,CONFIG FULL KAFKA NIGHTLY ROUNDS RUN SEED STEP SUITE VERBOSE ZONES,$(eval $(option) :=))
 
 KAFKAS  := $(sort $(patsubst $(HARNESS)/kafka/%/pom.xml,%,$(wildcard $(HARNESS)/kafka/*/pom.xml)))
 NEWEST  := $(lastword $(KAFKAS))
@@ -163,10 +163,13 @@ endif
 	@$(SUMMARY)
 
 .PHONY: test-bucket
-test-bucket: export WALBRIDGE_TEST_BUCKET := $(value BUCKET)
-test-bucket: ## run the backends' conformance suite on a real bucket, below a new prefix [BUCKET=s3://name?region=us-east-1]
-	@$(if $(value BUCKET),,$(error BUCKET is required: the URL of a bucket, as in the daemon's zones))
-	@go test -count=1 -timeout 30m -v -run '^TestBucketConformance$$' ./backends/registry
+test-bucket: export WALBRIDGE_TEST_CONFIG := $(abspath $(CONFIG))
+test-bucket: ## test the whole product on your buckets, below a new prefix; 6 minutes, at most $0.25 [CONFIG=walbridge.yaml]
+	@$(if $(CONFIG),,$(error CONFIG is required: a configuration file of the daemon, such as the output of the Terraform modules))
+	@tools/need linux go java javac mvn
+	@tools/stage build/daemon-and-agent $(MAKE) build-in-parallel
+	@tools/stage build/test go test -c -tags integration,release -o bin/test-bucket ./integration/ownbuckets
+	@bin/test-bucket -test.timeout 30m
 
 # Builds the simulator, so that parallel runs need not.
 .PHONY: simulator

@@ -16,6 +16,12 @@ body:
       render: json
     validations:
       required: true
+  - type: textarea
+    id: test-bucket
+    attributes:
+      label: The final report of make test-bucket
+      description: Only the lines from "Report" to "End of the report". The output before them can name your buckets.
+      render: text
   - type: input
     id: host
     attributes:

@@ -107,6 +107,11 @@ step-sealing: brokers
 	$(call go-step,./integration/recovery,TestSealedRestore)
 	$(if $(WALBRIDGE_RUN),,tools/simulate $(NEWEST) sealed-sync-scenarios sealed-sync-1-40)
 
+# `make test-bucket` on MinIO, and on the fakes of S3 Express and GCS Rapid.
+RELEASE_STEPS += own-buckets
+step-own-buckets: need-micromamba brokers
+	$(call go-step,./integration/ownbuckets,TestOwnBuckets)
+
 # `make demo` with each store.
 RELEASE_STEPS += demo
 step-demo: need-root brokers install-versitygw

@@ -60,7 +60,7 @@ type Config struct {
 	BucketLink *Link
 	// ZonesDir, if set, replaces the fake S3 buckets with file buckets under this directory.
 	ZonesDir string
-	// Buckets, if set, maps zone names to the URLs of external buckets. Env holds their credentials.
+	// Buckets, if set, maps zone names to the URLs of external buckets. A zone need not have one. Env holds their credentials.
 	Buckets map[string]string
 	Env     []string
 	// HTTPS, if set, is the fake buckets' certificate. It must be valid for their addresses. Default: plain HTTP.
@@ -180,7 +180,7 @@ func (t *Testbed) createZones() error {
 		}
 	}
 	for i := range t.cfg.Brokers {
-		z := &Zone{Name: zoneName(i % t.cfg.Zones), testbed: t}
+		z := &Zone{Name: ZoneName(i % t.cfg.Zones), testbed: t}
 		t.Zones = append(t.Zones, z)
 		if !t.cfg.Namespaces {
 			z.network = kafka.Network{Host: fmt.Sprintf("127.0.%d.1", i+1), ProxyHost: fmt.Sprintf("127.0.%d.2", i+1)}

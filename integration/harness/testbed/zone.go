@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/walbridge/walbridge/backends/latency"
@@ -40,7 +41,8 @@ const targetKey = "rwsm.config.target"
 // keepBytes caps the memory of a bucket that only the relay uses. In-sync followers never lag this far.
 const keepBytes = 256 << 20
 
-func zoneName(index int) string { return fmt.Sprintf("zone-%c", 'a'+index) }
+// ZoneName returns the name of the zone with an index from 0, which is also the rack of its brokers.
+func ZoneName(index int) string { return fmt.Sprintf("zone-%c", 'a'+index) }
 
 // hasRegionalBucket reports whether all zones share one fake S3 Standard bucket.
 func (t *Testbed) hasRegionalBucket() bool {
@@ -85,10 +87,13 @@ func (t *Testbed) startBucket(index int) (*s3test.Server, error) {
 func (t *Testbed) startDaemons(ctx context.Context) error {
 	cfg := daemon.Config{ClusterID: t.Cluster.ID, ZonesDir: t.cfg.ZonesDir, URLs: t.cfg.Buckets, Env: t.cfg.Env}
 	for i := range t.cfg.Zones + t.cfg.BucketOnlyZones {
-		cfg.Zones = append(cfg.Zones, zoneName(i))
+		cfg.Zones = append(cfg.Zones, ZoneName(i))
 	}
 	if t.hasRegionalBucket() {
 		cfg.Zones = []string{s3test.Region}
+	}
+	if t.cfg.Buckets != nil {
+		cfg.Zones = slices.Sorted(maps.Keys(t.cfg.Buckets))
 	}
 	if cfg.URLs == nil && cfg.ZonesDir == "" {
 		cfg.URLs = map[string]string{}
@@ -177,7 +182,7 @@ func (z *Zone) settings() string {
 		return cfg.DaemonYAML
 	}
 	var s strings.Builder
-	if !z.testbed.hasRegionalBucket() {
+	if slices.Contains(z.testbed.daemons.Zones, z.Name) {
 		fmt.Fprintf(&s, "local_zone: %s\n", z.Name)
 	}
 	if z.testbed.cfg.FreeRequests || len(z.testbed.cfg.Relay) > 0 {
