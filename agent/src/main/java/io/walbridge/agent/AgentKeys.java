@@ -48,12 +48,17 @@ final class AgentKeys {
         BrokerKeys keys = new BrokerKeys(definitions, TOPIC_LIST_KEYS);
 
         List<String> errors = new ArrayList<>();
+        boolean hasUnknownName = false;
         for (String name : new TreeSet<>(properties.keySet())) {
             // Only a third-party storage manager knows its own properties.
             boolean isChecked = name.startsWith(implPrefix) ? storage.usesDaemon() : BrokerProperties.hasOwnPrefix(name);
             if (isChecked || definitions.containsKey(name)) {
                 keys.findError(name, properties.get(name)).ifPresent(errors::add);
+                hasUnknownName |= !definitions.containsKey(name);
             }
+        }
+        if (hasUnknownName) {
+            errors.add("The valid names are " + String.join(", ", new TreeSet<>(definitions.keySet())));
         }
         if (!errors.isEmpty()) {
             throw new ConfigException(String.join(". ", errors));

@@ -2,6 +2,7 @@
 package io.walbridge.agent;
 
 import io.walbridge.agent.backup.BackupConfig;
+import io.walbridge.agent.broker.ListSyntax;
 import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.zones.Zones;
@@ -10,7 +11,6 @@ import io.walbridge.proto.v1.FeatureStatus.State;
 
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
@@ -78,8 +78,7 @@ final class FeatureStates {
     }
 
     private static boolean hasPatterns(Object list) {
-        String text = Objects.toString(list, "").trim();
-        return !text.isEmpty() && !text.equals("[]");
+        return !ListSyntax.parse(list).isEmpty();
     }
 
     private static boolean isTrue(Object value) {

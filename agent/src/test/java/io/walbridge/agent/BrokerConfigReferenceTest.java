@@ -36,7 +36,7 @@ class BrokerConfigReferenceTest {
             KIP-1176; all others are specific to Walbridge. A regular expression may have up to 1,000 characters.
 
             **An invalid value, or an unknown name that starts with `walbridge.`, `remote.log.wal.`, `remote.wal.` or `rwsm.config.`, stops the
-            broker at startup.** The last line of its log names each such property, and the nearest valid name.
+            broker at startup.** The last line of its log names each such property, and lists the valid names.
 
             ## Dynamic properties
 

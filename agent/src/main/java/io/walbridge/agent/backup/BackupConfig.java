@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.backup;
 
+import io.walbridge.agent.broker.ListSyntax;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.agent.upload.StorageConfig;
@@ -31,7 +32,7 @@ public final class BackupConfig extends AbstractConfig {
     public static final ConfigDef DEFINITION = new ConfigDef()
             .define(TOPICS, Type.LIST, List.of(), Importance.HIGH,
                     "The topics to back up to a quorum of buckets: regular expressions that match whole names. "
-                            + "Internal and compacted topics are ineligible.")
+                            + "Internal topics never match. A compacted topic that matches is a fault.")
             .define(SYNC_TOPICS, Type.LIST, List.of(), Importance.HIGH,
                     "The topics to back up synchronously, in the same syntax: `acks=all` producers and consumers wait until "
                             + "a quorum of buckets has the records.")
@@ -89,6 +90,6 @@ public final class BackupConfig extends AbstractConfig {
 
     /** Returns the topic patterns of both lists, as the operator wrote them. */
     List<String> topicPatterns() {
-        return Stream.concat(getList(TOPICS).stream(), getList(SYNC_TOPICS).stream()).toList();
+        return Stream.of(TOPICS, SYNC_TOPICS).flatMap(key -> ListSyntax.parse(getList(key)).stream()).toList();
     }
 }

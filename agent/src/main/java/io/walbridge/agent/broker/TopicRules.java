@@ -6,7 +6,6 @@ import org.apache.kafka.common.config.ConfigException;
 
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Optional;
 import java.util.regex.Pattern;
 import java.util.regex.PatternSyntaxException;
@@ -91,12 +90,7 @@ public final class TopicRules {
      * @throws ConfigException if an expression is invalid or too long
      */
     public static List<Pattern> patterns(Map<String, ?> broker, String key) {
-        Object value = Objects.requireNonNullElse(broker.get(key), "");
-        if (value instanceof String text) {
-            value = stripBrackets(text.trim());
-        }
-        List<?> expressions = (List<?>) ConfigDef.parseType(key, value, ConfigDef.Type.LIST);
-        return expressions.stream().map(expression -> compile(key, expression.toString())).toList();
+        return ListSyntax.parse(broker.get(key)).stream().map(expression -> compile(key, expression)).toList();
     }
 
     private static Pattern compile(String key, String expression) {
@@ -109,31 +103,6 @@ public final class TopicRules {
         } catch (PatternSyntaxException e) {
             throw new ConfigException(key, expression, "Expected a regular expression: " + e.getDescription());
         }
-    }
-
-    /**
-     * Removes a pair of brackets around the whole list. That is the list syntax of kafka-configs.sh, {@code [a,b]}, which users
-     * also write in server.properties. As a regular expression it would be a character class, and would silently select no topic.
-     */
-    private static String stripBrackets(String list) {
-        boolean isEnclosed = list.startsWith("[") && closingBracketIndex(list) == list.length() - 1;
-        return isEnclosed ? list.substring(1, list.length() - 1) : list;
-    }
-
-    /** Returns the index of the bracket that closes the one at the start of the text, or -1. */
-    private static int closingBracketIndex(String text) {
-        int depth = 0;
-        for (int i = 0; i < text.length(); i++) {
-            if (text.charAt(i) == '[') {
-                depth++;
-            } else if (text.charAt(i) == ']') {
-                depth--;
-            }
-            if (depth == 0) {
-                return i;
-            }
-        }
-        return -1;
     }
 
     /** Whether one of the patterns matches the whole name. */

@@ -8,13 +8,10 @@ import org.apache.kafka.common.config.ConfigDef.ConfigKey;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.common.errors.InvalidConfigurationException;
 
-import java.util.Collections;
-import java.util.Comparator;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
-import java.util.stream.IntStream;
 
 /** The definitions of all of Walbridge's broker properties. Immutable. */
 public final class BrokerKeys {
@@ -83,8 +80,7 @@ public final class BrokerKeys {
 
     private void checkIsKnown(String name) {
         if (!keys.containsKey(name)) {
-            String nearest = Collections.min(new TreeSet<>(keys.keySet()), Comparator.comparingInt(valid -> editDistance(name, valid)));
-            throw new ConfigException("Unknown configuration " + name + "; the nearest valid name is " + nearest);
+            throw new ConfigException("Unknown configuration " + name);
         }
     }
 
@@ -100,21 +96,5 @@ public final class BrokerKeys {
         if (topicListKeys.contains(name)) {
             TopicRules.patterns(Map.of(name, value), name);
         }
-    }
-
-    /** Returns the Levenshtein distance. */
-    private static int editDistance(String from, String to) {
-        // distances[j] is the distance between the first i characters of from, and the first j characters of to.
-        int[] distances = IntStream.rangeClosed(0, to.length()).toArray();
-        for (int i = 1; i <= from.length(); i++) {
-            int[] previous = distances.clone();
-            distances[0] = i;
-            for (int j = 1; j <= to.length(); j++) {
-                int byReplacing = previous[j - 1] + (from.charAt(i - 1) == to.charAt(j - 1) ? 0 : 1);
-                int byInsertingOrDeleting = Math.min(distances[j - 1], previous[j]) + 1;
-                distances[j] = Math.min(byReplacing, byInsertingOrDeleting);
-            }
-        }
-        return distances[to.length()];
     }
 }

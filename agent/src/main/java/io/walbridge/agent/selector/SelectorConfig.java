@@ -2,6 +2,7 @@
 package io.walbridge.agent.selector;
 
 import io.walbridge.agent.broker.DynamicSettings;
+import io.walbridge.agent.broker.ListSyntax;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.zones.Zones;
 import org.apache.kafka.common.config.ConfigDef;
@@ -66,7 +67,7 @@ public final class SelectorConfig extends DynamicSettings {
 
     private static SafeLibraries parseLibraries(Object list) {
         try {
-            return SafeLibraries.of((List<?>) list);
+            return SafeLibraries.of(ListSyntax.parse(list));
         } catch (IllegalArgumentException e) {
             throw new ConfigException(LIBRARIES, list, e.getMessage() + "; expected " + SafeLibraries.FORM);
         }

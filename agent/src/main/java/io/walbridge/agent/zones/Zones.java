@@ -2,6 +2,7 @@
 package io.walbridge.agent.zones;
 
 import io.walbridge.agent.broker.DynamicSettings;
+import io.walbridge.agent.broker.ListSyntax;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
 import org.apache.kafka.common.config.ConfigDef.Type;
@@ -105,7 +106,7 @@ public final class Zones extends DynamicSettings {
     }
 
     private static Subnets parseSubnets(Object list) {
-        List<String> entries = ((List<?>) list).stream().map(Object::toString).toList();
+        List<String> entries = ListSyntax.parse(list);
         try {
             return new Subnets(entries);
         } catch (IllegalArgumentException e) {
@@ -115,8 +116,8 @@ public final class Zones extends DynamicSettings {
 
     private static Map<String, String> parseRacks(Object list) {
         Map<String, String> zones = new HashMap<>();
-        for (Object entry : (List<?>) list) {
-            String[] parts = entry.toString().split("=", -1);
+        for (String entry : ListSyntax.parse(list)) {
+            String[] parts = entry.split("=", -1);
             if (parts.length != 2 || parts[0].isBlank() || parts[1].isBlank()) {
                 throw new ConfigException(RACKS, list, "\"" + entry + "\" is not RACK=ZONE; expected " + RACKS_FORM);
             }
