@@ -150,6 +150,7 @@ groups:
         expr: |
           walbridge_agent_feature_failed{feature="backup"} == 1
           or walbridge:feature_unconfirmed{feature="backup"}
+          or walbridge_agent_ineligible_topics > 0
           or min by (kafka_cluster, instance) (walbridge_repair_bucket_incomplete) == 1
             and on (kafka_cluster) walbridge:feature_enabled{feature=~"backup|sync_backup"} == 1
         for: 10m

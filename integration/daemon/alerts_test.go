@@ -83,6 +83,12 @@ func alertCases(t *testing.T) []alertCase {
 			alert: "WalbridgeBackupUnavailable", remedy: "the daemon is not running", end: launch,
 		},
 		{
+			name: "a topic of the asynchronous backup becomes compacted", hosts: 1, isAsynchronous: true,
+			begin: func(h *monitoredHost) { h.isCompacted.Store(true) },
+			alert: "WalbridgeBackupUnavailable", remedy: "remove it from the backup's lists of topics",
+			end: func(h *monitoredHost) { h.isCompacted.Store(false) },
+		},
+		{
 			name: "the only host restarts without the agent", hosts: 1,
 			begin: func(h *monitoredHost) {
 				h.hasAgent.Store(false)
@@ -213,6 +219,7 @@ type monitoredHost struct {
 	cluster                        *monitoredCluster
 	metricsAddress                 string
 	isServing, hasAgent, hasFailed atomic.Bool
+	isCompacted                    atomic.Bool
 }
 
 func startMonitoredCluster(t *testing.T, id string, c alertCase) *monitoredCluster {
@@ -268,6 +275,8 @@ func (h *monitoredHost) runAgent(ctx context.Context, client agenttest.Client) {
 			request.State = agenttest.State()
 		case h.hasFailed.Load():
 			request.State.Features[0].State = feature.Failed
+		case h.isCompacted.Load():
+			request.Report = &walbridgev1.AgentReport{IneligibleTopics: []*walbridgev1.IneligibleTopic{{Topic: "orders"}}}
 		default:
 			copyCtx, cancel := context.WithTimeout(ctx, 2*time.Second) // The next report must arrive within five seconds.
 			_, err := newUpload(1000).Do(copyCtx, client)

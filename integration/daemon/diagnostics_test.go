@@ -78,10 +78,8 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 
 	status, err := d.Client().GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
 	require.NoError(t, err)
-	report := &walbridgev1.ReportAgentRequest{
-		State:  agenttest.State(feature.Backup),
-		Report: &walbridgev1.AgentReport{AgentVersion: status.GetVersion()},
-	}
+	report := &walbridgev1.ReportAgentRequest{State: agenttest.State(feature.Backup)}
+	report.State.AgentVersion = status.GetVersion()
 	_, err = d.Client().ReportAgent(t.Context(), report)
 	require.NoError(t, err)
 	doctor.expect(t, 0, "broker: agent connected; running: backup")

@@ -4,7 +4,6 @@ package recovery_test
 
 import (
 	"context"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -35,10 +34,10 @@ func TestStaticProperties(t *testing.T) {
 	t.Log(lastLine)
 	require.Contains(t, lastLine, "Invalid value 1048576 for configuration "+bufferKey+": Value must be at least 4194304")
 	require.Contains(t, lastLine, "Invalid value *-events for configuration "+relayTopicsKey)
-	nearest := regexp.MustCompile(misspelled + `; the nearest valid name is ([\w.]+\w)`).FindStringSubmatch(lastLine)
-	require.NotNil(t, nearest)
+	require.Regexp(t, "Unknown configuration "+misspelled+`\. .*The valid names are .*`+syncTopicsKey, lastLine)
 
-	broker.Properties[nearest[1]] = broker.Properties[misspelled]
+	broker.Properties[syncTopicsKey] = "[" + broker.Properties[misspelled] + "]"
+	broker.Properties["walbridge.subnets"] = "[127.0.0.0/8=zone-a,10.0.0.0/8=zone-b]" // As `walbridge zones` prints it.
 	for _, name := range []string{misspelled, bufferKey, relayTopicsKey} {
 		delete(broker.Properties, name)
 	}
@@ -49,6 +48,8 @@ func TestStaticProperties(t *testing.T) {
 	status := []string{"status", "--target", zone.Daemon.Target()}
 	t.Log(fixture.AwaitOutput(t, status, 0, syncTopicsKey+": notes\n", "no topic matches order in "+syncTopicsKey, "create the topic",
 		"remote.wal.storage.enable has no effect, because the relay is off"))
+	cluster := []string{"status", "--cluster", "--bootstrap-server", broker.Address()}
+	t.Log(fixture.AwaitOutput(t, cluster, 0, "backing up", "a pattern in "+syncTopicsKey+" matches no topic (broker 1)"))
 	createTopic(t, c, "order", 1)
 	require.NotContains(t, fixture.AwaitOutput(t, status, 0, syncTopicsKey+": notes, order\n"), "no topic matches order")
 	require.EqualValues(t, 1, daemonStatus(t, c).GetAgent().GetState().GetServingBrokers())

@@ -78,14 +78,15 @@ func runJDKTool(t *testing.T, name string, args ...string) []byte {
 
 // mbean holds attributes of the agent's Backup MBean.
 type mbean struct {
-	Enabled          bool
-	Topics           []string
-	IneligibleTopics map[string]string
-	Records          int64
-	SkippedRecords   int64
-	LagRecords       int64
-	Partitions       int64
-	StoredEnds       map[string]int64
+	Enabled              bool
+	Topics               []string
+	IneligibleTopics     map[string]string
+	FailedUploadRequests int64
+	Records              int64
+	SkippedRecords       int64
+	LagRecords           int64
+	Partitions           int64
+	StoredEnds           map[string]int64
 }
 
 // readMBean reads the agent's MBean.

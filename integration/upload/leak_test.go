@@ -66,7 +66,7 @@ func (s *noHarmSuite) churn(t *testing.T, round int) {
 	s.awaitUploaded(t, topic)
 	_, err := s.Admin().DeleteTopic(t.Context(), topic)
 	require.NoError(t, err)
-	s.awaitMetric(t, "partitions", equals(2*partitionsPerTopic))
+	awaitMBean(t, s.leader, "the topic is no longer uploaded", func(m mbean) bool { return m.Partitions == 2*partitionsPerTopic })
 }
 
 // awaitUploadReleased waits until a disabled upload has no threads and no reachable objects.

@@ -3,10 +3,7 @@
 package upload_test
 
 import (
-	"context"
-	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -17,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
@@ -36,10 +32,9 @@ const (
 // no credentials. Broker 1 leads and uploads all topics.
 type noHarmSuite struct {
 	*fixture.Cluster
-	leader      *kafka.Broker
-	daemon      *daemon.Daemon
-	socket      daemonSocket
-	metricsFile string
+	leader *kafka.Broker
+	daemon *daemon.Daemon
+	socket daemonSocket
 	// baseline is the state of the idle agent before the current subtest.
 	baseline mbean
 }
@@ -47,13 +42,11 @@ type noHarmSuite struct {
 func startNoHarmSuite(t *testing.T) *noHarmSuite {
 	dir := socketdir.New(t)
 	s := &noHarmSuite{
-		socket: daemonSocket{path: filepath.Join(dir, "proxy.sock")}, metricsFile: filepath.Join(dir, "metrics"),
+		socket: daemonSocket{path: filepath.Join(dir, "proxy.sock")},
 	}
 	t.Cleanup(s.socket.close)
-	reporterJar, err := artifact.VerifyJar()
-	require.NoError(t, err)
 	brokers := fixture.Security{Mechanism: "PLAIN"}.Kafka(t)
-	brokers.Heap, brokers.ClassPath = "384m", []string{reporterJar}
+	brokers.Heap = "384m"
 	s.Cluster = fixture.Start(t, testbed.Config{
 		Dir: dir, Zones: 2, ZonesDir: filepath.Join(dir, "zones"), Kafka: brokers,
 		Prepare: func(z *testbed.Zone) error {
@@ -66,8 +59,6 @@ func startNoHarmSuite(t *testing.T) *noHarmSuite {
 			maps.Copy(z.Broker.Properties, map[string]string{
 				"walbridge.backup.buffer.bytes": strconv.Itoa(4 << 20),
 				"rwsm.config.copy.timeout.ms":   "2000",
-				"metric.reporters":              "io.walbridge.verify.MetricsFile",
-				"verify.metrics.file":           s.metricsFile,
 				"log.segment.delete.delay.ms":   "100",
 			})
 			return nil
@@ -95,7 +86,7 @@ func (s *noHarmSuite) connectDaemon(t *testing.T) { s.socket.serve(t, proxyTo(s.
 func (s *noHarmSuite) awaitRecovery(t *testing.T) {
 	s.connectDaemon(t)
 	require.NoError(t, s.AwaitInSync(t.Context(), rf2Topic))
-	s.awaitMetric(t, "lag-records", equals(0))
+	awaitMBean(t, s.leader, "no partition lags", func(m mbean) bool { return m.LagRecords == 0 })
 	s.baseline = awaitIdle(t, s.Cluster, rf1Topic, rf2Topic)
 	s.awaitUploaded(t, rf1Topic, rf2Topic)
 }
@@ -132,34 +123,17 @@ func (s *noHarmSuite) appendedRecords(t *testing.T) (n int64) {
 	return n
 }
 
-// metric returns an agent metric as last written by the broker's metrics reporter.
-func (s *noHarmSuite) metric(t *testing.T, name string) (value float64) {
+// awaitUploads waits until more records have been uploaded than an earlier reading of the MBean shows.
+func (s *noHarmSuite) awaitUploads(t *testing.T, before mbean) {
 	t.Helper()
-	fixture.Eventually(t, "the reporter writes "+name, func(context.Context) error {
-		content, err := os.ReadFile(s.metricsFile)
-		if err != nil {
-			return err
-		}
-		_, rest, _ := strings.Cut("\n"+string(content), "\n"+name+" ")
-		_, err = fmt.Sscan(rest, &value)
-		return err
-	})
-	return value
+	awaitMBean(t, s.leader, "records are uploaded", func(m mbean) bool { return m.Records > before.Records })
 }
 
-func (s *noHarmSuite) awaitMetric(t *testing.T, name string, matches func(float64) bool) {
+// awaitFailure waits until more uploads have failed than an earlier reading of the MBean shows.
+func (s *noHarmSuite) awaitFailure(t *testing.T, before mbean) {
 	t.Helper()
-	fixture.Eventually(t, name+" has the expected value", func(context.Context) error {
-		value := s.metric(t, name)
-		return fixture.ErrorUnless(matches(value), "%s is %v", name, value)
-	})
+	awaitMBean(t, s.leader, "an upload fails", func(m mbean) bool { return m.FailedUploadRequests > before.FailedUploadRequests })
 }
-
-func equals[N int | int64](want N) func(float64) bool {
-	return func(got float64) bool { return got == float64(want) }
-}
-
-func exceeds(bound float64) func(float64) bool { return func(got float64) bool { return got > bound } }
 
 // alterConfig changes the leader's dynamic configuration: "key=value" sets a key, and "key" deletes it.
 func (s *noHarmSuite) alterConfig(t *testing.T, entries ...string) {

@@ -35,16 +35,15 @@ func TestNoHarm(t *testing.T) {
 		{"no_handshake", rawServer(discardInput)},
 	} {
 		s.run(t, fault.name, func(t *testing.T) {
-			failures := s.metric(t, failedUploadsMetric)
+			before := readMBean(t, s.leader)
 			s.socket.serve(t, fault.server)
 			s.requireServes(t, recordsPerLoad)
-			s.awaitMetric(t, failedUploadsMetric, exceeds(failures))
+			s.awaitFailure(t, before)
 			require.Equal(t, s.baseline.Records, readMBean(t, s.leader).Records, "records counted as uploaded")
 		})
 	}
 	s.run(t, "slow_daemon", s.testSlowDaemon)
 	s.run(t, "daemon_restart_loop", s.testDaemonRestartLoop)
-	s.run(t, "metrics_reporter", s.testMetricsReporter)
 	s.run(t, "compacted_topic", s.testCompactedTopic)
 	s.run(t, "sasl_listener", s.testSASLListener)
 	s.run(t, "toggle", s.testToggle)
@@ -55,15 +54,12 @@ func TestNoHarm(t *testing.T) {
 	s.run(t, "broker_restart_without_daemon", s.testBrokerRestartWithoutDaemon)
 }
 
-const (
-	topicsKey           = "walbridge.backup.topics"
-	failedUploadsMetric = "failed-upload-requests-total"
-)
+const topicsKey = "walbridge.backup.topics"
 
 func (s *noHarmSuite) testSlowDaemon(t *testing.T) {
 	s.socket.serve(t, proxyTo(s.daemon.Socket(), 300*time.Millisecond))
 	s.requireServes(t, recordsPerLoad)
-	s.awaitMetric(t, "records-total", exceeds(float64(s.baseline.Records)))
+	s.awaitUploads(t, s.baseline)
 }
 
 func (s *noHarmSuite) testDaemonRestartLoop(t *testing.T) {
@@ -80,18 +76,11 @@ func (s *noHarmSuite) testDaemonRestartLoop(t *testing.T) {
 	s.requireServes(t, 3*recordsPerLoad)
 }
 
-func (s *noHarmSuite) testMetricsReporter(t *testing.T) {
-	require.Positive(t, s.baseline.Records)
-	s.awaitMetric(t, "records-total", equals(s.baseline.Records))
-	s.awaitMetric(t, "skipped-records-total", equals(s.baseline.SkippedRecords))
-	s.awaitMetric(t, "enabled", equals(1))
-}
-
 func (s *noHarmSuite) testCompactedTopic(t *testing.T) {
 	const topic = "wal-compacted"
 	createTopic(t, s.Cluster, topic, map[string]string{"cleanup.policy": "compact"}, 1)
-	s.awaitMetric(t, "ineligible-topics", equals(1))
-	require.Contains(t, readMBean(t, s.leader).IneligibleTopics[topic], "compacted")
+	m := awaitMBean(t, s.leader, "the topic is ineligible", func(m mbean) bool { return len(m.IneligibleTopics) == 1 })
+	require.Contains(t, m.IneligibleTopics[topic], "compacted")
 	require.Len(t, logLines(t, s.leader, "Topic "+topic+" is not backed up"), 1)
 }
 
@@ -115,13 +104,13 @@ func (s *noHarmSuite) testToggle(t *testing.T) {
 func (s *noHarmSuite) switchOff(t *testing.T) {
 	empty := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: topicsKey, Value: kadm.StringPtr("")}}
 	require.NoError(t, kafka.Configure(t.Context(), s.Admin(), empty, int32(s.leader.ID)))
-	s.awaitMetric(t, "enabled", equals(0))
+	awaitMBean(t, s.leader, "the backup is off", func(m mbean) bool { return !m.Enabled })
 	s.awaitUploadReleased(t)
 }
 
 func (s *noHarmSuite) switchOn(t *testing.T) {
 	s.alterConfig(t, topicsKey)
-	s.awaitMetric(t, "enabled", equals(1))
+	awaitMBean(t, s.leader, "the backup is on", func(m mbean) bool { return m.Enabled })
 }
 
 func (s *noHarmSuite) testDynamicTopics(t *testing.T) {
@@ -148,15 +137,12 @@ func (s *noHarmSuite) testDaemonCrashUnderLoad(t *testing.T) {
 			assert.NoError(t, load.Run(t.Context(), mixedLoad(s.Cluster, recordsPerLoad, rf1Topic, rf2Topic)))
 		}
 	})
-	awaitUploads := func() {
-		s.awaitMetric(t, "records-total", exceeds(s.metric(t, "records-total")))
-	}
-	awaitUploads()
-	failures := s.metric(t, failedUploadsMetric)
+	s.awaitUploads(t, readMBean(t, s.leader))
+	before := readMBean(t, s.leader)
 	s.daemon.Kill()
-	s.awaitMetric(t, failedUploadsMetric, exceeds(failures))
+	s.awaitFailure(t, before)
 	require.NoError(t, s.daemon.Start(t.Context()))
-	awaitUploads()
+	s.awaitUploads(t, readMBean(t, s.leader))
 }
 
 func (s *noHarmSuite) testShutdownWithHungDaemon(t *testing.T) {
@@ -181,7 +167,7 @@ func (s *noHarmSuite) testBrokerRestartWithoutDaemon(t *testing.T) {
 	recoveries := len(logLines(t, s.leader, recovered))
 	s.connectDaemon(t)
 	require.NoError(t, await.Until(t.Context(), resumeTimeout, "the upload resumes", func(context.Context) error {
-		return fixture.ErrorUnless(s.metric(t, "records-total") > 0, "no record was uploaded")
+		return fixture.ErrorUnless(readMBean(t, s.leader).Records > 0, "no record was uploaded")
 	}))
 	awaitLogLines(t, s.leader, recovered, recoveries+1)
 }

@@ -26,7 +26,7 @@ const (
 	// agentTag is the number of the tagged field, in both the request and the response.
 	agentTag = 1176
 	// brokerTimeout limits the query of one broker. It exceeds the time for which an agent waits for its daemon.
-	brokerTimeout = 3 * time.Second
+	brokerTimeout = 4 * time.Second
 	// pollInterval is the time between two requests while an agent is still preparing its response.
 	pollInterval = 50 * time.Millisecond
 )
@@ -48,18 +48,25 @@ func Reports(ctx context.Context, client *kgo.Client) (map[int32]health.Report, 
 		if response.GetDenied() {
 			return nil, ErrDenied
 		}
-		state := response.GetState()
-		reports[id] = health.Report{
-			Status:      response.GetStatus(),
-			Failure:     response.GetError(),
-			NeedsDaemon: state.GetUsesDaemon() && feature.Of(state).IsRunning(feature.Relay),
-			Clients:     response.GetClients(),
-			Selector:    response.GetSelector(),
-			State:       state,
-			Faults:      response.GetFaults(),
-		}
+		reports[id] = ReportOf(response)
 	}
 	return reports, nil
+}
+
+// ReportOf converts an agent's response to a query of the status.
+func ReportOf(response *walbridgev1.AgentResponse) health.Report {
+	state := response.GetState()
+	return health.Report{
+		Status:           response.GetStatus(),
+		Failure:          response.GetError(),
+		NeedsDaemon:      state.GetUsesDaemon() && feature.Of(state).IsRunning(feature.Relay),
+		Clients:          response.GetClients(),
+		Selector:         response.GetSelector(),
+		State:            state,
+		Faults:           response.GetFaults(),
+		Warnings:         response.GetWarnings(),
+		BackupPartitions: response.GetBackupPartitions(),
+	}
 }
 
 // AccountPoll is the result of one query for the traffic accounts. A broker that has not responded is in none of its fields.

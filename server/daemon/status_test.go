@@ -6,7 +6,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/daemon"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 // An idle daemon has no failed write from which it could know that a bucket has vanished.
@@ -27,4 +31,27 @@ func TestStatusChecksIdleBuckets(t *testing.T) {
 	require.Equal(t, walbridgev1.ZoneState_ZONE_STATE_HEALTHY, status.GetZones()[0].GetState())
 	require.NotEqual(t, walbridgev1.ZoneState_ZONE_STATE_HEALTHY, status.GetZones()[1].GetState())
 	require.NotEmpty(t, status.GetZones()[1].GetLastError())
+}
+
+// No upload needs the archive, so only a check notices that every recovery would fail.
+func TestStatusChecksTheArchive(t *testing.T) {
+	plan := faulty.NewPlan(1)
+	r := start(t, func(o *daemon.Options) { o.Archive = faulty.Wrap(mem.New(mem.Options{}), plan) })
+	check := func() *walbridgev1.GetStatusResponse {
+		state := agenttest.State(feature.Backup)
+		state.Selections = []*walbridgev1.SelectedTopics{{Property: "list", Feature: feature.Backup, UnmatchedPatterns: []string{"typo"}}}
+		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{State: state})
+		require.NoError(t, err)
+		status, err := r.client.GetStatus(t.Context(), &walbridgev1.GetStatusRequest{CheckBuckets: true})
+		require.NoError(t, err)
+		return status
+	}
+	require.NotContains(t, check().GetFaults(), "the archive is unavailable")
+	require.Contains(t, check().GetWarnings(), "a pattern in list matches no topic")
+
+	plan.Set(faulty.Faults{Fail: 1}, faulty.Read)
+	require.Contains(t, check().GetFaults(), "the archive is unavailable")
+
+	plan.Set(faulty.Faults{}, faulty.Read)
+	eventually(t, "the archive has recovered", func() bool { return check().GetHealthy() })
 }

@@ -1,5 +1,5 @@
 // Package fault decides what is wrong with a daemon, from its status. The daemon's health, `walbridge status`,
-// `walbridge status --cluster` and `walbridge doctor` all use that one list. The relay lists its problems itself.
+// `walbridge status --cluster` and `walbridge doctor` all use its lists. The relay lists its problems itself.
 package fault
 
 import (
@@ -12,7 +12,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// Fault is one cause that makes a daemon unhealthy.
+// Fault is one cause that makes a daemon unhealthy, or a warning.
 type Fault struct {
 	// Summary names no topic and no bucket URL, because everyone who may describe the Kafka cluster can read it.
 	Summary string
@@ -56,10 +56,10 @@ func findInBuckets(s *walbridgev1.GetStatusResponse) []Fault {
 	return faults
 }
 
-// Summaries returns the summary of each fault that [Find] returns.
-func Summaries(s *walbridgev1.GetStatusResponse) []string {
+// Summaries returns the summary of each fault.
+func Summaries(faults []Fault) []string {
 	var summaries []string
-	for _, f := range Find(s) {
+	for _, f := range faults {
 		summaries = append(summaries, f.Summary)
 	}
 	return summaries
@@ -105,31 +105,6 @@ func FindInState(state *walbridgev1.AgentState) []Fault {
 	return faults
 }
 
-// IneffectiveSettings returns the patterns and topic configurations that select nothing. They are no faults, because a topic may
-// be created later, and an operator may switch a feature off without deleting its topics.
-func IneffectiveSettings(state *walbridgev1.AgentState) []Fault {
-	var found []Fault
-	for _, selection := range state.GetSelections() {
-		property := selection.GetProperty()
-		if !feature.Of(state).IsEnabled(selection.GetFeature()) {
-			detail := property + " has no effect, because the " + feature.Title(selection.GetFeature()) + " is off"
-			found = append(found, Fault{Detail: detail, Remedy: "enable the feature, or delete the setting"})
-			continue
-		}
-		if len(selection.GetUnmatchedPatterns()) > 0 {
-			detail := "no topic matches " + listNames(selection.GetUnmatchedPatterns()) + " in " + property
-			remedy := "create the topic, or correct the pattern: it is a regular expression that must match a whole name"
-			found = append(found, Fault{Detail: detail, Remedy: remedy})
-		}
-		if len(selection.GetUnaffectedTopics()) > 0 {
-			detail := property + " has no effect on these RF=1 or internal topics: " + human.List(selection.GetUnaffectedTopics())
-			remedy := "delete it from them; to store an RF=1 topic in the buckets, list it in walbridge.backup.sync.topics"
-			found = append(found, Fault{Detail: detail, Remedy: remedy})
-		}
-	}
-	return found
-}
-
 // listNames lists texts that everyone with AlterConfigs can choose.
 func listNames(untrusted []string) string {
 	var names []string
@@ -156,17 +131,20 @@ func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 		faults = append(faults, Fault{"the synchronous backup is stalled", detail, release})
 	}
 
-	var notSynchronous []string
-	for _, p := range report.GetIneligibleTopics() {
-		if p.GetSyncSelected() {
-			notSynchronous = append(notSynchronous, fmt.Sprintf("%s (%s)", p.GetTopic(), p.GetReason()))
-		}
+	if s.GetArchiveError() != "" {
+		detail := "no record can be restored or replayed: " + human.ShortError(s.GetArchiveError())
+		faults = append(faults, Fault{"the archive is unavailable", detail, BucketRemedy})
 	}
-	if len(notSynchronous) > 0 {
+
+	var ineligible []string
+	for _, p := range report.GetIneligibleTopics() {
+		ineligible = append(ineligible, fmt.Sprintf("%s (%s)", p.GetTopic(), p.GetReason()))
+	}
+	if len(ineligible) > 0 {
 		faults = append(faults, Fault{
-			Summary: "a selected topic is not synchronous",
-			Detail:  "risk of data loss: acks do not wait for the backup of " + human.ListUpTo(2, notSynchronous),
-			Remedy:  "remove it from walbridge.backup.sync.topics; a pattern such as (?!_schemas$).* matches all topics but one",
+			Summary: "a selected topic has no backup",
+			Detail:  "risk of data loss: nothing is uploaded, and no ack waits, for " + human.ListUpTo(2, ineligible),
+			Remedy:  "remove it from the backup's lists of topics; a pattern such as (?!_schemas$).* matches all topics but one",
 		})
 	}
 
@@ -249,17 +227,4 @@ func hasQuorum(s *walbridgev1.GetStatusResponse) bool { return WritableZones(s) 
 // WritableZones returns the number of buckets that accept writes.
 func WritableZones(s *walbridgev1.GetStatusResponse) int {
 	return len(zonesIn(s, walbridgev1.ZoneState_ZONE_STATE_HEALTHY, walbridgev1.ZoneState_ZONE_STATE_INCOMPLETE))
-}
-
-// UnflushedTopics returns the synchronous RF=1 topics that lack flush.messages=1, in order. A power loss can remove
-// acknowledged records from their logs. That is the operator's choice, so it is no fault.
-func UnflushedTopics(report *walbridgev1.AgentReport) []string {
-	var topics []string
-	for _, p := range report.GetSyncPartitions() {
-		if p.GetLacksFlush() {
-			topics = append(topics, p.GetTopic())
-		}
-	}
-	slices.Sort(topics)
-	return slices.Compact(topics)
 }

@@ -11,9 +11,6 @@ import (
 )
 
 const (
-	// maxIneligible limits the ineligible partitions kept from a report, so that the status fits in one message. A
-	// partition is ineligible if it is selected for the backup but cannot be uploaded, as in a compacted topic.
-	maxIneligible = 1000
 	// mismatchTTL is how long the status shows an identity mismatch. A rejected agent retries within 10 seconds.
 	mismatchTTL = time.Minute
 	// reportTTL is how long a report counts. An agent reports every second, so after this time no agent is connected.
@@ -66,9 +63,6 @@ func (a *agentState) record(r *walbridgev1.ReportAgentRequest) {
 	if report.GetRetentionPins() != nil {
 		a.pins = report.RetentionPins
 		report.RetentionPins = nil
-	}
-	if len(report.GetIneligibleTopics()) > maxIneligible {
-		report.IneligibleTopics = report.IneligibleTopics[:maxIneligible]
 	}
 	a.request = r
 	a.reportedAt = time.Now()

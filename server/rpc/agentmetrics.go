@@ -19,6 +19,7 @@ var (
 
 	lagDesc             = agentDesc("lag_records", "Records of the selected partitions that are not uploaded yet.")
 	unrestorableDesc    = agentDesc("unrestorable_partitions", "Selected partitions whose logs are not fully uploaded yet.")
+	ineligibleDesc      = agentDesc("ineligible_topics", "Selected topics that cannot be backed up, because they are compacted.")
 	syncPartitionsDesc  = agentDesc("sync_partitions", "Leader partitions whose acks wait for the synchronous backup.")
 	syncStalledDesc     = agentDesc("sync_stalled", "1 if the upload of a synchronous partition is stalled, so that its acks time out.")
 	syncUnavailableDesc = agentDesc("sync_unavailable", "1 if the synchronous backup has failed, or selects a topic that it cannot back up.")
@@ -32,7 +33,7 @@ func agentDesc(name, help string, labels ...string) *prometheus.Desc {
 func (a *agentState) Describe(descs chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{
 		connectedDesc, enabledDesc, failedDesc, ignoredDesc, servingDesc,
-		lagDesc, unrestorableDesc, syncPartitionsDesc, syncStalledDesc, syncUnavailableDesc,
+		lagDesc, unrestorableDesc, ineligibleDesc, syncPartitionsDesc, syncStalledDesc, syncUnavailableDesc,
 	} {
 		descs <- desc
 	}
@@ -63,6 +64,7 @@ func (a *agentState) Collect(metrics chan<- prometheus.Metric) {
 	selectsIneligibleTopic := slices.ContainsFunc(report.GetIneligibleTopics(), (*walbridgev1.IneligibleTopic).GetSyncSelected)
 	gauge(lagDesc, float64(report.GetLagRecords()))
 	gauge(unrestorableDesc, float64(len(report.GetUnrestorable())))
+	gauge(ineligibleDesc, float64(len(report.GetIneligibleTopics())))
 	gauge(syncPartitionsDesc, float64(len(report.GetSyncPartitions())))
 	gauge(syncStalledDesc, oneIf(fault.IsSyncStalled(report)))
 	gauge(syncUnavailableDesc, oneIf(features.HasFailed(feature.SyncBackup) || selectsIneligibleTopic))

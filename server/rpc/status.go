@@ -10,6 +10,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/quorum"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/cost"
 	"github.com/walbridge/walbridge/server/fault"
 )
@@ -25,7 +26,7 @@ func (s *Service) GetStatus(
 			Agent: agent, AgentConnected: isConnected(agent),
 			Started: timestamppb.New(s.started), Uptime: durationpb.New(time.Since(s.started)),
 		}
-		r.Faults = fault.Summaries(r)
+		r.Faults = fault.Summaries(fault.Find(r))
 		return r, nil
 	}
 	var failures map[string]error
@@ -70,7 +71,11 @@ func (s *Service) GetStatus(
 		}
 		r.Zones = append(r.Zones, zone)
 	}
-	r.Faults = fault.Summaries(r)
+	if err := failures[config.ArchiveName]; err != nil {
+		r.ArchiveError = err.Error()
+	}
+	r.Faults = fault.Summaries(fault.Find(r))
+	r.Warnings = fault.Summaries(fault.FindWarnings(r))
 	r.Healthy = len(r.Faults) == 0 && r.Relay.GetHealth().GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING
 	return r, nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/fault"
 )
 
 // checkBroker checks what the daemon knows about the local broker's agent, other than its faults.
@@ -30,18 +29,10 @@ func (ck *checker) checkBroker(status *walbridgev1.GetStatusResponse) {
 		}
 	}
 	ck.pass("broker", "agent connected; running: %s", cmp.Or(strings.Join(running, ", "), "nothing"))
-	for _, setting := range fault.IneffectiveSettings(agent.GetState()) {
-		ck.warn("broker", setting.Remedy, "%s", setting.Detail)
-	}
-	report := agent.GetReport()
-	unflushed := fault.UnflushedTopics(report)
-	if len(unflushed) > 0 {
-		ck.warn("broker", "set flush.messages=1 on these topics",
-			"a power loss can remove acknowledged records from the RF=1 logs of %s", strings.Join(unflushed, ", "))
-	}
 	installed, err := jarVersion(ck.AgentJar)
-	if err == nil && report != nil && installed != report.GetAgentVersion() {
-		ck.fail("broker", "restart the broker", "running agent %s, but %s is %s", report.GetAgentVersion(), ck.AgentJar, installed)
+	version := agent.GetState().GetAgentVersion()
+	if err == nil && installed != version {
+		ck.fail("broker", "restart the broker", "running agent %s, but %s is %s", version, ck.AgentJar, installed)
 	}
 }
 
@@ -50,15 +41,12 @@ func (ck *checker) checkBroker(status *walbridgev1.GetStatusResponse) {
 func (ck *checker) checkAgentVersion(status *walbridgev1.GetStatusResponse) {
 	agent := ck.AgentJar
 	version, err := jarVersion(agent)
-	report := status.GetAgent().GetReport()
-	if errors.Is(err, fs.ErrNotExist) && report != nil {
+	if errors.Is(err, fs.ErrNotExist) && status.GetAgentConnected() {
 		agent = "the running agent"
-		version = report.GetAgentVersion()
+		version = status.GetAgent().GetState().GetAgentVersion()
 		err = nil
 	}
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && status.GetAgentConnected():
-		ck.skip("agent", "version not checked: it is reported only while the backup is active")
 	case errors.Is(err, fs.ErrNotExist):
 		ck.skip("agent", "version not checked: %s does not exist; pass the jar's path with --agent", ck.AgentJar)
 	case err != nil:

@@ -29,15 +29,23 @@ func (ck *checker) checkDaemon(ctx context.Context) *walbridgev1.GetStatusRespon
 		ck.warn("daemon", "restart the daemon after an upgrade",
 			"running %s, but this binary is %s", status.GetVersion(), ck.Version)
 	}
-	for _, f := range fault.Find(status) {
-		ck.fail("status", f.Remedy, "%s: %s", f.Summary, f.Detail)
-	}
+	ck.checkFindings(status)
 	if !isWaitingForAgent(status) {
 		ck.checkDaemonIdentity(status)
 	}
 	ck.checkBroker(status)
 	ck.checkRelay(status.GetRelay())
 	return status
+}
+
+// checkFindings reports the faults and the warnings that status shows.
+func (ck *checker) checkFindings(status *walbridgev1.GetStatusResponse) {
+	for _, f := range fault.Find(status) {
+		ck.fail("status", f.Remedy, "%s: %s", f.Summary, f.Detail)
+	}
+	for _, warning := range fault.FindWarnings(status) {
+		ck.warn("status", warning.Remedy, "%s", warning.Detail)
+	}
 }
 
 // queryDaemon adds a finding about whether the daemon responds, and returns its status or nil.

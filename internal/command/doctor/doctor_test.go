@@ -79,10 +79,8 @@ func TestAgentReport(t *testing.T) {
 	fmt.Fprint(manifest, "Manifest-Version: 1.0\r\nImplementation-Version: 1.2.0\r\n")
 	require.NoError(t, z.Close())
 	report := func(version string) *walbridgev1.AgentStatus {
-		return &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{AgentVersion: version}}
+		return &walbridgev1.AgentStatus{State: &walbridgev1.AgentState{AgentVersion: version}}
 	}
-	unflushed := report("1.2.0")
-	unflushed.Report.SyncPartitions = []*walbridgev1.SyncPartition{{Topic: "a", LacksFlush: true}, {Topic: "b"}}
 	for _, tc := range []struct {
 		name   string
 		status *walbridgev1.AgentStatus
@@ -90,7 +88,6 @@ func TestAgentReport(t *testing.T) {
 	}{
 		{"healthy", report("1.2.0"), ""},
 		{"outdated agent", report("1.1.0"), "problem: running agent 1.1.0, but " + jar + " is 1.2.0"},
-		{"no flush", unflushed, "warning: a power loss can remove acknowledged records from the RF=1 logs of a"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			ck := checker{Options: Options{AgentJar: jar}, config: &config.Config{ClusterID: "c", BrokerID: 1}}
@@ -160,24 +157,16 @@ func TestGCSRules(t *testing.T) {
 // A sidecar's image does not contain the jar.
 func TestAgentVersionWithoutJar(t *testing.T) {
 	reporting := func(version string) *walbridgev1.GetStatusResponse {
-		return &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{AgentVersion: version}}}
+		return &walbridgev1.GetStatusResponse{AgentConnected: true, Agent: &walbridgev1.AgentStatus{State: &walbridgev1.AgentState{AgentVersion: version}}}
 	}
 	for status, want := range map[*walbridgev1.GetStatusResponse]backends.Verdict{
-		nil:                    backends.Skipped,
-		reporting("1.2.0"):     backends.OK,
-		reporting("1.1.0"):     backends.Problem,
-		{AgentConnected: true}: backends.Skipped,
+		nil:                backends.Skipped,
+		reporting("1.2.0"): backends.OK,
+		reporting("1.1.0"): backends.Problem,
+		{}:                 backends.Skipped,
 	} {
 		ck := &checker{Options: Options{Version: "1.2.0", AgentJar: "/nonexistent"}}
 		ck.checkAgentVersion(status)
 		require.Equal(t, want, ck.findings[0].Verdict, ck.findings)
-	}
-}
-
-func TestUnhealthyRelayZones(t *testing.T) {
-	for otherError, want := range map[string]string{"": "uses another bucket", "denied": "records cross AZs"} {
-		var ck checker
-		ck.checkRelay(&walbridgev1.RelayStatus{Zones: []*walbridgev1.RelayZone{{Error: "denied"}, {Error: otherError}}})
-		require.Contains(t, ck.findings[0].Remedy, want)
 	}
 }

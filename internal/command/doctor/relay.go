@@ -1,8 +1,6 @@
 package doctor
 
 import (
-	"slices"
-
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
@@ -19,7 +17,6 @@ func (ck *checker) checkRelay(relay *walbridgev1.RelayStatus) {
 	if relay.GetSizing() != nil {
 		ck.checkSizing(relay.GetSizing())
 	}
-	ck.checkRelayZones(relay.GetZones())
 }
 
 // checkSizing reports the daemon's forecast for a cluster in which all brokers have this broker's relayed traffic.
@@ -29,19 +26,5 @@ func (ck *checker) checkSizing(s *walbridgev1.RelaySizing) {
 		s.GetReads(), s.GetReadLimit(), s.GetWrites(), s.GetWriteLimit(), s.GetCores())
 	for _, warning := range s.GetWarnings() {
 		ck.warn("sizing", "see docs/guides/sizing.md", "%s", warning)
-	}
-}
-
-// checkRelayZones warns about each bucket that the relay avoids because its writes have failed.
-func (ck *checker) checkRelayZones(zones []*walbridgev1.RelayZone) {
-	isHealthy := func(zone *walbridgev1.RelayZone) bool { return zone.GetError() == "" }
-	effect := "records cross AZs until a bucket recovers"
-	if slices.ContainsFunc(zones, isHealthy) {
-		effect = "the relay uses another bucket until it recovers"
-	}
-	for _, zone := range zones {
-		if !isHealthy(zone) {
-			ck.warn("relay", "see the zone's findings below; "+effect, "zone %s is unhealthy: %s", zone.GetName(), zone.GetError())
-		}
 	}
 }

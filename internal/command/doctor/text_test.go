@@ -21,8 +21,7 @@ func TestRemediesAreShellScripts(t *testing.T) {
 		state := agenttest.State(feature.Backup)
 		state.Selections = []*walbridgev1.SelectedTopics{{Feature: feature.Backup, UnmatchedPatterns: []string{name}}}
 		agent := &walbridgev1.AgentStatus{State: state}
-		ck.checkBroker(&walbridgev1.GetStatusResponse{AgentConnected: true, Agent: agent})
-		ck.findings = ck.findings[1:] // The first is that the agent is connected.
+		ck.checkFindings(&walbridgev1.GetStatusResponse{AgentConnected: true, Agent: agent})
 		require.Len(t, ck.findings, 1)
 		require.Equal(t, backends.Warning, ck.findings[0].Verdict)
 		require.NotRegexp(t, "[$`;&|<>()\n]", ck.findings[0].Detail)

@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,10 +21,13 @@ func (v *statusView) addFaults(s *walbridgev1.GetStatusResponse) {
 	}
 }
 
-// addClusterRemedy adds the remedy for the faults of a cluster, whose details only the brokers' own daemons reveal.
-func (v *statusView) addClusterRemedy(s *walbridgev1.GetStatusResponse) {
+// addClusterFindings adds the warnings of a cluster. Only the brokers' own daemons reveal their details, and those of the faults.
+func (v *statusView) addClusterFindings(s *walbridgev1.GetStatusResponse) {
+	for _, warning := range s.GetWarnings() {
+		v.add("WARNING", "%s", warning)
+	}
 	isUnknown := s.GetRelay().GetHealth().GetVerdict() == walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
-	if len(s.GetFaults()) > 0 || isUnknown {
+	if len(s.GetFaults()) > 0 || len(s.GetWarnings()) > 0 || isUnknown {
 		v.fields.AddContinuation(shell.Comment("run walbridge status on the broker's host for the cause and the remedy"))
 	}
 }
@@ -47,9 +49,11 @@ func (v *statusView) addDaemon(s *walbridgev1.GetStatusResponse) {
 	v.addSelections(s.GetAgent().GetState())
 	v.addPool(s.GetPool())
 	v.addRelay(s.GetRelay())
-	v.addZoneWarnings(s)
-	v.addBackupWarnings(s.GetAgent().GetReport())
-	v.addGCWarnings(s.GetGc())
+	pendingWindows := s.GetGc().GetArchive().GetPendingWindows()
+	if pendingWindows > 0 {
+		v.add("archive", "%d windows to archive", pendingWindows)
+	}
+	v.addWarnings(s)
 }
 
 func (v *statusView) addBuckets(s *walbridgev1.GetStatusResponse) {
@@ -76,7 +80,7 @@ func (v *statusView) addBackup(s *walbridgev1.GetStatusResponse) {
 	v.add("writes", "%.1f a second and %s in the last minute; %s", s.GetWritesPerSecond(), formatRate(s.GetWriteBytesPerSecond()), price)
 }
 
-// addSelections adds the topics that each setting selects, and the settings that have no effect.
+// addSelections adds the topics that each setting selects.
 func (v *statusView) addSelections(state *walbridgev1.AgentState) {
 	const maxTopics = 5
 	for _, selection := range state.GetSelections() {
@@ -89,10 +93,6 @@ func (v *statusView) addSelections(state *walbridgev1.AgentState) {
 			names += fmt.Sprintf(" and %d more", selection.GetTotal()-maxTopics)
 		}
 		v.add("topics", "%s: %s", selection.GetProperty(), names)
-	}
-	for _, setting := range fault.IneffectiveSettings(state) {
-		v.add("WARNING", "%s", setting.Detail)
-		v.addRemedyOnce(v.fields, setting.Remedy, setting.Remedy)
 	}
 }
 
@@ -108,70 +108,10 @@ func (v *statusView) addPool(pool *walbridgev1.PoolStatus) {
 	v.add("pool", "%s", text)
 }
 
-// addZoneWarnings adds what is wrong with the buckets that are available. The others are faults.
-func (v *statusView) addZoneWarnings(s *walbridgev1.GetStatusResponse) {
-	relayErrors := map[string]string{}
-	for _, z := range s.GetRelay().GetZones() {
-		relayErrors[z.GetName()] = z.GetError()
-	}
-	var proxied, avoided []string
-	var missingObjects uint64
-	for _, z := range s.GetZones() {
-		missingObjects += z.GetMissingObjects()
-		if z.GetProxy() != "" {
-			proxied = append(proxied, z.GetName()+" via "+z.GetProxy())
-		}
-		if relayErrors[z.GetName()] != "" && z.GetState() == walbridgev1.ZoneState_ZONE_STATE_HEALTHY {
-			avoided = append(avoided, z.GetName())
-		}
-	}
-	if len(proxied) > 0 {
-		v.add("WARNING", "the traffic through an HTTP proxy may cost more than the relay saves: %s", human.List(proxied))
-	}
-	if len(avoided) > 0 {
-		v.add("WARNING", "the relay avoids the bucket in %s: %s", human.List(avoided), human.ShortError(relayErrors[avoided[0]]))
-	}
-	if missingObjects > 0 {
-		v.add("WARNING", "reduced durability: %d objects await re-replication", missingObjects)
-	}
-}
-
-// addBackupWarnings adds the partitions that the backup does not fully protect.
-func (v *statusView) addBackupWarnings(report *walbridgev1.AgentReport) {
-	if len(report.GetUnrestorable()) > 0 {
-		v.add("WARNING", "risk of data loss: not restorable until the initial upload completes: %s", human.List(report.GetUnrestorable()))
-	}
-	var ineligible []string
-	for _, p := range report.GetIneligibleTopics() {
-		if !p.GetSyncSelected() { // The others are faults.
-			ineligible = append(ineligible, fmt.Sprintf("%s (%s)", p.GetTopic(), p.GetReason()))
-		}
-	}
-	if len(ineligible) > 0 {
-		v.add("WARNING", "not backed up: %s", human.ListUpTo(2, slices.Compact(ineligible)))
-	}
-	unflushed := fault.UnflushedTopics(report)
-	if len(unflushed) > 0 {
-		v.add("WARNING", "these RF=1 topics need flush.messages=1 to survive a power loss: %s", human.List(unflushed))
-	}
-}
-
-// addGCWarnings adds the first error of GC, and the archive's backlog. A halted GC is a fault.
-func (v *statusView) addGCWarnings(gc *walbridgev1.GCStatus) {
-	if gc.GetHaltReason() != "" {
-		return
-	}
-	for _, z := range gc.GetZones() {
-		if z.GetLastError() != "" {
-			v.add("gc", "the last pass failed in %s: %s", z.GetName(), human.ShortError(z.GetLastError()))
-			break
-		}
-	}
-	archive := gc.GetArchive()
-	if archive.GetLastError() != "" {
-		v.add("gc", "the last pass failed: %s", human.ShortError(archive.GetLastError()))
-	}
-	if archive.GetPendingWindows() > 0 {
-		v.add("archive", "%d windows to archive", archive.GetPendingWindows())
+// addWarnings adds the daemon's warnings with their remedies.
+func (v *statusView) addWarnings(s *walbridgev1.GetStatusResponse) {
+	for _, warning := range fault.FindWarnings(s) {
+		v.add("WARNING", "%s", warning.Detail)
+		v.addRemedyOnce(v.fields, warning.Remedy, warning.Remedy)
 	}
 }

@@ -23,12 +23,18 @@ import (
 const unknownBroker = -1
 
 // FromCluster queries the agents of all brokers. Its result has only the relay's health, the clients' traffic, the
-// features that run on some broker, and the brokers' faults.
+// features that run on some broker, the number of partitions with a backup, and the brokers' faults and warnings.
 func FromCluster(ctx context.Context, client *kgo.Client) (*walbridgev1.GetStatusResponse, error) {
 	reports, err := agentclient.Reports(ctx, client)
 	if err != nil {
 		return nil, err
 	}
+	return merge(reports), nil
+}
+
+// merge returns the status of a cluster from the reports of its brokers.
+func merge(reports map[int32]health.Report) *walbridgev1.GetStatusResponse {
+	backup := &walbridgev1.AgentReport{}
 	relay := &walbridgev1.RelayStatus{
 		Health:    health.Merge(reports),
 		Clients:   health.SumClients(reports),
@@ -38,6 +44,7 @@ func FromCluster(ctx context.Context, client *kgo.Client) (*walbridgev1.GetStatu
 		if report.Status == nil {
 			continue
 		}
+		backup.Partitions += report.BackupPartitions
 		relay.HasSession = true
 		// If a broker cannot price its savings, the cluster has no total. That broker's savings explain the reason.
 		savings := report.Status.GetSavings()
@@ -46,12 +53,14 @@ func FromCluster(ctx context.Context, client *kgo.Client) (*walbridgev1.GetStatu
 		}
 	}
 	isKnown := relay.Health.GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
-	faults := mergeFaults(reports)
+	features := runningFeatures(reports)
+	faults := mergeFindings(reports, func(report health.Report) []string { return faultsOf(report, features) })
+	warnings := mergeFindings(reports, func(report health.Report) []string { return report.Warnings })
 	isHealthy := isKnown && len(relay.Health.GetProblems()) == 0 && len(faults) == 0
 	return &walbridgev1.GetStatusResponse{
-		BrokerId: unknownBroker, Relay: relay, Healthy: isHealthy, Faults: faults,
-		Agent: &walbridgev1.AgentStatus{State: &walbridgev1.AgentState{Features: runningFeatures(reports)}},
-	}, nil
+		BrokerId: unknownBroker, Relay: relay, Healthy: isHealthy, Faults: faults, Warnings: warnings,
+		Agent: &walbridgev1.AgentStatus{State: &walbridgev1.AgentState{Features: features}, Report: backup},
+	}
 }
 
 // runningFeatures returns the features that run on at least one broker.
@@ -69,46 +78,36 @@ func runningFeatures(reports map[int32]health.Report) feature.List {
 
 // faultsOf returns the faults of one broker, given the features that run in its cluster.
 func faultsOf(report health.Report, cluster feature.List) []string {
-	var faults []string
-	for _, f := range fault.FindInState(report.State) {
-		faults = append(faults, f.Summary)
-	}
+	faults := slices.Concat(fault.Summaries(fault.FindInState(report.State)), report.Faults)
 	hasAgent := report.State != nil
 	if hasAgent && cluster.IsRunning(feature.SyncBackup) && !feature.Of(report.State).IsEnabled(feature.SyncBackup) {
 		faults = append(faults, "walbridge.backup.sync.topics is empty, unlike on other brokers")
 	}
-	// Without the backup, the daemon's faults do not count: the relay works around them, and reports it if it cannot.
-	if !cluster.IsBackingUp() {
-		return faults
-	}
-	if report.Status == nil && hasAgent {
-		return append(faults, "the daemon does not respond")
-	}
-	if report.Status == nil {
-		return append(faults, "the state of the backup is unknown")
-	}
-	for _, summary := range report.Faults {
-		if !slices.Contains(faults, summary) {
-			faults = append(faults, summary)
-		}
+	switch {
+	case report.Status != nil:
+	case !cluster.IsBackingUp(): // The relay reports a missing daemon itself, and the other features need none.
+	case hasAgent:
+		faults = append(faults, "the daemon does not respond")
+	default:
+		faults = append(faults, "the state of the backup is unknown")
 	}
 	return faults
 }
 
-// mergeFaults returns each fault once, with the brokers that have it.
-func mergeFaults(reports map[int32]health.Report) []string {
-	cluster := runningFeatures(reports)
-	brokersByFault := map[string][]string{}
+// mergeFindings returns each of the brokers' faults or warnings once, with the brokers that have it.
+func mergeFindings(reports map[int32]health.Report, findingsOf func(health.Report) []string) []string {
+	brokersByFinding := map[string][]string{}
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
-		for _, summary := range faultsOf(reports[id], cluster) {
-			brokersByFault[summary] = append(brokersByFault[summary], fmt.Sprint(id))
+		for _, summary := range findingsOf(reports[id]) {
+			brokersByFinding[summary] = append(brokersByFinding[summary], fmt.Sprint(id))
 		}
 	}
-	var faults []string
-	for _, summary := range slices.Sorted(maps.Keys(brokersByFault)) {
-		faults = append(faults, fmt.Sprintf("%s (broker %s)", summary, human.List(brokersByFault[summary])))
+	var findings []string
+	for _, summary := range slices.Sorted(maps.Keys(brokersByFinding)) {
+		brokers := slices.Compact(brokersByFinding[summary]) // An agent and its daemon can report the same fault.
+		findings = append(findings, fmt.Sprintf("%s (broker %s)", summary, human.List(brokers)))
 	}
-	return faults
+	return findings
 }
 
 // Verdict summarizes the status in one line. It starts in upper case if the daemon is not healthy.
@@ -130,6 +129,8 @@ func Verdict(s *walbridgev1.GetStatusResponse) string {
 		return "DEGRADED: " + strings.Join(faults, "; ")
 	case isUnknown && len(h.GetMissing()) > 0:
 		return "UNKNOWN: no broker's agent has responded"
+	case isDisabled && features.IsBackingUp() && s.GetAgent().GetReport().GetPartitions() == 0:
+		return "idle: the backup has no selected partition to upload, and the relay is disabled"
 	case isDisabled && features.IsBackingUp():
 		return "backing up: the backup is running, and the relay is disabled"
 	case isDisabled && features.IsRunning(feature.Selector):

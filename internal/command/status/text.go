@@ -36,7 +36,7 @@ func WriteText(w io.Writer, s *walbridgev1.GetStatusResponse, o TextOptions) err
 	v.startFields()
 	v.add("verdict", "%s", Verdict(s))
 	if o.WholeCluster {
-		v.addClusterRemedy(s)
+		v.addClusterFindings(s)
 	} else {
 		v.addFaults(s)
 	}

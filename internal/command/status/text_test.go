@@ -1,12 +1,14 @@
 package status
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/prototext"
 
+	"github.com/walbridge/walbridge/internal/agentclient"
 	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/fault"
@@ -20,8 +22,14 @@ func render(t *testing.T, o TextOptions, source string) string {
 	return strings.Join(strings.Fields(renderLines(t, o, source)), " ")
 }
 
-// renderLines returns the text of a status that is given in protobuf text format. By default, an agent is connected.
+// renderLines returns the text of a status that is given in protobuf text format.
 func renderLines(t *testing.T, o TextOptions, source string) string {
+	t.Helper()
+	return writeText(t, o, parseStatus(t, o, source))
+}
+
+// parseStatus completes a status that is given in protobuf text format. By default, an agent is connected.
+func parseStatus(t *testing.T, o TextOptions, source string) *walbridgev1.GetStatusResponse {
 	t.Helper()
 	var status walbridgev1.GetStatusResponse
 	require.NoError(t, prototext.Unmarshal([]byte(source), &status))
@@ -30,26 +38,35 @@ func renderLines(t *testing.T, o TextOptions, source string) string {
 		status.Agent.State = agenttest.State(feature.Backup)
 	}
 	if !o.WholeCluster {
-		status.Faults = fault.Summaries(&status)
+		status.Faults = fault.Summaries(fault.Find(&status))
+		status.Warnings = fault.Summaries(fault.FindWarnings(&status))
 	}
 	status.Healthy = len(status.GetFaults()) == 0 && len(status.GetRelay().GetHealth().GetProblems()) == 0
+	return &status
+}
+
+func writeText(t *testing.T, o TextOptions, status *walbridgev1.GetStatusResponse) string {
+	t.Helper()
 	o.SetCommand = func(key, value string) string { return "set " + key + "=" + value }
 	var out strings.Builder
-	require.NoError(t, WriteText(&out, &status, o))
+	require.NoError(t, WriteText(&out, status, o))
 	return out.String()
 }
 
-func TestPrintStatus(t *testing.T) {
-	ineligible := strings.Repeat(` ineligible_topics {topic: "orders" reason: "compacted"}`, 25)
-	for _, tc := range []struct {
-		name, status string // status is in protobuf text format
-		want         []string
-	}{
+type statusCase struct {
+	name, status string
+	want         []string
+}
+
+// statusCases returns statuses of a daemon in protobuf text format, with parts of their text.
+func statusCases() []statusCase {
+	return []statusCase{
 		{"no agent", `agent_connected: false`, []string{"verdict DEGRADED: no agent is connected problem nothing is", "# start the broker"}},
 		{"waiting", `waiting_for: "a quorum of buckets" zones {name: "a"}`,
 			[]string{"DEGRADED: the daemon is not ready", "waiting for a quorum of buckets", "buckets not in use yet"}},
 		{"nothing enabled", `relay {has_session: true health {verdict: RELAY_VERDICT_DISABLED}}`, []string{"neither the relay nor the backup"}},
-		{"the relay cannot run on this Kafka", `agent {report {}}`, []string{"verdict backing up"}},
+		{"the relay cannot run on this Kafka", `agent {report {partitions: 1}}`, []string{"verdict backing up"}},
+		{"nothing is selected", `agent {report {}}`, []string{"verdict idle: the backup"}},
 		{"selections", `agent {state {features {name: NAME_SYNC_BACKUP state: STATE_RUNNING}
 			selections {property: "sync" feature: NAME_SYNC_BACKUP topics: ["a", "b", "c", "d", "e", "f"] total: 200 unmatched_patterns: "order"}
 			selections {property: "key" feature: NAME_RELAY topics: "g" total: 1}}}`, []string{
@@ -60,10 +77,10 @@ func TestPrintStatus(t *testing.T) {
 			selections {property: "key" feature: NAME_RELAY unaffected_topics: "a"}}}`, []string{"key has no effect on these RF=1 or internal topics: a"}},
 		{"missing objects", `zones {name: "a" missing_objects: 2}`, []string{"WARNING reduced durability: 2 objects"}},
 		{"agent report", `relay {health {verdict: RELAY_VERDICT_DISABLED}} agent {report {partitions: 12 lag_records: 34
-			sync_partitions {topic: "a"} sync_partitions {topic: "b" lacks_flush: true} unrestorable: ["clicks-1", "clicks-2"]` + ineligible + `}}`,
+			sync_partitions {topic: "a"} sync_partitions {topic: "b" lacks_flush: true} unrestorable: ["clicks-1", "clicks-2"]}}`,
 			[]string{
 				"verdict backing up", "partitions: 12, synchronous: 2, records not uploaded yet: 34", "completes: clicks-1, clicks-2",
-				"not backed up: orders (compacted) WARNING", "need flush.messages=1 to survive a power loss: b",
+				"need flush.messages=1 to survive a power loss: b",
 			}},
 		{"bucket refuses writes", `zones {name: "a" proxy: "squid:3128" state: ZONE_STATE_HEALTHY} relay {zones {name: "a" error: "denied"}}`,
 			[]string{"the relay avoids the bucket in a: denied", "a via squid:3128"}},
@@ -109,14 +126,55 @@ func TestPrintStatus(t *testing.T) {
 			[]string{"pool pre-warmed writers: 6 ready, 9 used"}},
 		{"quorum", `frames_written: 1 quorum: 1 zones {name: "a" state: ZONE_STATE_HEALTHY} zones {name: "b" state: ZONE_STATE_FAILING}`,
 			[]string{"verdict DEGRADED: unavailable bucket in b", "buckets 1 of 2 are available; the backup needs 1"}},
-		{"GC fails", `gc {zones {name: "a" last_error: "denied"}}`, []string{"gc the last pass failed in a: denied"}},
+		{"GC fails", `gc {zones {name: "a" last_error: "denied"}}`, []string{"WARNING the last pass of GC failed in a: denied"}},
 		{"unknown prices", `relay {has_session: true savings {unknown_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"set relay.prices to a file with write_1000, read_gb"}},
 		{"assumed prices", `relay {has_session: true savings {assumed_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"prices assumed to be those of AWS us-east-1", "a file with write_1000, read_gb"}},
 		{"free cross-AZ traffic", `relay {has_session: true savings {cross_az_free: true}}`,
 			[]string{"savings none"}},
-	} {
+		{"archive", `frames_written: 1 archive_error: "denied"`, []string{"DEGRADED: the archive is unavailable", "replayed: denied"}},
+		{"compacted", `agent {report {ineligible_topics {topic: "orders" reason: "compacted"}}}`, []string{"DEGRADED", "orders (compacted)"}},
+		{"bucket without the backup", `zones {name: "a" state: ZONE_STATE_DOWN}`, []string{"DEGRADED: unavailable bucket in a"}},
+	}
+}
+
+// The test counts the lines of the local text, so that it also notices a finding that bypasses package fault.
+func TestClusterShowsEveryLocalFinding(t *testing.T) {
+	for _, tc := range statusCases() {
+		t.Run(tc.name, func(t *testing.T) {
+			local := parseStatus(t, TextOptions{}, tc.status)
+			if local.Relay == nil {
+				local.Relay = &walbridgev1.RelayStatus{}
+			}
+			response := &walbridgev1.AgentResponse{
+				Status: local.GetRelay(), State: local.GetAgent().GetState(), Faults: local.GetFaults(), Warnings: local.GetWarnings(),
+			}
+			cluster := merge(map[int32]health.Report{7: agentclient.ReportOf(response)})
+			localText := writeText(t, TextOptions{}, local)
+			clusterText := writeText(t, TextOptions{WholeCluster: true}, cluster)
+
+			require.Equal(t, strings.Count(localText, "WARNING"), strings.Count(clusterText, "WARNING"), localText+clusterText)
+			for _, summary := range slices.Concat(local.GetFaults(), local.GetWarnings()) {
+				require.NotEmpty(t, summary)
+				require.Contains(t, strings.Join(strings.Fields(clusterText), " "), summary+" (broker 7)")
+			}
+			require.False(t, len(local.GetFaults()) > 0 && cluster.GetHealthy())
+		})
+	}
+}
+
+func TestClusterIsIdleWithoutSelectedPartitions(t *testing.T) {
+	idle := reportOf(feature.Backup)
+	idle.Status.Health = &walbridgev1.RelayHealth{Verdict: walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED}
+	busy := idle
+	busy.BackupPartitions = 1
+	require.Regexp(t, "^idle", Verdict(merge(map[int32]health.Report{1: idle, 2: idle})))
+	require.Regexp(t, "^backing up", Verdict(merge(map[int32]health.Report{1: busy, 2: idle})))
+}
+
+func TestPrintStatus(t *testing.T) {
+	for _, tc := range statusCases() {
 		t.Run(tc.name, func(t *testing.T) {
 			for _, want := range tc.want {
 				require.Contains(t, render(t, TextOptions{}, tc.status), want)
@@ -141,7 +199,7 @@ func TestClusterFaults(t *testing.T) {
 	}{
 		{"each fault is named once", reportOf(feature.Backup, "no quorum"), reportOf(feature.Backup, "no quorum", "GC is halted"),
 			[]string{"GC is halted (broker 2)", "no quorum (broker 1, 2)"}},
-		{"the relay reports its own problems", reportOf(feature.Relay, "no quorum"), noAgent, nil},
+		{"the relay needs no agent on each broker", reportOf(feature.Relay, "GC is halted"), noAgent, []string{"GC is halted (broker 1)"}},
 		{"the backup needs every agent", reportOf(feature.Backup), noAgent, []string{"the state of the backup is unknown (broker 2)"}},
 		{"a dead daemon", reportOf(feature.Backup), health.Report{State: reportOf(feature.Backup).State},
 			[]string{"the daemon does not respond (broker 2)"}},
@@ -152,7 +210,7 @@ func TestClusterFaults(t *testing.T) {
 			[]string{"walbridge.backup.sync.topics is empty, unlike on other brokers (broker 2)"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			require.Equal(t, tc.want, mergeFaults(map[int32]health.Report{1: tc.first, 2: tc.second}))
+			require.Equal(t, tc.want, merge(map[int32]health.Report{1: tc.first, 2: tc.second}).GetFaults())
 		})
 	}
 }

@@ -89,7 +89,7 @@ type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the response should include RelayStatus.topics.
 	Topics bool `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
-	// Whether to read from each bucket first, with a timeout of 2 s. Otherwise the state of an idle bucket can be 15 s old.
+	// Whether to read from each bucket and the archive first, with a timeout of 2 s. Otherwise the state of an idle bucket can be 15 s old.
 	CheckBuckets  bool `protobuf:"varint,2,opt,name=check_buckets,json=checkBuckets,proto3" json:"check_buckets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -187,8 +187,12 @@ type GetStatusResponse struct {
 	AgentConnected bool `protobuf:"varint,27,opt,name=agent_connected,json=agentConnected,proto3" json:"agent_connected,omitempty"`
 	// The size of the backup's frames per second in the last minute.
 	WriteBytesPerSecond float64 `protobuf:"fixed64,28,opt,name=write_bytes_per_second,json=writeBytesPerSecond,proto3" json:"write_bytes_per_second,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// What deserves attention, but leaves the daemon healthy, in one phrase each.
+	Warnings []string `protobuf:"bytes,29,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The archive's error in the check that GetStatusRequest.check_buckets asks for.
+	ArchiveError  string `protobuf:"bytes,30,opt,name=archive_error,json=archiveError,proto3" json:"archive_error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -415,6 +419,20 @@ func (x *GetStatusResponse) GetWriteBytesPerSecond() float64 {
 		return x.WriteBytesPerSecond
 	}
 	return 0
+}
+
+func (x *GetStatusResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *GetStatusResponse) GetArchiveError() string {
+	if x != nil {
+		return x.ArchiveError
+	}
+	return ""
 }
 
 // AgentStatus is the last report of the broker's agent. What the agent has reported expires after five seconds.
@@ -2014,9 +2032,13 @@ type AgentResponse struct {
 	// Set with or without a status, unless the broker does not support the selector.
 	Selector *SelectorStatus `protobuf:"bytes,8,opt,name=selector,proto3" json:"selector,omitempty"`
 	// The faults in the daemon's status.
-	Faults        []string `protobuf:"bytes,9,rep,name=faults,proto3" json:"faults,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Faults []string `protobuf:"bytes,9,rep,name=faults,proto3" json:"faults,omitempty"`
+	// The warnings in the daemon's status.
+	Warnings []string `protobuf:"bytes,10,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The number of partitions that the broker leads and backs up.
+	BackupPartitions uint32 `protobuf:"varint,11,opt,name=backup_partitions,json=backupPartitions,proto3" json:"backup_partitions,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *AgentResponse) Reset() {
@@ -2112,6 +2134,20 @@ func (x *AgentResponse) GetFaults() []string {
 	return nil
 }
 
+func (x *AgentResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *AgentResponse) GetBackupPartitions() uint32 {
+	if x != nil {
+		return x.BackupPartitions
+	}
+	return 0
+}
+
 var File_walbridge_v1_admin_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_admin_proto_rawDesc = "" +
@@ -2119,7 +2155,7 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x18walbridge/v1/admin.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x18walbridge/v1/agent.proto\x1a\x19walbridge/v1/health.proto\x1a\x1bwalbridge/v1/selector.proto\x1a\x18walbridge/v1/state.proto\x1a\x1awalbridge/v1/traffic.proto\"O\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\bR\x06topics\x12#\n" +
-	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\x90\t\n" +
+	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\xd1\t\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2152,7 +2188,9 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"local_zone\x18\x19 \x01(\tR\tlocalZone\x12\x16\n" +
 	"\x06faults\x18\x1a \x03(\tR\x06faults\x12'\n" +
 	"\x0fagent_connected\x18\x1b \x01(\bR\x0eagentConnected\x123\n" +
-	"\x16write_bytes_per_second\x18\x1c \x01(\x01R\x13writeBytesPerSecondB\x1a\n" +
+	"\x16write_bytes_per_second\x18\x1c \x01(\x01R\x13writeBytesPerSecond\x12\x1a\n" +
+	"\bwarnings\x18\x1d \x03(\tR\bwarnings\x12#\n" +
+	"\rarchive_error\x18\x1e \x01(\tR\farchiveErrorB\x1a\n" +
 	"\x18_write_dollars_per_month\"\xcd\x01\n" +
 	"\vAgentStatus\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
@@ -2298,7 +2336,7 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\v2\x1e.walbridge.frame.v1.FrameIndexR\x05index\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\"&\n" +
 	"\fAgentRequest\x12\x16\n" +
-	"\x06ledger\x18\x01 \x01(\bR\x06ledger\"\xf8\x02\n" +
+	"\x06ledger\x18\x01 \x01(\bR\x06ledger\"\xc1\x03\n" +
 	"\rAgentResponse\x12\x16\n" +
 	"\x06denied\x18\x01 \x01(\bR\x06denied\x12\x18\n" +
 	"\apending\x18\x02 \x01(\bR\apending\x12.\n" +
@@ -2308,7 +2346,10 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\aclients\x18\x06 \x01(\v2\x1b.walbridge.v1.ClientTrafficR\aclients\x123\n" +
 	"\x06ledger\x18\a \x01(\v2\x1b.walbridge.v1.TrafficLedgerR\x06ledger\x128\n" +
 	"\bselector\x18\b \x01(\v2\x1c.walbridge.v1.SelectorStatusR\bselector\x12\x16\n" +
-	"\x06faults\x18\t \x03(\tR\x06faults*\x87\x01\n" +
+	"\x06faults\x18\t \x03(\tR\x06faults\x12\x1a\n" +
+	"\bwarnings\x18\n" +
+	" \x03(\tR\bwarnings\x12+\n" +
+	"\x11backup_partitions\x18\v \x01(\rR\x10backupPartitions*\x87\x01\n" +
 	"\tZoneState\x12\x1a\n" +
 	"\x16ZONE_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12ZONE_STATE_HEALTHY\x10\x01\x12\x13\n" +

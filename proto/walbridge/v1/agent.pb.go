@@ -837,24 +837,22 @@ func (*ReportAgentResponse) Descriptor() ([]byte, []int) {
 
 // AgentReport is the progress of an agent's backup.
 type AgentReport struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	AgentVersion string                 `protobuf:"bytes,1,opt,name=agent_version,json=agentVersion,proto3" json:"agent_version,omitempty"`
-	KafkaVersion string                 `protobuf:"bytes,2,opt,name=kafka_version,json=kafkaVersion,proto3" json:"kafka_version,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of partitions that the broker leads and that are selected for upload.
-	Partitions uint32 `protobuf:"varint,3,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	Partitions uint32 `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// The number of records in those partitions that are not stored yet.
-	LagRecords uint64 `protobuf:"varint,4,opt,name=lag_records,json=lagRecords,proto3" json:"lag_records,omitempty"`
-	// Selected topics and partitions that cannot be uploaded. The daemon keeps the first 1,000.
-	IneligibleTopics []*IneligibleTopic `protobuf:"bytes,5,rep,name=ineligible_topics,json=ineligibleTopics,proto3" json:"ineligible_topics,omitempty"`
+	LagRecords uint64 `protobuf:"varint,2,opt,name=lag_records,json=lagRecords,proto3" json:"lag_records,omitempty"`
+	// Selected topics that cannot be uploaded. At most 1,000; those of the synchronous backup come first.
+	IneligibleTopics []*IneligibleTopic `protobuf:"bytes,3,rep,name=ineligible_topics,json=ineligibleTopics,proto3" json:"ineligible_topics,omitempty"`
 	// Unset while the broker's metadata may be stale; the previous pins then apply. GetStatus omits them.
-	RetentionPins *RetentionPins `protobuf:"bytes,6,opt,name=retention_pins,json=retentionPins,proto3" json:"retention_pins,omitempty"`
+	RetentionPins *RetentionPins `protobuf:"bytes,4,opt,name=retention_pins,json=retentionPins,proto3" json:"retention_pins,omitempty"`
 	// Selected partitions, as topic-partition, whose logs are not fully uploaded yet. At most 1,000.
-	Unrestorable []string `protobuf:"bytes,7,rep,name=unrestorable,proto3" json:"unrestorable,omitempty"`
+	Unrestorable []string `protobuf:"bytes,5,rep,name=unrestorable,proto3" json:"unrestorable,omitempty"`
 	// The leader partitions that walbridge.backup.sync.topics selects, except the ineligible ones. At most 1,000; the
 	// stalled ones come first.
-	SyncPartitions []*SyncPartition `protobuf:"bytes,8,rep,name=sync_partitions,json=syncPartitions,proto3" json:"sync_partitions,omitempty"`
+	SyncPartitions []*SyncPartition `protobuf:"bytes,6,rep,name=sync_partitions,json=syncPartitions,proto3" json:"sync_partitions,omitempty"`
 	// The sections that the daemon has rejected as invalid, and that are still missing from the backup. At most 1,000.
-	RejectedSections []*RejectedSection `protobuf:"bytes,9,rep,name=rejected_sections,json=rejectedSections,proto3" json:"rejected_sections,omitempty"`
+	RejectedSections []*RejectedSection `protobuf:"bytes,7,rep,name=rejected_sections,json=rejectedSections,proto3" json:"rejected_sections,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -887,20 +885,6 @@ func (x *AgentReport) ProtoReflect() protoreflect.Message {
 // Deprecated: Use AgentReport.ProtoReflect.Descriptor instead.
 func (*AgentReport) Descriptor() ([]byte, []int) {
 	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *AgentReport) GetAgentVersion() string {
-	if x != nil {
-		return x.AgentVersion
-	}
-	return ""
-}
-
-func (x *AgentReport) GetKafkaVersion() string {
-	if x != nil {
-		return x.KafkaVersion
-	}
-	return ""
 }
 
 func (x *AgentReport) GetPartitions() uint32 {
@@ -1307,20 +1291,18 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\x12ReportAgentRequest\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.walbridge.v1.AgentStateR\x05state\"\x15\n" +
-	"\x13ReportAgentResponse\"\xde\x03\n" +
-	"\vAgentReport\x12#\n" +
-	"\ragent_version\x18\x01 \x01(\tR\fagentVersion\x12#\n" +
-	"\rkafka_version\x18\x02 \x01(\tR\fkafkaVersion\x12\x1e\n" +
+	"\x13ReportAgentResponse\"\x94\x03\n" +
+	"\vAgentReport\x12\x1e\n" +
 	"\n" +
-	"partitions\x18\x03 \x01(\rR\n" +
+	"partitions\x18\x01 \x01(\rR\n" +
 	"partitions\x12\x1f\n" +
-	"\vlag_records\x18\x04 \x01(\x04R\n" +
+	"\vlag_records\x18\x02 \x01(\x04R\n" +
 	"lagRecords\x12J\n" +
-	"\x11ineligible_topics\x18\x05 \x03(\v2\x1d.walbridge.v1.IneligibleTopicR\x10ineligibleTopics\x12B\n" +
-	"\x0eretention_pins\x18\x06 \x01(\v2\x1b.walbridge.v1.RetentionPinsR\rretentionPins\x12\"\n" +
-	"\funrestorable\x18\a \x03(\tR\funrestorable\x12D\n" +
-	"\x0fsync_partitions\x18\b \x03(\v2\x1b.walbridge.v1.SyncPartitionR\x0esyncPartitions\x12J\n" +
-	"\x11rejected_sections\x18\t \x03(\v2\x1d.walbridge.v1.RejectedSectionR\x10rejectedSections\"~\n" +
+	"\x11ineligible_topics\x18\x03 \x03(\v2\x1d.walbridge.v1.IneligibleTopicR\x10ineligibleTopics\x12B\n" +
+	"\x0eretention_pins\x18\x04 \x01(\v2\x1b.walbridge.v1.RetentionPinsR\rretentionPins\x12\"\n" +
+	"\funrestorable\x18\x05 \x03(\tR\funrestorable\x12D\n" +
+	"\x0fsync_partitions\x18\x06 \x03(\v2\x1b.walbridge.v1.SyncPartitionR\x0esyncPartitions\x12J\n" +
+	"\x11rejected_sections\x18\a \x03(\v2\x1d.walbridge.v1.RejectedSectionR\x10rejectedSections\"~\n" +
 	"\rSyncPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x18\n" +

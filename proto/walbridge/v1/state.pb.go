@@ -149,10 +149,12 @@ type AgentState struct {
 	// False with a third-party storage manager.
 	UsesDaemon bool `protobuf:"varint,3,opt,name=uses_daemon,json=usesDaemon,proto3" json:"uses_daemon,omitempty"`
 	// The number of unfenced brokers in the cluster, or 0 unless this broker is known to be one of them. Only the daemon
-	// receives this field and the next.
+	// receives this field and those below.
 	ServingBrokers uint32 `protobuf:"varint,4,opt,name=serving_brokers,json=servingBrokers,proto3" json:"serving_brokers,omitempty"`
 	// One entry for each setting that selects topics and is in use.
 	Selections    []*SelectedTopics `protobuf:"bytes,5,rep,name=selections,proto3" json:"selections,omitempty"`
+	AgentVersion  string            `protobuf:"bytes,6,opt,name=agent_version,json=agentVersion,proto3" json:"agent_version,omitempty"`
+	KafkaVersion  string            `protobuf:"bytes,7,opt,name=kafka_version,json=kafkaVersion,proto3" json:"kafka_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -220,6 +222,20 @@ func (x *AgentState) GetSelections() []*SelectedTopics {
 		return x.Selections
 	}
 	return nil
+}
+
+func (x *AgentState) GetAgentVersion() string {
+	if x != nil {
+		return x.AgentVersion
+	}
+	return ""
+}
+
+func (x *AgentState) GetKafkaVersion() string {
+	if x != nil {
+		return x.KafkaVersion
+	}
+	return ""
 }
 
 // FeatureStatus is the state of one of the agent's features.
@@ -378,7 +394,7 @@ var File_walbridge_v1_state_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_state_proto_rawDesc = "" +
 	"\n" +
-	"\x18walbridge/v1/state.proto\x12\fwalbridge.v1\"\xfc\x01\n" +
+	"\x18walbridge/v1/state.proto\x12\fwalbridge.v1\"\xc6\x02\n" +
 	"\n" +
 	"AgentState\x127\n" +
 	"\bfeatures\x18\x01 \x03(\v2\x1b.walbridge.v1.FeatureStatusR\bfeatures\x12-\n" +
@@ -388,7 +404,9 @@ const file_walbridge_v1_state_proto_rawDesc = "" +
 	"\x0fserving_brokers\x18\x04 \x01(\rR\x0eservingBrokers\x12<\n" +
 	"\n" +
 	"selections\x18\x05 \x03(\v2\x1c.walbridge.v1.SelectedTopicsR\n" +
-	"selections\"\x85\x03\n" +
+	"selections\x12#\n" +
+	"\ragent_version\x18\x06 \x01(\tR\fagentVersion\x12#\n" +
+	"\rkafka_version\x18\a \x01(\tR\fkafkaVersion\"\x85\x03\n" +
 	"\rFeatureStatus\x124\n" +
 	"\x04name\x18\x01 \x01(\x0e2 .walbridge.v1.FeatureStatus.NameR\x04name\x127\n" +
 	"\x05state\x18\x02 \x01(\x0e2!.walbridge.v1.FeatureStatus.StateR\x05state\x12\x16\n" +

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/walbridge/walbridge/backends"
@@ -65,6 +66,15 @@ func (b *TieredBucket) ReadValid(
 		}
 	}
 	return got, err
+}
+
+// Check is [quorum.Bucket.Check] for both tiers. They are checked concurrently, so that one cannot use up the other's time.
+func (b *TieredBucket) Check(ctx context.Context) map[string]error {
+	archiveFailures := make(chan map[string]error, 1)
+	go func() { archiveFailures <- b.Archive.Check(ctx) }()
+	failures := b.Bucket.Check(ctx)
+	maps.Copy(failures, <-archiveFailures)
+	return failures
 }
 
 // Close closes both tiers.

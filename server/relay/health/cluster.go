@@ -23,8 +23,10 @@ type Report struct {
 	Selector *walbridgev1.SelectorStatus
 	// State is nil unless the broker's agent has responded.
 	State *walbridgev1.AgentState
-	// Faults are those in the status of the broker's daemon.
-	Faults []string
+	// Faults and Warnings are those in the status of the broker's daemon.
+	Faults, Warnings []string
+	// BackupPartitions is the number of partitions that the broker leads and backs up.
+	BackupPartitions uint32
 }
 
 // SumClients returns the client traffic of all brokers. The selector counts as enabled if any broker has it enabled.

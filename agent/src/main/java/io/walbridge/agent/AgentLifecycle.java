@@ -9,7 +9,6 @@ import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.pipelining.PipelineEvents;
 import io.walbridge.agent.sync.SyncEvents;
 import org.apache.kafka.common.config.AbstractConfig;
-import org.apache.kafka.common.metrics.Metrics;
 import org.slf4j.LoggerFactory;
 
 import java.lang.instrument.Instrumentation;
@@ -112,8 +111,7 @@ final class AgentLifecycle implements BrokerLifecycle {
     private Optional<AgentRuntime> start(Object replicaManager, Object[] arguments) {
         try {
             AbstractConfig config = findArgument(arguments, AbstractConfig.class);
-            Metrics metrics = findArgument(arguments, Metrics.class);
-            return Optional.of(AgentRuntime.start(replicaManager, wovenFeatures, config, metrics));
+            return Optional.of(AgentRuntime.start(replicaManager, wovenFeatures, config));
         } catch (Throwable e) {
             LoggerFactory.getLogger(AgentLifecycle.class).error("Walbridge is disabled: the agent failed to start", e);
             return Optional.empty();

@@ -6,6 +6,7 @@ import io.walbridge.agent.broker.ClientText;
 import io.walbridge.agent.broker.MetaProperties;
 import io.walbridge.agent.daemon.DaemonClient;
 import io.walbridge.agent.daemon.StatusCache;
+import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
@@ -33,6 +34,8 @@ import java.util.stream.Stream;
  */
 final class AgentReporter implements WorkerLoop.Step {
     private static final String THREAD = "walbridge-reporter";
+    private static final String AGENT_VERSION =
+            Objects.requireNonNullElse(AgentReporter.class.getPackage().getImplementationVersion(), "unknown");
     private static final Duration INTERVAL = Duration.ofSeconds(1);
     private static final Duration REPORT_TIMEOUT = Duration.ofSeconds(5);
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
@@ -46,6 +49,7 @@ final class AgentReporter implements WorkerLoop.Step {
     private final AbstractConfig config;
     private final StorageConfig storage;
     private final Source source;
+    private final String kafkaVersion = KafkaVersion.get();
     private final WorkerLoop loop = new WorkerLoop(this, new LogThrottle(LOG_PERIOD));
     private final Thread thread = new Thread(this::run, THREAD);
     private volatile List<String> ignoredProperties = List.of();
@@ -117,6 +121,7 @@ final class AgentReporter implements WorkerLoop.Step {
             return;
         }
         ReportAgentRequest.Builder report = ReportAgentRequest.newBuilder().setState(state());
+        report.getStateBuilder().setAgentVersion(AGENT_VERSION).setKafkaVersion(kafkaVersion);
         source.complete(report);
         try {
             daemon.report(report.build(), REPORT_TIMEOUT);

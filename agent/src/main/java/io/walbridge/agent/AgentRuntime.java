@@ -36,7 +36,6 @@ import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.FeatureStatus;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import org.apache.kafka.common.config.AbstractConfig;
-import org.apache.kafka.common.metrics.Metrics;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.apache.kafka.common.requests.RequestContext;
 import org.slf4j.Logger;
@@ -59,7 +58,7 @@ import javax.management.JMException;
 import javax.management.ObjectName;
 
 /**
- * Runs the features on one broker, and connects them to the broker's configuration, its metrics and JMX. The features are
+ * Runs the features on one broker, and connects them to the broker's configuration and to JMX. The features are
  * independent: if one is unsupported or fails to start, the others still run.
  */
 final class AgentRuntime {
@@ -108,7 +107,7 @@ final class AgentRuntime {
     }
 
     /** Starts the features that this broker supports, and logs and reports the others. */
-    static AgentRuntime start(Object replicaManager, Set<Feature> wovenFeatures, AbstractConfig config, Metrics metrics) {
+    static AgentRuntime start(Object replicaManager, Set<Feature> wovenFeatures, AbstractConfig config) {
         String version = KafkaVersion.get();
         LOG.info("Starting Walbridge {} on Kafka {}", AgentRuntime.class.getPackage().getImplementationVersion(), version);
         if (!KafkaVersion.isTested(version) && KafkaVersion.allowsUntested(BrokerProperties.of(config))) {
@@ -120,14 +119,14 @@ final class AgentRuntime {
         if (unsupported.size() == Feature.values().length) {
             LOG.error("Walbridge is disabled: {}", unsupported.get(Feature.ACCOUNTING));
         } else {
-            runtime.startFeatures(metrics);
+            runtime.startFeatures();
         }
         runtime.reporter.start();
         runtime.startQueries();
         return runtime;
     }
 
-    private void startFeatures(Metrics metrics) {
+    private void startFeatures() {
         if (SyncEvents.cap().isEmpty()) {
             features.disable(Feature.SYNC_BACKUP, FeatureStates.FAILED_TO_START);
         }
@@ -145,7 +144,7 @@ final class AgentRuntime {
             return;
         }
         startFeature(Feature.SYNC_BACKUP, () -> follow(SyncEvents.cap().orElseThrow()));
-        startFeature(Feature.BACKUP, () -> startBackup(metrics));
+        startFeature(Feature.BACKUP, this::startBackup);
         startFeature(Feature.ACCOUNTING, this::startAccounting);
         startFeature(Feature.SELECTOR, this::startSelector);
         startFeature(Feature.PRODUCE_PIPELINING, this::startPipelining);
@@ -183,7 +182,7 @@ final class AgentRuntime {
         settings.configureInitial(dynamicConfig.properties());
     }
 
-    private void startBackup(Metrics metrics) throws HookMismatchException, IOException, JMException {
+    private void startBackup() throws HookMismatchException, IOException, JMException {
         WatermarkCap cap = SyncEvents.cap().map(WatermarkCap.class::cast).orElse(WatermarkCap.NONE);
         backup = new UploadController(broker(), cap);
         Supplier<Optional<String>> failure =
@@ -191,8 +190,6 @@ final class AgentRuntime {
         features.watch(Feature.BACKUP, failure);
         features.watch(Feature.SYNC_BACKUP, failure);
         registerMBean(backup, BACKUP_MBEAN);
-        BrokerMetrics brokerMetrics = new BrokerMetrics(metrics, backup);
-        cleanups.push(brokerMetrics::close);
         subscribe(backup.reconfigurableConfigs(), backup::reconfigure);
         backup.configureInitial(dynamicConfig.properties());
     }

@@ -43,7 +43,7 @@ class PackagesTest {
             Map.entry("config", Set.of("hook", "broker")),
             Map.entry("upload", Set.of("broker", "worker")),
             Map.entry("checkpoint", Set.of("broker", "worker")),
-            Map.entry("backup", Set.of("hook", "broker", "checkpoint", "upload", "worker")),
+            Map.entry("backup", Set.of("broker", "checkpoint", "upload", "worker")),
             Map.entry("sync", Set.of("hook", "broker", "backup", "upload", "worker")),
             Map.entry("pipelining", Set.of("hook", "broker")),
             Map.entry("relay.hooks", Set.of("hook", "broker")),

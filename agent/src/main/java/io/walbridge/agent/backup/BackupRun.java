@@ -23,6 +23,7 @@ import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -134,12 +135,13 @@ final class BackupRun {
     AgentReport.Builder report() {
         AgentReport.Builder report = AgentReport.newBuilder().setPartitions(status.partitions()).setLagRecords(status.lagRecords());
         status.ineligibleTopics().entrySet().stream()
-                .sorted(Map.Entry.comparingByKey())
-                .limit(MAX_REPORTED_NAMES)
                 .map(topic -> IneligibleTopic.newBuilder()
                         .setTopic(topic.getKey())
                         .setReason(topic.getValue())
-                        .setSyncSelected(cap.selects(topic.getKey())))
+                        .setSyncSelected(cap.selects(topic.getKey()))
+                        .build())
+                .sorted(Comparator.comparing(IneligibleTopic::getSyncSelected).reversed().thenComparing(IneligibleTopic::getTopic))
+                .limit(MAX_REPORTED_NAMES)
                 .forEach(report::addIneligibleTopics);
         status.unrestorable().limit(MAX_REPORTED_NAMES).forEach(report::addUnrestorable);
         status.rejectedSections().limit(MAX_REPORTED_NAMES).forEach(report::addRejectedSections);

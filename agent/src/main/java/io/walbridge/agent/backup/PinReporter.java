@@ -65,7 +65,7 @@ final class PinReporter {
 
     private void addPin(RetentionPins.Builder pins, LeaderPartition leader, int partitionCount, Predicate<String> isSelected) {
         String topic = leader.id().topic();
-        boolean isEligible = TopicSelection.ineligibilityReason(topic, leader.isCompacted()).isEmpty();
+        boolean isEligible = TopicSelection.ineligibilityReason(leader.isCompacted()).isEmpty();
         long logStart = leader.logStartOffset();
         long firstRequired = leader.firstRequiredOffset();
         Pin.Builder pin = Pin.newBuilder()

@@ -7,7 +7,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.regex.Pattern;
 
-/** Selects the topics to back up: those that match a pattern, except the <em>ineligible</em> ones, which are internal or compacted. */
+/** Selects the topics to back up: those that match a pattern, except the <em>ineligible</em> ones, which are compacted. */
 public final class TopicSelection {
     private final List<Pattern> topics;
 
@@ -15,15 +15,13 @@ public final class TopicSelection {
         this.topics = List.copyOf(topics);
     }
 
+    /** No pattern selects an internal topic, so that a pattern for all topics raises no alert about them. */
     boolean matches(String topic) {
-        return TopicRules.matches(topics, topic);
+        return !topic.startsWith("__") && TopicRules.matches(topics, topic);
     }
 
-    /** Returns why the topic cannot be uploaded, or empty if it can. */
-    public static Optional<String> ineligibilityReason(String topic, boolean compacted) {
-        if (topic.startsWith("__")) {
-            return Optional.of("it is an internal topic");
-        }
+    /** Returns why a selected topic cannot be uploaded, or empty if it can. */
+    public static Optional<String> ineligibilityReason(boolean compacted) {
         if (compacted) {
             return Optional.of("it is compacted, and a compacted log cannot be restored from a backup with limited retention");
         }

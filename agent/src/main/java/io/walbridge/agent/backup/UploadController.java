@@ -3,7 +3,6 @@ package io.walbridge.agent.backup;
 
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.TopicRules;
-import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.upload.StorageManagerLoader;
 import io.walbridge.agent.upload.UploadMetrics;
 import io.walbridge.agent.worker.Threads;
@@ -40,7 +39,6 @@ public final class UploadController implements BackupMXBean {
 
     private final Broker broker;
     private final WatermarkCap cap;
-    private final String kafkaVersion = KafkaVersion.get();
     private final BackupRun.RetainedState retained = new BackupRun.RetainedState();
     private final UploadMetrics metrics = retained.metrics();
     private final ExecutorService executor = Threads.onDemand(1, UploadController::newThread);
@@ -126,8 +124,6 @@ public final class UploadController implements BackupMXBean {
             retained.pins().report(broker, topic -> false, System.nanoTime()).ifPresent(report::setRetentionPins);
         }
         synchronous.stream().limit(BackupRun.MAX_REPORTED_NAMES).forEach(report::addSyncPartitions);
-        report.setAgentVersion(Objects.requireNonNullElse(getClass().getPackage().getImplementationVersion(), "unknown"));
-        report.setKafkaVersion(kafkaVersion);
         return Optional.of(report.build());
     }
 

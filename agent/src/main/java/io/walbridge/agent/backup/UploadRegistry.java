@@ -174,7 +174,7 @@ final class UploadRegistry {
     /** Whether a selected partition can be backed up. It records and logs an ineligible topic. */
     private boolean isEligible(LeaderPartition leader, Findings findings) {
         String topic = leader.id().topic();
-        Optional<String> ineligibility = TopicSelection.ineligibilityReason(topic, leader.isCompacted());
+        Optional<String> ineligibility = TopicSelection.ineligibilityReason(leader.isCompacted());
         if (ineligibility.isEmpty()) {
             loggedIneligible.remove(topic);
             return true;

@@ -56,7 +56,7 @@ public final class DaemonClient implements AutoCloseable {
     public CompletableFuture<GetStatusResponse> status(Duration timeout) {
         CompletableFuture<GetStatusResponse> result = new CompletableFuture<>();
         AdminServiceGrpc.newStub(channel()).withDeadlineAfter(timeout)
-                .getStatus(GetStatusRequest.getDefaultInstance(), new StreamObserver<>() {
+                .getStatus(GetStatusRequest.newBuilder().setCheckBuckets(true).build(), new StreamObserver<>() {
                     @Override
                     public void onNext(GetStatusResponse status) {
                         result.complete(status);

@@ -9,7 +9,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
 
 /** Gets the daemon's part of the response to {@code walbridge status --cluster}. Thread-safe. */
 public final class StatusCache {
-    private static final Duration TIMEOUT = Duration.ofSeconds(2);
+    /** It exceeds the two seconds for which the daemon checks its buckets. */
+    private static final Duration TIMEOUT = Duration.ofSeconds(3);
     /** How long the result of a query is served before the daemon is queried again. */
     private static final Duration TTL = Duration.ofSeconds(1);
 
@@ -45,7 +46,10 @@ public final class StatusCache {
     private void store(GetStatusResponse response, Throwable error) {
         AgentResponse.Builder status = AgentResponse.newBuilder();
         if (error == null) {
-            status.setStatus(response.getRelay()).addAllFaults(response.getFaultsList());
+            status.setStatus(response.getRelay())
+                    .addAllFaults(response.getFaultsList())
+                    .addAllWarnings(response.getWarningsList())
+                    .setBackupPartitions(response.getAgent().getReport().getPartitions());
         } else {
             status.setError(DaemonErrors.describe(daemon, error));
         }

@@ -53,7 +53,6 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
     private final LogHooks hooks;
     private final SyncHooks syncHooks;
     private final BrokerState metadata;
-    private final String brokerId;
     private final SyncTopics topics;
     /** A high watermark below every offset. Proposing it changes nothing. */
     private final Object frozen;
@@ -67,22 +66,15 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
         this.hooks = hooks;
         this.syncHooks = syncHooks;
         metadata = new BrokerState(hooks, replicaManager);
-        brokerId = Integer.toString(MetaProperties.brokerId(properties));
         frozen = HookCallException.call(() -> (Object) syncHooks.unknownOffset.invokeExact());
-        topics = new SyncTopics(metadata::configs, this::dynamicValue);
+        topics = new SyncTopics(MetaProperties.brokerId(properties), metadata::configs, this::dynamicValue);
         topics.configure(properties);
     }
 
-    /** Returns this broker's own value in a ConfigurationsImage, or else the default of all brokers, or else null. */
-    private String dynamicValue(Object image) {
-        for (String name : List.of(brokerId, "")) {
-            Object resource = new ConfigResource(ConfigResource.Type.BROKER, name);
-            Map<?, ?> values = HookCallException.call(() -> (Map<?, ?>) (Object) syncHooks.resourceConfig.invokeExact(image, resource));
-            if (values.get(BackupConfig.SYNC_TOPICS) instanceof String value) {
-                return value;
-            }
-        }
-        return null;
+    private String dynamicValue(Object image, String resourceName) {
+        Object resource = new ConfigResource(ConfigResource.Type.BROKER, resourceName);
+        Map<?, ?> values = HookCallException.call(() -> (Map<?, ?>) (Object) syncHooks.resourceConfig.invokeExact(image, resource));
+        return (String) values.get(BackupConfig.SYNC_TOPICS);
     }
 
     /** Releases the acks of the topics that are no longer selected. It needs neither the daemon nor a running backup. */
@@ -121,7 +113,7 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
                 Object storedEnd = upload.storedEnd;
                 return offsetOf(proposed) <= offsetOf(storedEnd) ? proposed : storedEnd;
             }
-            if (!isEligible(name.topic(), log)) {
+            if (!isEligible(log)) {
                 return proposed;
             }
             missingUploads.incrementAndGet();
@@ -165,9 +157,9 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
         return (long) hooks.messageOffset.invokeExact(highWatermark);
     }
 
-    private boolean isEligible(String topic, Object log) {
+    private boolean isEligible(Object log) {
         boolean isCompacted = configOf(log).getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
-        return TopicSelection.ineligibilityReason(topic, isCompacted).isEmpty();
+        return TopicSelection.ineligibilityReason(isCompacted).isEmpty();
     }
 
     private AbstractConfig configOf(Object log) {
@@ -204,7 +196,7 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
         }
         return broker.leaderPartitions().stream()
                 .map(KafkaLeaderPartition.class::cast)
-                .filter(leader -> topics.contains(leader.id().topic()) && isEligible(leader.id().topic(), leader.kafkaLog()))
+                .filter(leader -> topics.contains(leader.id().topic()) && isEligible(leader.kafkaLog()))
                 .map(this::describe)
                 .sorted(Comparator.comparing(SyncPartition::getStalled).reversed()
                         .thenComparing(SyncPartition::getTopic)

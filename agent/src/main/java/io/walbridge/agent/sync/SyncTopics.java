@@ -10,7 +10,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.function.Function;
+import java.util.function.BiFunction;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
 
@@ -23,9 +23,12 @@ import java.util.regex.Pattern;
 final class SyncTopics {
     /** Bounds the remembered topics, which include the deleted ones. */
     private static final int MAX_REMEMBERED = 100_000;
+    /** The name of the resource that has the defaults of all brokers. */
+    private static final String ALL_BROKERS = "";
 
+    private final String brokerId;
     private final Supplier<Object> image;
-    private final Function<Object, String> dynamicValue;
+    private final BiFunction<Object, String, String> dynamicValue;
     /** The value in the configuration that Kafka has applied. It counts if the metadata has no valid value. */
     private List<Pattern> configured = List.of();
     private volatile Selection selection = new Selection(null, List.of(), Map.of());
@@ -35,9 +38,10 @@ final class SyncTopics {
 
     /**
      * @param image returns Kafka's ConfigurationsImage, which is replaced with each change
-     * @param dynamicValue returns the property's value for this broker in such an image, or null
+     * @param dynamicValue returns the property's value in such an image for the broker resource with a name, or null
      */
-    SyncTopics(Supplier<Object> image, Function<Object, String> dynamicValue) {
+    SyncTopics(int brokerId, Supplier<Object> image, BiFunction<Object, String, String> dynamicValue) {
+        this.brokerId = Integer.toString(brokerId);
         this.image = image;
         this.dynamicValue = dynamicValue;
     }
@@ -76,8 +80,10 @@ final class SyncTopics {
 
     private synchronized Selection update() {
         Object latest = image.get();
+        Optional<String> stored = Optional.ofNullable(dynamicValue.apply(latest, brokerId))
+                .or(() -> Optional.ofNullable(dynamicValue.apply(latest, ALL_BROKERS)));
         // A value that refers to a config provider is no valid list of patterns until Kafka has resolved it.
-        List<Pattern> patterns = Optional.ofNullable(dynamicValue.apply(latest)).flatMap(SyncTopics::parse).orElse(configured);
+        List<Pattern> patterns = stored.flatMap(SyncTopics::parse).orElse(configured);
         selection = new Selection(latest, patterns, new ConcurrentHashMap<>());
         return selection;
     }

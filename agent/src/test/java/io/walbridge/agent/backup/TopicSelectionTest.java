@@ -29,10 +29,13 @@ class TopicSelectionTest {
     }
 
     @Test
-    void internalAndCompactedTopicsAreIneligible() {
-        assertEquals(Optional.empty(), TopicSelection.ineligibilityReason("orders", false));
-        assertTrue(TopicSelection.ineligibilityReason("__consumer_offsets", true).orElseThrow().contains("internal"));
-        assertTrue(TopicSelection.ineligibilityReason("__transaction_state", false).orElseThrow().contains("internal"));
-        assertTrue(TopicSelection.ineligibilityReason("orders", true).orElseThrow().contains("compacted"));
+    void selectsNoInternalTopic() {
+        assertFalse(new TopicSelection(List.of(Pattern.compile(".*"))).matches("__consumer_offsets"));
+    }
+
+    @Test
+    void compactedTopicsAreIneligible() {
+        assertEquals(Optional.empty(), TopicSelection.ineligibilityReason(false));
+        assertTrue(TopicSelection.ineligibilityReason(true).orElseThrow().contains("compacted"));
     }
 }

@@ -8,21 +8,27 @@ import io.walbridge.agent.backup.BackupConfig;
 import org.junit.jupiter.api.Test;
 
 import java.util.Map;
-import java.util.Optional;
 
 class SyncTopicsTest {
-    /** Stands for Kafka's ConfigurationsImage, whose only content is the dynamic value. */
-    private Optional<String> image = Optional.empty();
-    private final SyncTopics topics = new SyncTopics(() -> image, each -> (String) ((Optional<?>) each).orElse(null));
+    /** Stands for Kafka's ConfigurationsImage: the dynamic values by broker ID. The empty ID is the default of all brokers. */
+    private Map<String, String> image = Map.of("2", "orders");
+    private final SyncTopics topics = new SyncTopics(1, () -> image, (each, broker) -> (String) ((Map<?, ?>) each).get(broker));
+
+    @Test
+    void theBrokersOwnValuePrecedesTheDefault() {
+        image = Map.of("", "clicks", "1", "orders");
+        assertTrue(topics.contains("orders"));
+        assertFalse(topics.contains("clicks"));
+    }
 
     @Test
     void theMetadataCountsBeforeKafkaHasAppliedIt() {
         topics.configure(Map.of());
         assertFalse(topics.contains("orders"));
-        image = Optional.of("orders");
+        image = Map.of("", "orders");
         assertTrue(topics.contains("orders"));
         topics.configure(Map.of(BackupConfig.SYNC_TOPICS, "orders"));
-        image = Optional.of("");
+        image = Map.of("", "");
         assertFalse(topics.contains("orders"));
     }
 
@@ -30,7 +36,7 @@ class SyncTopicsTest {
     void theAppliedValueCountsIfTheMetadataHasNoValidOne() {
         topics.configure(Map.of(BackupConfig.SYNC_TOPICS, "orders"));
         assertTrue(topics.contains("orders"));
-        image = Optional.of("${env:TOPICS}");
+        image = Map.of("", "${env:TOPICS}");
         assertTrue(topics.contains("orders"));
         topics.configure(Map.of(BackupConfig.SYNC_TOPICS, "a(b"));
         assertTrue(topics.contains("orders"), "an invalid value must not drop the promise");

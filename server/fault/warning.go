@@ -1,0 +1,126 @@
+package fault
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/walbridge/walbridge/internal/feature"
+	"github.com/walbridge/walbridge/internal/human"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// FindWarnings returns what deserves attention, but leaves the daemon healthy. A warning may have no remedy.
+func FindWarnings(s *walbridgev1.GetStatusResponse) []Fault {
+	return slices.Concat(
+		settingWarnings(s.GetAgent().GetState()),
+		zoneWarnings(s),
+		backupWarnings(s.GetAgent().GetReport()),
+		gcWarnings(s.GetGc()),
+	)
+}
+
+// settingWarnings returns the patterns and topic configurations that select nothing. They are no faults, because a topic may
+// be created later, and an operator may switch a feature off without deleting its topics.
+func settingWarnings(state *walbridgev1.AgentState) []Fault {
+	var warnings []Fault
+	for _, selection := range state.GetSelections() {
+		property := selection.GetProperty()
+		if !feature.Of(state).IsEnabled(selection.GetFeature()) {
+			summary := property + " has no effect, because the " + feature.Title(selection.GetFeature()) + " is off"
+			warnings = append(warnings, Fault{summary, summary, "enable the feature, or delete the setting"})
+			continue
+		}
+		if len(selection.GetUnmatchedPatterns()) > 0 {
+			warnings = append(warnings, Fault{
+				Summary: "a pattern in " + property + " matches no topic",
+				Detail:  "no topic matches " + listNames(selection.GetUnmatchedPatterns()) + " in " + property,
+				Remedy:  "create the topic, or correct the pattern: it is a regular expression that must match a whole name",
+			})
+		}
+		if len(selection.GetUnaffectedTopics()) > 0 {
+			warnings = append(warnings, Fault{
+				Summary: property + " has no effect on an RF=1 or internal topic",
+				Detail:  property + " has no effect on these RF=1 or internal topics: " + human.List(selection.GetUnaffectedTopics()),
+				Remedy:  "delete it from them; to store an RF=1 topic in the buckets, list it in walbridge.backup.sync.topics",
+			})
+		}
+	}
+	return warnings
+}
+
+// zoneWarnings returns what is wrong with the buckets that are available. The others are faults.
+func zoneWarnings(s *walbridgev1.GetStatusResponse) []Fault {
+	relayErrors := map[string]string{}
+	for _, z := range s.GetRelay().GetZones() {
+		relayErrors[z.GetName()] = z.GetError()
+	}
+	var proxied, avoided []string
+	var missingObjects uint64
+	for _, z := range s.GetZones() {
+		missingObjects += z.GetMissingObjects()
+		if z.GetProxy() != "" {
+			proxied = append(proxied, z.GetName()+" via "+z.GetProxy())
+		}
+		if relayErrors[z.GetName()] != "" && z.GetState() == walbridgev1.ZoneState_ZONE_STATE_HEALTHY {
+			avoided = append(avoided, z.GetName())
+		}
+	}
+
+	var warnings []Fault
+	if len(proxied) > 0 {
+		const summary = "the traffic through an HTTP proxy may cost more than the relay saves"
+		warnings = append(warnings, Fault{Summary: summary, Detail: summary + ": " + human.List(proxied)})
+	}
+	if len(avoided) > 0 {
+		summary := "the relay avoids the bucket in " + human.List(avoided)
+		warnings = append(warnings, Fault{Summary: summary, Detail: summary + ": " + human.ShortError(relayErrors[avoided[0]])})
+	}
+	if missingObjects > 0 {
+		detail := fmt.Sprintf("reduced durability: %d objects await re-replication", missingObjects)
+		warnings = append(warnings, Fault{Summary: "objects await re-replication", Detail: detail})
+	}
+	return warnings
+}
+
+// backupWarnings returns the partitions that the backup does not fully protect.
+func backupWarnings(report *walbridgev1.AgentReport) []Fault {
+	var warnings []Fault
+	if len(report.GetUnrestorable()) > 0 {
+		warnings = append(warnings, Fault{
+			Summary: "an initial upload has not completed",
+			Detail:  "risk of data loss: not restorable until the initial upload completes: " + human.List(report.GetUnrestorable()),
+		})
+	}
+
+	var unflushed []string
+	for _, p := range report.GetSyncPartitions() {
+		if p.GetLacksFlush() {
+			unflushed = append(unflushed, p.GetTopic())
+		}
+	}
+	slices.Sort(unflushed)
+	if len(unflushed) > 0 {
+		warnings = append(warnings, Fault{
+			Summary: "a synchronous RF=1 topic lacks flush.messages=1",
+			Detail:  "these RF=1 topics need flush.messages=1 to survive a power loss: " + human.List(slices.Compact(unflushed)),
+		})
+	}
+	return warnings
+}
+
+// gcWarnings returns the first error of GC's last pass. A halted GC is a fault.
+func gcWarnings(gc *walbridgev1.GCStatus) []Fault {
+	const summary = "the last pass of GC failed"
+	if gc.GetHaltReason() != "" {
+		return nil
+	}
+	for _, z := range gc.GetZones() {
+		if z.GetLastError() != "" {
+			return []Fault{{Summary: summary, Detail: summary + " in " + z.GetName() + ": " + human.ShortError(z.GetLastError())}}
+		}
+	}
+	if gc.GetArchive().GetLastError() != "" {
+		return []Fault{{Summary: summary, Detail: summary + ": " + human.ShortError(gc.GetArchive().GetLastError())}}
+	}
+	return nil
+}
