@@ -7,31 +7,29 @@ import (
 	"crypto/rand"
 	"errors"
 	"net"
-	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	sdk "github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/s3"
-	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/s3server"
 )
 
 // The tests in this file cover the table of servers in docs/guides/buckets.md.
 
-const serverBucket, serverKey, serverSecret = "zone-a", "walbridge", "walbridge-secret"
+const serverBucket = s3server.Bucket
 
 func TestConformanceMinIO(t *testing.T) {
 	// The older version requires Content-MD5 with DeleteObjects.
-	for _, version := range []string{"2024.12.18.13.15.44", "2025.01.20.14.49.07"} {
+	for _, version := range []string{"2024.12.18.13.15.44", s3server.NewestMinIO} {
 		t.Run(version, func(t *testing.T) {
 			endpoint := startMinIO(t, version)
 			require.Empty(t, diagnoseServer(t, endpoint, backends.Problem))
@@ -43,13 +41,13 @@ func TestConformanceMinIO(t *testing.T) {
 
 // A real server, with versioning and a lifecycle rule.
 func TestDiagnoseMinIO(t *testing.T) {
-	endpoint := startMinIO(t, "2025.01.20.14.49.07")
+	endpoint := startMinIO(t, s3server.NewestMinIO)
 	o := parse(t, zoneURL(serverBucket, "wal", endpoint))
 	findings := s3.Diagnose(within(t, time.Minute), o, time.Hour)
 	wantFinding(t, findings, backends.OK, "conditional writes: If-None-Match is enforced")
 	wantFinding(t, findings, backends.OK, "versioning: disabled")
 
-	client := newServerClient(endpoint)
+	client := s3server.NewClient(endpoint)
 	_, err := client.PutBucketVersioning(t.Context(), &sdk.PutBucketVersioningInput{
 		Bucket:                  aws.String(serverBucket),
 		VersioningConfiguration: &types.VersioningConfiguration{Status: types.BucketVersioningStatusEnabled},
@@ -80,7 +78,8 @@ func TestConformanceSeaweedFS(t *testing.T) {
 	for i, service := range []string{"s3", "master", "volume", "filer"} {
 		args = append(args, "-"+service+".port="+strconv.Itoa(ports[2*i]), "-"+service+".port.grpc="+strconv.Itoa(ports[2*i+1]))
 	}
-	endpoint := startServer(t, "seaweedfs=4.18", "weed", net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[0])), args...)
+	environment(t, s3server.AccessKey, s3server.SecretKey)
+	endpoint := s3server.Start(t, "seaweedfs=4.18", "weed", net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[0])), args...)
 	// In its first seconds, a new server accepts one write and lets the next one hang.
 	fixture.Eventually(t, "SeaweedFS accepts writes", func(ctx context.Context) error {
 		b, content := open(t, parse(t, zoneURL(serverBucket, "start/"+rand.Text(), endpoint))), make([]byte, 256<<10)
@@ -94,37 +93,8 @@ func TestConformanceSeaweedFS(t *testing.T) {
 
 func startMinIO(t *testing.T, version string) (endpoint string) {
 	t.Helper()
-	address, err := process.FreeAddress()
-	require.NoError(t, err)
-	return startServer(t, "minio-server="+version, "minio", address, "server", "--address", address, t.TempDir())
-}
-
-// startServer runs a program of a conda-forge package until the test ends, and creates serverBucket.
-func startServer(t *testing.T, condaPackage, program, address string, args ...string) (endpoint string) {
-	t.Helper()
-	prefix, err := artifact.InstallConda(t.Context(), condaPackage)
-	require.NoError(t, err)
-	environment(t, serverKey, serverSecret) // SeaweedFS also reads these keys.
-	endpoint = "http://" + address
-	client := newServerClient(endpoint)
-	spec := process.Spec{
-		Name: program, Path: filepath.Join(prefix, "bin", program), Args: args, Log: filepath.Join(t.TempDir(), "log"),
-		Env: []string{"MINIO_ROOT_USER=" + serverKey, "MINIO_ROOT_PASSWORD=" + serverSecret, "MINIO_BROWSER=off", "MINIO_UPDATE=off"},
-	}
-	server, err := process.Serve(within(t, 2*time.Minute), spec, "it has a bucket", func(ctx context.Context) error {
-		_, createErr := client.CreateBucket(ctx, &sdk.CreateBucketInput{Bucket: aws.String(serverBucket)})
-		return createErr
-	})
-	require.NoError(t, err)
-	t.Cleanup(server.Kill)
-	return endpoint
-}
-
-func newServerClient(endpoint string) *sdk.Client {
-	return sdk.New(sdk.Options{
-		BaseEndpoint: &endpoint, UsePathStyle: true, Region: "us-east-1", RetryMaxAttempts: 1,
-		Credentials: credentials.NewStaticCredentialsProvider(serverKey, serverSecret, ""),
-	})
+	environment(t, s3server.AccessKey, s3server.SecretKey)
+	return s3server.StartMinIO(t, version)
 }
 
 // diagnoseServer returns the checks of walbridge doctor that end with a verdict.

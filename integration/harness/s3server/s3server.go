@@ -41,10 +41,7 @@ func Start(t *testing.T, condaPackage, program, address string, args ...string) 
 	prefix, err := artifact.InstallConda(t.Context(), condaPackage)
 	require.NoError(t, err)
 	endpoint = "http://" + address
-	client := s3.New(s3.Options{
-		BaseEndpoint: &endpoint, UsePathStyle: true, Region: "us-east-1", RetryMaxAttempts: 1,
-		Credentials: credentials.NewStaticCredentialsProvider(AccessKey, SecretKey, ""),
-	})
+	client := NewClient(endpoint)
 	spec := process.Spec{
 		Name: program, Path: filepath.Join(prefix, "bin", program), Args: args, Log: filepath.Join(t.TempDir(), "log"),
 		Env: []string{
@@ -61,4 +58,12 @@ func Start(t *testing.T, condaPackage, program, address string, args ...string) 
 	require.NoError(t, err)
 	t.Cleanup(server.Kill)
 	return endpoint
+}
+
+// NewClient returns a client of a server, which does not retry.
+func NewClient(endpoint string) *s3.Client {
+	return s3.New(s3.Options{
+		BaseEndpoint: &endpoint, UsePathStyle: true, Region: "us-east-1", RetryMaxAttempts: 1,
+		Credentials: credentials.NewStaticCredentialsProvider(AccessKey, SecretKey, ""),
+	})
 }
