@@ -143,7 +143,7 @@ var (
 		wantErr:      backends.ErrChecksum,
 		verdict:      backends.Warning, // Frames have their own checksums, so corrupt data is never served.
 		risk:         "an upload that is corrupted in transit would be acknowledged, and noticed only when it is read",
-		remedy:       "use an https endpoint, and run walbridge backup verify regularly",
+		remedy:       "use an https endpoint, and run walbridge backup verify --read-data regularly",
 	}
 )
 

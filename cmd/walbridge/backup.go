@@ -7,15 +7,15 @@ import (
 func backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",
-		Short: "Restore, replay, verify and delete the backup of topics",
+		Short: "List, verify, replay, restore and delete the backup of topics",
 		Long: `The backup is optional, and independent of the relay. Brokers upload the topics in
 walbridge.backup.topics to a quorum of buckets. The acks of the topics in
 walbridge.backup.sync.topics also wait for that upload. These commands work with the uploaded data.`,
-		Example: "  walbridge backup verify --since 30m",
+		Example: "  walbridge backup list",
 	}
 	rejectUnknownSubcommands(cmd)
-	addGroup(cmd, "Read the backup:", verifyCommand(), exportCommand())
-	addGroup(cmd, "Get records back:", restoreCommand(), replayCommand())
+	addGroup(cmd, "Read the backup:", listCommand(), verifyCommand(), exportCommand())
+	addGroup(cmd, "Get records back:", replayCommand(), restoreCommand())
 	addGroup(cmd, "Delete objects:", gcCommand())
 	return cmd
 }

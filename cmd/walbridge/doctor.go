@@ -31,7 +31,7 @@ Buckets are tested by writing, reading, listing and deleting small objects.
 
 Run doctor as the daemon's user to test its permissions. Run it on every broker host: it records the
 zone names in the buckets to detect inconsistent configurations. That check needs the broker's
-identity, from the running daemon or --meta-properties.
+identity, from the running daemon or the configuration.
 
 To measure the buckets' latency and cost under load, use walbridge trial.
 

@@ -87,11 +87,8 @@ func TestUsage(t *testing.T) {
 		{"trial --bucket file:///x --zone b", exitUsage, `--zone "b": must be one of bucket-1`},
 		{"trial --bucket file:///x --rate 1000 --for 24h", exitUsage, "exceeds --max-cost"},
 		{"trial --bucket file:///x --delete cluster", exitUsage, "must be the directory of a trial"},
-		{"backup verify a b", exitUsage, "accepts at most 1 arg"},
-		{"backup verify zone-a", exitUsage, "file:///"},
-		{"backup verify ftp://x/y", exitUsage, "must be azblob, file"},
-		{"backup verify file:///nonexistent", exitFailed, "/nonexistent"},
-		{"backup verify --output xml file:///tmp", exitUsage, "text or json"},
+		{"backup verify file:///srv/a", exitUsage, "arg"},
+		{"backup verify --output xml", exitUsage, "text or json"},
 		{"status --target /run/w.sock", exitUsage, "must be unix:///path"},
 		{"status --target tcp://localhost:9476", exitUsage, "must be unix:///path"},
 		{"status --target unix:///" + strings.Repeat("x", 107), exitUsage, "at most 107 bytes, this one has 108"},
@@ -188,11 +185,16 @@ func putObject(t *testing.T, zones []string, entry *framev1.Entry, sections ...[
 		object = append(object, f.Bytes...)
 	}
 	name = frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.Make()}.Name("cluster")
+	writeObject(t, zones, name, object)
+	return name
+}
+
+func writeObject(t *testing.T, zones []string, name string, content []byte) {
+	t.Helper()
 	for _, zone := range zones {
 		require.NoError(t, os.MkdirAll(filepath.Join(zone, filepath.Dir(name)), 0o755))
-		require.NoError(t, os.WriteFile(filepath.Join(zone, name), object, 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(zone, name), content, 0o600))
 	}
-	return name
 }
 
 // zoneWithObject creates a file zone with one object of two frames.

@@ -94,7 +94,7 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 		return printReport(stdout, o.output, report)
 	}
 
-	c, err := o.config.loadWithoutDaemon()
+	c, err := o.config.load()
 	if err != nil {
 		return err
 	}

@@ -105,7 +105,7 @@ func testReload(t *testing.T, h *host) {
 
 func testSupervision(t *testing.T, h *host) {
 	require.Regexp(t, `(?s)CapBnd:\s+0+\n.*NoNewPrivs:\s+1\nSeccomp:\s+2`, h.Run(t, "cat /proc/"+h.property(t, "MainPID")+"/status"))
-	for _, command := range findInDocs(t, `(?m)^(systemd-run .* backup verify .*)`) {
+	for _, command := range findInDocs(t, `(?m)^(systemd-run .* backup list.*)`) {
 		h.Run(t, command)
 	}
 	for i, signal := range []string{"KILL", "STOP"} {

@@ -7,37 +7,41 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walbridge/walbridge/backends/file"
-	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/server/backup/replay/replaytest"
 )
 
 const (
 	replayPartitions = 3
 	// largeRecordBytes exceeds the default of max.message.bytes.
 	largeRecordBytes = 3 << 20
-	// shortRetention makes GC compare windows with the pins as early as the daemon allows.
-	shortRetention = "retention: 1m\ncombine: {object_age: 1s}\ntimeouts: {copy: 5s}\n"
 )
 
 var allowLargeRecords = map[string]string{"max.message.bytes": "4194304"}
 
 // TestReplay has two clusters that share their buckets. The second one is a single broker, which is lost.
 func TestReplay(t *testing.T) {
-	const deletedTopic, lostTopic, continuedTopic = "deleted", "lost", "continued"
+	const deletedTopic, lostTopic, continuedTopic, matureTopic, oddTopic = "deleted", "lost", "continued", "mature", "odd"
 	ctx := t.Context()
 	buckets := t.TempDir()
 	archive := filepath.Join(buckets, "archive")
@@ -45,23 +49,25 @@ func TestReplay(t *testing.T) {
 	backUp := func(topics ...string) kafka.Config {
 		return kafka.Config{Properties: map[string]string{syncTopicsKey: strings.Join(topics, ",")}}
 	}
-	// Broker 1 backs up only deletedTopic, so that no other topic keeps its windows from GC.
 	c := fixture.Start(t, testbed.Config{
-		ZonesDir: buckets, Kafka: backUp(deletedTopic, continuedTopic), DaemonYAML: shortRetention + "archive: file://" + archive + "\n",
+		ZonesDir: buckets, Kafka: backUp(deletedTopic, continuedTopic, matureTopic, oddTopic), DaemonYAML: "archive: file://" + archive + "\n",
 	})
 	// The operator has only this file. It names no cluster and no daemon.
 	yaml := "archive: file://" + archive + "\nzones:\n"
 	for _, z := range c.Zones {
 		yaml += fmt.Sprintf("  - {name: %s, url: file://%s}\n", z.Name, z.Daemon.ZoneDir(z.Name))
 	}
-	replayArgs := []string{"backup", "replay", "--config", fixture.TempFile(t, yaml), "--bootstrap-server", controller(c).Address()}
-	replay := func(t *testing.T, args ...string) (string, error) {
-		out, err := fixture.Walbridge(t, slices.Concat(replayArgs, args)...).CombinedOutput()
-		t.Logf("replay %s:\n%s", args, out)
+	config := fixture.TempFile(t, yaml)
+	backup := func(t *testing.T, args ...string) (string, error) {
+		out, err := fixture.Walbridge(t, slices.Concat([]string{"backup"}, args, []string{"--config", config})...).CombinedOutput()
+		t.Logf("backup %s:\n%s", args, out)
 		return string(out), err
 	}
+	replayArgs := []string{"replay", "--bootstrap-server", controller(c).Address()}
+	replay := func(t *testing.T, args ...string) (string, error) {
+		return backup(t, slices.Concat(replayArgs, args)...)
+	}
 
-	// These records grow old during the first subtests.
 	require.NoError(t, c.CreateTopicLedBy(ctx, deletedTopic, replayPartitions, 1))
 	produceEveryKind(t, c, deletedTopic)
 	require.NoError(t, c.Reassign(ctx, deletedTopic, 2, 3, 1))
@@ -71,13 +77,15 @@ func TestReplay(t *testing.T) {
 	require.NoError(t, single.CreateTopicLedBy(ctx, lostTopic, replayPartitions, 1))
 	produceEveryKind(t, single, lostTopic)
 	lostRecords := readCommitted(t, single, lostTopic)
+	_, verifyErr := backup(t, "verify", "--read-data") // Both clusters are running.
+	require.NoError(t, verifyErr)
 	single.Close()
 	require.NoError(t, os.RemoveAll(single.Zones[0].Broker.LogDirs[0]))
 
 	t.Run("lost single broker", func(t *testing.T) {
-		listing, err := replay(t)
+		listing, err := backup(t, "list")
 		require.NoError(t, err)
-		require.Regexp(t, `(?m)^lost +3 +20\S+ +20\S+ +\d.* `+single.Cluster.ID+`$`, listing)
+		require.Regexp(t, `(?m)^lost +3 +\S+ .iB( +20\S+){3} .* `+single.Cluster.ID+`$`, listing)
 
 		out, err := replay(t, "--topic", lostTopic)
 		require.NoError(t, err)
@@ -98,7 +106,7 @@ func TestReplay(t *testing.T) {
 		setLargeRecords(t, c, target)
 
 		require.NoError(t, leader.Daemon.Pause())
-		killed := fixture.Walbridge(t, slices.Concat(replayArgs, args)...)
+		killed := fixture.Walbridge(t, slices.Concat([]string{"backup"}, replayArgs, args, []string{"--config", config})...)
 		require.NoError(t, killed.Start())
 		fixture.Eventually(t, "the log has records", func(context.Context) error {
 			segments, globErr := filepath.Glob(filepath.Join(leader.Broker.LogDirs[0], target+"-*", "*.log"))
@@ -122,18 +130,12 @@ func TestReplay(t *testing.T) {
 		require.Equal(t, 2, exitCode(err))
 		require.Contains(t, out, "still exists")
 
-		formerLeader := c.Zones[0]
-		awaitGC(t, formerLeader, "pinned: the log of "+deletedTopic)
 		_, err = c.Admin().DeleteTopic(ctx, deletedTopic)
 		require.NoError(t, err)
-		awaitGC(t, formerLeader, "Kafka has recently deleted")
-		for _, z := range slices.Repeat(c.Zones, 3) {
-			runGC(t, z)
-		}
-
-		listing, err := replay(t)
-		require.NoError(t, err)
-		require.Contains(t, listing, deletedTopic+" (deleted)")
+		fixture.Eventually(t, "the listing shows the deletion", func(context.Context) error {
+			listing, listErr := backup(t, "list")
+			return errors.Join(listErr, fixture.ErrorUnless(strings.Contains(listing, deletedTopic+" (deleted)"), "%s", listing))
+		})
 		require.NoError(t, c.CreateTopic(ctx, deletedTopic, replayPartitions, allowLargeRecords))
 		_, err = replay(t, "--topic", deletedTopic)
 		require.NoError(t, err)
@@ -144,6 +146,91 @@ func TestReplay(t *testing.T) {
 		require.NoError(t, client.ProduceSync(fixture.Deadline(t, time.Minute), next).FirstErr())
 		require.EqualValues(t, len(records[0]), next.Offset)
 		require.NoError(t, c.AwaitInSync(ctx, deletedTopic))
+	})
+
+	// Kafka deletes whole segments, so a topic in its steady state has records that are older than its retention.
+	t.Run("mature topic", func(t *testing.T) {
+		const target, day = "mature-copy", 24 * time.Hour
+		require.NoError(t, c.CreateTopicLedBy(ctx, matureTopic, replayPartitions, 1))
+		client := newClient(t, c, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		for _, age := range []time.Duration{7*day + time.Hour, day, 0} {
+			for partition := range int32(replayPartitions) {
+				record := &kgo.Record{Topic: matureTopic, Partition: partition, Value: []byte(age.String()), Timestamp: time.Now().Add(-age)}
+				require.NoError(t, client.ProduceSync(fixture.Deadline(t, time.Minute), record).FirstErr())
+			}
+		}
+		args := []string{"--topic", matureTopic, "--to-topic", target}
+		retention := fmt.Sprint((15 * day).Milliseconds())
+		out, err := replay(t, append(args, "--dry-run")...)
+		require.NoError(t, err)
+		require.Contains(t, out, "retention.ms="+retention)
+
+		out, err = replay(t, args...)
+		require.NoError(t, err)
+		require.Regexp(t, `Created topic mature-copy with 3 partitions and the cluster's default replication factor, [1-3]\.`, out)
+		requireRecords(t, readCommitted(t, c, matureTopic), readCommitted(t, c, target))
+		awaitRetention(t, c, target, retention)
+
+		upstream, err := artifact.Install(ctx, "upstream")
+		require.NoError(t, err)
+		undoFlags := strings.Fields(regexp.MustCompile(`kafka-configs.sh (.*)`).FindStringSubmatch(out)[1])
+		tool := []string{"-XX:TieredStopAtLevel=1", "-cp", upstream + "/libs/*", "org.apache.kafka.tools.ConfigCommand"}
+		fixture.Run(t, "java", append(tool, undoFlags...)...)
+		awaitRetention(t, c, target, fmt.Sprint((7 * day).Milliseconds()))
+	})
+
+	t.Run("batches that cannot be replayed", func(t *testing.T) {
+		const target = "odd-copy"
+		require.NoError(t, c.CreateTopicLedBy(ctx, oddTopic, replayPartitions, 1))
+		require.NoError(t, c.AwaitInSync(ctx, oddTopic))
+		client := newClient(t, c, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		want := map[int32][]kgo.Record{}
+		produce := func(partition int32, value string) {
+			record := kgo.Record{Value: []byte(value), Timestamp: time.UnixMilli(time.Now().UnixMilli())}
+			want[partition] = append(want[partition], record)
+			record.Topic, record.Partition = oddTopic, partition
+			require.NoError(t, client.ProduceSync(fixture.Deadline(t, time.Minute), &record).FirstErr())
+		}
+		for i, batch := range slices.Collect(maps.Values(replaytest.BadBatches())) {
+			produce(int32(i), "before")
+			produceBatch(t, client, oddTopic, int32(i), replaytest.Encode(batch))
+			produce(int32(i), "after")
+		}
+
+		out, err := replay(t, "--topic", oddTopic, "--to-topic", target)
+		require.Equal(t, 3, exitCode(err))
+		require.Equal(t, replayPartitions, strings.Count(out, "offsets 1 to 1 are missing"))
+		requireRecords(t, want, readCommitted(t, c, target))
+		_, err = backup(t, "verify")
+		require.NoError(t, err)
+		_, err = backup(t, "verify", "--read-data")
+		require.Equal(t, 3, exitCode(err))
+	})
+}
+
+// produceBatch sends an encoded batch to a partition that broker 1 leads.
+func produceBatch(t *testing.T, client *kgo.Client, topic string, partition int32, batch []byte) {
+	t.Helper()
+	topics, err := kadm.NewClient(client).ListTopics(t.Context(), topic)
+	require.NoError(t, err)
+	request := kmsg.NewPtrProduceRequest()
+	request.Acks = -1
+	request.TimeoutMillis = 30_000
+	request.Topics = []kmsg.ProduceRequestTopic{{
+		Topic: topic, TopicID: topics[topic].ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch}},
+	}}
+	response, err := request.RequestWith(fixture.Deadline(t, time.Minute), client.Broker(1))
+	require.NoError(t, err)
+	require.NoError(t, kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode))
+}
+
+func awaitRetention(t *testing.T, c *fixture.Cluster, topic, want string) {
+	t.Helper()
+	fixture.Eventually(t, topic+" has retention.ms="+want, func(ctx context.Context) error {
+		described, err := c.Admin().DescribeTopicConfigs(ctx, topic)
+		resource, missingErr := described.On(topic, nil)
+		isWanted := func(setting kadm.Config) bool { return setting.Key == "retention.ms" && setting.MaybeValue() == want }
+		return errors.Join(err, missingErr, fixture.ErrorUnless(slices.ContainsFunc(resource.Configs, isWanted), "it has another one"))
 	})
 }
 
@@ -193,23 +280,4 @@ func requireRecords(t *testing.T, want, got map[int32][]kgo.Record) {
 			require.Equal(t, records[i], got[partition][i], "record %d of partition %d", i, partition)
 		}
 	}
-}
-
-func runGC(t *testing.T, z *testbed.Zone) string {
-	t.Helper()
-	out, err := fixture.Walbridge(t, "backup", "gc", "--target", z.Daemon.Target()).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return string(out)
-}
-
-// awaitGC runs GC until it gives a reason for one of the windows.
-func awaitGC(t *testing.T, z *testbed.Zone, reason string) {
-	t.Helper()
-	require.NoError(t, await.Until(t.Context(), 4*time.Minute, "GC reports "+reason, func(ctx context.Context) error {
-		out := runGC(t, z)
-		if strings.Contains(out, reason) {
-			return nil
-		}
-		return errors.Join(errors.New(out), await.Sleep(ctx, time.Second))
-	}))
 }

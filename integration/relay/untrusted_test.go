@@ -130,7 +130,7 @@ func (c hardenedCluster) testBucketIsUntrusted(t *testing.T) {
 	}
 	var report []byte
 	err = c.Zones[0].Host().Do(func() (runErr error) {
-		report, runErr = c.Zones[0].Daemon.Run(t.Context(), "backup", "verify", "--since", "1h", "--cluster-id", c.Testbed.Cluster.ID)
+		report, runErr = c.Zones[0].Daemon.Run(t.Context(), "backup", "verify", "--read-data", "--cluster-id", c.Testbed.Cluster.ID)
 		return runErr
 	})
 	require.NoError(t, err, "%s", report)

@@ -43,21 +43,21 @@ func ForBuckets(urls []string) (*config.Config, error) {
 
 // OpenZones returns the configured buckets for a command that accesses them without a daemon. Each bucket is opened on
 // its first use, so that an unreachable bucket does not stop a command that needs only a quorum of them. Until ctx is
-// done, [WatchBucket] prints a warning if a bucket fails. The caller must close the buckets.
+// done, watchBucket prints a warning if a bucket fails. The caller must close the buckets.
 func OpenZones(ctx context.Context, zones []config.Zone) []backends.Zone {
 	const openTimeout = time.Minute
 	var opened []backends.Zone
 	for _, z := range zones {
 		zone := backends.Zone{Name: z.Name, Bucket: registry.OpenLazy(z.URL, openTimeout, slog.New(slog.DiscardHandler))}
-		go WatchBucket(ctx, zone)
+		go watchBucket(ctx, zone)
 		opened = append(opened, zone)
 	}
 	return opened
 }
 
-// WatchBucket probes a bucket while a command runs. If two probes in a row fail, it prints a warning and returns. It
+// watchBucket probes a bucket while a command runs. If two probes in a row fail, it prints a warning and returns. It
 // also returns when ctx is done or the bucket is closed.
-func WatchBucket(ctx context.Context, z backends.Zone) {
+func watchBucket(ctx context.Context, z backends.Zone) {
 	delay := slowResponse // A command that ends sooner needs no probe.
 	for {
 		select {

@@ -3,34 +3,57 @@ package recovery
 import (
 	"context"
 	"os"
+
+	"github.com/walbridge/walbridge/server/backup/restore"
 )
 
-// Export writes the selected partitions of a topic as directories in dir. The report is nil if it fails before writing.
-func (j Job) Export(ctx context.Context, s Selection, dir string) (*Report, error) {
-	topics, closeStores, err := j.findTopics(ctx, s.Topic)
-	defer closeStores()
+// ExportOptions select the records of an export, and their destination.
+type ExportOptions struct {
+	Selection
+	// StartOffset is the first offset. A negative value means the first one that is neither deleted nor in tiered storage.
+	StartOffset int64
+	// EndOffset is the last offset.
+	EndOffset int64
+	// Dir receives a directory for each partition.
+	Dir string
+}
+
+// Export writes the selected partitions of a topic as segment files. The report is nil if it fails before writing.
+func (j Job) Export(ctx context.Context, o ExportOptions) (*Report, error) {
+	found, err := j.findTopics(ctx, o.Selection)
+	defer found.close()
 	if err != nil {
 		return nil, err
 	}
-	topic, err := j.chooseTopic(ctx, topics, s)
+	topic, err := found.choose(o.Selection)
 	if err != nil {
 		return nil, err
 	}
-	logs, report, err := j.selectLogs(topic, s)
+	selected, err := topic.selectLogs(o.Selection)
 	if err != nil {
 		return nil, err
 	}
-	for i := range logs {
-		logs[i].Dir = dir
-		if logs[i].Exists() {
-			return nil, usageErrorf("%s exists: remove it, or choose another --dir", logs[i].Path())
+	report := found.newReport(topic)
+	if o.StartOffset < 0 {
+		report.warnOfDeleted(selected)
+	}
+	var logs []restore.Log
+	for _, stored := range selected {
+		l := restore.Log{Log: stored, Dir: o.Dir}
+		if l.Exists() {
+			return nil, usageErrorf("%s exists: remove it, or choose another --dir", l.Path())
 		}
+		if o.StartOffset >= 0 {
+			l.Offsets.First = o.StartOffset
+		}
+		l.Offsets.Last = o.EndOffset
+		logs = append(logs, l)
 	}
 
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(o.Dir, 0o755); err != nil {
 		return nil, err
 	}
-	w, stopProgress := j.newWriter(topic.store, logs)
+	w, stopProgress := j.newWriter(topic.cluster.store, logs)
 	defer stopProgress()
 	report.Partitions, err = w.Write(ctx, logs)
 	report.setResult(err)

@@ -1,22 +1,21 @@
 // Package recovery implements the commands that get records back from the backup.
 //
 //   - [Job.Restore] writes a failed broker's RF=1 partitions into its empty log directories. It can run before every start.
-//   - [Job.Replay] produces one topic into any cluster, and [Job.List] lists the topics.
+//   - [Job.Replay] produces one topic into any cluster.
 //   - [Job.Export] writes one topic into any directory, for inspection.
+//   - [Job.List] states for each topic whether a replay would be complete. It implements list and verify.
 //
-// All of them read the catalog from the buckets, and select logs. Package restore writes those as Kafka segment files, and
-// package replay produces them.
+// Package catalog decides what each log had, and what the buckets have of it. Package restore writes logs as Kafka segment
+// files, and package replay produces them.
 package recovery
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/archive"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/restore"
@@ -32,15 +31,13 @@ const (
 	bulkTimeout = 10 * time.Minute
 )
 
-// Job holds the dependencies of a restore, an export or a replay. All fields but LeaderEpochs are required.
+// Job holds the dependencies of a command. All fields are required.
 type Job struct {
 	Config *config.Config
 	// Open returns new buckets for the zones. The job closes them.
 	Open func([]config.Zone) []backends.Zone
 	// Progress displays a status line until stop is called. It may call line from another goroutine.
 	Progress func(line func() string) (stop func())
-	// LeaderEpochs maps partition names, such as orders-3, to the last leader epoch whose uploads are used.
-	LeaderEpochs map[string]int
 }
 
 // Report is the result of a job and the JSON output of its command.
@@ -56,9 +53,9 @@ type Report struct {
 	Replay     *Replayed        `json:"replay,omitempty"`
 	// Losses are the reasons for an incomplete restore that Partitions does not show.
 	Losses []Loss `json:"losses,omitempty"`
-	// Warnings concern records that were not selected for the backup, and failed disks. They do not affect OK.
+	// Warnings concern records that are not selected, and failed disks or directories. They do not affect OK.
 	Warnings []string `json:"warnings,omitempty"`
-	// EvidenceTime is when the broker last reported its pins. A restore cannot notice the loss of later records at a log's end.
+	// EvidenceTime is the time of the oldest pin of the partitions. The loss of later records can go unnoticed.
 	EvidenceTime time.Time `json:"evidence_time,omitzero"`
 	// Corrupt is the number of corrupt objects. Problems describes the first few.
 	Corrupt  int               `json:"corrupt"`
@@ -87,17 +84,29 @@ func (r *Report) setResult(err error) {
 	if err != nil {
 		r.Error = err.Error()
 	}
-	hasMissingRecords := slices.ContainsFunc(r.Partitions, func(p restore.Result) bool { return len(p.Missing) > 0 })
-	r.OK = err == nil && r.Corrupt == 0 && len(r.Losses) == 0 && !hasMissingRecords
+	r.OK = err == nil && len(r.Losses) == 0
+	for _, p := range r.Partitions {
+		r.OK = r.OK && p.IsComplete()
+		r.EvidenceTime = earlier(r.EvidenceTime, p.EvidenceTime)
+	}
 }
 
 // setRestoreResult is like setResult, but also clears OK if acknowledged records are superseded, for example because the
-// broker has once started on an empty disk. Starting it again would hide that loss, whereas an export hides nothing.
+// broker has once started on an empty disk, or if the broker has a corrupt object. Starting it again would hide that loss,
+// whereas an export hides nothing.
 func (r *Report) setRestoreResult(err error) {
 	r.setResult(err)
-	if slices.ContainsFunc(r.Partitions, restore.Result.HasSupersededCommits) {
+	if r.Corrupt > 0 || slices.ContainsFunc(r.Partitions, restore.Result.HasSupersededCommits) {
 		r.OK = false
 	}
+}
+
+// earlier returns the earlier of two times. It ignores a zero time.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
+		return b
+	}
+	return a
 }
 
 // UsageError is an error that requires different arguments.
@@ -134,43 +143,16 @@ func (j Job) openStore() (catalog.Store, error) {
 	return &archive.TieredBucket{Bucket: zones, Archive: archived}, err
 }
 
-// storedLogs is the result of readLogs.
-type storedLogs struct {
-	logs    []restore.Log
-	catalog *catalog.Catalog
-}
-
-// readLogs reads the indexes of the stored objects, and returns the selected logs. For a partition in j.LeaderEpochs,
-// it ignores the uploads of later leaders.
-func (j Job) readLogs(ctx context.Context, store catalog.Store, includes func(catalog.Partition) bool) (storedLogs, error) {
-	includesEntry := func(entry *framev1.Entry) bool {
-		partition := catalog.PartitionOf(entry)
-		return includes(partition) && !j.isTooNew(partition, entry.GetLeaderEpoch())
-	}
-	c := catalog.New(j.Config.ClusterID, store, includesEntry)
-	stopProgress := j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })
-	defer stopProgress()
-	if err := c.Read(ctx); err != nil {
-		return storedLogs{}, fmt.Errorf("read object indexes: %w", err)
-	}
-
-	c.Pins.Forget(func(pin *framev1.Pin) bool { // The offsets of a later leader belong to another version of the log.
-		return j.isTooNew(catalog.Partition{Topic: pin.GetTopic(), ID: pin.GetPartition()}, pin.GetLeaderEpoch())
-	})
-	return storedLogs{logs: restore.Logs(c), catalog: c}, nil
-}
-
-// isTooNew reports whether j.LeaderEpochs excludes a leader of a partition.
-func (j Job) isTooNew(p catalog.Partition, leaderEpoch int32) bool {
-	lastEpoch, hasLastEpoch := j.LeaderEpochs[p.String()]
-	return hasLastEpoch && int(leaderEpoch) > lastEpoch
+// showIndexing displays the progress of a catalog's read until stop is called.
+func (j Job) showIndexing(c *catalog.Catalog) (stop func()) {
+	return j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })
 }
 
 // newWriter returns a writer for the logs, whose progress is displayed until stopProgress is called.
 func (j Job) newWriter(store catalog.Store, logs []restore.Log) (w *restore.Writer, stopProgress func()) {
 	var totalBytes int64
 	for _, l := range logs {
-		totalBytes += l.Plan().Bytes
+		totalBytes += l.Bytes(l.Known())
 	}
 	w = restore.NewWriter(store)
 	stopProgress = j.Progress(func() string {

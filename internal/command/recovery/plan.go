@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,8 +18,8 @@ type evidence struct {
 	pins    *catalog.Pins
 	// topicLists are the values of the properties that select topics for the backup, on this broker and on the running ones.
 	topicLists []string
-	// stored has the logs of the lost partitions. It is zero if they were not read.
-	stored storedLogs
+	// stored has the logs of the lost partitions. It is nil if they were not read.
+	stored *catalog.Catalog
 }
 
 // isSelected reports whether a partition is selected for the backup. Its pin states that. Unless the broker has stored a
@@ -47,8 +48,8 @@ func (e evidence) plan(broker *restore.Broker) ([]restore.Log, *Report) {
 				"Cancel the reassignment first: kafka-reassign-partitions.sh --cancel")
 		}
 	}
-	if e.stored.catalog != nil && len(logs) > 0 {
-		report.addProblemsOf(e.stored.catalog, frame.Dir(broker.Cluster, broker.ID))
+	if e.stored != nil && len(logs) > 0 {
+		report.addProblemsOf(e.stored, frame.Dir(broker.Cluster, broker.ID))
 	}
 	report.EvidenceTime = e.pins.ReportedAt(broker.ID)
 	return logs, report
@@ -56,32 +57,25 @@ func (e evidence) plan(broker *restore.Broker) ([]restore.Log, *Report) {
 
 // planLogs returns the logs of the lost RF=1 partitions, except those that have no backup.
 func (e evidence) planLogs(broker *restore.Broker, report *Report) (logs []restore.Log) {
-	stored := map[catalog.Partition]restore.Log{}
-	for _, l := range e.stored.logs {
-		stored[l.Partition] = l
-	}
+	stored := cmp.Or(e.stored, &catalog.Catalog{Pins: e.pins})
 	var unselected []string
 	for _, p := range e.cluster.lostPartitions(broker) {
-		log, hasLog := stored[p.id()]
-		hasRecords := hasLog && log.HasRecords()
-		if !hasRecords && !e.isSelected(p, broker.ID) {
+		log := stored.Log(p.id())
+		if len(log.Available()) == 0 && !e.isSelected(p, broker.ID) {
 			unselected = append(unselected, p.String())
 			continue
 		}
 		pin := e.pins.Of(p.topicID, p.Partition)
-		if hasLog {
-			logs = append(logs, log)
-		} else if pin != nil { // A pin records a partition's offsets even if it has no records.
-			logs = append(logs, restore.EmptyLog(p.id(), pin))
+		if pin == nil && len(log.Sections) == 0 {
+			report.addLoss(p.id(), log.Doubt)
+			continue
 		}
-		switch {
-		case !e.pins.IsStoredBy(pin, broker.ID): // An earlier leader cannot know where the log ends.
-			report.addLoss(p.id(), "the buckets have no retention pin of its leader, so its end offset is unknown")
-		case e.pins.IsOutdated(broker.ID):
-			report.addLoss(p.id(), "the broker's latest retention pins are corrupt, so its end offset is unknown")
-		case !pin.GetBackedUp():
+		if !e.pins.IsStoredBy(pin, broker.ID) { // An earlier leader cannot know where the log ends.
+			log.Doubt = catalog.NoPin
+		} else if !pin.GetBackedUp() {
 			report.addWarning("%s is no longer backed up, so it may lack its last records", p)
 		}
+		logs = append(logs, restore.Log{Log: log})
 	}
 	if len(unselected) > 0 {
 		report.addWarning("these RF=1 partitions have no backup, and start empty: %s", strings.Join(unselected, ", "))

@@ -25,13 +25,9 @@ var topicListKeys = []string{"walbridge.backup.topics", "walbridge.backup.sync.t
 
 // ReadServerProperties reads a broker's server.properties. It does not support Kafka's config providers.
 func ReadServerProperties(path string) (ServerProperties, error) {
-	text, err := os.ReadFile(path)
+	values, err := readProperties(path)
 	if err != nil {
 		return ServerProperties{}, err
-	}
-	values, err := kafkaclient.ParseProperties(string(text))
-	if err != nil {
-		return ServerProperties{}, fmt.Errorf("%s: %w", path, err)
 	}
 	id, idErr := strconv.ParseUint(strings.TrimSpace(cmp.Or(values["node.id"], values["broker.id"])), 10, 31)
 	dirs := cmp.Or(values["log.dirs"], values["log.dir"])
@@ -48,4 +44,17 @@ func ReadServerProperties(path string) (ServerProperties, error) {
 		return ServerProperties{}, fmt.Errorf("%s has no literal node.id and log.dirs: pass --broker and --log-dir instead", path)
 	}
 	return properties, nil
+}
+
+// readProperties reads a file in the syntax of java.util.Properties.
+func readProperties(path string) (map[string]string, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	values, err := kafkaclient.ParseProperties(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return values, nil
 }

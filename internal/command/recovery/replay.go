@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/server/backup/replay"
@@ -17,8 +16,11 @@ import (
 // ReplayOptions select the records of a replay, and their destination.
 type ReplayOptions struct {
 	Selection
-	// Period's Since also selects the records before the log start offset, unless StartOffset is set.
 	replay.Period
+	// IncludeDeleted adds the stored records that Kafka has deleted.
+	IncludeDeleted bool
+	// DryRun makes all checks, but neither creates the topic nor produces.
+	DryRun  bool
 	ToTopic string
 	Connect replay.Connect
 	// ToolFlags are the flags with which Kafka's tools connect to the target cluster, quoted for a shell.
@@ -28,8 +30,10 @@ type ReplayOptions struct {
 // Replayed is the part of a [Report] that describes the target of a replay.
 type Replayed struct {
 	Topic string `json:"topic"`
-	// Created is set if the replay has created the topic.
+	// Created is set if the replay has created the topic, or would create it.
 	Created *replay.Creation `json:"created,omitempty"`
+	// UndoCommands is indexed like Created.Overrides. Each command restores the cluster's default.
+	UndoCommands []string `json:"undo_commands,omitempty"`
 	// Partitions is indexed like Report.Partitions, which has the offsets in the backup.
 	Partitions []ReplayedPartition `json:"partitions"`
 	// ResetCommand moves a consumer group to the oldest record's time, so it skips nothing as printed.
@@ -40,11 +44,9 @@ type Replayed struct {
 // ReplayedPartition counts the selected records of a partition.
 type ReplayedPartition struct {
 	Partition int32 `json:"partition"`
-	// Records is the number of records in the target partition, and Resumed is how many of them an earlier replay had written.
-	Records int64 `json:"records"`
+	replay.Counts
+	// Resumed is how many of the records an earlier replay had written.
 	Resumed int64 `json:"resumed"`
-	// Omitted is the number of records in aborted and open transactions.
-	Omitted int64 `json:"omitted"`
 }
 
 // Replay produces the selected records into a topic. The report is nil if it fails before it has read the records.
@@ -54,37 +56,45 @@ func (j Job) Replay(ctx context.Context, o ReplayOptions) (*Report, error) {
 		return nil, refusalAsUsage(err)
 	}
 	defer target.Close()
-	topics, closeStores, err := j.findTopics(ctx, o.Topic)
-	defer closeStores()
+	found, err := j.findTopics(ctx, o.Selection)
+	defer found.close()
 	if err != nil {
 		return nil, err
 	}
 	// The target may have a backup too. Replaying that into the target would change it during the replay.
-	isTarget := func(t storedTopic) bool { return t.id == target.ID }
-	sources := slices.DeleteFunc(slices.Clone(topics), isTarget)
-	if len(topics) > 0 && (len(sources) == 0 || o.TopicID == target.ID.String()) {
-		return nil, usageErrorf("topic %s still exists: choose a new topic with --to-topic, or delete it first", o.Topic)
+	isTarget := func(t storedTopic) bool { return t.ID == target.ID }
+	hasTargetBackup := slices.ContainsFunc(found.topics, isTarget)
+	found.topics = slices.DeleteFunc(found.topics, isTarget)
+	if hasTargetBackup && (len(found.topics) == 0 || o.TopicID == target.ID.String()) {
+		return nil, usageErrorf("topic %s still exists: choose a new topic with --to-topic", o.Topic)
 	}
-	topic, err := j.chooseTopic(ctx, sources, o.Selection)
+	topic, err := found.choose(o.Selection)
 	if err != nil {
 		return nil, err
 	}
-	logs, report, err := j.selectLogs(topic, o.Selection)
+	logs, err := topic.selectLogs(o.Selection)
 	if err != nil {
 		return nil, err
 	}
-	if o.StartOffset < 0 {
-		report.Warnings, err = selectOlderRecords(ctx, topic, logs, o.Period)
-		if err != nil {
-			return nil, err
+	report := found.newReport(topic)
+	report.DryRun = o.DryRun
+	for i := range logs {
+		l := &logs[i]
+		if o.IncludeDeleted {
+			l.IncludeDeleted()
+		}
+		if l.Start < l.Offsets.First {
+			report.addWarning("%s: offsets %d to %d were in tiered storage, and are not replayed", l.Partition, l.Start, l.Offsets.First-1)
 		}
 	}
+	report.warnOfDeleted(logs)
 
-	r := &replayRun{job: j, options: o, target: target, source: replay.NewSource(topic.store, logs, o.Period), report: report}
-	for _, l := range logs {
-		r.totalBytes += l.Bytes(l.Offsets)
+	source, err := replay.NewSource(topic.cluster.store, logs, o.Period)
+	if err != nil {
+		return nil, err
 	}
-	err = refusalAsUsage(r.run(ctx, topic.partitionCount()))
+	r := &replayRun{Job: j, options: o, target: target, source: source, report: report}
+	err = refusalAsUsage(r.run(ctx, int32(len(topic.Logs))))
 	report.setResult(err)
 	return report, err
 }
@@ -96,46 +106,17 @@ func refusalAsUsage(err error) error {
 	return err
 }
 
-// selectOlderRecords extends the logs to their first stored record if the period has a start. It returns warnings about the
-// earlier records that a replay then leaves out.
-func selectOlderRecords(ctx context.Context, topic storedTopic, logs []restore.Log, period replay.Period) (warnings []string, err error) {
-	var withOlderRecords []restore.Log
-	for i := range logs {
-		l := &logs[i]
-		hasOlderRecords := len(l.Parts) > 0 && l.Parts[0].First < l.Offsets.First
-		if hasOlderRecords && period.Since.IsZero() {
-			withOlderRecords = append(withOlderRecords, *l)
-		} else if hasOlderRecords {
-			l.Offsets.First = l.Parts[0].First
-		}
-		if l.Start < l.Offsets.First {
-			warnings = append(warnings, fmt.Sprintf("%s: offsets %d to %d were in tiered storage, and are not replayed",
-				l.Partition, l.Start, l.Offsets.First-1))
-		}
-	}
-	if len(withOlderRecords) == 0 {
-		return warnings, nil
-	}
-	oldest, _, err := replay.TimeRange(ctx, topic.store, withOlderRecords)
-	if oldest.IsZero() {
-		oldest = time.Unix(0, 0)
-	}
-	return append(warnings, "the buckets also have older records, which Kafka had deleted. To include them, replay into a new "+
-		"topic with --since "+formatTime(oldest)), err
-}
-
 // replayRun is the state of one call to Job.Replay, once its logs are selected.
 type replayRun struct {
-	job        Job
-	options    ReplayOptions
-	source     *replay.Source
-	target     *replay.Target
-	report     *Report
-	totalBytes int64
+	Job
+	options ReplayOptions
+	source  *replay.Source
+	target  *replay.Target
+	report  *Report
 }
 
 func (r *replayRun) run(ctx context.Context, partitions int32) error {
-	stopProgress := r.showProgress("checking the records")
+	stopProgress := r.showReading(r.source, "checking the records")
 	scanned, err := r.source.Scan(ctx)
 	stopProgress()
 	if err != nil {
@@ -144,14 +125,14 @@ func (r *replayRun) run(ctx context.Context, partitions int32) error {
 	replayed := &Replayed{Topic: r.options.ToTopic}
 	r.report.Replay = replayed
 	for _, s := range scanned {
-		r.report.Partitions = append(r.report.Partitions, s.Result)
-		replayed.Partitions = append(replayed.Partitions, ReplayedPartition{Partition: s.Partition, Records: s.Records, Omitted: s.Uncommitted})
+		r.report.Partitions = append(r.report.Partitions, restore.Result{Verdict: s.Verdict, OpenTransactions: s.OpenTransactions})
+		replayed.Partitions = append(replayed.Partitions, ReplayedPartition{Partition: s.Partition, Counts: s.Counts})
 	}
-	if replayed.records() == 0 {
+	if replayed.total().Records == 0 {
 		return nil
 	}
 
-	stopProgress = r.showProgress("comparing them with " + replayed.Topic)
+	stopProgress = r.showReading(r.source, "comparing them with "+replayed.Topic)
 	positions, err := r.target.Resume(ctx, r.source, r.options.Partition >= 0)
 	stopProgress()
 	if err != nil {
@@ -160,13 +141,13 @@ func (r *replayRun) run(ctx context.Context, partitions int32) error {
 	for i, p := range replayed.Partitions {
 		replayed.Partitions[i].Resumed = positions[p.Partition].Records
 	}
-	replayed.Created, err = r.target.Prepare(ctx, r.source, partitions)
-	if err != nil {
+	replayed.Created, err = r.target.Prepare(ctx, r.source, partitions, r.options.DryRun)
+	if err != nil || r.options.DryRun {
 		return err
 	}
+	replayed.UndoCommands = r.undoCommands(replayed.Created)
 
-	stopProgress = r.showProgress("producing them to " + replayed.Topic)
-	defer stopProgress()
+	defer r.showReading(r.source, "producing them to "+replayed.Topic)()
 	if err := r.target.Produce(ctx, r.source, positions); err != nil {
 		return err
 	}
@@ -177,48 +158,90 @@ func (r *replayRun) run(ctx context.Context, partitions int32) error {
 	return nil
 }
 
-func (r *replayRun) showProgress(stage string) (stop func()) {
-	return r.job.Progress(func() string {
-		return fmt.Sprintf("%s: %d of about %d MiB", stage, r.source.BytesRead()>>20, r.totalBytes>>20)
+func (r *replayRun) undoCommands(created *replay.Creation) (commands []string) {
+	if created == nil {
+		return nil
+	}
+	for _, override := range created.Overrides {
+		commands = append(commands, fmt.Sprintf("kafka-configs.sh %s --alter --topic %s --delete-config %s",
+			r.options.ToolFlags, r.options.ToTopic, override.Key))
+	}
+	return commands
+}
+
+// showReading displays the progress of a pass over a source until stop is called.
+func (j Job) showReading(source *replay.Source, stage string) (stop func()) {
+	totalBytes := source.Bytes()
+	return j.Progress(func() string {
+		return fmt.Sprintf("%s: %d of about %d MiB", stage, source.BytesRead()>>20, totalBytes>>20)
 	})
 }
 
-func (r *Replayed) records() (total int64) {
+// total returns the sums of all partitions.
+func (r *Replayed) total() (total ReplayedPartition) {
 	for _, p := range r.Partitions {
-		total += p.Records
+		total.Records += p.Records
+		total.Aborted += p.Aborted
+		total.Open += p.Open
+		total.OutsidePeriod += p.OutsidePeriod
+		total.Resumed += p.Resumed
 	}
 	return total
 }
 
-// writeReplay writes the text of a replay that has not failed.
+// writeReplay writes the text of a replay that has read the records.
 func (r *Report) writeReplay(w io.Writer) error {
+	if r.Error != "" { // The run that continues this one will not know of the topic's overrides.
+		_, err := io.WriteString(w, r.creationNotes())
+		return err
+	}
 	t := console.Table{Header: "PARTITION\tRECORDS\tOLD OFFSETS"}
-	var resumed, omitted int64
 	for i, p := range r.Replay.Partitions {
 		t.Add(p.Partition, p.Records, formatOffsets(r.Partitions[i]))
-		resumed += p.Resumed
-		omitted += p.Omitted
 	}
 	var footer strings.Builder
-	footer.WriteString(r.notes())
-	if created := r.Replay.Created; created != nil {
-		fmt.Fprintf(&footer, "Created topic %s with %d partitions and the cluster's default replication factor, %d.\n",
-			r.Replay.Topic, created.Partitions, created.ReplicationFactor)
-		for _, c := range created.Overrides {
-			fmt.Fprintf(&footer, "It has %s=%s, because the default %s.\n", c.Key, c.Value, c.Reason)
+	footer.WriteString(r.notes() + r.creationNotes())
+	writeCount := func(format string, count int64) {
+		if count > 0 {
+			fmt.Fprintf(&footer, format+"\n", count)
 		}
 	}
-	if resumed > 0 {
-		fmt.Fprintf(&footer, "An earlier replay had written %d of the records.\n", resumed)
+	total := r.Replay.total()
+	writeCount("Omitted %d records of aborted transactions.", total.Aborted)
+	writeCount("Omitted %d records of open transactions, which may have been committed in other partitions; export returns them.", total.Open)
+	writeCount("Omitted %d records because of --since or --until.", total.OutsidePeriod)
+	writeCount("An earlier replay had written %d of the records.", total.Resumed)
+	verb := "Replayed"
+	if r.DryRun {
+		verb = "Would replay"
 	}
-	if omitted > 0 {
-		fmt.Fprintf(&footer, "Omitted %d records of aborted and open transactions.\n", omitted)
-	}
-	fmt.Fprintf(&footer, "Replayed %d records to %s.", r.Replay.records(), r.Replay.Topic)
+	fmt.Fprintf(&footer, "%s %d records to %s.", verb, total.Records, r.Replay.Topic)
 	if r.Replay.ResetCommand != "" {
 		fmt.Fprintf(&footer, "\nOffsets start at 0 again. Move each consumer group to the time at which it had stopped, as in:\n  %s",
 			r.Replay.ResetCommand)
 	}
 	t.Footer = footer.String()
 	return t.Print(w)
+}
+
+// creationNotes returns the lines about the topic that the replay creates, if any.
+func (r *Report) creationNotes() string {
+	created := r.Replay.Created
+	if created == nil {
+		return ""
+	}
+	verb := "Created"
+	if r.DryRun {
+		verb = "Would create"
+	}
+	var notes strings.Builder
+	fmt.Fprintf(&notes, "%s topic %s with %d partitions and the cluster's default replication factor, %d.\n",
+		verb, r.Replay.Topic, created.Partitions, created.ReplicationFactor)
+	for _, c := range created.Overrides {
+		fmt.Fprintf(&notes, "It has %s=%s, because the default %s.\n", c.Key, c.Value, c.Reason)
+	}
+	if len(r.Replay.UndoCommands) > 0 {
+		fmt.Fprintf(&notes, "Once the old records are consumed, restore the defaults:\n  %s\n", strings.Join(r.Replay.UndoCommands, "\n  "))
+	}
+	return notes.String()
 }

@@ -4,8 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"math"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +25,8 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
+	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
+	"github.com/walbridge/walbridge/server/backup/replay/replaytest"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 )
@@ -30,28 +36,29 @@ var replayStart = time.Now().Add(-2 * time.Hour).Truncate(time.Second)
 
 func minute(n int64) time.Time { return replayStart.Add(time.Duration(n) * time.Minute) }
 
-// encodeBatch encodes one record of a log that is written as words, such as "a b@1 commit@1 c@2 abort@2". The number after a
-// value is the producer ID of its transaction.
+// encodeBatch encodes one batch of a log that is written as words, such as "a+b c@1 commit@1 d@2 abort@2". A plus sign joins
+// the records of a batch. The number after them is the producer ID of their transaction.
 func encodeBatch(offset int64, word string) []byte {
 	const transactional, control = 1 << 4, 1 << 5
-	value, producer, isTransactional := strings.Cut(word, "@")
-	timestamp := minute(offset).UnixMilli()
-	record := kmsg.Record{Value: []byte(value)}
-	batch := kmsg.RecordBatch{FirstOffset: offset, Magic: 2, FirstTimestamp: timestamp, MaxTimestamp: timestamp, NumRecords: 1}
+	values, producer, isTransactional := strings.Cut(word, "@")
+	batch := kmsg.RecordBatch{FirstOffset: offset, FirstTimestamp: minute(offset).UnixMilli()}
 	if isTransactional {
 		batch.Attributes = transactional
 		batch.ProducerID = int64(producer[0])
 	}
-	if marker := slices.Index([]string{"abort", "commit"}, value); marker >= 0 {
-		batch.Attributes |= control
-		record.Key = []byte{0, 0, 0, byte(marker)}
+	for value := range strings.SplitSeq(values, "+") {
+		batch.LastOffsetDelta = batch.NumRecords
+		batch.MaxTimestamp = minute(offset + int64(batch.NumRecords)).UnixMilli()
+		batch.NumRecords++
+		record := kmsg.Record{Value: []byte(value), OffsetDelta: batch.LastOffsetDelta}
+		record.TimestampDelta64 = batch.MaxTimestamp - batch.FirstTimestamp
+		if marker := slices.Index([]string{"abort", "commit"}, value); marker >= 0 {
+			batch.Attributes |= control
+			record.Key = []byte{0, 0, 0, byte(marker)}
+		}
+		batch.Records = append(batch.Records, replaytest.Record(record)...)
 	}
-	record.Length = int32(len(record.AppendTo(nil)) - 1)
-	batch.Records = record.AppendTo(nil)
-	batch.Length = int32(recordbatch.HeaderSize - recordbatch.LogOverhead + len(batch.Records))
-	encoded := batch.AppendTo(nil)
-	binary.BigEndian.PutUint32(encoded[recordbatch.CRCAt:], backends.Checksum(encoded[recordbatch.AttributesAt:]))
-	return encoded
+	return replaytest.Encode(batch)
 }
 
 // replayScene has buckets, an empty cluster, and the default options of a replay.
@@ -70,23 +77,24 @@ type unclosable struct{ backends.Bucket }
 
 func (unclosable) Close() error { return nil }
 
-// newReplayScene stores a log of partition 0, with an object for each word. The object of "-" is lost.
+// newReplayScene stores a log of partition 0, with an object for each word and a window for every two. The object of "-" is lost.
 func newReplayScene(t *testing.T, log string) *replayScene {
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	network := &kfake.VirtualNetwork{}
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.ListenFn(network.Listen))
 	require.NoError(t, err)
 	t.Cleanup(cluster.Close)
-	reportDefaults(cluster)
+	replaytest.ReportDefaults(cluster, time.Minute) // That is too short for the records.
 	s := &replayScene{Fixture: catalogtest.New(t), t: t, cluster: cluster}
-	s.Selection = Selection{Topic: catalogtest.Topic, Partition: -1, StartOffset: -1, EndOffset: math.MaxInt64 - 1}
+	s.Selection = Selection{Topic: catalogtest.Topic, Partition: -1}
 	s.ToTopic = catalogtest.Topic
 	s.Connect = func(opts ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(append(opts, kgo.SeedBrokers(cluster.ListenAddrs()...))...)
+		return kgo.NewClient(append(opts, kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.Dialer(network.DialContext))...)
 	}
 	s.client, err = s.Connect(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	require.NoError(t, err)
 	t.Cleanup(s.client.Close)
 	s.job = Job{
-		Config:   &config.Config{Zones: make([]config.Zone, 3), Quorum: 2},
+		Config:   &config.Config{Zones: make([]config.Zone, 3), Quorum: 2, Retention: config.Duration(24 * time.Hour)},
 		Progress: func(line func() string) func() { return func() { line() } },
 		Open: func([]config.Zone) []backends.Zone {
 			zones := s.Zones()
@@ -97,28 +105,20 @@ func newReplayScene(t *testing.T, log string) *replayScene {
 		},
 	}
 
-	words := strings.Fields(log)
-	for i, word := range words {
-		if offset := int64(i); word != "-" {
-			s.PutFrame(nil, s.Section(0, encodeBatch(offset, word), offset, offset))
+	var next int64
+	for i, word := range strings.Fields(log) {
+		s.Opened = catalogtest.Window.Add(time.Duration(i/2) * time.Minute)
+		last := next + int64(strings.Count(word, "+"))
+		if word != "-" {
+			s.PutFrame(nil, s.Section(0, encodeBatch(next, word), next, last))
 		}
+		next = last + 1
 	}
-	pin := &framev1.Pin{TopicId: catalogtest.TopicID[:], HighWatermark: int64(len(words)), BackedUp: true}
+	pin := &framev1.Pin{
+		TopicId: catalogtest.TopicID[:], Topic: catalogtest.Topic, HighWatermark: next, BackedUp: true, ReportedAtMs: s.Opened.UnixMilli(),
+	}
 	s.pins = &framev1.PinSet{Partitions: []*framev1.Pin{pin}}
 	return s
-}
-
-// reportDefaults makes the fake return a new topic's configuration, as Kafka does. Its retention is too short for the records.
-func reportDefaults(cluster *kfake.Cluster) {
-	cluster.ControlKey(kmsg.CreateTopics.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
-		cluster.KeepControl()
-		request := r.(*kmsg.CreateTopicsRequest)
-		response := r.ResponseKind().(*kmsg.CreateTopicsResponse)
-		response.Topics = []kmsg.CreateTopicsResponseTopic{{Topic: request.Topics[0].Topic, Configs: []kmsg.CreateTopicsResponseTopicConfig{
-			{Name: "max.message.bytes", Value: new("1048588")}, {Name: "retention.ms", Value: new("60000")},
-		}}}
-		return response, nil, request.ValidateOnly
-	})
 }
 
 // deleteRecords advances the log start offset.
@@ -127,12 +127,31 @@ func (s *replayScene) deleteRecords(before int64) {
 	s.pins.Partitions[0].FirstRequiredOffset = before
 }
 
-func (s *replayScene) storePins() {
+// deleteTopic lists the topic as deleted.
+func (s *replayScene) deleteTopic() {
+	s.pins.DeletedTopics = []*framev1.DeletedTopic{{TopicId: catalogtest.TopicID[:]}}
+}
+
+// storePins stores the latest pins, which are two days newer than those of storeEarlierPins.
+func (s *replayScene) storePins() { s.putPins("c/pins/1-172800") }
+
+func (s *replayScene) storeEarlierPins() { s.putPins("c/pins/1-0") }
+
+func (s *replayScene) putPins(name string) {
 	for zone := range s.Buckets {
-		_, err := s.Buckets[zone].Delete(s.t.Context(), []string{"c/pins/1-0"})
+		_, err := s.Buckets[zone].Delete(s.t.Context(), []string{name})
 		require.NoError(s.t, err)
-		s.Put(zone, "c/pins/1-0", catalog.MarshalChecksummed(s.pins))
+		s.Put(zone, name, catalog.MarshalChecksummed(s.pins))
 	}
+}
+
+// elect makes a leader with the given epoch continue the log at an offset, and stores its first batch.
+func (s *replayScene) elect(epoch int32, offset int64, word string) {
+	earlier := slices.DeleteFunc(slices.Clone(s.Epochs), func(e *framev1.EpochStart) bool { return e.StartOffset >= offset })
+	s.Epochs = append(earlier, &framev1.EpochStart{Epoch: epoch, StartOffset: offset})
+	batch := encodeBatch(offset, word)
+	binary.BigEndian.PutUint32(batch[recordbatch.LeaderEpochAt:], uint32(epoch))
+	s.PutFrame(nil, s.Section(0, batch, offset, offset+int64(strings.Count(word, "+"))))
 }
 
 // replay returns the command's text, with its error.
@@ -156,21 +175,59 @@ func (s *replayScene) createTarget(partitions int32, settings map[string]*string
 }
 
 // targetValues returns the values in partition 0 of the target, which need not exist.
-func (s *replayScene) targetValues() string {
-	consumer, err := s.Connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.ToTopic: {0: kgo.NewOffset().AtStart()}}))
+func (s *replayScene) targetValues() string { return strings.Join(s.consumeTarget()[0], " ") }
+
+// consumeTarget returns the values of each partition.
+func (s *replayScene) consumeTarget() map[int32][]string {
+	consumer, err := s.Connect(kgo.ConsumeTopics(s.ToTopic))
 	require.NoError(s.t, err)
 	defer consumer.Close()
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
 	ends, err := kadm.NewClient(consumer).ListEndOffsets(ctx, s.ToTopic)
 	require.NoError(s.t, err)
-	var values []string
-	for int64(len(values)) < ends[s.ToTopic][0].Offset {
+	var remaining int64
+	ends.Each(func(end kadm.ListedOffset) { remaining += max(end.Offset, 0) })
+	values := map[int32][]string{}
+	for remaining > 0 {
 		fetches := consumer.PollFetches(ctx)
 		require.NoError(s.t, fetches.Err())
-		fetches.EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
+		for r := range fetches.RecordsAll() {
+			values[r.Partition] = append(values[r.Partition], string(r.Value))
+			remaining--
+		}
 	}
-	return strings.Join(values, " ")
+	return values
+}
+
+// targetSetting returns a setting of the target, which must exist.
+func (s *replayScene) targetSetting(key string) string {
+	described, err := kadm.NewClient(s.client).DescribeTopicConfigs(s.t.Context(), s.ToTopic)
+	require.NoError(s.t, err)
+	i := slices.IndexFunc(described[0].Configs, func(c kadm.Config) bool { return c.Key == key })
+	return described[0].Configs[i].MaybeValue()
+}
+
+// export returns the values of each partition, including those of markers and of transactions that were not committed.
+func (s *replayScene) export(startOffset int64) (*Report, map[int32][]string) {
+	options := ExportOptions{Selection: s.Selection, StartOffset: startOffset, EndOffset: storedlog.MaxOffset, Dir: s.t.TempDir()}
+	report, err := s.job.Export(s.t.Context(), options)
+	require.NoError(s.t, err)
+	values := map[int32][]string{}
+	for _, p := range report.Partitions {
+		segments, globErr := filepath.Glob(filepath.Join(p.Dir, "*.log"))
+		require.NoError(s.t, globErr)
+		for _, segment := range segments {
+			batches, readErr := os.ReadFile(segment)
+			require.NoError(s.t, readErr)
+			parsed, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: p.First, KeepControlRecords: true},
+				&kmsg.FetchResponseTopicPartition{RecordBatches: batches}, nil, nil)
+			for _, r := range parsed.Records {
+				values[p.Partition] = append(values[p.Partition], string(r.Value))
+			}
+		}
+	}
+	return report, values
 }
 
 func TestReplaySelection(t *testing.T) {
@@ -179,51 +236,78 @@ func TestReplaySelection(t *testing.T) {
 		isIncomplete          bool
 		prepare               func(*replayScene)
 	}{
-		{name: "transactions", log: "a b@1 c@2 abort@1 d@1 e commit@2 commit@1 f@2 g", want: "a c d e g", text: "Omitted 2 records"},
+		{name: "aborted transaction", log: "a b+c@1 d@2 abort@1 e@1 f commit@2 commit@1", want: "a d e f", text: "2 records of aborted"},
+		{name: "open transaction", log: "a b@1 abort@1 c+d@2 e", want: "a e", text: "2 records of open"},
 		{name: "a lost marker", log: "a@1 - b@1 commit@1 c", want: "b c", isIncomplete: true, text: "offsets 1 to 1 are missing"},
 		{name: "a lost tail", log: "a b -", want: "a b", isIncomplete: true, text: "offsets 2 to 2 are missing"},
-		{name: "deleted records", log: "a b c", want: "c", text: "--since " + formatTime(replayStart), prepare: func(s *replayScene) {
-			s.deleteRecords(2)
+		{name: "all records are lost", log: "- -", isIncomplete: true, text: "offsets 0 to 1 are missing"},
+		{name: "deselected", log: "a -", want: "a", isIncomplete: true, text: "no longer backed up", prepare: func(s *replayScene) {
+			s.pins.Partitions[0].BackedUp = false
+		}},
+		{name: "no pin", log: "a", want: "a", isIncomplete: true, text: "no retention pin", prepare: func(s *replayScene) {
+			s.pins.Partitions = nil
+		}},
+		{name: "an earlier leader's pin", log: "a b", want: "a b c", text: "offsets at 2026-12-01T12:00:00Z", prepare: func(s *replayScene) {
+			s.elect(2, 2, "c")
+		}},
+		{name: "a gap below an earlier leader's pin", log: "a -", want: "a c", isIncomplete: true, prepare: func(s *replayScene) {
+			s.HighWatermark = new(int64(0))
+			s.elect(2, 2, "c")
+		}},
+		{name: "deleted records", log: "a b+c+d e", want: "d e", text: "orders-0 from offset 0", prepare: func(s *replayScene) {
+			s.deleteRecords(3)
 		}},
 		{name: "only deleted records", log: "a b", text: "Replayed 0 records", prepare: func(s *replayScene) { s.deleteRecords(2) }},
-		{name: "since reaches deleted records", log: "- b c d", want: "b c d", prepare: func(s *replayScene) {
-			s.deleteRecords(3)
+		{name: "since reaches no deleted records", log: "a b c", want: "c", text: "--include-deleted", prepare: func(s *replayScene) {
+			s.deleteRecords(2)
 			s.Since = replayStart
 		}},
+		{name: "deleted records are included", log: "a - c d e", want: "a c d e", prepare: func(s *replayScene) {
+			s.deleteRecords(2) // GC may have deleted offset 1.
+			s.storeEarlierPins()
+			s.deleteRecords(4)
+			s.IncludeDeleted = true
+		}},
+		{name: "recently deleted records are lost", log: "- b - d", want: "b d", isIncomplete: true, text: "offsets 0 to 0 are missing",
+			prepare: func(s *replayScene) {
+				s.deleteRecords(3)
+				s.IncludeDeleted = true
+			}},
 		{name: "tiered records", log: "- - c", want: "c", text: "offsets 0 to 1 were in tiered storage", prepare: func(s *replayScene) {
 			s.pins.Partitions[0].FirstRequiredOffset = 2
 		}},
-		{name: "gaps outside the period", log: "a - c d e@1 f commit@1 - h", want: "d e", prepare: func(s *replayScene) {
-			s.Since, s.Until = minute(3), minute(5)
+		{name: "tiered records after an election", log: "- - c", want: "c d", prepare: func(s *replayScene) {
+			s.pins.Partitions[0].FirstRequiredOffset = 2
+			s.elect(2, 3, "d")
 		}},
-		{name: "a gap next to the period", log: "a - c", want: "c", isIncomplete: true, prepare: func(s *replayScene) { s.Since = minute(1) }},
-		{name: "offsets", log: "a b@1 c commit@1", want: "b", prepare: func(s *replayScene) { s.StartOffset, s.EndOffset = 1, 1 }},
-		{name: "a lost marker after the offsets", log: "a@1 b - commit@1", want: "b", isIncomplete: true, text: "offsets 2 to 2 are missing",
-			prepare: func(s *replayScene) { s.EndOffset = 1 }},
-		{name: "a lost tail after the period", log: "a@1 b c -", want: "b", isIncomplete: true, text: "offsets 3 to 3 are missing",
-			prepare: func(s *replayScene) { s.Until = minute(1).Add(time.Second) }},
-		{name: "a lost marker of later records", log: "a b@1 - c", want: "a", prepare: func(s *replayScene) { s.EndOffset = 0 }},
-		{name: "an unknown partition", log: "a", want: "a", isIncomplete: true, text: "orders-1: the buckets have neither",
+		{name: "period", log: "a b+c+d e+f@1 g commit@1 h", want: "c d e", text: "5 records because of --since", prepare: func(s *replayScene) {
+			s.Since, s.Until = minute(2), minute(5)
+		}},
+		{name: "a gap can have any timestamps", log: "a - c d", want: "d", isIncomplete: true, prepare: func(s *replayScene) {
+			s.Since = minute(3)
+		}},
+		{name: "an unknown partition", log: "a", want: "a", isIncomplete: true, text: "orders-1: the buckets have no retention pin",
 			prepare: func(s *replayScene) { s.PutFrame(nil, s.Section(2, encodeBatch(0, "b"), 0, 0)) }},
-		{name: "a lost partition", log: "a", want: "a", isIncomplete: true, text: "with 3 partitions", prepare: func(s *replayScene) {
-			s.pins.Partitions = append(s.pins.Partitions, &framev1.Pin{TopicId: catalogtest.TopicID[:], Partition: 2, HighWatermark: 1})
+		{name: "an unknown last partition", log: "a", want: "a", isIncomplete: true, text: "with 3 partitions", prepare: func(s *replayScene) {
+			s.pins.Partitions[0].PartitionCount = 3
 		}},
-		{name: "deleted topic", log: "a", want: "a", text: "It has retention.ms=-1", prepare: func(s *replayScene) {
-			s.pins.DeletedTopics = []*framev1.DeletedTopic{{TopicId: catalogtest.TopicID[:]}}
+		{name: "deleted topic", log: "a", want: "a", prepare: (*replayScene).deleteTopic},
+		{name: "recreated and still empty", log: "a", want: "a", prepare: func(s *replayScene) {
+			recreated := &framev1.Pin{TopicId: slices.Repeat([]byte{2}, 16), Topic: catalogtest.Topic, BackedUp: true}
+			s.pins.Partitions = append(s.pins.Partitions, recreated)
 		}},
-		{name: "deleted topic without pins", log: "a", want: "a", isIncomplete: true, text: "no retention pin", prepare: func(s *replayScene) {
-			s.pins = &framev1.PinSet{DeletedTopics: []*framev1.DeletedTopic{{TopicId: catalogtest.TopicID[:]}}}
+		{name: "an old corrupt object", log: "a", want: "a", text: "CORRUPT", prepare: func(s *replayScene) {
+			s.Opened = s.Opened.Add(-time.Hour)
+			s.PutFrame(corruptIndex, s.Section(0, encodeBatch(0, "a"), 0, 0))
 		}},
-		{name: "superseded records", log: "a b", want: "a b", prepare: func(s *replayScene) {
-			s.Epochs = []*framev1.EpochStart{{Epoch: 2}}
-			batch := encodeBatch(0, "later")
-			binary.BigEndian.PutUint32(batch[recordbatch.LeaderEpochAt:], 2)
-			s.PutFrame(nil, s.Section(0, batch, 0, 0))
-			s.job.LeaderEpochs = map[string]int{"orders-0": 0}
+		{name: "a corrupt object after the pin", log: "a", want: "a", isIncomplete: true, text: "CORRUPT", prepare: func(s *replayScene) {
+			s.PutFrame(corruptIndex, s.Section(0, encodeBatch(1, "b"), 1, 1))
 		}},
+		{name: "an unreadable cluster", log: "a", want: "a", text: `cluster "blocked"`, prepare: (*replayScene).addUnreadableCluster},
 		{name: "continued", log: "a b c@1 abort@1 d", want: "a b d", text: "had written 2 of", prepare: func(s *replayScene) {
 			s.createTarget(1, nil, "a", "b")
 		}},
+		{name: "continued inside a batch", log: "a+b+c d", want: "a b c d", prepare: func(s *replayScene) { s.createTarget(1, nil, "a") }},
 		{name: "repeated", log: "a b", want: "a b", prepare: func(s *replayScene) { s.createTarget(1, nil, "a", "b") }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -232,12 +316,180 @@ func TestReplaySelection(t *testing.T) {
 			if tc.prepare != nil {
 				tc.prepare(s)
 			}
+			before := s.targetValues()
+			s.DryRun = true
+			plan, _, err := s.replay()
+			require.NoError(t, err)
+			require.Equal(t, before, s.targetValues())
+
+			s.DryRun = false
 			report, text, err := s.replay()
 			require.NoError(t, err)
 			require.Equal(t, !tc.isIncomplete, report.OK, text)
 			require.Contains(t, text, tc.text)
 			require.Equal(t, tc.want, s.targetValues())
+			require.Equal(t, report.OK, plan.OK)
+			require.Equal(t, report.Replay.Partitions, plan.Replay.Partitions)
+			require.Equal(t, report.Replay.Created == nil, plan.Replay.Created == nil)
 		})
+	}
+}
+
+func corruptIndex(_ int, object []byte) []byte {
+	object[40]++
+	return object
+}
+
+// addUnreadableCluster adds the directory of a cluster whose requests fail.
+func (s *replayScene) addUnreadableCluster() {
+	for zone, bucket := range s.Buckets {
+		s.Put(zone, "blocked/pins/1-0", []byte("x"))
+		s.Buckets[zone] = failingBucket{bucket, func(request string) bool { return strings.Contains(request, " blocked") }}
+	}
+}
+
+// Each message that names omitted records has a flag, which must return all of them.
+func TestPrintedFlagsReturnTheRecords(t *testing.T) {
+	printed := func(s *replayScene, pattern string) string {
+		_, text, err := s.replay()
+		require.NoError(s.t, err)
+		matches := regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1)
+		require.Len(s.t, matches, 1, text)
+		s.ToTopic = "second"
+		return matches[0][1]
+	}
+	requireReplay := func(s *replayScene, want map[int32][]string) {
+		report, text, err := s.replay()
+		require.NoError(s.t, err)
+		require.True(s.t, report.OK, text)
+		require.NotContains(s.t, text, "WARNING")
+		require.Equal(s.t, want, s.consumeTarget())
+	}
+	t.Run("deleted", func(t *testing.T) {
+		s := newReplayScene(t, "a b c")
+		s.deleteRecords(2)
+		older := encodeBatch(-1000, "older") // Its timestamp precedes those of the deleted records.
+		binary.BigEndian.PutUint64(older, 0)
+		s.PutFrame(nil, s.Section(1, older, 0, 0))
+		s.pins.Partitions = append(s.pins.Partitions, &framev1.Pin{TopicId: catalogtest.TopicID[:], Partition: 1, HighWatermark: 1})
+		printed(s, `replay returns them with (--include-deleted)`)
+		s.IncludeDeleted = true
+		requireReplay(s, map[int32][]string{0: {"a", "b", "c"}, 1: {"older"}})
+	})
+	t.Run("superseded", func(t *testing.T) {
+		s := newReplayScene(t, "a b")
+		s.elect(1, 2, "c")
+		s.elect(3, 0, "w+x+y+z")
+		s.pins.Partitions[0].LeaderEpoch = 3
+		s.pins.Partitions[0].HighWatermark = 4
+		epoch, _ := strconv.Atoi(printed(s, `--leader-epoch orders-0=(\d+)`))
+		s.LeaderEpochs = map[string]int{"orders-0": epoch}
+		requireReplay(s, map[int32][]string{0: {"a", "b", "c"}})
+	})
+	t.Run("after a gap", func(t *testing.T) {
+		s := newReplayScene(t, "a")
+		s.HighWatermark = new(int64(1))
+		s.PutFrame(nil, s.Section(0, encodeBatch(3, "d+e"), 3, 4))
+		offset, _ := strconv.ParseInt(printed(s, `export returns them with --partition 0 --start-offset (\d+)`), 10, 64)
+		report, values := s.export(offset)
+		require.True(t, report.OK)
+		require.Equal(t, []string{"d", "e"}, values[0])
+	})
+	t.Run("open transaction", func(t *testing.T) {
+		s := newReplayScene(t, "a b@1")
+		printed(s, `open transactions.*(export) returns them`)
+		_, values := s.export(-1)
+		require.Equal(t, []string{"a", "b"}, values[0])
+	})
+}
+
+// Kafka accepts each of these batches. It must cost only itself, and a bounded amount of memory.
+func TestReplaySkipsBadBatches(t *testing.T) {
+	batches := replaytest.BadBatches()
+	batches["decompression bomb"] = replaytest.Compress(kgo.ZstdCompression(), replaytest.Record(kmsg.Record{Value: make([]byte, 65<<20)}), 1)
+	batches["too many records"] = replaytest.Compress(kgo.ZstdCompression(), []byte{0}, 1<<30)
+	for name, bad := range batches {
+		t.Run(name, func(t *testing.T) {
+			s := newReplayScene(t, "a")
+			bad.FirstOffset = 1
+			next := 2 + int64(bad.LastOffsetDelta)
+			section := slices.Concat(replaytest.Encode(bad), encodeBatch(next, "b+c"))
+			s.PutFrame(nil, s.Section(0, section, 1, next+1))
+
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			report, text, err := s.replay()
+			runtime.ReadMemStats(&after)
+			require.NoError(t, err)
+			require.False(t, report.OK)
+			require.Len(t, report.Partitions[0].Missing, 1, text)
+			require.Equal(t, storedlog.Range{First: 1, Last: next - 1}, report.Partitions[0].Missing[0].Range)
+			require.Equal(t, "a b c", s.targetValues())
+			require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(100<<20))
+
+			listing, err := s.job.List(t.Context(), true)
+			require.NoError(t, err)
+			require.True(t, listing.HasLoss())
+			exported, err := s.job.Export(t.Context(), ExportOptions{Selection: s.Selection, EndOffset: next + 1, Dir: t.TempDir()})
+			require.NoError(t, err)
+			require.True(t, exported.OK)
+		})
+	}
+}
+
+// Kafka would otherwise delete the replayed records within minutes.
+func TestReplayAppliesItsOverrides(t *testing.T) {
+	s := newReplayScene(t, "a")
+	s.DryRun = true
+	plan, _, err := s.replay()
+	require.NoError(t, err)
+	topics, err := kadm.NewClient(s.client).ListTopics(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, topics)
+
+	s.DryRun = false
+	report, _, err := s.replay()
+	require.NoError(t, err)
+	const twoDays = "172800000"
+	require.Equal(t, twoDays, s.targetSetting("retention.ms"))
+	require.Equal(t, report.Replay.Created.Overrides, plan.Replay.Created.Overrides)
+}
+
+// An object vanishes or returns between the passes of a replay. The report must still describe the target.
+func TestReplayWhileTheBackupChanges(t *testing.T) {
+	for _, phase := range []string{"checking", "comparing", "producing"} {
+		t.Run(phase, func(t *testing.T) {
+			t.Parallel()
+			s := newReplayScene(t, "a - c")
+			extent, _ := s.PutFrame(nil, s.Section(0, encodeBatch(1, "b"), 1, 1))
+			s.createTarget(1, nil, "a")
+			s.before(phase, func() {
+				_, err := s.Quorum().Delete(t.Context(), []string{extent.Object.Name(catalogtest.Cluster)})
+				require.NoError(t, err)
+			})
+			report, _, _ := s.replay()
+			require.False(t, report.OK)
+		})
+	}
+	t.Run("a corrupt object is repaired", func(t *testing.T) {
+		s := newReplayScene(t, "a - abort@1 d")
+		section := s.Section(0, encodeBatch(1, "b@1"), 1, 1)
+		s.PutFrame(catalogtest.Corrupt(0, 1, 2), section)
+		s.before("producing", func() { s.PutFrame(nil, section) })
+		report, _, err := s.replay()
+		require.NoError(t, err)
+		require.False(t, report.OK)
+		require.Equal(t, "a d", s.targetValues())
+	})
+}
+
+// before calls change when a replay begins the phase whose progress line starts with the given word.
+func (s *replayScene) before(phase string, change func()) {
+	s.job.Progress = func(line func() string) func() {
+		if strings.HasPrefix(line(), phase) {
+			change()
+		}
+		return func() {}
 	}
 }
 
@@ -250,8 +502,8 @@ func TestReplayRefuses(t *testing.T) {
 		"orders-0 has other records, or":        func(s *replayScene) { s.createTarget(1, nil, "a", "b", "c", "d") },
 		"set cleanup.policy=delete":             setting("cleanup.policy", "compact"),
 		"set message.timestamp.type=CreateTime": setting("message.timestamp.type", "LogAppendTime"),
-		"set retention.ms=-1":                   setting("retention.ms", "3600000"),
-		"set retention.bytes=-1":                setting("retention.bytes", "10"),
+		"set retention.ms=172800000":            setting("retention.ms", "3600000"),
+		"set retention.bytes=82":                setting("retention.bytes", "10"),
 		"set max.message.bytes=512":             setting("max.message.bytes", "50"),
 		"orders-1 has other records": func(s *replayScene) {
 			s.createTarget(2, nil)
@@ -291,8 +543,9 @@ func TestReplayContinuesAfterAFailure(t *testing.T) {
 		}}
 		return response, nil, true
 	})
-	report, _, err := s.replay()
+	report, text, err := s.replay()
 	require.ErrorIs(t, err, kerr.InvalidRecord)
+	require.Contains(t, text, "--delete-config retention.ms", "the next run does not create the topic")
 	require.False(t, report.OK)
 
 	_, _, err = s.replay()
@@ -303,29 +556,9 @@ func TestReplayContinuesAfterAFailure(t *testing.T) {
 // Another producer writes after the replay has checked the topic.
 func TestReplayNoticesAnotherProducer(t *testing.T) {
 	s := newReplayScene(t, "a b c")
-	s.job.Progress = func(line func() string) func() {
-		if strings.HasPrefix(line(), "producing") {
-			require.NoError(t, s.client.ProduceSync(t.Context(), &kgo.Record{Topic: s.ToTopic}).FirstErr())
-		}
-		return func() {}
-	}
+	s.before("producing", func() {
+		require.NoError(t, s.client.ProduceSync(t.Context(), &kgo.Record{Topic: s.ToTopic}).FirstErr())
+	})
 	_, _, err := s.replay()
 	require.ErrorContains(t, err, "got offset 1 instead of 0")
-}
-
-func TestList(t *testing.T) {
-	s := newReplayScene(t, "a b c")
-	s.Broker = 2 // A second copy does not count.
-	s.Opened = s.Opened.Add(time.Hour)
-	batch := encodeBatch(0, "a")
-	s.PutFrame(nil, s.Section(0, batch, 0, 0))
-	s.pins.DeletedTopics = []*framev1.DeletedTopic{{TopicId: catalogtest.TopicID[:]}}
-	s.deleteRecords(2)
-	s.storePins()
-	listing, err := s.job.List(t.Context())
-	require.NoError(t, err)
-	require.Equal(t, []ListedTopic{{
-		ClusterID: "c", Topic: "orders", TopicID: catalog.TopicID(catalogtest.TopicID).String(), Deleted: true, Partitions: 1,
-		First: minute(0).UTC(), Last: minute(2).UTC(), Bytes: int64(3 * len(batch)),
-	}}, listing.Topics)
 }

@@ -11,7 +11,6 @@ import (
 	"slices"
 
 	"github.com/walbridge/walbridge/backends/quorum"
-	"github.com/walbridge/walbridge/internal/daemonconfig"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/fence"
@@ -23,10 +22,9 @@ import (
 const ReplayCommand = "`walbridge backup replay --config FILE --bootstrap-server HOST:PORT --topic NAME`"
 
 // noClusterRemedy ends the error of a broker that has a backup, but no other broker to query.
-const noClusterRemedy = "A restore needs the cluster's metadata from another broker. If the controllers are intact, start a spare " +
-	"broker with a new node.id, and add it to --bootstrap-server. If the metadata is lost too, as with a single broker, format " +
-	"the disk with a new cluster id, restart the daemon, start the broker, and run " + ReplayCommand +
-	"; without --topic, it lists the backup"
+const noClusterRemedy = "A restore needs the cluster's metadata from another broker. If the controllers run on other nodes, start a spare " +
+	"broker with a new node.id, and add it to --bootstrap-server. Otherwise format the empty disks, start the broker, and run " +
+	ReplayCommand + ". If no disk has the metadata any more, format them with a new cluster id, and restart the daemon"
 
 // RestoreOptions describe the broker to restore.
 type RestoreOptions struct {
@@ -235,15 +233,15 @@ func (r restoration) takeOver(ctx context.Context, store catalog.Store, cluster 
 		}
 	}
 	storedTopics := map[string]bool{}
-	stored, err := r.readLogs(ctx, store, func(p catalog.Partition) bool {
+	found.stored = catalog.New(cluster.id, store, func(p catalog.Partition) bool {
 		storedTopics[p.Topic] = true
 		return isLost[p]
 	})
-	if err != nil {
-		return evidence{}, err
+	defer r.showIndexing(found.stored)()
+	if err := found.stored.Read(ctx); err != nil {
+		return evidence{}, fmt.Errorf("read object indexes: %w", err)
 	}
-	found.stored = stored
-	found.pins = stored.catalog.Pins
+	found.pins = found.stored.Pins
 	// The cluster's metadata omits a topic that the client may not describe, so it would silently not be restored.
 	return found, r.Cluster.checkDescribeAccess(ctx, slices.Sorted(maps.Keys(storedTopics)))
 }
@@ -305,7 +303,7 @@ func (r restoration) write(ctx context.Context, store catalog.Store, found evide
 	r.broker.AssignDirs(logs)
 	if r.DryRun {
 		for _, l := range logs {
-			report.Partitions = append(report.Partitions, l.Plan())
+			report.Partitions = append(report.Partitions, restore.Result{Verdict: l.Plan(), Dir: l.Path()})
 		}
 		report.setRestoreResult(nil)
 		report.Accepted = r.AcceptDataLoss && !report.OK
@@ -361,6 +359,11 @@ func (r restoration) rehearse(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	logs, report := found.plan(&restore.Broker{Cluster: cluster.id, ID: r.broker.ID})
+	for _, l := range logs {
+		if l.Doubt != "" {
+			report.addLoss(l.Partition, l.Doubt)
+		}
+	}
 	report.DryRun = true
 	report.Skipped = fmt.Sprintf("the log directories are formatted. If they were lost, restore would write %d partitions", len(logs))
 	report.setRestoreResult(nil)
@@ -373,12 +376,14 @@ func (r restoration) checkOptions(cluster *clusterState) error {
 		return err
 	}
 	for _, dir := range r.broker.Formatted {
-		clusterID, nodeID, err := daemonconfig.ReadMetaProperties(filepath.Join(dir, "meta.properties"))
+		meta, err := readProperties(filepath.Join(dir, "meta.properties"))
 		if err != nil {
 			return err
 		}
-		if clusterID != cluster.id || nodeID != r.broker.ID {
-			return usageErrorf("%s belongs to broker %d of cluster %s, but the flags describe broker %d of cluster %s",
+		clusterID := meta["cluster.id"]
+		nodeID := cmp.Or(meta["node.id"], meta["broker.id"]) // Clusters that were migrated from ZooKeeper have broker.id.
+		if clusterID != cluster.id || nodeID != fmt.Sprint(r.broker.ID) {
+			return usageErrorf("%s belongs to broker %s of cluster %s, but the flags describe broker %d of cluster %s",
 				dir, nodeID, clusterID, r.broker.ID, cluster.id)
 		}
 	}

@@ -6,72 +6,104 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/backup/catalog"
-	"github.com/walbridge/walbridge/server/backup/restore"
 )
 
-// Selection selects the records of an export or a replay.
+// Selection selects the logs of an export or a replay.
 type Selection struct {
 	Topic string
 	// TopicID is required if several topics had that name.
 	TopicID string
 	// Partition is negative for all partitions.
 	Partition int32
-	// StartOffset is the first offset. A negative value means the log start offset, or the first offset that tiered storage
-	// does not have.
-	StartOffset int64
-	// EndOffset is the last offset.
-	EndOffset int64
+	// LeaderEpochs maps partition names, such as orders-3, to the last leader epoch whose uploads are used.
+	LeaderEpochs map[string]int
 }
 
-// storedTopic is a topic of which the buckets have records.
-type storedTopic struct {
-	cluster string
-	name    string
-	id      catalog.TopicID
-	// logs has the partitions with stored records, in ascending order.
-	logs    []restore.Log
+// foundTopics is the result of a search of the buckets.
+type foundTopics struct {
+	clusters []*storedCluster
+	// topics is sorted by name, and then by age.
+	topics []storedTopic
+	// warnings names each cluster directory that could not be read.
+	warnings []string
+}
+
+// storedCluster is the backup of one cluster.
+type storedCluster struct {
+	id      string
 	store   catalog.Store
 	catalog *catalog.Catalog
+	// verdicts has the logs whose records were read.
+	verdicts map[catalog.Partition]catalog.Verdict
 }
 
-// findTopics returns the topics with a name, or all topics if it is empty. It searches the configured cluster, or else all
-// clusters. The caller must call closeStores, even after an error.
-func (j Job) findTopics(ctx context.Context, name string) (topics []storedTopic, closeStores func(), err error) {
-	var stores []catalog.Store
-	closeStores = func() {
-		for _, store := range stores {
-			_ = store.Close()
-		}
-	}
+// storedTopic is a topic that has a backup.
+type storedTopic struct {
+	catalog.Topic
+	cluster *storedCluster
+	// firstUpload and lastUpload are zero if no records are stored.
+	firstUpload, lastUpload time.Time
+}
+
+// findTopics returns the topics with the name s.Topic, or all topics if that is empty. It searches the configured cluster, or else
+// all clusters. An unreadable cluster is an error only if no topic is found. The caller must close the result, even after an error.
+func (j Job) findTopics(ctx context.Context, s Selection) (*foundTopics, error) {
+	found := &foundTopics{}
 	clusters, err := j.clustersToSearch(ctx)
 	if err != nil {
-		return nil, closeStores, err
+		return found, err
 	}
+	var firstErr error
 	for _, cluster := range clusters {
-		job := j.inCluster(cluster)
-		store, err := job.openStore()
-		if err != nil {
-			return nil, closeStores, err
-		}
-		stores = append(stores, store)
-		stored, err := job.readLogs(ctx, store, func(p catalog.Partition) bool { return name == "" || p.Topic == name })
-		if err != nil {
-			return nil, closeStores, fmt.Errorf("cluster %s: %w", cluster, err)
-		}
-		logsByTopic := map[catalog.TopicID][]restore.Log{}
-		for _, l := range stored.logs {
-			logsByTopic[l.TopicID] = append(logsByTopic[l.TopicID], l)
-		}
-		for id, logs := range logsByTopic {
-			topics = append(topics, storedTopic{cluster: cluster, name: logs[0].Topic, id: id, logs: logs, store: store, catalog: stored.catalog})
+		if err := found.addCluster(ctx, j.inCluster(cluster), s); err != nil {
+			firstErr = cmp.Or(firstErr, fmt.Errorf("cluster %s: %w", cluster, err))
+			found.warnings = append(found.warnings, fmt.Sprintf("cannot read the backup of cluster %q, so its topics are omitted: %v", cluster, err))
 		}
 	}
-	slices.SortFunc(topics, func(a, b storedTopic) int {
-		return cmp.Or(cmp.Compare(a.name, b.name), a.logs[0].StoredAt().Compare(b.logs[0].StoredAt()))
+	if len(found.topics) == 0 {
+		return found, firstErr
+	}
+	slices.SortFunc(found.topics, func(a, b storedTopic) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), a.lastUpload.Compare(b.lastUpload), slices.Compare(a.ID[:], b.ID[:]))
 	})
-	return topics, closeStores, nil
+	return found, ctx.Err()
+}
+
+// addCluster adds the topics of the job's cluster.
+func (f *foundTopics) addCluster(ctx context.Context, j Job, s Selection) error {
+	store, err := j.openStore()
+	if err != nil {
+		return err
+	}
+	c := catalog.New(j.Config.ClusterID, store, func(p catalog.Partition) bool { return s.Topic == "" || p.Topic == s.Topic })
+	c.LeaderEpochs = s.LeaderEpochs
+	cluster := &storedCluster{id: j.Config.ClusterID, store: store, catalog: c}
+	f.clusters = append(f.clusters, cluster)
+
+	defer j.showIndexing(c)()
+	topics, err := c.ReadTopics(ctx, time.Duration(j.Config.Retention))
+	for _, topic := range topics {
+		stored := storedTopic{Topic: topic, cluster: cluster}
+		for _, l := range topic.Logs {
+			first, last := l.Uploads()
+			stored.firstUpload = earlier(stored.firstUpload, first)
+			if last.After(stored.lastUpload) {
+				stored.lastUpload = last
+			}
+		}
+		f.topics = append(f.topics, stored)
+	}
+	return err
+}
+
+func (f *foundTopics) close() {
+	for _, cluster := range f.clusters {
+		_ = cluster.store.Close()
+	}
 }
 
 // clustersToSearch returns the configured cluster ID, or else all directories at the top of the buckets.
@@ -91,24 +123,23 @@ func (j Job) clustersToSearch(ctx context.Context) ([]string, error) {
 	return clusters, nil
 }
 
-// chooseTopic returns the one topic that matches s.TopicID. If the user has to choose, the error lists the topics.
-func (j Job) chooseTopic(ctx context.Context, topics []storedTopic, s Selection) (storedTopic, error) {
-	if len(topics) == 0 {
-		return storedTopic{}, fmt.Errorf("no data found for topic %s; walbridge backup replay without --topic lists the topics", s.Topic)
+// choose returns the one topic that matches s.TopicID. If the user has to choose, the error lists the topics.
+func (f *foundTopics) choose(s Selection) (storedTopic, error) {
+	if len(f.topics) == 0 {
+		return storedTopic{}, fmt.Errorf("no data found for topic %s; walbridge backup list prints the topics", s.Topic)
 	}
-	matching := slices.DeleteFunc(slices.Clone(topics), func(t storedTopic) bool {
-		return s.TopicID != "" && s.TopicID != t.id.String()
+	matching := slices.DeleteFunc(slices.Clone(f.topics), func(t storedTopic) bool {
+		return s.TopicID != "" && s.TopicID != t.ID.String()
 	})
+	if len(matching) > 1 && slices.ContainsFunc(matching, storedTopic.hadRecords) { // A client may have recreated the topic.
+		matching = slices.DeleteFunc(matching, func(t storedTopic) bool { return !t.hadRecords() })
+	}
 	if len(matching) == 1 {
 		return matching[0], nil
 	}
 
-	listing, err := j.describeTopics(ctx, topics)
-	if err != nil {
-		return storedTopic{}, err
-	}
 	var table strings.Builder
-	_ = listing.table().Print(&table) // A strings.Builder does not fail.
+	_ = f.describe().table().Print(&table) // A strings.Builder does not fail.
 	choices := strings.TrimSuffix(table.String(), "\n")
 	switch {
 	case len(matching) == 0:
@@ -119,67 +150,45 @@ func (j Job) chooseTopic(ctx context.Context, topics []storedTopic, s Selection)
 	return storedTopic{}, usageErrorf("%d topics had the name %s; choose one with --topic-id:\n%s", len(matching), s.Topic, choices)
 }
 
-// allLogs returns the log of each known partition, in ascending order. A partition without stored records is known from its pin.
-func (t storedTopic) allLogs() []restore.Log {
-	logs := slices.Clone(t.logs)
-	for _, pin := range t.catalog.Pins.OfTopic(t.id) {
-		partition := catalog.Partition{Topic: t.name, ID: pin.GetPartition(), TopicID: t.id}
-		if !slices.ContainsFunc(t.logs, func(l restore.Log) bool { return l.Partition == partition }) {
-			logs = append(logs, restore.EmptyLog(partition, pin))
-		}
-	}
-	slices.SortFunc(logs, func(a, b restore.Log) int { return a.Compare(b.Partition) })
-	return logs
+// hadRecords reports whether the topic has stored records, or a pin that counts some.
+func (t storedTopic) hadRecords() bool {
+	return slices.ContainsFunc(t.Logs, func(l catalog.Log) bool { return len(l.Sections) > 0 || l.Committed > 0 })
 }
 
-// partitionCount returns the number of partitions that the topic is known to have had.
-func (t storedTopic) partitionCount() int32 {
-	logs := t.allLogs()
-	return logs[len(logs)-1].ID + 1
+// selectLogs returns the logs of the selected partitions.
+func (t storedTopic) selectLogs(s Selection) ([]catalog.Log, error) {
+	if int(s.Partition) >= len(t.Logs) {
+		return nil, usageErrorf("no data found for partition %d of topic %s, which had %d partitions", s.Partition, s.Topic, len(t.Logs))
+	}
+	logs := t.Logs
+	if s.Partition >= 0 {
+		logs = logs[s.Partition : s.Partition+1]
+	}
+	for name, epoch := range s.LeaderEpochs {
+		if !slices.ContainsFunc(logs, func(l catalog.Log) bool { return l.String() == name && len(l.Sections) > 0 }) {
+			return nil, usageErrorf("--leader-epoch: no selected partition %s has data of epoch %d or earlier", name, epoch)
+		}
+	}
+	return logs, nil
 }
 
-// reportUnknownPartitions reports the partitions that allLogs lacks, although a higher ID shows that they existed.
-func (t storedTopic) reportUnknownPartitions(report *Report) {
-	next := catalog.Partition{Topic: t.name, TopicID: t.id}
-	for _, l := range t.allLogs() {
-		if l.ID > next.ID {
-			report.addLoss(next, fmt.Sprintf("the buckets have neither records nor a retention pin of partitions %d to %d", next.ID, l.ID-1))
-		}
-		next.ID = l.ID + 1
-	}
+// newReport returns the report of an export or a replay, with the problems of the search.
+func (f *foundTopics) newReport(topic storedTopic) *Report {
+	report := newReport(topic.cluster.catalog)
+	report.Warnings = f.warnings
+	return report
 }
 
-// selectLogs returns the selected logs of a topic, and a report with the losses that those logs do not show.
-func (j Job) selectLogs(topic storedTopic, s Selection) ([]restore.Log, *Report, error) {
-	report := newReport(topic.catalog)
-	var logs []restore.Log
-	for _, l := range topic.allLogs() {
-		if s.Partition >= 0 && l.ID != s.Partition {
-			continue
-		}
-		l.Offsets.Last = s.EndOffset
-		if s.StartOffset >= 0 {
-			l.Offsets.First = s.StartOffset
-		}
-		logs = append(logs, l)
-
-		pins := topic.catalog.Pins
-		_, isEarlierVersion := j.LeaderEpochs[l.String()]
-		if pins.IsDeleted(topic.id) && pins.Of(topic.id, l.ID) == nil && !isEarlierVersion {
-			report.addLoss(l.Partition, "the topic was deleted, and no retention pin shows where its log ended")
+// warnOfDeleted names the stored records that precede the logs' selected offsets.
+func (r *Report) warnOfDeleted(logs []catalog.Log) {
+	var deleted []string
+	for _, l := range logs {
+		if len(l.Parts) > 0 && l.Parts[0].First < l.Offsets.First {
+			deleted = append(deleted, fmt.Sprintf("%s from offset %d", l.Partition, l.Parts[0].First))
 		}
 	}
-	if len(logs) == 0 {
-		return nil, nil, usageErrorf("no data found for partition %d of topic %s, which had %d partitions",
-			s.Partition, s.Topic, topic.partitionCount())
+	if len(deleted) > 0 {
+		r.addWarning("the buckets also have records that Kafka had deleted (%s); replay returns them with --include-deleted",
+			human.List(deleted))
 	}
-	if s.Partition < 0 {
-		topic.reportUnknownPartitions(report)
-	}
-	for name, epoch := range j.LeaderEpochs {
-		if !slices.ContainsFunc(logs, func(l restore.Log) bool { return l.String() == name && len(l.Sections) > 0 }) {
-			return nil, nil, usageErrorf("--leader-epoch: no selected partition %s has data of epoch %d or earlier", name, epoch)
-		}
-	}
-	return logs, report, nil
 }

@@ -7,19 +7,18 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/restore"
 )
 
 // WriteText writes the corrupt objects and, unless the job failed, the partitions with any data loss.
 func (r *Report) WriteText(w io.Writer) error {
-	for _, p := range r.Problems {
-		fmt.Fprintf(w, "CORRUPT: %s: %s\n", p.Object, p.Error)
+	writeProblems(w, r.Problems)
+	if r.Replay != nil {
+		return r.writeReplay(w)
 	}
 	if r.Error != "" {
 		return nil
-	}
-	if r.Replay != nil {
-		return r.writeReplay(w)
 	}
 	if r.Skipped != "" {
 		_, err := fmt.Fprintf(w, "%sNothing to restore: %s.\n", r.notes(), r.Skipped)
@@ -50,29 +49,57 @@ func formatOffsets(p restore.Result) string {
 func (r *Report) notes() string {
 	var notes strings.Builder
 	for _, p := range r.Partitions {
-		for _, m := range p.Missing {
-			fmt.Fprintf(&notes, "DATA LOSS: %s: offsets %d to %d are missing: %s\n", p.Dir, m.First, m.Last, m.Reason)
-		}
-		for _, s := range p.Superseded {
-			fmt.Fprintf(&notes, "WARNING: %s: the records at offsets %d to %d are superseded; export and replay return them with "+
-				"--leader-epoch %s-%d=%d\n", p.Dir, s.First, s.Last, p.Topic, p.Partition, s.LeaderEpoch)
-		}
-		for _, offset := range p.OpenTransactions {
-			fmt.Fprintf(&notes, "WARNING: %s: the transaction at offset %d has no end marker\n", p.Dir, offset)
-		}
+		writeLosses(&notes, p.Verdict)
+		writeOmissions(&notes, p)
 	}
 	for _, loss := range r.Losses {
 		fmt.Fprintf(&notes, "POSSIBLE DATA LOSS: %s: %s\n", loss.Partition, loss.Reason)
 	}
-	for _, warning := range r.Warnings {
-		fmt.Fprintf(&notes, "WARNING: %s\n", warning)
-	}
+	writeWarnings(&notes, r.Warnings)
 	if r.Accepted {
 		fmt.Fprintf(&notes, "The loss is accepted. If the buckets have records that the logs lack, %s returns them.\n", ReplayCommand)
 	}
 	if !r.EvidenceTime.IsZero() {
-		fmt.Fprintf(&notes, "The broker last reported its offsets at %s, %v ago. If the buckets lack records that it has "+
-			"acknowledged since then, this restore cannot notice it.\n", r.EvidenceTime.UTC().Format(time.RFC3339), time.Since(r.EvidenceTime).Round(time.Second))
+		fmt.Fprintf(&notes, "Kafka last reported its offsets at %s, %v ago. The loss of later records can go unnoticed.\n",
+			formatTime(r.EvidenceTime), time.Since(r.EvidenceTime).Round(time.Second))
 	}
 	return notes.String()
+}
+
+func writeProblems(w io.Writer, problems []catalog.Problem) {
+	for _, p := range problems {
+		fmt.Fprintf(w, "CORRUPT: %s: %s\n", p.Object, p.Error)
+	}
+}
+
+func writeWarnings(w io.Writer, warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintf(w, "WARNING: %s\n", warning)
+	}
+}
+
+// writeLosses writes the reasons why a log is incomplete.
+func writeLosses(w io.Writer, v catalog.Verdict) {
+	for _, gap := range v.Missing {
+		fmt.Fprintf(w, "DATA LOSS: %s-%d: offsets %d to %d are missing: %s\n", v.Topic, v.Partition, gap.First, gap.Last, gap.Reason)
+	}
+	if v.Doubt != "" {
+		fmt.Fprintf(w, "POSSIBLE DATA LOSS: %s-%d: %s\n", v.Topic, v.Partition, v.Doubt)
+	}
+}
+
+// writeOmissions names the stored records that are not part of a log, or not committed.
+func writeOmissions(w io.Writer, p restore.Result) {
+	name := catalog.Partition{Topic: p.Topic, ID: p.Partition}
+	for _, s := range p.Superseded {
+		fmt.Fprintf(w, "WARNING: %s: the records at offsets %d to %d are superseded; export and replay return them with "+
+			"--leader-epoch %s=%d\n", name, s.First, s.Last, name, s.LeaderEpoch)
+	}
+	for _, r := range p.Unconfirmed {
+		fmt.Fprintf(w, "WARNING: %s: the records at offsets %d to %d follow a gap, and are not known to be committed; export returns them with "+
+			"--partition %d --start-offset %d\n", name, r.First, r.Last, p.Partition, r.First)
+	}
+	for _, offset := range p.OpenTransactions {
+		fmt.Fprintf(w, "WARNING: %s: the transaction at offset %d has no end marker\n", name, offset)
+	}
 }

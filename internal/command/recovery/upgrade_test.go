@@ -49,17 +49,17 @@ func loadBaseline(t *testing.T, f *catalogtest.Fixture) {
 func TestUpgrade(t *testing.T) {
 	for _, tc := range []struct {
 		name, topic, want string
-		since             time.Time
+		includeDeleted    bool
 	}{
 		{name: "replay", topic: "orders", want: "first committed restored"},
-		{name: "replay deleted records", topic: "orders", since: time.UnixMilli(1), want: "expired first committed restored"},
+		{name: "replay deleted records", topic: "orders", includeDeleted: true, want: "expired first committed restored"},
 		{name: "replay a deleted topic", topic: "deleted", want: "recoverable"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := newReplayScene(t, "")
 			loadBaseline(t, s.Fixture)
 			s.Topic = tc.topic
-			s.Since = tc.since
+			s.IncludeDeleted = tc.includeDeleted
 			report, text, err := s.replay()
 			require.NoError(t, err)
 			require.True(t, report.OK, text)
@@ -71,15 +71,15 @@ func TestUpgrade(t *testing.T) {
 		s := newScene(t)
 		loadBaseline(t, s.Fixture)
 		s.job.Config.ClusterID = baselineCluster
-		topics, closeStores, err := s.job.findTopics(t.Context(), "")
-		defer closeStores()
+		found, err := s.job.findTopics(t.Context(), Selection{})
+		defer found.close()
 		require.NoError(t, err)
-		require.Len(t, topics, 2)
-		deleted, orders := topics[0], topics[1]
-		require.True(t, deleted.catalog.Pins.IsDeleted(deleted.id))
+		require.Len(t, found.topics, 2)
+		deleted, orders := found.topics[0], found.topics[1]
+		require.True(t, deleted.IsDeleted)
 
 		s.cluster.id = baselineCluster
-		s.cluster.partitions[0].topicID = orders.id
+		s.cluster.partitions[0].topicID = orders.ID
 		s.cluster.nextBrokerEpoch = 2 * baselineRestoreEpoch
 		ok, output := s.restore()
 		require.True(t, ok, output)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
@@ -124,7 +123,7 @@ func TestReadRequiresQuorum(t *testing.T) {
 	plan := faulty.NewPlan(1)
 	plan.Set(faulty.Faults{Fail: 1, Err: errors.New("down")}, faulty.List)
 	f.Buckets[0], f.Buckets[1] = faulty.Wrap(f.Buckets[0], plan), faulty.Wrap(f.Buckets[1], plan)
-	c := New(catalogtest.Cluster, f.Quorum(), func(*framev1.Entry) bool { return true })
+	c := New(catalogtest.Cluster, f.Quorum(), func(Partition) bool { return true })
 	require.Error(t, c.Read(t.Context()))
 }
 
@@ -141,7 +140,7 @@ func TestDurable(t *testing.T) {
 
 func readLogs(t *testing.T, f *catalogtest.Fixture) []Log {
 	t.Helper()
-	c := New(catalogtest.Cluster, f.Quorum(), func(*framev1.Entry) bool { return true })
+	c := New(catalogtest.Cluster, f.Quorum(), func(Partition) bool { return true })
 	require.NoError(t, c.Read(t.Context()))
 	return c.Logs()
 }

@@ -1,19 +1,18 @@
 package catalog
 
 import (
-	"cmp"
 	"maps"
+	"path"
 	"slices"
+	"strings"
 	"time"
-
-	"github.com/oklog/ulid/v2"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-// Log is the stored log of one partition.
+// Log is the stored log of one partition, with the evidence of the offsets that the partition had.
 type Log struct {
 	Partition
 	storedlog.Log
@@ -21,135 +20,132 @@ type Log struct {
 	// consecutive sections and does not locate them: its Object is the object with the last section of the same leader
 	// state. Use ReadBatches to read the records.
 	Sections []storedlog.Section
-	// Released is the first offset that the leader's retention pin retains, or 0. GC may have deleted earlier records.
+	// Offsets selects the records. By default, it has all that are neither deleted nor in tiered storage.
+	Offsets storedlog.Range
+	// Released is the first offset that the partition's retention pin retains, or 0. GC may have deleted earlier records.
 	Released int64
-	// HighWatermarks has the highest high watermark in the sections of each leader, by its leader epoch.
-	HighWatermarks map[int32]int64
+	// Committed is the high watermark in the pin, or 0.
+	Committed int64
+	// EvidenceTime is when the leader reported the pin, or zero. The loss of later records can go unnoticed.
+	EvidenceTime time.Time
+	// Doubt is the reason why the log's end offset is unknown, or empty.
+	Doubt string
 
+	// isDeselected reports whether the leader has stopped uploading the partition.
+	isDeselected bool
+	// retained is the first offset that GC must still have. Kafka may have deleted it within the retention period.
+	retained int64
+	// firstExpected is the lowest offset that can be missing.
+	firstExpected int64
+	// highWatermarks has the highest high watermark in the sections of each leader, by its leader epoch.
+	highWatermarks map[int32]int64
 	// spans locates the offsets for ReadBatches. It is sorted by first offset.
 	spans []span
 }
 
-// Gap is a range of offsets that cannot be recovered.
-type Gap struct {
-	storedlog.Range
-	Reason string `json:"reason"`
-}
+// NoPin is the [Log.Doubt] of a partition without a pin.
+const NoPin = "the buckets have no retention pin of its leader, so its end offset is unknown"
 
-// partitionIndex accumulates the summaries of one partition.
-type partitionIndex struct {
-	groups         map[groupKey]*offsetGroup
-	spans          []span
-	highWatermarks map[int32]int64
-}
+// maxObjectLifetime is an upper estimate of the time for which a daemon appends to an object.
+const maxObjectLifetime = 15 * time.Minute
 
-// offsetGroup merges the section groups with the same key from all windows.
-type offsetGroup struct {
-	// last describes the section with the highest offset. Its leader state has the highest log start offset.
-	last    storedlog.Section
-	offsets storedlog.Ranges
-}
-
-// span records that a window contains offsets of a range, although not necessarily all of them. The objects of adjacent
-// windows are written concurrently, so their spans overlap.
-type span struct {
-	storedlog.Range
-	window string
-	// offsets is the number of the range's offsets that the window has.
-	offsets int64
-	// sections and bytes estimate how much of the window's data belongs to the range.
-	sections, bytes int64
-}
-
-// maxSpanGap is the largest gap within a span, as a multiple of the offsets in the window. Larger gaps, such as the one
-// between a repeated upload and the end of the log, would make ReadBatches buffer the sections of many windows.
-const maxSpanGap = 16
-
-// add indexes one group of a window's summary.
-func (x *partitionIndex) add(window string, g *framev1.SectionGroup) {
-	entry := g.GetLastEntry()
-	key := keyOf(entry, g.GetDurable())
-	merged := x.groups[key]
-	if merged == nil {
-		merged = &offsetGroup{
-			last: storedlog.Section{Last: -1, Leader: storedlog.LeaderOf(entry), Durable: g.GetDurable()},
-		}
-		x.groups[key] = merged
-	}
-	merged.last.Leader.LogStart = max(merged.last.Leader.LogStart, entry.GetLogStartOffset())
-	if entry.GetLastOffset() > merged.last.Last {
-		merged.last.Last = entry.GetLastOffset()
-		merged.last.Object = window + "/" + ulid.ULID(g.GetLastObject()).String()
-	}
-	x.highWatermarks[key.leaderEpoch] = max(x.highWatermarks[key.leaderEpoch], frame.HighWatermark(entry))
-	offsets := offsetsOf(g)
-	for _, r := range offsets {
-		merged.offsets = merged.offsets.Add(r)
-	}
-	x.addSpans(window, g, offsets)
-}
-
-// addSpans covers the offsets of a group with spans, starting a new span after each large gap. The group's sections and
-// bytes are divided among the spans in proportion to their offsets.
-func (x *partitionIndex) addSpans(window string, g *framev1.SectionGroup, offsets storedlog.Ranges) {
-	var offsetsInGroup int64
-	for _, r := range offsets {
-		offsetsInGroup += r.Len()
-	}
-	for len(offsets) > 0 {
-		s := span{Range: offsets[0], window: window}
-		for len(offsets) > 0 {
-			next := offsets[0]
-			gap := next.First - s.Last
-			if gap/maxSpanGap > offsetsInGroup {
-				break
-			}
-			s.Last = next.Last
-			s.offsets += next.Len()
-			offsets = offsets[1:]
-		}
-		s.sections = scale(g.GetSections(), s.offsets, offsetsInGroup)
-		s.bytes = scale(g.GetBytes(), s.offsets, offsetsInGroup)
-		x.spans = append(x.spans, s)
-	}
-}
-
-// scale returns n*part/whole without overflow.
-func scale(n, part, whole int64) int64 { return int64(float64(n) * (float64(part) / float64(whole))) }
-
-// Logs reconstructs the log of each partition. The result is sorted by partition.
-func (c *Catalog) Logs() []Log {
-	var logs []Log
+// Logs returns the log of each partition with stored records. The result is sorted by partition.
+func (c *Catalog) Logs() (logs []Log) {
 	for _, partition := range slices.SortedFunc(maps.Keys(c.partitions), Partition.Compare) {
-		index := c.partitions[partition]
-		log := Log{Partition: partition, Sections: index.sections(), HighWatermarks: index.highWatermarks, spans: index.spans}
-		slices.SortFunc(log.spans, func(a, b span) int { return cmp.Compare(a.First, b.First) })
-		log.Log = storedlog.Build(log.Sections)
-
-		// The pin of an earlier leader does not apply, because a later leader may have restarted the log.
-		pin := c.Pins.Of(partition.TopicID, partition.ID)
-		if pin.GetLeaderEpoch() >= log.Newest.Leader.Epoch {
-			log.Start = max(log.Start, pin.GetLogStartOffset())
-			log.Released = pin.GetFirstRequiredOffset()
-		}
-		logs = append(logs, log)
+		logs = append(logs, c.Log(partition))
 	}
 	return logs
 }
 
-// sections returns one Section for each range of consecutive offsets in each group.
-func (x *partitionIndex) sections() []storedlog.Section {
-	var sections []storedlog.Section
-	for _, group := range x.groups {
-		for _, offsets := range group.offsets {
-			section := group.last
-			section.First = offsets.First
-			section.Last = offsets.Last
-			sections = append(sections, section)
+// Log decides which offsets a partition had, and which of them the buckets have. The partition need not have stored records.
+// Every command that gets records back, or states that it could, relies on this method (ADR 54).
+func (c *Catalog) Log(p Partition) Log {
+	pin := c.Pins.Of(p.TopicID, p.ID)
+	l := Log{Partition: p}
+	if index := c.partitions[p]; index != nil {
+		l.Sections = index.sections()
+		l.Log = storedlog.Build(l.Sections)
+		l.spans = index.sortedSpans()
+		l.highWatermarks = index.highWatermarks
+		l.retained = index.firstOffset
+	} else {
+		l.Newest.Leader = &storedlog.Leader{}
+		l.Epochs = []storedlog.Epoch{{Epoch: pin.GetLeaderEpoch(), Start: pin.GetLogStartOffset()}}
+	}
+
+	switch {
+	case pin == nil:
+		l.Doubt = NoPin
+	case c.isTooNew(p, pin.GetLeaderEpoch()):
+		// The pin describes another version of the log. The selected version ends with the last upload of its leader.
+	default:
+		l.applyPin(pin)
+		l.Doubt = c.doubtOf(pin)
+	}
+	// GC leaves holes among the tiered records, and a broker would serve those holes instead of the remote records.
+	l.Offsets = storedlog.Range{First: max(l.Start, l.Released), Last: storedlog.MaxOffset}
+	l.retained = max(l.retained, c.earlierPins.Of(p.TopicID, p.ID).GetFirstRequiredOffset())
+	return l
+}
+
+// applyPin adds a pin's evidence to the log. The pin of an earlier leader counts only for the offsets before the next leader
+// epoch, because the later leader may have truncated or restarted the log.
+func (l *Log) applyPin(pin *framev1.Pin) {
+	validBelow := int64(storedlog.MaxOffset)
+	if pin.GetLeaderEpoch() < l.Newest.Leader.Epoch {
+		validBelow = l.EndOfEpoch(pin.GetLeaderEpoch())
+	} else {
+		l.Start = max(l.Start, pin.GetLogStartOffset())
+		if len(pin.GetLineage()) > 0 { // Kafka deletes the remote segments whose leader epochs the local history lacks.
+			l.Epochs = storedlog.EpochsOf(pin.GetLineage())
+			l.Log = l.With(l.Sections)
 		}
 	}
-	return sections
+	l.Released = min(pin.GetFirstRequiredOffset(), validBelow)
+	l.Committed = min(pin.GetHighWatermark(), validBelow)
+	l.EvidenceTime = PinTime(pin)
+	l.isDeselected = !pin.GetBackedUp()
 }
+
+// doubtOf returns the reason why corruption may hide records that follow a pin, or "". Lost records that precede the pin
+// leave a gap, so an older corrupt object affects only the partitions that it has.
+func (c *Catalog) doubtOf(pin *framev1.Pin) string {
+	leader := c.Pins.authors[pin]
+	if c.Pins.IsOutdated(leader) {
+		return "the broker's latest retention pins are corrupt, so its end offset is unknown"
+	}
+	opened, hasCorruptObject := c.lastCorrupt[leader]
+	if hasCorruptObject && opened.Add(maxObjectLifetime).After(PinTime(pin)) {
+		return "one of its leader's last objects is corrupt, so its end offset is unknown"
+	}
+	return ""
+}
+
+// IncludeDeleted extends l.Offsets to the records that Kafka has deleted or moved to tiered storage. Those whose retention
+// period has passed are returned if they are still stored, but do not count as missing.
+func (l *Log) IncludeDeleted() {
+	l.firstExpected = min(l.Offsets.First, l.retained)
+	l.Offsets.First = l.firstExpected
+	if len(l.Parts) > 0 {
+		l.Offsets.First = min(l.Offsets.First, l.Parts[0].First)
+	}
+}
+
+// Known returns the selected offsets that are known to have existed. The range may be empty.
+//
+// The log ends at the first gap above the known high watermark (ADR 50). Uploads complete out of order, so a crash can leave
+// such a gap. The synchronous backup has acknowledged nothing beyond it, and producers that retry would write their records out
+// of order if the log kept the later ones.
+func (l *Log) Known() storedlog.Range {
+	committed := max(l.Start, l.Released, l.Committed, l.Offsets.First)
+	for _, highWatermark := range l.highWatermarks {
+		committed = max(committed, highWatermark)
+	}
+	return storedlog.Range{First: l.Offsets.First, Last: min(l.Offsets.Last, l.End(committed)-1)}
+}
+
+// Available returns the known offsets that are stored.
+func (l *Log) Available() storedlog.Ranges { return l.Stored().Within(l.Known()) }
 
 // Durable returns the offsets that are in a quorum of buckets.
 func (l *Log) Durable() storedlog.Ranges {
@@ -181,8 +177,14 @@ func (l *Log) Bytes(offsets storedlog.Range) int64 {
 	return scale(bytes, distinct, uploaded)
 }
 
-// StoredAt returns the time at which the object with the newest section was opened.
-func (l *Log) StoredAt() time.Time {
-	_, id, _ := frame.ParseName(l.Newest.Object) // The catalog contains only valid names.
-	return ulid.Time(id.ULID.Time())
+// Uploads returns the starts of the first and the last time window with sections of the log. Both are zero if there are none.
+func (l *Log) Uploads() (first, last time.Time) {
+	if len(l.spans) == 0 {
+		return first, last
+	}
+	// The names of windows sort by time.
+	byTime := func(a, b span) int { return strings.Compare(path.Base(a.window), path.Base(b.window)) }
+	first, _ = frame.ParseWindowDir(slices.MinFunc(l.spans, byTime).window) // The catalog contains only valid names.
+	last, _ = frame.ParseWindowDir(slices.MaxFunc(l.spans, byTime).window)
+	return first, last
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -214,33 +213,9 @@ func timeOf(milliseconds int64) time.Time {
 // IsDeleted reports whether any broker has seen the deletion of a topic.
 func (p *Pins) IsDeleted(topic TopicID) bool { return p.deleted[topic] }
 
-// Forget makes Of return nil instead of the pins that match.
-func (p *Pins) Forget(matches func(*framev1.Pin) bool) {
-	maps.DeleteFunc(p.latest, func(_ partitionKey, pin *framev1.Pin) bool { return matches(pin) })
-}
-
 // Of returns the pin of the partition's latest leader, or nil.
 func (p *Pins) Of(topic TopicID, partition int32) *framev1.Pin {
 	return p.latest[partitionKey{topic, partition}]
-}
-
-// OfTopic returns the pin of each partition of a topic, in no order.
-func (p *Pins) OfTopic(topic TopicID) (pins []*framev1.Pin) {
-	for key, pin := range p.latest {
-		if key.topic == topic {
-			pins = append(pins, pin)
-		}
-	}
-	return pins
-}
-
-// PartitionCount returns the highest number of partitions that a topic's pins state, or 0 if the topic has no pin.
-func (p *Pins) PartitionCount(topic TopicID) int32 {
-	var count int32
-	for _, pin := range p.OfTopic(topic) {
-		count = max(count, pin.GetPartitionCount())
-	}
-	return count
 }
 
 // Retains reports whether the log may have the records of a section. That is so unless the section's topic was deleted, or

@@ -38,8 +38,7 @@ func TestFormerLeadersPinKeepsItsTime(t *testing.T) {
 	require.Equal(t, time.UnixMilli(1000), PinTime(pins.Of(topic, 0)))
 	require.Equal(t, time.UnixMilli(2000), PinTime(pins.Of(topic, 1)))
 	require.Zero(t, PinTime(pins.Of(topic, 2)))
-	require.EqualValues(t, 5, pins.PartitionCount(topic))
-	require.Zero(t, pins.PartitionCount(TopicID{9}))
+	require.EqualValues(t, 5, pins.Of(topic, 1).GetPartitionCount())
 }
 
 func TestDeletionsExpireByTime(t *testing.T) {

@@ -101,7 +101,7 @@ func TestCompactionPreservesLogs(t *testing.T) {
 				before, after = before+sections, after+merged
 			}
 		}
-		c := catalog.New(catalogtest.Cluster, store, keepAll)
+		c := catalog.New(catalogtest.Cluster, store, func(catalog.Partition) bool { return true })
 		require.NoError(t, c.Read(t.Context()))
 		require.Empty(t, c.Problems)
 		for p, h := range histories {

@@ -36,11 +36,15 @@ func findConflicts(config map[string]string, records stats, now time.Time) (conf
 		reason := fmt.Sprintf("%s=%s would %s", key, config[key], effect)
 		conflicts = append(conflicts, Conflict{Key: key, Value: value, Reason: reason})
 	}
-	isBelow := func(key string, needed int64) bool {
+	// limitOf returns -1 if a setting is unlimited or absent.
+	limitOf := func(key string) int64 {
 		limit, err := strconv.ParseInt(config[key], 10, 64)
-		return err == nil && limit >= 0 && limit < needed
+		if err != nil {
+			return -1
+		}
+		return limit
 	}
-	const unlimited = "-1"
+	isBelow := func(key string, needed int64) bool { return limitOf(key) >= 0 && limitOf(key) < needed }
 	anyTimestamp := strconv.FormatInt(math.MaxInt64, 10)
 
 	if strings.Contains(config["cleanup.policy"], "compact") {
@@ -53,7 +57,7 @@ func findConflicts(config map[string]string, records stats, now time.Time) (conf
 		add(maxMessageBytesKey, strconv.FormatInt(records.batchBytes(), 10), "reject the largest record")
 	}
 	if isBelow("retention.bytes", records.bytes) {
-		add("retention.bytes", unlimited, "delete the oldest records at once")
+		add("retention.bytes", strconv.FormatInt(records.bytes+limitOf("retention.bytes"), 10), "delete the oldest records at once")
 	}
 	if records.oldest.IsZero() {
 		return conflicts
@@ -62,7 +66,7 @@ func findConflicts(config map[string]string, records stats, now time.Time) (conf
 	ageMs := now.UnixMilli() - records.oldest.UnixMilli()
 	aheadMs := records.newest.UnixMilli() - now.UnixMilli()
 	if isBelow("retention.ms", ageMs) {
-		add("retention.ms", unlimited, "delete the oldest records at once")
+		add("retention.ms", strconv.FormatInt(extendedRetentionMs(limitOf("retention.ms"), ageMs), 10), "delete the oldest records at once")
 	}
 	if isBelow("message.timestamp.before.max.ms", ageMs) {
 		add("message.timestamp.before.max.ms", anyTimestamp, "reject the oldest records")
@@ -74,4 +78,12 @@ func findConflicts(config map[string]string, records stats, now time.Time) (conf
 		add("message.timestamp.difference.max.ms", anyTimestamp, "reject some timestamps")
 	}
 	return conflicts
+}
+
+// extendedRetentionMs returns a retention in whole days that keeps a record of the given age for as long as retentionMs keeps
+// a new record, and for at least a day.
+func extendedRetentionMs(retentionMs, ageMs int64) int64 {
+	const dayMs = int64(24 * time.Hour / time.Millisecond)
+	fullDays := (ageMs + max(retentionMs, dayMs)) / dayMs
+	return (fullDays + 1) * dayMs
 }

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 )
 
 const (
@@ -39,13 +37,13 @@ func (t *Target) Produce(ctx context.Context, source *Source, positions map[int3
 	defer client.Close()
 
 	p := &producer{client: client, topic: t.topic, nextOffsets: map[int32]int64{}}
-	offsets := map[int32]storedlog.Range{}
+	firstOffsets := map[int32]int64{}
 	for _, partition := range source.partitions {
 		id := partition.log.ID
 		p.nextOffsets[id] = positions[id].Records
-		offsets[id] = storedlog.Range{First: positions[id].nextOffset, Last: storedlog.MaxOffset}
+		firstOffsets[id] = positions[id].nextOffset
 	}
-	err = source.read(ctx, offsets, func(r *kgo.Record) error { return p.add(ctx, r) })
+	err = source.read(ctx, firstOffsets, func(r *kgo.Record) error { return p.add(ctx, r) })
 	if err == nil {
 		err = p.flush(ctx)
 	}

@@ -14,8 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 )
 
 // quietTime is how long a topic's logs must stay unchanged before a replay appends to them. A broker still processes the
@@ -213,13 +211,13 @@ var errComplete = errors.New("complete")
 // digestSource reads the given number of records of each partition. The source must have that many.
 func digestSource(ctx context.Context, source *Source, counts map[int32]int64) (map[int32]*digest, error) {
 	digests := newDigests(counts)
-	offsets := map[int32]storedlog.Range{}
+	firstOffsets := map[int32]int64{}
 	var remaining int64
 	for id, count := range counts {
-		offsets[id] = storedlog.Range{Last: storedlog.MaxOffset}
+		firstOffsets[id] = 0
 		remaining += count
 	}
-	err := source.read(ctx, offsets, func(r *kgo.Record) error {
+	err := source.read(ctx, firstOffsets, func(r *kgo.Record) error {
 		d := digests[r.Partition]
 		if d.Records < counts[r.Partition] {
 			d.add(r)

@@ -9,31 +9,30 @@ import (
 
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
-	"github.com/walbridge/walbridge/server/backup/restore"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 )
 
 // partition is one log of a Source, with the results of its scan.
 type partition struct {
-	log    restore.Log
-	period Period
+	log          catalog.Log
+	period       Period
+	decompressor kgo.Decompressor
 
-	// span is log.Offsets, without the records at its start that precede the period and those at its end that follow it.
-	span storedlog.Range
-	// lastMarker is the highest offset at which the unread marker of a selected record may be, or 0. The offsets after both span
-	// and lastMarker cannot be missing.
-	lastMarker int64
-	// hasReachedPeriod is set once the scan has seen a record that does not precede the period.
-	hasReachedPeriod bool
-	readable         storedlog.Ranges
-	unreadable       []catalog.Gap
+	// nextOffset follows the last chunk that was read.
+	nextOffset int64
+	// replayable has the offsets that were read and decoded, and unreadable has the other stored offsets.
+	replayable storedlog.Ranges
+	unreadable []catalog.Gap
+	// selected reaches from the first to the last record within the period. It is valid if hasSelected is set.
+	selected    storedlog.Range
+	hasSelected bool
 
 	committed stats
 	// open maps a producer ID to its transaction whose marker the scan has not reached yet.
 	open map[int64]*transaction
 	// uncommitted maps a producer ID to the offsets of its transactions without a commit marker.
-	uncommitted        map[int64]storedlog.Ranges
-	uncommittedRecords int64
+	uncommitted map[int64]storedlog.Ranges
+	result      Scanned
 }
 
 // transaction describes the batches of one transaction in a partition.
@@ -42,56 +41,60 @@ type transaction struct {
 	stats   stats
 }
 
-func (p *partition) selects(r *kgo.Record) bool {
-	return p.log.Offsets.Overlaps(offsetOf(r)) && !p.period.startsAfter(r.Timestamp) && !p.period.endsBefore(r.Timestamp)
-}
-
 func (p *partition) scanChunk(c catalog.Chunk) error {
 	if c.Lost != nil {
 		p.unreadable = append(p.unreadable, catalog.Gap{Range: c.Range, Reason: c.Lost.Error()})
 		return nil // The result reports the gap, and the other records are still replayed.
 	}
-	followsGap := len(p.readable) > 0 && c.First > p.readable[len(p.readable)-1].Last+1
-	if followsGap { // The gap may have had abort markers, so the next marker proves nothing about the records before it.
-		p.abandonOpenTransactions(c.First - 1)
+	if c.First > p.nextOffset { // The gap may have had abort markers, so the next marker proves nothing about the records before it.
+		p.abandonOpenTransactions()
 	}
-	p.readable = p.readable.Add(c.Range)
+	p.nextOffset = c.Last + 1
+
+	var undecodable storedlog.Ranges
 	for batch, header := range recordbatch.All(c.Batches) {
 		if err := p.scanBatch(batch, header); err != nil {
-			return err
+			undecodable = undecodable.Add(offsetsOf(header))
+			reason := "the batch cannot be replayed, and only export returns it: " + err.Error()
+			p.unreadable = append(p.unreadable, catalog.Gap{Range: offsetsOf(header), Reason: reason})
 		}
+	}
+	for _, decoded := range undecodable.Gaps(c.Range) {
+		p.replayable = p.replayable.Add(decoded)
 	}
 	return nil
 }
 
+// scanBatch counts the records of a batch. If it cannot decode all of them, it counts none.
 func (p *partition) scanBatch(batch []byte, h recordbatch.Header) error {
-	records, err := decode(batch)
-	if err != nil {
-		return err
-	}
+	records, err := decode(batch, p.decompressor)
 	txn := recordbatch.ParseTransaction(batch)
 	if txn.IsControl {
 		p.endTransaction(txn.ProducerID, slices.ContainsFunc(records, isCommitMarker))
-		return nil
+		return err
 	}
 
 	counted := &p.committed
 	if txn.IsTransactional {
 		open := p.open[txn.ProducerID]
 		if open == nil {
-			open = &transaction{offsets: storedlog.Range{First: h.BaseOffset}}
+			open = &transaction{offsets: offsetsOf(h)}
 			p.open[txn.ProducerID] = open
 		}
 		open.offsets.Last = h.LastOffset
 		counted = &open.stats
 	}
 	for _, r := range records {
-		p.narrowSpan(r)
-		if p.selects(r) {
+		switch {
+		case r.Offset < p.log.Offsets.First: // DeleteRecords can split a batch.
+		case !p.period.contains(r.Timestamp):
+			p.result.OutsidePeriod++
+		default:
 			counted.add(r)
+			p.selectOffset(r.Offset)
 		}
 	}
-	return nil
+	return err
 }
 
 func isCommitMarker(r *kgo.Record) bool {
@@ -99,19 +102,13 @@ func isCommitMarker(r *kgo.Record) bool {
 	return key.ReadFrom(r.Key) == nil && key.Type == kmsg.ControlRecordKeyTypeCommit
 }
 
-// narrowSpan updates p.span for the next record. Timestamps may be out of order.
-func (p *partition) narrowSpan(r *kgo.Record) {
-	if !p.period.startsAfter(r.Timestamp) {
-		p.hasReachedPeriod = true
+// selectOffset extends p.selected to a later offset.
+func (p *partition) selectOffset(offset int64) {
+	if !p.hasSelected {
+		p.selected.First = offset
+		p.hasSelected = true
 	}
-	if !p.hasReachedPeriod {
-		p.span.First = max(p.span.First, r.Offset+1)
-	}
-	if p.period.endsBefore(r.Timestamp) {
-		p.span.Last = min(p.span.Last, r.Offset-1)
-	} else {
-		p.span.Last = p.log.Offsets.Last
-	}
+	p.selected.Last = offset
 }
 
 // endTransaction ends a producer's open transaction, if it has one.
@@ -126,34 +123,27 @@ func (p *partition) endTransaction(producerID int64, isCommitted bool) {
 		return
 	}
 	p.uncommitted[producerID] = p.uncommitted[producerID].Add(open.offsets)
-	p.uncommittedRecords += open.stats.records
+	p.result.Aborted += open.stats.records
 }
 
-// abandonOpenTransactions omits the open transactions, whose markers may be among the unread offsets up to lastUnread.
-func (p *partition) abandonOpenTransactions(lastUnread int64) {
+// abandonOpenTransactions omits the open transactions, whose markers are not stored.
+func (p *partition) abandonOpenTransactions() {
 	for producerID, open := range p.open {
+		p.uncommitted[producerID] = p.uncommitted[producerID].Add(open.offsets)
 		if open.stats.records > 0 {
-			p.lastMarker = lastUnread
+			p.result.Open += open.stats.records
+			p.result.OpenTransactions = append(p.result.OpenTransactions, open.offsets.First)
 		}
-		p.endTransaction(producerID, false)
 	}
+	clear(p.open)
 }
 
 func (p *partition) finishScan() Scanned {
-	p.abandonOpenTransactions(storedlog.MaxOffset)
-	result := p.resultOf(p.span)
-	result.Bytes = p.log.Bytes(p.span)
-	if p.lastMarker > max(p.span.Last, 0) {
-		result.Missing = p.resultOf(storedlog.Range{First: p.span.First, Last: p.lastMarker}).Missing
-	}
-	return Scanned{Result: result, Records: p.committed.records, Uncommitted: p.uncommittedRecords}
-}
-
-// resultOf describes the readable records with the given offsets.
-func (p *partition) resultOf(offsets storedlog.Range) restore.Result {
-	narrowed := p.log
-	narrowed.Offsets = offsets
-	return narrowed.Result(p.readable.Within(offsets), p.unreadable)
+	p.abandonOpenTransactions()
+	slices.Sort(p.result.OpenTransactions)
+	p.result.Verdict = p.log.Verdict(p.replayable, p.unreadable)
+	p.result.Records = p.committed.records
+	return p.result
 }
 
 // stats has the properties of a set of records that decide whether a topic accepts and keeps them.

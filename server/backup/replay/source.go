@@ -8,49 +8,59 @@
 package replay
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
-	"github.com/walbridge/walbridge/server/backup/restore"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 )
 
 // Period selects the records whose timestamp is at or after Since, and before Until. A zero time is no limit.
 type Period struct{ Since, Until time.Time }
 
-func (p Period) startsAfter(t time.Time) bool { return !p.Since.IsZero() && t.Before(p.Since) }
-func (p Period) endsBefore(t time.Time) bool  { return !p.Until.IsZero() && !t.Before(p.Until) }
+func (p Period) contains(t time.Time) bool {
+	isEarlier := !p.Since.IsZero() && t.Before(p.Since)
+	isLater := !p.Until.IsZero() && !t.Before(p.Until)
+	return !isEarlier && !isLater
+}
 
-// Source reads the committed records of one topic's logs, within each log's Offsets and within a period.
+// Source reads the committed records of logs, within each log's known offsets and within a period.
 type Source struct {
 	store      catalog.Store
 	partitions []*partition
 	bytesRead  atomic.Int64
 }
 
-// NewSource returns a source that reads from store. Call Scan before any other method.
-func NewSource(store catalog.Store, logs []restore.Log, period Period) *Source {
+// NewSource returns a source that reads from store. Call Scan first. A [Target] requires the logs to be of one topic.
+func NewSource(store catalog.Store, logs []catalog.Log, period Period) (*Source, error) {
+	decompressor, err := newDecompressor()
+	if err != nil {
+		return nil, err
+	}
 	s := &Source{store: store}
 	for _, l := range logs {
 		s.partitions = append(s.partitions, &partition{
-			log:         l,
-			period:      period,
-			span:        l.Offsets,
-			open:        map[int64]*transaction{},
-			uncommitted: map[int64]storedlog.Ranges{},
+			log:          l,
+			period:       period,
+			decompressor: decompressor,
+			open:         map[int64]*transaction{},
+			uncommitted:  map[int64]storedlog.Ranges{},
 		})
 	}
-	return s
+	return s, nil
+}
+
+// Bytes estimates the size of the logs.
+func (s *Source) Bytes() (bytes int64) {
+	for _, p := range s.partitions {
+		bytes += p.log.Bytes(p.log.Known())
+	}
+	return bytes
 }
 
 // BytesRead returns the bytes that the current pass over the logs has read. It is safe for concurrent use.
@@ -58,21 +68,28 @@ func (s *Source) BytesRead() int64 { return s.bytesRead.Load() }
 
 // Scanned describes the records that a source returns for one partition.
 type Scanned struct {
-	// Result has the offsets that were read, and those that are missing.
-	restore.Result
-	// Records is the number of selected records that are committed.
-	Records int64
-	// Uncommitted is the number of selected records in aborted and open transactions.
-	Uncommitted int64
+	catalog.Verdict
+	Counts
+	// OpenTransactions lists the first offsets of the transactions without a marker.
+	OpenTransactions []int64
 }
 
-// Scan reads all logs once. Lost sections are reported in Result.Missing, not as an error.
+// Counts are numbers of records.
+type Counts struct {
+	// Records counts those that are committed and within the period.
+	Records int64 `json:"records"`
+	// Aborted and Open count those within the period whose transaction was aborted, or has no marker.
+	Aborted int64 `json:"aborted"`
+	Open    int64 `json:"open"`
+	// OutsidePeriod counts the others.
+	OutsidePeriod int64 `json:"outside_period"`
+}
+
+// Scan reads all logs once. Lost sections, and batches that cannot be replayed, are reported in Verdict.Missing.
 func (s *Source) Scan(ctx context.Context) ([]Scanned, error) {
 	var selections []catalog.Selection
 	for _, p := range s.partitions {
-		// The marker that ends a transaction may follow the selected offsets.
-		toEnd := storedlog.Range{First: p.log.Offsets.First, Last: storedlog.MaxOffset}
-		selections = append(selections, catalog.Selection{Log: &p.log.Log, Range: toEnd})
+		selections = append(selections, catalog.Selection{Log: &p.log, Range: p.log.Known()})
 	}
 	if err := s.readChunks(ctx, selections, (*partition).scanChunk); err != nil {
 		return nil, err
@@ -99,44 +116,19 @@ func (s *Source) total() stats {
 // Oldest returns the earliest timestamp of the committed records, or the zero time if none has a timestamp.
 func (s *Source) Oldest() time.Time { return s.total().oldest }
 
-// read passes the committed records to yield, in order for each partition. offsets has the range to read of each partition
-// number, and the other partitions are skipped. yield may keep the records.
-func (s *Source) read(ctx context.Context, offsets map[int32]storedlog.Range, yield func(*kgo.Record) error) error {
+// read passes the committed records to yield, in order for each partition. firstOffsets has the offset at which to start for
+// each partition number, and the other partitions are skipped. yield may keep the records.
+func (s *Source) read(ctx context.Context, firstOffsets map[int32]int64, yield func(*kgo.Record) error) error {
 	var selections []catalog.Selection
 	for _, p := range s.partitions {
-		wanted, isWanted := offsets[p.log.ID]
-		if !isWanted {
-			wanted.Last = -1
+		first, isWanted := firstOffsets[p.log.ID]
+		offsets := storedlog.Range{First: max(first, p.selected.First), Last: p.selected.Last}
+		if !isWanted || p.committed.records == 0 {
+			offsets.Last = -1
 		}
-		both, _ := p.span.Intersect(wanted)
-		selections = append(selections, catalog.Selection{Log: &p.log.Log, Range: both})
+		selections = append(selections, catalog.Selection{Log: &p.log, Range: offsets})
 	}
-	return s.readChunks(ctx, selections, func(p *partition, c catalog.Chunk) error {
-		wasReadable := p.readable.Overlaps(c.Range)
-		if wasReadable != (c.Lost == nil) {
-			return fmt.Errorf("the backup of offsets %d to %d has changed during the replay", c.First, c.Last)
-		}
-		for batch, header := range recordbatch.All(c.Batches) {
-			if !p.isCommitted(batch, header) {
-				continue
-			}
-			records, err := decode(bytes.Clone(batch))
-			if err != nil {
-				return err
-			}
-			for _, r := range records {
-				isInRange := offsets[p.log.ID].Overlaps(offsetOf(r))
-				if !isInRange || !p.selects(r) {
-					continue
-				}
-				r.Partition = p.log.ID
-				if err := yield(r); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	})
+	return s.readChunks(ctx, selections, func(p *partition, c catalog.Chunk) error { return p.readChunk(c, yield) })
 }
 
 // readChunks makes one pass over the logs. selections is indexed like s.partitions.
@@ -152,31 +144,39 @@ func (s *Source) readChunks(ctx context.Context, selections []catalog.Selection,
 	})
 }
 
-var decompressor = kgo.DefaultDecompressor()
-
-// decode returns the records of one batch, which refer to the batch's memory. It verifies the batch's checksum.
-func decode(batch []byte) ([]*kgo.Record, error) {
-	options := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true}
-	fetched, _ := kgo.ProcessFetchPartition(options, &kmsg.FetchResponseTopicPartition{RecordBatches: batch}, decompressor, nil)
-	if fetched.Err != nil {
-		header, _ := recordbatch.Parse(batch)
-		return nil, fmt.Errorf("decode the batch at offset %d: %w", header.BaseOffset, fetched.Err)
+// readChunk passes those records of a chunk to yield that the scan has counted.
+func (p *partition) readChunk(c catalog.Chunk, yield func(*kgo.Record) error) error {
+	if c.Lost != nil && p.replayable.Overlaps(c.Range) {
+		return fmt.Errorf("the backup of offsets %d to %d has changed during the replay", c.First, c.Last)
 	}
-	return fetched.Records, nil
+	for batch, header := range recordbatch.All(c.Batches) {
+		if !p.isCommitted(batch, header) {
+			continue
+		}
+		records, err := decode(batch, p.decompressor)
+		if err != nil {
+			return err
+		}
+		for _, r := range records {
+			if r.Offset < c.First || !p.period.contains(r.Timestamp) {
+				continue
+			}
+			r.Partition = p.log.ID
+			if err := yield(r); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
-func offsetOf(r *kgo.Record) storedlog.Range { return storedlog.Range{First: r.Offset, Last: r.Offset} }
-
-// isCommitted reports whether a consumer with isolation.level=read_committed would get the records of a batch.
+// isCommitted reports whether the scan has decoded a batch, and a consumer with isolation.level=read_committed would get it.
 func (p *partition) isCommitted(batch []byte, h recordbatch.Header) bool {
 	txn := recordbatch.ParseTransaction(batch)
-	if txn.IsControl {
-		return false
-	}
-	ranges := p.uncommitted[txn.ProducerID]
-	i, _ := slices.BinarySearchFunc(ranges, h.BaseOffset, func(r storedlog.Range, offset int64) int {
-		return cmp.Compare(r.Last, offset)
-	})
-	isUncommitted := txn.IsTransactional && i < len(ranges) && ranges[i].First <= h.BaseOffset
-	return !isUncommitted
+	isUncommitted := txn.IsTransactional && p.uncommitted[txn.ProducerID].Overlaps(offsetsOf(h))
+	return p.replayable.Overlaps(offsetsOf(h)) && !txn.IsControl && !isUncommitted
+}
+
+func offsetsOf(h recordbatch.Header) storedlog.Range {
+	return storedlog.Range{First: h.BaseOffset, Last: h.LastOffset}
 }

@@ -67,7 +67,7 @@ func OpenTarget(ctx context.Context, connect Connect, topic string) (*Target, er
 // Close closes the connections to the cluster.
 func (t *Target) Close() { t.client.Close() }
 
-// Creation describes a topic that Prepare has created.
+// Creation describes a topic that Prepare has created, or would create.
 type Creation struct {
 	Partitions        int32 `json:"partitions"`
 	ReplicationFactor int16 `json:"replication_factor"`
@@ -76,12 +76,12 @@ type Creation struct {
 }
 
 // Prepare creates the topic with the given number of partitions. If the topic exists, Prepare returns nil, or a [Refusal]
-// if the topic has too few partitions or a [Conflict].
-func (t *Target) Prepare(ctx context.Context, source *Source, partitions int32) (*Creation, error) {
+// if the topic has too few partitions or a [Conflict]. A dry run makes the same checks, but creates nothing.
+func (t *Target) Prepare(ctx context.Context, source *Source, partitions int32, isDryRun bool) (*Creation, error) {
 	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 	defer cancel()
 	if t.partitions == 0 {
-		return t.create(ctx, source.total(), partitions)
+		return t.create(ctx, source.total(), partitions, isDryRun)
 	}
 	if t.partitions < partitions {
 		return nil, refusalf("topic %s has %d partitions, but the backup has %d: add partitions, or choose another --to-topic",
@@ -101,13 +101,13 @@ func (t *Target) Prepare(ctx context.Context, source *Source, partitions int32) 
 		fmt.Fprintf(&problems, "\n  %s; set %s=%s", c.Reason, c.Key, c.Value)
 	}
 	if problems.Len() > 0 {
-		return nil, refusalf("change the configuration of topic %s, or choose another --to-topic:%s", t.topic, &problems)
+		return nil, refusalf("change the configuration of topic %s until the records are consumed, or choose another --to-topic:%s", t.topic, &problems)
 	}
 	return nil, t.setMaxMessageBytes(config)
 }
 
 // create creates the topic with the cluster's defaults, except for those that conflict with the records.
-func (t *Target) create(ctx context.Context, records stats, partitions int32) (*Creation, error) {
+func (t *Target) create(ctx context.Context, records stats, partitions int32, isDryRun bool) (*Creation, error) {
 	const defaultReplicationFactor = -1
 	admin := kadm.NewClient(t.client)
 	validated, err := admin.ValidateCreateTopics(ctx, partitions, defaultReplicationFactor, nil, t.topic)
@@ -119,7 +119,7 @@ func (t *Target) create(ctx context.Context, records stats, partitions int32) (*
 	for key, setting := range defaults.Configs {
 		config[key] = setting.MaybeValue()
 	}
-	creation := &Creation{Partitions: partitions, Overrides: []Conflict{}}
+	creation := &Creation{Partitions: partitions, ReplicationFactor: defaults.ReplicationFactor, Overrides: []Conflict{}}
 	overrides := map[string]*string{}
 	for _, c := range findConflicts(config, records, time.Now()) {
 		creation.Overrides = append(creation.Overrides, c)
@@ -129,11 +129,13 @@ func (t *Target) create(ctx context.Context, records stats, partitions int32) (*
 	if err = t.setMaxMessageBytes(config); err != nil {
 		return nil, err
 	}
+	if isDryRun {
+		return creation, nil
+	}
 	created, err := admin.CreateTopic(ctx, partitions, defaultReplicationFactor, overrides, t.topic)
 	if err != nil {
 		return nil, fmt.Errorf("create topic %s: %w %s", t.topic, err, created.ErrMessage)
 	}
-	creation.ReplicationFactor = created.ReplicationFactor
 	return creation, nil
 }
 

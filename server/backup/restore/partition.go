@@ -1,8 +1,8 @@
 // Package restore turns stored logs back into the files that a Kafka broker reads. It runs offline, without a broker.
 //
-// [Logs] selects the logs of a catalog, and a [Writer] writes each of them as a partition directory. A [Broker] builds
-// on the Writer to recreate all log directories of a broker that has lost its disks. Only the files that Kafka cannot
-// rebuild are written (ADR 45). Offsets that cannot be restored are reported in a [Result], and are not an error.
+// A [Writer] writes each log of a catalog as a partition directory. A [Broker] builds on the Writer to recreate all log
+// directories of a broker that has lost its disks. Only the files that Kafka cannot rebuild are written (ADR 45). Offsets
+// that cannot be restored are reported in a [Result], and are not an error.
 package restore
 
 import (
@@ -17,7 +17,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
@@ -28,67 +27,6 @@ type Log struct {
 	catalog.Log
 	// Dir is the parent of the partition directory.
 	Dir string
-	// Offsets selects the records to write. Batches are never split.
-	Offsets storedlog.Range
-	// Committed is the high watermark in the leader's pin, or 0.
-	Committed int64
-}
-
-// Logs returns the catalog's logs, each selected from its first untiered offset to its end.
-func Logs(c *catalog.Catalog) (logs []Log) {
-	for _, l := range c.Logs() {
-		logs = append(logs, newLog(l, c.Pins.Of(l.TopicID, l.ID)))
-	}
-	return logs
-}
-
-// EmptyLog returns the log of a partition without stored records. It continues at the first offset that
-// the partition's retention pin requires.
-func EmptyLog(p catalog.Partition, pin *framev1.Pin) Log {
-	l := catalog.Log{Partition: p, Released: pin.GetFirstRequiredOffset()}
-	l.Start = pin.GetLogStartOffset()
-	l.Newest.Leader = &storedlog.Leader{}
-	l.Epochs = []storedlog.Epoch{{Epoch: pin.GetLeaderEpoch(), Start: l.Start}}
-	return newLog(l, pin)
-}
-
-// newLog selects the records of a stored log that tiered storage does not have. GC leaves holes among the others, and
-// Kafka would serve those holes instead of the remote records. pin may be nil, and is ignored if a later leader has
-// stored records.
-func newLog(stored catalog.Log, pin *framev1.Pin) Log {
-	l := Log{Log: stored, Offsets: storedlog.Range{First: max(stored.Start, stored.Released), Last: storedlog.MaxOffset}}
-	if pin.GetLeaderEpoch() >= l.Newest.Leader.Epoch {
-		l.applyPin(pin)
-	}
-	l.dropUnacknowledgedTail()
-	return l
-}
-
-func (l *Log) applyPin(pin *framev1.Pin) {
-	l.Committed = pin.GetHighWatermark()
-	if len(pin.GetLineage()) > 0 { // Kafka deletes the remote segments whose leader epochs the local history lacks.
-		l.Epochs = storedlog.EpochsOf(pin.GetLineage())
-		l.Log.Log = l.With(l.Sections)
-	}
-}
-
-// dropUnacknowledgedTail ends the log at the first gap above the known high watermark (ADR 50). Uploads complete out of
-// order, so a crash can leave such a gap. The synchronous backup has acknowledged nothing beyond it, and producers that
-// retry would write their records out of order if the log kept the later ones.
-func (l *Log) dropUnacknowledgedTail() {
-	end := l.end()
-	l.Parts = slices.DeleteFunc(slices.Clone(l.Parts), func(p storedlog.Part) bool { return p.First >= end })
-}
-
-// end returns the offset at which the log is known to have ended. It follows the records that are committed or in tiered
-// storage, those that precede the last leader epoch, and the stored records that continue them without a gap.
-func (l *Log) end() int64 {
-	lastEpochStart := l.Epochs[len(l.Epochs)-1].Start
-	known := max(l.Start, l.Released, l.Committed, lastEpochStart)
-	for _, highWatermark := range l.HighWatermarks {
-		known = max(known, highWatermark)
-	}
-	return l.End(known)
 }
 
 // Path returns the partition directory.
@@ -109,121 +47,13 @@ func (l *Log) Exists() bool { return exists(l.Path()) }
 
 // Result describes a written partition. Its JSON form is CLI output and must stay backward compatible.
 type Result struct {
-	Topic     string `json:"topic"`
-	TopicID   string `json:"topic_id"`
-	Partition int32  `json:"partition"`
+	catalog.Verdict
 	// Dir is the partition directory.
-	Dir      string `json:"dir"`
-	LogStart int64  `json:"log_start"`
-	// First is the offset of the first record.
-	First int64 `json:"first_offset"`
-	// Next is the offset after the last record.
-	Next int64 `json:"next_offset"`
-	// Bytes is the total size of the record batches.
-	Bytes int64 `json:"bytes"`
-	// Missing lists the offsets outside of tiered storage that are known to have existed, but were not written.
-	Missing    []catalog.Gap `json:"missing"`
-	Superseded []Superseded  `json:"superseded,omitempty"`
+	Dir string `json:"dir,omitempty"`
 	// OpenTransactions lists the first offsets of transactions without a commit or abort marker.
 	OpenTransactions []int64 `json:"open_transactions,omitempty"`
 	// highWatermark ends the records that need no upload before a synchronous partition may serve them.
 	highWatermark int64
-}
-
-// Superseded is a range of stored records that a later leader truncated from the log.
-type Superseded struct {
-	storedlog.Range
-	// LeaderEpoch is the epoch of the leader that stored the records. The log as of that epoch includes them.
-	LeaderEpoch int32 `json:"leader_epoch"`
-	// Committed reports whether the later leader had lost acknowledged records: the range begins below its own leader's high
-	// watermark, or at the start of the log, as after a start on an empty disk.
-	Committed bool `json:"committed"`
-}
-
-// HasSupersededCommits reports whether a later leader has truncated records that were acknowledged.
-func (r Result) HasSupersededCommits() bool {
-	return slices.ContainsFunc(r.Superseded, func(s Superseded) bool { return s.Committed })
-}
-
-// selected returns the stored offsets within l.Offsets.
-func (l *Log) selected() storedlog.Ranges { return l.Stored().Within(l.Offsets) }
-
-// HasRecords reports whether any selected offset is stored.
-func (l *Log) HasRecords() bool { return len(l.selected()) > 0 }
-
-// superseded returns the selected offsets of the sections that contradict the log's leader epoch history.
-func (l *Log) superseded() (all []Superseded) {
-	byEpoch := map[int32]storedlog.Ranges{}
-	for _, s := range l.Sections {
-		selected, ok := l.Offsets.Intersect(s.Offsets())
-		if !ok {
-			continue
-		}
-		// A log of only this section contains those of its offsets that agree with the history.
-		kept := l.With([]storedlog.Section{s})
-		for _, truncated := range kept.Stored().Gaps(selected) {
-			byEpoch[s.Leader.Epoch] = byEpoch[s.Leader.Epoch].Add(truncated)
-		}
-	}
-	for _, epoch := range slices.Sorted(maps.Keys(byEpoch)) {
-		for _, r := range byEpoch[epoch] {
-			isCommitted := r.First < l.HighWatermarks[epoch] || r.First <= l.Epochs[0].Start
-			all = append(all, Superseded{Range: r, LeaderEpoch: epoch, Committed: isCommitted})
-		}
-	}
-	return all
-}
-
-// knownOffsets returns the selected offsets that are known to have existed.
-func (l *Log) knownOffsets() storedlog.Range {
-	return storedlog.Range{First: l.Offsets.First, Last: min(l.Offsets.Last, l.end()-1)}
-}
-
-// Plan returns the expected result of Write if all sections are readable. Bytes is an estimate.
-func (l *Log) Plan() Result {
-	result := l.Result(l.selected(), nil)
-	result.Bytes = l.Bytes(l.Offsets)
-	return result
-}
-
-// Result describes a copy of the log that holds the written offsets. Every known offset that it lacks is reported as
-// missing. unreadable provides the reasons for the sections that could not be read.
-func (l *Log) Result(written storedlog.Ranges, unreadable []catalog.Gap) Result {
-	result := Result{
-		Topic:      l.Topic,
-		TopicID:    l.TopicID.String(),
-		Partition:  l.ID,
-		Dir:        l.Path(),
-		LogStart:   l.Start,
-		First:      l.Offsets.First,
-		Next:       l.Offsets.First,
-		Missing:    []catalog.Gap{},
-		Superseded: l.superseded(),
-	}
-	if len(written) > 0 {
-		result.First = max(result.First, written[0].First)
-		result.Next = written[len(written)-1].Last + 1
-	}
-	for _, gap := range written.Gaps(l.knownOffsets()) {
-		reason := explainGap(gap, unreadable, result.Superseded)
-		result.Missing = append(result.Missing, catalog.Gap{Range: gap, Reason: reason})
-	}
-	return result
-}
-
-// explainGap returns the reason why offsets are missing. A read failure takes precedence over a truncation.
-func explainGap(gap storedlog.Range, unreadable []catalog.Gap, superseded []Superseded) string {
-	for _, failure := range slices.Backward(unreadable) {
-		if failure.Overlaps(gap) {
-			return failure.Reason
-		}
-	}
-	for _, s := range superseded {
-		if s.Overlaps(gap) {
-			return "truncated by a later leader"
-		}
-	}
-	return "not found in any reachable bucket"
 }
 
 // Writer writes partition directories in Kafka's on-disk format.
@@ -311,7 +141,7 @@ func (p *partitionWriter) isComplete() bool { return p.segments.dir == p.log.Str
 
 // unwritten selects the records that remain to be written.
 func (p *partitionWriter) unwritten() catalog.Selection {
-	selection := catalog.Selection{Log: &p.log.Log, Range: p.log.Offsets}
+	selection := catalog.Selection{Log: &p.log.Log, Range: p.log.Known()}
 	selection.First = max(selection.First, p.segments.next)
 	if p.isComplete() {
 		selection.Last = -1 // The selection is empty.
@@ -434,7 +264,7 @@ func (p *partitionWriter) finish() error {
 
 // result describes the finished partition.
 func (p *partitionWriter) result() Result {
-	result := p.log.Result(p.segments.written, p.unreadable)
+	result := Result{Verdict: p.log.Verdict(p.segments.written, p.unreadable), Dir: p.log.Path()}
 	result.Next = max(p.segments.next, p.log.Offsets.First)
 	result.Bytes = p.segments.bytes
 	result.OpenTransactions = slices.Sorted(maps.Values(p.segments.openTransactions))
@@ -450,7 +280,7 @@ func (l *Log) durableEnd() int64 {
 
 // hasGaps reports whether any selected offset below end is stored but not written.
 func (l *Log) hasGaps(written storedlog.Ranges, end int64) bool {
-	for _, stored := range l.selected() {
+	for _, stored := range l.Available() {
 		stored.Last = min(stored.Last, end-1)
 		if len(written.Gaps(stored)) > 0 {
 			return true
@@ -478,7 +308,7 @@ func (w *Writer) writeChunk(c catalog.Chunk, out *segmentWriter) error {
 func (l *Log) writeMetadata(out *segmentWriter) error {
 	if len(out.written) == 0 {
 		// All records are deleted or lost. An empty segment prevents offset reuse.
-		logEnd := max(l.Offsets.First, l.knownOffsets().Last+1)
+		logEnd := max(l.Offsets.First, l.Known().Last+1)
 		if err := out.roll(logEnd); err != nil {
 			return err
 		}

@@ -36,9 +36,7 @@ type Ranges []Range
 // Add returns the union of r and added. Like append, it may modify r.
 func (r Ranges) Add(added Range) Ranges {
 	// r[from:to] are the ranges that overlap or touch the added range. They are merged with it.
-	from, _ := slices.BinarySearchFunc(r, added.First-1, func(existing Range, offset int64) int {
-		return cmp.Compare(existing.Last, offset)
-	})
+	from := r.search(added.First - 1)
 	to := from
 	for to < len(r) && r[to].First <= added.Last+1 {
 		added.First = min(added.First, r[to].First)
@@ -50,7 +48,14 @@ func (r Ranges) Add(added Range) Ranges {
 
 // Overlaps reports whether r contains any offset of a range. The range must not be empty.
 func (r Ranges) Overlaps(offsets Range) bool {
-	return !slices.Equal(r.Gaps(offsets), Ranges{offsets})
+	i := r.search(offsets.First)
+	return i < len(r) && r[i].First <= offsets.Last
+}
+
+// search returns the index of the first range that does not end before an offset, or len(r).
+func (r Ranges) search(offset int64) int {
+	i, _ := slices.BinarySearchFunc(r, offset, func(existing Range, target int64) int { return cmp.Compare(existing.Last, target) })
+	return i
 }
 
 // Within returns the offsets of r that are in a range.

@@ -272,6 +272,23 @@ func (l *Log) clipToEpoch(s *Section) Part {
 	return Part{Section: s, First: max(s.First, l.Epochs[i].Start), Last: min(s.Last, end-1)}
 }
 
+// Contradicting returns those of the given offsets that a leader epoch history does not assign to the epoch of the section's
+// batches. The offsets must be within the section, and may be empty.
+func (s *Section) Contradicting(epochs []Epoch, offsets Range) Ranges {
+	log := Log{Epochs: epochs}.With([]Section{*s})
+	return log.Stored().Gaps(offsets)
+}
+
+// EndOfEpoch returns the start offset of the first leader epoch after the given one, or MaxOffset if there is none.
+func (l *Log) EndOfEpoch(epoch int32) int64 {
+	for _, e := range l.Epochs {
+		if e.Epoch > epoch {
+			return e.Start
+		}
+	}
+	return MaxOffset
+}
+
 // Truncated reports whether a local log with this epoch history and end offset contains records that Kafka has
 // truncated.
 func (l *Log) Truncated(epochs []Epoch, end int64) bool {

@@ -1,0 +1,169 @@
+package main
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/file/filetest"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/replay/replaytest"
+	"github.com/walbridge/walbridge/server/format/frame"
+)
+
+const fixtureCluster = "MkU3OEVBNTcwNTJENDM2Qg"
+
+// backupFixture is the backup of a cluster in three directories and an archive. The cluster stopped two hours ago, so no command
+// waits for its uploads.
+type backupFixture struct {
+	t               *testing.T
+	config, archive string
+	zones           []string
+	stopped         time.Time
+	pins            *framev1.PinSet
+	// batches has the stored record batches.
+	batches [][]byte
+}
+
+func newBackupFixture(t *testing.T) *backupFixture {
+	b := &backupFixture{t: t, archive: filetest.Dir(t), stopped: time.Now().Add(-2 * time.Hour), pins: &framev1.PinSet{}}
+	text := "archive: file://" + b.archive + "\nzones:\n"
+	for _, name := range []string{"a", "b", "c"} {
+		dir := filetest.Dir(t)
+		b.zones = append(b.zones, dir)
+		text += fmt.Sprintf("  - {name: %s, url: file://%s}\n", name, dir)
+	}
+	b.config = writeFile(t, text)
+	return b
+}
+
+// addPartition returns the pin of a new partition.
+func (b *backupFixture) addPartition(topic string, partition int32) *framev1.Pin {
+	id := sha256.Sum256([]byte(topic))
+	pin := &framev1.Pin{TopicId: id[:16], Topic: topic, Partition: partition, BackedUp: true, ReportedAtMs: b.stopped.UnixMilli()}
+	b.pins.Partitions = append(b.pins.Partitions, pin)
+	return pin
+}
+
+// store appends a batch to a pin's log, and writes it to the buckets. age is the time from then until the cluster stopped.
+func (b *backupFixture) store(buckets []string, pin *framev1.Pin, count int32, age time.Duration) (name string) {
+	var records []byte
+	for i := range count {
+		records = append(records, replaytest.Record(kmsg.Record{OffsetDelta: i, Value: make([]byte, 100)})...)
+	}
+	produced := b.stopped.Add(-age)
+	batch := replaytest.Compress(kgo.NoCompression(), records, count)
+	batch.FirstOffset = pin.HighWatermark
+	batch.PartitionLeaderEpoch = pin.LeaderEpoch
+	batch.FirstTimestamp = produced.UnixMilli()
+	batch.MaxTimestamp = produced.UnixMilli()
+	encoded := replaytest.Encode(batch)
+	b.batches = append(b.batches, encoded)
+	pin.HighWatermark += int64(count)
+
+	entry := &framev1.Entry{
+		TopicId: pin.TopicId, Topic: pin.Topic, Partition: pin.Partition, SegmentId: pin.TopicId, LogDirId: pin.TopicId, Restorable: true,
+		LeaderEpoch: pin.LeaderEpoch, Lineage: []*framev1.EpochStart{{Epoch: pin.LeaderEpoch}}, SegmentBytes: 1 << 30,
+		BaseOffset: batch.FirstOffset, LastOffset: pin.HighWatermark - 1, MaxTimestampMs: batch.MaxTimestamp,
+		Length: uint32(len(encoded)), Crc32C: backends.Checksum(encoded),
+	}
+	writer := frame.Identity{ClusterID: fixtureCluster, BrokerID: 1, Incarnation: 1}
+	object, err := frame.Encode(writer, []frame.Section{{Entry: entry, Chunks: [][]byte{encoded}}})
+	require.NoError(b.t, err)
+	name = frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.MustNewDefault(produced)}.Name(fixtureCluster)
+	writeObject(b.t, buckets, name, object.Bytes)
+	return name
+}
+
+func (b *backupFixture) storePins() {
+	writeObject(b.t, b.zones, fixtureCluster+"/pins/1-0", catalog.MarshalChecksummed(b.pins))
+}
+
+// startTarget starts an empty cluster with Kafka's default retention, and returns its address.
+func startTarget(t *testing.T) string {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	require.NoError(t, err)
+	t.Cleanup(cluster.Close)
+	replaytest.ReportDefaults(cluster, 7*24*time.Hour)
+	return cluster.ListenAddrs()[0]
+}
+
+// guideAccidents prepares the backup for each section of the guide that has a transcript.
+var guideAccidents = map[string]func(*backupFixture){
+	"Check the backup": func(b *backupFixture) {
+		orders := b.addPartition("orders", 0)
+		b.store(b.zones, orders, 500, time.Hour)
+		b.store(b.zones, orders, 500, 0)
+		payments := b.addPartition("payments", 0)
+		b.store(nil, payments, 100, time.Hour)
+		b.store(b.zones, payments, 200, 0)
+	},
+	"A topic is deleted": func(b *backupFixture) {
+		orders := b.addPartition("orders", 0)
+		b.store(b.zones, orders, 500, time.Hour)
+		b.store(b.zones, b.addPartition("orders", 1), 480, time.Hour)
+		b.pins.DeletedTopics = []*framev1.DeletedTopic{{TopicId: orders.TopicId}}
+	},
+	"The cluster is lost": func(b *backupFixture) {
+		b.store([]string{b.archive}, b.addPartition("payments", 0), 300, 7*24*time.Hour)
+	},
+	"Records are deleted": func(b *backupFixture) {
+		orders := b.addPartition("orders", 0)
+		b.store(b.zones, orders, 500, time.Hour)
+		orders.LogStartOffset, orders.FirstRequiredOffset = 400, 400
+	},
+	"A log is truncated": func(b *backupFixture) {
+		orders := b.addPartition("orders", 0)
+		orders.LeaderEpoch = 5
+		b.store(b.zones, orders, 500, time.Hour)
+		orders.LeaderEpoch, orders.HighWatermark = 6, 0
+		b.store(b.zones, orders, 600, 0)
+	},
+}
+
+// TestRecoveryGuide runs the guide's transcripts. It ignores times and alignment, and "..." stands for omitted lines.
+func TestRecoveryGuide(t *testing.T) {
+	block := regexp.MustCompile("(?s)```text\n\\$ (walbridge .*?)```")
+	times := regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z|\w+ ago`)
+	normalize := func(text string) string {
+		return strings.Join(strings.Fields(times.ReplaceAllString(text, "TIME")), " ")
+	}
+	var tested []string
+	for section := range strings.SplitSeq(readFile(t, "../../docs/guides/restore.md"), "\n#") {
+		title, _, _ := strings.Cut(strings.TrimLeft(section, "# "), "\n")
+		blocks := block.FindAllStringSubmatch(section, -1)
+		if len(blocks) == 0 {
+			continue
+		}
+		tested = append(tested, title)
+		t.Run(title, func(t *testing.T) {
+			b := newBackupFixture(t)
+			guideAccidents[title](b)
+			b.storePins()
+			const documentedAddress = "broker-1:9092"
+			address := startTarget(t)
+			for _, match := range blocks {
+				for transcript := range strings.SplitSeq(strings.ReplaceAll(match[1], documentedAddress, address), "\n$ ") {
+					command, want, _ := strings.Cut(transcript, "\n")
+					_, stdout, stderr := walbridge(t, append(strings.Fields(command)[1:], "--config", b.config)...)
+					pattern := strings.ReplaceAll(regexp.QuoteMeta(normalize(want)), `\.\.\.`, ".*")
+					require.Regexp(t, "^"+pattern+"$", normalize(stdout+stderr), "%s\n%s%s", command, stdout, stderr)
+				}
+			}
+		})
+	}
+	require.ElementsMatch(t, slices.Collect(maps.Keys(guideAccidents)), tested)
+}

@@ -1,0 +1,135 @@
+package recovery
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/backends"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
+	"github.com/walbridge/walbridge/server/format/frame"
+)
+
+func (s *replayScene) list(readData bool) *Listing {
+	s.storePins()
+	listing, err := s.job.List(s.t.Context(), readData)
+	require.NoError(s.t, err)
+	return listing
+}
+
+func TestList(t *testing.T) {
+	s := newReplayScene(t, "a b c")
+	evidenceTime := catalog.PinTime(s.pins.Partitions[0])
+	s.Broker = 2 // A second copy does not count.
+	s.Opened = catalogtest.Window.Add(time.Hour)
+	batch := encodeBatch(0, "a")
+	section := s.Section(0, batch, 0, 0)
+	section.Entry.MaxTimestampMs = time.Now().UnixMicro() // JSON has no such year.
+	s.PutFrame(nil, section)
+	s.deleteTopic()
+	s.deleteRecords(2)
+	listing := s.list(false)
+	require.Equal(t, []ListedTopic{{
+		ClusterID: "c", Topic: "orders", TopicID: catalog.TopicID(catalogtest.TopicID).String(), Deleted: true, Partitions: 1,
+		FirstUpload: catalogtest.Window, LastUpload: s.Opened, Bytes: int64(3 * len(batch)), Complete: true, EvidenceTime: evidenceTime,
+	}}, listing.Topics)
+	_, err := json.Marshal(listing)
+	require.NoError(t, err)
+}
+
+// GC deletes the windows of an expired topic one by one.
+func TestExpiredTopicIsNoLoss(t *testing.T) {
+	for log, topics := range map[string]int{"a - c": 1, "- - -": 0} {
+		s := newReplayScene(t, log)
+		s.deleteTopic()
+		require.True(t, s.list(false).HasLoss())
+		s.storeEarlierPins()
+		listing := s.list(false)
+		require.False(t, listing.HasLoss())
+		require.Len(t, listing.Topics, topics)
+	}
+}
+
+func TestListWithAnUnreadableCluster(t *testing.T) {
+	s := newReplayScene(t, "a")
+	s.addUnreadableCluster()
+	listing := s.list(false)
+	require.True(t, listing.Topics[0].Complete)
+	require.Len(t, listing.Warnings, 1)
+
+	s.Topic = "other" // It may be in that cluster.
+	_, _, err := s.replay()
+	require.ErrorContains(t, err, "cluster blocked")
+}
+
+func TestListRequestsDoNotGrowWithTopics(t *testing.T) {
+	// countRequests returns the number of all requests, and of the reads of data objects.
+	countRequests := func(topics int, readData bool) (all, dataReads int64) {
+		s := newReplayScene(t, "")
+		s.pins.Partitions = nil
+		const windows = 5
+		for offset := range int64(windows) {
+			var sections []frame.Section
+			for topic := range topics {
+				section := s.Section(0, encodeBatch(offset, "a"), offset, offset)
+				section.Entry.Topic = fmt.Sprint("topic-", topic)
+				section.Entry.TopicId = binary.BigEndian.AppendUint64(make([]byte, 8), uint64(topic+1))
+				sections = append(sections, section)
+				if offset == 0 {
+					s.pins.Partitions = append(s.pins.Partitions, &framev1.Pin{TopicId: section.Entry.TopicId, HighWatermark: windows})
+				}
+			}
+			s.Opened = s.Opened.Add(time.Minute)
+			s.PutFrame(nil, sections...)
+			storeSummary(t, s.Quorum(), frame.WindowDir(catalogtest.Cluster, s.Broker, s.Incarnation, s.Opened), s.Buckets[:])
+		}
+
+		var requests, reads atomic.Int64
+		s.storePins()
+		s.job.Config.Zones = s.job.Config.Zones[:1] // With one bucket, no request is hedged or canceled.
+		s.job.Config.Quorum = 1
+		s.Buckets[0] = failingBucket{s.Buckets[0], func(request string) bool {
+			requests.Add(1)
+			operation, name, _ := strings.Cut(request, " ")
+			if _, _, err := frame.ParseName(name); err == nil && operation == "ReadAt" {
+				reads.Add(1)
+			}
+			return false
+		}}
+		listing, err := s.job.List(t.Context(), readData)
+		require.NoError(t, err)
+		require.Len(t, listing.Topics, topics)
+		require.False(t, listing.HasLoss())
+		return requests.Load(), reads.Load()
+	}
+	few, _ := countRequests(1, false)
+	many, dataReads := countRequests(400, false)
+	t.Logf("requests: %d for one topic, and %d for 400", few, many)
+	require.Equal(t, few, many)
+	require.Zero(t, dataReads)
+
+	few, dataReads = countRequests(1, true)
+	many, _ = countRequests(400, true)
+	require.NotZero(t, dataReads)
+	require.Equal(t, few, many)
+}
+
+// storeSummary stores the summary of a window in the given buckets, as GC does for a closed window.
+func storeSummary(t *testing.T, store catalog.Store, dir string, buckets []backends.Bucket) {
+	window, err := catalog.ListWindow(t.Context(), store, dir)
+	require.NoError(t, err)
+	summary, err := window.Summarize(t.Context(), store)
+	require.NoError(t, err)
+	content := catalog.MarshalChecksummed(&framev1.WindowSummary{Groups: summary.Groups})
+	for _, bucket := range buckets {
+		require.NoError(t, backends.Write(t.Context(), bucket, window.SummaryName(), content))
+	}
+}

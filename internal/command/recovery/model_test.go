@@ -1,0 +1,350 @@
+package recovery
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/backends/quorum"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
+	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/recordbatch"
+)
+
+const (
+	modelBrokers   = 3
+	modelRetention = 2 * time.Hour
+	// modelObjectAge is how long a broker appends to an object.
+	modelObjectAge = 30 * time.Second
+	// modelPinDelay is how long a busy broker may delay the write of a changed pin.
+	modelPinDelay = 10 * time.Second
+)
+
+// model is a cluster with the synchronous backup, reduced to what its agents and daemons leave in the buckets. The frames,
+// summaries and pins are encoded by the product's code, and its rule decides what GC may delete.
+type model struct {
+	*catalogtest.Fixture
+	t       *testing.T
+	random  *rand.Rand
+	started time.Time
+	archive backends.Bucket
+	brokers [modelBrokers]modelBroker
+	topics  []*modelTopic
+	// windows maps the directory of each window to the window.
+	windows map[string]*modelWindow
+	// lastPass is when the cluster last ran.
+	lastPass time.Time
+	// records counts all records, which are numbered.
+	records int
+}
+
+type modelBroker struct {
+	// open is a pool of objects, so that consecutive sections can be in different objects and windows.
+	open    [2]*modelObject
+	pinsDue time.Time
+}
+
+type modelObject struct {
+	name    string
+	opened  time.Time
+	writers []backends.Writer
+}
+
+type modelWindow struct {
+	start        time.Time
+	entries      []*framev1.Entry
+	isSummarized bool
+	isArchived   bool
+}
+
+type modelTopic struct {
+	name       string
+	id         catalog.TopicID
+	partitions []*modelPartition
+	// resized is when the last partition was created.
+	resized time.Time
+	deleted time.Time
+}
+
+type modelPartition struct {
+	topic  *modelTopic
+	id     int32
+	leader int32
+	epoch  int32
+	epochs []*framev1.EpochStart
+	// ledger has the acknowledged records, indexed by offset.
+	ledger   []ledgerRecord
+	logStart int64
+}
+
+type ledgerRecord struct {
+	value          string
+	acked, deleted time.Time
+}
+
+func newModel(t *testing.T, seed uint64) *model {
+	m := &model{
+		Fixture: catalogtest.New(t), t: t, random: rand.New(rand.NewPCG(seed, 0)), started: time.Now(),
+		archive: mem.New(mem.Options{}), windows: map[string]*modelWindow{},
+	}
+	m.createTopic()
+	m.createTopic()
+	return m
+}
+
+func pick[T any](random *rand.Rand, items []T) T { return items[random.IntN(len(items))] }
+
+// step makes one random change, and lets some time pass.
+func (m *model) step(pause time.Duration) {
+	live := slices.DeleteFunc(slices.Clone(m.topics), func(t *modelTopic) bool { return !t.deleted.IsZero() })
+	topic := pick(m.random, live)
+	partition := pick(m.random, topic.partitions)
+	isSettled := time.Since(topic.resized) > time.Minute // A partition that never had a pin is not complete.
+	switch n := m.random.IntN(100); {
+	case n < 3:
+		m.createTopic()
+	case n < 6 && isSettled:
+		m.addPartition(topic)
+	case n < 9 && len(live) > 1 && isSettled:
+		topic.deleted = time.Now()
+		m.changePins(partition.leader)
+	case n < 16:
+		m.elect(partition)
+	case n < 22:
+		m.deleteRecords(partition)
+	default:
+		m.produce(partition, 1+m.random.IntN(3))
+	}
+	m.pass(pause)
+}
+
+// pass lets time pass, and stores the pins that are due.
+func (m *model) pass(d time.Duration) {
+	time.Sleep(d)
+	m.lastPass = time.Now()
+	for id := range m.brokers {
+		if !time.Now().Before(m.brokers[id].pinsDue) {
+			m.storePins(int32(id))
+		}
+	}
+}
+
+func (m *model) createTopic() {
+	topic := &modelTopic{name: fmt.Sprint("topic", len(m.topics)), id: catalog.TopicID{1, byte(len(m.topics))}}
+	m.topics = append(m.topics, topic)
+	for range 1 + m.random.IntN(3) {
+		m.addPartition(topic)
+	}
+}
+
+func (m *model) addPartition(topic *modelTopic) {
+	p := &modelPartition{topic: topic, id: int32(len(topic.partitions)), leader: m.random.Int32N(modelBrokers), epochs: []*framev1.EpochStart{{}}}
+	topic.partitions = append(topic.partitions, p)
+	topic.resized = time.Now()
+	m.changePins(p.leader)
+}
+
+// produce stores a batch, and then acknowledges it.
+func (m *model) produce(p *modelPartition, records int) {
+	for _, value := range m.upload(p, int64(len(p.ledger)), records) {
+		p.ledger = append(p.ledger, ledgerRecord{value: value, acked: time.Now()})
+	}
+}
+
+// elect moves a partition's leadership. The old leader may have uploaded a record that it has not acknowledged.
+func (m *model) elect(p *modelPartition) {
+	end := int64(len(p.ledger))
+	hasTail := m.random.IntN(2) == 0
+	if hasTail {
+		m.upload(p, end, 1)
+	}
+	p.leader = m.random.Int32N(modelBrokers)
+	p.epoch++
+	earlier := slices.DeleteFunc(slices.Clone(p.epochs), func(e *framev1.EpochStart) bool { return e.StartOffset == end })
+	p.epochs = append(earlier, &framev1.EpochStart{Epoch: p.epoch, StartOffset: end})
+	if hasTail {
+		m.produce(p, 2)
+	}
+	m.changePins(p.leader)
+}
+
+func (m *model) deleteRecords(p *modelPartition) {
+	for range m.random.Int64N(int64(len(p.ledger)) - p.logStart + 1) {
+		p.ledger[p.logStart].deleted = time.Now()
+		p.logStart++
+	}
+	m.changePins(p.leader)
+}
+
+// upload appends a section with one batch to an object of the partition's leader, and returns the records' values.
+func (m *model) upload(p *modelPartition, offset int64, records int) (values []string) {
+	for range records {
+		m.records++
+		values = append(values, fmt.Sprint("r", m.records))
+	}
+	batch := encodeBatch(offset, strings.Join(values, "+"))
+	binary.BigEndian.PutUint32(batch[recordbatch.LeaderEpochAt:], uint32(p.epoch))
+	m.Epochs, m.LogStart, m.HighWatermark = p.epochs, p.logStart, new(int64(len(p.ledger)))
+	section := m.Section(p.id, batch, offset, offset+int64(records)-1)
+	section.Entry.Topic = p.topic.name
+	section.Entry.TopicId = p.topic.id[:]
+	section.Entry.SegmentBytes = 1 << 30
+	encoded, err := frame.Encode(frame.Identity{ClusterID: catalogtest.Cluster, BrokerID: p.leader, Incarnation: 1}, []frame.Section{section})
+	require.NoError(m.t, err)
+
+	object := m.openObject(p.leader)
+	for _, w := range object.writers {
+		require.NoError(m.t, w.Append(m.t.Context(), encoded.Bytes, backends.Checksum(encoded.Bytes)))
+	}
+	window := m.windows[path.Dir(object.name)]
+	window.entries = append(window.entries, section.Entry)
+	return values
+}
+
+// openObject returns one of a broker's open objects.
+func (m *model) openObject(broker int32) *modelObject {
+	slot := &m.brokers[broker].open[m.random.IntN(2)]
+	if *slot != nil && time.Since((*slot).opened) < modelObjectAge {
+		return *slot
+	}
+	id := frame.ObjectID{Broker: broker, Incarnation: 1, ULID: ulid.ULID{14: byte(m.records >> 8), 15: byte(m.records)}}
+	require.NoError(m.t, id.ULID.SetTime(ulid.Now()))
+	object := &modelObject{name: id.Name(catalogtest.Cluster), opened: time.Now()}
+	for _, bucket := range m.Buckets {
+		w, err := bucket.Create(m.t.Context(), object.name)
+		require.NoError(m.t, err)
+		object.writers = append(object.writers, w)
+	}
+	if dir := path.Dir(object.name); m.windows[dir] == nil {
+		m.windows[dir] = &modelWindow{start: time.Now()}
+	}
+	*slot = object
+	return object
+}
+
+// changePins makes a broker store its pins early.
+func (m *model) changePins(broker int32) {
+	due := time.Now().Add(time.Duration(m.random.Int64N(int64(modelPinDelay))))
+	m.brokers[broker].pinsDue = earlier(m.brokers[broker].pinsDue, due)
+}
+
+func (m *model) storePins(broker int32) {
+	report := &framev1.PinSet{ReportedAtMs: time.Now().UnixMilli()}
+	for _, topic := range m.topics {
+		if !topic.deleted.IsZero() {
+			report.DeletedTopics = append(report.DeletedTopics, &framev1.DeletedTopic{TopicId: topic.id[:]})
+			continue
+		}
+		for _, p := range topic.partitions {
+			if p.leader == broker {
+				report.Partitions = append(report.Partitions, &framev1.Pin{
+					TopicId: topic.id[:], Topic: topic.name, Partition: p.id, PartitionCount: int32(len(topic.partitions)), BackedUp: true,
+					LeaderEpoch: p.epoch, LogStartOffset: p.logStart, FirstRequiredOffset: p.logStart, HighWatermark: int64(len(p.ledger)),
+				})
+			}
+		}
+	}
+	pins, err := catalog.ReadPins(m.t.Context(), m.zone(), catalogtest.Cluster)
+	require.NoError(m.t, err)
+	update := pins.Update(broker, report, int64(time.Since(m.started)/time.Second), catalog.DeletionExpiry{})
+	for zone := range m.Buckets {
+		m.Put(zone, update.Name, update.Content)
+	}
+	m.brokers[broker].pinsDue = time.Now().Add(time.Minute)
+}
+
+// zone returns the first bucket as a store. The daemons of the model read only that one, which saves time.
+func (m *model) zone() catalog.Store {
+	zone, err := quorum.New(m.Zones()[:1], quorum.Options{})
+	require.NoError(m.t, err)
+	return zone
+}
+
+// collect summarizes the closed windows, archives the old ones, and deletes some of the expired ones.
+func (m *model) collect() {
+	pins, err := catalog.ReadPinHistory(m.t.Context(), m.zone(), catalogtest.Cluster, modelRetention)
+	require.NoError(m.t, err)
+	for broker := range int32(modelBrokers) {
+		m.deleteObjects(pins.Obsolete(broker)...)
+	}
+	for _, dir := range slices.Sorted(maps.Keys(m.windows)) {
+		window := m.windows[dir]
+		age := time.Since(window.start)
+		switch {
+		case age < time.Minute+modelObjectAge:
+		case !slices.ContainsFunc(window.entries, pins.Retains) && m.random.IntN(3) == 0:
+			m.deleteObjects(m.names(dir)...)
+			delete(m.windows, dir)
+		case !window.isSummarized:
+			storeSummary(m.t, m.zone(), dir, m.Buckets[:])
+			window.isSummarized = true
+		case age > time.Hour && !window.isArchived:
+			for _, name := range m.names(dir) {
+				content := m.read(m.Buckets[0], name)
+				m.deleteObjects(name)
+				require.NoError(m.t, backends.Write(m.t.Context(), m.archive, name, content))
+			}
+			window.isArchived = true
+		}
+	}
+}
+
+func (m *model) allBuckets() []backends.Bucket { return append(m.Buckets[:], m.archive) }
+
+// names returns the sorted names of the objects below a directory in any bucket.
+func (m *model) names(dir string) (names []string) {
+	for _, bucket := range m.allBuckets() {
+		for o, err := range bucket.List(m.t.Context(), dir) {
+			require.NoError(m.t, err)
+			names = append(names, o.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// read returns nil if the bucket does not have the object.
+func (m *model) read(bucket backends.Bucket, name string) []byte {
+	for o, err := range bucket.List(m.t.Context(), path.Dir(name)) {
+		require.NoError(m.t, err)
+		if o.Name == name {
+			content := make([]byte, o.Size)
+			require.NoError(m.t, bucket.ReadAt(m.t.Context(), name, content, 0))
+			return content
+		}
+	}
+	return nil
+}
+
+func (m *model) deleteObjects(names ...string) { m.deleteFrom(m.allBuckets(), names) }
+
+func (m *model) deleteFrom(buckets []backends.Bucket, names []string) {
+	for _, bucket := range buckets {
+		_, err := bucket.Delete(m.t.Context(), names)
+		require.NoError(m.t, err)
+	}
+}
+
+// flipBit corrupts the replicas of an object in the given buckets. A negative position counts from the object's end.
+func (m *model) flipBit(buckets []backends.Bucket, name string, position int) {
+	for _, bucket := range buckets {
+		if content := m.read(bucket, name); content != nil {
+			content[(position+len(content))%len(content)] ^= 1
+			m.deleteFrom([]backends.Bucket{bucket}, []string{name})
+			require.NoError(m.t, backends.Write(m.t.Context(), bucket, name, content))
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package catalog
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Topic is a topic that has stored records, or that a pin shows to be backed up.
+type Topic struct {
+	Name string
+	ID   TopicID
+	// IsDeleted reports whether a broker has seen the topic's deletion.
+	IsDeleted bool
+	// IsExpired reports whether that was a retention period ago, so that GC is deleting the topic's records.
+	IsExpired bool
+	// Logs has the log of each partition, indexed by partition number.
+	Logs []Log
+}
+
+// looksIncomplete reports whether the topic should be complete, and is not.
+func (t Topic) looksIncomplete() bool {
+	return !t.IsExpired && slices.ContainsFunc(t.Logs, func(l Log) bool { return !l.Plan().IsComplete() })
+}
+
+// rereadDelays are the waits before ReadTopics reads the buckets again. Their sum exceeds the 11 seconds that a busy broker
+// takes to store the pin of a new partition.
+var rereadDelays = []time.Duration{time.Second, 3 * time.Second, 8 * time.Second}
+
+// liveAge is the age of its newest window up to which a cluster may be uploading. A wrong clock can only cause a false alarm.
+const liveAge = time.Hour
+
+// ReadTopics is like Read, and returns the topics in no order. retention is the daemons' setting of that name.
+//
+// A listing is no snapshot. While brokers upload, it can miss a section that precedes one that it finds, or find a partition
+// before its first pin. So if a topic looks incomplete, ReadTopics reads the pins and the open windows again.
+func (c *Catalog) ReadTopics(ctx context.Context, retention time.Duration) ([]Topic, error) {
+	byID, err := c.readTopics(ctx, retention)
+	if err != nil {
+		return nil, err
+	}
+	topics := slices.Collect(maps.Values(byID))
+	for _, delay := range rereadDelays {
+		if time.Since(c.newestWindow) > liveAge || !slices.ContainsFunc(topics, Topic.looksIncomplete) {
+			break
+		}
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		byID, err = c.readTopics(ctx, retention)
+		if err != nil {
+			return nil, err
+		}
+		for i, topic := range topics {
+			later, isFound := byID[topic.ID]
+			if isFound && topic.looksIncomplete() {
+				topics[i] = later
+			}
+		}
+	}
+	return topics, nil
+}
+
+// readTopics reads the pins and then the windows.
+func (c *Catalog) readTopics(ctx context.Context, retention time.Duration) (map[TopicID]Topic, error) {
+	// GC's earlier pins advance in steps, and may take one while the windows are read.
+	pins, err := ReadPinHistory(ctx, c.store, c.cluster, retention-retention/historySteps)
+	if err != nil {
+		return nil, err
+	}
+	c.Pins, c.earlierPins = &pins.Latest, pins.earlier
+	if err := c.readWindows(ctx); err != nil {
+		return nil, err
+	}
+	return c.topics(), nil
+}
+
+// maxPartitions bounds the memory that a wrong partition count can take. No real topic comes close to it.
+const maxPartitions = 200_000
+
+// topics returns the topics that c.filter accepts.
+func (c *Catalog) topics() map[TopicID]Topic {
+	names := map[TopicID]string{}
+	partitionCounts := map[TopicID]int32{}
+	for key, pin := range c.Pins.latest {
+		partitionCounts[key.topic] = max(partitionCounts[key.topic], pin.GetPartitionCount(), key.id+1)
+		partition := Partition{Topic: pin.GetTopic(), ID: key.id, TopicID: key.topic}
+		if pin.GetBackedUp() && !c.earlierPins.IsDeleted(key.topic) && c.filter(partition) {
+			names[key.topic] = pin.GetTopic()
+		}
+	}
+	for p := range c.partitions {
+		partitionCounts[p.TopicID] = max(partitionCounts[p.TopicID], p.ID+1)
+		names[p.TopicID] = p.Topic
+	}
+
+	topics := map[TopicID]Topic{}
+	for id, name := range names {
+		topic := Topic{Name: name, ID: id, IsDeleted: c.Pins.IsDeleted(id), IsExpired: c.earlierPins.IsDeleted(id)}
+		for partition := range min(partitionCounts[id], maxPartitions) {
+			topic.Logs = append(topic.Logs, c.Log(Partition{Topic: name, ID: partition, TopicID: id}))
+		}
+		topics[id] = topic
+	}
+	return topics
+}

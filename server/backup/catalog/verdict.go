@@ -1,0 +1,141 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
+)
+
+// Verdict compares the offsets that a log had with those that a command returns. Its JSON form is CLI output and must stay
+// backward compatible.
+type Verdict struct {
+	Topic     string `json:"topic"`
+	TopicID   string `json:"topic_id"`
+	Partition int32  `json:"partition"`
+	LogStart  int64  `json:"log_start"`
+	// First is the offset of the first record.
+	First int64 `json:"first_offset"`
+	// Next is the offset after the last record.
+	Next int64 `json:"next_offset"`
+	// Bytes is the size of the record batches. It is an estimate unless they were written.
+	Bytes int64 `json:"bytes"`
+	// Missing lists the selected offsets that are known to have existed, but are not returned.
+	Missing []Gap `json:"missing"`
+	// Doubt and EvidenceTime are those of the [Log].
+	Doubt        string    `json:"doubt,omitempty"`
+	EvidenceTime time.Time `json:"evidence_time,omitzero"`
+	// Superseded and Unconfirmed list stored records that are not part of the log. Unconfirmed records follow a gap above the
+	// high watermark.
+	Superseded  []Superseded     `json:"superseded,omitempty"`
+	Unconfirmed storedlog.Ranges `json:"unconfirmed,omitempty"`
+}
+
+// Gap is a range of offsets that cannot be recovered.
+type Gap struct {
+	storedlog.Range
+	Reason string `json:"reason"`
+}
+
+// Superseded is a range of stored records that a later leader truncated from the log.
+type Superseded struct {
+	storedlog.Range
+	// LeaderEpoch is the epoch of the last leader whose log had the records.
+	LeaderEpoch int32 `json:"leader_epoch"`
+	// Committed reports whether the later leader had lost acknowledged records: the range begins below its own leader's high
+	// watermark, or at the start of the log, as after a start on an empty disk.
+	Committed bool `json:"committed"`
+}
+
+// IsComplete reports whether all selected records that were committed by EvidenceTime are returned.
+func (v Verdict) IsComplete() bool { return len(v.Missing) == 0 && v.Doubt == "" }
+
+// HasSupersededCommits reports whether a later leader has truncated records that were acknowledged.
+func (v Verdict) HasSupersededCommits() bool {
+	return slices.ContainsFunc(v.Superseded, func(s Superseded) bool { return s.Committed })
+}
+
+// Plan returns the verdict on a log whose sections are all readable. It reads no records.
+func (l *Log) Plan() Verdict { return l.Verdict(l.Available(), nil) }
+
+// Verdict describes a copy of the log that holds the returned offsets. Every known offset that the copy lacks is missing.
+// unreadable has the reasons for the stored offsets that are not returned, in ascending order.
+func (l *Log) Verdict(returned storedlog.Ranges, unreadable []Gap) Verdict {
+	known := l.Known()
+	afterEnd := storedlog.Range{First: known.Last + 1, Last: l.Offsets.Last}
+	v := Verdict{
+		Topic:        l.Topic,
+		TopicID:      l.TopicID.String(),
+		Partition:    l.ID,
+		LogStart:     l.Start,
+		First:        known.First,
+		Next:         known.First,
+		Bytes:        l.Bytes(known),
+		Missing:      []Gap{},
+		Doubt:        l.Doubt,
+		EvidenceTime: l.EvidenceTime,
+		Superseded:   l.superseded(),
+		Unconfirmed:  l.Stored().Within(afterEnd),
+	}
+	if len(returned) > 0 {
+		v.First = max(v.First, returned[0].First)
+		v.Next = returned[len(returned)-1].Last + 1
+	}
+	expected := storedlog.Range{First: max(known.First, l.firstExpected), Last: known.Last}
+	for _, gap := range returned.Gaps(expected) {
+		v.Missing = append(v.Missing, Gap{Range: gap, Reason: l.explainGap(gap, unreadable, v.Superseded)})
+	}
+	return v
+}
+
+// explainGap returns the reason why offsets are missing.
+func (l *Log) explainGap(gap storedlog.Range, unreadable []Gap, superseded []Superseded) string {
+	i, _ := slices.BinarySearchFunc(unreadable, gap.First, func(g Gap, offset int64) int { return cmp.Compare(g.Last, offset) })
+	switch {
+	case i < len(unreadable) && unreadable[i].Overlaps(gap):
+		return unreadable[i].Reason
+	case slices.ContainsFunc(superseded, func(s Superseded) bool { return s.Overlaps(gap) }):
+		return "truncated by a later leader"
+	case l.isDeselected && gap.Last == l.Committed-1:
+		return "the topic is no longer backed up"
+	}
+	return "not found in any reachable bucket"
+}
+
+// formerLog is a version of a log from which a later leader has truncated records.
+type formerLog struct {
+	// leader is the last leader of this version.
+	leader    *storedlog.Leader
+	truncated storedlog.Ranges
+	// highWatermark is the highest one of the leaders that have stored the truncated records.
+	highWatermark int64
+}
+
+// superseded returns the selected offsets of the sections that contradict the log's leader epoch history.
+func (l *Log) superseded() (all []Superseded) {
+	newestFirst := slices.SortedFunc(slices.Values(l.Sections), func(a, b storedlog.Section) int {
+		return cmp.Compare(b.Leader.Epoch, a.Leader.Epoch)
+	})
+	var versions []*formerLog
+	for _, s := range newestFirst {
+		selected, _ := l.Offsets.Intersect(s.Offsets())
+		for _, truncated := range s.Contradicting(l.Epochs, selected) {
+			i := slices.IndexFunc(versions, func(v *formerLog) bool { return len(s.Contradicting(v.leader.Epochs, truncated)) == 0 })
+			if i < 0 {
+				i = len(versions)
+				versions = append(versions, &formerLog{leader: s.Leader})
+			}
+			version := versions[i]
+			version.truncated = version.truncated.Add(truncated)
+			version.highWatermark = max(version.highWatermark, l.highWatermarks[s.Leader.Epoch])
+		}
+	}
+	for _, version := range slices.Backward(versions) {
+		for _, r := range version.truncated {
+			isCommitted := r.First < version.highWatermark || r.First <= l.Epochs[0].Start
+			all = append(all, Superseded{Range: r, LeaderEpoch: version.leader.Epoch, Committed: isCommitted})
+		}
+	}
+	return all
+}
