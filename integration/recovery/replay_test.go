@@ -173,9 +173,8 @@ func TestReplay(t *testing.T) {
 
 		upstream, err := artifact.Install(ctx, "upstream")
 		require.NoError(t, err)
-		undoFlags := strings.Fields(regexp.MustCompile(`kafka-configs.sh (.*)`).FindStringSubmatch(out)[1])
-		tool := []string{"-XX:TieredStopAtLevel=1", "-cp", upstream + "/libs/*", "org.apache.kafka.tools.ConfigCommand"}
-		fixture.Run(t, "java", append(tool, undoFlags...)...)
+		tool := fmt.Sprintf("java -XX:TieredStopAtLevel=1 -cp '%s/libs/*' org.apache.kafka.tools.ConfigCommand", upstream)
+		fixture.Run(t, "sh", "-c", tool+regexp.MustCompile(`kafka-configs.sh( .*)`).FindStringSubmatch(out)[1])
 		awaitRetention(t, c, target, fmt.Sprint((7 * day).Milliseconds()))
 	})
 
