@@ -3,7 +3,9 @@
 package recovery_test
 
 import (
+	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -63,4 +65,35 @@ func TestRestoreAfterAsyncBackup(t *testing.T) {
 	resume()
 	awaitProgress(t, producer) // The producers continue with their sequence numbers.
 	stopAndVerify(t, producer)
+
+	t.Run("crash under load", func(t *testing.T) { testAsyncCrash(t, c, replacement, topic, partitions) })
+}
+
+// testAsyncCrash loses a host while its uploads are in flight. A log may then lack its end, but any other loss must be named.
+func testAsyncCrash(t *testing.T, c *fixture.Cluster, z *testbed.Zone, topic string, partitions int) {
+	before := endOffsets(t, c, topic)
+	producer := c.Produce(t, load.SteadyConfig{Topic: topic, Partitions: partitions, Producers: 4, Rate: 400, Bytes: 10_000, Pipelined: true})
+	require.NoError(t, producer.AwaitAcks(t.Context(), 2000))
+	z.Daemon.Kill()
+	z.Broker.Kill()
+	producer.Close()
+
+	newDisk := t.TempDir()
+	out, err := z.Daemon.Run(t.Context(), "backup", "restore", "--broker", fmt.Sprint(z.Broker.ID), "--log-dir", newDisk,
+		"--bootstrap-server", controller(c).Address(), "--accept-data-loss", "--output", "json")
+	require.NoError(t, err, "%s", out)
+	var report restoreReport
+	require.NoError(t, json.Unmarshal(out, &report))
+	require.Len(t, report.Partitions, partitions)
+	for _, p := range report.Partitions {
+		name := fmt.Sprint(topic, "-", p.Partition)
+		require.Greater(t, p.Next, before[p.Partition], "%s has no record of the load", name)
+		if len(p.Missing) > 0 {
+			require.True(t, report.Accepted, "%s has a gap, so the restore must need the operator's consent", name)
+			continue
+		}
+		_, extraBytes, err := testbed.CompareLogs(filepath.Join(newDisk, name), findLog(t, z.Broker.LogDirs, name))
+		require.NoError(t, err, name)
+		require.LessOrEqual(t, extraBytes, int64(0), "the restored %s must be a prefix of the original", name)
+	}
 }

@@ -70,7 +70,7 @@ func TestRestore(t *testing.T) {
 		awaitProgress(t, steady)
 	}
 	produce(t)
-	require.True(t, t.Run("dead JBOD disk", func(t *testing.T) { testDeadDisk(t, c) }))
+	t.Run("dead JBOD disk", testDeadDisk)
 	require.True(t, t.Run("rebooted host", func(t *testing.T) { testRebootedHost(t, c) }))
 	awaitArchived(t, c, steady, archive)
 
@@ -125,8 +125,11 @@ func TestRestore(t *testing.T) {
 }
 
 // testDeadDisk restarts a broker with a dead disk, and replaces that disk later.
-func testDeadDisk(t *testing.T, c *fixture.Cluster) {
+func testDeadDisk(t *testing.T) {
 	const topic, partitions = "jbod", 12
+	// Kafka creates blank logs only if the broker is back before its session expires. That must also hold on a slow machine.
+	properties := map[string]string{syncTopicsKey: topic, "broker.session.timeout.ms": "30000"}
+	c := fixture.Start(t, testbed.Config{Zones: 2, Kafka: kafka.Config{OneController: true, LogDirs: 2, Properties: properties}})
 	ctx, z := t.Context(), c.Zones[0]
 	createTopic(t, c, topic, slices.Repeat([]int32{1}, partitions)...)
 	producer := c.Produce(t, load.SteadyConfig{Topic: topic, Partitions: partitions, Rate: 100})
@@ -150,9 +153,8 @@ func testDeadDisk(t *testing.T, c *fixture.Cluster) {
 	deleteDirs(t, dead)
 	out, err := z.StartAfterRestore(ctx)
 	require.NoError(t, err, "%s", out)
-	awaitLeaders(t, c, topic, steadyTopic, mixedTopic)
+	awaitLeaders(t, c, topic)
 	stopAndVerify(t, producer)
-	deleteTopic(t, c, topic)
 }
 
 // testRebootedHost lets the old host return and acknowledge records while a new disk is being restored.
@@ -198,12 +200,7 @@ func testRebootedHost(t *testing.T, c *fixture.Cluster) {
 	require.NoError(t, err, "%s", out)
 	awaitLeaders(t, c, topic, steadyTopic, mixedTopic)
 	stopAndVerify(t, producer)
-	deleteTopic(t, c, topic)
-}
-
-// deleteTopic deletes the topic of one case, because the later cases count the partitions.
-func deleteTopic(t *testing.T, c *fixture.Cluster, topic string) {
-	_, err := c.Admin().DeleteTopic(t.Context(), topic)
+	_, err = c.Admin().DeleteTopic(ctx, topic) // The later cases count the partitions.
 	require.NoError(t, err)
 }
 

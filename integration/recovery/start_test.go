@@ -91,6 +91,7 @@ func TestRestoreAtStart(t *testing.T) {
 	})
 
 	require.True(t, t.Run("lost disks", func(t *testing.T) {
+		awaitServingBrokers(t, c.Zones[1], 3)
 		crash(t, host.Broker.LogDirs...)
 		report := start(t)
 		require.Len(t, report.Partitions, 6)
@@ -159,6 +160,7 @@ func TestRestoreAtStart(t *testing.T) {
 
 		admin := kadm.NewClient(newClient(t, c))
 		awaitSessionExpiry(t, c, host.Broker)
+		awaitServingBrokers(t, c.Zones[1], 2)
 		_, err := admin.CreateACLs(ctx, hidden)
 		require.NoError(t, err)
 		awaitVisibility(t, c, plainTopic, false)
@@ -187,6 +189,14 @@ func (r restoreReport) partition(t *testing.T, topic string) restore.Result {
 	i := slices.IndexFunc(r.Partitions, func(p restore.Result) bool { return p.Topic == topic })
 	require.GreaterOrEqual(t, i, 0, "%s is not restored", topic)
 	return r.Partitions[i]
+}
+
+// awaitServingBrokers waits for the number that the alerts compare with that of the connected agents.
+func awaitServingBrokers(t *testing.T, z *testbed.Zone, want float64) {
+	fixture.Eventually(t, "the agent counts the serving brokers", func(ctx context.Context) error {
+		got, err := z.Daemon.Metric(ctx, "walbridge_agent_serving_brokers")
+		return errors.Join(err, fixture.ErrorUnless(got == want, "%v instead of %v", got, want))
+	})
 }
 
 func healBuckets(c *fixture.Cluster) {

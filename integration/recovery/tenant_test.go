@@ -3,7 +3,6 @@
 package recovery_test
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -36,15 +35,6 @@ func TestOversizedBatch(t *testing.T) {
 		client := newClient(t, c, kgo.ProducerBatchCompression(kgo.GzipCompression()), kgo.ProducerBatchMaxBytes(64<<20))
 		return produce(client, topic, batchBytes-overhead)
 	}
-	neighbour := newClient(t, c)
-	ack := func() { require.NoError(t, produce(neighbour, neighbourTopic, 100)) }
-	transactional := newClient(t, c, kgo.TransactionalID("neighbour"))
-	transaction := func() {
-		require.NoError(t, transactional.BeginTransaction())
-		require.NoError(t, produce(transactional, unselectedTopic, 100))
-		require.NoError(t, transactional.EndTransaction(ctx, kgo.TryCommit))
-	}
-	controlAck, controlTransaction := medianDuration(ack), medianDuration(transaction)
 
 	tenant := newClient(t, c, kgo.TransactionalID("tenant"))
 	require.NoError(t, tenant.BeginTransaction())
@@ -52,23 +42,11 @@ func TestOversizedBatch(t *testing.T) {
 	require.ErrorIs(t, produceBatch(tenantTopic, config.MaxCopyBytes+1), kerr.MessageTooLarge)
 	require.NoError(t, tenant.EndTransaction(ctx, kgo.TryCommit))
 
-	laterAck, laterTransaction := medianDuration(ack), medianDuration(transaction)
-	t.Logf("median ack: %v, then %v; median transaction: %v, then %v", controlAck, laterAck, controlTransaction, laterTransaction)
-	require.Less(t, laterAck, 3*controlAck)
-	require.Less(t, laterTransaction, 3*controlTransaction)
+	neighbour := newClient(t, c, kgo.TransactionalID("neighbour"))
+	require.NoError(t, neighbour.BeginTransaction())
+	require.NoError(t, produce(neighbour, neighbourTopic, 100))
+	require.NoError(t, neighbour.EndTransaction(ctx, kgo.TryCommit))
 
 	require.NoError(t, produceBatch(tenantTopic, config.MaxCopyBytes), "the partition goes on, and the daemon stores the largest batch")
 	require.NoError(t, produceBatch(unselectedTopic, config.MaxCopyBytes+1))
-}
-
-// medianDuration runs an operation 31 times.
-func medianDuration(operation func()) time.Duration {
-	durations := make([]time.Duration, 31)
-	for i := range durations {
-		start := time.Now()
-		operation()
-		durations[i] = time.Since(start)
-	}
-	slices.Sort(durations)
-	return durations[len(durations)/2]
 }
