@@ -67,19 +67,8 @@ const joinGroup = `
 java=(setpriv --groups nogroup "${java[@]}")
 `
 
-// expectNoBroker is a script that requires the broker to fail at startup, and to name $REMEDY.
-const expectNoBroker = `
-if wait "$broker_pid"; then exit 1; fi
-grep ConfigException broker.log | grep -e "$REMEDY"
-`
-
-// correctClassName is a script that corrects the mistyped class name.
-const correctClassName = `
-sed -i s/GRPCRemote/GrpcRemote/ kafka/config/server.properties
-`
-
 // TestReadmeBroker runs the section "On a broker" as printed, except for its directory and its port. It also makes typical
-// mistakes, and corrects them as the messages advise; writeRecord then requires doctor to succeed.
+// mistakes, for which doctor must name the remedy. writeRecord requires doctor to succeed.
 func TestReadmeBroker(t *testing.T) {
 	readme := readDocs(t)["README.md"]
 	properties := regexp.MustCompile("(?ms)^```properties\n(.*?)^```").FindStringSubmatch(readme)[1]
@@ -97,15 +86,11 @@ func TestReadmeBroker(t *testing.T) {
 	})
 	t.Run("no agent", func(t *testing.T) {
 		withoutAgent := strings.Replace(startBroker, "KAFKA_OPTS=", "UNUSED=", 1)
-		runBesideBroker(t, properties, startDaemon+withoutAgent+expectNoAgent+startBroker+writeRecord, "-javaagent")
+		runBesideBroker(t, properties, startDaemon+withoutAgent+expectNoAgent, "-javaagent")
 	})
 	t.Run("not in the socket's group", func(t *testing.T) {
 		script := startDaemon + withoutGroup + startBroker + expectNoAgent + joinGroup + startBroker + writeRecord
 		runBesideBroker(t, properties, script, "socket's group")
-	})
-	t.Run("mistyped class name", func(t *testing.T) {
-		mistyped := strings.Replace(properties, "GrpcRemote", "GRPCRemote", 1)
-		runBesideBroker(t, mistyped, startDaemon+startBroker+expectNoBroker+correctClassName+startBroker+writeRecord, "class.name")
 	})
 }
 

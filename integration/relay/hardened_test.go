@@ -33,6 +33,12 @@ import (
 // reader and readerPassword are the credentials of a user who has only the ACLs that a subtest grants.
 const reader, readerPassword = "mallory", "secret"
 
+// disruptionsInCI are those that need real processes or the real SDK. The simulator's fallback scenarios and TestSmoke cover the
+// others, which run on real brokers every night.
+var disruptionsInCI = []string{
+	"follower_daemon_killed", "leader_daemon_hung", "bucket_reads_hang", "bucket_reads_corrupt", "bucket_writes_hang",
+}
+
 // TestHardenedCluster runs the relay on one cluster that combines the conditions of a restrictive production site:
 //
 //   - The brokers run different Kafka versions, as during a rolling upgrade.
@@ -54,7 +60,9 @@ func TestHardenedCluster(t *testing.T) {
 	runStep(t, "disruptions", func(t *testing.T) {
 		var cases []disruptionCase
 		for _, d := range disruption.DaemonsAndBuckets() {
-			cases = append(cases, sharedCase(d))
+			if fixture.Size(slices.Contains(disruptionsInCI, d.Name), true) {
+				cases = append(cases, sharedCase(d))
+			}
 		}
 		c.runDisruptions(t, cases...)
 	})

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strconv"
 	"testing"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 )
 
 // TestUploadEvents changes leaders and logs under load. After each event, the leader's backup must equal its log.
+// The simulator's sync-election, sync-log-move and sync-expiry cover elections, moves between disks and retention.
 func TestUploadEvents(t *testing.T) {
 	s := startEventSuite(t)
 	run := func(name string, test func(t *testing.T, topic string)) {
@@ -31,14 +31,11 @@ func TestUploadEvents(t *testing.T) {
 			test(t, "events."+name)
 		})
 	}
-	run("preferred_leader_election", s.testPreferredLeaderElection)
 	run("reassignment", s.testReassignment)
 	run("segment_roll", s.testSegmentRoll)
-	run("log_retention", s.testLogRetention)
 	run("delete_records", s.testDeleteRecords)
 	run("recreated_topic", s.testRecreatedTopic)
 	run("partition_increase", s.testPartitionIncrease)
-	run("log_dir_move", s.testLogDirMove)
 	run("leader_failover", s.testLeaderFailover)
 	run("clean_restart", func(t *testing.T, topic string) { s.testRestart(t, topic, false) })
 	run("crash_restart", func(t *testing.T, topic string) { s.testRestart(t, topic, true) })
@@ -48,14 +45,6 @@ func TestUploadEvents(t *testing.T) {
 
 // smallSegments sets Kafka's minimum segment size.
 var smallSegments = map[string]string{"segment.bytes": "1048576"}
-
-func (s *eventSuite) testPreferredLeaderElection(t *testing.T, topic string) {
-	s.startTopic(t, topic, nil, []int32{1, 2}, []int32{1, 2})
-	s.reassign(t, topic, 2, 1)
-	s.reassign(t, topic, 1, 2)
-	s.reassign(t, topic, 2, 1)
-	s.requireBackupEqualsLog(t, topic)
-}
 
 func (s *eventSuite) testReassignment(t *testing.T, topic string) {
 	s.startTopic(t, topic, nil, []int32{1, 2})
@@ -69,32 +58,6 @@ func (s *eventSuite) testSegmentRoll(t *testing.T, topic string) {
 	s.produceMiB(t, topic, 4)
 	s.requireBackupEqualsLog(t, topic)
 	require.GreaterOrEqual(t, len(segmentFiles(t, s.broker(1), topic, 0)), 4, "log segments")
-}
-
-func (s *eventSuite) testLogRetention(t *testing.T, topic string) {
-	const retentionBytes = 1 << 20
-	// Kafka deletes the oldest segment while the others hold at least retention.bytes.
-	retentionApplied := func(context.Context) error {
-		var size int64
-		for _, path := range segmentFiles(t, s.broker(2), topic, 0)[1:] {
-			info, err := os.Stat(path)
-			if err != nil {
-				return err
-			}
-			size += info.Size()
-		}
-		return fixture.ErrorUnless(size < retentionBytes, "%d bytes follow the oldest segment", size)
-	}
-	s.startTopic(t, topic, smallSegments, []int32{2, 3})
-	s.produceMiB(t, topic, 3)
-	require.NoError(t, kafka.ConfigureTopic(t.Context(), s.Admin(), topic,
-		kafka.Setting("retention.bytes", strconv.Itoa(retentionBytes))))
-	fixture.Eventually(t, "old segments are deleted", retentionApplied)
-	require.Positive(t, s.describe(t, topic)[0].logStart)
-	s.produceMiB(t, topic, 2)
-	s.stopLoad(t, topic)
-	fixture.Eventually(t, "the log start offset is final", retentionApplied)
-	s.requireBackupEqualsLog(t, topic)
 }
 
 // testDeleteRecords moves the log start offset into a batch, and then makes a new leader upload from there.
@@ -131,17 +94,6 @@ func (s *eventSuite) testPartitionIncrease(t *testing.T, topic string) {
 	})
 	s.stopLoad(t, topic)
 	s.startLoad(t, topic, 4)
-	s.requireBackupEqualsLog(t, topic)
-}
-
-func (s *eventSuite) testLogDirMove(t *testing.T, topic string) {
-	const leader = 2
-	s.startTopic(t, topic, nil, []int32{leader, 3})
-	for range 2 {
-		s.produceMiB(t, topic, 1)
-		require.NoError(t, s.SwapLogDirs(t.Context(), s.Zones[leader-1], topic))
-		s.awaitProgress(t, topic)
-	}
 	s.requireBackupEqualsLog(t, topic)
 }
 
