@@ -111,7 +111,7 @@ build-in-parallel:
 UNIT = $(if $(FULL),tools/race) tools/isolate tools/gotest -short $(if $(FULL),-p 4 -race,-p 2)
 
 # FULL=1 is for CI. It adds the race detector, Error Prone, random seeds, the older Kafka versions and the slowest tests.
-# TestScale is too slow for the race detector, so test-integration runs it.
+# TestScale is too slow for the race detector, so test-simulations runs it.
 ifeq ($(FULL),1)
 OMITTED_TESTS := TestScale
 MAVEN_TESTS   := -Pfull
@@ -152,14 +152,22 @@ test-integration: ## run CI's tests with real brokers and S3 and Azure servers [
 	@rm -rf $(LOGS)/$@
 	@tools/stage $@/setup $(MAKE) -s suite-deps
 ifeq ($(WALBRIDGE_RUN),)
-	@$(if $(call selected,packaging),tools/stage $@/tools-module env -C tools ./gotest -count=1 ./...)
-	@$(if $(call selected,relay),tools/stage $@/scale tools/gotest -short -run '^TestScale$$' ./report/plan/relaycost)
-	@$(if $(call selected,relay),tools/stage $@/simulate $(MAKE) -s simulate-ci)
 	@$(if $(call selected,backends),tools/stage $@/backends tools/gotest $(INTEGRATION) -run '$(SERVER_TESTS)' $(packages-backends))
 	@$(if $(CLUSTER_SUITES),tools/stage $@/integration tools/gotest $(INTEGRATION) $(call packages,$(CLUSTER_SUITES)))
 else
 	@tools/stage $@/integration tools/gotest $(INTEGRATION) $(call packages,$(SELECTED_SUITES))
 endif
+	@$(SUMMARY)
+
+# These tests only compute, so .ci/run can give them the CPU time that the brokers leave.
+.PHONY: test-simulations
+test-simulations: export WALBRIDGE_TIER := integration
+test-simulations: ## run CI's plans in the cluster simulator, the cost model at scale, and the tests of the tools
+	@rm -rf $(LOGS)/$@
+	@tools/stage $@/tools $(MAKE) -s test-tools
+	@tools/stage $@/tools-module env -C tools ./gotest -count=1 ./...
+	@tools/stage $@/scale tools/gotest -short -count=1 -timeout 50m -run '^TestScale$$' ./report/plan/relaycost
+	@tools/stage $@/simulate $(MAKE) -s simulate-ci
 	@$(SUMMARY)
 
 .PHONY: test-bucket

@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [check, check-macos, test FULL=1]
+        target: [check, check-macos, test FULL=1, test-simulations]
         jdk: [17]
         include: [{target: test, jdk: 25}]
     steps:
