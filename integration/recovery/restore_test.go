@@ -104,6 +104,10 @@ func TestRestore(t *testing.T) {
 			t.Logf("broker %d loses its disks; the bucket of %s is unreachable", victim.Broker.ID, unreachable.Name)
 			tc.prepare(t, victim)
 			awaitRestorable(t, c)
+			fixture.Eventually(t, "the broker has stored the pins of its new partitions", func(ctx context.Context) error {
+				_, err := victim.Restore(ctx, "--dry-run")
+				return err
+			})
 			killed := time.Now()
 			victim.Broker.Kill()
 			victim.Daemon.Kill()
