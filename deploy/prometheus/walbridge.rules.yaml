@@ -181,12 +181,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The bucket of {{ $labels.zone }} has not been rebuilt"}
 
-      # Each of these conditions lets the zonal buckets grow. None of them loses data.
+      # Each of these conditions lets the buckets grow. None of them loses data.
       - alert: WalbridgeGCStalled
         expr: |
           walbridge_gc_halted == 1
           or walbridge_gc_backup_failing == 1
-          or walbridge_gc_archive_pending_windows > 60
+          or walbridge_gc_lag_seconds > 3600
           or sum without (zone) (increase(walbridge_gc_failed_deletes_total[10m])) > 0
         for: 90m
         labels: {severity: warning}

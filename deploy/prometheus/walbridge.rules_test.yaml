@@ -39,8 +39,8 @@ tests:
       - {series: 'walbridge_gc_failed_deletes_total{instance="b", zone="zone-b"}', values: '3x120'}
       - {series: 'walbridge_gc_backup_failing{instance="retention"}', values: '1x120'}
       - {series: 'walbridge_gc_backup_failing{instance="b"}', values: '0x120'}
-      - {series: 'walbridge_gc_archive_pending_windows{instance="archive"}', values: '61+1x120'}
-      - {series: 'walbridge_gc_archive_pending_windows{instance="b"}', values: '2x120'}
+      - {series: 'walbridge_gc_lag_seconds{instance="behind"}', values: '3601+60x120'}
+      - {series: 'walbridge_gc_lag_seconds{instance="b"}', values: '600x120'}
       - {series: 'kafka_server_ReplicaFetcherManager_Value{instance="a", name="FailedPartitionsCount"}', values: '2x120'}
       - {series: 'kafka_server_ReplicaFetcherManager_Value{instance="a", name="MaxLag"}', values: '9x120'}
     alert_rule_test:
@@ -112,8 +112,8 @@ tests:
             exp_annotations: {summary: "deletes does not delete or archive old objects; run walbridge status there"}
           - exp_labels: {severity: warning, instance: retention}
             exp_annotations: {summary: "retention does not delete or archive old objects; run walbridge status there"}
-          - exp_labels: {severity: warning, instance: archive}
-            exp_annotations: {summary: "archive does not delete or archive old objects; run walbridge status there"}
+          - exp_labels: {severity: warning, instance: behind}
+            exp_annotations: {summary: "behind does not delete or archive old objects; run walbridge status there"}
       - alertname: KafkaFailedPartitions
         eval_time: 2h
         exp_alerts:

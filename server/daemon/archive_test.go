@@ -1,13 +1,14 @@
 package daemon_test
 
 import (
-	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/mem"
@@ -15,27 +16,29 @@ import (
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // After a restart, the agent validates its checkpoint by fetching the last extent. If that failed for archived data,
 // it would upload the whole log again.
-func TestFetchFromArchive(t *testing.T) {
-	origin := time.Now().Add(-5 * time.Hour)
+func TestFetchFromArchive(t *testing.T) { synctest.Test(t, testFetchFromArchive) }
+
+func testFetchFromArchive(t *testing.T) {
+	origin := incarnation.Time(1000)
+	time.Sleep(time.Until(origin.Add(5 * time.Hour)))
 	id := objectAt(origin, time.Minute)
 	var stored *frame.Frame
-	r := start(t, func(o *daemon.Options) {
+	r := startOn(t, bufconn.Listen(1<<20), func(o *daemon.Options) {
 		o.Archive = mem.New(mem.Options{})
 		stored = beforeStart(o).put(t, id)
-		beforeStart(o).put(t, objectAt(origin, 4*time.Hour)) // GC derives the first object's minimum age from this one.
+		beforeStart(o).put(t, objectAt(origin, 270*time.Minute)) // This object is too young for the archive.
 	})
 	extent, err := stored.Extent(id, 0).AppendBinary(nil)
 	require.NoError(t, err)
-	eventually(t, "the object has left the zones", func() bool {
-		_, gcErr := receiveAll(r.client.RunGC(t.Context(), &walbridgev1.RunGCRequest{}))
-		return gcErr == nil && !slices.ContainsFunc(r.zones, func(z backends.Bucket) bool {
-			return z.ReadAt(t.Context(), id.Name(cluster), make([]byte, 1), 0) == nil
-		})
-	})
+	time.Sleep(10 * time.Minute)
+	for _, z := range r.zones {
+		require.ErrorIs(t, z.ReadAt(t.Context(), id.Name(cluster), make([]byte, 1), 0), backends.ErrNotFound)
+	}
 	e := stored.Index.GetEntries()[0]
 	rng := &walbridgev1.SectionRange{
 		Position: e.GetPosition(), Length: e.GetLength(), TopicId: e.GetTopicId(), Partition: e.GetPartition(),

@@ -2,9 +2,11 @@ package daemon_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/test/bufconn"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
@@ -12,23 +14,24 @@ import (
 )
 
 // GC deletes the relay's expired data, and retains an earlier incarnation's backup, which has no pin.
-func TestGC(t *testing.T) {
-	started := time.Now().Add(-5 * time.Hour)
-	old, recent := objectAt(started, time.Minute), objectAt(started, 4*time.Hour)
+func TestGC(t *testing.T) { synctest.Test(t, testGC) }
+
+func testGC(t *testing.T) {
+	started := incarnation.Time(1000)
+	time.Sleep(time.Until(started.Add(5 * time.Hour)))
+	old, recent := objectAt(started, time.Minute), objectAt(started, 270*time.Minute)
 	relayed := old
 	relayed.Incarnation = incarnation.Relay
-	d := start(t, func(o *daemon.Options) {
+	d := startOn(t, bufconn.Listen(1<<20), func(o *daemon.Options) {
 		r := beforeStart(o)
 		r.put(t, relayed)
 		r.put(t, old)
 		r.put(t, recent)
 	})
-	var windows []*walbridgev1.RunGCResponse
-	eventually(t, "only the relay's window is deleted", func() bool {
-		var err error
-		windows, err = receiveAll(d.client.RunGC(t.Context(), &walbridgev1.RunGCRequest{}))
-		return err == nil && len(windows) == 2
-	})
+	time.Sleep(10 * time.Minute) // The earlier daemon's objects close.
+	windows, err := receiveAll(d.client.RunGC(t.Context(), &walbridgev1.RunGCRequest{}))
+	require.NoError(t, err)
+	require.Len(t, windows, 2, "only the relay's window is deleted")
 	for i, want := range []string{"pinned", "within retention"} {
 		require.Equal(t, "backup", windows[i].GetKind())
 		require.False(t, windows[i].GetExpired())

@@ -3,6 +3,7 @@ package fault
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/human"
@@ -16,6 +17,7 @@ func FindWarnings(s *walbridgev1.GetStatusResponse) []Fault {
 		zoneWarnings(s),
 		backupWarnings(s.GetAgent().GetReport()),
 		gcWarnings(s.GetGc()),
+		gcLagWarnings(s.GetGc().GetLag().AsDuration()),
 	)
 }
 
@@ -119,8 +121,20 @@ func gcWarnings(gc *walbridgev1.GCStatus) []Fault {
 			return []Fault{{Summary: summary, Detail: summary + " in " + z.GetName() + ": " + human.ShortError(z.GetLastError())}}
 		}
 	}
-	if gc.GetArchive().GetLastError() != "" {
-		return []Fault{{Summary: summary, Detail: summary + ": " + human.ShortError(gc.GetArchive().GetLastError())}}
+	if gc.GetBackupError() != "" {
+		return []Fault{{Summary: summary, Detail: summary + ": " + human.ShortError(gc.GetBackupError())}}
 	}
 	return nil
+}
+
+// gcLagWarnings returns a warning if GC is behind by more than a busy pass explains.
+func gcLagWarnings(lag time.Duration) []Fault {
+	if lag < 15*time.Minute {
+		return nil
+	}
+	return []Fault{{
+		Summary: "GC is behind",
+		Detail:  fmt.Sprintf("GC is %.0f minutes behind, so storage costs grow", lag.Minutes()),
+		Remedy:  "if the lag does not shrink, see WalbridgeGCStalled in the runbook",
+	}}
 }

@@ -27,36 +27,35 @@ func TestDecide(t *testing.T) {
 	own, before, earlier := incarnationAt("12:00"), incarnationAt("10:00"), incarnationAt("09:00")
 	window := func(n uint32, clock string) Window { return Window{n, at(clock)} }
 	for name, tc := range map[string]struct {
-		now       string
-		newestOld map[uint32]time.Time
-		windows   []Window
-		past      []bool // whether each window is old
-		reason    string // of the first
+		now     string
+		windows []Window
+		past    []bool // whether each window is old
+		reason  string // of the first
 	}{
 		"retention expired": {
 			now: "13:34", windows: []Window{window(own, "12:30"), window(own, "12:31")}, past: []bool{true, false},
 			reason: "not compared with the retention pins",
 		},
 		"an object may have been open for three minutes": {
-			now: "13:33", windows: []Window{window(own, "12:30")}, past: []bool{false}, reason: "only 59m0s old",
+			now: "13:33", windows: []Window{window(own, "12:30")}, past: []bool{false}, reason: "within retention",
 		},
 		"relayed data expires within minutes": {
 			now: "12:35", windows: []Window{window(incarnation.Relay, "12:30"), window(incarnation.Relay, "12:31")},
 			past: []bool{true, false}, reason: "retention expired",
 		},
 		"relayed data of a clock that was ahead expires alone": {
-			now: "12:35", newestOld: map[uint32]time.Time{incarnation.Relay: at("15:00")},
+			now:     "12:35",
 			windows: []Window{window(incarnation.Relay, "12:35"), window(incarnation.Relay, "15:00")}, past: []bool{false, true},
 		},
 		"quick restart": {
 			now: "12:34", windows: []Window{window(before, "11:30"), window(before, "11:31"), window(before, "11:59")},
 			past: []bool{true, false, false},
 		},
-		"an outage does not count": {
-			now: "12:34", windows: []Window{window(before, "10:30"), window(before, "11:00")}, past: []bool{true, false},
+		"an earlier daemon may still write, if its clock was behind": {
+			now: "12:02", windows: []Window{window(before, "10:30")}, past: []bool{false},
 		},
-		"a forward clock step does not count": {
-			now: "12:10", windows: []Window{window(before, "10:30"), window(before, "11:00")}, past: []bool{false, false},
+		"an earlier daemon's objects are closed": {
+			now: "12:03", windows: []Window{window(before, "10:30"), window(before, "11:00")}, past: []bool{true, false},
 		},
 		"a clock that was ahead": {
 			now: "12:10", windows: []Window{window(before, "11:00"), window(before, "15:00")}, past: []bool{true, false},
@@ -68,10 +67,6 @@ func TestDecide(t *testing.T) {
 			now: "13:05", windows: []Window{window(earlier, "09:58"), {before, at("00:00").AddDate(-20, 0, 0)}},
 			past: []bool{true, true},
 		},
-		"an old window is remembered": {
-			now: "12:34", newestOld: map[uint32]time.Time{before: at("10:50")},
-			windows: []Window{window(before, "10:50"), window(before, "10:51")}, past: []bool{true, false},
-		},
 		"newer incarnation": {
 			now: "15:00", windows: []Window{window(own+1, "12:00")}, past: []bool{false}, reason: "newer daemon",
 		},
@@ -80,7 +75,6 @@ func TestDecide(t *testing.T) {
 			f := State{
 				Now: at(tc.now), Started: at("12:00"), Incarnation: own, MinAge: time.Hour,
 				MaxOpenTime: 3 * time.Minute,
-				NewestOld:   tc.newestOld,
 			}
 			got := Decide(f, tc.windows)
 			for i, d := range got {

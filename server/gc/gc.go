@@ -7,7 +7,7 @@
 //  2. Delete: remove the relay's expired windows from each bucket, without reading them.
 //  3. Inspect: compare each of the backup's windows with the retention pins, which state the offsets that partitions still
 //     require. Delete the window if nothing in it was pinned within the retention period (ADR 49), and otherwise compact
-//     or archive it when that is due.
+//     or archive it when that is due. A pass inspects only the windows that are due (schedule.go).
 //
 // GC stores no state except the pins (pins.go) and summaries. It fails closed: data is retained whenever its content,
 // its pins or the daemon's right to delete is unknown. Only the relay's objects expire without a quorum (relayed.go).
@@ -137,11 +137,8 @@ type brokerState struct {
 	started time.Time
 	// incarnation is that of the broker's running daemon, or 0 for an adopted broker.
 	incarnation uint32
-	newestOld   map[uint32]time.Time
-}
-
-func newBrokerState(id int32, started time.Time, running uint32) *brokerState {
-	return &brokerState{id: id, started: started, incarnation: running, newestOld: map[uint32]time.Time{}}
+	// hasZonalWindows reports whether the zonal buckets had any of the broker's windows, or failed, at the last listing.
+	hasZonalWindows bool
 }
 
 // New returns a Collector. Call Run to start it.
@@ -149,8 +146,8 @@ func New(opts Options) *Collector {
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	c := &Collector{
 		opts:      opts,
-		inspector: inspector{windows: map[string]inspection{}},
-		own:       newBrokerState(opts.BrokerID, opts.Clock.Started(), opts.Incarnation),
+		inspector: inspector{windows: map[string]*trackedWindow{}, storedUntil: map[catalog.TopicID]time.Time{}},
+		own:       &brokerState{id: opts.BrokerID, started: opts.Clock.Started(), incarnation: opts.Incarnation},
 	}
 	for _, z := range opts.Zones {
 		c.zones = append(c.zones, newZone(z, deletesPerSecond))
@@ -173,9 +170,10 @@ func (c *Collector) Run(ctx context.Context) {
 	tick := time.NewTicker(Interval)
 	defer tick.Stop()
 	workers.Go(func() { c.runPinWrites(ctx) })
-	for pass := 0; ctx.Err() == nil; pass++ {
+	passes := 0
+	for ctx.Err() == nil {
 		scope := zonesOnly
-		if pass%archiveEvery == 0 {
+		if passes%archiveEvery == 0 {
 			scope = zonesAndArchive
 		}
 		plan, err := c.plan(ctx, scope)
@@ -184,6 +182,7 @@ func (c *Collector) Run(ctx context.Context) {
 		})
 		if err == nil {
 			c.startPass(ctx, &workers, plan)
+			passes++
 		} else if !errors.Is(err, ErrSuperseded) {
 			workers.Go(func() { c.collectRelayed(ctx) })
 		}
@@ -214,8 +213,7 @@ func (c *Collector) startPass(ctx context.Context, workers *sync.WaitGroup, plan
 		}
 	}
 	startUnlessBusy(&c.inspector.busy, func() {
-		// The returned error omits the windows that are backing off after a failure, but the totals include them.
-		_ = c.inspectWindows(ctx, plan, dueWindows)
+		c.inspectDueWindows(ctx, plan)
 		err := cmp.Or(plan.pinsErr, c.inspector.totals().err)
 		c.setError(ctx, &c.windowErr, err, "GC of the backup resumed", func() {
 			c.opts.Logger.Warn("GC of the backup failed; it is retained", "err", err)
@@ -256,7 +254,7 @@ func (c *Collector) Collect(ctx context.Context) (*Plan, error) {
 	})
 	c.inspector.busy.Lock()
 	defer c.inspector.busy.Unlock()
-	inspectErr := c.inspectWindows(ctx, plan, allWindows)
+	inspectErr := c.inspectAllWindows(ctx, plan)
 	return plan, errors.Join(err, plan.pinsErr, inspectErr)
 }
 
@@ -304,8 +302,10 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 		plan.retained.Markers = []string{c.opts.ClusterID + "/pins"}
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.adopted)) {
-		listings := c.listBuckets(ctx, id, scope)
-		c.planBroker(plan, c.adopted[id], listings)
+		// A decommissioned broker keeps its directory forever, but gets no new windows.
+		if scope == zonesAndArchive || c.adopted[id].hasZonalWindows {
+			c.planBroker(plan, c.adopted[id], c.listBuckets(ctx, id, scope))
+		}
 	}
 	c.planBroker(plan, c.own, ownListings)
 	c.planClaims(plan, ownListings)
@@ -313,11 +313,25 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 		plan.retained.Unreachable = append(plan.retained.Unreachable, z.err != nil)
 	}
 
-	if report.Pins != nil || slices.ContainsFunc(plan.Windows, Decision.dependsOnPins) {
+	c.trackWindows(plan)
+	if report.Pins != nil || c.inspector.hasWindows() {
 		c.planPins(ctx, plan)
 	}
-	c.recordPlan(plan)
+	c.inspector.markDue(plan.pins)
 	return plan, nil
+}
+
+// trackWindows passes the plan's windows to the inspector. The caller must hold c.planMu.
+func (c *Collector) trackWindows(plan *Plan) {
+	c.inspector.track(plan.Windows, func(broker int32) bool { return broker == c.own.id || c.adopted[broker] != nil })
+	if c.opts.Archive == nil {
+		c.inspector.completeListing(plan.Windows, nil)
+		return
+	}
+	archive := plan.zones[len(c.opts.Zones)]
+	if !archive.skipped {
+		c.inspector.completeListing(plan.Windows, archive.err)
+	}
 }
 
 // planClaims plans the deletion of the claims of this broker's earlier incarnations. Only the latest claim is needed.
@@ -336,6 +350,9 @@ func (c *Collector) planClaims(plan *Plan, listings []listing) {
 func (c *Collector) planBroker(plan *Plan, broker *brokerState, listings []listing) {
 	// zonesOf has the ascending indexes of the buckets that contain each window.
 	zonesOf := map[Window][]int{}
+	broker.hasZonalWindows = slices.ContainsFunc(listings[:len(c.opts.Zones)], func(l listing) bool {
+		return len(l.windows) > 0 || l.err != nil
+	})
 	for i, l := range listings {
 		if plan.zones[i].err == nil {
 			plan.zones[i].err = l.err
@@ -353,32 +370,29 @@ func (c *Collector) planBroker(plan *Plan, broker *brokerState, listings []listi
 		Incarnation: broker.incarnation,
 		MinAge:      min(c.opts.Retention, minWindowAge),
 		MaxOpenTime: c.opts.MaxOpenTime,
-		NewestOld:   broker.newestOld,
 	}
 	for _, d := range Decide(state, slices.Collect(maps.Keys(zonesOf))) {
 		d.Broker = broker.id
 		d.Dir = frame.WindowDir(c.opts.ClusterID, broker.id, d.Incarnation, d.Time)
-		if d.IsOld {
-			broker.newestOld[d.Incarnation] = d.Time
-		}
 		c.planWindow(plan, d, zonesOf[d.Window])
 	}
 }
 
 // planWindow adds a decision to the plan. zoneIndexes are the ascending indexes of the buckets that contain the window.
 func (c *Collector) planWindow(plan *Plan, d Decision, zoneIndexes []int) {
-	last := c.inspector.get(d.Dir)
-	switch {
-	case d.Expired:
+	isInZonalBucket := !c.isArchive(zoneIndexes[0])
+	if !isInZonalBucket { // The window was old when it was archived, whatever this daemon's clock and uptime are.
+		d.Closed = true
+		d.IsOld = true
+		d.Reason = notInspected
+	}
+	if d.Expired {
 		for _, i := range zoneIndexes {
 			plan.zones[i].windows = append(plan.zones[i].windows, d.Dir)
 		}
-	case last.expired:
-		// The last inspection deleted the window and a late write has recreated it, so that result does not apply.
-	default:
-		d.apply(last)
+	} else {
+		d.apply(c.inspector.get(d.Dir))
 	}
-	isInZonalBucket := !c.isArchive(zoneIndexes[0])
 	if !d.IsRelayed() && d.Closed && isInZonalBucket {
 		plan.retained.Windows = append(plan.retained.Windows, d.Dir)
 	}

@@ -94,7 +94,7 @@ func (c *Collector) adoptBrokers(ctx context.Context, live []int32) (isLowest bo
 		if !slices.Contains(live, dir.Broker) {
 			state := c.adopted[dir.Broker]
 			if state == nil {
-				state = newBrokerState(dir.Broker, c.opts.Clock.Now(), 0)
+				state = &brokerState{id: dir.Broker, started: c.opts.Clock.Now(), hasZonalWindows: true}
 			}
 			adopted[dir.Broker] = state
 		}

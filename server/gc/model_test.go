@@ -19,7 +19,6 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/internal/sim"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/write/incarnation"
@@ -34,8 +33,9 @@ const (
 	maxOpenTime = 90 * time.Second
 )
 
-// The simulation combines daemon restarts, clock steps, bucket failures, delayed writes and missing agent reports. GC
-// must never delete data that was pinned within the retention period, and must eventually delete all other data.
+// The simulation combines daemon restarts, clock steps, bucket failures, delayed writes, missing agent reports, and pins
+// that change all the time or are lowered. GC must never delete data that was pinned within the retention period, and must
+// eventually delete all other data.
 func TestRandomSchedules(t *testing.T) {
 	n := sim.Size(20, 3000)
 	var written, deleted, pinned int
@@ -64,6 +64,8 @@ type model struct {
 	lastIncarnation uint32        // the last incarnation
 	skew            time.Duration // of the wall clock
 	steps           int           // number of clock steps
+	// hasBusyPins is set if the reports have a third partition, whose log start offset rises every second.
+	hasBusyPins bool
 
 	mu     sync.Mutex
 	random *rand.Rand
@@ -80,7 +82,7 @@ type ackedFrame struct {
 	at        time.Time
 	partition int32
 	steps     int
-	// released is the time at which the log deleted the frame's records, or zero.
+	// released is the time at which the pins first released the frame's records, or zero.
 	released time.Time
 }
 
@@ -112,9 +114,10 @@ func (m *model) duration(limit time.Duration) time.Duration {
 
 func (m *model) run() {
 	time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)) + m.duration(time.Hour))
+	m.hasBusyPins = m.intN(4) == 0
 	m.start()
 	for range 20 + m.intN(40) {
-		switch m.intN(12) {
+		switch m.intN(14) {
 		case 0:
 			m.daemon.stop()
 			if m.intN(3) == 0 {
@@ -129,8 +132,10 @@ func (m *model) run() {
 			m.injectFault()
 		case 2, 3:
 			m.release()
-		case 4:
+		case 4, 5:
 			m.report()
+		case 6:
+			m.requireAgain()
 		default:
 			m.write()
 		}
@@ -184,7 +189,8 @@ type daemon struct {
 	stop  func()
 	open  []*object
 
-	pins atomic.Pointer[framev1.PinSet]
+	// starts is what the agent has last reported, or nil.
+	starts atomic.Pointer[[2]int64]
 }
 
 // claim returns the name of the running daemon's claim.
@@ -205,7 +211,16 @@ func (m *model) start() {
 		return faulty.Wrap(b, m.plans[slices.Index(m.zones, b.(*checkedBucket))])
 	})
 	opts.Clock, opts.Incarnation, opts.Retention, opts.MaxOpenTime = d.clock, m.lastIncarnation, retention, maxOpenTime
-	opts.Report = func() Report { return Report{Pins: d.pins.Load()} }
+	opts.Report = func() Report {
+		starts := d.starts.Load()
+		switch {
+		case starts == nil:
+			return Report{}
+		case m.hasBusyPins:
+			return Report{Pins: pins(0, starts[0], starts[1], time.Now().Unix())}
+		}
+		return Report{Pins: pins(0, starts[:]...)}
+	}
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { New(opts).Run(ctx) })
@@ -280,7 +295,7 @@ func (z *checkedBucket) put(t *testing.T, name, content string) {
 func (m *model) injectFault() {
 	f := faulty.Faults{Err: cmp.Or([]error{nil, backends.ErrThrottled, backends.ErrDenied}[m.intN(3)], errDown)}
 	chance := float64(m.intN(100)) / 100
-	switch m.intN(5) {
+	switch m.intN(6) {
 	case 0:
 		f.Fail = chance
 	case 1:
@@ -289,6 +304,8 @@ func (m *model) injectFault() {
 		f.LostAck = chance
 	case 3:
 		f.Hang = chance
+	case 4: // The pins change during a pass.
+		f.Latency = faulty.Constant(m.duration(5 * time.Second))
 	}
 	m.plans[m.intN(zoneCount)].Set(f, []faulty.Op{faulty.Delete, faulty.List, faulty.Read}[m.intN(3)])
 }
@@ -304,19 +321,28 @@ func (m *model) release() {
 	}
 }
 
+// requireAgain lowers a first required offset to the frames that GC must still have, as when tiered storage is disabled.
+func (m *model) requireAgain() {
+	partition := int32(m.intN(len(m.starts)))
+	for offset, f := range slices.Backward(m.frames[:m.starts[partition]]) {
+		if f.partition == partition && time.Since(f.released) >= retention {
+			break
+		}
+		m.starts[partition] = int64(offset)
+	}
+	m.report()
+}
+
 // report sends the agent's current pins to the daemon.
-func (m *model) report() { m.daemon.pins.Store(pins(0, m.starts[:]...)) }
+func (m *model) report() { m.daemon.starts.Store(new(m.starts)) }
 
 // Delete fails the test if an object is within retention.
 func (z *checkedBucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	z.m.mu.Lock()
 	for _, f := range z.m.frames {
-		if name := f.object; slices.Contains(names, name) {
-			age := time.Since(f.at)
-			// Each clock step may shorten the retention by up to one window.
-			if minAge := retention - time.Duration(z.m.steps-f.steps)*time.Minute; age < minAge {
-				z.m.t.Errorf("%s is deleted after %v, want %v", name, age, minAge)
-			}
+		// After a clock step, a window may be compacted early. Only the pins protect its records.
+		if slices.Contains(names, f.object) && f.steps == z.m.steps && time.Since(f.at) < retention {
+			z.m.t.Errorf("%s is deleted after %v", f.object, time.Since(f.at))
 		}
 	}
 	z.m.deleted += len(names)

@@ -110,7 +110,7 @@ func (c *Collector) writePins(ctx context.Context, report *framev1.PinSet, last 
 	if err != nil {
 		return pinsWrite{}, err
 	}
-	update := pins.Update(c.opts.BrokerID, report, minSequence, catalog.DeletionExpiry{Retention: c.opts.Retention})
+	update := pins.Update(c.opts.BrokerID, report, minSequence, c.inspector.deletionExpiry(c.opts.Retention))
 	if err := backends.Write(ctx, c.opts.Zonal, update.Name, update.Content); err != nil {
 		return pinsWrite{}, fmt.Errorf("store retention pins: %w", err)
 	}

@@ -7,13 +7,9 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-// decideRelayed returns the Decision for a window of the relay. Unlike decide, it trusts the clocks of earlier daemons. An
-// early deletion loses no records, because the leader still has them.
+// decideRelayed returns the Decision for a window of the relay.
 func (s State) decideRelayed(w Window) Decision {
-	d := Decision{Window: w, Age: s.Now.Sub(w.end()), Reason: "within retention"}
-	if w.Time.Sub(s.Now) > time.Minute { // An earlier daemon's clock was ahead.
-		d.Age = s.Now.Sub(s.Started)
-	}
+	d := Decision{Window: w, Age: s.age(w), Reason: "within retention"}
 	d.Closed = d.Age >= s.MaxOpenTime
 	d.IsOld = d.Age >= s.MaxOpenTime+RelayedRetention
 	if d.IsOld {

@@ -1,12 +1,14 @@
 package gc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
@@ -14,131 +16,59 @@ import (
 )
 
 const (
-	// inspectTimeout bounds the time that Run spends on old windows before it returns to the newest ones.
-	inspectTimeout = 3 * Interval
-	// recheckDivisor determines when a pinned window is inspected again: after its age divided by recheckDivisor. That
-	// bounds the excess retention, while old windows cost few listings.
-	recheckDivisor = 8
-	// maxRecheck is the longest time between two inspections of a window.
-	maxRecheck = 24 * time.Hour
-	// maxBackoff bounds the retries of a failed inspection, which may reread the whole window.
-	maxBackoff = time.Hour
-	// rewriteCost is the time for which storing a byte in S3 Express costs as much as rewriting it: $0.0032 per GB
-	// written, divided by $0.11 per GB-month, is about a day. A window is compacted once storing its expired data has
-	// cost as much as rewriting the rest.
-	rewriteCost = 24 * time.Hour
+	// queueTimeout bounds the time that a pass spends on each of its queues, so that no queue can starve another.
+	queueTimeout = 3 * Interval
+	// checkConcurrency limits the old windows that are checked concurrently. After a restart, all of them are due.
+	checkConcurrency = 8
 )
 
-// windowScope selects the closed windows that a pass inspects.
-type windowScope int
+// rewritePolicy determines whether an inspection may compact or archive a window.
+type rewritePolicy int
 
 const (
-	// dueWindows are the windows whose next inspection is due, as many as inspectTimeout allows.
-	dueWindows windowScope = iota
-	// allWindows is for the operator's pass, which also erases the expired sections that are not worth a compaction.
-	allWindows
+	neverRewrite rewritePolicy = iota
+	rewriteIfDue
+	// eraseExpired is for the operator's pass, which also erases the expired sections that are not worth a compaction.
+	eraseExpired
 )
 
-// inspection is the result of the last inspection of a closed window. It is only a cache.
-type inspection struct {
-	// at is the time of the inspection.
-	at time.Time
-	// next is the time at which the next inspection is due.
-	next time.Time
-	// isOld is the window's Decision.IsOld at the time of the inspection.
-	isOld bool
-	// zonalBytes and archivedBytes are the sizes of the window's objects in each tier, without replicas.
-	zonalBytes, archivedBytes int64
-	// waste is the integral of the expired bytes over time since the last compaction, in byte-seconds.
-	waste float64
-	// expired is set if the inspection has deleted the window.
-	expired bool
-	// reason becomes the window's Decision.Reason.
-	reason string
-	err    error
-	// backoff is the delay before a failed inspection is retried. It is zero after a success.
-	backoff time.Duration
+// inspectDueWindows inspects as many of the due windows as time allows. The caller must hold c.inspector.busy.
+func (c *Collector) inspectDueWindows(ctx context.Context, plan *Plan) {
+	due := c.inspector.dueWindows()
+	c.inspectQueue(ctx, plan, due.young, neverRewrite, 1)
+	c.inspectQueue(ctx, plan, due.checks, neverRewrite, checkConcurrency)
+	c.inspectQueue(ctx, plan, due.rewrites, rewriteIfDue, 1)
 }
 
-// inspector holds the state of the work on single windows: measuring, summarizing, expiring and compacting.
-type inspector struct {
-	busy sync.Mutex // held while inspecting; guards obsolete
-	// obsolete has the objects that the last compaction has yet to delete. No compaction starts until they are gone, so
-	// a bucket that rejects deletes cannot fill up with copies.
-	obsolete *catalog.Window
-
-	mu      sync.Mutex
-	windows map[string]inspection // by directory
-}
-
-func (n *inspector) get(dir string) inspection {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.windows[dir]
-}
-
-func (n *inspector) set(dir string, result inspection) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.windows[dir] = result
-}
-
-// inspectWindows inspects the windows in scope, newest first, and updates their decisions in the plan. It continues
-// after a failure and returns the first error. The caller must hold c.inspector.busy.
-func (c *Collector) inspectWindows(ctx context.Context, plan *Plan, scope windowScope) error {
-	var firstErr error
+func (c *Collector) inspectQueue(ctx context.Context, plan *Plan, queue []Decision, policy rewritePolicy, concurrency int) {
+	var running errgroup.Group
+	running.SetLimit(concurrency)
 	startTime := time.Now()
+	for _, d := range queue {
+		if ctx.Err() != nil || time.Since(startTime) > queueTimeout {
+			break // The next pass continues.
+		}
+		running.Go(func() error { return c.inspectAndRecord(ctx, plan, d, policy).err })
+	}
+	_ = running.Wait() // The inspector has recorded the errors.
+}
+
+// inspectAllWindows inspects the plan's closed windows, newest first, and updates their decisions. It continues after a
+// failure and returns the first error. The caller must hold c.inspector.busy.
+func (c *Collector) inspectAllWindows(ctx context.Context, plan *Plan) error {
+	var firstErr error
 	for i, d := range slices.Backward(plan.Windows) {
 		if d.IsRelayed() || !d.Closed {
 			continue
 		}
-		last := c.inspector.get(d.Dir)
-		if scope == dueWindows {
-			if !last.isDue(d) {
-				continue
-			}
-			if time.Since(startTime) > inspectTimeout {
-				break // The next pass continues.
-			}
-		}
-		result, err := c.inspect(ctx, plan, d, last, scope)
+		result := c.inspectAndRecord(ctx, plan, d, eraseExpired)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		result.complete(d, last, err)
-		if firstErr == nil {
-			firstErr = result.err
-		}
+		firstErr = cmp.Or(firstErr, result.err)
 		plan.Windows[i].apply(result)
-		c.inspector.set(d.Dir, result)
 	}
 	return firstErr
-}
-
-// isDue reports whether the window must be inspected again now.
-func (r *inspection) isDue(d Decision) bool {
-	hasJustBecomeOld := d.IsOld && !r.isOld
-	return hasJustBecomeOld || !time.Now().Before(r.next)
-}
-
-// complete records the time and the error of an inspection, and schedules the next inspection.
-func (r *inspection) complete(d Decision, last inspection, err error) {
-	r.at = time.Now()
-	r.isOld = d.IsOld
-	var delay time.Duration
-	switch {
-	case err != nil:
-		r.err = fmt.Errorf("%s: %w", d.Dir, err)
-		r.reason = err.Error()
-		doubled := max(2*last.backoff, Interval)
-		r.backoff = min(doubled, maxBackoff)
-		delay = r.backoff
-	case d.IsOld:
-		delay = min(d.Age/recheckDivisor, maxRecheck)
-	default:
-		delay = min(d.Age, maxRecheck)
-	}
-	r.next = r.at.Add(delay)
 }
 
 // apply completes the decision for an old window with the result of an inspection.
@@ -149,56 +79,90 @@ func (d *Decision) apply(result inspection) {
 	}
 }
 
-// inspect measures a window of the backup, and then deletes it, compacts it or stores its summary. The
-// result is valid even with an error.
-func (c *Collector) inspect(ctx context.Context, plan *Plan, d Decision, last inspection, scope windowScope) (inspection, error) {
+// inspectAndRecord inspects a window, and schedules its next inspection.
+func (c *Collector) inspectAndRecord(ctx context.Context, plan *Plan, d Decision, policy rewritePolicy) inspection {
+	result := c.inspector.get(d.Dir)
+	result.isOld = d.IsOld
+	result.err = nil
+	groups, err := c.inspect(ctx, plan, d, policy, &result)
+	if err != nil {
+		result.err = fmt.Errorf("%s: %w", d.Dir, err)
+		result.reason = err.Error()
+	}
+	if ctx.Err() == nil {
+		c.inspector.record(d.Dir, result, groups, c.opts.Retention)
+	}
+	return result
+}
+
+// inspect measures a window of the backup, and then deletes it, compacts it or stores its summary. It updates result even if it
+// fails, and returns the sections that the window still has.
+func (c *Collector) inspect(
+	ctx context.Context, plan *Plan, d Decision, policy rewritePolicy, result *inspection,
+) ([]*framev1.SectionGroup, error) {
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
-	result := inspection{zonalBytes: last.zonalBytes, archivedBytes: last.archivedBytes, waste: last.waste}
-	w, err := c.measure(ctx, d, &result)
+	w, err := c.read(ctx, plan, d, result)
 	if err != nil {
-		return result, err
+		return nil, err
 	}
-	summary, err := c.summarizeExactly(ctx, w.Window)
-	if err != nil {
-		return result, err
-	}
-	content := classifyContent(summary, plan.pins)
-	result.reason = content.reason
-	if !d.IsOld {
-		return result, c.storeSummary(ctx, plan, w, summary)
-	}
-
-	if content.pinnedBytes == 0 {
+	if d.IsOld && result.pinnedBytes == 0 {
 		if err := c.deleteObjects(ctx, plan, w.Window); err != nil {
-			return result, err
+			return nil, err
 		}
-		return inspection{expired: true, reason: "retention expired and not pinned"}, nil
+		result.expired = true
+		result.reason = "retention expired and not pinned"
+		return nil, nil
 	}
 
-	elapsed := Interval
-	if last.isOld {
-		elapsed = time.Since(last.at)
-	}
-	result.waste += content.expiredBytes * elapsed.Seconds()
-	needsArchiving := c.opts.Archive != nil && !w.isArchived
-	isWorthRewriting := result.waste >= content.pinnedBytes*rewriteCost.Seconds() // Both are in byte-seconds.
-	isErasing := scope == allWindows && content.expiredBytes > 0
-	if needsArchiving || isWorthRewriting || isErasing {
+	isDue := policy != neverRewrite && result.isRewriteDue(time.Now())
+	isErasing := policy == eraseExpired && result.expiredBytes > 0
+	if d.IsOld && (isDue || isErasing) {
 		if err := c.compact(ctx, plan, w.Window); err != nil {
-			return result, err
+			return nil, err
+		}
+		w, err = c.read(ctx, plan, d, result)
+		if err != nil {
+			return nil, err
 		}
 		result.waste = 0
-		w, err = c.measure(ctx, d, &result)
+	}
+	return w.summary.Groups, c.storeSummary(ctx, plan, w)
+}
+
+// summarizedWindow is the listing of a window in both tiers, and the summary of exactly those objects.
+type summarizedWindow struct {
+	*catalog.Window
+	summary *catalog.Summary
+	// isArchived reports whether all of the window's objects are in the archive.
+	isArchived bool
+}
+
+// read lists and summarizes a window, and records its size and content in result.
+func (c *Collector) read(ctx context.Context, plan *Plan, d Decision, result *inspection) (summarizedWindow, error) {
+	all, err := catalog.ListWindow(ctx, c.opts.Store, d.Dir)
+	if err != nil {
+		return summarizedWindow{}, err
+	}
+	hasArchive := c.opts.Archive != nil
+	archived := &catalog.Window{}
+	if hasArchive {
+		archived, err = catalog.ListWindow(ctx, c.opts.Archive.Bucket, d.Dir)
 		if err != nil {
-			return result, err
-		}
-		summary, err = w.Summarize(ctx, c.opts.Store)
-		if err != nil {
-			return result, err
+			return summarizedWindow{}, err
 		}
 	}
-	return result, c.storeSummary(ctx, plan, w, summary)
+	result.zonalBytes = all.Bytes() - archived.Bytes()
+	result.archivedBytes = archived.Bytes()
+
+	summary, err := c.summarizeExactly(ctx, all)
+	if err != nil {
+		return summarizedWindow{}, err
+	}
+	isArchived := hasArchive && len(archived.Objects) == len(all.Objects)
+	result.needsArchiving = hasArchive && !isArchived
+	result.setContent(classifyContent(summary, plan.pins))
+	return summarizedWindow{Window: all, summary: summary, isArchived: isArchived}, nil
 }
 
 // summarizeExactly returns a window's summary, or an error unless it describes exactly the listed objects.
@@ -218,65 +182,55 @@ func (c *Collector) summarizeExactly(ctx context.Context, w *catalog.Window) (*c
 // windowContent divides the sections of a window into those that the retention pins keep, and the others.
 type windowContent struct {
 	pinnedBytes, expiredBytes float64
-	// reason names one of the pinned sections. It is empty if there is none.
+	// watched is a pinned section, or nil if there is none. The window cannot expire before the pins release that section.
+	watched *sectionEnd
+	// reason becomes the window's Decision.Reason.
 	reason string
 }
 
+// classifyContent watches the group that has the middle one of the pinned bytes. On average, half of those bytes have expired when
+// that group does. So a window needs few inspections, although its partitions delete their segments at different times.
 func classifyContent(summary *catalog.Summary, pins *catalog.PinHistory) windowContent {
 	var content windowContent
+	var pinned []*framev1.SectionGroup
 	for _, group := range summary.Groups {
-		entry := group.GetLastEntry()
-		if !pins.Retains(entry) {
+		if pins.Retains(group.GetLastEntry()) {
+			pinned = append(pinned, group)
+			content.pinnedBytes += float64(group.GetBytes())
+		} else {
 			content.expiredBytes += float64(group.GetBytes())
-			continue
 		}
-		content.pinnedBytes += float64(group.GetBytes())
-		partition := catalog.PartitionOf(entry)
-		if pins.Latest.Retains(entry) {
-			content.reason = fmt.Sprintf("pinned: the log of %s may still have offset %d", partition, entry.GetLastOffset())
-		} else if content.reason == "" {
-			content.reason = fmt.Sprintf("within retention: Kafka has recently deleted offset %d of %s", entry.GetLastOffset(), partition)
+	}
+	var bytes float64
+	for _, group := range pinned {
+		bytes += float64(group.GetBytes())
+		if bytes >= content.pinnedBytes/2 {
+			content.watched = endOf(group.GetLastEntry())
+			content.reason = explainPin(group.GetLastEntry(), pins)
+			break
 		}
 	}
 	return content
 }
 
-// measuredWindow is the listing of a window in both tiers.
-type measuredWindow struct {
-	*catalog.Window
-	// isArchived reports whether all of the window's objects are in the archive.
-	isArchived bool
-}
-
-// measure lists a window and records its size in result.
-func (c *Collector) measure(ctx context.Context, d Decision, result *inspection) (measuredWindow, error) {
-	all, err := catalog.ListWindow(ctx, c.opts.Store, d.Dir)
-	if err != nil {
-		return measuredWindow{}, err
+// explainPin returns the reason why the pins retain a section.
+func explainPin(e *framev1.Entry, pins *catalog.PinHistory) string {
+	if pins.Latest.Retains(e) {
+		return fmt.Sprintf("pinned: the log of %s may still have offset %d", catalog.PartitionOf(e), e.GetLastOffset())
 	}
-	hasArchive := c.opts.Archive != nil
-	archived := &catalog.Window{}
-	if hasArchive {
-		archived, err = catalog.ListWindow(ctx, c.opts.Archive.Bucket, d.Dir)
-		if err != nil {
-			return measuredWindow{}, err
-		}
-	}
-	result.zonalBytes = all.Bytes() - archived.Bytes()
-	result.archivedBytes = archived.Bytes()
-	return measuredWindow{Window: all, isArchived: hasArchive && len(archived.Objects) == len(all.Objects)}, nil
+	return fmt.Sprintf("within retention: Kafka has recently deleted offset %d of %s", e.GetLastOffset(), catalog.PartitionOf(e))
 }
 
 // storeSummary replaces the window's summaries, unless the current summary is already stored. It writes to the tier that
 // holds the data, and succeeds if any bucket accepts the write.
-func (c *Collector) storeSummary(ctx context.Context, plan *Plan, w measuredWindow, summary *catalog.Summary) error {
-	if summary.IsStored || !summary.IsExact || len(w.Objects) == 0 {
+func (c *Collector) storeSummary(ctx context.Context, plan *Plan, w summarizedWindow) error {
+	if w.summary.IsStored || len(w.Objects) == 0 {
 		return nil
 	}
 	// A failed delete is counted in the zone's status. It must not prevent the write of a summary with another name.
 	_ = c.deleteObjects(ctx, plan, &catalog.Window{Dir: w.Dir, Summaries: w.Summaries})
 	var errs []error
-	content := catalog.MarshalChecksummed(&framev1.WindowSummary{Groups: summary.Groups})
+	content := catalog.MarshalChecksummed(&framev1.WindowSummary{Groups: w.summary.Groups})
 	for i, z := range c.zones {
 		isInWindowsTier := c.isArchive(i) == w.isArchived
 		if isInWindowsTier && plan.zones[i].err == nil {

@@ -3,7 +3,6 @@ package gc
 import (
 	"cmp"
 	"context"
-	"maps"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,8 +15,8 @@ type Status struct {
 	HaltErr error
 	// Zones lists the zonal buckets, followed by the archive if one is configured.
 	Zones []ZoneStatus
-	// PendingWindows is the number of windows waiting to be archived.
-	PendingWindows int
+	// Lag is how long the most overdue work on a window of the backup has been due.
+	Lag time.Duration
 	// WindowErr is non-nil while the retention pins cannot be stored or read, or a window cannot be summarized, compacted or
 	// deleted.
 	WindowErr error
@@ -40,9 +39,11 @@ type ZoneStatus struct {
 func (c *Collector) Status() Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	status := Status{Retention: c.opts.Retention, HaltErr: c.haltErr, WindowErr: cmp.Or(c.pinsErr, c.windowErr)}
-	if c.opts.Archive != nil {
-		status.PendingWindows = c.inspector.totals().pending
+	status := Status{
+		Retention: c.opts.Retention,
+		HaltErr:   c.haltErr,
+		Lag:       c.inspector.totals().lag,
+		WindowErr: cmp.Or(c.pinsErr, c.windowErr),
 	}
 	for _, z := range c.zones {
 		status.Zones = append(status.Zones, z.Status())
@@ -53,45 +54,26 @@ func (c *Collector) Status() Status {
 // totals aggregates the last inspections of all windows.
 type totals struct {
 	zonalBytes, archivedBytes int64
-	// pending counts the old windows that have zonal data.
-	pending int
-	// err is the error of any window.
+	// lag is as in Status.
+	lag time.Duration
+	// err is the error of any window, or of the archive's listing.
 	err error
 }
 
 func (n *inspector) totals() totals {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var sum totals
+	now := time.Now()
+	sum := totals{err: n.listErr}
 	for _, w := range n.windows {
-		sum.zonalBytes += w.zonalBytes
-		sum.archivedBytes += w.archivedBytes
+		sum.zonalBytes += w.last.zonalBytes
+		sum.archivedBytes += w.last.archivedBytes
+		sum.lag = max(sum.lag, w.lag(now))
 		if sum.err == nil {
-			sum.err = w.err
-		}
-		if w.isOld && w.zonalBytes > 0 {
-			sum.pending++
+			sum.err = w.last.err
 		}
 	}
 	return sum
-}
-
-// recordPlan drops the inspections of windows that no longer exist.
-func (c *Collector) recordPlan(plan *Plan) {
-	isListed := make(map[string]bool, len(plan.Windows))
-	for _, d := range plan.Windows {
-		isListed[d.Dir] = true
-	}
-	// Without a listing of the archive, the plan lacks the archived windows although they still exist.
-	archive := plan.zones[len(plan.zones)-1]
-	isArchiveUnknown := c.opts.Archive != nil && (archive.skipped || archive.err != nil)
-
-	c.inspector.mu.Lock()
-	maps.DeleteFunc(c.inspector.windows, func(dir string, w inspection) bool {
-		mayBeInArchive := isArchiveUnknown && w.archivedBytes != 0
-		return !isListed[dir] && !mayBeInArchive
-	})
-	c.inspector.mu.Unlock()
 }
 
 func (z *zone) Status() ZoneStatus {
@@ -139,8 +121,8 @@ func (c *Collector) registerMetrics(r prometheus.Registerer) {
 		nil, func() float64 { return oneIfFailed(c.Status().HaltErr) })
 	gauge("backup_failing", "1 if the backup's objects cannot be summarized, compacted or deleted.",
 		nil, func() float64 { return oneIfFailed(c.Status().WindowErr) })
-	gauge("archive_pending_windows", "One-minute time windows that are due but not archived yet.",
-		nil, func() float64 { return float64(c.Status().PendingWindows) })
+	gauge("lag_seconds", "How long the most overdue deletion, archiving or other work on the backup has been due.",
+		nil, func() float64 { return c.Status().Lag.Seconds() })
 	const storedHelp = "Bytes of uploaded data in closed time windows, without replicas, by tier: zonal or archive."
 	gauge("stored_bytes", storedHelp, prometheus.Labels{"tier": "zonal"},
 		func() float64 { return float64(c.inspector.totals().zonalBytes) })

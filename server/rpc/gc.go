@@ -42,10 +42,9 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 
 // gcStatus converts the collector's status for GetStatus.
 func gcStatus(s gc.Status) *walbridgev1.GCStatus {
-	st := &walbridgev1.GCStatus{Retention: durationpb.New(s.Retention)}
-	st.Archive = &walbridgev1.ArchiveStatus{PendingWindows: uint32(s.PendingWindows)}
+	st := &walbridgev1.GCStatus{Retention: durationpb.New(s.Retention), Lag: durationpb.New(s.Lag)}
 	if s.WindowErr != nil {
-		st.Archive.LastError = s.WindowErr.Error()
+		st.BackupError = s.WindowErr.Error()
 	}
 	if s.HaltErr != nil {
 		st.HaltReason = s.HaltErr.Error()

@@ -49,10 +49,6 @@ func (v *statusView) addDaemon(s *walbridgev1.GetStatusResponse) {
 	v.addSelections(s.GetAgent().GetState())
 	v.addPool(s.GetPool())
 	v.addRelay(s.GetRelay())
-	pendingWindows := s.GetGc().GetArchive().GetPendingWindows()
-	if pendingWindows > 0 {
-		v.add("archive", "%d windows to archive", pendingWindows)
-	}
 	v.addWarnings(s)
 }
 

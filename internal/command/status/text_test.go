@@ -126,6 +126,7 @@ func statusCases() []statusCase {
 			[]string{"pool pre-warmed writers: 6 ready, 9 used"}},
 		{"quorum", `frames_written: 1 quorum: 1 zones {name: "a" state: ZONE_STATE_HEALTHY} zones {name: "b" state: ZONE_STATE_FAILING}`,
 			[]string{"verdict DEGRADED: unavailable bucket in b", "buckets 1 of 2 are available; the backup needs 1"}},
+		{"GC is behind", `gc {lag {seconds: 9000}}`, []string{"WARNING GC is 150 minutes behind"}},
 		{"GC fails", `gc {zones {name: "a" last_error: "denied"}}`, []string{"WARNING the last pass of GC failed in a: denied"}},
 		{"unknown prices", `relay {has_session: true savings {unknown_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"set relay.prices to a file with write_1000, read_gb"}},

@@ -789,8 +789,11 @@ type GCStatus struct {
 	// Set if GC is halted in all buckets, for example because a newer incarnation exists for this broker.
 	HaltReason string `protobuf:"bytes,2,opt,name=halt_reason,json=haltReason,proto3" json:"halt_reason,omitempty"`
 	// The state of each bucket. The archive, if configured, is last.
-	Zones         []*GCZoneStatus `protobuf:"bytes,3,rep,name=zones,proto3" json:"zones,omitempty"`
-	Archive       *ArchiveStatus  `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`
+	Zones []*GCZoneStatus `protobuf:"bytes,3,rep,name=zones,proto3" json:"zones,omitempty"`
+	// The error of any window of the backup, or of storing or reading the pins. Empty if there is none.
+	BackupError string `protobuf:"bytes,4,opt,name=backup_error,json=backupError,proto3" json:"backup_error,omitempty"`
+	// How long the most overdue deletion, archiving or other work on the backup has been due.
+	Lag           *durationpb.Duration `protobuf:"bytes,5,opt,name=lag,proto3" json:"lag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -846,66 +849,18 @@ func (x *GCStatus) GetZones() []*GCZoneStatus {
 	return nil
 }
 
-func (x *GCStatus) GetArchive() *ArchiveStatus {
+func (x *GCStatus) GetBackupError() string {
 	if x != nil {
-		return x.Archive
-	}
-	return nil
-}
-
-// ArchiveStatus describes the summarizing, compaction and archiving of the backup.
-type ArchiveStatus struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Time windows that are due but not archived yet.
-	PendingWindows uint32 `protobuf:"varint,1,opt,name=pending_windows,json=pendingWindows,proto3" json:"pending_windows,omitempty"`
-	// The error of any window, or of reading the pins. Empty if there is none.
-	LastError     string `protobuf:"bytes,2,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ArchiveStatus) Reset() {
-	*x = ArchiveStatus{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ArchiveStatus) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ArchiveStatus) ProtoMessage() {}
-
-func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
-func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *ArchiveStatus) GetPendingWindows() uint32 {
-	if x != nil {
-		return x.PendingWindows
-	}
-	return 0
-}
-
-func (x *ArchiveStatus) GetLastError() string {
-	if x != nil {
-		return x.LastError
+		return x.BackupError
 	}
 	return ""
+}
+
+func (x *GCStatus) GetLag() *durationpb.Duration {
+	if x != nil {
+		return x.Lag
+	}
+	return nil
 }
 
 // GCZoneStatus describes the deletion of expired objects in one bucket.
@@ -924,7 +879,7 @@ type GCZoneStatus struct {
 
 func (x *GCZoneStatus) Reset() {
 	*x = GCZoneStatus{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[8]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -936,7 +891,7 @@ func (x *GCZoneStatus) String() string {
 func (*GCZoneStatus) ProtoMessage() {}
 
 func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[8]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -949,7 +904,7 @@ func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCZoneStatus.ProtoReflect.Descriptor instead.
 func (*GCZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GCZoneStatus) GetName() string {
@@ -1013,7 +968,7 @@ type RelayStatus struct {
 
 func (x *RelayStatus) Reset() {
 	*x = RelayStatus{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[9]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +980,7 @@ func (x *RelayStatus) String() string {
 func (*RelayStatus) ProtoMessage() {}
 
 func (x *RelayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[9]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +993,7 @@ func (x *RelayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayStatus.ProtoReflect.Descriptor instead.
 func (*RelayStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RelayStatus) GetPeers() []*RelayPeer {
@@ -1153,7 +1108,7 @@ type RelaySizing struct {
 
 func (x *RelaySizing) Reset() {
 	*x = RelaySizing{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[10]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1165,7 +1120,7 @@ func (x *RelaySizing) String() string {
 func (*RelaySizing) ProtoMessage() {}
 
 func (x *RelaySizing) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[10]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1178,7 +1133,7 @@ func (x *RelaySizing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySizing.ProtoReflect.Descriptor instead.
 func (*RelaySizing) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RelaySizing) GetWrites() float64 {
@@ -1242,7 +1197,7 @@ type TopicRoute struct {
 
 func (x *TopicRoute) Reset() {
 	*x = TopicRoute{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[11]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1254,7 +1209,7 @@ func (x *TopicRoute) String() string {
 func (*TopicRoute) ProtoMessage() {}
 
 func (x *TopicRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[11]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1267,7 +1222,7 @@ func (x *TopicRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRoute.ProtoReflect.Descriptor instead.
 func (*TopicRoute) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TopicRoute) GetTopic() string {
@@ -1338,7 +1293,7 @@ type RelaySavings struct {
 
 func (x *RelaySavings) Reset() {
 	*x = RelaySavings{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[12]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1305,7 @@ func (x *RelaySavings) String() string {
 func (*RelaySavings) ProtoMessage() {}
 
 func (x *RelaySavings) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[12]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1318,7 @@ func (x *RelaySavings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySavings.ProtoReflect.Descriptor instead.
 func (*RelaySavings) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RelaySavings) GetAvoidedBytes() uint64 {
@@ -1417,7 +1372,7 @@ type RelayTopic struct {
 
 func (x *RelayTopic) Reset() {
 	*x = RelayTopic{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[13]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1429,7 +1384,7 @@ func (x *RelayTopic) String() string {
 func (*RelayTopic) ProtoMessage() {}
 
 func (x *RelayTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[13]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1442,7 +1397,7 @@ func (x *RelayTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayTopic.ProtoReflect.Descriptor instead.
 func (*RelayTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RelayTopic) GetTopicId() string {
@@ -1500,7 +1455,7 @@ type RelayPeer struct {
 
 func (x *RelayPeer) Reset() {
 	*x = RelayPeer{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[14]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1512,7 +1467,7 @@ func (x *RelayPeer) String() string {
 func (*RelayPeer) ProtoMessage() {}
 
 func (x *RelayPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[14]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1525,7 +1480,7 @@ func (x *RelayPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPeer.ProtoReflect.Descriptor instead.
 func (*RelayPeer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RelayPeer) GetBrokerId() int32 {
@@ -1620,7 +1575,7 @@ type RelayZone struct {
 
 func (x *RelayZone) Reset() {
 	*x = RelayZone{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[15]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1632,7 +1587,7 @@ func (x *RelayZone) String() string {
 func (*RelayZone) ProtoMessage() {}
 
 func (x *RelayZone) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[15]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1645,7 +1600,7 @@ func (x *RelayZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayZone.ProtoReflect.Descriptor instead.
 func (*RelayZone) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RelayZone) GetName() string {
@@ -1707,7 +1662,7 @@ type RunGCRequest struct {
 
 func (x *RunGCRequest) Reset() {
 	*x = RunGCRequest{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[16]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1674,7 @@ func (x *RunGCRequest) String() string {
 func (*RunGCRequest) ProtoMessage() {}
 
 func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[16]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1687,7 @@ func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCRequest.ProtoReflect.Descriptor instead.
 func (*RunGCRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RunGCRequest) GetDryRun() bool {
@@ -1762,7 +1717,7 @@ type RunGCResponse struct {
 
 func (x *RunGCResponse) Reset() {
 	*x = RunGCResponse{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[17]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1774,7 +1729,7 @@ func (x *RunGCResponse) String() string {
 func (*RunGCResponse) ProtoMessage() {}
 
 func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[17]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1787,7 +1742,7 @@ func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCResponse.ProtoReflect.Descriptor instead.
 func (*RunGCResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RunGCResponse) GetIncarnation() uint32 {
@@ -1847,7 +1802,7 @@ type ListFramesRequest struct {
 
 func (x *ListFramesRequest) Reset() {
 	*x = ListFramesRequest{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[18]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1859,7 +1814,7 @@ func (x *ListFramesRequest) String() string {
 func (*ListFramesRequest) ProtoMessage() {}
 
 func (x *ListFramesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[18]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1872,7 +1827,7 @@ func (x *ListFramesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFramesRequest.ProtoReflect.Descriptor instead.
 func (*ListFramesRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListFramesRequest) GetBrokerId() int32 {
@@ -1912,7 +1867,7 @@ type ListFramesResponse struct {
 
 func (x *ListFramesResponse) Reset() {
 	*x = ListFramesResponse{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[19]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +1879,7 @@ func (x *ListFramesResponse) String() string {
 func (*ListFramesResponse) ProtoMessage() {}
 
 func (x *ListFramesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[19]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +1892,7 @@ func (x *ListFramesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFramesResponse.ProtoReflect.Descriptor instead.
 func (*ListFramesResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListFramesResponse) GetObject() string {
@@ -1979,7 +1934,7 @@ type AgentRequest struct {
 
 func (x *AgentRequest) Reset() {
 	*x = AgentRequest{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[20]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1991,7 +1946,7 @@ func (x *AgentRequest) String() string {
 func (*AgentRequest) ProtoMessage() {}
 
 func (x *AgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[20]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2004,7 +1959,7 @@ func (x *AgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentRequest.ProtoReflect.Descriptor instead.
 func (*AgentRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AgentRequest) GetLedger() bool {
@@ -2043,7 +1998,7 @@ type AgentResponse struct {
 
 func (x *AgentResponse) Reset() {
 	*x = AgentResponse{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[21]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2010,7 @@ func (x *AgentResponse) String() string {
 func (*AgentResponse) ProtoMessage() {}
 
 func (x *AgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[21]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2023,7 @@ func (x *AgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentResponse.ProtoReflect.Descriptor instead.
 func (*AgentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AgentResponse) GetDenied() bool {
@@ -2222,17 +2177,14 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\fWriterStatus\x12\x18\n" +
 	"\awriters\x18\x01 \x01(\rR\awriters\x12\x12\n" +
 	"\x04busy\x18\x02 \x01(\rR\x04busy\x12\x16\n" +
-	"\x06queued\x18\x03 \x01(\rR\x06queued\"\xcd\x01\n" +
+	"\x06queued\x18\x03 \x01(\rR\x06queued\"\xe6\x01\n" +
 	"\bGCStatus\x127\n" +
 	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tretention\x12\x1f\n" +
 	"\vhalt_reason\x18\x02 \x01(\tR\n" +
 	"haltReason\x120\n" +
-	"\x05zones\x18\x03 \x03(\v2\x1a.walbridge.v1.GCZoneStatusR\x05zones\x125\n" +
-	"\aarchive\x18\x04 \x01(\v2\x1b.walbridge.v1.ArchiveStatusR\aarchive\"W\n" +
-	"\rArchiveStatus\x12'\n" +
-	"\x0fpending_windows\x18\x01 \x01(\rR\x0ependingWindows\x12\x1d\n" +
-	"\n" +
-	"last_error\x18\x02 \x01(\tR\tlastError\"\xa9\x01\n" +
+	"\x05zones\x18\x03 \x03(\v2\x1a.walbridge.v1.GCZoneStatusR\x05zones\x12!\n" +
+	"\fbackup_error\x18\x04 \x01(\tR\vbackupError\x12+\n" +
+	"\x03lag\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x03lag\"\xa9\x01\n" +
 	"\fGCZoneStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x0fdeleted_objects\x18\x02 \x01(\x04R\x0edeletedObjects\x12=\n" +
@@ -2376,7 +2328,7 @@ func file_walbridge_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_walbridge_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_walbridge_v1_admin_proto_goTypes = []any{
 	(ZoneState)(0),                // 0: walbridge.v1.ZoneState
 	(*GetStatusRequest)(nil),      // 1: walbridge.v1.GetStatusRequest
@@ -2386,83 +2338,82 @@ var file_walbridge_v1_admin_proto_goTypes = []any{
 	(*PoolStatus)(nil),            // 5: walbridge.v1.PoolStatus
 	(*WriterStatus)(nil),          // 6: walbridge.v1.WriterStatus
 	(*GCStatus)(nil),              // 7: walbridge.v1.GCStatus
-	(*ArchiveStatus)(nil),         // 8: walbridge.v1.ArchiveStatus
-	(*GCZoneStatus)(nil),          // 9: walbridge.v1.GCZoneStatus
-	(*RelayStatus)(nil),           // 10: walbridge.v1.RelayStatus
-	(*RelaySizing)(nil),           // 11: walbridge.v1.RelaySizing
-	(*TopicRoute)(nil),            // 12: walbridge.v1.TopicRoute
-	(*RelaySavings)(nil),          // 13: walbridge.v1.RelaySavings
-	(*RelayTopic)(nil),            // 14: walbridge.v1.RelayTopic
-	(*RelayPeer)(nil),             // 15: walbridge.v1.RelayPeer
-	(*RelayZone)(nil),             // 16: walbridge.v1.RelayZone
-	(*RunGCRequest)(nil),          // 17: walbridge.v1.RunGCRequest
-	(*RunGCResponse)(nil),         // 18: walbridge.v1.RunGCResponse
-	(*ListFramesRequest)(nil),     // 19: walbridge.v1.ListFramesRequest
-	(*ListFramesResponse)(nil),    // 20: walbridge.v1.ListFramesResponse
-	(*AgentRequest)(nil),          // 21: walbridge.v1.AgentRequest
-	(*AgentResponse)(nil),         // 22: walbridge.v1.AgentResponse
-	nil,                           // 23: walbridge.v1.RelayStatus.SelectorsEntry
-	nil,                           // 24: walbridge.v1.RelayPeer.InlineBytesEntry
-	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
-	(*AgentReport)(nil),           // 27: walbridge.v1.AgentReport
-	(*AgentState)(nil),            // 28: walbridge.v1.AgentState
-	(*RoutingConfig)(nil),         // 29: walbridge.v1.RoutingConfig
-	(*RelayHealth)(nil),           // 30: walbridge.v1.RelayHealth
-	(*ClientTraffic)(nil),         // 31: walbridge.v1.ClientTraffic
-	(TopicRule)(0),                // 32: walbridge.v1.TopicRule
-	(*v1.FrameIndex)(nil),         // 33: walbridge.frame.v1.FrameIndex
-	(*TrafficLedger)(nil),         // 34: walbridge.v1.TrafficLedger
-	(*SelectorStatus)(nil),        // 35: walbridge.v1.SelectorStatus
+	(*GCZoneStatus)(nil),          // 8: walbridge.v1.GCZoneStatus
+	(*RelayStatus)(nil),           // 9: walbridge.v1.RelayStatus
+	(*RelaySizing)(nil),           // 10: walbridge.v1.RelaySizing
+	(*TopicRoute)(nil),            // 11: walbridge.v1.TopicRoute
+	(*RelaySavings)(nil),          // 12: walbridge.v1.RelaySavings
+	(*RelayTopic)(nil),            // 13: walbridge.v1.RelayTopic
+	(*RelayPeer)(nil),             // 14: walbridge.v1.RelayPeer
+	(*RelayZone)(nil),             // 15: walbridge.v1.RelayZone
+	(*RunGCRequest)(nil),          // 16: walbridge.v1.RunGCRequest
+	(*RunGCResponse)(nil),         // 17: walbridge.v1.RunGCResponse
+	(*ListFramesRequest)(nil),     // 18: walbridge.v1.ListFramesRequest
+	(*ListFramesResponse)(nil),    // 19: walbridge.v1.ListFramesResponse
+	(*AgentRequest)(nil),          // 20: walbridge.v1.AgentRequest
+	(*AgentResponse)(nil),         // 21: walbridge.v1.AgentResponse
+	nil,                           // 22: walbridge.v1.RelayStatus.SelectorsEntry
+	nil,                           // 23: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 25: google.protobuf.Duration
+	(*AgentReport)(nil),           // 26: walbridge.v1.AgentReport
+	(*AgentState)(nil),            // 27: walbridge.v1.AgentState
+	(*RoutingConfig)(nil),         // 28: walbridge.v1.RoutingConfig
+	(*RelayHealth)(nil),           // 29: walbridge.v1.RelayHealth
+	(*ClientTraffic)(nil),         // 30: walbridge.v1.ClientTraffic
+	(TopicRule)(0),                // 31: walbridge.v1.TopicRule
+	(*v1.FrameIndex)(nil),         // 32: walbridge.frame.v1.FrameIndex
+	(*TrafficLedger)(nil),         // 33: walbridge.v1.TrafficLedger
+	(*SelectorStatus)(nil),        // 34: walbridge.v1.SelectorStatus
 }
 var file_walbridge_v1_admin_proto_depIdxs = []int32{
-	25, // 0: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
-	26, // 1: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
+	24, // 0: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
+	25, // 1: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
 	4,  // 2: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
 	5,  // 3: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
 	6,  // 4: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
 	3,  // 5: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
-	10, // 6: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
+	9,  // 6: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
 	7,  // 7: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
-	27, // 8: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
-	25, // 9: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
-	28, // 10: walbridge.v1.AgentStatus.state:type_name -> walbridge.v1.AgentState
+	26, // 8: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
+	24, // 9: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
+	27, // 10: walbridge.v1.AgentStatus.state:type_name -> walbridge.v1.AgentState
 	0,  // 11: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	25, // 12: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	25, // 13: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
-	26, // 14: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
-	9,  // 15: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	8,  // 16: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
-	25, // 17: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
-	15, // 18: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	16, // 19: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	13, // 20: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	14, // 21: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	12, // 22: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	29, // 23: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	30, // 24: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
-	26, // 25: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
-	11, // 26: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
-	31, // 27: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
-	23, // 28: walbridge.v1.RelayStatus.selectors:type_name -> walbridge.v1.RelayStatus.SelectorsEntry
-	32, // 29: walbridge.v1.TopicRoute.rule:type_name -> walbridge.v1.TopicRule
-	24, // 30: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	26, // 31: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	25, // 32: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	25, // 33: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	33, // 34: walbridge.v1.ListFramesResponse.index:type_name -> walbridge.frame.v1.FrameIndex
-	28, // 35: walbridge.v1.AgentResponse.state:type_name -> walbridge.v1.AgentState
-	10, // 36: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
-	31, // 37: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
-	34, // 38: walbridge.v1.AgentResponse.ledger:type_name -> walbridge.v1.TrafficLedger
-	35, // 39: walbridge.v1.AgentResponse.selector:type_name -> walbridge.v1.SelectorStatus
-	35, // 40: walbridge.v1.RelayStatus.SelectorsEntry.value:type_name -> walbridge.v1.SelectorStatus
+	24, // 12: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	24, // 13: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	25, // 14: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
+	8,  // 15: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
+	25, // 16: walbridge.v1.GCStatus.lag:type_name -> google.protobuf.Duration
+	24, // 17: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	14, // 18: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	15, // 19: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	12, // 20: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	13, // 21: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	11, // 22: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	28, // 23: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	29, // 24: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
+	25, // 25: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
+	10, // 26: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
+	30, // 27: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
+	22, // 28: walbridge.v1.RelayStatus.selectors:type_name -> walbridge.v1.RelayStatus.SelectorsEntry
+	31, // 29: walbridge.v1.TopicRoute.rule:type_name -> walbridge.v1.TopicRule
+	23, // 30: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	25, // 31: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	24, // 32: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	24, // 33: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
+	32, // 34: walbridge.v1.ListFramesResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	27, // 35: walbridge.v1.AgentResponse.state:type_name -> walbridge.v1.AgentState
+	9,  // 36: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
+	30, // 37: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
+	33, // 38: walbridge.v1.AgentResponse.ledger:type_name -> walbridge.v1.TrafficLedger
+	34, // 39: walbridge.v1.AgentResponse.selector:type_name -> walbridge.v1.SelectorStatus
+	34, // 40: walbridge.v1.RelayStatus.SelectorsEntry.value:type_name -> walbridge.v1.SelectorStatus
 	1,  // 41: walbridge.v1.AdminService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	17, // 42: walbridge.v1.AdminService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	19, // 43: walbridge.v1.AdminService.ListFrames:input_type -> walbridge.v1.ListFramesRequest
+	16, // 42: walbridge.v1.AdminService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	18, // 43: walbridge.v1.AdminService.ListFrames:input_type -> walbridge.v1.ListFramesRequest
 	2,  // 44: walbridge.v1.AdminService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	18, // 45: walbridge.v1.AdminService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	20, // 46: walbridge.v1.AdminService.ListFrames:output_type -> walbridge.v1.ListFramesResponse
+	17, // 45: walbridge.v1.AdminService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	19, // 46: walbridge.v1.AdminService.ListFrames:output_type -> walbridge.v1.ListFramesResponse
 	44, // [44:47] is the sub-list for method output_type
 	41, // [41:44] is the sub-list for method input_type
 	41, // [41:41] is the sub-list for extension type_name
@@ -2481,15 +2432,15 @@ func file_walbridge_v1_admin_proto_init() {
 	file_walbridge_v1_state_proto_init()
 	file_walbridge_v1_traffic_proto_init()
 	file_walbridge_v1_admin_proto_msgTypes[1].OneofWrappers = []any{}
-	file_walbridge_v1_admin_proto_msgTypes[12].OneofWrappers = []any{}
-	file_walbridge_v1_admin_proto_msgTypes[18].OneofWrappers = []any{}
+	file_walbridge_v1_admin_proto_msgTypes[11].OneofWrappers = []any{}
+	file_walbridge_v1_admin_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_admin_proto_rawDesc), len(file_walbridge_v1_admin_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   24,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
