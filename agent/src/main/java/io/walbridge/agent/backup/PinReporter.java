@@ -29,8 +29,8 @@ final class PinReporter {
     /** How long a deletion is reported. That outlasts an outage of the daemon, which stores it. */
     private static final Duration DELETION_TTL = Duration.ofDays(1);
 
-    /** The topics that the metadata had at the last report. */
-    private Set<Uuid> existingTopics = Set.of();
+    /** The topics that the metadata had at the last report, and those whose upload has begun since. */
+    private Set<Uuid> existingTopics = new HashSet<>();
     /** When each topic that has left the metadata was first found missing, in System.nanoTime units. */
     private final Map<Uuid, Long> missingSince = new LinkedHashMap<>();
     /**
@@ -97,6 +97,14 @@ final class PinReporter {
         existingTopics = new HashSet<>(topics);
         missingSince.values().removeIf(sinceNanos -> nowNanos - sinceNanos > DELETION_TTL.toNanos());
         releasedBelow.keySet().removeIf(id -> !existingTopics.contains(id.topicId()));
+    }
+
+    /**
+     * Records that a topic's upload begins, because the topic may be deleted before the next report. Kafka adds a topic to the
+     * metadata before the broker leads any of its partitions.
+     */
+    synchronized void markUploaded(Uuid topic) {
+        existingTopics.add(topic);
     }
 
     /** Whether the log requires offsets again that GC may have deleted. That happens when tiered storage is disabled. */

@@ -10,6 +10,7 @@ import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.upload.DirtyPartitions;
 import io.walbridge.agent.upload.UploadCursor;
 import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.Uuid;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -59,7 +60,7 @@ final class UploadRegistry {
     /** The last error of the last refresh, or null if it had none. */
     private String lastFailure;
     /** The reason that has been logged for each topic that {@link TopicSelection} finds ineligible. */
-    private final Map<String, String> loggedIneligible = new HashMap<>();
+    private final Map<Uuid, String> loggedIneligible = new HashMap<>();
 
     /** What one refresh has found so far. */
     private static final class Findings {
@@ -139,6 +140,7 @@ final class UploadRegistry {
             }
         }
         stopAllExcept(findings.uploaded);
+        forgetDeletedTopics();
         ineligibleTopics = Map.copyOf(findings.ineligibleTopics);
         current.forEach(UploadRegistry::rescanIfUnread);
         current.forEach(this::verifyResumePoint);
@@ -148,6 +150,13 @@ final class UploadRegistry {
         }
         lastFailure = findings.lastFailure;
         seenVersion = version;
+    }
+
+    private void forgetDeletedTopics() {
+        Set<Uuid> topics = broker.topicIds();
+        stoppedUploads.retainTopics(topics);
+        verifier.retainTopics(topics);
+        loggedIneligible.keySet().removeIf(topic -> !topics.contains(topic));
     }
 
     /** Keeps, replaces or starts the upload of one leader partition. The refresh stops the uploads that are not in the findings. */
@@ -176,13 +185,13 @@ final class UploadRegistry {
         String topic = leader.id().topic();
         Optional<String> ineligibility = TopicSelection.ineligibilityReason(leader.isCompacted());
         if (ineligibility.isEmpty()) {
-            loggedIneligible.remove(topic);
+            loggedIneligible.remove(leader.id().topicId());
             return true;
         }
         String reason = ineligibility.get();
         findings.ineligibleTopics.put(topic, reason);
         // Each reason is logged once, even across leader changes.
-        String loggedReason = loggedIneligible.put(topic, reason);
+        String loggedReason = loggedIneligible.put(leader.id().topicId(), reason);
         if (!reason.equals(loggedReason)) {
             LOG.warn("Topic {} is not backed up: {}", topic, reason);
         }
@@ -225,6 +234,7 @@ final class UploadRegistry {
         if (!leader.isStillLeader()) {
             return false; // The log may have been truncated while its history and offsets were read.
         }
+        pins.markUploaded(leader.id().topicId());
         if (resumePoint == null) {
             pins.markReuploading(leader);
             // An unusable position must go, or a restart could mistake it for the progress of this upload.

@@ -5,6 +5,7 @@ import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.worker.LogThrottle;
 import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
@@ -18,6 +19,7 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicLong;
@@ -60,6 +62,11 @@ public final class CheckpointVerifier {
 
     public void remove(TopicIdPartition id) {
         resumePoints.remove(id);
+    }
+
+    /** Forgets the positions of all other topics. */
+    public void retainTopics(Set<Uuid> topics) {
+        resumePoints.keySet().removeIf(id -> !topics.contains(id.topicId()));
     }
 
     /** Returns the partition's resume point, or null if it has none, or it has proved invalid. */

@@ -3,30 +3,21 @@ package io.walbridge.agent.checkpoint;
 
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.Uuid;
 
-import java.util.LinkedHashMap;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 
 /**
  * The positions of the uploads that this process has stopped, kept so that later uploads can resume. The position of a
  * recreated topic replaces that of its predecessor. Thread-safe.
  */
 public final class UploadPositions {
-    /** Bounds the memory. An evicted position only causes a duplicate upload. */
-    static final int MAX_POSITIONS = 100_000;
-
-    private final Map<TopicPartition, UploadPosition> positions = new LinkedHashMap<>() {
-        private static final long serialVersionUID = 1L;
-
-        @Override
-        protected boolean removeEldestEntry(Map.Entry<TopicPartition, UploadPosition> eldest) {
-            return size() > MAX_POSITIONS;
-        }
-    };
+    private final Map<TopicPartition, UploadPosition> positions = new HashMap<>();
 
     public synchronized void put(UploadPosition position) {
-        positions.remove(position.id().topicPartition()); // This makes the new entry the last to be evicted.
         positions.put(position.id().topicPartition(), position);
     }
 
@@ -40,7 +31,11 @@ public final class UploadPositions {
         return position != null && position.id().equals(id) ? position : null;
     }
 
-    /** Returns all positions, the oldest first. */
+    /** Forgets the positions of all other topics. */
+    public synchronized void retainTopics(Set<Uuid> topics) {
+        positions.values().removeIf(position -> !topics.contains(position.id().topicId()));
+    }
+
     public synchronized List<UploadPosition> all() {
         return List.copyOf(positions.values());
     }

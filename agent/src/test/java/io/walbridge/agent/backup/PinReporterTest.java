@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.frame.v1.Pin;
+import io.walbridge.shim.ProtoMapping;
 import org.junit.jupiter.api.Test;
 
 import java.util.List;
@@ -50,6 +51,17 @@ class PinReporterTest extends UploadTest {
         assertEquals(3, pins().get(0).getPartitionCount());
         broker.deletedTopics.add(partition.id().topicId());
         assertEquals(List.of(), pins());
+    }
+
+    @Test
+    void reportsATopicThatLivedBetweenTwoReports() {
+        start();
+        assertEquals(List.of(), pins());
+        FakePartition partition = lead(1).get(0);
+        append(partition, random, 5);
+        awaitUploaded(partition);
+        broker.deletedTopics.add(partition.id().topicId());
+        assertEquals(List.of(ProtoMapping.bytes(partition.id().topicId())), manager.pins().orElseThrow().getDeletedTopicIdsList());
     }
 
     private List<String> backedUpTopics() {

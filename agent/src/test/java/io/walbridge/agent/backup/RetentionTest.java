@@ -7,7 +7,11 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.broker.FakeBroker.Batch;
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.checkpoint.CheckpointVerifier;
+import io.walbridge.agent.checkpoint.Checkpointer;
+import io.walbridge.agent.checkpoint.UploadPosition;
 import io.walbridge.agent.upload.FakeStorage;
+import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.v1.RetentionPins;
 import org.apache.kafka.common.Uuid;
@@ -70,6 +74,28 @@ class RetentionTest extends UploadTest {
         assertEquals(0, pins.report(broker, name -> true, 0).orElseThrow().getDeletedTopicIdsCount());
         broker.deletedTopics.add(topic);
         assertEquals(1, pins.report(broker, name -> true, 0).orElseThrow().getDeletedTopicIdsCount());
+    }
+
+    /** One position was loaded from the checkpoint, and the other is that of a stopped upload. */
+    @Test
+    void theCheckpointForgetsDeletedTopics() throws Exception {
+        List<FakePartition> partitions = lead(3);
+        partitions.forEach(partition -> append(partition, random, 5));
+        start();
+        partitions.forEach(this::awaitUploaded);
+        partitions.get(0).follow(2);
+        restart();
+        await(() -> uploadedPartitions() == 2);
+        for (FakePartition deleted : partitions.subList(0, 2)) {
+            broker.deletedTopics.add(deleted.id().topicId());
+        }
+        partitions.get(1).follow(2);
+        await(() -> uploadedPartitions() == 1);
+        stop();
+
+        CheckpointVerifier loaded = new CheckpointVerifier(storage, Runnable::run, new LogThrottle(TIMEOUT));
+        new Checkpointer(broker.logDirectories(), List::of, new LogThrottle(TIMEOUT)).load(loaded);
+        assertEquals(List.of(partitions.get(2).id()), loaded.positions().stream().map(UploadPosition::id).toList());
     }
 
     /** Simulates random log events and restarts, while GC immediately deletes every unpinned section. */
