@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -23,6 +24,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/testca"
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
@@ -39,6 +41,47 @@ func TestExporter(t *testing.T) {
 		testConstantLoad(t, measured, fixture.Start(t, testbed.Config{Stock: true, NoProxies: true}))
 	})
 	t.Run("restarts and churn", func(t *testing.T) { testRestartsAndChurn(t, measured) })
+	t.Run("renewed certificate", testRenewedCertificate)
+}
+
+// testRenewedCertificate lets a broker with mTLS stop accepting the exporter's first certificate, as if that had expired.
+func testRenewedCertificate(t *testing.T) {
+	ca, expiring := testca.New(t), testca.NewNamed(t, "expiring")
+	brokers := fixture.Security{CA: ca}.Kafka(t)
+	truststore := brokers.Properties["ssl.truststore.location"]
+	writeFile(t, truststore, string(ca.CertPEM)+string(expiring.CertPEM))
+	c := fixture.Start(t, testbed.Config{Zones: 1, Stock: true, NoProxies: true, Kafka: brokers})
+	require.NoError(t, c.CreateTopic(t.Context(), "events", 1, nil))
+
+	keystore := filepath.Join(t.TempDir(), "keystore.pem")
+	issue := func(issuer *testca.CA) {
+		certificate := issuer.Issue(t, "exporter")
+		writeFile(t, keystore, string(certificate.KeyPEM)+string(certificate.CertPEM))
+	}
+	issue(expiring)
+	properties := fixture.TempFile(t, []byte("security.protocol=SSL\nssl.keystore.type=PEM\nssl.keystore.location="+keystore+
+		"\nssl.truststore.type=PEM\nssl.truststore.location="+fixture.TempFile(t, ca.CertPEM)))
+	exporter, address := startExporterProcess(t, c.Testbed.Cluster.Addresses()[0], "--command-config", properties, "--cloud", "aws-us-east-1")
+	server := startPrometheus(t, fixture.RepoPath(t, alertRules), time.Second, address)
+	awaitState := func(state string) {
+		fixture.Eventually(t, "the broker is "+state, func(context.Context) error {
+			n := server.latest(t, fmt.Sprintf(`walbridge_exporter_brokers{state=%q}`, state))
+			return fixture.ErrorUnless(n == 1, "%v brokers are", n)
+		})
+	}
+	awaitState("estimated")
+
+	broker := c.Zones[0].Broker
+	require.NoError(t, broker.Stop(fixture.Deadline(t, 2*time.Minute)))
+	writeFile(t, truststore, string(ca.CertPEM))
+	awaitState("missing")
+	require.NoError(t, broker.Start(t.Context()))
+	require.NoError(t, await.Until(t.Context(), 3*time.Minute, "the log has the latest cause", func(context.Context) error {
+		log := fixture.ReadFile(t, exporter.LogFile())
+		return fixture.ErrorUnless(strings.Contains(log, "tls:"), "%s", log)
+	}))
+	issue(ca)
+	awaitState("estimated")
 }
 
 // testConstantLoad compares the dashboard with the price of each cluster's load, in every second of a minute.

@@ -69,7 +69,7 @@ func ReportOf(response *walbridgev1.AgentResponse) health.Report {
 	}
 }
 
-// AccountPoll is the result of one query for the traffic accounts. A broker that has not responded is in none of its fields.
+// AccountPoll is the result of one query for the traffic accounts.
 type AccountPoll struct {
 	// Accounts has the account of each broker that returned one, by id.
 	Accounts map[int32]*walbridgev1.TrafficLedger
@@ -77,11 +77,13 @@ type AccountPoll struct {
 	AccountingOff map[int32]string
 	// WithoutAccount lists the brokers that have no agent, and those in AccountingOff.
 	WithoutAccount []int32
+	// Errors has the error of each other broker, by id.
+	Errors map[int32]string
 }
 
 // PollAccounts queries the brokers for their traffic accounts.
 func PollAccounts(ctx context.Context, client *kgo.Client, brokers []int32) AccountPoll {
-	poll := AccountPoll{Accounts: map[int32]*walbridgev1.TrafficLedger{}, AccountingOff: map[int32]string{}}
+	poll := AccountPoll{Accounts: map[int32]*walbridgev1.TrafficLedger{}, AccountingOff: map[int32]string{}, Errors: map[int32]string{}}
 	for id, response := range queryAll(ctx, client, brokers, &walbridgev1.AgentRequest{Ledger: true}) {
 		if response.GetLedger() != nil {
 			poll.Accounts[id] = response.GetLedger()
@@ -92,6 +94,8 @@ func PollAccounts(ctx context.Context, client *kgo.Client, brokers []int32) Acco
 		}
 		if offReason != "" || response.GetError() == errNoAgent.Error() {
 			poll.WithoutAccount = append(poll.WithoutAccount, id)
+		} else if response.GetLedger() == nil {
+			poll.Errors[id] = response.GetError()
 		}
 	}
 	return poll

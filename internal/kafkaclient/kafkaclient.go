@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -56,7 +55,7 @@ func loadSecurityOptions(file string) ([]kgo.Opt, error) {
 	if file == "" {
 		return nil, nil
 	}
-	s, err := loadSettings(file, os.Getenv("KAFKA_OPTS"))
+	s, err := loadSettings(file)
 	if err != nil {
 		return nil, err
 	}
@@ -119,11 +118,10 @@ func (s *settings) securityOptions() ([]kgo.Opt, error) {
 	}
 	var opts []kgo.Opt
 	if strings.HasSuffix(protocol, "SSL") {
-		client, err := s.tlsClient()
-		if err != nil {
+		if _, err := s.tlsClient(); err != nil {
 			return nil, err
 		}
-		opts = append(opts, kgo.Dialer(client.dial))
+		opts = append(opts, kgo.Dialer(s.dialTLS))
 	}
 	if strings.HasPrefix(protocol, "SASL") {
 		mechanism, err := s.saslMechanism()

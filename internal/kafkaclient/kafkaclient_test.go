@@ -63,6 +63,37 @@ func ping(t *testing.T, cluster *kfake.Cluster, properties string) error {
 	return client.Ping(ctx)
 }
 
+// A service must use a renewed certificate for its next connection, wherever that is stored.
+func TestRenewedCertificate(t *testing.T) {
+	ca, expired := testca.New(t), testca.New(t)
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.TLS(&tls.Config{
+		Certificates: []tls.Certificate{ca.Issue(t, "broker", "127.0.0.1").TLS}, ClientCAs: ca.Pool(), ClientAuth: tls.RequireAndVerifyClientCert,
+	}))
+	require.NoError(t, err)
+	defer cluster.Close()
+	common := "security.protocol=SSL\nssl.keystore.type=PEM\nssl.truststore.location=" + write(t, "ca.pem", ca.CertPEM) + "\n"
+	for _, isInline := range []bool{false, true} {
+		keystore, properties := write(t, "keystore.pem", nil), write(t, "client.properties", nil)
+		issue := func(issuer *testca.CA) {
+			certificate := issuer.Issue(t, "exporter")
+			pem := string(certificate.KeyPEM) + string(certificate.CertPEM)
+			setting := "ssl.keystore.location=" + keystore
+			if isInline {
+				setting = "ssl.keystore.key=" + strings.ReplaceAll(pem, "\n", `\n`)
+			}
+			require.NoError(t, os.WriteFile(keystore, []byte(pem), 0o600))
+			require.NoError(t, os.WriteFile(properties, []byte(common+setting), 0o600))
+		}
+		issue(expired)
+		client, newErr := kafkaclient.New(cluster.ListenAddrs()[0], properties)
+		require.NoError(t, newErr)
+		t.Cleanup(client.Close)
+		require.Error(t, client.Ping(t.Context()))
+		issue(ca)
+		require.NoError(t, client.Ping(t.Context()))
+	}
+}
+
 func TestOAuth(t *testing.T) {
 	issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if id, secret, _ := r.BasicAuth(); id != "alice" || secret != "wonderland" || r.FormValue("scope") != "kafka" {

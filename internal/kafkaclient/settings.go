@@ -16,6 +16,7 @@ import (
 // settings holds the keys of a client.properties. A value may contain variables, which config providers resolve
 // (KIP-297). Variables are resolved on lookup, so that a key that this package does not use cannot cause an error.
 type settings struct {
+	file   string
 	values map[string]string
 	// system holds the Java system properties in $KAFKA_OPTS.
 	system map[string]string
@@ -24,7 +25,7 @@ type settings struct {
 	variableErr error
 }
 
-func loadSettings(file, kafkaOpts string) (*settings, error) {
+func loadSettings(file string) (*settings, error) {
 	content, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
@@ -38,7 +39,16 @@ func loadSettings(file, kafkaOpts string) (*settings, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	return &settings{values: values, system: parseSystemProperties(kafkaOpts)}, nil
+	return &settings{file: file, values: values, system: parseSystemProperties(os.Getenv("KAFKA_OPTS"))}, nil
+}
+
+// reload returns a copy of the settings with the file's current content. A pipe, as from <(command), can be read only once.
+func (s *settings) reload() (*settings, error) {
+	info, err := os.Stat(s.file)
+	if err != nil || !info.Mode().IsRegular() {
+		return &settings{file: s.file, values: s.values, system: s.system}, nil //nolint:nilerr // A temporary file may be gone.
+	}
+	return loadSettings(s.file)
 }
 
 // parseSystemProperties returns the -Dkey=value options among a JVM's options.

@@ -48,7 +48,16 @@ func (c tlsClient) config(host string) *tls.Config {
 	}
 }
 
-func (c tlsClient) dial(ctx context.Context, network, address string) (net.Conn, error) {
+// dialTLS loads the ssl.* settings again for each connection, so that a service uses a renewed certificate.
+func (s *settings) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
+	current, err := s.reload()
+	if err != nil {
+		return nil, err
+	}
+	c, err := current.tlsClient()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", s.file, cmp.Or(current.variableErr, err))
+	}
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err

@@ -16,15 +16,15 @@ import (
 // minute, during which a command would otherwise print nothing.
 const slowResponse = 2 * time.Second
 
-// WarnIfUnreachable returns an option that calls warnf once for each broker whose connection fails.
+// WarnIfUnreachable returns an option that calls warnf once for each outage of a broker's connection.
 func WarnIfUnreachable(warnf func(format string, args ...any)) kgo.Opt {
 	return kgo.WithHooks(&brokerWatcher{warnf: warnf})
 }
 
-// brokerWatcher warns once about each broker whose connection fails. It implements hooks of a [kgo.Client].
+// brokerWatcher warns once about each outage of a broker. It implements hooks of a [kgo.Client].
 type brokerWatcher struct {
 	warnf func(format string, args ...any)
-	// warned has the address of each broker that has been reported.
+	// warned has the address of each broker that has been reported, and has not responded since.
 	warned sync.Map
 }
 
@@ -36,16 +36,22 @@ func (w *brokerWatcher) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Durati
 // OnBrokerE2E reports a broker that accepts connections but does not respond. It ignores a request that fails
 // quickly, because that usually means that an idle connection was closed.
 func (w *brokerWatcher) OnBrokerE2E(broker kgo.BrokerMetadata, _ int16, request kgo.BrokerE2E) {
-	if request.DurationE2E() > slowResponse {
+	if request.Err() == nil {
+		w.warned.Delete(addressOf(broker))
+	} else if request.DurationE2E() > slowResponse {
 		w.report(broker, request.Err())
 	}
+}
+
+func addressOf(broker kgo.BrokerMetadata) string {
+	return net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
 }
 
 func (w *brokerWatcher) report(broker kgo.BrokerMetadata, err error) {
 	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, kgo.ErrClientClosed) {
 		return
 	}
-	address := net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
+	address := addressOf(broker)
 	_, wasReported := w.warned.LoadOrStore(address, true)
 	if wasReported {
 		return

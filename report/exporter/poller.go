@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -16,6 +17,9 @@ import (
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 )
+
+// warningInterval is how often the log repeats the missing brokers. Their errors may have changed.
+const warningInterval = time.Minute
 
 // Poller polls a cluster whose brokers come and go. It is not safe for concurrent use.
 type Poller struct {
@@ -34,6 +38,8 @@ type Poller struct {
 	// missing and gaps are what the latest log messages have reported.
 	missing []int32
 	gaps    []string
+	// warnedAt is the time of the latest message about missing brokers.
+	warnedAt time.Time
 }
 
 // Start takes the first poll, which has no traffic yet. It fails if neither source works for any broker.
@@ -95,7 +101,7 @@ func (p *Poller) poll(ctx context.Context) (Poll, error) {
 	}
 	poll.Missing = len(missing)
 	if ctx.Err() == nil { // A shutdown makes all requests fail.
-		p.logChanges(missing, gaps)
+		p.logChanges(missing, agents.Errors, gaps)
 	}
 	return poll, sampleErr
 }
@@ -114,12 +120,13 @@ func (p *Poller) sample(ctx context.Context) (activity cluster.Activity, gaps []
 	return activity, p.sampler.Gaps(), nil
 }
 
-func (p *Poller) logChanges(missing []int32, gaps []string) {
+func (p *Poller) logChanges(missing []int32, brokerErrors map[int32]string, gaps []string) {
+	hasChanged := !slices.Equal(missing, p.missing)
 	switch {
-	case slices.Equal(missing, p.missing):
-	case len(missing) > 0:
-		p.Log.Warn("exporter: brokers do not report; their traffic is missing", "brokers", missing)
-	default:
+	case len(missing) > 0 && (hasChanged || time.Since(p.warnedAt) >= warningInterval):
+		p.Log.Warn("exporter: brokers do not report; their traffic is missing", "brokers", missing, "errors", brokerErrors)
+		p.warnedAt = time.Now()
+	case hasChanged:
 		p.Log.Info("exporter: all brokers report")
 	}
 	if len(gaps) > 0 && !slices.Equal(gaps, p.gaps) {

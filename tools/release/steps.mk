@@ -55,7 +55,8 @@ RELEASE_STEPS += estimate
 step-estimate: need-root brokers install-librdkafka
 	$(call go-step,./integration/relay,TestEstimateWithoutAgent)
 
-# Prometheus scrapes the exporters of two clusters under a constant load, and through a rolling restart and client churn.
+# Prometheus scrapes the exporters of two clusters under a constant load, and through a rolling restart and client churn;
+# and an exporter's certificate is renewed.
 RELEASE_STEPS += exporter
 step-exporter: ci-deps brokers
 	$(call go-step,./integration/daemon,TestExporter)

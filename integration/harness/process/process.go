@@ -120,6 +120,9 @@ func (p *Process) ExitErr() error {
 
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
+// LogFile returns the file that has the process's output.
+func (p *Process) LogFile() string { return p.spec.Log }
+
 // Wait waits until the process exits. If the exit status is not 0, the error includes the tail of the log. If ctx is
 // done first, Wait kills the process.
 func (p *Process) Wait(ctx context.Context) error {
