@@ -66,5 +66,5 @@ func gcReport(pins *walbridgev1.RetentionPins) gc.Report {
 	for _, id := range pins.GetDeletedTopicIds() {
 		set.DeletedTopics = append(set.DeletedTopics, &framev1.DeletedTopic{TopicId: id})
 	}
-	return gc.Report{Pins: set, LiveBrokers: pins.GetLiveBrokers()}
+	return gc.Report{Pins: set, LiveBrokers: pins.GetLiveBrokers(), IsBackupDisabled: pins.GetBackupDisabled()}
 }

@@ -21,6 +21,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -107,6 +108,8 @@ type Report struct {
 	// LiveBrokers lists the unfenced brokers. The daemon of the live broker with the lowest ID also collects the data of
 	// the brokers that are not live.
 	LiveBrokers []int32
+	// IsBackupDisabled is set if the broker selects no topic. The report then counts only if the cluster has had a backup.
+	IsBackupDisabled bool
 }
 
 // Collector garbage-collects the objects of its own broker, and possibly those of brokers that are not live. It is safe
@@ -116,6 +119,8 @@ type Collector struct {
 	// zones is Options.Zones, followed by the archive if one is configured.
 	zones     []*zone
 	inspector inspector
+	// hasFoundPins reports whether the buckets have been seen to have any broker's pins.
+	hasFoundPins atomic.Bool
 
 	planMu sync.Mutex // guards own and adopted
 	own    *brokerState
@@ -296,7 +301,7 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 	}
 
 	plan := &Plan{zones: make([]bucketPlan, len(ownListings)), pins: &catalog.PinHistory{}}
-	report := c.opts.Report()
+	report := c.report()
 	isLowestBroker := c.adoptBrokers(ctx, report.LiveBrokers)
 	if isLowestBroker { // This directory belongs to no broker, so one daemon is responsible for it.
 		plan.retained.Markers = []string{c.opts.ClusterID + "/pins"}

@@ -20,6 +20,8 @@ const (
 	// changeInterval and changeBurst limit the writes of changed pins, because requests are billed.
 	changeInterval = 10 * time.Second
 	changeBurst    = 10
+	// searchInterval is how often the daemon of a broker without the backup checks whether its cluster has pins.
+	searchInterval = time.Hour
 )
 
 // pinsWrite describes a successful write of the broker's pins.
@@ -61,13 +63,18 @@ func stateOf(report *framev1.PinSet) map[pinState]bool {
 func (c *Collector) runPinWrites(ctx context.Context) {
 	limiter := rate.NewLimiter(rate.Every(changeInterval), changeBurst)
 	var last pinsWrite
+	var lastSearch time.Time
 	for {
 		select {
 		case <-time.After(reportInterval):
 		case <-ctx.Done():
 			return
 		}
-		report := c.opts.Report().Pins
+		if c.opts.Report().IsBackupDisabled && !c.hasFoundPins.Load() && time.Since(lastSearch) >= searchInterval {
+			lastSearch = time.Now()
+			_, _ = c.readPins(ctx) // The next search retries. A daemon with windows also reads the pins in every pass.
+		}
+		report := c.report().Pins
 		if report == nil || c.isSuperseded() {
 			continue
 		}
@@ -78,11 +85,21 @@ func (c *Collector) runPinWrites(ctx context.Context) {
 		write, err := c.writePins(ctx, report, last)
 		if err == nil {
 			last = write
+			c.hasFoundPins.Store(true)
 		}
 		c.setError(ctx, &c.pinsErr, err, "retention pins are stored again", func() {
 			c.opts.Logger.Warn("cannot store the retention pins; GC retains the backup", "err", err)
 		})
 	}
+}
+
+// report returns the agent's last report, or the zero value in a cluster that has never had a backup.
+func (c *Collector) report() Report {
+	report := c.opts.Report()
+	if report.IsBackupDisabled && !c.hasFoundPins.Load() {
+		return Report{}
+	}
+	return report
 }
 
 // isSuperseded reports whether the last pass has found a newer daemon for this broker.
@@ -117,12 +134,20 @@ func (c *Collector) writePins(ctx context.Context, report *framev1.PinSet, last 
 	return pinsWrite{sequence: update.Sequence, started: started, state: stateOf(report)}, nil
 }
 
-// planPins reads the pins of all brokers, and plans the deletion of this broker's obsolete pins objects. GC acts only on
-// stored pins, so that a restore can distinguish expired records from lost ones.
-func (c *Collector) planPins(ctx context.Context, plan *Plan) {
+func (c *Collector) readPins(ctx context.Context) (*catalog.PinHistory, error) {
 	ctx, cancel := context.WithTimeout(ctx, claimsTimeout)
 	defer cancel()
 	pins, err := catalog.ReadPinHistory(ctx, c.opts.Zonal, c.opts.ClusterID, c.opts.Retention)
+	if err == nil && !pins.Latest.IsEmpty() {
+		c.hasFoundPins.Store(true)
+	}
+	return pins, err
+}
+
+// planPins reads the pins of all brokers, and plans the deletion of this broker's obsolete pins objects. GC acts only on
+// stored pins, so that a restore can distinguish expired records from lost ones.
+func (c *Collector) planPins(ctx context.Context, plan *Plan) {
+	pins, err := c.readPins(ctx)
 	if err != nil {
 		plan.pinsErr = err
 		return

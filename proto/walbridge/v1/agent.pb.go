@@ -748,7 +748,7 @@ func (x *SessionResponse) GetCopyPerReader() bool {
 
 type ReportAgentRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unset while the backup is inactive. The previous retention pins then apply.
+	// Unset if the agent cannot run the backup. The previous retention pins then apply.
 	Report        *AgentReport `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
 	State         *AgentState  `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1017,9 +1017,11 @@ type RetentionPins struct {
 	// The unfenced brokers.
 	LiveBrokers []int32 `protobuf:"varint,3,rep,packed,name=live_brokers,json=liveBrokers,proto3" json:"live_brokers,omitempty"`
 	// When the agent began to read the partitions' offsets, in Unix milliseconds.
-	ReportedAtMs  int64 `protobuf:"varint,4,opt,name=reported_at_ms,json=reportedAtMs,proto3" json:"reported_at_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ReportedAtMs int64 `protobuf:"varint,4,opt,name=reported_at_ms,json=reportedAtMs,proto3" json:"reported_at_ms,omitempty"`
+	// Set if the broker selects no topic. The daemon then stores the pins only if the buckets already have the cluster's pins.
+	BackupDisabled bool `protobuf:"varint,5,opt,name=backup_disabled,json=backupDisabled,proto3" json:"backup_disabled,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RetentionPins) Reset() {
@@ -1078,6 +1080,13 @@ func (x *RetentionPins) GetReportedAtMs() int64 {
 		return x.ReportedAtMs
 	}
 	return 0
+}
+
+func (x *RetentionPins) GetBackupDisabled() bool {
+	if x != nil {
+		return x.BackupDisabled
+	}
+	return false
 }
 
 // RejectedSection is a range of offsets at which the backup of a partition cannot continue.
@@ -1308,14 +1317,15 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x18\n" +
 	"\astalled\x18\x03 \x01(\bR\astalled\x12\x1f\n" +
 	"\vlacks_flush\x18\x04 \x01(\bR\n" +
-	"lacksFlush\"\xbd\x01\n" +
+	"lacksFlush\"\xe6\x01\n" +
 	"\rRetentionPins\x127\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
 	"partitions\x12*\n" +
 	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\x12!\n" +
 	"\flive_brokers\x18\x03 \x03(\x05R\vliveBrokers\x12$\n" +
-	"\x0ereported_at_ms\x18\x04 \x01(\x03R\freportedAtMs\"\x9f\x01\n" +
+	"\x0ereported_at_ms\x18\x04 \x01(\x03R\freportedAtMs\x12'\n" +
+	"\x0fbackup_disabled\x18\x05 \x01(\bR\x0ebackupDisabled\"\x9f\x01\n" +
 	"\x0fRejectedSection\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1f\n" +

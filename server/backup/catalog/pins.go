@@ -176,6 +176,9 @@ func keepLatest(pins map[partitionKey]*framev1.Pin, pin *framev1.Pin) {
 	}
 }
 
+// IsEmpty reports whether no broker has stored pins.
+func (p *Pins) IsEmpty() bool { return len(p.listing.objects) == 0 }
+
 // IsOutdated reports whether a broker's latest pins are corrupt, so that only earlier ones are known.
 func (p *Pins) IsOutdated(broker int32) bool { return p.isOutdated[broker] }
 

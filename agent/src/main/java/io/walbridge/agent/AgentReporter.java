@@ -42,6 +42,8 @@ final class AgentReporter implements WorkerLoop.Step {
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
     /** Everyone with AlterConfigs can choose the names of ignored properties, so their number and length are limited. */
     private static final int MAX_IGNORED = 20;
+    /** The largest message that the daemon's gRPC server accepts. */
+    private static final int MAX_REPORT_BYTES = 4 << 20;
 
     private static final Logger LOG = LoggerFactory.getLogger(AgentReporter.class);
 
@@ -50,7 +52,8 @@ final class AgentReporter implements WorkerLoop.Step {
     private final StorageConfig storage;
     private final Source source;
     private final String kafkaVersion = KafkaVersion.get();
-    private final WorkerLoop loop = new WorkerLoop(this, new LogThrottle(LOG_PERIOD));
+    private final LogThrottle throttle = new LogThrottle(LOG_PERIOD);
+    private final WorkerLoop loop = new WorkerLoop(this, throttle);
     private final Thread thread = new Thread(this::run, THREAD);
     private volatile List<String> ignoredProperties = List.of();
     private List<String> loggedNames = List.of();
@@ -124,11 +127,26 @@ final class AgentReporter implements WorkerLoop.Step {
         report.getStateBuilder().setAgentVersion(AGENT_VERSION).setKafkaVersion(kafkaVersion);
         source.complete(report);
         try {
-            daemon.report(report.build(), REPORT_TIMEOUT);
+            daemon.report(withinLimit(report), REPORT_TIMEOUT);
         } catch (RuntimeException | LinkageError e) {
             // The features that need the daemon log that it is unreachable.
             LOG.debug("Cannot report to the daemon", e);
         }
+    }
+
+    /** Builds the request. It omits the retention pins if the daemon would otherwise reject the whole request. */
+    private ReportAgentRequest withinLimit(ReportAgentRequest.Builder report) {
+        ReportAgentRequest request = report.build();
+        if (request.getSerializedSize() <= MAX_REPORT_BYTES) {
+            return request;
+        }
+        if (throttle.allows(ReportAgentRequest.class)) {
+            LOG.warn("The retention pins of {} partitions exceed the daemon's limit of {} bytes; GC retains their backup, and a recovery "
+                    + "cannot tell whether it is complete. Move partition leaders to other brokers, tiered ones first",
+                    request.getReport().getRetentionPins().getPartitionsCount(), MAX_REPORT_BYTES);
+        }
+        report.getReportBuilder().clearRetentionPins();
+        return report.build();
     }
 
     /** Whether the daemon's socket exists. A broker that runs only the accounting and the selector has no daemon. */

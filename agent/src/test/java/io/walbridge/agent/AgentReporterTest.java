@@ -17,6 +17,7 @@ import io.grpc.netty.shaded.io.netty.channel.unix.DomainSocketAddress;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.relay.RelayConfig;
+import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.AgentServiceGrpc;
 import io.walbridge.proto.v1.FeatureStatus;
 import io.walbridge.proto.v1.FeatureStatus.Name;
@@ -48,6 +49,7 @@ class AgentReporterTest {
     private final BlockingQueue<ReportAgentRequest> requests = new LinkedBlockingQueue<>();
     private final EventLoopGroup threads = new MultiThreadIoEventLoopGroup(1, EpollIoHandler.newFactory());
     private final FeatureStates features = new FeatureStates();
+    private final AgentReport.Builder backup = AgentReport.newBuilder();
     private Path socket;
     private Server daemon;
     private AgentReporter reporter;
@@ -87,7 +89,9 @@ class AgentReporterTest {
             }
 
             @Override
-            public void complete(ReportAgentRequest.Builder report) {}
+            public void complete(ReportAgentRequest.Builder report) {
+                report.setReport(backup);
+            }
         });
     }
 
@@ -102,7 +106,14 @@ class AgentReporterTest {
     void reportsEveryFeatureEvenIfNoneIsEnabled() throws InterruptedException {
         reporter.start();
         assertEquals(Feature.values().length, requests.take().getState().getFeaturesCount());
-        assertEquals(reporter.state(), requests.take().getState());
+        assertEquals(reporter.state().getFeaturesList(), requests.take().getState().getFeaturesList());
+    }
+
+    @Test
+    void reportsItsStateWithoutOversizedPins() throws InterruptedException {
+        backup.setPartitions(7).getRetentionPinsBuilder().addPartitionsBuilder().setTopic("t".repeat(5 << 20));
+        reporter.start();
+        assertEquals(AgentReport.newBuilder().setPartitions(7).build(), requests.take().getReport());
     }
 
     @Test

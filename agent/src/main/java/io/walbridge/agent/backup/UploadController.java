@@ -49,7 +49,6 @@ public final class UploadController implements BackupMXBean {
     /** Null while the backup is not running. */
     private volatile BackupRun manager;
     private volatile boolean hasDynamicUpdate;
-    private volatile boolean hasRun;
     /** Whether the latest configuration could not be applied. */
     private volatile boolean hasApplyFailed;
 
@@ -106,7 +105,7 @@ public final class UploadController implements BackupMXBean {
     }
 
     /**
-     * Returns the report for the daemon, or empty if the backup has never run or uses a third-party storage manager. Synchronous
+     * Returns the report for the daemon, or empty if the backup is not configured yet or uses a third-party storage manager. Synchronous
      * partitions are reported even while the upload is stopped, because their acks still wait for it.
      */
     public Optional<AgentReport> report() {
@@ -114,16 +113,12 @@ public final class UploadController implements BackupMXBean {
             return Optional.empty();
         }
         BackupRun running = manager;
-        List<SyncPartition> synchronous = cap.describe(broker);
-        boolean isDeselected = hasRun && !config.enabled();
-        if (running == null && synchronous.isEmpty() && !isDeselected) {
-            return Optional.empty();
-        }
         AgentReport.Builder report = running == null ? AgentReport.newBuilder() : running.report();
-        if (isDeselected) { // Otherwise a restore would take the backup for complete, as the last pins state.
-            retained.pins().report(broker, topic -> false, System.nanoTime()).ifPresent(report::setRetentionPins);
+        if (!config.enabled()) { // An earlier backup still needs pins: GC acts on them, and they show that it is no longer complete.
+            retained.pins().report(broker, topic -> false, System.nanoTime())
+                    .ifPresent(pins -> report.setRetentionPins(pins.toBuilder().setBackupDisabled(true)));
         }
-        synchronous.stream().limit(BackupRun.MAX_REPORTED_NAMES).forEach(report::addSyncPartitions);
+        cap.describe(broker).stream().limit(BackupRun.MAX_REPORTED_NAMES).forEach(report::addSyncPartitions);
         return Optional.of(report.build());
     }
 
@@ -193,7 +188,6 @@ public final class UploadController implements BackupMXBean {
             starting = new BackupRun(config, broker, storage, cap, retained);
             starting.start();
             manager = starting;
-            hasRun = true;
         } finally {
             boolean hasFailed = manager == null;
             if (hasFailed && starting != null) {

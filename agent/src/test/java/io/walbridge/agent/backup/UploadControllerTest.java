@@ -4,6 +4,7 @@ package io.walbridge.agent.backup;
 import static io.walbridge.agent.backup.UploadTest.await;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.broker.FakeBroker;
@@ -11,6 +12,7 @@ import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.proto.frame.v1.Pin;
+import io.walbridge.proto.v1.RetentionPins;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -87,6 +89,16 @@ class UploadControllerTest {
         Pin pin = upload.report().orElseThrow().getRetentionPins().getPartitions(0);
         assertFalse(pin.getBackedUp());
         assertEquals(partition.end(), pin.getHighWatermark());
+    }
+
+    /** The process may have been restarted after the backup was disabled. */
+    @Test
+    void reportsPinsAfterAStartWithoutTopics() {
+        upload.configureInitial(Map.of("rwsm.config.target", "unix:///no/daemon"));
+        await(() -> upload.report().isPresent());
+        RetentionPins pins = upload.report().orElseThrow().getRetentionPins();
+        assertTrue(pins.getBackupDisabled());
+        assertFalse(pins.getPartitions(0).getBackedUp());
     }
 
     @Test

@@ -39,6 +39,8 @@ public final class BackupClient implements AutoCloseable {
     private final int broker;
     private final WriteSchedule awaitedWrites = new WriteSchedule(INTERVAL);
     private final WriteSchedule backgroundWrites = new WriteSchedule(BACKGROUND_INTERVAL);
+    /** Whether the agent has reported pins with an enabled backup. A cluster without a backup stores no pins. */
+    private boolean hasBackup;
 
     /** The steps of one RPC, which one daemon process executes. */
     private interface Call<T> {
@@ -126,7 +128,9 @@ public final class BackupClient implements AutoCloseable {
 
     /** Runs a GC pass with the report's pins. */
     void report(ReportAgentRequest request) throws RemoteStorageException {
-        if (request.getReport().hasRetentionPins() && Entropy.nextLong(STORED_REPORT_ODDS) == 0) {
+        boolean hasPins = request.getReport().hasRetentionPins();
+        hasBackup |= hasPins && !request.getReport().getRetentionPins().getBackupDisabled();
+        if (hasPins && hasBackup && Entropy.nextLong(STORED_REPORT_ODDS) == 0) {
             call(daemon -> {
                 awaitRead(daemon);
                 return store.call(BackupStore.Operation.COLLECT, daemon, request.getReport().getRetentionPins().toByteString());
