@@ -17,11 +17,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
@@ -38,11 +40,14 @@ type alertCase struct {
 	hosts int
 	// isAsynchronous is set if the cluster uses the asynchronous backup instead of the synchronous one.
 	isAsynchronous bool
+	hasArchive     bool
 	begin          func(h *monitoredHost)
-	// alert is the critical alert that a fault fires. It is empty for planned maintenance.
+	// alert is the alert that a fault fires. It is empty for planned maintenance.
 	alert string
 	// remedy is what walbridge status prints about a fault.
 	remedy string
+	// isWarning is set if the alert is not critical, and the daemon stays healthy.
+	isWarning bool
 	// end applies the remedy, or ends the maintenance.
 	end func(h *monitoredHost)
 }
@@ -108,6 +113,21 @@ func alertCases(t *testing.T) []alertCase {
 			end: func(h *monitoredHost) { h.cluster.isDeselected.Store(true) },
 		},
 		{
+			name: "GC is behind", hosts: 1, hasArchive: true,
+			begin: func(h *monitoredHost) { // GC cannot complete its work on a corrupt window.
+				require.NoError(t, os.MkdirAll(filepath.Dir(h.archivedObject()), 0o755))
+				writeFile(t, h.archivedObject(), strings.Repeat("corrupt", 100))
+				stop(h)
+				launch(h)
+			},
+			alert: "WalbridgeGCStalled", remedy: "the last pass of GC failed", isWarning: true,
+			end: func(h *monitoredHost) {
+				require.NoError(t, os.RemoveAll(filepath.Dir(h.archivedObject())))
+				_, err := h.Run(t.Context(), "backup", "gc")
+				require.NoError(t, err)
+			},
+		},
+		{
 			name: "a clean restart", hosts: 2,
 			begin: func(h *monitoredHost) {
 				h.stopBroker()
@@ -146,6 +166,8 @@ func TestAlertsFire(t *testing.T) {
 	cases := alertCases(t)
 	rules := regexp.MustCompile(`for: \w+`).ReplaceAllString(fixture.ReadFile(t, fixture.RepoPath(t, alertRules)), "for: "+alertWait.String())
 	rules = strings.ReplaceAll(rules, "[2m]", "[4s]")
+	rules = strings.Replace(rules, "walbridge_gc_lag_seconds > 3600", "walbridge_gc_lag_seconds > 1", 1)
+	rules = strings.Replace(rules, "or walbridge_gc_backup_failing == 1", "", 1) // Only the lag may fire WalbridgeGCStalled.
 	for _, match := range regexp.MustCompile(`alert: (Walbridge\w+)(?:\n {8}.*)*severity: critical`).FindAllStringSubmatch(rules, -1) {
 		isTested := slices.ContainsFunc(cases, func(c alertCase) bool { return c.alert == match[1] })
 		require.True(t, isTested, "no fault fires %s", match[1])
@@ -164,8 +186,12 @@ func TestAlertsFire(t *testing.T) {
 		return server.checkData(t, fmt.Sprintf("sum(walbridge:feature_enabled) == %d unless on () walbridge:feature_unconfirmed", len(cases)))
 	})
 	server.start = time.Now()
-	critical := func(h *monitoredHost, alert string) string {
-		return fmt.Sprintf(`ALERTS{alertstate="firing", severity="critical", kafka_cluster=%q, alertname=~%q}`, h.cluster.id, alert)
+	// firing returns the query for a case's alerts of the severity that the case is about.
+	firing := func(i int, alert string) string {
+		if cases[i].isWarning {
+			return fmt.Sprintf(`ALERTS{alertstate="firing", instance=%q, alertname=%q}`, affected[i].metricsAddress, cases[i].alert)
+		}
+		return fmt.Sprintf(`ALERTS{alertstate="firing", severity="critical", kafka_cluster=%q, alertname=~%q}`, affected[i].cluster.id, alert)
 	}
 
 	for i, c := range cases {
@@ -175,9 +201,13 @@ func TestAlertsFire(t *testing.T) {
 	for i, c := range cases {
 		if c.alert != "" {
 			fixture.Eventually(t, "the alert fires: "+c.name, func(context.Context) error {
-				return server.fromNow().checkData(t, critical(affected[i], c.alert))
+				return server.fromNow().checkData(t, firing(i, c.alert))
 			})
-			statusCommand(affected[i].Target()).await(t, 1, c.remedy)
+			exitCode := 1
+			if c.isWarning {
+				exitCode = 0
+			}
+			statusCommand(affected[i].Target()).await(t, exitCode, c.remedy)
 		}
 	}
 
@@ -187,13 +217,13 @@ func TestAlertsFire(t *testing.T) {
 	time.Sleep(outage)
 	for i, c := range cases {
 		if c.alert == "" {
-			require.Empty(t, server.queryRange(t, critical(affected[i], ".+")), c.name)
+			require.Empty(t, server.queryRange(t, firing(i, ".+")), c.name)
 			continue
 		}
 		statusCommand(affected[i].Target()).await(t, 0)
 		fixture.Eventually(t, "the alert ends: "+c.name, func(context.Context) error {
-			firing := server.fromNow().queryRange(t, critical(affected[i], ".+"))
-			return fixture.ErrorUnless(len(firing) == 0, "%v", firing)
+			alerts := server.fromNow().queryRange(t, firing(i, ".+"))
+			return fixture.ErrorUnless(len(alerts) == 0, "%v", alerts)
 		})
 	}
 }
@@ -217,7 +247,7 @@ type monitoredCluster struct {
 type monitoredHost struct {
 	*daemon.Daemon
 	cluster                        *monitoredCluster
-	metricsAddress                 string
+	metricsAddress, archiveDir     string
 	isServing, hasAgent, hasFailed atomic.Bool
 	isCompacted                    atomic.Bool
 }
@@ -230,13 +260,17 @@ func startMonitoredCluster(t *testing.T, id string, c alertCase) *monitoredClust
 	}
 	for broker := range c.hosts {
 		address := freeAddress(t)
-		d, err := daemon.New(t.Context(), daemon.Config{
-			Dir: socketdir.New(t), ClusterID: id, BrokerID: broker, YAML: "metrics_listen: " + address + "\n",
-		})
+		archiveDir := t.TempDir()
+		yaml := "metrics_listen: " + address + "\n"
+		if c.hasArchive {
+			require.NoError(t, file.Init(archiveDir))
+			yaml += "archive: file://" + archiveDir + "\n"
+		}
+		d, err := daemon.New(t.Context(), daemon.Config{Dir: socketdir.New(t), ClusterID: id, BrokerID: broker, YAML: yaml})
 		require.NoError(t, err)
 		t.Cleanup(d.Close)
 		require.NoError(t, d.Start(t.Context()))
-		h := &monitoredHost{Daemon: d, cluster: cluster, metricsAddress: address}
+		h := &monitoredHost{Daemon: d, cluster: cluster, metricsAddress: address, archiveDir: archiveDir}
 		cluster.hosts = append(cluster.hosts, h)
 		isNew := c.name == newBroker && broker == c.hosts-1
 		if !isNew {
@@ -249,6 +283,11 @@ func startMonitoredCluster(t *testing.T, id string, c alertCase) *monitoredClust
 		t.Cleanup(running.Wait)
 	}
 	return cluster
+}
+
+// archivedObject returns the path of an object that an earlier daemon of broker 0 could have archived.
+func (h *monitoredHost) archivedObject() string {
+	return filepath.Join(h.archiveDir, frame.ObjectID{Incarnation: 1}.Name(h.cluster.id))
 }
 
 func (h *monitoredHost) startServing() {

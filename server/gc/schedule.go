@@ -25,10 +25,10 @@ const (
 // inspector schedules the inspections of the backup's windows. A week of backup has 10,080 windows and requests are billed, so a
 // window is due only at these times:
 //
-//   - when it closes, and when it becomes old;
+//   - when it closes, once more a few minutes later, and when it becomes old;
 //   - when the pins release its watched section, because it may then have expired;
 //   - when a compaction pays;
-//   - when its age has doubled, which finds late writes, and the expired sections beside the watched one.
+//   - when it is old and its age has doubled, which finds late writes, and the expired sections beside the watched one.
 //
 // All of its state is a cache. After a restart, every window is due.
 type inspector struct {
@@ -259,7 +259,7 @@ func (n *inspector) record(dir string, result inspection, groups []*framev1.Sect
 // nextDelay returns the time until the next inspection of a window, unless the pins release its watched section earlier.
 func (r *inspection) nextDelay(age, retention time.Duration) time.Duration {
 	if !r.isOld {
-		return age
+		return 4 * age // Repair may change the window, and readers then need a new summary.
 	}
 	untilDoubled := max(age, retention).Seconds()
 	untilRewrite := max(r.secondsUntilRewrite(time.Now()), 0)

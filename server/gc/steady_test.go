@@ -142,9 +142,7 @@ func newWorld(t *testing.T, scale int) *world {
 	w := &world{t: t, day: day, start: time.Now(), logs: map[catalog.Partition]*kafkaLog{}, windows: map[string]int{}}
 	for _, name := range []string{"a", "b", "c"} {
 		bucket := catalogtest.NewModeledBucket(latency.Express.Scaled(scale))
-		id := ulid.Make().String()
-		require.NoError(t, bucket.Store(quorum.IDName(cluster), []byte(id)))
-		require.NoError(t, bucket.Store(quorum.CompleteMarker(cluster, id), []byte("complete")))
+		require.NoError(t, bucket.MarkComplete())
 		w.buckets = append(w.buckets, bucket)
 		w.zones = append(w.zones, backends.Zone{Name: name, Bucket: bucket})
 	}

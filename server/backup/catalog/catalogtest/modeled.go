@@ -2,6 +2,7 @@ package catalogtest
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"maps"
 	"math"
@@ -11,9 +12,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oklog/ulid/v2"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/backends/quorum"
 )
 
 // pageSize is the number of names in a response to S3's ListObjectsV2.
@@ -67,6 +71,12 @@ func (b *ModeledBucket) Store(name string, content []byte) error {
 		b.subdirs[path.Dir(d)][d] = true
 	}
 	return backends.Write(context.Background(), b.objects[dir], name, content)
+}
+
+// MarkComplete stores the markers of a zonal bucket that needs no rebuild.
+func (b *ModeledBucket) MarkComplete() error {
+	id := ulid.Make().String()
+	return errors.Join(b.Store(quorum.IDName(Cluster), []byte(id)), b.Store(quorum.CompleteMarker(Cluster, id), []byte("complete")))
 }
 
 // Has reports without a request whether a directory has objects of its own.

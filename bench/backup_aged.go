@@ -1,0 +1,47 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"strconv"
+
+	"github.com/stretchr/testify/require"
+)
+
+// agedRows measures a backup that is days old, in virtual time. That requires testing/synctest, so the measurements are tests, which
+// report their results as attributes.
+func agedRows(t *trial) []Row {
+	const (
+		week       = "three brokers, one topic of 380 MB, S3 Express and an archive"
+		unarchived = "one broker, four writes per second, S3 Express"
+	)
+	rows := []Row{
+		{Name: "backup.gc_dollars_per_month", Unit: "$/month", Note: "requests per broker, on the tenth day, with seven days of retention"},
+		{Name: "backup.week_restore_seconds", Unit: "s", Note: week},
+		{Name: "backup.week_replay_seconds", Unit: "s", Note: week},
+		{Name: "backup.unarchived_restore_seconds_per_day", Unit: "s", Note: unarchived},
+		{Name: "backup.unarchived_replay_seconds_per_day", Unit: "s", Note: unarchived},
+	}
+	command := exec.CommandContext(t.ctx, "go", "test", "-json", "-count=1", "-timeout=1h", "-short="+strconv.FormatBool(quick),
+		"-run=^(TestSteadyState|TestWeekOfBackup)$", "./server/gc", "./internal/command/recovery")
+	command.Stderr = os.Stderr
+	output, err := command.Output()
+	require.NoError(t, err, "%s", output)
+
+	attributes := map[string]string{}
+	for line := range bytes.Lines(output) {
+		var event struct{ Action, Key, Value string }
+		require.NoError(t, json.Unmarshal(line, &event))
+		if event.Action == "attr" {
+			attributes["backup."+event.Key] = event.Value
+		}
+	}
+	for i, row := range rows {
+		rows[i].Simulated = true
+		rows[i].Value, err = strconv.ParseFloat(attributes[row.Name], 64)
+		require.NoError(t, err, row.Name)
+	}
+	return rows
+}
