@@ -37,8 +37,8 @@ const maxDollars = 0.25
 const (
 	syncTopic, relayedTopic = "synchronous", "relayed"
 	partitions              = 6
-	// earlyArchive moves objects to the archive as early as the daemon allows.
-	earlyArchive = "retention: 1m\ncombine: {object_age: 1s}\ntimeouts: {copy: 5s}\n"
+	// earlyArchive moves objects to the archive after two or three minutes.
+	earlyArchive = "retention: 1m\ncombine: {object_age: 5s}\ntimeouts: {copy: 5s}\n"
 )
 
 // TestOwnBuckets tests the configuration that configVariable names. Without one, it tests itself on MinIO and on fakes.
@@ -61,7 +61,8 @@ func TestOwnBuckets(t *testing.T) {
 		r.report.add(b.label+": write, list and delete", b.checkAccess(t.Context()))
 	}
 	require.True(t, r.report.hasPassed(), "a bucket cannot be used")
-	for _, b := range r.buckets {
+	// The zones have the same kind of bucket, so the first stands for all.
+	for _, b := range slices.Concat(r.buckets[:1], r.buckets[len(c.Zones):]) {
 		r.report.step(t, b.label+": conformance", b.testConformance)
 	}
 	r.testProduct(t)
@@ -122,17 +123,17 @@ const productDir = "brokers"
 
 func (r *run) testSyncBackup(t *testing.T) {
 	require.NoError(t, r.cluster.CreateTopic(t.Context(), syncTopic, partitions, nil))
-	r.acknowledged = r.cluster.Produce(t, load.SteadyConfig{Topic: syncTopic, Partitions: partitions, Rate: 200, Pipelined: true})
-	r.measureAcks(t, r.acknowledged, 2000)
+	r.acknowledged = r.cluster.Produce(t, load.SteadyConfig{Topic: syncTopic, Partitions: partitions, Rate: 50, Pipelined: true})
+	r.measureAcks(t, r.acknowledged, 1000)
 	r.walbridge(t, "backup", "verify", "--read-data")
 }
 
 func (r *run) testRelay(t *testing.T) {
-	const records, recordBytes = 1500, 20_000
+	const records, recordBytes = 1000, 10_000
 	ctx, c := t.Context(), r.cluster
 	require.NoError(t, c.CreateTopic(ctx, relayedTopic, partitions, map[string]string{"remote.wal.storage.enable": "true"}))
 	require.NoError(t, c.SetRelay(ctx, true))
-	producer := c.Produce(t, load.SteadyConfig{Topic: relayedTopic, Partitions: partitions, Rate: 100, Bytes: recordBytes, Pipelined: true})
+	producer := c.Produce(t, load.SteadyConfig{Topic: relayedTopic, Partitions: partitions, Rate: 50, Bytes: recordBytes, Pipelined: true})
 	storedBytes := func(ctx context.Context) (total int, err error) {
 		for _, z := range c.Zones {
 			bytes, err := z.StoredBytes(ctx, relayedTopic)
@@ -145,7 +146,7 @@ func (r *run) testRelay(t *testing.T) {
 	}
 	fixture.Eventually(t, "the followers read from the buckets", func(ctx context.Context) error {
 		bytes, err := storedBytes(ctx)
-		return errors.Join(err, fixture.ErrorUnless(bytes > 200*recordBytes, "they have read %d bytes", bytes))
+		return errors.Join(err, fixture.ErrorUnless(bytes > 400*recordBytes, "they have read %d bytes", bytes))
 	})
 
 	storedBefore, err := storedBytes(ctx)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"text/tabwriter"
+	"time"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
@@ -35,7 +36,7 @@ const passed, failed, skipped = "ok", "FAILED", "skipped"
 
 // begin adds a step, which counts as failed until it has passed.
 func (r *report) begin(step string) {
-	fmt.Printf("%s ...\n", step)
+	fmt.Printf("%s  %s\n", time.Now().Format(time.TimeOnly), step)
 	r.results = append(r.results, result{step: step, verdict: failed})
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/s3server"
 	"github.com/walbridge/walbridge/server/config"
 )
@@ -29,6 +30,7 @@ const account = "acct111122223333"
 
 // testOnLocalServers runs this test's binary as `make test-bucket` does, on buckets that have other objects.
 func testOnLocalServers(t *testing.T) {
+	process.RaisePriority() // Otherwise the brokers would have a higher priority than the servers.
 	t.Run("archive denies access", func(t *testing.T) {
 		express := startExpress(t)
 		express.archive.Inject(s3test.Fault{Op: s3test.PutObject, Kind: s3test.Denied, Times: -1})
