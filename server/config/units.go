@@ -38,14 +38,13 @@ var byteUnits = []struct {
 
 // UnmarshalYAML implements yaml.NodeUnmarshaler.
 func (b *Bytes) UnmarshalYAML(node ast.Node) error {
-	if err := b.Set(node.GetToken().Value); err != nil {
+	if err := b.parse(node.GetToken().Value); err != nil {
 		return syntaxError(node, "%v", err)
 	}
 	return nil
 }
 
-// Set parses the text. With Type it implements pflag.Value.
-func (b *Bytes) Set(text string) error {
+func (b *Bytes) parse(text string) error {
 	for _, u := range byteUnits {
 		number, ok := strings.CutSuffix(text, u.name)
 		if !ok {
@@ -60,9 +59,6 @@ func (b *Bytes) Set(text string) error {
 	}
 	return fmt.Errorf("%q is not a size: write a whole number and one of B, KiB, MiB, GiB, such as 64MiB", text)
 }
-
-// Type is the type's name in --help.
-func (*Bytes) Type() string { return "size" }
 
 // String formats the size in the largest unit that divides it.
 func (b Bytes) String() string {
