@@ -33,9 +33,10 @@ more operations, not even a close.
 # Zones that are down
 
 A zone is down (its breaker is open) after BreakerFailures consecutive failed creates, appends, closes or reads. It then gets no writes,
-and Status reports it. Only a successful append proves a zone healthy. Deletes and listings do not count, and neither do
+and Status reports it. Only a successful append proves a zone healthy, and only if it is as large as those that have failed, or has 1 MiB.
+Deletes and listings do not count, and neither do
 reads that the zone throttles: GC and catch-up reads must not make a zone unavailable for writes. [Bucket.Run] probes
-zones that are down every ProbeInterval by writing and deleting a small object, so they recover automatically. It also
+zones that are down every ProbeInterval by writing and deleting an object of that size, so they recover automatically. It also
 checks idle zones every 15 s with one small read, or with a write if requests are free. If that fails, it continues as
 with a zone that is down until the zone is healthy or down.
 

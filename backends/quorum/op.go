@@ -22,7 +22,7 @@ const (
 	// opOpen is a Create or Close. Only its failure counts, because some backends do not contact the service for it.
 	opOpen
 	// opWrite is an append or a probe. It counts against the zone if it fails, and proves the zone healthy if it
-	// succeeds.
+	// succeeds and has at least zone.failedBytes.
 	opWrite
 )
 
@@ -97,9 +97,7 @@ func (o *op) abandon() {
 	}
 	o.reported = true
 	o.zone.load.stuck++
-	if o.kind.countsAsFailure(err) {
-		o.zone.breaker.RecordFailure(err)
-	}
+	o.recordFailure(err)
 	o.zone.mu.Unlock()
 	o.report(err)
 }
@@ -127,10 +125,11 @@ func (o *op) end(err error) {
 	case reported: // It has failed already.
 		o.zone.load.stuck--
 	case err != nil:
-		if !o.aborted && o.kind.countsAsFailure(err) {
-			o.zone.breaker.RecordFailure(err)
+		if !o.aborted {
+			o.recordFailure(err)
 		}
-	case o.kind == opWrite || (o.kind == opRead && !o.zone.written):
+	case o.isDecisiveWrite() || (o.kind == opRead && !o.zone.written):
+		o.zone.failedBytes = 0
 		o.zone.breaker.Reset()
 	}
 	o.zone.mu.Unlock()
@@ -139,16 +138,31 @@ func (o *op) end(err error) {
 	}
 }
 
+// recordFailure counts err against the zone, if it is such an error. The caller holds zone.mu.
+func (o *op) recordFailure(err error) {
+	if !o.kind.countsAsFailure(err) {
+		return
+	}
+	o.zone.breaker.RecordFailure(err)
+	if o.kind == opWrite {
+		o.zone.failedBytes = min(max(o.zone.failedBytes, o.bytes), maxProbeBytes)
+	}
+}
+
+// isDecisiveWrite reports whether the op's success would prove the zone healthy. The caller holds zone.mu.
+func (o *op) isDecisiveWrite() bool { return o.kind == opWrite && o.bytes >= o.zone.failedBytes }
+
 // postponesProbe reports whether the op counts as activity, which postpones the zone's next probe.
 func (o *op) postponesProbe() bool {
 	switch o.kind {
 	case opWrite:
-		return true
+		return o.isDecisiveWrite()
 	case opOpen:
 		return false // Some backends do not contact the service for it.
 	}
 	// If requests are free, idle zones are probed with writes, and a read or a listing cannot replace those.
-	return !o.zone.bucket.Caps().FreeRequests
+	// Nor can they replace the probe after a failed append.
+	return !o.zone.bucket.Caps().FreeRequests && o.zone.failedBytes == 0
 }
 
 // detach marks the op as a straggler: its caller has returned. If the zone would then exceed MaxStragglerBytes, detach cancels

@@ -16,6 +16,8 @@ const (
 	idleInterval = 15 * time.Second
 	// probeDir is the directory of the objects that probes write and delete.
 	probeDir = "probe"
+	// maxProbeBytes limits the size of a probe, which is as large as the appends that have failed.
+	maxProbeBytes = 1 << 20
 )
 
 // Run probes zones that are down every ProbeInterval, and idle zones every 15 s, so that Status is correct even
@@ -102,8 +104,11 @@ func (p *prober) probeWithWrite(ctx context.Context, name string) {
 	leftovers := append(slices.Clone(p.leftovers[oldestKept:]), name)
 	p.leftovers = leftovers
 	deleted := make(chan struct{}, 1)
-	_ = p.call(ctx, opWrite, "probe "+name, p.opts.ZoneTimeout, func(ctx context.Context) error {
-		return writeAndDelete(ctx, p.bucket, name, leftovers, deleted)
+	p.mu.Lock()
+	size := max(1, p.failedBytes)
+	p.mu.Unlock()
+	_ = p.callWithBytes(ctx, opWrite, "probe "+name, size, p.opts.ZoneTimeout, func(ctx context.Context) error {
+		return writeAndDelete(ctx, p.bucket, name, size, leftovers, deleted)
 	})
 	select {
 	case <-deleted:
@@ -113,10 +118,10 @@ func (p *prober) probeWithWrite(ctx context.Context, name string) {
 	p.breaker.RestartBackoff(time.Now())
 }
 
-// writeAndDelete writes a small object, then deletes it and any leftovers. Only a write proves health: a bucket that
+// writeAndDelete writes an object of size bytes, then deletes it and any leftovers. Only a write proves health: a bucket that
 // can be listed may be full or read-only. A failed delete does not fail the probe.
-func writeAndDelete(ctx context.Context, bucket backends.Bucket, name string, leftovers []string, deleted chan<- struct{}) error {
-	if err := backends.Write(ctx, bucket, name, []byte("probe")); err != nil {
+func writeAndDelete(ctx context.Context, bucket backends.Bucket, name string, size int64, leftovers []string, deleted chan<- struct{}) error {
+	if err := backends.Write(ctx, bucket, name, make([]byte, size)); err != nil {
 		return err
 	}
 	if _, err := bucket.Delete(ctx, leftovers); err == nil {

@@ -1,7 +1,10 @@
 package quorum
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -68,6 +71,57 @@ func TestIdleZoneCosts(t *testing.T) {
 		}
 		require.LessOrEqual(t, z.plans[b].Count(faulty.Read)-before, 1, "reads of a zone that is written to")
 	})
+}
+
+// narrowBucket fails the appends that exceed a limit, like a network path with a wrong MTU.
+type narrowBucket struct {
+	backends.Bucket
+	limit *atomic.Int64
+}
+
+func (b narrowBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
+	w, err := b.Bucket.Create(ctx, name)
+	return narrowWriter{w, b.limit}, err
+}
+
+type narrowWriter struct {
+	backends.Writer
+	limit *atomic.Int64
+}
+
+func (w narrowWriter) Append(ctx context.Context, p []byte, crc uint32) error {
+	if int64(len(p)) > w.limit.Load() {
+		return errors.New("connection reset")
+	}
+	return w.Writer.Append(ctx, p, crc)
+}
+
+// While large writes fail, neither probes nor small writes make a zone healthy. It then recovers without a large write of a caller.
+func TestOnlyLargeWritesFail(t *testing.T) {
+	for _, size := range []int{2000, 3 * maxProbeBytes} {
+		synctest.Test(t, func(t *testing.T) {
+			var limit atomic.Int64
+			limit.Store(1500)
+			z := &cluster{t: t, Bucket: newTest(t, Options{}, narrowBucket{mem.New(mem.Options{}), &limit})}
+			z.running(t)
+			for i := range 20 {
+				require.Error(t, backends.Write(t.Context(), z, fmt.Sprint("large/", i), make([]byte, size)))
+				z.put(fmt.Sprint("small/", i), frame(i))
+				time.Sleep(3 * time.Second)
+				if i > 0 {
+					z.wantDown(a, true)
+				}
+			}
+
+			limit.Store(maxProbeBytes)
+			for i := range 20 {
+				z.put(fmt.Sprint("later/", i), frame(i))
+				time.Sleep(100 * ms)
+			}
+			z.wantDown(a, false)
+			require.NoError(t, z.Close())
+		})
+	}
 }
 
 type freeBucket struct{ backends.Bucket }

@@ -36,6 +36,9 @@ type zone struct {
 	written      bool
 	lastActivity time.Time // when it last responded, failed, or was probed
 	load         load
+	// failedBytes is the size of the largest append that has failed since the zone was last healthy, up to maxProbeBytes.
+	// A smaller write proves nothing: with a wrong MTU, for example, only large writes fail.
+	failedBytes int64
 }
 
 // load counts a zone's operations in progress.
@@ -174,8 +177,15 @@ func (z *zone) status() ZoneStatus {
 func (z *zone) call(ctx context.Context, kind opKind, operation string, timeout time.Duration,
 	f func(ctx context.Context) error,
 ) error {
+	return z.callWithBytes(ctx, kind, operation, 0, timeout, f)
+}
+
+// callWithBytes is call for an operation that sends the given number of bytes.
+func (z *zone) callWithBytes(ctx context.Context, kind opKind, operation string, bytes int64, timeout time.Duration,
+	f func(ctx context.Context) error,
+) error {
 	response := make(chan error, 1)
-	o, err := z.begin(ctx, kind, operation, 0, timeout, func(err error) { response <- err })
+	o, err := z.begin(ctx, kind, operation, bytes, timeout, func(err error) { response <- err })
 	if err != nil {
 		return err
 	}
