@@ -114,21 +114,24 @@ func listNames(untrusted []string) string {
 	return human.List(names)
 }
 
+// stallRemedy ends a stall of the synchronous backup. It first names the remedy that keeps the backup.
+const stallRemedy = "if the other hosts are healthy, stop this broker or move its leaders to them; " +
+	"otherwise, to release the acks without a backup, remove their topics from walbridge.backup.sync.topics"
+
 func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 	var faults []Fault
 	report := s.GetAgent().GetReport()
-	const release = "to release the acks without a backup, remove their topics from walbridge.backup.sync.topics"
 	switch {
 	case !hasQuorum(s):
 		f := Fault{Summary: "the backup has no quorum", Detail: "new records have no backup", Remedy: "bring a quorum of buckets back"}
 		if len(report.GetSyncPartitions()) > 0 {
 			f.Detail = "the acks of synchronous topics time out"
-			f.Remedy += "; " + release
+			f.Remedy = stallRemedy
 		}
 		faults = append(faults, f)
 	case IsSyncStalled(report):
 		detail := "acks time out, because uploads fail or do not run; see the broker's log"
-		faults = append(faults, Fault{"the synchronous backup is stalled", detail, release})
+		faults = append(faults, Fault{"the synchronous backup is stalled", detail, stallRemedy})
 	}
 
 	if s.GetArchiveError() != "" {
