@@ -77,7 +77,7 @@ final class AgentLifecycle implements BrokerLifecycle {
         AbstractConfig config = findArgument(arguments, AbstractConfig.class);
         // A moment later, a leader could already have committed records that are not stored.
         installEarly(Feature.SYNC_BACKUP, replicaManager, config, () -> SyncEvents.install(replicaManager, BrokerProperties.of(config)));
-        // A moment later, a log could already have forgotten batches.
+        // A moment later, a leader could already have rejected a retry.
         installEarly(Feature.PRODUCE_PIPELINING, replicaManager, config,
                 () -> PipelineEvents.install(replicaManager.getClass().getClassLoader()));
         CompletableFuture<Optional<AgentRuntime>> starting = new CompletableFuture<>();

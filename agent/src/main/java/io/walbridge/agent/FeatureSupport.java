@@ -16,9 +16,9 @@ import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.HookResolver;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.hook.Linkage;
-import io.walbridge.agent.pipelining.ForgottenBatchHooks;
 import io.walbridge.agent.pipelining.PipelineHooks;
 import io.walbridge.agent.pipelining.ProducePipelining;
+import io.walbridge.agent.pipelining.RetryHooks;
 import io.walbridge.agent.query.QueryHooks;
 import io.walbridge.agent.relay.Relay;
 import io.walbridge.agent.relay.hooks.RelayHooks;
@@ -147,7 +147,7 @@ final class FeatureSupport {
             case SELECTOR -> List.of(new PartitionHooks(loader), new Requests(loader), new SelectorHooks(loader));
             case RELAY -> List.of(new LogHooks(loader), new AuthorizedRequests(loader), new RelayHooks(loader));
             case PRODUCE_PIPELINING ->
-                    List.of(new BrokerHooks(loader), new Requests(loader), new PipelineHooks(loader), new ForgottenBatchHooks(loader));
+                    List.of(new BrokerHooks(loader), new Requests(loader), new PipelineHooks(loader), new RetryHooks(loader));
             case BACKUP -> List.of(new LogHooks(loader));
             case SYNC_BACKUP -> List.of(new LogHooks(loader), new SyncHooks(loader));
         };

@@ -82,7 +82,6 @@ class KafkaHooksTest {
     @CsvSource({
         "kafka.server.AbstractFetcherThread, partitionMapCond, RELAY",
         "kafka.network.Processor, tryUnmuteChannel, PRODUCE_PIPELINING",
-        "org.apache.kafka.storage.internals.log.ProducerStateManager, loadFromSnapshot, PRODUCE_PIPELINING",
         "org.apache.kafka.storage.internals.log.ProducerStateEntry, batchMetadata, PRODUCE_PIPELINING",
         "kafka.server.ReplicaManager, findPreferredReadReplica, SELECTOR",
         "com.github.luben.zstd.Zstd, compress, ACCOUNTING",

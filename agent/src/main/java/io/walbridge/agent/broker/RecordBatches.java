@@ -50,8 +50,8 @@ public final class RecordBatches {
      * @param size of the whole batch, in bytes
      * @param maxTimestamp in Unix milliseconds, or -1
      */
-    public record Header(long baseOffset, int lastOffsetDelta, int size, long maxTimestamp, long producerId, short producerEpoch,
-                         int baseSequence) {
+    public record Header(long baseOffset, int lastOffsetDelta, int size, int leaderEpoch, long maxTimestamp, long producerId,
+                         short producerEpoch, int baseSequence) {
         public long lastOffset() {
             return baseOffset + lastOffsetDelta;
         }
@@ -90,8 +90,8 @@ public final class RecordBatches {
     public static Header header(ByteBuffer bytes) {
         int start = bytes.position();
         return new Header(bytes.getLong(start + BASE_OFFSET), bytes.getInt(start + LAST_OFFSET_DELTA), sizeOfFirst(bytes),
-                bytes.getLong(start + MAX_TIMESTAMP), bytes.getLong(start + PRODUCER_ID), bytes.getShort(start + PRODUCER_EPOCH),
-                bytes.getInt(start + BASE_SEQUENCE));
+                bytes.getInt(start + LEADER_EPOCH), bytes.getLong(start + MAX_TIMESTAMP), bytes.getLong(start + PRODUCER_ID),
+                bytes.getShort(start + PRODUCER_EPOCH), bytes.getInt(start + BASE_SEQUENCE));
     }
 
     /**

@@ -19,7 +19,6 @@ import java.util.List;
 
 /** The advice for produce pipelining. */
 public final class PipelineAdvice {
-    static final KafkaClass PRODUCER_STATE = named("org.apache.kafka.storage.internals.log.ProducerStateManager");
     static final KafkaMember VALIDATE_SEQUENCE = UNIFIED_LOG.member("analyzeAndValidateProducerState");
 
     private static final KafkaClass PROCESSOR = named("kafka.network.Processor");
@@ -35,8 +34,7 @@ public final class PipelineAdvice {
             // Kafka mutes a connection, which means that it stops reading from it, while a request is pending.
             new WovenMethod(PROCESSOR.member("handleChannelMuteEvent"), MuteEvent.class),
             new WovenMethod(PROCESSOR.member("tryUnmuteChannel"), Unmuting.class),
-            // A log forgets batches of its producers, and receives their retries.
-            new WovenMethod(PRODUCER_STATE.member("loadFromSnapshot"), SnapshotLoaded.class),
+            // A log checks whether a batch is a retry.
             new WovenMethod(VALIDATE_SEQUENCE, ValidatingSequence.class)));
 
     private PipelineAdvice() {}
@@ -105,19 +103,18 @@ public final class PipelineAdvice {
         }
     }
 
-    /** Runs after ProducerStateManager.loadFromSnapshot. Kafka then replays the batches from the snapshot's offset on. */
-    static final class SnapshotLoaded {
-        @Advice.OnMethodExit(suppress = Throwable.class)
-        static void exit(@Advice.This Object producers, @Advice.FieldValue("lastMapOffset") long offset) {
-            PipelineEvents.snapshotLoaded(producers, offset);
-        }
-    }
-
-    /** Runs under the log's lock, before UnifiedLog.analyzeAndValidateProducerState checks whether a batch is a duplicate. */
+    /** Runs under the log's lock, around UnifiedLog.analyzeAndValidateProducerState, which checks whether a batch is a duplicate. */
     static final class ValidatingSequence {
         @Advice.OnMethodEnter(suppress = Throwable.class)
-        static void enter(@Advice.This Object log, @Advice.Argument(1) Object records, @Advice.Argument(2) Object origin) {
-            PipelineEvents.validatingSequence(log, records, origin);
+        static Deque<Object> enter(@Advice.This Object log, @Advice.Argument(1) Object records, @Advice.Argument(2) Object origin) {
+            return PipelineEvents.validatingSequence(log, records, origin);
+        }
+
+        @Advice.OnMethodExit(onThrowable = Throwable.class, suppress = Throwable.class)
+        static void exit(@Advice.Enter Deque<Object> batchesWithOriginal) {
+            if (batchesWithOriginal != null) {
+                batchesWithOriginal.removeFirst();
+            }
         }
     }
 }

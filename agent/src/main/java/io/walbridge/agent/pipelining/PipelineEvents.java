@@ -12,7 +12,7 @@ import java.util.List;
  * The entry points for {@link PipelineAdvice}. They are public because the advice is inlined into Kafka's classes.
  *
  * <p>Until the entry points for requests are activated, each of them only reads a field. Afterwards they stay active even if pipelining
- * is disabled, because the pending responses must still be ordered. The entry points for logs are active from the installation on,
+ * is disabled, because the pending responses must still be ordered. The entry point for logs is active from the installation on,
  * because a retry can belong to a request that was pipelined before a restart, or by another leader.
  */
 public final class PipelineEvents {
@@ -21,32 +21,23 @@ public final class PipelineEvents {
     /** Null until the activation. */
     private static volatile ProducePipelining pipelining;
     /** Null if the broker cannot pipeline requests. */
-    private static volatile ForgottenBatches forgottenBatches;
+    private static volatile RetryLookup retryLookup;
 
     private PipelineEvents() {}
 
-    /** Recognizes the retries of forgotten batches from now on. Call it before the broker loads its logs. */
+    /** Looks up retries in the logs from now on. Call it before the broker leads a partition. */
     public static void install(ClassLoader loader) throws HookMismatchException {
-        forgottenBatches = new ForgottenBatches(new ForgottenBatchHooks(loader));
+        retryLookup = new RetryLookup(new RetryHooks(loader));
     }
 
     /** Whether {@link #install} has succeeded. Otherwise no request may be pipelined. */
     public static boolean isInstalled() {
-        return forgottenBatches != null;
+        return retryLookup != null;
     }
 
-    /** See {@link ForgottenBatches#onSnapshotLoaded}. */
-    public static void snapshotLoaded(Object producers, long offset) {
-        if (isInstalled()) {
-            forgottenBatches.onSnapshotLoaded(producers, offset);
-        }
-    }
-
-    /** See {@link ForgottenBatches#beforeAppend}. */
-    public static void validatingSequence(Object log, Object records, Object origin) {
-        if (isInstalled()) {
-            forgottenBatches.beforeAppend(log, records, origin);
-        }
+    /** See {@link RetryLookup#addOriginal}. */
+    public static Deque<Object> validatingSequence(Object log, Object records, Object origin) {
+        return isInstalled() ? retryLookup.addOriginal(log, records, origin) : null;
     }
 
     /** A network thread starts an iteration of its loop. */

@@ -16,8 +16,8 @@ import java.util.Collection;
 import java.util.Deque;
 import java.util.Optional;
 
-/** The members of Kafka that {@link ForgottenBatches} uses. */
-public final class ForgottenBatchHooks extends HookResolver {
+/** The members of Kafka that {@link RetryLookup} uses. */
+public final class RetryHooks extends HookResolver {
     private static final String LOG_PACKAGE = "org.apache.kafka.storage.internals.log.";
 
     // An append.
@@ -26,17 +26,15 @@ public final class ForgottenBatchHooks extends HookResolver {
     final MethodHandle buffer = method(RECORDS_BUFFER, ByteBuffer.class);
 
     // What a log remembers of its producers.
-    private final Class<?> producerState = type(PipelineAdvice.PRODUCER_STATE);
+    private final Class<?> producerState = type(LOG_PACKAGE + "ProducerStateManager");
     private final Class<?> producerEntry = type(LOG_PACKAGE + "ProducerStateEntry");
     final MethodHandle producerStateOf = method(type(UNIFIED_LOG), "producerStateManager", producerState);
     final MethodHandle entryOf = method(producerState, "lastEntry", Optional.class, long.class);
     final MethodHandle producerEpoch = method(producerEntry, "producerEpoch", short.class);
     /** Returns the remembered batches of an entry, oldest first. */
     final MethodHandle batches = getter(producerEntry, "batchMetadata", Deque.class);
-    final MethodHandle maxBatches = getter(producerEntry, "NUM_BATCHES_TO_RETAIN", int.class);
-    /** These two describe the oldest remembered batch. */
+    /** Returns the base sequence of the oldest remembered batch. */
     final MethodHandle firstSequence = method(producerEntry, "firstSeq", int.class);
-    final MethodHandle firstOffset = method(producerEntry, "firstDataOffset", long.class);
     /** Takes the last sequence number, the last offset, the offset delta and the timestamp. */
     final MethodHandle newBatch = constructor(type(LOG_PACKAGE + "BatchMetadata"), int.class, long.class, int.class, long.class);
 
@@ -55,7 +53,7 @@ public final class ForgottenBatchHooks extends HookResolver {
     final MethodHandle readInto = method(READ_RECORDS_INTO, void.class, ByteBuffer.class, int.class);
 
     /** @throws HookMismatchException naming the first hook that is not as expected */
-    public ForgottenBatchHooks(ClassLoader loader) throws HookMismatchException {
+    public RetryHooks(ClassLoader loader) throws HookMismatchException {
         super(loader);
         requireFirstParameters(PipelineAdvice.VALIDATE_SEQUENCE, type(LOG_OFFSET_METADATA), type(MEMORY_RECORDS), appendOrigin);
     }

@@ -6,11 +6,13 @@ import io.walbridge.agent.broker.RecordBatches.Header;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
+import java.lang.ref.SoftReference;
 import java.nio.ByteBuffer;
-import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.Deque;
+import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
 import java.util.Optional;
@@ -18,105 +20,89 @@ import java.util.TreeMap;
 import java.util.WeakHashMap;
 
 /**
- * Lets Kafka recognize the retry of a batch that precedes a restart, a truncation or a restore (ADR 20).
+ * Lets Kafka recognize the retry of a batch that the log has, whatever came after it (ADR 20).
  *
- * <p>Kafka remembers each producer's last five batches in an <em>entry</em>, but its snapshot of the entries has only the last batch
- * (KAFKA-9199). When a retry is older than its producer's entry, this class reads batch headers backward from the snapshot's offset,
- * and returns the forgotten batches to the entries of all producers. Kafka then checks for a duplicate as usual.
+ * <p>Kafka remembers each producer's last five batches in an <em>entry</em>, and only the last one after a restart (KAFKA-9199).
+ * When a batch is older than its producer's entry, this class looks for its original in the log. It adds the original to the entry
+ * for the duration of Kafka's duplicate check. Kafka then responds as for any duplicate, once the original is committed.
  *
- * <p>Each loaded snapshot has one scan, which a later retry continues. No client can therefore make the broker read a header twice,
- * or use up the scan at the expense of another client.
- *
- * <p>Parameters named log are a UnifiedLog, and those named producers are its ProducerStateManager. Thread-safe, because Kafka
- * calls both entry points under the log's lock, or before it uses the log.
+ * <p>Parameters named log are a UnifiedLog. Thread-safe, because Kafka holds the log's lock during the check.
  */
-final class ForgottenBatches {
-    /** The most headers that one scan reads. */
-    static final int MAX_HEADERS = 20_000;
+final class RetryLookup {
+    private static final Logger LOG = LoggerFactory.getLogger(RetryLookup.class);
 
-    private static final Logger LOG = LoggerFactory.getLogger(ForgottenBatches.class);
+    private final RetryHooks hooks;
+    /** By log. The JVM frees the headers that no lookup has used for a while, and all of them before it runs out of memory. */
+    private final Map<Object, SoftReference<RecentBatches>> caches = Collections.synchronizedMap(new WeakHashMap<>());
 
-    private final ForgottenBatchHooks hooks;
-    /** The scans that can continue, by ProducerStateManager. */
-    private final Map<Object, Scan> scans = Collections.synchronizedMap(new WeakHashMap<>());
-
-    /** The progress of a scan. */
-    private static final class Scan {
-        /** The batches below this offset have not been read. */
-        long offset;
-        int remainingHeaders = MAX_HEADERS;
-
-        Scan(long offset) {
-            this.offset = offset;
-        }
-    }
-
-    ForgottenBatches(ForgottenBatchHooks hooks) {
+    RetryLookup(RetryHooks hooks) {
         this.hooks = hooks;
     }
 
-    /** Kafka has replaced the entries with those of a snapshot, which covers the batches below an offset. */
-    void onSnapshotLoaded(Object producers, long offset) {
-        scans.put(producers, new Scan(offset));
-    }
-
-    /** Runs before Kafka checks whether MemoryRecords are a duplicate. It never throws. */
-    void beforeAppend(Object log, Object records, Object origin) {
+    /**
+     * Runs before Kafka checks whether MemoryRecords are a duplicate. It never throws.
+     *
+     * @return null, or the batches of an entry, whose first element the caller must remove after the check
+     */
+    Deque<Object> addOriginal(Object log, Object records, Object origin) {
         try {
             if (origin != (Object) hooks.clientOrigin.invokeExact()) {
-                return;
+                return null;
             }
-            // Kafka has validated the records, and accepts only one batch from a client.
-            Header batch = RecordBatches.header((ByteBuffer) (Object) hooks.buffer.invokeExact(records));
+            // Kafka accepts only one batch from a client. It has given the batch the log's end offset and the current leader epoch.
+            Header retry = RecordBatches.header((ByteBuffer) (Object) hooks.buffer.invokeExact(records));
             Object producers = (Object) hooks.producerStateOf.invokeExact(log);
-            if (mayBeForgotten(producers, batch)) {
-                continueScan(log, producers, batch);
+            Object entry = ((Optional<?>) (Object) hooks.entryOf.invokeExact(producers, retry.producerId())).orElse(null);
+            if (entry == null || !isOlderThanEntry(retry, entry)) {
+                return null;
             }
+            Header original = cacheOf(log, retry).findOriginal(retry, offset -> readBelow(log, offset));
+            if (original == null) {
+                return null;
+            }
+            LOG.debug("Found the original of a retry at offset {} of {}", original.baseOffset(), log);
+            Deque<Object> batches = batchesOf(entry);
+            batches.addFirst((Object) hooks.newBatch.invokeExact(original.lastSequence(), original.lastOffset(),
+                    original.lastOffsetDelta(), original.maxTimestamp()));
+            return batches;
         } catch (Throwable e) {
             LOG.debug("Cannot check whether a batch for {} is a retry", log, e);
-        }
-    }
-
-    /** Whether a batch is older than its producer's entry, and the entry has room for older batches. */
-    private boolean mayBeForgotten(Object producers, Header batch) throws Throwable {
-        Object entry = incompleteEntry(producers, batch);
-        return entry != null && batch.precedes((int) hooks.firstSequence.invokeExact(entry));
-    }
-
-    /** Returns the entry of a batch's producer if it has the same epoch, at least one batch, and room for more. Otherwise returns null. */
-    private Object incompleteEntry(Object producers, Header batch) throws Throwable {
-        if (!batch.hasSequence()) {
             return null;
         }
-        Object entry = ((Optional<?>) (Object) hooks.entryOf.invokeExact(producers, batch.producerId())).orElse(null);
-        if (entry == null || (short) hooks.producerEpoch.invokeExact(entry) != batch.producerEpoch()) {
-            return null;
-        }
-        int size = batchesOf(entry).size();
-        return size > 0 && size < (int) hooks.maxBatches.invokeExact() ? entry : null;
     }
 
-    /** Reads until the entry of a retry reaches back to that retry, or is full. A scan ends at its limit, the log's start, or an error. */
-    private void continueScan(Object log, Object producers, Header retry) {
-        Scan scan = scans.remove(producers);
-        if (scan == null) {
-            return;
+    private boolean isOlderThanEntry(Header batch, Object entry) throws Throwable {
+        return batch.hasSequence()
+                && batch.producerEpoch() == (short) hooks.producerEpoch.invokeExact(entry)
+                && !batchesOf(entry).isEmpty()
+                && batch.precedes((int) hooks.firstSequence.invokeExact(entry));
+    }
+
+    /** A cache is valid for one leader epoch, because Kafka can truncate the log between two epochs. */
+    private RecentBatches cacheOf(Object log, Header retry) {
+        SoftReference<RecentBatches> reference = caches.get(log);
+        RecentBatches cache = reference == null ? null : reference.get();
+        if (cache == null || cache.leaderEpoch != retry.leaderEpoch()) {
+            cache = new RecentBatches(retry.leaderEpoch(), retry.baseOffset());
+            caches.put(log, new SoftReference<>(cache));
         }
+        return cache;
+    }
+
+    /** See {@link RecentBatches.Reader}. */
+    private List<Header> readBelow(Object log, long offset) {
         try {
-            NavigableMap<Long, Object> segments = segmentsOf(log);
-            while (mayBeForgotten(producers, retry)) {
-                Map.Entry<Long, Object> segment = segments.lowerEntry(scan.offset);
-                if (segment == null || scan.remainingHeaders == 0) {
-                    return;
-                }
-                for (Header batch : readPrevious(scan, segment.getKey(), segment.getValue())) {
-                    remember(producers, batch);
+            // Compaction can leave a segment without a batch below the offset.
+            for (Object segment : segmentsOf(log).headMap(offset, false).descendingMap().values()) {
+                List<Header> headers = readIndexInterval(segment, offset);
+                if (!headers.isEmpty()) {
+                    return headers;
                 }
             }
-            scans.put(producers, scan);
         } catch (Throwable e) {
-            LOG.warn("Cannot read the earlier batches of {}, so a producer's retry may be duplicated", log, e);
+            LOG.warn("Cannot read the batches below offset {} of {}, so a producer's retry may fail or be duplicated", offset, log, e);
         }
+        return List.of();
     }
 
     /** Returns a log's segments by their base offsets. */
@@ -129,47 +115,32 @@ final class ForgottenBatches {
     }
 
     /**
-     * Moves a scan back to the previous entry of the offset index, and returns the headers in between, newest first. A segment can
-     * only be read forward, from its start or from such an entry.
+     * Returns the headers between an offset and the previous entry of the offset index, newest first. A segment can only be read
+     * forward, from its start or from such an entry.
      */
-    private Deque<Header> readPrevious(Scan scan, long baseOffset, Object segment) throws Throwable {
+    private List<Header> readIndexInterval(Object segment, long endOffset) throws Throwable {
         Object index = (Object) hooks.indexOf.invokeExact(segment);
-        int start = (int) hooks.position.invokeExact((Object) hooks.lookup.invokeExact(index, scan.offset - 1));
+        int position = (int) hooks.position.invokeExact((Object) hooks.lookup.invokeExact(index, endOffset - 1));
         int segmentSize = (int) hooks.segmentSize.invokeExact(segment);
         Object records = (Object) hooks.recordsOf.invokeExact(segment);
 
-        Deque<Header> headers = new ArrayDeque<>();
-        int position = start;
-        long nextOffset = baseOffset;
-        while (position < segmentSize && nextOffset < scan.offset && scan.remainingHeaders > 0) {
-            scan.remainingHeaders--;
+        List<Header> headers = new ArrayList<>();
+        long nextOffset = -1;
+        while (position < segmentSize && nextOffset < endOffset) {
+            if (headers.size() == RecentBatches.MAX_BATCHES) {
+                throw new IllegalStateException("the offset index is too sparse; lower index.interval.bytes");
+            }
             ByteBuffer bytes = ByteBuffer.allocate(RecordBatches.HEADER_SIZE);
             hooks.readInto.invokeExact(records, (Object) bytes, position);
             Header header = RecordBatches.header(bytes);
-            headers.addFirst(header);
+            if (header.baseOffset() < endOffset) {
+                headers.add(header);
+            }
             position += header.size();
             nextOffset = header.lastOffset() + 1;
         }
-        // Compaction can remove a segment's first batches, or all of them.
-        scan.offset = start == 0 || headers.isEmpty() ? baseOffset : headers.getLast().baseOffset();
+        Collections.reverse(headers);
         return headers;
-    }
-
-    /**
-     * Adds a batch to its producer's entry, if it directly precedes the entry's oldest batch. Any other batch could date from before
-     * an expiration of the entry, and have the sequence numbers of a future batch, which Kafka would then discard as a duplicate.
-     */
-    private void remember(Object producers, Header batch) throws Throwable {
-        Object entry = incompleteEntry(producers, batch);
-        if (entry == null) {
-            return;
-        }
-        boolean isEarlierInLog = batch.lastOffset() < (long) hooks.firstOffset.invokeExact(entry);
-        if (isEarlierInLog && batch.nextSequence() == (int) hooks.firstSequence.invokeExact(entry)) {
-            Object metadata = (Object) hooks.newBatch.invokeExact(batch.lastSequence(), batch.lastOffset(), batch.lastOffsetDelta(),
-                    batch.maxTimestamp());
-            batchesOf(entry).addFirst(metadata);
-        }
     }
 
     @SuppressWarnings("unchecked")

@@ -12,11 +12,11 @@
  *   <li>{@code ProducePipelining} is the switch, and decides which requests qualify.
  *   <li>{@code PipelinedConnection} decides for one connection when it may be read, and which response is next.
  *   <li>{@code ProcessorPipeline} applies those decisions to the connections of one network thread.
- *   <li>{@code ForgottenBatches} keeps producers idempotent when a broker restarts with several of their batches unacknowledged.
+ *   <li>{@code RetryLookup} keeps producers idempotent when a leader changes with several of their batches unacknowledged.
  *   <li>{@code PipelineAdvice} is woven into Kafka, and calls {@code PipelineEvents}.
  * </ul>
  *
  * <p>The package has no thread of its own. Nearly everything runs on Kafka's network threads, each with its own state. A request
- * handler thread only looks for forgotten batches, and wakes a request's network thread after the append.
+ * handler thread only looks up retries, and wakes a request's network thread after the append.
  */
 package io.walbridge.agent.pipelining;

@@ -3,6 +3,7 @@ package io.walbridge.agent.pipelining;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.broker.RecordBatches;
@@ -12,6 +13,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.compress.Compression;
 import org.apache.kafka.common.record.FileRecords;
 import org.apache.kafka.common.record.MemoryRecords;
+import org.apache.kafka.common.record.RecordBatch;
 import org.apache.kafka.common.record.SimpleRecord;
 import org.apache.kafka.common.utils.Time;
 import org.junit.jupiter.api.AfterEach;
@@ -29,41 +31,46 @@ import java.lang.reflect.Method;
 import java.net.URLClassLoader;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Deque;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 
 /** The test stands in for a UnifiedLog, with Kafka's real segments, indexes, producer state and snapshots. */
-class ForgottenBatchesTest {
+class RetryLookupTest {
     private static final long PRODUCER = 7;
     private static final short EPOCH = 3;
     private static final int RECORDS_PER_BATCH = 2;
+    /** Fewer batches than this are between two entries of the offset index. */
+    private static final int MAX_INDEX_INTERVAL = 60;
     @AutoClose
     private static final URLClassLoader KAFKA = StockKafka.loaderForRequests();
 
     @TempDir
     private File directory;
     private final List<Object> segments = new ArrayList<>();
-    /** What the scan sees of the segments. It counts their reads. */
+    /** What the lookup sees of the segments. It counts their reads. */
     private final List<Object> observedSegments = new ArrayList<>();
-    private ForgottenBatches forgotten;
+    private RetryLookup lookup;
     private Object log;
     private Object producers;
     private long endOffset;
+    private int leaderEpoch;
     private int reads;
     private boolean isDiskBroken;
 
     /** A batch of a producer, and the offset that it has in the log. */
-    private record Batch(long producer, short epoch, int sequence, long offset) {
-        MemoryRecords records(int valueBytes) {
-            SimpleRecord record = new SimpleRecord(offset, new byte[valueBytes]);
-            return MemoryRecords.withIdempotentRecords(offset, Compression.NONE, producer, epoch, sequence, 0, record, record);
+    private record Batch(long producer, short epoch, int sequence, int count, long offset) {
+        MemoryRecords records(long baseOffset, int leaderEpoch) {
+            SimpleRecord[] records = Collections.nCopies(count, new SimpleRecord(offset, new byte[1])).toArray(SimpleRecord[]::new);
+            return MemoryRecords.withIdempotentRecords(baseOffset, Compression.NONE, producer, epoch, sequence, leaderEpoch, records);
         }
     }
 
     @BeforeEach
     void createLog() throws Exception {
-        forgotten = new ForgottenBatches(new ForgottenBatchHooks(KAFKA));
+        lookup = new RetryLookup(new RetryHooks(KAFKA));
         log = Stubs.withAnswers(KAFKA.loadClass("kafka.log.UnifiedLog"), Map.of(
                 "producerStateManager", arguments -> producers,
                 "logSegments", arguments -> observedSegments,
@@ -82,163 +89,235 @@ class ForgottenBatchesTest {
     /** The sequence numbers wrap around nowhere, between two batches, and within a batch. */
     @ParameterizedTest
     @ValueSource(ints = {0, Integer.MAX_VALUE - 5, Integer.MAX_VALUE - 6})
-    void kafkaRecognizesTheSameFiveBatchesAsBeforeARestart(int firstSequence) throws Exception {
+    void aRetryIsRecognizedWhateverCameAfterIt(int firstSequence) throws Exception {
         List<Batch> batches = new ArrayList<>();
-        for (int i = 0; i < 6; i++) {
+        for (int i = 0; i < 12; i++) {
             batches.add(append(PRODUCER, (firstSequence + i * RECORDS_PER_BATCH) & Integer.MAX_VALUE));
+            append(PRODUCER + 1, i * RECORDS_PER_BATCH);
             appendOthers(100);
             if (i % 2 == 1) {
                 roll();
             }
         }
-        restart();
-        assertFalse(isRemembered(batches.get(4)), "Kafka has fixed KAFKA-9199");
-        for (Batch batch : batches.subList(1, 6)) {
-            assertTrue(retry(batch), batch.toString());
+        assertFalse(isRemembered(batches.get(6)), "Kafka remembers more than five batches");
+        for (Batch batch : batches) {
+            assertTrue(isDuplicate(batch), batch.toString());
         }
-        assertFalse(retry(batches.get(0)));
+
+        restart();
+        assertFalse(isRemembered(batches.get(10)), "Kafka has fixed KAFKA-9199");
+        for (Batch batch : batches) {
+            assertTrue(isDuplicate(batch), batch.toString());
+        }
     }
 
     @Test
     void batchesThatAreNoRetriesCauseNoReading() throws Exception {
-        append(PRODUCER, 0);
+        Batch first = append(PRODUCER, 0);
         Batch last = append(PRODUCER, 2);
         restart();
-        assertTrue(retry(last));
-        assertFalse(retry(new Batch(PRODUCER, EPOCH, 4, -1)));
-        assertFalse(retry(new Batch(PRODUCER, EPOCH, 100, -1)));
-        assertFalse(retry(new Batch(PRODUCER, (short) (EPOCH + 1), 0, -1)));
-        assertFalse(retry(new Batch(PRODUCER + 1, EPOCH, 0, -1)));
-        forgotten.beforeAppend(log, new Batch(PRODUCER, EPOCH, 0, 0).records(1), origin("REPLICATION"));
+        assertTrue(isDuplicate(last));
+        assertFalse(isDuplicate(unsent(PRODUCER, EPOCH, 4)));
+        assertFalse(isDuplicate(unsent(PRODUCER, EPOCH, 100)));
+        assertFalse(isDuplicate(unsent(PRODUCER, EPOCH + 1, 0)));
+        assertFalse(isDuplicate(unsent(PRODUCER + 1, EPOCH, 0)));
+        assertNull(lookup.addOriginal(log, first.records(endOffset, leaderEpoch), origin("REPLICATION")));
         assertEquals(0, reads);
     }
 
     @Test
-    void aScanStopsAtTheRetryAndContinuesForAnEarlierOne() throws Exception {
-        Batch early = append(PRODUCER, 0);
-        append(PRODUCER, 2);
+    void aLookupReadsOnlyAsFarAsItsOriginal() throws Exception {
+        Batch early = appendDisplaced(PRODUCER, 0);
         appendOthers(1000);
-        Batch late = append(PRODUCER + 1, 0);
-        append(PRODUCER + 1, 2);
-        restart();
-        assertTrue(retry(late));
-        assertTrue(reads < 100, reads + " reads");
-        assertTrue(retry(early));
-        assertEquals(1004, reads);
+        Batch late = appendDisplaced(PRODUCER + 1, 0);
+        assertTrue(isDuplicate(late));
+        assertTrue(reads < MAX_INDEX_INTERVAL, reads + " reads");
+        assertTrue(isDuplicate(early));
+        assertEquals(1012, reads);
     }
 
-    /** The client sends old sequence numbers under producer ids from before the restart, under new ids, and under new epochs. */
+    /** The client sends old sequence numbers under many producer ids and epochs, and appends batches in between. */
     @Test
-    void oldSequenceNumbersInALoopCauseABoundedAmountOfReading() throws Exception {
-        Batch tooFar = append(PRODUCER, 0);
-        append(PRODUCER, 2);
-        appendOthers(2 * ForgottenBatches.MAX_HEADERS);
+    void wrongSequenceNumbersNeitherRepeatTheReadingNorUseUpAnotherLookup() throws Exception {
+        Batch tooFar = appendDisplaced(PRODUCER, 0);
+        appendOthers(RecentBatches.MAX_BATCHES);
+        Batch bystander = appendDisplaced(PRODUCER + 1, 0);
         for (long producer = 100; producer < 150; producer++) {
             append(producer, 1000);
         }
-        Batch bystander = append(PRODUCER + 1, 0);
-        append(PRODUCER + 1, 2);
-        restart();
 
-        for (long producer = 100; producer < 200; producer++) {
-            assertFalse(retry(new Batch(producer, EPOCH, 998, -1)));
-            for (short epoch = EPOCH + 1; epoch < EPOCH + 4; epoch++) {
-                append(new Batch(producer, epoch, 1000, endOffset), 1);
-                assertFalse(retry(new Batch(producer, epoch, 998, -1)));
-            }
+        assertFalse(isDuplicate(tooFar));
+        assertTrue(reads < RecentBatches.MAX_BATCHES + MAX_INDEX_INTERVAL, reads + " reads");
+        reads = 0;
+        for (long producer = 100; producer < 150; producer++) {
+            assertFalse(isDuplicate(unsent(producer, EPOCH, 998)));
         }
-        assertFalse(retry(tooFar));
-        assertTrue(retry(bystander));
-        assertEquals(ForgottenBatches.MAX_HEADERS, reads);
+        assertEquals(0, reads);
+
+        for (long producer = 125; producer < 175; producer++) {
+            append(producer, EPOCH + 1, 1000);
+            reads = 0;
+            assertFalse(isDuplicate(unsent(producer, EPOCH + 1, 998)));
+            assertTrue(reads < MAX_INDEX_INTERVAL, reads + " reads");
+        }
+        assertTrue(isDuplicate(bystander));
+        assertTrue(isDuplicate(appendDisplaced(PRODUCER + 2, 0)));
     }
 
     @Test
-    void aTruncationAllowsAnotherScan() throws Exception {
-        Batch first = append(PRODUCER, 0);
-        append(PRODUCER, 2);
-        restart();
-        assertTrue(retry(first));
-        loadSnapshot();
-        assertFalse(isRemembered(first));
-        assertTrue(retry(first));
+    void theLookupMovesWithTheEndOfTheLog() throws Exception {
+        Batch early = appendDisplaced(PRODUCER, 0);
+        assertTrue(isDuplicate(early));
+        appendOthers(RecentBatches.MAX_BATCHES + 1000);
+        Batch late = appendDisplaced(PRODUCER + 1, 0);
+        reads = 0;
+        assertTrue(isDuplicate(late));
+        assertFalse(isDuplicate(early));
+        assertTrue(reads < RecentBatches.MAX_BATCHES + MAX_INDEX_INTERVAL, reads + " reads");
     }
 
-    /** After its entry had expired, the producer started again. Its next batch has the sequence numbers of an earlier one. */
+    /** Kafka acknowledges a duplicate once the high watermark has passed the offset that the lookup gives it. */
     @Test
-    void aBatchOfAnExpiredEntryIsNotRemembered() throws Exception {
-        Batch expired = append(PRODUCER, 12);
+    void afterATruncationARetryWaitsForItsNewOffset() throws Exception {
+        Batch truncated = appendDisplaced(PRODUCER, 0);
+        assertTrue(isDuplicate(truncated));
+
+        call(segments.get(0), "truncateTo", 0L);
+        endOffset = 0;
         producers = newProducerState();
-        append(PRODUCER, 10);
-        restart();
-        assertFalse(retry(new Batch(PRODUCER, EPOCH, 8, -1)));
-        assertEquals(2, reads);
-        assertFalse(isRemembered(expired));
+        leaderEpoch++;
+        appendOthers(50);
+        assertTrue(isDuplicate(appendDisplaced(PRODUCER, 0)));
+    }
+
+    /** A producer whose entry has expired may start again with any sequence number. */
+    @Test
+    void aBatchOfAnExpiredEntryIsNoOriginal() throws Exception {
+        appendDisplaced(PRODUCER, 0);
+        producers = newProducerState();
+        assertFalse(isDuplicate(unsent(PRODUCER, EPOCH, 0)));
+
+        // The new batch with the sequence number 4 has overtaken two others.
+        Batch first = appendDisplaced(PRODUCER, 4);
+        assertFalse(isDuplicate(unsent(PRODUCER, EPOCH, 0)));
+        assertFalse(isDuplicate(unsent(PRODUCER, EPOCH, 2)));
+        assertTrue(isDuplicate(first));
+    }
+
+    /** A follower keeps an entry that has expired on the leader, so the entry has batches from before and after the expiration. */
+    @Test
+    void aNewBatchIsNoDuplicateIfTheEntryStartsWithHigherSequenceNumbers() throws Exception {
+        appendDisplaced(PRODUCER, 0);
+        append(PRODUCER, 0);
+        assertFalse(isDuplicate(unsent(PRODUCER, EPOCH, 2)));
     }
 
     @Test
-    void aBatchOfAnEarlierEpochIsNotRemembered() throws Exception {
-        append(new Batch(PRODUCER, (short) (EPOCH - 1), 0, endOffset), 1);
-        append(PRODUCER, 2);
-        restart();
-        assertFalse(retry(new Batch(PRODUCER, EPOCH, 0, 0)));
+    void aBatchOfAnotherEpochIsNoOriginal() throws Exception {
+        Batch fenced = append(PRODUCER, EPOCH - 1, 0);
+        appendDisplaced(PRODUCER, 2);
+        assertFalse(isDuplicate(unsent(PRODUCER, EPOCH, 0)));
+        assertFalse(isDuplicate(fenced));
+    }
+
+    /** The log has the sequence numbers 0 to 11 from before the wrap. The test leaves out the two billion records after them. */
+    @Test
+    void aBatchFromBeforeTheWrapIsNoOriginal() throws Exception {
+        appendDisplaced(PRODUCER, 0);
+        appendDisplaced(PRODUCER, Integer.MAX_VALUE - 11);
+        assertFalse(isDuplicate(unsent(PRODUCER, EPOCH, 0)));
+
+        Batch afterWrap = appendDisplaced(PRODUCER, 0);
+        assertTrue(isDuplicate(afterWrap));
     }
 
     @Test
-    void aScanCrossesTheGapsThatCompactionLeaves() throws Exception {
+    void aBatchThatOnlyOverlapsAnotherIsNoDuplicate() throws Exception {
+        appendDisplaced(PRODUCER, 0);
+        assertFalse(isDuplicate(new Batch(PRODUCER, EPOCH, 0, 1, 0)));
+        assertFalse(isDuplicate(new Batch(PRODUCER, EPOCH, 1, 1, 0)));
+        assertFalse(isDuplicate(new Batch(PRODUCER, EPOCH, 0, 13, 0)));
+    }
+
+    @Test
+    void aLookupCrossesTheGapsThatCompactionLeaves() throws Exception {
         Batch first = append(PRODUCER, 0);
         endOffset += 10;
         roll();
         endOffset += 10;
         roll();
         endOffset += 10;
-        append(new Batch(PRODUCER, EPOCH, 2, endOffset), 100_000);
-        restart();
-        assertTrue(retry(first));
+        append(new Batch(PRODUCER, EPOCH, 2, 1000, endOffset));
+        appendDisplaced(PRODUCER, 1002);
+        assertTrue(isDuplicate(first));
     }
 
     @Test
-    void aReadErrorEndsTheScanAndLeavesTheAnswerToKafka() throws Exception {
-        Batch first = append(PRODUCER, 0);
-        append(PRODUCER, 2);
-        restart();
+    void aReadErrorIsNotRepeatedAndLeavesTheAnswerToKafka() throws Exception {
+        Batch unreadable = appendDisplaced(PRODUCER, 0);
         isDiskBroken = true;
-        assertFalse(retry(first));
-        assertFalse(retry(first));
+        assertFalse(isDuplicate(unreadable));
+        assertFalse(isDuplicate(unreadable));
         assertEquals(1, reads);
+
+        isDiskBroken = false;
+        assertTrue(isDuplicate(appendDisplaced(PRODUCER + 1, 0)));
     }
 
     /** Returns whether Kafka finds the batch as a duplicate when a client sends it. */
-    private boolean retry(Batch batch) throws Exception {
-        forgotten.beforeAppend(log, batch.records(1), origin("CLIENT"));
-        return isRemembered(batch);
+    private boolean isDuplicate(Batch batch) throws Exception {
+        Deque<Object> batches = lookup.addOriginal(log, batch.records(endOffset, leaderEpoch), origin("CLIENT"));
+        boolean isDuplicate = isRemembered(batch);
+        if (batches != null) {
+            batches.removeFirst();
+        }
+        return isDuplicate;
     }
 
+    /** It also checks the offset that Kafka would wait for and return. */
     private boolean isRemembered(Batch batch) throws Exception {
+        RecordBatch sent = batch.records(endOffset, leaderEpoch).firstBatch();
         Optional<?> duplicate = Optional.empty();
         Object entry = ((Optional<?>) call(producers, "lastEntry", batch.producer)).orElse(null);
         if (entry != null) {
-            duplicate = (Optional<?>) call(entry, "findDuplicateBatch", batch.records(1).firstBatch());
+            duplicate = (Optional<?>) call(entry, "findDuplicateBatch", sent);
         }
         if (duplicate.isPresent()) {
-            int lastSequence = batch.records(1).firstBatch().lastSequence();
-            Object expected = type("BatchMetadata").getConstructors()[0].newInstance(lastSequence, batch.offset + 1, 1, batch.offset);
+            int delta = batch.count - 1;
+            Object expected = type("BatchMetadata").getConstructors()[0].newInstance(sent.lastSequence(), batch.offset + delta, delta, batch.offset);
             assertEquals(expected, duplicate.get());
         }
         return duplicate.isPresent();
     }
 
-    private Batch append(long producer, int sequence) throws Exception {
-        Batch batch = new Batch(producer, EPOCH, sequence, endOffset);
-        append(batch, 1);
-        return batch;
+    private static Batch unsent(long producer, int epoch, int sequence) {
+        return new Batch(producer, (short) epoch, sequence, RECORDS_PER_BATCH, 0);
     }
 
-    private void append(Batch batch, int valueBytes) throws Exception {
-        MemoryRecords records = batch.records(valueBytes);
+    /** Appends six batches, and returns the first, which Kafka no longer remembers. */
+    private Batch appendDisplaced(long producer, int sequence) throws Exception {
+        Batch first = append(producer, sequence);
+        for (int i = 1; i <= 5; i++) {
+            append(producer, sequence + i * RECORDS_PER_BATCH);
+        }
+        return first;
+    }
+
+    private Batch append(long producer, int sequence) throws Exception {
+        return append(producer, EPOCH, sequence);
+    }
+
+    private Batch append(long producer, int epoch, int sequence) throws Exception {
+        return append(new Batch(producer, (short) epoch, sequence, RECORDS_PER_BATCH, endOffset));
+    }
+
+    private Batch append(Batch batch) throws Exception {
+        MemoryRecords records = batch.records(endOffset, leaderEpoch);
         write(records);
         Object update = call(producers, "prepareUpdate", batch.producer, origin("REPLICATION"));
         call(update, "append", records.firstBatch(), Optional.empty());
         call(producers, "update", update);
+        return batch;
     }
 
     /** Appends batches of producers without idempotence. */
@@ -258,13 +337,9 @@ class ForgottenBatchesTest {
     private void restart() throws Exception {
         call(producers, "updateMapEndOffset", endOffset);
         call(producers, "takeSnapshot");
-        loadSnapshot();
-    }
-
-    private void loadSnapshot() throws Exception {
         call(producers, "updateMapEndOffset", endOffset + 1); // Kafka reloads only a state that does not end where the log ends.
         call(producers, "truncateAndReload", 0L, endOffset, 0L);
-        forgotten.onSnapshotLoaded(producers, endOffset);
+        leaderEpoch++;
     }
 
     private Object newProducerState() throws Exception {
