@@ -88,6 +88,8 @@ type modelPartition struct {
 	// ledger has the acknowledged records, indexed by offset.
 	ledger   []ledgerRecord
 	logStart int64
+	// committedEpoch is the leader epoch of the last record in the ledger.
+	committedEpoch int32
 }
 
 type ledgerRecord struct {
@@ -162,22 +164,28 @@ func (m *model) produce(p *modelPartition, records int) {
 	for _, value := range m.upload(p, int64(len(p.ledger)), records) {
 		p.ledger = append(p.ledger, ledgerRecord{value: value, acked: time.Now()})
 	}
+	p.committedEpoch = p.epoch
 }
 
 // elect moves a partition's leadership. The old leader may have uploaded a record that it has not acknowledged.
 func (m *model) elect(p *modelPartition) {
-	end := int64(len(p.ledger))
 	hasTail := m.random.IntN(2) == 0
 	if hasTail {
-		m.upload(p, end, 1)
+		m.upload(p, int64(len(p.ledger)), 1)
 	}
+	m.startEpoch(p)
+	if hasTail {
+		m.produce(p, 1+m.random.IntN(2))
+	}
+}
+
+// startEpoch lets a random broker continue after the acknowledged records.
+func (m *model) startEpoch(p *modelPartition) {
+	end := int64(len(p.ledger))
 	p.leader = m.random.Int32N(modelBrokers)
 	p.epoch++
 	earlier := slices.DeleteFunc(slices.Clone(p.epochs), func(e *framev1.EpochStart) bool { return e.StartOffset == end })
 	p.epochs = append(earlier, &framev1.EpochStart{Epoch: p.epoch, StartOffset: end})
-	if hasTail {
-		m.produce(p, 2)
-	}
 	m.changePins(p.leader)
 }
 
@@ -253,6 +261,7 @@ func (m *model) storePins(broker int32) {
 				report.Partitions = append(report.Partitions, &framev1.Pin{
 					TopicId: topic.id[:], Topic: topic.name, Partition: p.id, PartitionCount: int32(len(topic.partitions)), BackedUp: true,
 					LeaderEpoch: p.epoch, LogStartOffset: p.logStart, FirstRequiredOffset: p.logStart, HighWatermark: int64(len(p.ledger)),
+					CommittedEpoch: p.committedEpoch,
 				})
 			}
 		}

@@ -131,9 +131,26 @@ func (v *verdicts) damage(kind uint64) {
 		v.hasLoss = false
 	case 7:
 		v.deleteObjects(some...)
+	case 8:
+		v.loseNewLeader()
 	default:
 		v.hasLoss = false
 	}
+}
+
+// loseNewLeader loses the only upload of a new leader, which has reused the offset of the old leader's last upload.
+func (v *verdicts) loseNewLeader() {
+	topic := v.chooseTopic()
+	p := topic.partitions[0]
+	v.upload(p, int64(len(p.ledger)), 1)
+	v.pass(modelObjectAge)
+	earlierObjects := v.names(catalogtest.Cluster)
+	v.startEpoch(p)
+	v.produce(p, 1)
+	v.deleteObjects(slices.DeleteFunc(v.names(catalogtest.Cluster), func(name string) bool { return slices.Contains(earlierObjects, name) })...)
+	v.pass(time.Minute)
+	report, values := v.replay(topic)
+	v.checkReport(topic, report, values)
 }
 
 // checkWhileLive runs commands while producers write, leaders move, and topics are created and deleted.

@@ -81,6 +81,9 @@ func (c *Catalog) Log(p Partition) Log {
 	default:
 		l.applyPin(pin)
 		l.Doubt = c.doubtOf(pin)
+		if l.endsWithTruncatedRecord(pin) {
+			l.Doubt = "the uploads of its last leader are missing, so its last records may be ones that Kafka had truncated"
+		}
 	}
 	// GC leaves holes among the tiered records, and a broker would serve those holes instead of the remote records.
 	l.Offsets = storedlog.Range{First: max(l.Start, l.Released), Last: storedlog.MaxOffset}
@@ -105,6 +108,14 @@ func (l *Log) applyPin(pin *framev1.Pin) {
 	l.Committed = min(pin.GetHighWatermark(), validBelow)
 	l.EvidenceTime = PinTime(pin)
 	l.isDeselected = !pin.GetBackedUp()
+}
+
+// endsWithTruncatedRecord reports whether an earlier leader's record takes the place of the last one that a pin counts. That
+// happens if the buckets have lost all sections of a later leader, so that no epoch history shows the truncation.
+func (l *Log) endsWithTruncatedRecord(pin *framev1.Pin) bool {
+	last := pin.GetHighWatermark() - 1
+	hasLaterEpoch := pin.GetCommittedEpoch() > l.Newest.Leader.Epoch
+	return hasLaterEpoch && last >= l.Released && l.Stored().Overlaps(storedlog.Range{First: last, Last: last})
 }
 
 // doubtOf returns the reason why corruption may hide records that follow a pin, or "". Lost records that precede the pin

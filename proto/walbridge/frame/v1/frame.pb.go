@@ -651,6 +651,9 @@ type Pin struct {
 	ReportedAtMs int64 `protobuf:"varint,10,opt,name=reported_at_ms,json=reportedAtMs,proto3" json:"reported_at_ms,omitempty"`
 	// The number of partitions that the topic had at that time.
 	PartitionCount int32 `protobuf:"varint,11,opt,name=partition_count,json=partitionCount,proto3" json:"partition_count,omitempty"`
+	// The leader epoch of the last record below high_watermark, or 0 if it is unknown. A stored record at that offset from an
+	// earlier epoch was truncated.
+	CommittedEpoch int32 `protobuf:"varint,12,opt,name=committed_epoch,json=committedEpoch,proto3" json:"committed_epoch,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -762,6 +765,13 @@ func (x *Pin) GetPartitionCount() int32 {
 	return 0
 }
 
+func (x *Pin) GetCommittedEpoch() int32 {
+	if x != nil {
+		return x.CommittedEpoch
+	}
+	return 0
+}
+
 var File_walbridge_frame_v1_frame_proto protoreflect.FileDescriptor
 
 const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
@@ -827,7 +837,7 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\x0ereported_at_ms\x18\x03 \x01(\x03R\freportedAtMs\"E\n" +
 	"\fDeletedTopic\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1a\n" +
-	"\bsequence\x18\x02 \x01(\x03R\bsequence\"\xa2\x03\n" +
+	"\bsequence\x18\x02 \x01(\x03R\bsequence\"\xcb\x03\n" +
 	"\x03Pin\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
@@ -840,7 +850,8 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\alineage\x18\t \x03(\v2\x1e.walbridge.frame.v1.EpochStartR\alineage\x12$\n" +
 	"\x0ereported_at_ms\x18\n" +
 	" \x01(\x03R\freportedAtMs\x12'\n" +
-	"\x0fpartition_count\x18\v \x01(\x05R\x0epartitionCountB`\n" +
+	"\x0fpartition_count\x18\v \x01(\x05R\x0epartitionCount\x12'\n" +
+	"\x0fcommitted_epoch\x18\f \x01(\x05R\x0ecommittedEpochB`\n" +
 	"\x1bio.walbridge.proto.frame.v1P\x01Z?github.com/walbridge/walbridge/proto/walbridge/frame/v1;framev1b\x06proto3"
 
 var (

@@ -16,6 +16,7 @@ import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.NavigableMap;
 import java.util.Optional;
 import java.util.Set;
 import java.util.function.Predicate;
@@ -68,23 +69,36 @@ final class PinReporter {
         boolean isEligible = TopicSelection.ineligibilityReason(leader.isCompacted()).isEmpty();
         long logStart = leader.logStartOffset();
         long firstRequired = leader.firstRequiredOffset();
+        long highWatermark = leader.highWatermark();
+        NavigableMap<Integer, Long> epochs = leader.epochHistory();
         Pin.Builder pin = Pin.newBuilder()
                 .setTopicId(ProtoMapping.bytes(leader.id().topicId()))
                 .setPartition(leader.id().partition())
                 .setLeaderEpoch(leader.leaderEpoch())
                 .setLogStartOffset(logStart)
                 .setFirstRequiredOffset(firstRequired)
-                .setHighWatermark(leader.highWatermark()) // A restore names the offsets below it that it cannot find.
+                .setHighWatermark(highWatermark) // A restore names the offsets below it that it cannot find.
+                .setCommittedEpoch(epochOf(highWatermark - 1, epochs))
                 .setTopic(topic)
                 .setPartitionCount(partitionCount)
                 .setBackedUp(isEligible && isSelected.test(topic));
         if (firstRequired > logStart) { // The remote tier has records, and GC deletes the sections with their leader epochs.
-            leader.epochHistory().forEach((epoch, start) -> pin.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(start)));
+            epochs.forEach((epoch, start) -> pin.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(start)));
         }
         if (leader.isStillLeader()) { // Otherwise the offsets may be those of another leader epoch.
             pins.addPartitions(pin);
             releasedBelow.merge(leader.id(), firstRequired, Math::max);
         }
+    }
+
+    /** Returns the leader epoch of an offset, or 0 if the offset precedes the history. */
+    private static int epochOf(long offset, NavigableMap<Integer, Long> history) {
+        for (Map.Entry<Integer, Long> epoch : history.descendingMap().entrySet()) {
+            if (epoch.getValue() <= offset) {
+                return epoch.getKey();
+            }
+        }
+        return 0;
     }
 
     /** Records the topics that have disappeared since the last report, and forgets those that disappeared long ago. */

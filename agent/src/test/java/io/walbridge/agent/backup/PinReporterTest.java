@@ -42,6 +42,17 @@ class PinReporterTest extends UploadTest {
     }
 
     @Test
+    void aPinHasTheEpochOfTheLastCommittedRecord() {
+        FakePartition partition = lead(1).get(0);
+        append(partition, random, 2);
+        partition.lead(3);
+        start();
+        assertEquals(1, pins().get(0).getCommittedEpoch());
+        append(partition, random, 1);
+        assertEquals(3, pins().get(0).getCommittedEpoch());
+    }
+
+    @Test
     void aReportHasItsTimeAndThePartitionCounts() {
         FakePartition partition = broker.create("t", 2);
         partition.lead(1);
