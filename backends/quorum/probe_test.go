@@ -104,11 +104,12 @@ func TestOnlyLargeWritesFail(t *testing.T) {
 			limit.Store(1500)
 			z := &cluster{t: t, Bucket: newTest(t, Options{}, narrowBucket{mem.New(mem.Options{}), &limit})}
 			z.running(t)
+			synctest.Wait()
 			for i := range 20 {
 				require.Error(t, backends.Write(t.Context(), z, fmt.Sprint("large/", i), make([]byte, size)))
 				z.put(fmt.Sprint("small/", i), frame(i))
 				time.Sleep(3 * time.Second)
-				if i > 0 {
+				if failures := i + 1; failures >= z.opts.BreakerFailures {
 					z.wantDown(a, true)
 				}
 			}
