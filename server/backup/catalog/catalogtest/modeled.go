@@ -139,13 +139,23 @@ func (b *ModeledBucket) List(ctx context.Context, dir string) iter.Seq2[backends
 	}
 }
 
-// objectsBelow requires b.mu.
-func (b *ModeledBucket) objectsBelow(dir string) (all []backends.Object) {
-	if b.objects[dir] != nil {
-		for o := range b.objects[dir].List(context.Background(), "") { // It cannot fail.
-			all = append(all, o)
-		}
+// objectsIn returns a directory's own objects. It requires b.mu.
+func (b *ModeledBucket) objectsIn(dir string) (all []backends.Object) {
+	if b.objects[dir] == nil {
+		return nil
 	}
+	for o, err := range b.objects[dir].List(context.Background(), "") {
+		if err != nil {
+			panic(err) // The directory is valid, and the context is never done.
+		}
+		all = append(all, o)
+	}
+	return all
+}
+
+// objectsBelow requires b.mu.
+func (b *ModeledBucket) objectsBelow(dir string) []backends.Object {
+	all := b.objectsIn(dir)
 	for subdir := range b.subdirs[dir] {
 		all = append(all, b.objectsBelow(subdir)...)
 	}
@@ -195,7 +205,7 @@ func (b *ModeledBucket) Delete(ctx context.Context, names []string) ([]string, e
 
 // removeIfEmpty removes a directory without objects, and then its empty parents. It requires b.mu.
 func (b *ModeledBucket) removeIfEmpty(dir string) {
-	for range b.objects[dir].List(context.Background(), "") {
+	if len(b.objectsIn(dir)) > 0 {
 		return
 	}
 	delete(b.objects, dir)
