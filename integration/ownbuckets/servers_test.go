@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 
@@ -63,8 +64,9 @@ func testOnLocalServers(t *testing.T) {
 		endpoint := s3server.StartMinIO(t, s3server.NewestMinIO)
 		t.Setenv("AWS_ACCESS_KEY_ID", s3server.AccessKey)
 		t.Setenv("AWS_SECRET_ACCESS_KEY", s3server.SecretKey)
-		url := func(dir string) string { return s3URL(s3server.Bucket+"/"+account+"/"+dir, endpoint) }
-		requireSuccess(t, writeConfig(t, url("archive"), url("zone")))
+		_, err := s3server.NewClient(endpoint).CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: new(account)})
+		require.NoError(t, err)
+		requireSuccess(t, writeConfig(t, s3URL(account, endpoint), s3URL(s3server.Bucket+"/"+account, endpoint)))
 	})
 }
 

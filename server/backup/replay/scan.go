@@ -44,7 +44,7 @@ type transaction struct {
 func (p *partition) scanChunk(c catalog.Chunk) error {
 	if c.Lost != nil {
 		p.unreadable = append(p.unreadable, catalog.Gap{Range: c.Range, Reason: c.Lost.Error()})
-		return nil // The result reports the gap, and the other records are still replayed.
+		return nil //nolint:nilerr // The result reports the gap, and the other records are still replayed.
 	}
 	if c.First > p.nextOffset { // The gap may have had abort markers, so the next marker proves nothing about the records before it.
 		p.abandonOpenTransactions()
