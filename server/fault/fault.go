@@ -28,11 +28,15 @@ var noAgent = Fault{
 		"check rwsm.config.target and remote.log.wal.storage.manager.class.name",
 }
 
-// Find returns the daemon's faults. It omits those that only follow from another fault in the list.
+// Find returns the daemon's faults. It omits those that only follow from another fault in the list, except a stall.
 func Find(s *walbridgev1.GetStatusResponse) []Fault {
 	faults := findInAgent(s)
 	if s.GetBrokerId() < 0 { // The daemon opens its buckets only when it knows its broker.
 		return faults
+	}
+	if IsSyncStalled(s.GetAgent().GetReport()) { // Clients are waiting, so this remedy precedes those of the causes.
+		detail := "uploads fail or do not run, so producers time out and consumers get no new records; see the broker's log"
+		faults = append(faults, Fault{"synchronous acks are stalled", detail, stallRemedy})
 	}
 	faults = append(faults, findInBuckets(s)...)
 	if UsesBackup(s) {
@@ -121,17 +125,8 @@ const stallRemedy = "if the other hosts are healthy, stop this broker or move it
 func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 	var faults []Fault
 	report := s.GetAgent().GetReport()
-	switch {
-	case !hasQuorum(s):
-		f := Fault{Summary: "the backup has no quorum", Detail: "new records have no backup", Remedy: "bring a quorum of buckets back"}
-		if len(report.GetSyncPartitions()) > 0 {
-			f.Detail = "the acks of synchronous topics time out"
-			f.Remedy = stallRemedy
-		}
-		faults = append(faults, f)
-	case IsSyncStalled(report):
-		detail := "acks time out, because uploads fail or do not run; see the broker's log"
-		faults = append(faults, Fault{"the synchronous backup is stalled", detail, stallRemedy})
+	if !hasQuorum(s) {
+		faults = append(faults, Fault{"the backup has no quorum", "new records have no backup", "bring a quorum of buckets back"})
 	}
 
 	if s.GetArchiveError() != "" {
