@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/replay"
 	"github.com/walbridge/walbridge/server/backup/restore"
 )
@@ -88,6 +89,10 @@ func (j Job) Replay(ctx context.Context, o ReplayOptions) (*Report, error) {
 		}
 	}
 	report.warnOfDeleted(logs)
+	hasPin := func(l catalog.Log) bool { return l.Doubt != catalog.NoPin }
+	if !slices.ContainsFunc(topic.Logs, hasPin) {
+		report.addWarning("the topic may have had more than %d partitions; if so, create the target topic first", len(topic.Logs))
+	}
 
 	source, err := replay.NewSource(topic.cluster.store, logs, o.Period)
 	if err != nil {

@@ -244,7 +244,7 @@ func TestReplaySelection(t *testing.T) {
 		{name: "deselected", log: "a -", want: "a", isIncomplete: true, text: "no longer backed up", prepare: func(s *replayScene) {
 			s.pins.Partitions[0].BackedUp = false
 		}},
-		{name: "no pin", log: "a", want: "a", isIncomplete: true, text: "no retention pin", prepare: func(s *replayScene) {
+		{name: "no pin", log: "a", want: "a", isIncomplete: true, text: "may have had more than 1 partitions", prepare: func(s *replayScene) {
 			s.pins.Partitions = nil
 		}},
 		{name: "an earlier leader's pin", log: "a b", want: "a b c", text: "offsets at 2026-12-01T12:00:00Z", prepare: func(s *replayScene) {

@@ -1010,7 +1010,8 @@ func (x *SyncPartition) GetLacksFlush() bool {
 // RetentionPins tells GC which records are still needed.
 type RetentionPins struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The partitions that the broker leads. The daemon sets their reported_at_ms.
+	// The partitions that the broker leads.
+	// For a minute after the deletion of a topic, it also has that topic's last pins.
 	Partitions []*v1.Pin `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// The topics that the agent has seen in the cluster's metadata, and that have left it within the last day.
 	DeletedTopicIds [][]byte `protobuf:"bytes,2,rep,name=deleted_topic_ids,json=deletedTopicIds,proto3" json:"deleted_topic_ids,omitempty"`

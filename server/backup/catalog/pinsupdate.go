@@ -38,7 +38,7 @@ type PinsUpdate struct {
 	Content  []byte
 }
 
-// Update merges a broker's valid report with the broker's stored pins. Each reported pin gets the time of the report. The
+// Update merges a broker's valid report with the broker's stored pins. A pin without a time gets that of the report. The
 // sequence number of the result is at least minSequence, and exceeds those of the broker's other objects. Update modifies neither
 // p nor the report.
 func (p *Pins) Update(broker int32, report *framev1.PinSet, minSequence int64, expiry DeletionExpiry) PinsUpdate {
@@ -89,7 +89,7 @@ func (p *Pins) mergePins(broker int32, report *framev1.PinSet) map[partitionKey]
 	}
 	for _, reported := range report.GetPartitions() {
 		pin := proto.CloneOf(reported)
-		pin.ReportedAtMs = report.GetReportedAtMs()
+		pin.ReportedAtMs = cmp.Or(pin.GetReportedAtMs(), report.GetReportedAtMs())
 		add(pin)
 	}
 	return pins

@@ -39,6 +39,10 @@ func TestFormerLeadersPinKeepsItsTime(t *testing.T) {
 	require.Equal(t, time.UnixMilli(2000), PinTime(pins.Of(topic, 1)))
 	require.Zero(t, PinTime(pins.Of(topic, 2)))
 	require.EqualValues(t, 5, pins.Of(topic, 1).GetPartitionCount())
+
+	repeated := &framev1.PinSet{ReportedAtMs: 3000, Partitions: []*framev1.Pin{{TopicId: topic[:], Partition: 1, ReportedAtMs: 2500}}}
+	pins = storeReport(t, f, 1, 0, repeated, DeletionExpiry{})
+	require.Equal(t, time.UnixMilli(2500), PinTime(pins.Of(topic, 1)), "the last pin of a deleted topic has its own time")
 }
 
 func TestDeletionsExpireByTime(t *testing.T) {

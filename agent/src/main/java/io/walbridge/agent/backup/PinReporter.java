@@ -29,6 +29,8 @@ import java.util.function.Predicate;
 final class PinReporter {
     /** How long a deletion is reported. That outlasts an outage of the daemon, which stores it. */
     private static final Duration DELETION_TTL = Duration.ofDays(1);
+    /** How long the last pins of a deleted topic are reported. A daemon stores a change within 11 seconds. */
+    private static final Duration LAST_PIN_TTL = Duration.ofMinutes(1);
 
     /** The topics that the metadata had at the last report, and those whose upload has begun since. */
     private Set<Uuid> existingTopics = new HashSet<>();
@@ -39,6 +41,11 @@ final class PinReporter {
      * start. GC may have deleted the records below it.
      */
     private final Map<TopicIdPartition, Long> releasedBelow = new HashMap<>();
+    /**
+     * The latest pin of each partition that this broker has uploaded, with its own time. Without these, a topic that is deleted
+     * within seconds would have no stored pin, and so its backup would not be known to be complete.
+     */
+    private final Map<TopicIdPartition, Pin> lastPins = new LinkedHashMap<>();
 
     /**
      * Returns the current pins, or empty while the controller has fenced the broker, because its metadata may then be stale.
@@ -54,17 +61,29 @@ final class PinReporter {
                 .setReportedAtMs(System.currentTimeMillis())
                 .addAllLiveBrokers(liveBrokers);
         for (LeaderPartition leader : broker.leaderPartitions()) {
-            int partitionCount = broker.partitionCount(leader.id().topicId());
-            if (partitionCount > 0) { // Kafka removes a deleted topic from the metadata before it stops the partitions.
-                addPin(pins, leader, partitionCount, isSelected);
-            }
+            readPin(broker, leader, isSelected).ifPresent(pin -> {
+                pins.addPartitions(pin);
+                lastPins.replace(leader.id(), pin);
+                releasedBelow.merge(leader.id(), pin.getFirstRequiredOffset(), Math::max);
+            });
         }
         trackDeletions(broker.topicIds(), nowNanos);
         missingSince.keySet().forEach(topic -> pins.addDeletedTopicIds(ProtoMapping.bytes(topic)));
+        lastPins.forEach((partition, pin) -> {
+            if (missingSince.containsKey(partition.topicId())) {
+                pins.addPartitions(pin);
+            }
+        });
         return Optional.of(pins.build());
     }
 
-    private void addPin(RetentionPins.Builder pins, LeaderPartition leader, int partitionCount, Predicate<String> isSelected) {
+    /** Returns a partition's pin, or empty if its topic is deleted or the broker is no longer its leader. */
+    private static Optional<Pin> readPin(Broker broker, LeaderPartition leader, Predicate<String> isSelected) {
+        long timeMs = System.currentTimeMillis();
+        int partitionCount = broker.partitionCount(leader.id().topicId());
+        if (partitionCount == 0) { // Kafka removes a deleted topic from the metadata before it stops the partitions.
+            return Optional.empty();
+        }
         String topic = leader.id().topic();
         boolean isEligible = TopicSelection.ineligibilityReason(leader.isCompacted()).isEmpty();
         long logStart = leader.logStartOffset();
@@ -81,14 +100,13 @@ final class PinReporter {
                 .setCommittedEpoch(epochOf(highWatermark - 1, epochs))
                 .setTopic(topic)
                 .setPartitionCount(partitionCount)
+                .setReportedAtMs(timeMs)
                 .setBackedUp(isEligible && isSelected.test(topic));
         if (firstRequired > logStart) { // The remote tier has records, and GC deletes the sections with their leader epochs.
             epochs.forEach((epoch, start) -> pin.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(start)));
         }
-        if (leader.isStillLeader()) { // Otherwise the offsets may be those of another leader epoch.
-            pins.addPartitions(pin);
-            releasedBelow.merge(leader.id(), firstRequired, Math::max);
-        }
+        // After a leader change, the offsets may be those of another leader epoch.
+        return leader.isStillLeader() ? Optional.of(pin.build()) : Optional.empty();
     }
 
     /** Returns the leader epoch of an offset, or 0 if the offset precedes the history. */
@@ -109,16 +127,18 @@ final class PinReporter {
             }
         }
         existingTopics = new HashSet<>(topics);
+        lastPins.keySet().removeIf(id -> nowNanos - missingSince.getOrDefault(id.topicId(), nowNanos) > LAST_PIN_TTL.toNanos());
         missingSince.values().removeIf(sinceNanos -> nowNanos - sinceNanos > DELETION_TTL.toNanos());
         releasedBelow.keySet().removeIf(id -> !existingTopics.contains(id.topicId()));
     }
 
     /**
-     * Records that a topic's upload begins, because the topic may be deleted before the next report. Kafka adds a topic to the
+     * Records that a partition's upload begins, because the topic may be deleted before the next report. Kafka adds a topic to the
      * metadata before the broker leads any of its partitions.
      */
-    synchronized void markUploaded(Uuid topic) {
-        existingTopics.add(topic);
+    synchronized void markUploaded(Broker broker, LeaderPartition leader) {
+        existingTopics.add(leader.id().topicId());
+        readPin(broker, leader, topic -> true).ifPresent(pin -> lastPins.put(leader.id(), pin));
     }
 
     /** Whether the log requires offsets again that GC may have deleted. That happens when tiered storage is disabled. */

@@ -234,7 +234,7 @@ final class UploadRegistry {
         if (!leader.isStillLeader()) {
             return false; // The log may have been truncated while its history and offsets were read.
         }
-        pins.markUploaded(leader.id().topicId());
+        pins.markUploaded(broker, leader);
         if (resumePoint == null) {
             pins.markReuploading(leader);
             // An unusable position must go, or a restart could mistake it for the progress of this upload.

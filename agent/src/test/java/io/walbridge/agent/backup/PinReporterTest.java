@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.backup;
 
+import static java.util.concurrent.TimeUnit.SECONDS;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -60,8 +61,21 @@ class PinReporterTest extends UploadTest {
         long beforeMs = System.currentTimeMillis();
         assertTrue(manager.pins().orElseThrow().getReportedAtMs() >= beforeMs);
         assertEquals(3, pins().get(0).getPartitionCount());
+    }
+
+    @Test
+    void theLastPinOfADeletedTopicIsReportedForAMinute() {
+        FakePartition partition = lead(1).get(0);
+        PinReporter reporter = new PinReporter();
+        reporter.markUploaded(broker, broker.leaderPartitions().iterator().next());
+        append(partition, random, 5);
+        List<Pin> last = reporter.report(broker, topic -> true, 0).orElseThrow().getPartitionsList();
+        assertEquals(partition.end(), last.get(0).getHighWatermark());
+
         broker.deletedTopics.add(partition.id().topicId());
-        assertEquals(List.of(), pins());
+        assertEquals(last, reporter.report(broker, topic -> true, 0).orElseThrow().getPartitionsList());
+        assertEquals(last, reporter.report(broker, topic -> true, SECONDS.toNanos(59)).orElseThrow().getPartitionsList());
+        assertEquals(List.of(), reporter.report(broker, topic -> true, SECONDS.toNanos(61)).orElseThrow().getPartitionsList());
     }
 
     @Test
@@ -73,6 +87,7 @@ class PinReporterTest extends UploadTest {
         awaitUploaded(partition);
         broker.deletedTopics.add(partition.id().topicId());
         assertEquals(List.of(ProtoMapping.bytes(partition.id().topicId())), manager.pins().orElseThrow().getDeletedTopicIdsList());
+        assertEquals(List.of(1), pins().stream().map(Pin::getPartitionCount).toList());
     }
 
     private List<String> backedUpTopics() {
