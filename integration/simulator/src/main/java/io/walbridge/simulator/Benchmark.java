@@ -95,7 +95,7 @@ final class Benchmark {
         Path directory = Files.createDirectory(scratch.resolve("cluster"));
         ClusterSpec spec = clusterSpec();
         TopicCatalog topics = new TopicCatalog();
-        Traffic traffic = new Traffic(spec, topics, clientId -> TOPIC, violations);
+        Traffic traffic = new Traffic(spec, topics, violations);
         Network.install(traffic);
         Scheduler.begin(0, new Node("supervisor"), crash -> violations.addNow(Invariant.NO_CRASH, crash));
         try {

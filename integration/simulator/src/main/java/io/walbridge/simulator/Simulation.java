@@ -95,7 +95,7 @@ final class Simulation {
         this.hasAgent = hasAgent;
         log = LogCapture.install(violations, isVerbose);
         launcher = new Launcher(violations, log);
-        traffic = new Traffic(plan.cluster(), topics, clientId -> plan.workload().producer(clientId).orElseThrow().topic(), violations);
+        traffic = new Traffic(plan.cluster(), topics, violations);
         network = Network.install(traffic);
     }
 
@@ -103,7 +103,7 @@ final class Simulation {
     Outcome run(Path scratch) throws IOException, InterruptedException {
         Path directory = Files.createDirectory(scratch.resolve("cluster"));
         if (plan.hasSyncBackup()) {
-            backup = BackupStore.install(plan.hasSealingBuckets(), violations);
+            backup = BackupStore.install(plan.hasSealingBuckets(), plan.backupLinger(), violations);
         }
         Scheduler.begin(plan.seed(), new Node("supervisor"), crash -> violations.addNow(Invariant.NO_CRASH, crash));
         try {
@@ -241,7 +241,7 @@ final class Simulation {
         launcher.startThread(Scheduler.node(), "exports", () -> {
             while (true) {
                 VirtualTime.sleep(EXPORT_INTERVAL);
-                promise.checkExports();
+                promise.checkNextExport();
             }
         });
         injectFaults();

@@ -50,6 +50,8 @@ public final class Operator {
 
     private static final Duration RETRY_TIMEOUT = Duration.ofSeconds(60);
     private static final Duration RETRY_BACKOFF = Duration.ofMillis(100);
+    /** In this time, every healthy broker applies a change of the metadata. */
+    private static final Duration METADATA_DELAY = Duration.ofMillis(100);
 
     private final ClusterSpec spec;
     private final TopicCatalog topics;
@@ -187,6 +189,7 @@ public final class Operator {
      * partition direct. That election would have the same result, but it would be one more fault.
      */
     public void preferCurrentLeaders() throws InterruptedException {
+        VirtualTime.sleep(METADATA_DELAY); // Right after an election, a broker can still describe the old leader.
         for (PartitionState state : describeAll()) {
             if (state.leader >= 0 && state.leader != state.replicas.get(0) && !isReassigning()) {
                 List<Integer> replicas = new ArrayList<>(state.followers());

@@ -7,8 +7,10 @@ import io.walbridge.simulator.fault.ConfigFaults;
 import io.walbridge.simulator.fault.Fault;
 import io.walbridge.simulator.fault.FaultSequence;
 import io.walbridge.simulator.workload.ConsumerSpec;
+import io.walbridge.simulator.workload.ProducerSpec;
 import io.walbridge.simulator.workload.WorkloadSpec;
 
+import java.time.Duration;
 import java.util.List;
 
 /**
@@ -23,6 +25,9 @@ public record Plan(String name, String summary, long seed, ClusterSpec cluster, 
     static final String SCENARIO = "scenario";
     /** It starts the name of a plan whose buckets can seal. */
     static final String SEALED_PREFIX = "sealed-";
+    /** With a longer combine.linger, a backlog needs fewer requests a second, and so less CPU time. */
+    static final Duration BACKLOG_LINGER = Duration.ofMillis(100);
+    private static final Duration DEFAULT_LINGER = Duration.ofMillis(25);
 
     public boolean isScenario() {
         return summary.equals(SCENARIO);
@@ -40,6 +45,12 @@ public record Plan(String name, String summary, long seed, ClusterSpec cluster, 
     /** Whether the backup's buckets can seal, like those of GCS Rapid. */
     public boolean hasSealingBuckets() {
         return name.startsWith(SEALED_PREFIX);
+    }
+
+    /** Returns the daemons' combine.linger, the minimum interval between the writes of the synchronous backup. */
+    public Duration backupLinger() {
+        boolean hasBacklog = workload.producers().stream().anyMatch(producer -> producer.style() == ProducerSpec.Style.BACKLOGGED);
+        return hasBacklog ? BACKLOG_LINGER : DEFAULT_LINGER;
     }
 
     Plan withSealingBuckets() {

@@ -14,7 +14,6 @@ import io.walbridge.simulator.fault.RelayFaults;
 import io.walbridge.simulator.fault.TopicFaults;
 import io.walbridge.simulator.storage.DaemonConstants;
 import io.walbridge.simulator.storage.StorageHost;
-import io.walbridge.simulator.workload.ProducerSpec;
 import io.walbridge.simulator.workload.WorkloadSpec;
 import org.apache.kafka.common.TopicPartition;
 
@@ -61,7 +60,7 @@ final class RandomFaults {
         this.dice = dice;
         this.cluster = cluster;
         this.workload = workload;
-        relayedTopics = workload.producers().stream().map(ProducerSpec::topic).distinct()
+        relayedTopics = workload.producedTopics().stream()
                 .filter(topic -> cluster.topic(topic).isRelayed() && !topic.equals(Topics.QUEUE)).toList();
     }
 

@@ -19,7 +19,7 @@ public final class RandomPlan {
         Dice dice = new Dice(seed);
         RandomFaults.Profile profile = RandomFaults.Profile.of(seed);
         ClusterSpec cluster = new RandomCluster(dice.split()).draw();
-        WorkloadSpec workload = new RandomWorkload(dice.split(), profile).draw();
+        WorkloadSpec workload = new RandomWorkload(dice.split(), profile, cluster.storage()).draw();
         List<FaultSequence> faults = new RandomFaults(dice.split(), cluster, workload).draw(profile);
         String summary = (profile + " faults, " + describe(cluster)).toLowerCase(Locale.ROOT).replace('_', '-');
         Plan plan = new Plan(Long.toString(seed), summary, seed, cluster, workload, faults);

@@ -8,7 +8,6 @@ import io.walbridge.simulator.fault.Fault;
 import io.walbridge.simulator.fault.FaultSequence;
 import io.walbridge.simulator.fault.SelectorFaults;
 import io.walbridge.simulator.workload.ConsumerSpec;
-import io.walbridge.simulator.workload.ProducerSpec;
 import io.walbridge.simulator.workload.WorkloadSpec;
 
 import java.util.ArrayList;
@@ -23,7 +22,7 @@ final class RandomSelector {
     RandomSelector(Dice dice, Plan plan) {
         this.dice = dice;
         this.plan = plan;
-        topics = plan.workload().producers().stream().map(ProducerSpec::topic).distinct().toList();
+        topics = plan.workload().producedTopics();
     }
 
     Plan draw() {

@@ -22,6 +22,7 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Stream;
 
 /**
  * Draws the plan of a seed with the synchronous backup. Four sequences overlap: failures of hosts, an operator's changes, changes of
@@ -30,10 +31,11 @@ import java.util.Map;
 final class RandomSyncPlan {
     static final String PREFIX = "sync-";
     static final String TOPIC = "orders";
-    static final TopicPartition PARTITION = new TopicPartition(TOPIC, 0);
 
     /** A second topic, whose sections share frames with those of the first. It never expires. */
     private static final String OTHER_TOPIC = "payments";
+    /** It is never selected, and shares requests with the other topics. */
+    private static final String UNSELECTED_TOPIC = "clicks";
     private static final int MAX_RECORD_BYTES = 200;
     private static final int HOST_FAULTS = 3;
     private static final int OPERATIONS = 4;
@@ -44,12 +46,16 @@ final class RandomSyncPlan {
     private final PlanBuilder plan;
     private final boolean hasSeveralDisks;
     private final boolean expires;
+    private final int partitionCount;
+    private final boolean hasBacklog;
 
     private RandomSyncPlan(long seed) {
         dice = new Dice(seed);
         plan = newPlan(PREFIX + seed).summary("synchronous backup");
         hasSeveralDisks = dice.oneIn(4);
         expires = dice.oneIn(2);
+        partitionCount = dice.between(2, 3);
+        hasBacklog = dice.oneIn(2);
     }
 
     static Plan draw(long seed) {
@@ -89,8 +95,10 @@ final class RandomSyncPlan {
         if (dice.oneIn(2)) { // A deselected topic then continues with the asynchronous backup.
             plan.brokerProperty("walbridge.backup.topics", TOPIC + "," + OTHER_TOPIC);
         }
-        for (String topic : List.of(TOPIC, OTHER_TOPIC)) {
-            plan.topic(topic, isRelayed, drawReplicas());
+        for (String topic : List.of(TOPIC, OTHER_TOPIC, UNSELECTED_TOPIC)) {
+            int partitions = topic.equals(TOPIC) ? partitionCount : 1;
+            int factor = drawReplicationFactor();
+            plan.partitionedTopic(topic, isRelayed, Stream.generate(() -> drawReplicas(factor)).limit(partitions).toList());
             plan.topicConfigs(Map.of("min.insync.replicas", "1"));
             if (dice.oneIn(3)) {
                 plan.topicConfigs(Map.of("segment.ms", "3000"));
@@ -98,10 +106,14 @@ final class RandomSyncPlan {
         }
     }
 
-    private List<Integer> drawReplicas() {
+    private int drawReplicationFactor() {
+        return dice.pick(1, 1, 2, 2, 3);
+    }
+
+    private List<Integer> drawReplicas(int factor) {
         List<Integer> brokers = new ArrayList<>(dice.pick(List.of(1, 2, 3), List.of(3, 2, 1)));
         Collections.rotate(brokers, dice.between(0, 2));
-        return List.copyOf(brokers.subList(0, dice.pick(1, 1, 2, 2, 3)));
+        return List.copyOf(brokers.subList(0, factor));
     }
 
     /**
@@ -114,7 +126,13 @@ final class RandomSyncPlan {
         if (dice.oneIn(3)) {
             plan.producer(producer("acks-one", drawTopic(), false, ProducerSpec.Style.PIPELINED, dice.millis(200, 600)));
         }
-        plan.consumer(new ConsumerSpec("consumer", Zone.B, "", List.of(TOPIC, OTHER_TOPIC), dice.oneIn(2), dice.millis(50, 300)));
+        List<String> topics = List.of(TOPIC, OTHER_TOPIC, UNSELECTED_TOPIC);
+        if (hasBacklog) {
+            List<String> backlogTopics = dice.pick(List.of(TOPIC), List.of(TOPIC, UNSELECTED_TOPIC), topics);
+            ProducerSpec backlogged = ProducerSpec.backlogged(Zone.A, backlogTopics, Plan.BACKLOG_LINGER);
+            plan.producer(dice.oneIn(2) ? backlogged : backlogged.withShortTimeout());
+        }
+        plan.consumer(new ConsumerSpec("consumer", Zone.B, "", topics, dice.oneIn(2), dice.millis(50, 300)));
     }
 
     private String drawTopic() {
@@ -122,7 +140,7 @@ final class RandomSyncPlan {
     }
 
     private TopicPartition drawPartition() {
-        return dice.oneIn(4) ? new TopicPartition(OTHER_TOPIC, 0) : PARTITION;
+        return dice.oneIn(4) ? new TopicPartition(OTHER_TOPIC, 0) : new TopicPartition(TOPIC, dice.between(0, partitionCount - 1));
     }
 
     /** After a short pause, a failure hits the recovery from the previous one. */
@@ -143,8 +161,8 @@ final class RandomSyncPlan {
     private void drawOperations() {
         for (int i = 0; i < OPERATIONS; i++) {
             List<Fault> candidates = new ArrayList<>();
-            candidates.add(new SyncFaults.Reassign(drawPartition(), drawReplicas()));
-            candidates.add(new SyncFaults.Reassign(drawPartition(), drawReplicas()));
+            candidates.add(new SyncFaults.Reassign(drawPartition(), drawReplicas(drawReplicationFactor())));
+            candidates.add(new SyncFaults.Reassign(drawPartition(), drawReplicas(drawReplicationFactor())));
             candidates.add(new LeaderChanges.Election(drawPartition(), dice.choice(), false));
             candidates.add(new Outages.ResetConnections(dice.between(1, 3)));
             if (hasSeveralDisks) {

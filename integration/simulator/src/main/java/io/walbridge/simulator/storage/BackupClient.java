@@ -30,15 +30,13 @@ public final class BackupClient implements AutoCloseable {
     /** The daemon stores the pins of only some reports. One in this many is stored. */
     private static final int STORED_REPORT_ODDS = 3;
 
-    /** The default of combine.linger. */
-    private static final Duration INTERVAL = Duration.ofMillis(25);
     private static final Duration BACKGROUND_INTERVAL = Duration.ofMillis(250);
 
     private final BackupStore store = BackupStore.current();
     private final StorageHost host = ObjectStorage.current().localHost();
     private final int broker;
-    private final WriteSchedule awaitedWrites = new WriteSchedule(INTERVAL);
-    private final WriteSchedule backgroundWrites = new WriteSchedule(BACKGROUND_INTERVAL);
+    private final WriteSchedule awaitedWrites = new WriteSchedule();
+    private final WriteSchedule backgroundWrites = new WriteSchedule();
     /** Whether the agent has reported pins with an enabled backup. A cluster without a backup stores no pins. */
     private boolean hasBackup;
 
@@ -52,20 +50,14 @@ public final class BackupClient implements AutoCloseable {
      * objects, which fail and complete independently. That allows more orders than the daemon does.
      */
     private static final class WriteSchedule {
-        private final long intervalNanos;
         /** The beginning of the latest write. It is in the future while uploads wait for it. */
-        private long writeNanos;
-
-        WriteSchedule(Duration interval) {
-            intervalNanos = interval.toNanos();
-            writeNanos = VirtualTime.now().toNanos() - intervalNanos;
-        }
+        private long writeNanos = Long.MIN_VALUE;
 
         /** Returns the time until an upload that arrives now is written. */
-        synchronized Duration delay() {
+        synchronized Duration delay(Duration interval) {
             long nowNanos = VirtualTime.now().toNanos();
             if (writeNanos <= nowNanos) {
-                writeNanos = Math.max(nowNanos, writeNanos + intervalNanos);
+                writeNanos = Math.max(nowNanos, writeNanos + interval.toNanos());
             }
             return Duration.ofNanos(writeNanos - nowNanos);
         }
@@ -82,8 +74,7 @@ public final class BackupClient implements AutoCloseable {
             for (Section section : sections) {
                 frame.add(ByteString.copyFrom(section.read(0, section.sizeInBytes())));
             }
-            WriteSchedule schedule = header.getBackground() ? backgroundWrites : awaitedWrites;
-            VirtualTime.sleep(schedule.delay());
+            VirtualTime.sleep(header.getBackground() ? backgroundWrites.delay(BACKGROUND_INTERVAL) : awaitedWrites.delay(store.linger()));
             awaitProcess(daemon);
             CopyLogSegmentDataResponse response = CopyLogSegmentDataResponse.parseFrom(write(daemon, frame));
             if (store.seals()) {

@@ -14,6 +14,7 @@ import io.walbridge.simulator.runtime.Node;
 import io.walbridge.simulator.runtime.VirtualTime;
 import io.walbridge.simulator.storage.KafkaRecords;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.ProduceRequestData;
 import org.apache.kafka.common.message.ProduceResponseData;
@@ -47,8 +48,11 @@ final class ConnectionParser implements Network.ConnectionObserver {
     private final FrameAssembler responses = new FrameAssembler(this::onResponse);
     private final Deque<PendingRequest> pending = new ArrayDeque<>();
 
-    /** @param producedBytes by partition; empty unless it is a Produce request */
-    private record PendingRequest(RequestHeader header, Map<Integer, Integer> producedBytes) {}
+    /** @param topic its name, or its id from Produce version 13 */
+    private record ProducedPartition(Object topic, int index) {}
+
+    /** @param producedBytes empty unless it is a Produce request */
+    private record PendingRequest(RequestHeader header, Map<ProducedPartition, Integer> producedBytes) {}
 
     ConnectionParser(Traffic traffic, Violations violations, Node server, String clientAddress) {
         this.traffic = traffic;
@@ -85,13 +89,14 @@ final class ConnectionParser implements Network.ConnectionObserver {
 
     private void onRequest(ByteBuffer frame) {
         RequestHeader header = RequestHeader.parse(frame);
-        Map<Integer, Integer> producedBytes = new HashMap<>();
+        Map<ProducedPartition, Integer> producedBytes = new HashMap<>();
         if (header.apiKey() == ApiKeys.PRODUCE) {
             for (var topic : new ProduceRequestData(new ByteBufferAccessor(frame), header.apiVersion()).topicData()) {
+                Object nameOrId = nameOrId(topic.name(), topic);
                 for (var partition : topic.partitionData()) {
                     int bytes = KafkaRecords.sizeOf(partition);
-                    producedBytes.put(partition.index(), bytes);
-                    producerTally(header).uncertainBytes += bytes;
+                    producedBytes.put(new ProducedPartition(nameOrId, partition.index()), bytes);
+                    producerTally(header, nameOrId).uncertainBytes += bytes;
                 }
             }
         }
@@ -101,8 +106,20 @@ final class ConnectionParser implements Network.ConnectionObserver {
         pending.add(new PendingRequest(header, producedBytes));
     }
 
-    private Traffic.Tally producerTally(RequestHeader header) {
-        String topic = traffic.topicOfProducer(header.clientId());
+    /** Identifies a topic of a Produce request or response. The simulator is compiled against a Kafka version without their ids. */
+    private static Object nameOrId(String name, Object topic) {
+        try {
+            return name.isEmpty() ? topic.getClass().getMethod("topicId").invoke(topic) : name;
+        } catch (ReflectiveOperationException e) {
+            throw new LinkageError("cannot get the id of a topic", e);
+        }
+    }
+
+    private Traffic.Tally producerTally(RequestHeader header, Object nameOrId) {
+        String topic = nameOrId instanceof Uuid id ? traffic.topicName(id) : (String) nameOrId;
+        if (topic == null) {
+            return new Traffic.Tally(); // The topic is being created again, so its counters are not checked.
+        }
         return traffic.tally(server, new Traffic.Flow(Direction.DIRECTION_PRODUCE, clientZone.rack(), topic, header.clientId()));
     }
 
@@ -149,11 +166,12 @@ final class ConnectionParser implements Network.ConnectionObserver {
 
     /** Records that were acknowledged were certainly appended. */
     private void countProduce(PendingRequest request, ProduceResponseData response) {
-        Traffic.Tally tally = producerTally(request.header);
         for (var topic : response.responses()) {
+            Object nameOrId = nameOrId(topic.name(), topic);
             for (var partition : topic.partitionResponses()) {
                 if (partition.errorCode() == Errors.NONE.code()) {
-                    int bytes = request.producedBytes.get(partition.index());
+                    Traffic.Tally tally = producerTally(request.header, nameOrId);
+                    int bytes = request.producedBytes.get(new ProducedPartition(nameOrId, partition.index()));
                     tally.uncertainBytes -= bytes;
                     tally.bytes += bytes;
                 }

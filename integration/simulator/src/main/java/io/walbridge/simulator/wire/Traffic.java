@@ -24,7 +24,6 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.function.Function;
 
 /** The record bytes that the network carried, as parsed from its packets. It is independent of the agents' accounting. */
 public final class Traffic implements Network.Tap {
@@ -37,7 +36,6 @@ public final class Traffic implements Network.Tap {
     private final List<Fetch> fetches = new ArrayList<>();
     private final List<Redirect> redirects = new ArrayList<>();
     private final Set<Uuid> topicsWithPointers = new LinkedHashSet<>();
-    private final Function<String, String> topicOfProducer;
     private ResponseObserver responseObserver = new ResponseObserver() { };
 
     /** Is called when a broker sends a response. */
@@ -99,11 +97,9 @@ public final class Traffic implements Network.Tap {
         }
     }
 
-    /** @param topicOfProducer returns the only topic of a producer, by its client id */
-    public Traffic(ClusterSpec spec, TopicCatalog topics, Function<String, String> topicOfProducer, Violations violations) {
+    public Traffic(ClusterSpec spec, TopicCatalog topics, Violations violations) {
         this.spec = spec;
         this.topics = topics;
-        this.topicOfProducer = topicOfProducer;
         this.violations = violations;
     }
 
@@ -185,10 +181,6 @@ public final class Traffic implements Network.Tap {
 
     Zone zoneOfFirstLeader(String topic, int partition) {
         return spec.broker(spec.topic(topic).replicasOf(partition).get(0)).zone();
-    }
-
-    String topicOfProducer(String clientId) {
-        return topicOfProducer.apply(clientId);
     }
 
     /** Returns null if the host has no broker. */

@@ -30,7 +30,7 @@ public final class Workload {
         for (ProducerSpec producer : spec.producers()) {
             ProducerClient client = new ProducerClient(producer, cluster, history, violations, random.split());
             stoppable.add(launcher.startClient(producer.zone(), producer.name(),
-                    () -> client.run(() -> isStopped, () -> pausedTopics.contains(producer.topic()))));
+                    () -> client.run(() -> isStopped, pausedTopics::contains)));
         }
         for (ConsumerSpec consumer : spec.consumers()) {
             launcher.startClient(consumer.zone(), consumer.name(), new ConsumerClient(consumer, cluster, network, history)::run);

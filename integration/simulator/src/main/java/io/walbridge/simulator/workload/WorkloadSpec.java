@@ -11,6 +11,11 @@ public record WorkloadSpec(List<ProducerSpec> producers, List<ConsumerSpec> cons
         return producers.stream().filter(producer -> producer.name().equals(name)).findFirst();
     }
 
+    /** Returns the topics that have a producer. */
+    public List<String> producedTopics() {
+        return producers.stream().flatMap(producer -> producer.topics().stream()).distinct().toList();
+    }
+
     public Optional<ConsumerSpec> consumer(String name) {
         return consumers.stream().filter(consumer -> consumer.name().equals(name)).findFirst();
     }
