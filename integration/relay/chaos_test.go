@@ -34,6 +34,8 @@ var chaosLoads = []load.SteadyConfig{
 	{Topic: "large", Partitions: 3, Producers: 2, Rate: 50, Bytes: 10_000, Burst: 10, Sticky: true, Pipelined: true},
 	{Topic: "transactions", Partitions: 3, Producers: 2, Rate: 90, Bytes: 1000, Burst: 3, Transactional: true},
 	{Topic: "java", Partitions: 3, Rate: 200, Bytes: 1000, Pipelined: true},
+	// Each record is a batch, and a relayed topic takes fewer batches than this rate.
+	{Topic: "backlog", Partitions: 6, Rate: 1200, Bytes: 200, Pipelined: true, Backlog: 60},
 	{Topic: "acks-1", Partitions: 3, Rate: 50, Bytes: 1000, Pipelined: true, Acks: kgo.LeaderAck(), MayReorder: true},
 	// librdkafka sends one request per partition and burst. Without bursts, it needs pipelining to sustain this rate.
 	{
@@ -42,8 +44,12 @@ var chaosLoads = []load.SteadyConfig{
 	},
 }
 
-// chaosPrograms are the producers, by topic, that do not use franz-go.
-var chaosPrograms = map[string]string{"java": "Produce.java", "librdkafka": "produce.py"}
+// chaosPrograms are the producers, by topic, that do not use franz-go. Each has a file, and then its settings.
+var chaosPrograms = map[string][]string{
+	"java":       {"Produce.java"},
+	"backlog":    {"Produce.java", "batch.size=256"},
+	"librdkafka": {"produce.py"},
+}
 
 // kafkaFaults are injected one at a time and with a full ISR, so that min.insync.replicas=2 can always be met.
 var kafkaFaults = map[string]disruption.Fault{
@@ -93,8 +99,8 @@ func TestChaos(t *testing.T) {
 	for _, cfg := range chaosLoads {
 		require.NoError(t, c.CreateTopic(t.Context(), cfg.Topic, cfg.Partitions, nil))
 		cfg.Client = append(c.Client(), kgo.StopProducerOnDataLossDetected())
-		if file, ok := chaosPrograms[cfg.Topic]; ok {
-			cfg.Program = c.clientProgram(t, cfg.Topic, file, cfg.Topic)
+		if program, ok := chaosPrograms[cfg.Topic]; ok {
+			cfg.Program = c.clientProgram(t, cfg.Topic, program[0], cfg.Topic, program[1:]...)
 		}
 		workloads = append(workloads, c.produce(t, cfg))
 	}

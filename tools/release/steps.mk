@@ -87,6 +87,11 @@ RELEASE_STEPS += relay-clients
 step-relay-clients: need-root ci-deps brokers install-librdkafka install-frameworks
 	$(call go-step,./integration/relay,TestProducers TestFrameworks TestMutualTLS)
 
+# Elections and a rolling restart, while Java, librdkafka and franz-go have a backlog for synchronous and relayed topics.
+RELEASE_STEPS += backlog
+step-backlog: brokers install-librdkafka
+	$(call go-step,./integration/relay,TestElectionsUnderBacklog)
+
 # A rolling Kafka upgrade, and a rolling installation and removal of the agent.
 RELEASE_STEPS += relay-upgrade
 step-relay-upgrade: need-root brokers

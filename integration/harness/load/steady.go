@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/process"
@@ -41,6 +43,9 @@ type SteadyConfig struct {
 	Sticky bool
 	// Pipelined sends a burst without waiting for the previous one. Otherwise a stall lowers the rate.
 	Pipelined bool
+	// Backlog, if positive, is the most bursts of a Pipelined producer that await their acknowledgements. With a Rate that the
+	// topic cannot sustain, the producer then always has a backlog, which does not grow.
+	Backlog int
 	// Transactional sends each burst in a transaction and aborts every fourth. It overrides Pipelined.
 	Transactional bool
 	// Acks defaults to kgo.AllISRAcks.
@@ -160,10 +165,12 @@ func (s *Steady) run(ctx, sending context.Context, p *steadyProducer) {
 	interval := time.Duration(float64(s.cfg.Producers*s.cfg.Burst) / s.cfg.Rate * float64(time.Second))
 	// Spread the producers over the interval.
 	due := time.Now().Add(interval * time.Duration(p.id) / time.Duration(s.cfg.Producers))
-	for await.Sleep(sending, time.Until(due)) == nil && sending.Err() == nil {
+	backlog := semaphore.NewWeighted(cmp.Or(int64(s.cfg.Backlog), math.MaxInt64))
+	for await.Sleep(sending, time.Until(due)) == nil && backlog.Acquire(sending, 1) == nil {
 		s.hold.RLock()
 		wait := s.send(ctx, p, s.cfg.Burst)
 		finish := func() {
+			defer backlog.Release(1)
 			defer s.hold.RUnlock()
 			_ = wait() // Reported by Err.
 		}
