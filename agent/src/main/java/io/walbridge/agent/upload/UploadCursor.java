@@ -40,7 +40,8 @@ public final class UploadCursor {
     private volatile long backoffUntilNanos = System.nanoTime();
     private volatile boolean isDirty;
     private volatile boolean isStopped;
-    private volatile RemoteWalLogSegmentMetadata lastStored;
+    /** Guarded by this object's lock. */
+    private RemoteWalLogSegmentMetadata lastStored;
     /** The rejection with the lowest offset, or null. It may be obsolete. Guarded by this object's lock. */
     private Rejection firstRejection;
 
@@ -132,7 +133,7 @@ public final class UploadCursor {
     }
 
     /** Returns the section that last extended the stored range, or null if no section has. */
-    public RemoteWalLogSegmentMetadata lastStored() {
+    public synchronized RemoteWalLogSegmentMetadata lastStored() {
         return lastStored;
     }
 
@@ -236,14 +237,20 @@ public final class UploadCursor {
         if (!leader.isStillLeader()) {
             return;
         }
+        extendStoredRange(from, to, metadata);
+        if (waiter != null) {
+            waiter.onStored();
+        }
+    }
+
+    /** Holds the lock throughout, so that a caller who sees the longer range also finds its section in {@link #lastStored}. */
+    private synchronized void extendStoredRange(long from, long to, RemoteWalLogSegmentMetadata metadata) {
         storedRange.stored(from, to);
         boolean isContiguous = to <= storedRange.end();
         if (isContiguous) {
             lastStored = metadata;
-            skipStoredOffsets();
-        }
-        if (waiter != null) {
-            waiter.onStored();
+            // A cursor that was rewound must not read offsets again that have been stored since.
+            nextOffset = storedRange.firstMissing(nextOffset);
         }
     }
 
@@ -257,11 +264,6 @@ public final class UploadCursor {
     /** Returns the first rejected section, unless its start has since been stored or has left the log. */
     public synchronized Optional<Rejection> rejection() {
         return Optional.ofNullable(firstRejection).filter(rejected -> storedRange.firstMissing(rejected.from()) == rejected.from());
-    }
-
-    /** Keeps a cursor that was rewound from reading offsets again that have been stored since. */
-    private synchronized void skipStoredOffsets() {
-        nextOffset = storedRange.firstMissing(nextOffset);
     }
 
     /**
