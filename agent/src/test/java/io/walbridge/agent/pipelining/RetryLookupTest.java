@@ -177,8 +177,10 @@ class RetryLookupTest {
     }
 
     /** Kafka acknowledges a duplicate once the high watermark has passed the offset that the lookup gives it. */
-    @Test
-    void afterATruncationARetryWaitsForItsNewOffset() throws Exception {
+    @ParameterizedTest
+    @ValueSource(ints = {0, 25, 50}) // The log grows beyond its former end, to that end, and not as far.
+    void afterATruncationARetryWaitsForItsNewOffset(int oldOffset) throws Exception {
+        appendOthers(oldOffset);
         Batch truncated = appendDisplaced(PRODUCER, 0);
         assertTrue(isDuplicate(truncated));
 
@@ -186,8 +188,10 @@ class RetryLookupTest {
         endOffset = 0;
         producers = newProducerState();
         leaderEpoch++;
-        appendOthers(50);
-        assertTrue(isDuplicate(appendDisplaced(PRODUCER, 0)));
+        appendOthers(20);
+        Batch resent = appendDisplaced(PRODUCER, 0);
+        appendOthers(5);
+        assertTrue(isDuplicate(resent));
     }
 
     /** A producer whose entry has expired may start again with any sequence number. */
