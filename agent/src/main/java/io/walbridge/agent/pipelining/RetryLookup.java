@@ -56,7 +56,8 @@ final class RetryLookup {
             if (entry == null || !isOlderThanEntry(retry, entry)) {
                 return null;
             }
-            Header original = cacheOf(log, retry).findOriginal(retry, offset -> readBelow(log, offset));
+            NavigableMap<Long, Object> segments = segmentsOf(log);
+            Header original = cacheOf(log, retry).findOriginal(retry, offset -> readBelow(log, segments, offset));
             if (original == null) {
                 return null;
             }
@@ -90,10 +91,10 @@ final class RetryLookup {
     }
 
     /** See {@link RecentBatches.Reader}. */
-    private List<Header> readBelow(Object log, long offset) {
+    private List<Header> readBelow(Object log, NavigableMap<Long, Object> segments, long offset) {
         try {
             // Compaction can leave a segment without a batch below the offset.
-            for (Object segment : segmentsOf(log).headMap(offset, false).descendingMap().values()) {
+            for (Object segment : segments.headMap(offset, false).descendingMap().values()) {
                 List<Header> headers = readIndexInterval(segment, offset);
                 if (!headers.isEmpty()) {
                     return headers;

@@ -58,6 +58,7 @@ class RetryLookupTest {
     private long endOffset;
     private int leaderEpoch;
     private int reads;
+    private int segmentListings;
     private boolean isDiskBroken;
 
     /** A batch of a producer, and the offset that it has in the log. */
@@ -73,7 +74,7 @@ class RetryLookupTest {
         lookup = new RetryLookup(new RetryHooks(KAFKA));
         log = Stubs.withAnswers(KAFKA.loadClass("kafka.log.UnifiedLog"), Map.of(
                 "producerStateManager", arguments -> producers,
-                "logSegments", arguments -> observedSegments,
+                "logSegments", arguments -> listSegments(),
                 "toString", arguments -> "the log"));
         producers = newProducerState();
         roll();
@@ -134,6 +135,20 @@ class RetryLookupTest {
         assertTrue(reads < MAX_INDEX_INTERVAL, reads + " reads");
         assertTrue(isDuplicate(early));
         assertEquals(1012, reads);
+    }
+
+    /** Each batch of a usual size has its own index entry, and a log can have thousands of segments. */
+    @Test
+    void aLookupListsTheSegmentsOnce() throws Exception {
+        Batch first = appendDisplaced(PRODUCER, 0);
+        for (int i = 0; i < 100; i++) {
+            write(MemoryRecords.withRecords(endOffset, Compression.NONE, new SimpleRecord(0, new byte[16 << 10])));
+            if (i % 25 == 0) {
+                roll();
+            }
+        }
+        assertTrue(isDuplicate(first));
+        assertEquals(1, segmentListings);
     }
 
     /** The client sends old sequence numbers under many producer ids and epochs, and appends batches in between. */
@@ -363,6 +378,11 @@ class RetryLookupTest {
                 "baseOffset", arguments -> call(segment, "baseOffset"),
                 "size", arguments -> call(segment, "size"),
                 "offsetIndex", arguments -> call(segment, "offsetIndex"))));
+    }
+
+    private List<Object> listSegments() {
+        segmentListings++;
+        return observedSegments;
     }
 
     private Object read(FileRecords file, ByteBuffer buffer, int position) throws IOException {
