@@ -3,6 +3,7 @@ package io.walbridge.agent.pipelining;
 
 import io.walbridge.agent.broker.BrokerMetadata;
 import io.walbridge.agent.broker.DynamicSettings;
+import io.walbridge.agent.broker.ListSyntax;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.pipelining.PipelinedConnection.Kind;
@@ -17,7 +18,6 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.util.Map;
-import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.LongAdder;
@@ -71,7 +71,7 @@ public final class ProducePipelining extends DynamicSettings implements Pipelini
     /** A change applies to subsequent requests. */
     @Override
     protected void apply(Map<String, ?> properties) {
-        hasSyncTopics = !Objects.toString(properties.get(sync.property()), "").isBlank();
+        hasSyncTopics = !ListSyntax.parse(properties.get(sync.property())).isEmpty();
         try {
             Object value = properties.get(ENABLE);
             setEnabled((Boolean) DEFINITION.parse(value == null ? Map.of() : Map.of(ENABLE, value)).get(ENABLE));
