@@ -94,7 +94,7 @@ final class BackupRun {
         // These parts determine what is uploaded, and when.
         DirtyPartitions dirtySyncPartitions = new DirtyPartitions();
         registry = new UploadRegistry(broker, config.selection(), dirtyPartitions, dirtySyncPartitions, retained.stoppedUploads(),
-                verifier, retained.pins(), cap);
+                verifier, retained.pins(), config.storage().usesDaemon(), cap);
         engines = List.of(newEngine("walbridge-", dirtyPartitions, config, throttle),
                 newEngine("walbridge-awaited-", dirtySyncPartitions, config, throttle));
 

@@ -42,6 +42,7 @@ final class UploadRegistry {
     private final UploadPositions stoppedUploads;
     private final CheckpointVerifier verifier;
     private final PinReporter pins;
+    private final boolean reportsPins;
     private final WatermarkCap cap;
 
     // The results of the last refresh, which other threads read without the lock.
@@ -59,8 +60,8 @@ final class UploadRegistry {
     private long lastRefreshNanos = System.nanoTime();
     /** The last error of the last refresh, or null if it had none. */
     private String lastFailure;
-    /** The reason that has been logged for each topic that {@link TopicSelection} finds ineligible. */
-    private final Map<Uuid, String> loggedIneligible = new HashMap<>();
+    /** The ineligible topics that have been logged. */
+    private final Set<Uuid> loggedIneligible = new HashSet<>();
 
     /** What one refresh has found so far. */
     private static final class Findings {
@@ -73,9 +74,10 @@ final class UploadRegistry {
     /**
      * @param dirtySyncPartitions connects the cursors for which clients wait to their own engine
      * @param stoppedUploads receives the position of each stopped upload, so that a later upload can resume there
+     * @param reportsPins is false for a third-party storage manager, which has no daemon that takes the reports
      */
     UploadRegistry(Broker broker, TopicSelection selection, DirtyPartitions dirtyPartitions, DirtyPartitions dirtySyncPartitions,
-            UploadPositions stoppedUploads, CheckpointVerifier verifier, PinReporter pins, WatermarkCap cap) {
+            UploadPositions stoppedUploads, CheckpointVerifier verifier, PinReporter pins, boolean reportsPins, WatermarkCap cap) {
         this.broker = broker;
         this.selection = selection;
         this.dirtyPartitions = dirtyPartitions;
@@ -83,6 +85,7 @@ final class UploadRegistry {
         this.stoppedUploads = stoppedUploads;
         this.verifier = verifier;
         this.pins = pins;
+        this.reportsPins = reportsPins;
         this.cap = cap;
     }
 
@@ -156,7 +159,7 @@ final class UploadRegistry {
         Set<Uuid> topics = broker.topicIds();
         stoppedUploads.retainTopics(topics);
         verifier.retainTopics(topics);
-        loggedIneligible.keySet().removeIf(topic -> !topics.contains(topic));
+        loggedIneligible.retainAll(topics);
     }
 
     /** Keeps, replaces or starts the upload of one leader partition. The refresh stops the uploads that are not in the findings. */
@@ -190,9 +193,7 @@ final class UploadRegistry {
         }
         String reason = ineligibility.get();
         findings.ineligibleTopics.put(topic, reason);
-        // Each reason is logged once, even across leader changes.
-        String loggedReason = loggedIneligible.put(leader.id().topicId(), reason);
-        if (!reason.equals(loggedReason)) {
+        if (loggedIneligible.add(leader.id().topicId())) { // Each topic is logged once, even across leader changes.
             LOG.warn("Topic {} is not backed up: {}", topic, reason);
         }
         return false;
@@ -234,7 +235,9 @@ final class UploadRegistry {
         if (!leader.isStillLeader()) {
             return false; // The log may have been truncated while its history and offsets were read.
         }
-        pins.markUploaded(broker, leader);
+        if (reportsPins) { // Only a report forgets the deleted topics.
+            pins.markUploaded(broker, leader);
+        }
         if (resumePoint == null) {
             pins.markReuploading(leader);
             // An unusable position must go, or a restart could mistake it for the progress of this upload.

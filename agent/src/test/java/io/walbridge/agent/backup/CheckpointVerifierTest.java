@@ -117,7 +117,7 @@ class CheckpointVerifierTest {
         known.put(end(partition.id(), 1, 10));
         verifier.add(end(partition.id(), 1, 5));
         UploadRegistry partitions = new UploadRegistry(broker, new TopicSelection(List.of(Pattern.compile("t"))),
-                new DirtyPartitions(), new DirtyPartitions(), known, verifier, new PinReporter(), WatermarkCap.NONE);
+                new DirtyPartitions(), new DirtyPartitions(), known, verifier, new PinReporter(), /* reportsPins= */ true, WatermarkCap.NONE);
         partitions.refresh();
         assertEquals(known.all(), partitions.current().stream().map(PartitionBackup::position).toList());
         assertEquals(0, storage.fetches.get());

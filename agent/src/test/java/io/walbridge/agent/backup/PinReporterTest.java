@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
+import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.shim.ProtoMapping;
@@ -88,6 +89,16 @@ class PinReporterTest extends UploadTest {
         broker.deletedTopics.add(partition.id().topicId());
         assertEquals(List.of(ProtoMapping.bytes(partition.id().topicId())), manager.pins().orElseThrow().getDeletedTopicIdsList());
         assertEquals(List.of(1), pins().stream().map(Pin::getPartitionCount).toList());
+    }
+
+    /** Only a report forgets a deleted topic, and nothing is reported to a third-party storage manager. */
+    @Test
+    void remembersNoDeletedTopicWithoutADaemon() {
+        config.put(StorageConfig.CLASS_NAME, CountingStorage.class.getName());
+        FakePartition partition = uploaded(5);
+        broker.deletedTopics.add(partition.id().topicId());
+        assertEquals(List.of(), manager.pins().orElseThrow().getDeletedTopicIdsList());
+        assertEquals(List.of(), pins());
     }
 
     private List<String> backedUpTopics() {
