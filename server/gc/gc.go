@@ -318,7 +318,7 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 		plan.retained.Unreachable = append(plan.retained.Unreachable, z.err != nil)
 	}
 
-	c.trackWindows(plan)
+	c.trackWindows(plan, report.Pins != nil)
 	if report.Pins != nil || c.inspector.hasWindows() {
 		c.planPins(ctx, plan)
 	}
@@ -327,15 +327,15 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 }
 
 // trackWindows passes the plan's windows to the inspector. The caller must hold c.planMu.
-func (c *Collector) trackWindows(plan *Plan) {
+func (c *Collector) trackWindows(plan *Plan, hasReport bool) {
 	c.inspector.track(plan.Windows, func(broker int32) bool { return broker == c.own.id || c.adopted[broker] != nil })
 	if c.opts.Archive == nil {
-		c.inspector.completeListing(plan.Windows, nil)
+		c.inspector.completeListing(plan.Windows, hasReport, nil)
 		return
 	}
 	archive := plan.zones[len(c.opts.Zones)]
 	if !archive.skipped {
-		c.inspector.completeListing(plan.Windows, archive.err)
+		c.inspector.completeListing(plan.Windows, hasReport, archive.err)
 	}
 }
 

@@ -39,7 +39,8 @@ type inspector struct {
 
 	mu      sync.Mutex
 	windows map[string]*trackedWindow // by directory
-	// isListed reports whether windows has had a listing of all tiers, and listErr is the error of the last such listing.
+	// isListed reports whether windows has had a listing of all tiers and all collected brokers. listErr is the error of the
+	// last listing of all tiers.
 	isListed bool
 	listErr  error
 	// storedUntil has the time for each topic by which all windows that had its sections are due again.
@@ -158,14 +159,15 @@ func (n *inspector) track(listed []Decision, isCollected func(broker int32) bool
 }
 
 // completeListing records the result of a listing of all tiers. If that has succeeded, it drops the windows that no longer exist.
-func (n *inspector) completeListing(listed []Decision, err error) {
+// Without the agent's report, the listing lacks the brokers that this daemon must adopt.
+func (n *inspector) completeListing(listed []Decision, hasReport bool, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.listErr = err
 	if err != nil {
 		return
 	}
-	n.isListed = true
+	n.isListed = hasReport
 	exists := make(map[string]bool, len(listed))
 	for _, d := range listed {
 		exists[d.Dir] = true
