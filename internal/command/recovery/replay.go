@@ -133,9 +133,6 @@ func (r *replayRun) run(ctx context.Context, partitions int32) error {
 		r.report.Partitions = append(r.report.Partitions, restore.Result{Verdict: s.Verdict, OpenTransactions: s.OpenTransactions})
 		replayed.Partitions = append(replayed.Partitions, ReplayedPartition{Partition: s.Partition, Counts: s.Counts})
 	}
-	if replayed.total().Records == 0 {
-		return nil
-	}
 
 	stopProgress = r.showReading(r.source, "comparing them with "+replayed.Topic)
 	positions, err := r.target.Resume(ctx, r.source, r.options.Partition >= 0)

@@ -23,9 +23,8 @@ type partition struct {
 	// replayable has the offsets that were read and decoded, and unreadable has the other stored offsets.
 	replayable storedlog.Ranges
 	unreadable []catalog.Gap
-	// selected reaches from the first to the last record within the period. It is valid if hasSelected is set.
-	selected    storedlog.Range
-	hasSelected bool
+	// selected reaches from the first to the last record within the period. Its Last is -1 if there is none.
+	selected storedlog.Range
 
 	committed stats
 	// open maps a producer ID to its transaction whose marker the scan has not reached yet.
@@ -104,9 +103,8 @@ func isCommitMarker(r *kgo.Record) bool {
 
 // selectOffset extends p.selected to a later offset.
 func (p *partition) selectOffset(offset int64) {
-	if !p.hasSelected {
+	if p.selected.Last < 0 {
 		p.selected.First = offset
-		p.hasSelected = true
 	}
 	p.selected.Last = offset
 }
@@ -142,6 +140,10 @@ func (p *partition) finishScan() Scanned {
 	p.abandonOpenTransactions()
 	slices.Sort(p.result.OpenTransactions)
 	p.result.Verdict = p.log.Verdict(p.replayable, p.unreadable)
+	if p.result.OutsidePeriod > 0 {
+		p.result.First = p.selected.First
+		p.result.Next = p.selected.Last + 1
+	}
 	p.result.Records = p.committed.records
 	return p.result
 }

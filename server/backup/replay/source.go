@@ -48,6 +48,7 @@ func NewSource(store catalog.Store, logs []catalog.Log, period Period) (*Source,
 			log:          l,
 			period:       period,
 			decompressor: decompressor,
+			selected:     storedlog.Range{Last: -1},
 			open:         map[int64]*transaction{},
 			uncommitted:  map[int64]storedlog.Ranges{},
 		})
