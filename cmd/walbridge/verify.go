@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -40,7 +41,7 @@ func verifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify",
 		Short: "Check that a replay of each topic would be complete",
-		Long: `Print the same as walbridge backup list, and fail unless each topic is complete or has expired.
+		Long: `Print the same as walbridge backup list, and fail unless each topic is complete, expired or deselected.
 
 Exit codes: 0 complete, 1 the buckets are unreadable or have no backup, 3 records are or may be missing.`,
 		Example: `  walbridge backup verify
@@ -55,8 +56,8 @@ Exit codes: 0 complete, 1 the buckets are unreadable or have no backup, 3 record
 				return exitError{exitCorrupt, errors.New(missingRecords)}
 			case len(listing.Warnings) > 0:
 				return errors.New("some clusters were not verified; to verify only one, pass --cluster-id")
-			case len(listing.Topics) == 0:
-				return errors.New("there is no backup to verify")
+			case !slices.ContainsFunc(listing.Topics, func(t recovery.ListedTopic) bool { return !t.Deselected }):
+				return errors.New("no topic is backed up")
 			}
 			return nil
 		},

@@ -29,8 +29,10 @@ type ListedTopic struct {
 	Topic     string `json:"topic"`
 	TopicID   string `json:"topic_id"`
 	// Deleted reports whether a broker has seen the topic's deletion, and Expired whether GC is deleting its records.
-	Deleted    bool `json:"deleted"`
-	Expired    bool `json:"expired"`
+	Deleted bool `json:"deleted"`
+	Expired bool `json:"expired"`
+	// Deselected reports whether the brokers no longer back it up.
+	Deselected bool `json:"deselected"`
 	Partitions int  `json:"partitions"`
 	// FirstUpload and LastUpload are accurate to a minute.
 	FirstUpload time.Time `json:"first_upload,omitzero"`
@@ -100,6 +102,7 @@ func (t storedTopic) describe() ListedTopic {
 		TopicID:     t.ID.String(),
 		Deleted:     t.IsDeleted,
 		Expired:     t.IsExpired,
+		Deselected:  t.IsDeselected(),
 		Partitions:  len(t.Logs),
 		FirstUpload: t.firstUpload,
 		LastUpload:  t.lastUpload,
@@ -119,10 +122,10 @@ func (t storedTopic) describe() ListedTopic {
 	return listed
 }
 
-// HasLoss reports whether any topic is incomplete, although it has not expired.
+// HasLoss reports whether any topic is incomplete, although it is neither expired nor deselected.
 func (l *Listing) HasLoss() bool { return slices.ContainsFunc(l.Topics, ListedTopic.hasLoss) }
 
-func (t ListedTopic) hasLoss() bool { return !t.Complete && !t.Expired }
+func (t ListedTopic) hasLoss() bool { return !t.Complete && !t.Expired && !t.Deselected }
 
 // WriteText writes one row for each topic, and then the losses.
 func (l *Listing) WriteText(w io.Writer) error {
@@ -155,9 +158,12 @@ func (l *Listing) table() *console.Table {
 			name += " (deleted)"
 		}
 		state := formatTime(topic.EvidenceTime)
-		if topic.Expired {
+		switch {
+		case topic.Expired:
 			state = "expired"
-		} else if !topic.Complete {
+		case topic.Deselected:
+			state = "deselected"
+		case !topic.Complete:
 			state = "INCOMPLETE"
 		}
 		t.Add(name, topic.Partitions, console.FormatBytes(topic.Bytes), formatTime(topic.FirstUpload), formatTime(topic.LastUpload),

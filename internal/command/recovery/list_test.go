@@ -58,6 +58,23 @@ func TestExpiredTopicIsNoLoss(t *testing.T) {
 	}
 }
 
+// Producers still write to a deselected topic. Its stored records remain until Kafka has deleted them.
+func TestDeselectedTopicIsNoLoss(t *testing.T) {
+	s := newReplayScene(t, "a b -")
+	s.pins.Partitions[0].BackedUp = false
+	listing := s.list(false)
+	require.False(t, listing.HasLoss())
+	require.False(t, listing.Topics[0].Complete)
+
+	s.pins.Partitions = append(s.pins.Partitions, &framev1.Pin{TopicId: catalogtest.TopicID[:], Partition: 1, BackedUp: true})
+	require.True(t, s.list(false).HasLoss(), "only one of the leaders lacks the topic in its list")
+
+	s.pins.Partitions = nil
+	require.True(t, s.list(false).HasLoss(), "the pins are lost")
+	s.deleteTopic() // The daemons drop the pins of a deleted topic that was not backed up.
+	require.False(t, s.list(false).HasLoss())
+}
+
 func TestListWithAnUnreadableCluster(t *testing.T) {
 	s := newReplayScene(t, "a")
 	s.addUnreadableCluster()

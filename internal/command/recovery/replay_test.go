@@ -26,6 +26,7 @@ import (
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
+	"github.com/walbridge/walbridge/server/backup/replay"
 	"github.com/walbridge/walbridge/server/backup/replay/replaytest"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
@@ -303,6 +304,12 @@ func TestReplaySelection(t *testing.T) {
 		{name: "a corrupt object after the pin", log: "a", want: "a", isIncomplete: true, text: "CORRUPT", prepare: func(s *replayScene) {
 			s.PutFrame(corruptIndex, s.Section(0, encodeBatch(1, "b"), 1, 1))
 		}},
+		{name: "a corrupt object of a former leader", log: "a", want: "a", isIncomplete: true, prepare: func(s *replayScene) {
+			s.PutFrame(corruptIndex, s.Section(0, encodeBatch(1, "b"), 1, 1))
+			s.elect(3, 0, "x")
+			s.pins.Partitions[0].LeaderEpoch = 3
+			s.LeaderEpochs = map[string]int{"orders-0": 0}
+		}},
 		{name: "an unreadable cluster", log: "a", want: "a", text: `cluster "blocked"`, prepare: (*replayScene).addUnreadableCluster},
 		{name: "continued", log: "a b c@1 abort@1 d", want: "a b d", text: "had written 2 of", prepare: func(s *replayScene) {
 			s.createTarget(1, nil, "a", "b")
@@ -332,6 +339,35 @@ func TestReplaySelection(t *testing.T) {
 			require.Equal(t, report.Replay.Partitions, plan.Replay.Partitions)
 			require.Equal(t, report.Replay.Created == nil, plan.Replay.Created == nil)
 		})
+	}
+}
+
+func TestReplayReportsTheOffsetsOfItsPeriod(t *testing.T) {
+	s := newReplayScene(t, "a b+c+d e+f g")
+	s.DryRun = true
+	for want, period := range map[string]replay.Period{
+		"0 to 6": {},
+		"2 to 4": {Since: minute(2), Until: minute(5)},
+		"none":   {Since: minute(7)},
+	} {
+		s.Period = period
+		report, _, err := s.replay()
+		require.NoError(t, err)
+		require.Equal(t, want, formatOffsets(report.Partitions[0]))
+	}
+}
+
+// Otherwise a client could create the topic, with the wrong number of partitions.
+func TestReplayCreatesAnEmptyTopic(t *testing.T) {
+	s := newReplayScene(t, "")
+	s.pins.Partitions = append(s.pins.Partitions, &framev1.Pin{TopicId: catalogtest.TopicID[:], Partition: 1, BackedUp: true})
+	for range 2 { // The second run finds the topic.
+		report, text, err := s.replay()
+		require.NoError(t, err)
+		require.True(t, report.OK, text)
+		topics, err := kadm.NewClient(s.client).ListTopics(t.Context())
+		require.NoError(t, err)
+		require.Len(t, topics[s.ToTopic].Partitions, 2)
 	}
 }
 

@@ -99,13 +99,13 @@ func (p *Pins) mergePins(broker int32, report *framev1.PinSet) map[partitionKey]
 func (p *Pins) mergeDeletions(
 	broker int32, report *framev1.PinSet, sequence int64, expiry DeletionExpiry,
 ) map[TopicID]*framev1.DeletedTopic {
-	// needed is the set of deletions that are listed whatever their age. The broker may have been down when a topic was deleted,
-	// so it copies the deletions that concern its pins or its windows from the other brokers.
+	// needed is the set of deletions that are listed whatever their age: those that concern the broker's windows, or any broker's
+	// pins. A decommissioned broker's pins stay forever, and would otherwise suggest that the topic's backup is lost.
 	needed := map[TopicID]bool{}
 	for _, deleted := range report.GetDeletedTopics() {
 		needed[TopicID(deleted.GetTopicId())] = true
 	}
-	for _, pin := range slices.Concat(p.sets[broker].GetPartitions(), report.GetPartitions()) {
+	for _, pin := range slices.Concat(slices.Collect(maps.Values(p.latest)), report.GetPartitions()) {
 		topic := TopicID(pin.GetTopicId())
 		if p.deleted[topic] {
 			needed[topic] = true
@@ -121,31 +121,11 @@ func (p *Pins) mergeDeletions(
 	for topic := range needed {
 		deletions[topic] = &framev1.DeletedTopic{TopicId: topic[:], Sequence: sequence}
 	}
-	missed := p.missedDeletions()
 	for _, deleted := range p.sets[broker].GetDeletedTopics() {
 		topic := TopicID(deleted.GetTopicId())
-		if needed[topic] || missed[topic] || !expiry.IsComplete || expiry.isRecent(deleted, sequence) {
+		if needed[topic] || !expiry.IsComplete || expiry.isRecent(deleted, sequence) {
 			deletions[topic] = deleted
 		}
 	}
 	return deletions
-}
-
-// missedDeletions returns the deleted topics of which some broker has a pin, but not the deletion. That broker is down or
-// decommissioned. If no other broker listed the deletion either, its pin would suggest that the topic's backup is lost.
-func (p *Pins) missedDeletions() map[TopicID]bool {
-	missed := map[TopicID]bool{}
-	for _, set := range p.sets {
-		isListed := map[TopicID]bool{}
-		for _, deleted := range set.GetDeletedTopics() {
-			isListed[TopicID(deleted.GetTopicId())] = true
-		}
-		for _, pin := range set.GetPartitions() {
-			topic := TopicID(pin.GetTopicId())
-			if p.deleted[topic] && !isListed[topic] {
-				missed[topic] = true
-			}
-		}
-	}
-	return missed
 }

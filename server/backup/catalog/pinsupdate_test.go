@@ -46,7 +46,6 @@ func TestFormerLeadersPinKeepsItsTime(t *testing.T) {
 }
 
 func TestDeletionsExpireByTime(t *testing.T) {
-	const day = 24 * time.Hour
 	topic := catalogtest.TopicID
 	pinned := &framev1.PinSet{Partitions: []*framev1.Pin{{TopicId: topic[:], BackedUp: true}}}
 	deleted := &framev1.PinSet{DeletedTopics: []*framev1.DeletedTopic{{TopicId: topic[:]}}}
@@ -103,6 +102,7 @@ func TestDeletionsExpireByTime(t *testing.T) {
 		storeReport(t, f, 1, 0, deleted, erased)
 		require.True(t, storeReport(t, f, 1, 9*day, empty, erased).IsDeleted(topic))
 		storeReport(t, f, 2, 0, empty, erased)
+		storeReport(t, f, 2, 3*day, empty, erased)
 		require.Empty(t, storeReport(t, f, 1, 9*day, empty, erased).sets[1].GetDeletedTopics())
 	})
 }

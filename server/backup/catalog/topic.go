@@ -24,11 +24,27 @@ func (t Topic) looksIncomplete() bool {
 	return !t.IsExpired && slices.ContainsFunc(t.Logs, func(l Log) bool { return !l.Plan().IsComplete() })
 }
 
+// IsDeselected reports whether no leader uploads the topic any more.
+func (t Topic) IsDeselected() bool {
+	return !slices.ContainsFunc(t.Logs, func(l Log) bool { return !l.isDeselected })
+}
+
+// update replaces the incomplete logs with those of a later read. A complete log stays, because its later pin may count records
+// that are still being uploaded.
+func (t *Topic) update(later Topic) {
+	for i := range min(len(t.Logs), len(later.Logs)) {
+		if t.Logs[i].Plan().IsComplete() {
+			later.Logs[i] = t.Logs[i]
+		}
+	}
+	*t = later
+}
+
 // rereadDelays are the waits before ReadTopics reads the buckets again. Their sum exceeds the 11 seconds that a busy broker
 // takes to store the pin of a new partition.
 var rereadDelays = []time.Duration{time.Second, 3 * time.Second, 8 * time.Second}
 
-// liveAge is the age of its newest window up to which a cluster may be uploading. A wrong clock can only cause a false alarm.
+// liveAge is the age of its newest window or pins up to which a cluster may be running. A wrong clock can only cause a false alarm.
 const liveAge = time.Hour
 
 // ReadTopics is like Read, and returns the topics in no order. retention is the daemons' setting of that name.
@@ -42,7 +58,7 @@ func (c *Catalog) ReadTopics(ctx context.Context, retention time.Duration) ([]To
 	}
 	topics := slices.Collect(maps.Values(byID))
 	for _, delay := range rereadDelays {
-		if time.Since(c.newestWindow) > liveAge || !slices.ContainsFunc(topics, Topic.looksIncomplete) {
+		if time.Since(c.lastActivity) > liveAge || !slices.ContainsFunc(topics, Topic.looksIncomplete) {
 			break
 		}
 		select {
@@ -57,7 +73,7 @@ func (c *Catalog) ReadTopics(ctx context.Context, retention time.Duration) ([]To
 		for i, topic := range topics {
 			later, isFound := byID[topic.ID]
 			if isFound && topic.looksIncomplete() {
-				topics[i] = later
+				topics[i].update(later)
 			}
 		}
 	}
@@ -72,6 +88,9 @@ func (c *Catalog) readTopics(ctx context.Context, retention time.Duration) (map[
 		return nil, err
 	}
 	c.Pins, c.earlierPins = &pins.Latest, pins.earlier
+	for broker := range c.Pins.sets {
+		c.recordActivity(c.Pins.ReportedAt(broker))
+	}
 	if err := c.readWindows(ctx); err != nil {
 		return nil, err
 	}
