@@ -17,7 +17,8 @@ import (
 )
 
 // baselineFile has the objects of a bucket that Walbridge 0.1.0 wrote for a real broker, in base64 by name. Never change or
-// regenerate it: users have such buckets, and every later version must read them.
+// regenerate it: users have such buckets, and every later version must read them. The pins were recorded before their format was
+// final, and were converted to it before the release.
 //
 // Broker 1 had two synchronous topics with one partition and RF=1:
 //
@@ -77,6 +78,10 @@ func TestUpgrade(t *testing.T) {
 		require.Len(t, found.topics, 2)
 		deleted, orders := found.topics[0], found.topics[1]
 		require.True(t, deleted.IsDeleted)
+		pin := orders.cluster.catalog.Pins.Of(orders.ID, 0)
+		require.EqualValues(t, 1_798_909_960_849, pin.GetReportedAtMs())
+		require.EqualValues(t, 1, pin.GetPartitionCount())
+		require.EqualValues(t, 2, pin.GetCommittedEpoch())
 
 		s.cluster.id = baselineCluster
 		s.cluster.partitions[0].topicID = orders.ID
