@@ -261,7 +261,7 @@ func (m *model) storePins(broker int32) {
 				report.Partitions = append(report.Partitions, &framev1.Pin{
 					TopicId: topic.id[:], Topic: topic.name, Partition: p.id, PartitionCount: int32(len(topic.partitions)), BackedUp: true,
 					LeaderEpoch: p.epoch, LogStartOffset: p.logStart, FirstRequiredOffset: p.logStart, HighWatermark: int64(len(p.ledger)),
-					CommittedEpoch: p.committedEpoch,
+					CommittedEpoch: p.committedEpoch, ReportedAtMs: report.GetReportedAtMs(),
 				})
 			}
 		}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/oklog/ulid/v2"
-
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 )
@@ -26,8 +24,8 @@ func newPartitionIndex() *partitionIndex {
 
 // offsetGroup merges the section groups with the same key from all windows.
 type offsetGroup struct {
-	// last describes the section with the highest offset. Its leader state has the highest log start offset.
-	last    storedlog.Section
+	// leader has the highest log start offset of the sections.
+	leader  *storedlog.Leader
 	offsets storedlog.Ranges
 }
 
@@ -52,16 +50,10 @@ func (x *partitionIndex) add(window string, g *framev1.SectionGroup) {
 	key := keyOf(entry, g.GetDurable())
 	merged := x.groups[key]
 	if merged == nil {
-		merged = &offsetGroup{
-			last: storedlog.Section{Last: -1, Leader: storedlog.LeaderOf(entry), Durable: g.GetDurable()},
-		}
+		merged = &offsetGroup{leader: storedlog.LeaderOf(entry)}
 		x.groups[key] = merged
 	}
-	merged.last.Leader.LogStart = max(merged.last.Leader.LogStart, entry.GetLogStartOffset())
-	if entry.GetLastOffset() > merged.last.Last {
-		merged.last.Last = entry.GetLastOffset()
-		merged.last.Object = window + "/" + ulid.ULID(g.GetLastObject()).String()
-	}
+	merged.leader.LogStart = max(merged.leader.LogStart, entry.GetLogStartOffset())
 	offsets := offsetsOf(g)
 	x.firstOffset = min(x.firstOffset, offsets[0].First, entry.GetLogStartOffset())
 	for _, r := range offsets {
@@ -108,12 +100,9 @@ func (x *partitionIndex) sortedSpans() []span {
 // sections returns one Section for each range of consecutive offsets in each group.
 func (x *partitionIndex) sections() []storedlog.Section {
 	var sections []storedlog.Section
-	for _, group := range x.groups {
+	for key, group := range x.groups {
 		for _, offsets := range group.offsets {
-			section := group.last
-			section.First = offsets.First
-			section.Last = offsets.Last
-			sections = append(sections, section)
+			sections = append(sections, storedlog.Section{First: offsets.First, Last: offsets.Last, Leader: group.leader, Durable: key.durable})
 		}
 	}
 	return sections

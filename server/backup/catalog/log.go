@@ -17,8 +17,7 @@ type Log struct {
 	Partition
 	storedlog.Log
 	// Sections lists all stored offsets, including duplicates and truncated records. An element stands for several
-	// consecutive sections and does not locate them: its Object is the object with the last section of the same leader
-	// state. Use ReadBatches to read the records.
+	// consecutive sections and does not locate them. Use ReadBatches to read the records.
 	Sections []storedlog.Section
 	// Offsets selects the records. By default, it has all that are neither deleted nor in tiered storage.
 	Offsets storedlog.Range

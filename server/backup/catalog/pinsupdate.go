@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
@@ -38,9 +36,8 @@ type PinsUpdate struct {
 	Content  []byte
 }
 
-// Update merges a broker's valid report with the broker's stored pins. A pin without a time gets that of the report. The
-// sequence number of the result is at least minSequence, and exceeds those of the broker's other objects. Update modifies neither
-// p nor the report.
+// Update merges a broker's valid report with the broker's stored pins. The sequence number of the result is at least
+// minSequence, and exceeds those of the broker's other objects. Update modifies neither p nor the report.
 func (p *Pins) Update(broker int32, report *framev1.PinSet, minSequence int64, expiry DeletionExpiry) PinsUpdate {
 	sequence := minSequence
 	if stored := p.listing.sequences[broker]; len(stored) > 0 {
@@ -77,20 +74,12 @@ func (p *Pins) Update(broker int32, report *framev1.PinSet, minSequence int64, e
 // pin is durable: if all records have expired, the pin is the only evidence of the log end offset.
 func (p *Pins) mergePins(broker int32, report *framev1.PinSet) map[partitionKey]*framev1.Pin {
 	pins := map[partitionKey]*framev1.Pin{}
-	add := func(pin *framev1.Pin) {
+	for _, pin := range slices.Concat(p.sets[broker].GetPartitions(), report.GetPartitions()) {
 		key := keyOfPin(pin)
 		hasLaterLeader := pin.GetLeaderEpoch() < p.durable[key].GetLeaderEpoch()
 		if !hasLaterLeader {
 			pins[key] = pin
 		}
-	}
-	for _, pin := range p.sets[broker].GetPartitions() {
-		add(pin)
-	}
-	for _, reported := range report.GetPartitions() {
-		pin := proto.CloneOf(reported)
-		pin.ReportedAtMs = cmp.Or(pin.GetReportedAtMs(), report.GetReportedAtMs())
-		add(pin)
 	}
 	return pins
 }

@@ -27,13 +27,14 @@ func TestFormerLeadersPinKeepsItsTime(t *testing.T) {
 	f := catalogtest.New(t)
 	topic := catalogtest.TopicID
 	first := &framev1.PinSet{ReportedAtMs: 1000, Partitions: []*framev1.Pin{
-		{TopicId: topic[:], Partition: 0, PartitionCount: 2},
-		{TopicId: topic[:], Partition: 1, PartitionCount: 2},
+		{TopicId: topic[:], Partition: 0, PartitionCount: 2, ReportedAtMs: 1000},
+		{TopicId: topic[:], Partition: 1, PartitionCount: 2, ReportedAtMs: 1000},
 	}}
 	storeReport(t, f, 1, 0, first, DeletionExpiry{})
-	require.Zero(t, first.GetPartitions()[0].GetReportedAtMs(), "the report is shared with other goroutines")
 
-	second := &framev1.PinSet{ReportedAtMs: 2000, Partitions: []*framev1.Pin{{TopicId: topic[:], Partition: 1, PartitionCount: 5}}}
+	second := &framev1.PinSet{ReportedAtMs: 2000, Partitions: []*framev1.Pin{
+		{TopicId: topic[:], Partition: 1, PartitionCount: 5, ReportedAtMs: 2000},
+	}}
 	pins := storeReport(t, f, 1, 0, second, DeletionExpiry{})
 	require.Equal(t, time.UnixMilli(1000), PinTime(pins.Of(topic, 0)))
 	require.Equal(t, time.UnixMilli(2000), PinTime(pins.Of(topic, 1)))

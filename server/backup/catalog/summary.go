@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
@@ -105,7 +104,6 @@ type summaryBuilder struct {
 
 func (b *summaryBuilder) addFrame(o backends.Object, f frame.Scanned) {
 	isDurable := f.Position+f.Size() <= o.DurableSize
-	objectID := ulid.MustParse(path.Base(o.Name))
 	for _, e := range f.Index.GetEntries() {
 		key := keyOf(e, isDurable)
 		group := b.byKey[key]
@@ -117,7 +115,6 @@ func (b *summaryBuilder) addFrame(o backends.Object, f frame.Scanned) {
 		previous := cmp.Or(group.LastEntry, e)
 		if group.LastEntry == nil || e.GetLastOffset() > previous.GetLastOffset() {
 			group.LastEntry = e
-			group.LastObject = objectID[:]
 		}
 		group.LastEntry.LogStartOffset = max(e.GetLogStartOffset(), previous.GetLogStartOffset())
 		group.Sections++
@@ -173,7 +170,7 @@ func isInvalidGroup(g *framev1.SectionGroup) bool {
 	if entry.GetRestorable() && endOffset != entry.GetLastOffset()+1 {
 		return true
 	}
-	return len(g.GetLastObject()) != len(ulid.ULID{}) || g.GetBytes() <= 0
+	return g.GetBytes() <= 0
 }
 
 // endOfOffsetRuns returns the offset after the last run, and whether the runs are well formed.

@@ -422,17 +422,15 @@ type SectionGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The entry with the highest last_offset, except that log_start_offset and high_watermark are the group's highest.
 	LastEntry *Entry `protobuf:"bytes,1,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`
-	// The ULID of the object that contains last_entry, 16 bytes.
-	LastObject []byte `protobuf:"bytes,2,opt,name=last_object,json=lastObject,proto3" json:"last_object,omitempty"`
 	// The stored offsets, as pairs: the number of offsets to skip, then the number that are stored. The first pair counts
 	// from offset 0. Empty if the entries are not restorable.
-	OffsetRuns []int64 `protobuf:"varint,3,rep,packed,name=offset_runs,json=offsetRuns,proto3" json:"offset_runs,omitempty"`
+	OffsetRuns []int64 `protobuf:"varint,2,rep,packed,name=offset_runs,json=offsetRuns,proto3" json:"offset_runs,omitempty"`
 	// Whether a quorum of buckets had the sections.
-	Durable bool `protobuf:"varint,4,opt,name=durable,proto3" json:"durable,omitempty"`
+	Durable bool `protobuf:"varint,3,opt,name=durable,proto3" json:"durable,omitempty"`
 	// The number of sections, including duplicates.
-	Sections int64 `protobuf:"varint,5,opt,name=sections,proto3" json:"sections,omitempty"`
+	Sections int64 `protobuf:"varint,4,opt,name=sections,proto3" json:"sections,omitempty"`
 	// The total length of the sections, including duplicates.
-	Bytes         int64 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Bytes         int64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -470,13 +468,6 @@ func (*SectionGroup) Descriptor() ([]byte, []int) {
 func (x *SectionGroup) GetLastEntry() *Entry {
 	if x != nil {
 		return x.LastEntry
-	}
-	return nil
-}
-
-func (x *SectionGroup) GetLastObject() []byte {
-	if x != nil {
-		return x.LastObject
 	}
 	return nil
 }
@@ -818,17 +809,15 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\"I\n" +
 	"\rWindowSummary\x128\n" +
-	"\x06groups\x18\x01 \x03(\v2 .walbridge.frame.v1.SectionGroupR\x06groups\"\xd6\x01\n" +
+	"\x06groups\x18\x01 \x03(\v2 .walbridge.frame.v1.SectionGroupR\x06groups\"\xb5\x01\n" +
 	"\fSectionGroup\x128\n" +
 	"\n" +
 	"last_entry\x18\x01 \x01(\v2\x19.walbridge.frame.v1.EntryR\tlastEntry\x12\x1f\n" +
-	"\vlast_object\x18\x02 \x01(\fR\n" +
-	"lastObject\x12\x1f\n" +
-	"\voffset_runs\x18\x03 \x03(\x03R\n" +
+	"\voffset_runs\x18\x02 \x03(\x03R\n" +
 	"offsetRuns\x12\x18\n" +
-	"\adurable\x18\x04 \x01(\bR\adurable\x12\x1a\n" +
-	"\bsections\x18\x05 \x01(\x03R\bsections\x12\x14\n" +
-	"\x05bytes\x18\x06 \x01(\x03R\x05bytes\"\xb0\x01\n" +
+	"\adurable\x18\x03 \x01(\bR\adurable\x12\x1a\n" +
+	"\bsections\x18\x04 \x01(\x03R\bsections\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\xb0\x01\n" +
 	"\x06PinSet\x127\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x17.walbridge.frame.v1.PinR\n" +

@@ -48,7 +48,7 @@ func EpochsOf(lineage []*framev1.EpochStart) (epochs []Epoch) {
 
 // Section describes and locates a stored section.
 //
-// The catalog also uses a Section without Length, CRC32C and Position. Such a value stands for several consecutive
+// The catalog also uses a Section without Length, CRC32C, Object and Position. Such a value stands for several consecutive
 // sections that have the same leader state and whose batches have the same leader epoch.
 type Section struct {
 	// First and Last are the offsets of its batches, both inclusive.
