@@ -15,8 +15,6 @@ type Stats struct {
 	Loading int
 	// Target is the desired sum of Depth and Loading.
 	Target int
-	// Waiting is the number of blocked Gets.
-	Waiting int
 
 	// Loaded counts successful loads. It is the sum of Depth, Acquired, DiscardedExpired and DiscardedClosed.
 	Loaded uint64
@@ -42,7 +40,6 @@ func (q *LoadingQueue[T]) Stats() Stats {
 	stats := q.stats
 	stats.Depth = len(q.ready)
 	stats.Loading = len(q.loading)
-	stats.Waiting = len(q.waiters)
 	if !q.isClosed {
 		stats.Target = q.targetDepth(time.Now())
 	}

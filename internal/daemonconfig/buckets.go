@@ -1,5 +1,5 @@
-// Package daemonconfig derives from the daemon's configuration what the commands need: the buckets, their prices, and
-// the identity of the broker. Unlike package config, it knows the backends.
+// Package daemonconfig derives from the daemon's configuration what the commands need: the buckets and their prices.
+// Unlike package config, it knows the backends.
 package daemonconfig
 
 import (

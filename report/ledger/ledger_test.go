@@ -78,12 +78,12 @@ func TestMeter(t *testing.T) {
 
 func TestMeasurementIsBounded(t *testing.T) {
 	var m Measurement
-	m.Add(map[int32]*account{0: {}})
+	m.AddPoll(Poll{Accounts: map[int32]*account{0: {}}})
 	a := &account{Seconds: 1}
 	for i := range 2 * maxKeysPerBroker {
 		a.Entries = append(a.Entries, &entry{Direction: produce, Topic: fmt.Sprint("t", i), Counters: &counters{Bytes: 1}})
 	}
-	m.Add(map[int32]*account{0: a})
+	m.AddPoll(Poll{Accounts: map[int32]*account{0: a}})
 	require.Len(t, m.Rates(), maxKeysPerBroker+1)
 	require.EqualValues(t, maxKeysPerBroker, m.Rates()[Key{Direction: Produce}][RecordBytes])
 }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/report/cluster"
 )
 
@@ -46,11 +45,6 @@ func (m *Measurement) AddPoll(poll Poll) {
 		}
 		m.unconfirmedBytes[application] += bytes
 	}
-}
-
-// Add records a poll that has only the accounts of the agents, by broker id.
-func (m *Measurement) Add(accounts map[int32]*walbridgev1.TrafficLedger) {
-	m.AddPoll(Poll{Accounts: accounts})
 }
 
 // AddInterval adds traffic to the sum. It takes ownership of the interval's maps.

@@ -298,8 +298,8 @@ func (w *world) report() *plan.Report {
 		}
 	}
 	var agents ledger.Measurement
-	agents.Add(first)
-	agents.Add(second)
+	agents.AddPoll(ledger.Poll{Accounts: first})
+	agents.AddPoll(ledger.Poll{Accounts: second})
 	c, l := w.measured()
 	return plan.NewReport(plan.Input{Cluster: c, Load: l, Traffic: &agents, Cloud: w.cloud, Assumed: c.Assumptions})
 }

@@ -106,8 +106,8 @@ func (e example) report(t *testing.T) *plan.Report {
 
 	var traffic ledger.Measurement
 	if e.hasAgents {
-		traffic.Add(first)
-		traffic.Add(second)
+		traffic.AddPoll(ledger.Poll{Accounts: first})
+		traffic.AddPoll(ledger.Poll{Accounts: second})
 	} else {
 		lookup, err := subnets.Parse("10.0.0.0/24=us-east-1a,10.0.1.0/24=us-east-1b,10.0.2.0/24=us-east-1c")
 		require.NoError(t, err)

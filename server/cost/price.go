@@ -49,21 +49,17 @@ type billingUnit struct {
 	key string
 	// quantity is the number of bytes or requests in one unit.
 	quantity float64
-	doc      string
 }
 
 var billingUnits = [itemCount]billingUnit{
-	CrossZone:       {"cross_az_gb", gigabyte, "1 GB of cross-AZ traffic, egress plus ingress"},
-	Writes:          {"write_1000", 1000, "1,000 write requests"},
-	Reads:           {"read_1000", 1000, "1,000 read requests"},
-	Written:         {"written_gb", gigabyte, "1 GB written, excluding request charges"},
-	Read:            {"read_gb", gigabyte, "1 GB read, excluding request charges"},
-	BucketCrossZone: {"bucket_cross_az_gb", gigabyte, "the surcharge for 1 GB read from another AZ"},
-	StoredMonth:     {"stored_gb_month", gigabyte, "1 GB stored for a month"},
+	CrossZone:       {"cross_az_gb", gigabyte},        // 1 GB of cross-AZ traffic, egress plus ingress
+	Writes:          {"write_1000", 1000},             // 1,000 write requests
+	Reads:           {"read_1000", 1000},              // 1,000 read requests
+	Written:         {"written_gb", gigabyte},         // 1 GB written, excluding request charges
+	Read:            {"read_gb", gigabyte},            // 1 GB read, excluding request charges
+	BucketCrossZone: {"bucket_cross_az_gb", gigabyte}, // the surcharge for 1 GB read from another AZ
+	StoredMonth:     {"stored_gb_month", gigabyte},    // 1 GB stored for a month
 }
-
-// Doc describes the item's billing unit to a user, for example as "1,000 write requests".
-func (i Item) Doc() string { return billingUnits[i].doc }
 
 // String returns the item's key in prices.yaml.
 func (i Item) String() string { return billingUnits[i].key }

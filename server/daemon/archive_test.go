@@ -16,7 +16,6 @@ import (
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
-	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
 // After a restart, the agent validates its checkpoint by fetching the last extent. If that failed for archived data,
@@ -24,7 +23,7 @@ import (
 func TestFetchFromArchive(t *testing.T) { synctest.Test(t, testFetchFromArchive) }
 
 func testFetchFromArchive(t *testing.T) {
-	origin := incarnation.Time(1000)
+	origin := incarnationEpoch.Add(1000 * time.Second)
 	time.Sleep(time.Until(origin.Add(5 * time.Hour)))
 	id := objectAt(origin, time.Minute)
 	var stored *frame.Frame

@@ -17,7 +17,7 @@ import (
 func TestGC(t *testing.T) { synctest.Test(t, testGC) }
 
 func testGC(t *testing.T) {
-	started := incarnation.Time(1000)
+	started := incarnationEpoch.Add(1000 * time.Second)
 	time.Sleep(time.Until(started.Add(5 * time.Hour)))
 	old, recent := objectAt(started, time.Minute), objectAt(started, 270*time.Minute)
 	relayed := old

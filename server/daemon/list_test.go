@@ -16,8 +16,10 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/write/incarnation"
 )
+
+// incarnationEpoch is the time from which incarnation numbers count seconds.
+var incarnationEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // windowOnlyBucket rejects listings broader than one window, which could return millions of objects.
 type windowOnlyBucket struct{ backends.Bucket }
@@ -64,7 +66,7 @@ func TestListResumes(t *testing.T) {
 // objectAt names an object that was opened some time after the start of its incarnation.
 func objectAt(started time.Time, after time.Duration) frame.ObjectID {
 	return frame.ObjectID{
-		Broker: broker, Incarnation: uint32(started.Sub(incarnation.Time(0)).Seconds()),
+		Broker: broker, Incarnation: uint32(started.Sub(incarnationEpoch).Seconds()),
 		ULID: ulid.MustNewDefault(started.Add(after)),
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
+// incarnationEpoch is the time from which incarnation numbers count seconds.
+var incarnationEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
 // at parses a time of day on a fixed date.
 func at(clock string) time.Time {
 	t, err := time.Parse("2006-01-02 15:04", "2027-01-01 "+clock)
@@ -20,7 +23,7 @@ func at(clock string) time.Time {
 
 // incarnationAt returns the number that a daemon claims at that time of day.
 func incarnationAt(clock string) uint32 {
-	return uint32(at(clock).Sub(incarnation.Time(0)) / time.Second)
+	return uint32(at(clock).Sub(incarnationEpoch) / time.Second)
 }
 
 func TestDecide(t *testing.T) {

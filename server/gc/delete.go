@@ -115,17 +115,12 @@ func keepNothing(string) bool { return false }
 
 // deleteWindow deletes the data objects and summaries in a directory, except those that keep accepts.
 func (z *zone) deleteWindow(ctx context.Context, dir string, keep func(name string) bool) error {
-	return z.deleteMatching(ctx, dir, func(name string) bool { return catalog.IsWindowObject(name) && !keep(name) })
-}
-
-// deleteMatching deletes the objects below a directory that matches accepts.
-func (z *zone) deleteMatching(ctx context.Context, dir string, matches func(name string) bool) error {
 	var names []string
 	for o, err := range z.Bucket.List(ctx, dir) {
 		if err != nil {
 			return err
 		}
-		if matches(o.Name) {
+		if catalog.IsWindowObject(o.Name) && !keep(o.Name) {
 			names = append(names, o.Name)
 		}
 		if len(names) == deleteBatchSize {

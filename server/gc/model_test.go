@@ -200,7 +200,7 @@ func (m *model) start() {
 	wall := time.Now().Add(m.skew)
 	d := &daemon{m: m, clock: incarnation.NewClock(wall)}
 	// As incarnation.Claim does, but by the model's clock.
-	m.lastIncarnation = max(m.lastIncarnation+1, uint32(wall.Sub(incarnation.Time(0))/time.Second))
+	m.lastIncarnation = max(m.lastIncarnation+1, uint32(wall.Sub(incarnationEpoch)/time.Second))
 	skipZone := m.intN(2 * zoneCount) // A quorum has the claim, and perhaps all.
 	for i, z := range m.zones {
 		if i != skipZone {

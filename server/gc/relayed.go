@@ -10,7 +10,6 @@ import (
 // decideRelayed returns the Decision for a window of the relay.
 func (s State) decideRelayed(w Window) Decision {
 	d := Decision{Window: w, Age: s.age(w), Reason: "within retention"}
-	d.Closed = d.Age >= s.MaxOpenTime
 	d.IsOld = d.Age >= s.MaxOpenTime+RelayedRetention
 	if d.IsOld {
 		d.Expired = true

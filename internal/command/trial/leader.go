@@ -211,9 +211,8 @@ func (o *object) isWritten() bool {
 // session takes the place of the gRPC stream between the leader's agent and its daemon.
 type session struct {
 	grpc.ServerStream
-	ctx       context.Context
-	leader    *leader
-	clusterID string
+	ctx    context.Context
+	leader *leader
 	// reports counts the calls of Recv.
 	reports int
 }

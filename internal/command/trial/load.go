@@ -116,7 +116,7 @@ func (t *Trial) startRelays(l *leader) (stop func() error) {
 		storeErr = l.relay.RunStore(ctx)
 	})
 	running.Go(func() {
-		err := l.relay.Session(ctx, &session{ctx: ctx, leader: l, clusterID: t.dir})
+		err := l.relay.Session(ctx, &session{ctx: ctx, leader: l})
 		if ctx.Err() == nil {
 			sessionErr = err
 		}

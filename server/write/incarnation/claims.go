@@ -7,7 +7,6 @@ import (
 	"path"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/format/frame"
@@ -78,7 +77,3 @@ func Last(ctx context.Context, b backends.Bucket, cluster string, broker int32) 
 	owner, err := Read(ctx, b, cluster, broker, last, claims[last])
 	return last, owner, err
 }
-
-// Time returns the start time encoded in an incarnation number. It is an upper bound if the daemon's clock was behind
-// that of an earlier incarnation.
-func Time(number uint32) time.Time { return epoch.Add(time.Duration(number) * time.Second) }
