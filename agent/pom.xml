@@ -138,19 +138,15 @@
                     <include>com/google/rpc/*</include>
                   </includes>
                 </filter>
-                <filter>
-                  <!-- The agent uses the JDK's sockets. gRPC would try to load epoll if it found these classes. -->
-                  <artifact>io.grpc:grpc-netty-shaded</artifact>
-                  <excludes>
-                    <exclude>META-INF/native/**</exclude>
-                    <exclude>io/grpc/netty/shaded/io/netty/channel/epoll/**</exclude>
-                  </excludes>
-                </filter>
               </filters>
               <relocations>
                 <relocation>
                   <pattern>io.grpc</pattern>
                   <shadedPattern>io.walbridge.shaded.io.grpc</shadedPattern>
+                </relocation>
+                <relocation>
+                  <pattern>io.netty</pattern>
+                  <shadedPattern>io.walbridge.shaded.io.netty</shadedPattern>
                 </relocation>
                 <relocation>
                   <pattern>io.perfmark</pattern>

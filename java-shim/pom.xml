@@ -29,8 +29,8 @@
     <kafka.version>4.0.2</kafka.version>
     <kafka.newest.version>4.4.0</kafka.newest.version>
     <grpc.version>1.86.0</grpc.version>
-    <!-- Generated stubs are compatible with later gRPC runtimes. -->
-    <grpc.generator.version>1.83.1</grpc.generator.version>
+    <!-- grpc-netty-shaded would tie Netty's security fixes to gRPC's releases. -->
+    <netty.version>4.2.22.Final</netty.version>
     <protobuf.version>4.37.1</protobuf.version>
     <bytebuddy.version>1.18.17</bytebuddy.version>
     <junit.version>6.1.3</junit.version>
@@ -51,6 +51,13 @@
         <groupId>io.grpc</groupId>
         <artifactId>grpc-bom</artifactId>
         <version>${grpc.version}</version>
+        <type>pom</type>
+        <scope>import</scope>
+      </dependency>
+      <dependency>
+        <groupId>io.netty</groupId>
+        <artifactId>netty-bom</artifactId>
+        <version>${netty.version}</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>

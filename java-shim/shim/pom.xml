@@ -25,7 +25,7 @@
     </dependency>
     <dependency>
       <groupId>io.grpc</groupId>
-      <artifactId>grpc-netty-shaded</artifactId>
+      <artifactId>grpc-netty</artifactId>
     </dependency>
     <dependency>
       <groupId>io.grpc</groupId>
@@ -76,7 +76,7 @@
             <binaryMavenPlugin>
               <groupId>io.grpc</groupId>
               <artifactId>protoc-gen-grpc-java</artifactId>
-              <version>${grpc.generator.version}</version>
+              <version>${grpc.version}</version>
             </binaryMavenPlugin>
           </binaryMavenPlugins>
           <!-- Otherwise the classes of renamed messages stay behind and break the build. -->

@@ -8,13 +8,12 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.grpc.Server;
 import io.grpc.Status;
-import io.grpc.netty.shaded.io.grpc.netty.NettyServerBuilder;
-import io.grpc.netty.shaded.io.netty.channel.EventLoopGroup;
-import io.grpc.netty.shaded.io.netty.channel.MultiThreadIoEventLoopGroup;
-import io.grpc.netty.shaded.io.netty.channel.epoll.EpollIoHandler;
-import io.grpc.netty.shaded.io.netty.channel.epoll.EpollServerDomainSocketChannel;
-import io.grpc.netty.shaded.io.netty.channel.unix.DomainSocketAddress;
+import io.grpc.netty.NettyServerBuilder;
 import io.grpc.stub.StreamObserver;
+import io.netty.channel.EventLoopGroup;
+import io.netty.channel.MultiThreadIoEventLoopGroup;
+import io.netty.channel.nio.NioIoHandler;
+import io.netty.channel.socket.nio.NioServerDomainSocketChannel;
 import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.proto.v1.AgentReport;
@@ -32,6 +31,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 import java.io.IOException;
+import java.net.UnixDomainSocketAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.HashMap;
@@ -47,7 +47,7 @@ import java.util.concurrent.atomic.AtomicReference;
 class AgentReporterTest {
     private final Map<String, Object> properties = new ConcurrentHashMap<>();
     private final BlockingQueue<ReportAgentRequest> requests = new LinkedBlockingQueue<>();
-    private final EventLoopGroup threads = new MultiThreadIoEventLoopGroup(1, EpollIoHandler.newFactory());
+    private final EventLoopGroup threads = new MultiThreadIoEventLoopGroup(1, NioIoHandler.newFactory());
     private final FeatureStates features = new FeatureStates();
     private final AgentReport.Builder backup = AgentReport.newBuilder();
     private Path socket;
@@ -66,8 +66,8 @@ class AgentReporterTest {
     @BeforeEach
     void startDaemon(@TempDir Path dir) throws Exception {
         socket = dir.resolve("s");
-        daemon = NettyServerBuilder.forAddress(new DomainSocketAddress(socket.toFile()))
-                .channelType(EpollServerDomainSocketChannel.class)
+        daemon = NettyServerBuilder.forAddress(UnixDomainSocketAddress.of(socket))
+                .channelType(NioServerDomainSocketChannel.class)
                 .bossEventLoopGroup(threads)
                 .workerEventLoopGroup(threads)
                 .addService(new RecordingService())
