@@ -180,6 +180,14 @@ func (s *replayScene) targetValues() string { return strings.Join(s.consumeTarge
 
 // consumeTarget returns the values of each partition.
 func (s *replayScene) consumeTarget() map[int32][]string {
+	values := map[int32][]string{}
+	for _, r := range s.targetRecords() {
+		values[r.Partition] = append(values[r.Partition], string(r.Value))
+	}
+	return values
+}
+
+func (s *replayScene) targetRecords() (records []*kgo.Record) {
 	consumer, err := s.Connect(kgo.ConsumeTopics(s.ToTopic))
 	require.NoError(s.t, err)
 	defer consumer.Close()
@@ -187,18 +195,14 @@ func (s *replayScene) consumeTarget() map[int32][]string {
 	defer cancel()
 	ends, err := kadm.NewClient(consumer).ListEndOffsets(ctx, s.ToTopic)
 	require.NoError(s.t, err)
-	var remaining int64
-	ends.Each(func(end kadm.ListedOffset) { remaining += max(end.Offset, 0) })
-	values := map[int32][]string{}
-	for remaining > 0 {
+	var count int64
+	ends.Each(func(end kadm.ListedOffset) { count += max(end.Offset, 0) })
+	for int64(len(records)) < count {
 		fetches := consumer.PollFetches(ctx)
 		require.NoError(s.t, fetches.Err())
-		for r := range fetches.RecordsAll() {
-			values[r.Partition] = append(values[r.Partition], string(r.Value))
-			remaining--
-		}
+		records = append(records, fetches.Records()...)
 	}
-	return values
+	return records
 }
 
 // targetSetting returns a setting of the target, which must exist.
@@ -301,7 +305,8 @@ func TestReplaySelection(t *testing.T) {
 			s.Opened = s.Opened.Add(-time.Hour)
 			s.PutFrame(corruptIndex, s.Section(0, encodeBatch(0, "a"), 0, 0))
 		}},
-		{name: "a corrupt object after the pin", log: "a", want: "a", isIncomplete: true, text: "CORRUPT", prepare: func(s *replayScene) {
+		{name: "a corrupt object that was open at the pin", log: "a", want: "a", isIncomplete: true, text: "CORRUPT", prepare: func(s *replayScene) {
+			s.Opened = s.Opened.Add(-5 * time.Minute)
 			s.PutFrame(corruptIndex, s.Section(0, encodeBatch(1, "b"), 1, 1))
 		}},
 		{name: "a corrupt object of a former leader", log: "a", want: "a", isIncomplete: true, prepare: func(s *replayScene) {
@@ -368,6 +373,46 @@ func TestReplayCreatesAnEmptyTopic(t *testing.T) {
 		topics, err := kadm.NewClient(s.client).ListTopics(t.Context())
 		require.NoError(t, err)
 		require.Len(t, topics[s.ToTopic].Partitions, 2)
+	}
+}
+
+// A replayed record equals what a consumer of the original batch gets. franz-go's parser stands for that consumer.
+func TestReplayKeepsEveryField(t *testing.T) {
+	const logAppendTime = 1 << 3
+	encodedRecords := slices.Concat(
+		replaytest.Record(kmsg.Record{Key: []byte("key"), Value: []byte("value"), TimestampDelta64: 7}),
+		replaytest.Record(kmsg.Record{OffsetDelta: 1, Key: []byte{}, TimestampDelta64: -7}),
+		replaytest.Record(kmsg.Record{OffsetDelta: 2, Value: []byte{}, Headers: []kmsg.Header{{Key: "h", Value: []byte("1")}, {Key: "h"}}}),
+	)
+	codecs := []kgo.CompressionCodec{
+		kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(),
+	}
+	var log []byte
+	var next int64
+	for _, codec := range codecs {
+		for _, timestampType := range []int16{0, logAppendTime} {
+			batch := replaytest.Compress(codec, encodedRecords, 3)
+			batch.Attributes |= timestampType
+			batch.FirstOffset = next
+			batch.FirstTimestamp = minute(next).UnixMilli()
+			batch.MaxTimestamp = batch.FirstTimestamp + 7
+			log = append(log, replaytest.Encode(batch)...)
+			next += 3
+		}
+	}
+	s := newReplayScene(t, "")
+	s.PutFrame(nil, s.Section(0, log, 0, next-1))
+	report, text, err := s.replay()
+	require.NoError(t, err)
+	require.True(t, report.OK, text)
+
+	original, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, &kmsg.FetchResponseTopicPartition{RecordBatches: log},
+		kgo.DefaultDecompressor(), nil)
+	replayed := s.targetRecords()
+	require.Len(t, replayed, int(next))
+	for i, got := range replayed {
+		want := original.Records[i]
+		require.Equal(t, []any{want.Key, want.Value, want.Headers, want.Timestamp}, []any{got.Key, got.Value, got.Headers, got.Timestamp}, i)
 	}
 }
 
@@ -553,6 +598,10 @@ func TestReplayRefuses(t *testing.T) {
 			recreated := s.Section(0, encodeBatch(0, "a"), 0, 0)
 			recreated.Entry.TopicId = slices.Repeat([]byte{2}, 16)
 			s.PutFrame(nil, recreated)
+		},
+		"2 topics had the name orders": func(s *replayScene) { // Only its pin shows that the other topic had records.
+			lost := &framev1.Pin{TopicId: slices.Repeat([]byte{2}, 16), Topic: catalogtest.Topic, HighWatermark: 5, BackedUp: true}
+			s.pins.Partitions = append(s.pins.Partitions, lost)
 		},
 		"which had 1 partitions": func(s *replayScene) { s.Partition = 1 },
 	} {
