@@ -71,8 +71,8 @@ func TestDeselectedTopicIsNoLoss(t *testing.T) {
 
 	s.pins.Partitions = nil
 	require.True(t, s.list(false).HasLoss(), "the pins are lost")
-	s.deleteTopic() // The daemons drop the pins of a deleted topic that was not backed up.
-	require.False(t, s.list(false).HasLoss())
+	s.deleteTopic()
+	require.True(t, s.list(false).HasLoss(), "the pins of a deleted topic are lost")
 }
 
 func TestListWithAnUnreadableCluster(t *testing.T) {

@@ -75,7 +75,6 @@ func (c *Catalog) Log(p Partition) Log {
 	switch {
 	case pin == nil:
 		l.Doubt = NoPin
-		l.isDeselected = c.Pins.IsDeleted(p.TopicID) // A deleted topic keeps its pins only if it was backed up.
 	case c.isTooNew(p, pin.GetLeaderEpoch()):
 		// The pin describes another version of the log. The selected version ends with the last upload of its leader.
 		if c.Corrupt > 0 {
