@@ -55,6 +55,12 @@ func TestExpiredTopicIsNoLoss(t *testing.T) {
 		listing := s.list(false)
 		require.False(t, listing.HasLoss())
 		require.Len(t, listing.Topics, topics)
+		if topics > 0 {
+			report, text, err := s.replay()
+			require.NoError(t, err)
+			require.False(t, report.OK)
+			require.Contains(t, text, "GC is deleting its records")
+		}
 	}
 }
 

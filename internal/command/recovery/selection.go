@@ -176,6 +176,9 @@ func (t storedTopic) selectLogs(s Selection) ([]catalog.Log, error) {
 func (f *foundTopics) newReport(topic storedTopic) *Report {
 	report := newReport(topic.cluster.catalog)
 	report.Warnings = f.warnings
+	if topic.IsExpired {
+		report.addWarning("the topic was deleted more than one retention period ago, so GC is deleting its records")
+	}
 	return report
 }
 
