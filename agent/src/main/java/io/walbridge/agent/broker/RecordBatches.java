@@ -129,6 +129,19 @@ public final class RecordBatches {
     }
 
     /**
+     * Returns the complete batches that start below an offset.
+     *
+     * @throws CorruptRecordException if they are not v2 record batches
+     */
+    public static ByteBuffer below(long offset, ByteBuffer bytes) {
+        ByteBuffer rest = bytes.slice();
+        for (ByteBuffer batch = first(rest); batch != null && batch.getLong(BASE_OFFSET) < offset; batch = first(rest)) {
+            rest.position(rest.position() + batch.remaining());
+        }
+        return rest.flip();
+    }
+
+    /**
      * Splits bytes at leader epoch changes, ignoring a trailing partial batch.
      *
      * @throws CorruptRecordException if the bytes are not v2 record batches

@@ -115,26 +115,26 @@ final class RLMWalTask implements Runnable {
      * only one segment, a burst on a topic with small segments would be withheld from the followers until it times out.
      */
     private void readSections(UploadCursor partition) throws IOException {
-        long logEnd = partition.leader().logEndOffset();
+        long targetOffset = partition.targetOffset();
         int remainingBytes = readBytes;
         while (remainingBytes > 0) {
-            int size = readFromOneSegment(partition, remainingBytes, logEnd);
-            if (size == 0 || !canContinue(partition, logEnd)) {
+            int size = readFromOneSegment(partition, remainingBytes, targetOffset);
+            if (size == 0 || !canContinue(partition, targetOffset)) {
                 break;
             }
             remainingBytes -= size;
         }
-        partition.readEnded(logEnd);
+        partition.readEnded(targetOffset);
     }
 
-    /** Whether the partition has more records below logEnd, and was neither rewound nor skipped during the last read. */
-    private boolean canContinue(UploadCursor partition, long logEnd) {
+    /** Whether the partition has more records below targetOffset, and was neither rewound nor skipped during the last read. */
+    private boolean canContinue(UploadCursor partition, long targetOffset) {
         long readTo = sections.get(sections.size() - 1).to();
-        return readTo < logEnd && partition.nextOffset() == readTo && partition.hasUnread();
+        return readTo < targetOffset && partition.nextOffset() == readTo && partition.hasUnread();
     }
 
     /** Reads the log once, and adds one section per leader epoch. Returns the bytes read, or 0 if it added no section. */
-    private int readFromOneSegment(UploadCursor partition, int maxBytes, long logEnd) throws IOException {
+    private int readFromOneSegment(UploadCursor partition, int maxBytes, long targetOffset) throws IOException {
         LeaderPartition leader = partition.leader();
         if (!budget.tryReserve(maxBytes)) {
             return 0;
@@ -146,11 +146,13 @@ final class RLMWalTask implements Runnable {
             long highWatermark = leader.highWatermark();
             ByteBuffer buffer = leader.read(from, maxBytes);
             int size = buffer.remaining();
-            List<RecordBatches.Run> runs = RecordBatches.split(buffer);
+            // Another cursor uploads the records after this one's end.
+            ByteBuffer batches = partition.hasEnd() ? RecordBatches.below(targetOffset, buffer) : buffer;
+            List<RecordBatches.Run> runs = RecordBatches.split(batches);
             if (!leader.isStillLeader()) {
                 return 0; // The log may have been truncated during the read.
             }
-            if (runs.isEmpty() && from < logEnd) {
+            if (runs.isEmpty() && from < targetOffset) {
                 throw new CorruptRecordException("the log has no complete record batch at offset " + from);
             }
             budget.adjust(buffer.capacity() - unassignedBytes);

@@ -204,11 +204,11 @@ public final class UploadCursor {
     /**
      * Records whether a read has caught up.
      *
-     * @param logEnd the log end offset before the read began
+     * @param target the {@link #targetOffset} before the read began
      */
-    void readEnded(long logEnd) {
+    void readEnded(long target) {
         long readTo = nextOffset;
-        caughtUpAt = readTo >= logEnd ? readTo : NO_OFFSET;
+        caughtUpAt = readTo >= target ? readTo : NO_OFFSET;
     }
 
     void readerReturned() {

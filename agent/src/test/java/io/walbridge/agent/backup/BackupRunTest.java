@@ -305,6 +305,19 @@ class BackupRunTest extends UploadTest {
     }
 
     @Test
+    void theBacklogEndsWhereTheTailStarts() throws InterruptedException {
+        FakePartition partition = lead(1).get(0);
+        append(partition, random, 10);
+        partition.holdsHighWatermark = true;
+        append(partition, random, 10);
+        start();
+        await(() -> status.partitions() == 1 && status.lagRecords() == 0);
+        assertLogUploaded(partition);
+        stop();
+        assertEquals(partition.end(), metrics.records(), "records are stored once");
+    }
+
+    @Test
     void reuploadsTruncatedOffsets() {
         FakePartition partition = uploaded(10);
         partition.follow(2);
