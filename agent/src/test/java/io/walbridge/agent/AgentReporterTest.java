@@ -16,10 +16,14 @@ import io.netty.channel.nio.NioIoHandler;
 import io.netty.channel.socket.nio.NioServerDomainSocketChannel;
 import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.relay.RelayConfig;
+import io.walbridge.proto.v1.AdminServiceGrpc;
 import io.walbridge.proto.v1.AgentReport;
+import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.AgentServiceGrpc;
 import io.walbridge.proto.v1.FeatureStatus;
 import io.walbridge.proto.v1.FeatureStatus.Name;
+import io.walbridge.proto.v1.GetStatusRequest;
+import io.walbridge.proto.v1.GetStatusResponse;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.ReportAgentResponse;
 import org.apache.kafka.common.config.AbstractConfig;
@@ -63,6 +67,17 @@ class AgentReporterTest {
         }
     }
 
+    private static final class StatusService extends AdminServiceGrpc.AdminServiceImplBase {
+        @Override
+        public void getStatus(GetStatusRequest request, StreamObserver<GetStatusResponse> response) {
+            GetStatusResponse.Builder status = GetStatusResponse.newBuilder().addFaults("fault").addWarnings("warning");
+            status.getAgentBuilder().getReportBuilder().setPartitions(7);
+            status.getRelayBuilder().addZonesBuilder().setName("a");
+            response.onNext(status.build());
+            response.onCompleted();
+        }
+    }
+
     @BeforeEach
     void startDaemon(@TempDir Path dir) throws Exception {
         socket = dir.resolve("s");
@@ -71,6 +86,7 @@ class AgentReporterTest {
                 .bossEventLoopGroup(threads)
                 .workerEventLoopGroup(threads)
                 .addService(new RecordingService())
+                .addService(new StatusService())
                 .build()
                 .start();
         Files.writeString(dir.resolve("meta.properties"), "cluster.id=c");
@@ -114,6 +130,19 @@ class AgentReporterTest {
         backup.setPartitions(7).getRetentionPinsBuilder().addPartitionsBuilder().setTopic("t".repeat(5 << 20));
         reporter.start();
         assertEquals(AgentReport.newBuilder().setPartitions(7).build(), requests.take().getReport());
+    }
+
+    @Test
+    void passesOnTheDaemonsStatus() throws InterruptedException {
+        reporter.start();
+        AgentResponse status = reporter.daemonStatus();
+        while (status.getPending()) {
+            Thread.sleep(10);
+            status = reporter.daemonStatus();
+        }
+        AgentResponse.Builder expected = AgentResponse.newBuilder().addFaults("fault").addWarnings("warning").setBackupPartitions(7);
+        expected.getStatusBuilder().addZonesBuilder().setName("a");
+        assertEquals(expected.build(), status);
     }
 
     @Test
