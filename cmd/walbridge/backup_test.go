@@ -88,8 +88,9 @@ func (b *backupFixture) store(buckets []string, pin *framev1.Pin, count int32, a
 	return name
 }
 
+// storePins stores the current pins. Their sequence number is the number of stored batches.
 func (b *backupFixture) storePins() {
-	writeObject(b.t, b.zones, fixtureCluster+"/pins/1-0", catalog.MarshalChecksummed(b.pins))
+	writeObject(b.t, b.zones, fmt.Sprint(fixtureCluster, "/pins/1-", len(b.batches)), catalog.MarshalChecksummed(b.pins))
 }
 
 // startTarget starts an empty cluster with Kafka's default retention, and returns its address.
@@ -129,6 +130,7 @@ var guideAccidents = map[string]func(*backupFixture){
 		orders := b.addPartition("orders", 0)
 		orders.LeaderEpoch = 5
 		b.store(b.zones, orders, 500, time.Hour)
+		b.storePins()
 		orders.LeaderEpoch, orders.HighWatermark = 6, 0
 		b.store(b.zones, orders, 600, 0)
 	},

@@ -7,7 +7,7 @@ grpcurl -plaintext -d '{"brokerId": 1, "topic": "notes"}' "$DAEMON" walbridge.v1
 jq -s '.[0] | {locations: [.location], sections: [.index.entries[0] | {position, length}], startPosition: 67, endPosition: 91}' frames.json |
   grpcurl -plaintext -d @ "$DAEMON" walbridge.v1.WalService/FetchLogSegment | jq -r '.chunk | @base64d' | cat -v
 
-# Lose the bucket of a zone. Records still reach a quorum.
+# Lose the bucket of a zone. Records still reach a quorum, but status fails.
 mv buckets/zone-a buckets/lost
 echo 'two of three' | kafka-console-producer.sh --bootstrap-server "$BOOTSTRAP_SERVER" --topic notes --sync
 grep -rl 'two of three' buckets/zone-*

@@ -34,7 +34,7 @@ type ListedTopic struct {
 	// Deselected reports whether the brokers no longer back it up.
 	Deselected bool `json:"deselected"`
 	Partitions int  `json:"partitions"`
-	// FirstUpload and LastUpload are accurate to a minute.
+	// FirstUpload and LastUpload are the starts of time windows, so they can be a few minutes early.
 	FirstUpload time.Time `json:"first_upload,omitzero"`
 	LastUpload  time.Time `json:"last_upload,omitzero"`
 	// Bytes estimates the size of the record batches, without duplicates. It includes those that Kafka has deleted.
@@ -44,6 +44,8 @@ type ListedTopic struct {
 	EvidenceTime time.Time `json:"evidence_time,omitzero"`
 	// Incomplete has the partitions that are or may be missing records.
 	Incomplete []catalog.Verdict `json:"incomplete,omitempty"`
+	// Truncated has the partitions from which Kafka has truncated acknowledged records.
+	Truncated []catalog.Verdict `json:"truncated,omitempty"`
 }
 
 // List describes all topics in the buckets. It reads no records unless readData is set.
@@ -115,6 +117,9 @@ func (t storedTopic) describe() ListedTopic {
 		if !verdict.IsComplete() {
 			listed.Incomplete = append(listed.Incomplete, verdict)
 		}
+		if verdict.HasSupersededCommits() {
+			listed.Truncated = append(listed.Truncated, verdict)
+		}
 		listed.EvidenceTime = earlier(listed.EvidenceTime, verdict.EvidenceTime)
 		listed.Bytes += l.Bytes(storedlog.Range{Last: storedlog.MaxOffset})
 	}
@@ -138,11 +143,13 @@ func (l *Listing) WriteText(w io.Writer) error {
 	var notes strings.Builder
 	writeProblems(&notes, l.Problems)
 	for _, topic := range l.Topics {
-		if !topic.hasLoss() {
-			continue
+		if topic.hasLoss() {
+			for _, verdict := range topic.Incomplete {
+				writeLosses(&notes, verdict)
+			}
 		}
-		for _, verdict := range topic.Incomplete {
-			writeLosses(&notes, verdict)
+		for _, verdict := range topic.Truncated {
+			writeSuperseded(&notes, verdict)
 		}
 	}
 	writeWarnings(&notes, l.Warnings)

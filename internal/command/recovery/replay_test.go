@@ -155,6 +155,15 @@ func (s *replayScene) elect(epoch int32, offset int64, word string) {
 	s.PutFrame(nil, s.Section(0, batch, offset, offset+int64(strings.Count(word, "+"))))
 }
 
+// truncateAndSelectFormerLeader starts the log again in leader epoch 3, between two writes of the pins.
+func (s *replayScene) truncateAndSelectFormerLeader() {
+	s.putPins("c/pins/1-170000")
+	s.elect(3, 0, "x")
+	s.pins.Partitions[0].LeaderEpoch = 3
+	s.pins.Partitions[0].HighWatermark = 1
+	s.LeaderEpochs = map[string]int{"orders-0": 0}
+}
+
 // replay returns the command's text, with its error.
 func (s *replayScene) replay() (report *Report, text string, err error) {
 	s.storePins()
@@ -309,11 +318,16 @@ func TestReplaySelection(t *testing.T) {
 			s.Opened = s.Opened.Add(-5 * time.Minute)
 			s.PutFrame(corruptIndex, s.Section(0, encodeBatch(1, "b"), 1, 1))
 		}},
-		{name: "a corrupt object of a former leader", log: "a", want: "a", isIncomplete: true, prepare: func(s *replayScene) {
+		{name: "a former leader", log: "a b", want: "a b", prepare: (*replayScene).truncateAndSelectFormerLeader},
+		{name: "a former leader's lost tail", log: "a b -", want: "a b", isIncomplete: true, text: "offsets 2 to 2 are missing",
+			prepare: (*replayScene).truncateAndSelectFormerLeader},
+		{name: "a former leader's corrupt object", log: "a", want: "a", isIncomplete: true, prepare: func(s *replayScene) {
 			s.PutFrame(corruptIndex, s.Section(0, encodeBatch(1, "b"), 1, 1))
-			s.elect(3, 0, "x")
+			s.truncateAndSelectFormerLeader()
+		}},
+		{name: "a former leader without a pin", log: "a", want: "a", isIncomplete: true, text: "no retention pin", prepare: func(s *replayScene) {
 			s.pins.Partitions[0].LeaderEpoch = 3
-			s.LeaderEpochs = map[string]int{"orders-0": 0}
+			s.truncateAndSelectFormerLeader()
 		}},
 		{name: "an unreadable cluster", log: "a", want: "a", text: `cluster "blocked"`, prepare: (*replayScene).addUnreadableCluster},
 		{name: "continued", log: "a b c@1 abort@1 d", want: "a b d", text: "had written 2 of", prepare: func(s *replayScene) {
@@ -459,10 +473,14 @@ func TestPrintedFlagsReturnTheRecords(t *testing.T) {
 	})
 	t.Run("superseded", func(t *testing.T) {
 		s := newReplayScene(t, "a b")
+		s.storeEarlierPins()
 		s.elect(1, 2, "c")
 		s.elect(3, 0, "w+x+y+z")
 		s.pins.Partitions[0].LeaderEpoch = 3
 		s.pins.Partitions[0].HighWatermark = 4
+		var listed strings.Builder
+		require.NoError(t, s.list(false).WriteText(&listed))
+		require.Contains(t, listed.String(), "--leader-epoch orders-0=1")
 		epoch, _ := strconv.Atoi(printed(s, `--leader-epoch orders-0=(\d+)`))
 		s.LeaderEpochs = map[string]int{"orders-0": epoch}
 		requireReplay(s, map[int32][]string{0: {"a", "b", "c"}})

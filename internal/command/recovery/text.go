@@ -91,15 +91,20 @@ func writeLosses(w io.Writer, v catalog.Verdict) {
 // writeOmissions names the stored records that are not part of a log, or not committed.
 func writeOmissions(w io.Writer, p restore.Result) {
 	name := catalog.Partition{Topic: p.Topic, ID: p.Partition}
-	for _, s := range p.Superseded {
-		fmt.Fprintf(w, "WARNING: %s: the records at offsets %d to %d are superseded; export and replay return them with "+
-			"--leader-epoch %s=%d\n", name, s.First, s.Last, name, s.LeaderEpoch)
-	}
+	writeSuperseded(w, p.Verdict)
 	for _, r := range p.Unconfirmed {
 		fmt.Fprintf(w, "WARNING: %s: the records at offsets %d to %d follow a gap, and are not known to be committed; export returns them with "+
 			"--partition %d --start-offset %d\n", name, r.First, r.Last, p.Partition, r.First)
 	}
 	for _, offset := range p.OpenTransactions {
 		fmt.Fprintf(w, "WARNING: %s: the transaction at offset %d has no end marker\n", name, offset)
+	}
+}
+
+func writeSuperseded(w io.Writer, v catalog.Verdict) {
+	name := catalog.Partition{Topic: v.Topic, ID: v.Partition}
+	for _, s := range v.Superseded {
+		fmt.Fprintf(w, "WARNING: %s: the records at offsets %d to %d are superseded; export and replay return them with "+
+			"--leader-epoch %s=%d\n", name, s.First, s.Last, name, s.LeaderEpoch)
 	}
 }

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
@@ -90,4 +91,37 @@ func (h *PinHistory) Obsolete(broker int32) (names []string) {
 		}
 	}
 	return names
+}
+
+// rewind replaces each pin that is too new with its partition's newest stored pin that is not. It may find none.
+func (p *Pins) rewind(ctx context.Context, store Store, isTooNew func(*framev1.Pin) bool) error {
+	isRewound := map[partitionKey]bool{}
+	for key, pin := range p.latest {
+		if isTooNew(pin) {
+			isRewound[key] = true
+			delete(p.latest, key)
+		}
+	}
+	if len(isRewound) == 0 {
+		return nil
+	}
+	for broker, sequences := range p.listing.sequences {
+		for _, sequence := range sequences {
+			set := &framev1.PinSet{}
+			err := readMessage(ctx, store, p.listing.objects[p.listing.name(broker, sequence)], set)
+			if err != nil && !IsLost(err) {
+				return fmt.Errorf("read earlier retention pins: %w", err)
+			}
+			if err != nil || CheckPins(set) != nil {
+				continue
+			}
+			for _, pin := range set.GetPartitions() {
+				if isRewound[keyOfPin(pin)] && !isTooNew(pin) {
+					p.authors[pin] = broker
+					keepLatest(p.latest, pin)
+				}
+			}
+		}
+	}
+	return nil
 }

@@ -72,15 +72,9 @@ func (c *Catalog) Log(p Partition) Log {
 		l.Epochs = []storedlog.Epoch{{Epoch: pin.GetLeaderEpoch(), Start: pin.GetLogStartOffset()}}
 	}
 
-	switch {
-	case pin == nil:
+	if pin == nil {
 		l.Doubt = NoPin
-	case c.isTooNew(p, pin.GetLeaderEpoch()):
-		// The pin describes another version of the log. The selected version ends with the last upload of its leader.
-		if c.Corrupt > 0 {
-			l.Doubt = "a corrupt object may have the last records of that leader epoch"
-		}
-	default:
+	} else {
 		l.applyPin(pin)
 		l.Doubt = c.doubtOf(pin)
 		if l.endsWithTruncatedRecord(pin) {

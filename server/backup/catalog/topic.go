@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
 // Topic is a topic that has stored records, or that a pin shows to be backed up.
@@ -90,6 +92,12 @@ func (c *Catalog) readTopics(ctx context.Context, retention time.Duration) (map[
 	c.Pins, c.earlierPins = &pins.Latest, pins.earlier
 	for broker := range c.Pins.sets {
 		c.recordActivity(c.Pins.ReportedAt(broker))
+	}
+	isTooNew := func(pin *framev1.Pin) bool {
+		return c.isTooNew(Partition{Topic: pin.GetTopic(), ID: pin.GetPartition()}, pin.GetLeaderEpoch())
+	}
+	if err := c.Pins.rewind(ctx, c.store, isTooNew); err != nil {
+		return nil, err
 	}
 	if err := c.readWindows(ctx); err != nil {
 		return nil, err
