@@ -439,7 +439,7 @@ func TestIncompleteRestore(t *testing.T) {
 		}},
 		{"an old corrupt object", "CORRUPT: c/1/", func(s *scene) {
 			s.store(0, 9)
-			s.Opened = s.reportedAt.Add(-time.Hour)
+			s.pin.ReportedAtMs = s.Opened.Add(time.Hour).UnixMilli()
 			s.putCorruptObject()
 		}},
 		{"superseded by a longer log", "0 to 9 are superseded; export and replay return them with --leader-epoch orders-0=0", func(s *scene) {
