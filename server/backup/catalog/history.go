@@ -107,13 +107,12 @@ func (p *Pins) rewind(ctx context.Context, store Store, isTooNew func(*framev1.P
 	}
 	for broker, sequences := range p.listing.sequences {
 		for _, sequence := range sequences {
-			set := &framev1.PinSet{}
-			err := readMessage(ctx, store, p.listing.objects[p.listing.name(broker, sequence)], set)
-			if err != nil && !IsLost(err) {
-				return fmt.Errorf("read earlier retention pins: %w", err)
-			}
-			if err != nil || CheckPins(set) != nil {
+			set, err := readPinSet(ctx, store, p.listing.objects[p.listing.name(broker, sequence)])
+			if IsLost(err) {
 				continue
+			}
+			if err != nil {
+				return fmt.Errorf("read earlier retention pins: %w", err)
 			}
 			for _, pin := range set.GetPartitions() {
 				if isRewound[keyOfPin(pin)] && !isTooNew(pin) {

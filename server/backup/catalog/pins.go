@@ -135,15 +135,14 @@ func (l pinsListing) read(ctx context.Context, store Store) (*Pins, error) {
 // readLatest adds the pins from a broker's intact object with the highest sequence number, if there is such an object.
 func (p *Pins) readLatest(ctx context.Context, store Store, broker int32) error {
 	for _, sequence := range p.listing.sequences[broker] {
-		set := &framev1.PinSet{}
 		object := p.listing.objects[p.listing.name(broker, sequence)]
-		err := readMessage(ctx, store, object, set)
-		if err != nil && !IsLost(err) {
-			return err
-		}
-		if err == nil && CheckPins(set) == nil {
+		set, err := readPinSet(ctx, store, object)
+		if err == nil {
 			p.add(broker, set, object.DurableSize == object.Size)
 			break
+		}
+		if !IsLost(err) {
+			return err
 		}
 		// An interrupted write leaves an object that is empty, or that no quorum has.
 		if object.DurableSize > 0 && !errors.Is(err, backends.ErrNotFound) {
@@ -151,6 +150,18 @@ func (p *Pins) readLatest(ctx context.Context, store Store, broker int32) error 
 		}
 	}
 	return nil
+}
+
+// readPinSet reads a pins object. Invalid pins count as a corrupt object; see [IsLost].
+func readPinSet(ctx context.Context, store Store, object backends.Object) (*framev1.PinSet, error) {
+	set := &framev1.PinSet{}
+	if err := readMessage(ctx, store, object, set); err != nil {
+		return nil, err
+	}
+	if err := CheckPins(set); err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", backends.ErrChecksum, object.Name, err)
+	}
+	return set, nil
 }
 
 func (p *Pins) add(broker int32, set *framev1.PinSet, isDurable bool) {
