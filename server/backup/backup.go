@@ -2,7 +2,7 @@
 //
 //   - catalog finds and reads stored records.
 //   - restore writes stored records as Kafka log directories.
-//   - verify audits the stored objects.
+//   - replay produces stored records to a Kafka topic.
 //   - fence rejects the copies of a broker that was restored on another host.
 //   - repair copies objects to the buckets that lack them.
 //   - compact and archive rewrite old objects, and read them from the archive.
