@@ -74,17 +74,17 @@ func clientsGroup(t *trial) []Row {
 		s[0].Count = int(megabytes * 1e6 / clients.RecordBytes)
 	}
 	rates := compareSteps(t, relay, stock, saturating, "MB/s")
-	lowest := slices.MinFunc(rates, func(a, b Row) int { return cmp.Compare(a.Value/a.Baseline, b.Value/b.Baseline) })
-	lowest.Name, lowest.Note = "clients.max_throughput", lowest.Name+"; "+lowest.Note
-
-	rows := []Row{lowest}
+	slices.SortFunc(rates, func(a, b Row) int { return cmp.Compare(a.Value/a.Baseline, b.Value/b.Baseline) })
+	rows := worstAndMedianCase("clients.max_throughput", rates)
 
 	m.deprioritizeCompilers(t)
-	added := compareSteps(t, relay, stock, paced, "ms")
-	slowest := slices.MaxFunc(added, func(a, b Row) int { return cmp.Compare(a.Value-a.Baseline, b.Value-b.Baseline) })
-	slowest.Note = fmt.Sprintf("%s, stock p50 %.1f ms; %s", slowest.Name, slowest.Baseline, slowest.Note)
-	slowest.Name = "clients.direct_added_p50"
-	rows = append(rows, slowest.minusBaseline())
+	var added []Row
+	for _, row := range compareSteps(t, relay, stock, paced, "ms") {
+		row.Note = fmt.Sprintf("stock p50 %.1f ms; %s", row.Baseline, row.Note)
+		added = append(added, row.minusBaseline())
+	}
+	slices.SortFunc(added, func(a, b Row) int { return cmp.Compare(b.Value, a.Value) })
+	rows = append(rows, worstAndMedianCase("clients.direct_added_p50", added)...)
 
 	require.NoError(t, relay.Relay(t.ctx, false))
 
@@ -95,6 +95,17 @@ func clientsGroup(t *trial) []Row {
 	rows = append(rows, relay.selectorLatency(t))
 	rows = append(rows, relay.selectorCPU(t))
 	return m.labelWarmUp(rows)
+}
+
+// worstAndMedianCase selects two of the workloads' rows, which must be sorted with the worst first. Each note names the workload.
+func worstAndMedianCase(name string, workloads []Row) []Row {
+	rename := func(row Row, name string) Row {
+		row.Note = row.Name + "; " + row.Note
+		row.Name = name
+		return row
+	}
+	middle := (len(workloads) - 1) / 2
+	return []Row{rename(workloads[0], name), rename(workloads[middle], name+"/median-case")}
 }
 
 func latencyTopic(partitions int) string    { return fmt.Sprintf("latency-%d", partitions) }

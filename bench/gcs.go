@@ -96,6 +96,7 @@ func gcsGroup(t *trial) (rows []Row) {
 			return Row{Name: name + "/" + size.name, Unit: "ms", Value: p50[ours], Baseline: p50[baseline], Busy: busy()}
 		}
 		rows = append(rows, row("gcs.p50_vs_naive", naive), row("gcs.p50_vs_pooled", pooled))
+		rows = append(rows, Row{Name: "gcs.p99_vs_naive/" + size.name, Unit: "ms", Value: p99[ours], Baseline: p99[naive], Busy: busy()})
 	}
 	plot.print(os.Stderr)
 	if !quick {
