@@ -153,9 +153,9 @@ const (
 // or from the agents. A field that is zero selects its default.
 type Assumptions struct {
 	// BatchSize is the mean size of a record batch, in bytes.
-	BatchSize int `json:"batch_size"`
+	BatchSize int
 	// Fetchers is the brokers' num.replica.fetchers.
-	Fetchers int `json:"replica_fetchers"`
+	Fetchers int
 }
 
 // WithDefaults returns the assumptions with each zero replaced by its default.

@@ -133,16 +133,6 @@ func (s *Sampler) HasFailed(broker int32) bool {
 	return s.latest.failures[broker] != nil || s.gaps.lastGroups.failedBrokers[broker] != nil
 }
 
-// HasLogs reports whether any broker's logs are in the latest successful sample. There must be such a sample.
-func (s *Sampler) HasLogs() bool {
-	for _, broker := range s.latest.brokers {
-		if s.latest.failures[broker.NodeID] == nil {
-			return true
-		}
-	}
-	return false
-}
-
 // Gaps returns a sentence about each kind of topics and groups that the latest successful sample lacks. There must be such a sample.
 func (s *Sampler) Gaps() []string {
 	gaps := s.gaps.lastGroups.gaps()

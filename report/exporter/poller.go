@@ -51,7 +51,7 @@ func (p *Poller) Start(ctx context.Context) (Poll, error) {
 	}
 	first, err := p.poll(ctx)
 	// A broker whose groups cannot be listed counts as missing. Any tenant can cause that, so it must not prevent the start.
-	hasLogs := p.sampler != nil && err == nil && p.sampler.HasLogs()
+	hasLogs := p.sampler != nil && err == nil
 	if first.Reporting == 0 && !hasLogs {
 		return Poll{}, errors.Join(errors.New("no broker has returned its traffic or its logs"), err)
 	}

@@ -93,7 +93,6 @@ func (s *state) setRacks(action Action) (Action, *state) {
 
 	action.Kind = KindClientRack
 	action.Title = "Set client.rack in the consumers, so that they read in their own zone"
-	action.Condition = ""
 	if len(consumers) > 0 {
 		action.explainZonePlaceholder(s.cluster)
 	}

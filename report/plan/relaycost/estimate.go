@@ -170,7 +170,8 @@ func (s Setup) Selected(c cluster.Cluster) Estimate {
 	plansByZone := map[string][]costmodel.Plan{}
 	var writtenBytesPerSecond, writesPerSecond float64
 	for _, leader := range groupByLeader(c, isSelected) {
-		plan, addedLatency := s.forecast(leader)
+		// Both results are zero if the leader would send its records inline, because the buckets would save nothing.
+		plan, addedLatency := s.policy.Forecast(leader.load, s.medianLatencies)
 		plansByZone[leader.zone] = append(plansByZone[leader.zone], plan)
 		e.AddedMS = max(e.AddedMS, addedLatency.Seconds()*1000)
 
@@ -202,12 +203,6 @@ func (s Setup) Selected(c cluster.Cluster) Estimate {
 	e.BufferSize = sizing.BufferSize
 	e.Warnings = sizing.Warnings
 	return e
-}
-
-// forecast returns one leader's uploads, and the median latency that they add. Both are zero if the leader would send its
-// records inline, because the buckets would save nothing.
-func (s Setup) forecast(leader leaderLoad) (costmodel.Plan, time.Duration) {
-	return s.policy.Forecast(leader.load, s.medianLatencies)
 }
 
 // Recommended estimates the relay for the topics that are selected or worth selecting. A topic is worth selecting if it is
