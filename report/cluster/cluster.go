@@ -120,6 +120,18 @@ func (c Cluster) Zones() []string {
 	return slices.Compact(zones)
 }
 
+// BrokersWithoutRack returns the sorted ids of the brokers whose zone is unknown.
+func (c Cluster) BrokersWithoutRack() []int32 {
+	var ids []int32
+	for id, broker := range c.Brokers {
+		if broker.Zone == "" {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
 // SetZones replaces the racks of the brokers with the zones that the agents have reported, which are given by broker id.
 // The two differ if walbridge.racks translates a rack. A broker without a reported zone keeps its rack.
 func (c Cluster) SetZones(zones map[int32]string) {

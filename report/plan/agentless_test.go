@@ -157,6 +157,16 @@ func TestNoBillReason(t *testing.T) {
 	}
 }
 
+// A cluster looks like this during the rolling restart that sets broker.rack.
+func TestBrokerWithoutRackMayBeInAnotherZone(t *testing.T) {
+	c := cluster.Cluster{Brokers: map[int32]cluster.Broker{0: {Zone: "us-east-1a"}, 1: {}}}
+	cloud, _ := cost.ListPrices().Detect(c.Zones())
+	require.Empty(t, NoBillReason(c, cloud))
+
+	report := NewReport(Input{Cluster: c, Cloud: cloud, Traffic: &ledger.Measurement{}})
+	require.Contains(t, report.Bill.words(), "The cost of broker 1 is unknown, because broker.rack is not set there.")
+}
+
 func TestOverridePrices(t *testing.T) {
 	cloud, err := cost.ListPrices().Cloud("aws-us-east-1")
 	require.NoError(t, err)

@@ -303,12 +303,7 @@ func (r *Report) addMeasurementNotes(in Input, topicListErr error) {
 	for _, note := range r.Notes {
 		addNote(true, "%s%s.", strings.ToUpper(note[:1]), note[1:])
 	}
-	var withoutRack []int32
-	for _, id := range slices.Sorted(maps.Keys(in.Cluster.Brokers)) {
-		if in.Cluster.Brokers[id].Zone == "" {
-			withoutRack = append(withoutRack, id)
-		}
-	}
+	withoutRack := in.Cluster.BrokersWithoutRack()
 	if len(withoutRack) == len(in.Cluster.Brokers) {
 		r.Bill.Notes = slices.Insert(r.Bill.Notes, 0, Note{
 			Summary: fmt.Sprintf("The brokers have no broker.rack. The estimate spreads them and their clients evenly over three zones, "+

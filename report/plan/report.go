@@ -74,7 +74,7 @@ func NoBillReason(c cluster.Cluster, cloud cost.Cloud) string {
 	zones := c.Zones()
 	crossAZPrice, isPriceKnown := cloud.Prices[cost.Zonal][cost.CrossZone]
 	switch {
-	case len(zones) == 1:
+	case len(zones) == 1 && len(c.BrokersWithoutRack()) == 0:
 		return "all brokers are in zone " + zones[0] + ", so no action could keep traffic in a zone"
 	case isPriceKnown && crossAZPrice.USD == 0:
 		return "cross-AZ traffic costs nothing. Walbridge can still back up and restore RF=1 topics"
