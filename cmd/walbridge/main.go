@@ -139,10 +139,8 @@ func exitCode(err error) int {
 }
 
 // exactArgs is cobra.ExactArgs with the exit code for usage errors.
-func exactArgs(n int) cobra.PositionalArgs { return usageArgs(cobra.ExactArgs(n)) }
-
-// usageArgs gives the errors of a check of the arguments the exit code for usage errors.
-func usageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
+func exactArgs(n int) cobra.PositionalArgs {
+	check := cobra.ExactArgs(n)
 	return func(c *cobra.Command, args []string) error {
 		if err := check(c, args); err != nil {
 			return usageErrorf("%w\nUsage: %s", err, c.UseLine())

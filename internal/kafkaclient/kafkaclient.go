@@ -60,9 +60,7 @@ func loadSecurityOptions(file string) ([]kgo.Opt, error) {
 		return nil, err
 	}
 	opts, err := s.securityOptions()
-	if s.variableErr != nil {
-		err = s.variableErr
-	}
+	err = cmp.Or(s.variableErr, err)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}

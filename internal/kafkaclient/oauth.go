@@ -136,11 +136,8 @@ func (s *settings) clientCredentialsGrant(endpoint *url.URL, login map[string]st
 func (s *settings) endpointTLSClient(login map[string]string) (tlsClient, error) {
 	options := &settings{values: login, system: s.system}
 	client, err := options.tlsClient()
-	if options.variableErr != nil {
-		err = options.variableErr
-	}
 	client.skipHostname = false // Kafka always verifies the endpoint's host name.
-	return client, err
+	return client, cmp.Or(options.variableErr, err)
 }
 
 // requestToken is a tokenSource.
