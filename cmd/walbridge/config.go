@@ -11,6 +11,7 @@ import (
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/daemonconfig"
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/cost"
 )
@@ -58,7 +59,7 @@ func checkConfig(w io.Writer, path string, output outputFormat) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(w, "%s: ok, %d zones, quorum %d\n", path, len(c.Zones), c.Quorum)
+	_, err = fmt.Fprintf(w, "%s: ok, %s, quorum %d\n", path, human.Count(len(c.Zones), "zone"), c.Quorum)
 	return err
 }
 

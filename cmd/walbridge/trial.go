@@ -18,6 +18,7 @@ import (
 	"github.com/walbridge/walbridge/internal/command/trial"
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/daemonconfig"
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/config"
 )
 
@@ -209,6 +210,6 @@ func (o *trialOptions) deleteObjects(ctx context.Context, c *config.Config, stdo
 	if o.output == "json" {
 		return errors.Join(err, console.PrintJSON(stdout, map[string]any{"ok": err == nil, "deleted_objects": deleted}))
 	}
-	_, printErr := fmt.Fprintf(stdout, "Deleted %d objects in %s.\n", deleted, o.deleteDir)
+	_, printErr := fmt.Fprintf(stdout, "Deleted %s in %s.\n", human.Count(deleted, "object"), o.deleteDir)
 	return errors.Join(err, printErr)
 }

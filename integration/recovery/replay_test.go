@@ -89,7 +89,7 @@ func TestReplay(t *testing.T) {
 
 		out, err := replay(t, "--topic", lostTopic)
 		require.NoError(t, err)
-		require.Regexp(t, `Omitted \d+ records of aborted`, out)
+		require.Regexp(t, `Omitted \d+ records? of aborted`, out)
 		require.Contains(t, out, "--reset-offsets --to-datetime 20")
 		requireRecords(t, lostRecords, readCommitted(t, c, lostTopic))
 	})

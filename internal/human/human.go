@@ -17,6 +17,14 @@ func WholeNumber(number float64) string {
 	return message.NewPrinter(language.English).Sprintf("%.0f", number)
 }
 
+// Count formats a number with a noun whose plural adds an s, as in "1 partition" and "2 partitions".
+func Count[N int | int32 | int64](n N, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
 // Dollars formats an amount of money. It shows cents only for an amount below $10 that is not zero.
 func Dollars(amount float64) string {
 	switch {

@@ -7,6 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func TestCount(t *testing.T) {
+	for n, want := range map[int]string{0: "0 partitions", 1: "1 partition", 2: "2 partitions"} {
+		require.Equal(t, want, Count(n, "partition"))
+	}
+}
+
 func TestDollars(t *testing.T) {
 	for amount, want := range map[float64]string{
 		0: "$0", 1e-9: "$0", -0.004: "$0", 0.004: "<$0.01", 9.5: "$9.50", 1234.6: "$1,235", -12: "-$12",

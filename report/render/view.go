@@ -26,10 +26,7 @@ type view struct{ *plan.Report }
 
 // Period describes the cluster and the time of the measurement.
 func (v view) Period() string {
-	brokers := fmt.Sprintf("%d brokers", v.BrokerCount)
-	if v.BrokerCount == 1 {
-		brokers = "1 broker"
-	}
+	brokers := human.Count(v.BrokerCount, "broker")
 	if v.ManagedBy != "" {
 		brokers += " on " + v.ManagedBy
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/daemonclient"
+	"github.com/walbridge/walbridge/internal/human"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -76,6 +77,6 @@ func (g GC) Run(ctx context.Context, conn *grpc.ClientConn, w io.Writer) error {
 	if g.JSON {
 		return nil
 	}
-	t.Footer = fmt.Sprintf("%d windows retained, %d expired", counts["retained"], counts["expired"])
+	t.Footer = fmt.Sprintf("%s retained, %d expired", human.Count(counts["retained"], "window"), counts["expired"])
 	return t.Print(w)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/internal/daemonclient"
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/fault"
 )
@@ -34,7 +35,7 @@ type Options struct {
 func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding {
 	configCopy := *c // checkDaemon adds the daemon's identity to it.
 	ck := &checker{Options: opts, config: &configCopy}
-	ck.pass("configuration", "%d zones, quorum %d", len(c.Zones), c.Quorum)
+	ck.pass("configuration", "%s, quorum %d", human.Count(len(c.Zones), "zone"), c.Quorum)
 	if len(c.Zones) > 1 && len(c.Zones) == c.Quorum {
 		ck.warn("configuration", "add a zone to tolerate an outage",
 			"the quorum requires all %d zones: backup uploads fail if one is down", len(c.Zones))

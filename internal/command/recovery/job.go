@@ -16,6 +16,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/backup/archive"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/restore"
@@ -145,7 +146,7 @@ func (j Job) openStore() (catalog.Store, error) {
 
 // showIndexing displays the progress of a catalog's read until stop is called.
 func (j Job) showIndexing(c *catalog.Catalog) (stop func()) {
-	return j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })
+	return j.Progress(func() string { return human.Count(c.Objects(), "object") + " indexed" })
 }
 
 // newWriter returns a writer for the logs, whose progress is displayed until stopProgress is called.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/replay"
 	"github.com/walbridge/walbridge/server/backup/restore"
@@ -91,7 +92,8 @@ func (j Job) Replay(ctx context.Context, o ReplayOptions) (*Report, error) {
 	report.warnOfDeleted(logs)
 	hasPin := func(l catalog.Log) bool { return l.Doubt != catalog.NoPin }
 	if !slices.ContainsFunc(topic.Logs, hasPin) {
-		report.addWarning("the topic may have had more than %d partitions; if so, create the target topic first", len(topic.Logs))
+		report.addWarning("the topic may have had more than %s; if so, create the target topic first",
+			human.Count(len(topic.Logs), "partition"))
 	}
 
 	source, err := replay.NewSource(topic.cluster.store, logs, o.Period)
@@ -203,21 +205,23 @@ func (r *Report) writeReplay(w io.Writer) error {
 	}
 	var footer strings.Builder
 	footer.WriteString(r.notes() + r.creationNotes())
-	writeCount := func(format string, count int64) {
+	writeOmitted := func(reason string, count int64) {
 		if count > 0 {
-			fmt.Fprintf(&footer, format+"\n", count)
+			fmt.Fprintf(&footer, "Omitted %s %s.\n", human.Count(count, "record"), reason)
 		}
 	}
 	total := r.Replay.total()
-	writeCount("Omitted %d records of aborted transactions.", total.Aborted)
-	writeCount("Omitted %d records of open transactions, which may have been committed in other partitions; export returns them.", total.Open)
-	writeCount("Omitted %d records because of --since or --until.", total.OutsidePeriod)
-	writeCount("An earlier replay had written %d of the records.", total.Resumed)
+	writeOmitted("of aborted transactions", total.Aborted)
+	writeOmitted("of open transactions, which may have been committed in other partitions; export returns them", total.Open)
+	writeOmitted("because of --since or --until", total.OutsidePeriod)
+	if total.Resumed > 0 {
+		fmt.Fprintf(&footer, "An earlier replay had written %d of the records.\n", total.Resumed)
+	}
 	verb := "Replayed"
 	if r.DryRun {
 		verb = "Would replay"
 	}
-	fmt.Fprintf(&footer, "%s %d records to %s.", verb, total.Records, r.Replay.Topic)
+	fmt.Fprintf(&footer, "%s %s to %s.", verb, human.Count(total.Records, "record"), r.Replay.Topic)
 	if r.Replay.ResetCommand != "" {
 		fmt.Fprintf(&footer, "\nOffsets start at 0 again. Move each consumer group to the time at which it had stopped, as in:\n  %s",
 			r.Replay.ResetCommand)
@@ -237,8 +241,8 @@ func (r *Report) creationNotes() string {
 		verb = "Would create"
 	}
 	var notes strings.Builder
-	fmt.Fprintf(&notes, "%s topic %s with %d partitions and the cluster's default replication factor, %d.\n",
-		verb, r.Replay.Topic, created.Partitions, created.ReplicationFactor)
+	fmt.Fprintf(&notes, "%s topic %s with %s and the cluster's default replication factor, %d.\n",
+		verb, r.Replay.Topic, human.Count(created.Partitions, "partition"), created.ReplicationFactor)
 	for _, c := range created.Overrides {
 		fmt.Fprintf(&notes, "It has %s=%s, because the default %s.\n", c.Key, c.Value, c.Reason)
 	}

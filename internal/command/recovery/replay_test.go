@@ -258,7 +258,7 @@ func TestReplaySelection(t *testing.T) {
 		{name: "deselected", log: "a -", want: "a", isIncomplete: true, text: "no longer backed up", prepare: func(s *replayScene) {
 			s.pins.Partitions[0].BackedUp = false
 		}},
-		{name: "no pin", log: "a", want: "a", isIncomplete: true, text: "may have had more than 1 partitions", prepare: func(s *replayScene) {
+		{name: "no pin", log: "a", want: "a", isIncomplete: true, text: "may have had more than 1 partition;", prepare: func(s *replayScene) {
 			s.pins.Partitions = nil
 		}},
 		{name: "an earlier leader's pin", log: "a b", want: "a b c", text: "offsets at 2026-12-01T12:00:00Z", prepare: func(s *replayScene) {
@@ -608,7 +608,7 @@ func TestReplayRefuses(t *testing.T) {
 			s.createTarget(2, nil)
 			require.NoError(s.t, s.client.ProduceSync(s.t.Context(), &kgo.Record{Topic: s.ToTopic, Partition: 1}).FirstErr())
 		},
-		"has 1 partitions, but the backup has 2": func(s *replayScene) {
+		"has 1 partition, but the backup has 2": func(s *replayScene) {
 			s.createTarget(1, nil)
 			s.PutFrame(nil, s.Section(1, encodeBatch(0, "a"), 0, 0))
 		},
@@ -621,7 +621,7 @@ func TestReplayRefuses(t *testing.T) {
 			lost := &framev1.Pin{TopicId: slices.Repeat([]byte{2}, 16), Topic: catalogtest.Topic, HighWatermark: 5, BackedUp: true}
 			s.pins.Partitions = append(s.pins.Partitions, lost)
 		},
-		"which had 1 partitions": func(s *replayScene) { s.Partition = 1 },
+		"which had 1 partition": func(s *replayScene) { s.Partition = 1 },
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()

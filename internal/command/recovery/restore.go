@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/internal/human"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/fence"
@@ -365,7 +366,7 @@ func (r restoration) rehearse(ctx context.Context) (*Report, error) {
 		}
 	}
 	report.DryRun = true
-	report.Skipped = fmt.Sprintf("the log directories are formatted. If they were lost, restore would write %d partitions", len(logs))
+	report.Skipped = "the log directories are formatted. If they were lost, restore would write " + human.Count(len(logs), "partition")
 	report.setRestoreResult(nil)
 	return report, nil
 }

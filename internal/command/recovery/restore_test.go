@@ -311,10 +311,10 @@ func TestCompleteRestore(t *testing.T) {
 			s.Broker = 2
 			s.PutBatches(0, 0, 1, func(_ int, o []byte) []byte { o[40]++; return o })
 		}},
-		{"session not expired yet", "1 partitions", func(s *scene) { s.cluster.sessionEnd = time.Now().Add(time.Minute) }},
-		{"no cluster id", "1 partitions", func(s *scene) { s.job.Config.ClusterID = "" }},
+		{"session not expired yet", "1 partition (", func(s *scene) { s.cluster.sessionEnd = time.Now().Add(time.Minute) }},
+		{"no cluster id", "1 partition (", func(s *scene) { s.job.Config.ClusterID = "" }},
 		{"missing log directory", "logs/orders-0", func(s *scene) { s.LogDirs = []string{filepath.Join(s.dir, "logs")} }},
-		{"lost JBOD disk", "1 partitions", func(s *scene) {
+		{"lost JBOD disk", "1 partition (", func(s *scene) {
 			s.store(0, 9)
 			s.cluster.partitions = append(s.cluster.partitions, partition("intact", -1, 1))
 			s.addFormattedDir("intact-0")
@@ -687,7 +687,7 @@ func TestRestoreNeedsAnEmptyDirectory(t *testing.T) {
 
 func TestDryRunOnAHealthyBroker(t *testing.T) {
 	for _, test := range []sceneTest{
-		{"correct flags", "restore would write 1 partitions", func(*scene) {}},
+		{"correct flags", "restore would write 1 partition.", func(*scene) {}},
 		{"wrong node id", "belongs to broker 1 of cluster c", func(s *scene) { s.NodeID = 2 }},
 		{"wrong cluster id", "another cluster", func(s *scene) { s.job.Config.ClusterID = "typo" }},
 		{"no cluster", "no route", func(s *scene) { s.cluster.err = errors.New("no route") }},

@@ -158,7 +158,8 @@ func (t storedTopic) hadRecords() bool {
 // selectLogs returns the logs of the selected partitions.
 func (t storedTopic) selectLogs(s Selection) ([]catalog.Log, error) {
 	if int(s.Partition) >= len(t.Logs) {
-		return nil, usageErrorf("no data found for partition %d of topic %s, which had %d partitions", s.Partition, s.Topic, len(t.Logs))
+		return nil, usageErrorf("no data found for partition %d of topic %s, which had %s",
+			s.Partition, s.Topic, human.Count(len(t.Logs), "partition"))
 	}
 	logs := t.Logs
 	if s.Partition >= 0 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/restore"
 )
@@ -34,7 +35,7 @@ func (r *Report) WriteText(w io.Writer) error {
 	if r.DryRun {
 		verb = "would be written"
 	}
-	t.Footer = r.notes() + fmt.Sprintf("%d partitions (%s) %s", len(r.Partitions), console.FormatBytes(total), verb)
+	t.Footer = r.notes() + fmt.Sprintf("%s (%s) %s", human.Count(len(r.Partitions), "partition"), console.FormatBytes(total), verb)
 	return t.Print(w)
 }
 

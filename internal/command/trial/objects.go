@@ -14,6 +14,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/config"
 )
 
@@ -205,7 +206,7 @@ func (v *inventory) sweep(ctx context.Context, client backends.Bucket) (int, err
 			err = errors.New("the store did not confirm the deletion")
 		}
 		if err != nil {
-			return count, fmt.Errorf("%d objects were not deleted: %w", len(names)-count, err)
+			return count, fmt.Errorf("%s could not be deleted: %w", human.Count(len(names)-count, "object"), err)
 		}
 	}
 	return count, listErr

@@ -8,6 +8,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
@@ -37,8 +38,8 @@ func (r *Report) WriteText(w io.Writer) error {
 
 func (r *Report) writeSummary(w io.Writer) {
 	load := r.Load
-	fmt.Fprintf(w, "\nReplicated %.1f MB/s to two followers for %.0f s, using %.2f of %d CPUs.\n",
-		load.BytesPerSecond/1e6, load.Seconds, load.CPUCores, r.CPUs)
+	fmt.Fprintf(w, "\nReplicated %.1f MB/s to two followers for %.0f s, using %.2f of %s.\n",
+		load.BytesPerSecond/1e6, load.Seconds, load.CPUCores, human.Count(r.CPUs, "CPU"))
 	if load.HostOverloaded {
 		fmt.Fprintf(w, "WARNING: this host is too slow or too busy for %.1f MB/s, so the results do not describe the bucket.\n"+
 			"Lower --rate, or use a larger instance.\n", r.RequestedBytesPerSecond/1e6)

@@ -249,7 +249,7 @@ func TestTrialReportsRemainingObjects(t *testing.T) {
 		report, err := f.run(t.Context(), t, func() { f.plan.Set(faulty.Faults{Hang: 1}, faulty.Delete) })
 		require.True(t, report.ObjectsRemain)
 		require.ErrorContains(t, err, "objects may remain in the directory "+f.dir)
-		require.Regexp(t, `\d+ objects were not deleted`, err.Error())
+		require.Regexp(t, `\d+ objects could not be deleted`, err.Error())
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 )
 
@@ -84,8 +85,8 @@ func (t *Target) Prepare(ctx context.Context, source *Source, partitions int32, 
 		return t.create(ctx, source.total(), partitions, isDryRun)
 	}
 	if t.partitions < partitions {
-		return nil, refusalf("topic %s has %d partitions, but the backup has %d: add partitions, or choose another --to-topic",
-			t.topic, t.partitions, partitions)
+		return nil, refusalf("topic %s has %s, but the backup has %d: add partitions, or choose another --to-topic",
+			t.topic, human.Count(t.partitions, "partition"), partitions)
 	}
 	described, err := kadm.NewClient(t.client).DescribeTopicConfigs(ctx, t.topic)
 	resource, missingErr := described.On(t.topic, nil)
