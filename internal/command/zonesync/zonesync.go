@@ -111,7 +111,11 @@ func (s *Syncer) sync(ctx context.Context) error {
 	s.clusterID = metadata.Cluster
 	s.mu.Unlock()
 
-	wanted, err := s.deriveSetting(ctx)
+	nodes, err := s.ListNodes(ctx, s.Sources.ZoneLabel())
+	if err != nil {
+		return fmt.Errorf("list the nodes: %w", err)
+	}
+	wanted, err := s.deriveSetting(ctx, nodes)
 	if err != nil {
 		return err
 	}
@@ -122,7 +126,7 @@ func (s *Syncer) sync(ctx context.Context) error {
 	if current == wanted.Value {
 		return nil
 	}
-	if err := s.checkZones(ctx, wanted.Subnets, metadata.Brokers); err != nil {
+	if err := s.checkZones(ctx, nodes, metadata.Brokers); err != nil {
 		return err
 	}
 	if err := s.writeValue(ctx, wanted.Value); err != nil {
@@ -132,13 +136,9 @@ func (s *Syncer) sync(ctx context.Context) error {
 	return nil
 }
 
-// deriveSetting returns the value for the current nodes, and logs its warnings if they are new.
-func (s *Syncer) deriveSetting(ctx context.Context) (subnets.Setting, error) {
+// deriveSetting returns the value for the nodes, and logs its warnings if they are new.
+func (s *Syncer) deriveSetting(ctx context.Context, nodes subnets.Nodes) (subnets.Setting, error) {
 	sources := s.Sources
-	nodes, err := s.ListNodes(ctx, sources.ZoneLabel())
-	if err != nil {
-		return subnets.Setting{}, fmt.Errorf("list the nodes: %w", err)
-	}
 	// The value would cover no pod, and could replace one that does.
 	if !nodes.HasPodCIDRs {
 		return subnets.Setting{}, fmt.Errorf("no node has both a pod CIDR and the label %s; "+
@@ -156,9 +156,9 @@ func (s *Syncer) deriveSetting(ctx context.Context) (subnets.Setting, error) {
 	return setting, nil
 }
 
-// checkZones returns an error if no entry is in a broker's zone. The nodes and the brokers then have different names for the zones,
+// checkZones returns an error if no node is in a broker's zone. The nodes and the brokers then have different names for the zones,
 // and all clients would count as cross-AZ. If walbridge.racks translates the racks, any zone is accepted.
-func (s *Syncer) checkZones(ctx context.Context, entries []subnets.Entry, brokers kadm.BrokerDetails) error {
+func (s *Syncer) checkZones(ctx context.Context, nodes subnets.Nodes, brokers kadm.BrokerDetails) error {
 	var racks []string
 	for _, broker := range brokers {
 		if broker.Rack != nil && !slices.Contains(racks, *broker.Rack) {
@@ -168,7 +168,7 @@ func (s *Syncer) checkZones(ctx context.Context, entries []subnets.Entry, broker
 	if len(racks) == 0 {
 		return errors.New("no broker has a broker.rack")
 	}
-	if slices.ContainsFunc(entries, func(entry subnets.Entry) bool { return slices.Contains(racks, entry.Zone) }) {
+	if slices.ContainsFunc(nodes.Entries, func(entry subnets.Entry) bool { return slices.Contains(racks, entry.Zone) }) {
 		return nil
 	}
 	translations, err := s.readProperty(ctx, racksKey, brokers[0].NodeID)

@@ -157,6 +157,18 @@ func TestKeepsFixedEntries(t *testing.T) {
 	}
 }
 
+func TestFixedEntryDoesNotHideWrongLabels(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fixed, err := subnets.Parse("10.9.0.0/16=a")
+		require.NoError(t, err)
+		w, syncer := start(t, subnets.Sources{Fixed: fixed})
+		w.nodes = nodeIn("use1-az4")
+		w.awaitSync()
+		assert.ErrorContains(t, syncer.Err(), "matches the brokers' racks")
+		assert.Equal(t, "10.8.0.0/24=a,10.9.0.0/16=a", w.value)
+	})
+}
+
 func TestFailureKeepsValueAndReportsAge(t *testing.T) {
 	const nodeOnEKS = `{"items": [{"metadata": {"labels": {"topology.kubernetes.io/zone": "b"}},
 		"status": {"addresses": [{"type": "InternalIP", "address": "10.0.0.4"}]}}]}`
