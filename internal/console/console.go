@@ -39,11 +39,12 @@ func (t *Table) Add(cells ...any) {
 	t.rows = append(t.rows, strings.Join(row, "\t"))
 }
 
-// AddContinuation appends a row that has text only in the last column of the previous row. The table must have a row.
+// AddContinuation adds a line to the last column of the latest row. The table must have a row.
 func (t *Table) AddContinuation(text string) {
-	previous := t.rows[len(t.rows)-1]
-	emptyCells := strings.Repeat("\t", strings.Count(previous, "\t"))
-	t.rows = append(t.rows, emptyCells+printable(text))
+	latest := len(t.rows) - 1
+	firstLine, _, _ := strings.Cut(t.rows[latest], "\n")
+	emptyCells := strings.Repeat("\t", strings.Count(firstLine, "\t"))
+	t.rows[latest] += "\n" + emptyCells + printable(text)
 }
 
 // printable replaces the characters that could control the terminal, or reverse the direction of the text, with spaces.

@@ -82,7 +82,7 @@ func (v *statusView) addTable(header string, limit int) *console.Table {
 	return t
 }
 
-// addRemedyOnce adds a row with a remedy, unless it is empty or the same cause has been explained above. The remedy is a
+// addRemedyOnce adds a line with a remedy, unless it is empty or the same cause has been explained above. The remedy is a
 // shell comment in the last column, below the reason in the table's latest row.
 func (v *statusView) addRemedyOnce(t *console.Table, cause, remedy string) {
 	if remedy == "" || slices.Contains(v.explained, cause) {
