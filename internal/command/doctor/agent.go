@@ -5,7 +5,6 @@ import (
 	"bufio"
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"strings"
 
@@ -70,7 +69,7 @@ func jarVersion(path string) (string, error) {
 	defer jar.Close()
 	manifest, err := jar.Open("META-INF/MANIFEST.MF")
 	if err != nil {
-		return "", fmt.Errorf("no manifest: %w", err)
+		return "", errors.New("it has no readable manifest") // Callers take fs.ErrNotExist for an absent jar.
 	}
 	defer manifest.Close()
 	lines := bufio.NewScanner(manifest)

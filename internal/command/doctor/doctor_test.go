@@ -170,3 +170,14 @@ func TestAgentVersionWithoutJar(t *testing.T) {
 		require.Equal(t, want, ck.findings[0].Verdict, ck.findings)
 	}
 }
+
+func TestJarWithoutManifestIsAProblem(t *testing.T) {
+	jar, err := os.Create(filepath.Join(t.TempDir(), "agent.jar"))
+	require.NoError(t, err)
+	require.NoError(t, zip.NewWriter(jar).Close())
+	require.NoError(t, jar.Close())
+
+	ck := &checker{Options: Options{Version: "1.2.0", AgentJar: jar.Name()}}
+	ck.checkAgentVersion(nil)
+	require.Equal(t, backends.Problem, ck.findings[0].Verdict, ck.findings)
+}
