@@ -29,6 +29,9 @@ For each one-minute window of stored data, gc prints whether it is retained or e
 		Example: "  walbridge backup gc --dry-run",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.timeout <= 0 {
+				return usageErrorf("--timeout must be positive")
+			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
 			defer cancel()
 			return o.run(ctx, cmd.OutOrStdout())
