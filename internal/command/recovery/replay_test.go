@@ -155,6 +155,12 @@ func (s *replayScene) elect(epoch int32, offset int64, word string) {
 	s.PutFrame(nil, s.Section(0, batch, offset, offset+int64(strings.Count(word, "+"))))
 }
 
+// pinIdleLeader replaces the pin with that of a leader in epoch 3, which has uploaded nothing.
+func (s *replayScene) pinIdleLeader(highWatermark int64) {
+	s.pins.Partitions[0].LeaderEpoch = 3
+	s.pins.Partitions[0].HighWatermark = highWatermark
+}
+
 // truncateAndSelectFormerLeader starts the log again in leader epoch 3, between two writes of the pins.
 func (s *replayScene) truncateAndSelectFormerLeader() {
 	s.putPins("c/pins/1-170000")
@@ -318,6 +324,16 @@ func TestReplaySelection(t *testing.T) {
 			s.Opened = s.Opened.Add(-5 * time.Minute)
 			s.PutFrame(corruptIndex, s.Section(0, encodeBatch(1, "b"), 1, 1))
 		}},
+		{name: "an idle new leader", log: "a b", want: "a b", prepare: func(s *replayScene) { s.pinIdleLeader(2) }},
+		{name: "an idle new leader without the uncommitted tail", log: "a", want: "a b", prepare: func(s *replayScene) {
+			s.HighWatermark = new(int64(1))
+			s.PutFrame(nil, s.Section(0, encodeBatch(1, "b"), 1, 1))
+			s.pinIdleLeader(1)
+		}},
+		{name: "a lost tail, and an empty new leader", log: "a b -", want: "a b", isIncomplete: true, text: "watermark has fallen",
+			prepare: func(s *replayScene) { s.pinIdleLeader(0) }},
+		{name: "a lost tail, and a shorter new leader", log: "a b -", want: "a b", isIncomplete: true, text: "watermark has fallen",
+			prepare: func(s *replayScene) { s.pinIdleLeader(1) }},
 		{name: "a former leader", log: "a b", want: "a b", prepare: (*replayScene).truncateAndSelectFormerLeader},
 		{name: "a former leader's lost tail", log: "a b -", want: "a b", isIncomplete: true, text: "offsets 2 to 2 are missing",
 			prepare: (*replayScene).truncateAndSelectFormerLeader},
@@ -484,6 +500,15 @@ func TestPrintedFlagsReturnTheRecords(t *testing.T) {
 		epoch, _ := strconv.Atoi(printed(s, `--leader-epoch orders-0=(\d+)`))
 		s.LeaderEpochs = map[string]int{"orders-0": epoch}
 		requireReplay(s, map[int32][]string{0: {"a", "b", "c"}})
+	})
+	t.Run("truncated, and not written since", func(t *testing.T) {
+		s := newReplayScene(t, "a b")
+		s.storeEarlierPins()
+		s.pinIdleLeader(0)
+		require.True(t, s.list(false).HasLoss())
+		epoch, _ := strconv.Atoi(printed(s, `--leader-epoch orders-0=(\d+)`))
+		s.LeaderEpochs = map[string]int{"orders-0": epoch}
+		requireReplay(s, map[int32][]string{0: {"a", "b"}})
 	})
 	t.Run("after a gap", func(t *testing.T) {
 		s := newReplayScene(t, "a")

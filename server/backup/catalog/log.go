@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -76,10 +78,7 @@ func (c *Catalog) Log(p Partition) Log {
 		l.Doubt = NoPin
 	} else {
 		l.applyPin(pin)
-		l.Doubt = c.doubtOf(pin)
-		if l.endsWithTruncatedRecord(pin) {
-			l.Doubt = "the uploads of its last leader are missing, so its last records may be ones that Kafka had truncated"
-		}
+		l.Doubt = cmp.Or(l.truncationDoubt(pin), c.corruptionDoubt(pin))
 	}
 	// GC leaves holes among the tiered records, and a broker would serve those holes instead of the remote records.
 	l.Offsets = storedlog.Range{First: max(l.Start, l.Released), Last: storedlog.MaxOffset}
@@ -106,17 +105,25 @@ func (l *Log) applyPin(pin *framev1.Pin) {
 	l.isDeselected = !pin.GetBackedUp()
 }
 
-// endsWithTruncatedRecord reports whether an earlier leader's record takes the place of the last one that a pin counts. That
-// happens if the buckets have lost all sections of a later leader, so that no epoch history shows the truncation.
-func (l *Log) endsWithTruncatedRecord(pin *framev1.Pin) bool {
+// truncationDoubt returns the reason why a pin may describe another version of the log than the stored one, or "". If the
+// buckets have no section of the pin's leader, no epoch history shows whether that leader has truncated the log.
+func (l *Log) truncationDoubt(pin *framev1.Pin) string {
+	storedEpoch := l.Newest.Leader.Epoch
 	last := pin.GetHighWatermark() - 1
-	hasLaterEpoch := pin.GetCommittedEpoch() > l.Newest.Leader.Epoch
-	return hasLaterEpoch && last >= l.Released && l.Stored().Overlaps(storedlog.Range{First: last, Last: last})
+	isLastStored := last >= l.Released && l.Stored().Overlaps(storedlog.Range{First: last, Last: last})
+	switch {
+	case pin.GetCommittedEpoch() > storedEpoch && isLastStored:
+		return "the uploads of its last leader are missing, so its last records may be ones that Kafka had truncated"
+	case pin.GetLeaderEpoch() > storedEpoch && pin.GetHighWatermark() < l.highWatermarks[storedEpoch]:
+		return fmt.Sprintf("its high watermark has fallen, so the log may be truncated; export and replay check the earlier log with "+
+			"--leader-epoch %s=%d", l.Partition, storedEpoch)
+	}
+	return ""
 }
 
-// doubtOf returns the reason why corruption may hide records that follow a pin, or "". Lost records that precede the pin
+// corruptionDoubt returns the reason why corruption may hide records that follow a pin, or "". Lost records that precede the pin
 // leave a gap, so an older corrupt object affects only the partitions that it has.
-func (c *Catalog) doubtOf(pin *framev1.Pin) string {
+func (c *Catalog) corruptionDoubt(pin *framev1.Pin) string {
 	leader := c.Pins.authors[pin]
 	if c.Pins.IsOutdated(leader) {
 		return "the broker's latest retention pins are corrupt, so its end offset is unknown"
