@@ -332,8 +332,12 @@ func TestReplaySelection(t *testing.T) {
 		}},
 		{name: "a lost tail, and an empty new leader", log: "a b -", want: "a b", isIncomplete: true, text: "watermark has fallen",
 			prepare: func(s *replayScene) { s.pinIdleLeader(0) }},
-		{name: "a lost tail, and a shorter new leader", log: "a b -", want: "a b", isIncomplete: true, text: "watermark has fallen",
-			prepare: func(s *replayScene) { s.pinIdleLeader(1) }},
+		{name: "a lost tail, and a shorter new leader", log: "a b - -", want: "a b c", isIncomplete: true, text: "watermark has fallen",
+			prepare: func(s *replayScene) {
+				s.HighWatermark = new(int64(2)) // A synchronous upload precedes its commit.
+				s.PutFrame(nil, s.Section(0, encodeBatch(2, "c"), 2, 2))
+				s.pinIdleLeader(1)
+			}},
 		{name: "a former leader", log: "a b", want: "a b", prepare: (*replayScene).truncateAndSelectFormerLeader},
 		{name: "a former leader's lost tail", log: "a b -", want: "a b", isIncomplete: true, text: "offsets 2 to 2 are missing",
 			prepare: (*replayScene).truncateAndSelectFormerLeader},
