@@ -76,11 +76,9 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	doctor := doctorCommand(d)
 	doctor.expect(t, 1, "problem  status: no agent is connected")
 
-	status, err := d.Client().GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
-	require.NoError(t, err)
 	report := &walbridgev1.ReportAgentRequest{State: agenttest.State(feature.Backup)}
-	report.State.AgentVersion = status.GetVersion()
-	_, err = d.Client().ReportAgent(t.Context(), report)
+	report.State.AgentVersion = versionOf(t, d)
+	_, err := d.Client().ReportAgent(t.Context(), report)
 	require.NoError(t, err)
 	doctor.expect(t, 0, "broker: agent connected; running: backup")
 	doctor.await(t, 1, "no agent is connected") // The agent sends no further report.
@@ -93,8 +91,18 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 // connectAgent sends the reports of an agent that has no feature enabled, until the test ends.
 func connectAgent(t *testing.T, d *daemon.Daemon) {
 	t.Helper()
-	go agenttest.KeepReporting(t.Context(), d.Conn(), agenttest.State())
+	state := agenttest.State()
+	state.AgentVersion = versionOf(t, d)
+	go agenttest.KeepReporting(t.Context(), d.Conn(), state)
 	statusCommand(d.Target()).await(t, 0, "verdict")
+}
+
+// versionOf returns a daemon's version. In a release build, doctor requires the same version of the agent.
+func versionOf(t *testing.T, d *daemon.Daemon) string {
+	t.Helper()
+	status, err := d.Client().GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
+	require.NoError(t, err)
+	return status.GetVersion()
 }
 
 // asBroker returns a context whose calls carry the identity of a broker of the daemon's cluster.
