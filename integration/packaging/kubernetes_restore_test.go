@@ -44,6 +44,8 @@ func TestKubernetesRestore(t *testing.T) {
 	g.startBuckets(t)
 	g.runSection(t, restoreSection)
 	client := g.connect(t)
+	// The init containers have looked up the service before it had a pod, and the DNS server caches that answer for 30 seconds.
+	fixture.Eventually(t, "the service's name resolves", client.Ping)
 	require.NoError(t, kafka.CreateTopic(ctx, client, topic, nil, []int32{0}, []int32{0}, []int32{0}))
 	producer, err := load.StartSteady(load.SteadyConfig{
 		Client: g.clientOptions(), Topic: topic, Partitions: partitions, Rate: 30, Burst: partitions, Bytes: 1000, Pipelined: true,
