@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
+import io.walbridge.agent.broker.BrokerHooks;
 import io.walbridge.agent.broker.BrokerLifecycle;
 import io.walbridge.agent.broker.BrokerProperties;
+import io.walbridge.agent.broker.DynamicConfig;
 import io.walbridge.agent.config.ConfigAdvice;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.KafkaVersion;
@@ -78,13 +80,18 @@ final class AgentLifecycle implements BrokerLifecycle {
         // A moment later, a leader could already have committed records that are not stored.
         installEarly(Feature.SYNC_BACKUP, replicaManager, config, () -> SyncEvents.install(replicaManager, BrokerProperties.of(config)));
         // A moment later, a leader could already have rejected a retry.
-        installEarly(Feature.PRODUCE_PIPELINING, replicaManager, config,
-                () -> PipelineEvents.install(replicaManager.getClass().getClassLoader()));
+        installEarly(Feature.PRODUCE_PIPELINING, replicaManager, config, () -> installRetryLookup(replicaManager));
         CompletableFuture<Optional<AgentRuntime>> starting = new CompletableFuture<>();
         runtime = starting;
         Thread thread = new Thread(() -> starting.complete(start(replicaManager, arguments)), "walbridge-start");
         thread.setDaemon(true);
         thread.start();
+    }
+
+    private static void installRetryLookup(Object replicaManager) throws HookMismatchException {
+        ClassLoader loader = replicaManager.getClass().getClassLoader();
+        RetryLookupSwitch.follow(new DynamicConfig(new BrokerHooks(loader), replicaManager));
+        PipelineEvents.install(loader);
     }
 
     /** Installs a part of a feature, if that feature is supported. {@link AgentRuntime} reports it as disabled if the part is missing. */

@@ -45,7 +45,7 @@ class PackagesTest {
             Map.entry("checkpoint", Set.of("broker", "worker")),
             Map.entry("backup", Set.of("broker", "checkpoint", "upload", "worker")),
             Map.entry("sync", Set.of("hook", "broker", "backup", "upload", "worker")),
-            Map.entry("pipelining", Set.of("hook", "broker")),
+            Map.entry("pipelining", Set.of("hook", "broker", "worker")),
             Map.entry("relay.hooks", Set.of("hook", "broker")),
             Map.entry("relay", Set.of("broker", "daemon", "ledger", "relay.hooks", "upload", "worker")));
 

@@ -6,6 +6,7 @@ import org.apache.kafka.common.errors.CorruptRecordException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.zip.CRC32C;
 
 /**
  * Finds the record batches in a log's bytes. It parses the batch headers itself, because Kafka's record classes moved in 4.3. No
@@ -20,6 +21,8 @@ public final class RecordBatches {
     private static final int LENGTH = 8;
     private static final int LEADER_EPOCH = 12;
     private static final int MAGIC = 16;
+    private static final int CRC = 17;
+    private static final int ATTRIBUTES = 21;
     private static final int LAST_OFFSET_DELTA = 23;
     private static final int MAX_TIMESTAMP = 35;
     private static final int PRODUCER_ID = 43;
@@ -49,9 +52,10 @@ public final class RecordBatches {
      *
      * @param size of the whole batch, in bytes
      * @param maxTimestamp in Unix milliseconds, or -1
+     * @param crc the CRC-32C of everything from the attributes to the batch's end
      */
     public record Header(long baseOffset, int lastOffsetDelta, int size, int leaderEpoch, long maxTimestamp, long producerId,
-                         short producerEpoch, int baseSequence) {
+                         short producerEpoch, int baseSequence, int crc) {
         public long lastOffset() {
             return baseOffset + lastOffsetDelta;
         }
@@ -91,7 +95,20 @@ public final class RecordBatches {
         int start = bytes.position();
         return new Header(bytes.getLong(start + BASE_OFFSET), bytes.getInt(start + LAST_OFFSET_DELTA), sizeOfFirst(bytes),
                 bytes.getInt(start + LEADER_EPOCH), bytes.getLong(start + MAX_TIMESTAMP), bytes.getLong(start + PRODUCER_ID),
-                bytes.getShort(start + PRODUCER_EPOCH), bytes.getInt(start + BASE_SEQUENCE));
+                bytes.getShort(start + PRODUCER_EPOCH), bytes.getInt(start + BASE_SEQUENCE), bytes.getInt(start + CRC));
+    }
+
+    /**
+     * Whether the first batch, which must be complete, has the size and the checksum of another batch. The max timestamps may
+     * differ, because a broker sets that field for a topic with LogAppendTime.
+     */
+    public static boolean hasContentOf(ByteBuffer bytes, Header other) {
+        ByteBuffer batch = first(bytes);
+        CRC32C crc = new CRC32C();
+        crc.update(batch.slice(ATTRIBUTES, MAX_TIMESTAMP - ATTRIBUTES));
+        crc.update(ByteBuffer.allocate(Long.BYTES).putLong(0, other.maxTimestamp()));
+        crc.update(batch.slice(PRODUCER_ID, batch.remaining() - PRODUCER_ID));
+        return batch.remaining() == other.size() && (int) crc.getValue() == other.crc();
     }
 
     /**

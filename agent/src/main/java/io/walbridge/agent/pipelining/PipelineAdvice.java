@@ -103,9 +103,12 @@ public final class PipelineAdvice {
         }
     }
 
-    /** Runs under the log's lock, around UnifiedLog.analyzeAndValidateProducerState, which checks whether a batch is a duplicate. */
+    /**
+     * Runs under the log's lock, around UnifiedLog.analyzeAndValidateProducerState, which checks whether a batch is a duplicate.
+     * Kafka turns the lookup's TimeoutException into the producer's error.
+     */
     static final class ValidatingSequence {
-        @Advice.OnMethodEnter(suppress = Throwable.class)
+        @Advice.OnMethodEnter(suppress = Error.class)
         static Deque<Object> enter(@Advice.This Object log, @Advice.Argument(1) Object records, @Advice.Argument(2) Object origin) {
             return PipelineEvents.validatingSequence(log, records, origin);
         }

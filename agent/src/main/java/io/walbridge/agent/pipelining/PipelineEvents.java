@@ -12,8 +12,7 @@ import java.util.List;
  * The entry points for {@link PipelineAdvice}. They are public because the advice is inlined into Kafka's classes.
  *
  * <p>Until the entry points for requests are activated, each of them only reads a field. Afterwards they stay active even if pipelining
- * is disabled, because the pending responses must still be ordered. The entry point for logs is active from the installation on,
- * because a retry can belong to a request that was pipelined before a restart, or by another leader.
+ * is disabled, because the pending responses must still be ordered. The same holds for the lookup of retries, which can arrive later.
  */
 public final class PipelineEvents {
     /** The pipeline of the current thread, if it is a network thread that has polled since the activation. */
@@ -22,12 +21,18 @@ public final class PipelineEvents {
     private static volatile ProducePipelining pipelining;
     /** Null if the broker cannot pipeline requests. */
     private static volatile RetryLookup retryLookup;
+    private static volatile boolean isRetryLookupEnabled;
 
     private PipelineEvents() {}
 
-    /** Looks up retries in the logs from now on. Call it before the broker leads a partition. */
+    /** Prepares the lookup of retries. Call it before the broker leads a partition. */
     public static void install(ClassLoader loader) throws HookMismatchException {
-        retryLookup = new RetryLookup(new RetryHooks(loader));
+        retryLookup = new RetryLookup(new RetryHooks(loader), System::nanoTime);
+    }
+
+    /** Looks up retries in the logs of all topics, from now until the broker's restart. */
+    public static void enableRetryLookup() {
+        isRetryLookupEnabled = true;
     }
 
     /** Whether {@link #install} has succeeded. Otherwise no request may be pipelined. */
@@ -37,7 +42,7 @@ public final class PipelineEvents {
 
     /** See {@link RetryLookup#addOriginal}. */
     public static Deque<Object> validatingSequence(Object log, Object records, Object origin) {
-        return isInstalled() ? retryLookup.addOriginal(log, records, origin) : null;
+        return isRetryLookupEnabled && isInstalled() ? retryLookup.addOriginal(log, records, origin) : null;
     }
 
     /** A network thread starts an iteration of its loop. */
@@ -101,6 +106,7 @@ public final class PipelineEvents {
     }
 
     static void activate(ProducePipelining active) {
+        enableRetryLookup(); // No request is pipelined without it, whatever the settings are by now.
         pipelining = active;
     }
 }

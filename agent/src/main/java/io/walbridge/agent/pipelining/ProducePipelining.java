@@ -73,8 +73,7 @@ public final class ProducePipelining extends DynamicSettings implements Pipelini
     protected void apply(Map<String, ?> properties) {
         hasSyncTopics = !ListSyntax.parse(properties.get(sync.property())).isEmpty();
         try {
-            Object value = properties.get(ENABLE);
-            setEnabled((Boolean) DEFINITION.parse(value == null ? Map.of() : Map.of(ENABLE, value)).get(ENABLE));
+            setEnabled(isEnabled(properties));
         } catch (ConfigException e) {
             LOG.error("Ignoring invalid pipelining configuration: {}", e.getMessage());
         }
@@ -108,6 +107,16 @@ public final class ProducePipelining extends DynamicSettings implements Pipelini
 
     boolean isEnabled() {
         return isEnabled;
+    }
+
+    /**
+     * Returns the value of {@link #ENABLE} in a broker's properties, or its default.
+     *
+     * @throws ConfigException if the value is invalid
+     */
+    public static boolean isEnabled(Map<String, ?> properties) {
+        Object value = properties.get(ENABLE);
+        return (Boolean) DEFINITION.parse(value == null ? Map.of() : Map.of(ENABLE, value)).get(ENABLE);
     }
 
     /** Returns the kind of a request. Every request is of the kind OTHER while pipelining is disabled. */

@@ -3,8 +3,9 @@ package io.walbridge.agent.pipelining;
 
 import io.walbridge.agent.broker.RecordBatches.Header;
 
-import java.util.ArrayList;
 import java.util.List;
+import java.util.NavigableMap;
+import java.util.TreeMap;
 
 /**
  * The headers of a leader's last batches. They are read when a lookup first needs them, and all producers share them. No client can
@@ -15,37 +16,44 @@ final class RecentBatches {
     static final int MAX_BATCHES = 20_000;
 
     final int leaderEpoch;
-    /** The batches below endOffset, newest first and without a gap. */
-    private final List<Header> headers = new ArrayList<>();
-    private long endOffset;
-    /** Whether the log has no readable batch before those in headers. */
-    private boolean isAtLogStart;
+    /** Maps an offset to the batch that directly precedes it. The batches that no lookup has reached are missing. */
+    private final NavigableMap<Long, Header> precedingBatches = new TreeMap<>();
+    /** The log has no readable batch below this offset. */
+    private long startOffset;
 
     /** Reads a log backward. */
     interface Reader {
-        /** Returns some of the batches that directly precede an offset, newest first. Returns none at the log's start, or after an error. */
+        /**
+         * Returns some of the batches that directly precede an offset, newest first. Returns none at the log's start, or after an error.
+         *
+         * @throws org.apache.kafka.common.errors.TimeoutException if the lookup has used up its time
+         */
         List<Header> readBelow(long offset);
     }
 
-    RecentBatches(int leaderEpoch, long logEndOffset) {
+    RecentBatches(int leaderEpoch) {
         this.leaderEpoch = leaderEpoch;
-        endOffset = logEndOffset;
     }
 
     /**
-     * Returns the batch that a retry repeats, or null.
+     * Returns the batch that has the sequence numbers of a retry, or null. If the reader throws, the headers that it has returned
+     * are kept for the next lookup.
      *
      * <p>Sequence numbers repeat after a new producer epoch, after a wrap, and if a producer starts again after its entry has expired.
-     * Kafka would discard a new batch that is mistaken for a retry. The search therefore follows the producer's batches backward
-     * only while their sequence numbers are consecutive, and only until it reaches those of the retry.
+     * The search therefore follows the producer's batches backward only while their sequence numbers are consecutive, and only until
+     * it reaches those of the retry.
      *
      * @param retry its base offset is the log's end offset
      */
-    Header findOriginal(Header retry, Reader log) {
-        readNewer(retry.baseOffset(), log);
+    Header findBySequence(Header retry, Reader log) {
         Header successor = null;
-        for (int i = 0; i < headers.size() || readOlder(log); i++) {
-            Header batch = headers.get(i);
+        long offset = retry.baseOffset();
+        for (int i = 0; i < MAX_BATCHES; i++) {
+            Header batch = batchBefore(offset, log);
+            if (batch == null) {
+                return null;
+            }
+            offset = batch.baseOffset();
             if (batch.producerId() != retry.producerId() || !batch.hasSequence()) {
                 continue;
             }
@@ -62,41 +70,25 @@ final class RecentBatches {
         return null;
     }
 
-    /** Adds the batches that were appended since the previous lookup. If it cannot read all of them, it drops the older ones. */
-    private void readNewer(long logEndOffset, Reader log) {
-        List<Header> newer = new ArrayList<>();
-        long offset = logEndOffset;
-        while (offset > endOffset && newer.size() < MAX_BATCHES) {
-            List<Header> read = log.readBelow(offset);
-            if (read.isEmpty()) {
-                headers.clear();
-                isAtLogStart = true;
-                break;
-            }
-            offset = read.get(read.size() - 1).baseOffset();
-            read.stream().filter(batch -> batch.baseOffset() >= endOffset).forEach(newer::add);
+    /** Returns the batch that directly precedes an offset, or null. It reads the log only if that batch is not cached. */
+    private Header batchBefore(long offset, Reader log) {
+        Header cached = precedingBatches.get(offset);
+        if (cached != null || offset <= startOffset) {
+            return cached;
         }
-        endOffset = logEndOffset;
-        headers.addAll(0, newer);
-        trim();
-    }
-
-    /** Adds at least one older batch, or returns false. */
-    private boolean readOlder(Reader log) {
-        if (isAtLogStart || headers.size() == MAX_BATCHES) {
-            return false;
+        List<Header> batches = log.readBelow(offset);
+        if (batches.isEmpty()) {
+            startOffset = offset;
+            return null;
         }
-        long startOffset = headers.isEmpty() ? endOffset : headers.get(headers.size() - 1).baseOffset();
-        List<Header> older = log.readBelow(startOffset);
-        isAtLogStart = older.isEmpty();
-        headers.addAll(older);
-        trim();
-        return !isAtLogStart;
-    }
-
-    private void trim() {
-        if (headers.size() > MAX_BATCHES) {
-            headers.subList(MAX_BATCHES, headers.size()).clear();
+        long nextOffset = offset;
+        for (Header batch : batches) {
+            precedingBatches.put(nextOffset, batch);
+            nextOffset = batch.baseOffset();
         }
+        while (precedingBatches.size() > MAX_BATCHES) {
+            precedingBatches.pollFirstEntry();
+        }
+        return batches.get(0);
     }
 }

@@ -3,11 +3,14 @@ package io.walbridge.agent.pipelining;
 
 import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.broker.RecordBatches.Header;
+import io.walbridge.agent.worker.LogThrottle;
+import org.apache.kafka.common.errors.TimeoutException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.lang.ref.SoftReference;
 import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
@@ -18,31 +21,41 @@ import java.util.NavigableMap;
 import java.util.Optional;
 import java.util.TreeMap;
 import java.util.WeakHashMap;
+import java.util.function.LongSupplier;
 
 /**
  * Lets Kafka recognize the retry of a batch that the log has, whatever came after it (ADR 20).
  *
  * <p>Kafka remembers each producer's last five batches in an <em>entry</em>, and only the last one after a restart (KAFKA-9199).
- * When a batch is older than its producer's entry, this class looks for its original in the log. It adds the original to the entry
- * for the duration of Kafka's duplicate check. Kafka then responds as for any duplicate, once the original is committed.
+ * When a batch is older than its producer's entry, this class looks for its original in the log. The original has the batch's
+ * sequence numbers and its content. This class adds the original to the entry for the duration of Kafka's duplicate check. Kafka then
+ * responds as for any duplicate, once the original is committed.
  *
  * <p>Parameters named log are a UnifiedLog. Thread-safe, because Kafka holds the log's lock during the check.
  */
 final class RetryLookup {
+    /** How long one lookup may read. Meanwhile, the log's other producers can occupy all of the broker's request handlers. */
+    static final Duration READ_TIMEOUT = Duration.ofMillis(250);
+
     private static final Logger LOG = LoggerFactory.getLogger(RetryLookup.class);
 
     private final RetryHooks hooks;
+    private final LongSupplier nanoClock;
+    private final LogThrottle throttle = new LogThrottle(Duration.ofMinutes(1));
     /** By log. The JVM frees the headers that no lookup has used for a while, and all of them before it runs out of memory. */
     private final Map<Object, SoftReference<RecentBatches>> caches = Collections.synchronizedMap(new WeakHashMap<>());
 
-    RetryLookup(RetryHooks hooks) {
+    RetryLookup(RetryHooks hooks, LongSupplier nanoClock) {
         this.hooks = hooks;
+        this.nanoClock = nanoClock;
     }
 
     /**
-     * Runs before Kafka checks whether MemoryRecords are a duplicate. It never throws.
+     * Runs before Kafka checks whether MemoryRecords are a duplicate.
      *
      * @return null, or the batches of an entry, whose first element the caller must remove after the check
+     * @throws TimeoutException if the lookup is unfinished after {@link #READ_TIMEOUT}. Kafka responds with REQUEST_TIMED_OUT, so the
+     *     producer sends the batch again, and that lookup continues. Kafka's own error would make the producer fail, or duplicate the batch.
      */
     Deque<Object> addOriginal(Object log, Object records, Object origin) {
         try {
@@ -50,15 +63,18 @@ final class RetryLookup {
                 return null;
             }
             // Kafka accepts only one batch from a client. It has given the batch the log's end offset and the current leader epoch.
-            Header retry = RecordBatches.header((ByteBuffer) (Object) hooks.buffer.invokeExact(records));
+            ByteBuffer bytes = (ByteBuffer) (Object) hooks.buffer.invokeExact(records);
+            Header retry = RecordBatches.header(bytes);
             Object producers = (Object) hooks.producerStateOf.invokeExact(log);
             Object entry = ((Optional<?>) (Object) hooks.entryOf.invokeExact(producers, retry.producerId())).orElse(null);
             if (entry == null || !isOlderThanEntry(retry, entry)) {
                 return null;
             }
             NavigableMap<Long, Object> segments = segmentsOf(log);
-            Header original = cacheOf(log, retry).findOriginal(retry, offset -> readBelow(log, segments, offset));
-            if (original == null) {
+            long deadline = nanoClock.getAsLong() + READ_TIMEOUT.toNanos();
+            Header original = cacheOf(log, retry).findBySequence(retry, offset -> readBelow(log, segments, offset, deadline));
+            // A client can reuse sequence numbers for new records. It relies on Kafka's error then.
+            if (original == null || !RecordBatches.hasContentOf(bytes, original)) {
                 return null;
             }
             LOG.debug("Found the original of a retry at offset {} of {}", original.baseOffset(), log);
@@ -66,9 +82,17 @@ final class RetryLookup {
             batches.addFirst((Object) hooks.newBatch.invokeExact(original.lastSequence(), original.lastOffset(),
                     original.lastOffsetDelta(), original.maxTimestamp()));
             return batches;
+        } catch (TimeoutException e) {
+            throw e;
         } catch (Throwable e) {
-            LOG.debug("Cannot check whether a batch for {} is a retry", log, e);
+            logFailure(log, e);
             return null;
+        }
+    }
+
+    private void logFailure(Object log, Throwable cause) {
+        if (throttle.allows(cause.getClass())) {
+            LOG.warn("Cannot look up a producer's retry in {}, so the retry may fail or be duplicated", log, cause);
         }
     }
 
@@ -84,24 +108,26 @@ final class RetryLookup {
         SoftReference<RecentBatches> reference = caches.get(log);
         RecentBatches cache = reference == null ? null : reference.get();
         if (cache == null || cache.leaderEpoch != retry.leaderEpoch()) {
-            cache = new RecentBatches(retry.leaderEpoch(), retry.baseOffset());
+            cache = new RecentBatches(retry.leaderEpoch());
             caches.put(log, new SoftReference<>(cache));
         }
         return cache;
     }
 
     /** See {@link RecentBatches.Reader}. */
-    private List<Header> readBelow(Object log, NavigableMap<Long, Object> segments, long offset) {
+    private List<Header> readBelow(Object log, NavigableMap<Long, Object> segments, long offset, long deadline) {
         try {
             // Compaction can leave a segment without a batch below the offset.
             for (Object segment : segments.headMap(offset, false).descendingMap().values()) {
-                List<Header> headers = readIndexInterval(segment, offset);
+                List<Header> headers = readIndexInterval(segment, offset, deadline);
                 if (!headers.isEmpty()) {
                     return headers;
                 }
             }
+        } catch (TimeoutException e) {
+            throw e;
         } catch (Throwable e) {
-            LOG.warn("Cannot read the batches below offset {} of {}, so a producer's retry may fail or be duplicated", offset, log, e);
+            logFailure(log, e);
         }
         return List.of();
     }
@@ -119,7 +145,7 @@ final class RetryLookup {
      * Returns the headers between an offset and the previous entry of the offset index, newest first. A segment can only be read
      * forward, from its start or from such an entry.
      */
-    private List<Header> readIndexInterval(Object segment, long endOffset) throws Throwable {
+    private List<Header> readIndexInterval(Object segment, long endOffset, long deadline) throws Throwable {
         Object index = (Object) hooks.indexOf.invokeExact(segment);
         int position = (int) hooks.position.invokeExact((Object) hooks.lookup.invokeExact(index, endOffset - 1));
         int segmentSize = (int) hooks.segmentSize.invokeExact(segment);
@@ -130,6 +156,10 @@ final class RetryLookup {
         while (position < segmentSize && nextOffset < endOffset) {
             if (headers.size() == RecentBatches.MAX_BATCHES) {
                 throw new IllegalStateException("the offset index is too sparse; lower index.interval.bytes");
+            }
+            if (nanoClock.getAsLong() - deadline >= 0) {
+                throw new TimeoutException("Walbridge has searched the log for this batch for " + READ_TIMEOUT.toMillis()
+                        + " ms, and will continue when the producer retries");
             }
             ByteBuffer bytes = ByteBuffer.allocate(RecordBatches.HEADER_SIZE);
             hooks.readInto.invokeExact(records, (Object) bytes, position);

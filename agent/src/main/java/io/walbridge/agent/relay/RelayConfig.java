@@ -36,7 +36,7 @@ public final class RelayConfig {
 
     private RelayConfig() {}
 
-    static boolean isEnabled(Map<String, ?> properties) {
+    public static boolean isEnabled(Map<String, ?> properties) {
         return (Boolean) parse(properties, ENABLE);
     }
 
