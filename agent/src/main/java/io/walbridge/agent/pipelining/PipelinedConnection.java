@@ -6,6 +6,7 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 
 /**
  * Decides when a client connection may be read, and orders its responses. It replaces KafkaChannel's mute state machine, which
@@ -40,6 +41,8 @@ final class PipelinedConnection {
         final int bytes;
         /** Whether the next request may be read. It stays false for a request that is not pipelined. */
         boolean isAppended;
+        /** Whether Kafka has produced the response. It may not have been sent yet. */
+        boolean hasResponse;
         /** The response, while it waits for the responses to earlier requests. */
         Object heldResponse;
 
@@ -97,6 +100,7 @@ final class PipelinedConnection {
     boolean hold(Object request, Object response) {
         for (PendingRequest candidate : pending) {
             if (candidate.request == request) {
+                candidate.hasResponse = true;
                 boolean mustWait = candidate != pending.getFirst();
                 candidate.heldResponse = mustWait ? response : null;
                 return mustWait;
@@ -133,6 +137,12 @@ final class PipelinedConnection {
 
     int pendingRequests() {
         return pending.size();
+    }
+
+    /** Returns the request that was read last, unless Kafka has produced its response. */
+    Optional<Object> latestIncompleteRequest() {
+        PendingRequest latest = pending.peekLast();
+        return latest == null || latest.hasResponse ? Optional.empty() : Optional.of(latest.request);
     }
 
     List<Object> heldResponses() {

@@ -31,8 +31,8 @@ import java.util.concurrent.ConcurrentLinkedQueue;
  * <p>Only {@link #onAppended} may be called from other threads.
  */
 final class ProcessorPipeline {
-    /** While this many requests are incomplete, further requests are not pipelined. It bounds the produce purgatory. */
-    private static final int MAX_INCOMPLETE_REQUESTS = 4096;
+    /** While there are this many {@link #extraRequests}, further requests are not pipelined. It bounds the produce purgatory. */
+    static final int MAX_EXTRA_REQUESTS = 4096;
     /** How often the idle and the closed connections stop being tracked. */
     private static final Duration SWEEP_INTERVAL = Duration.ofSeconds(1);
 
@@ -47,8 +47,12 @@ final class ProcessorPipeline {
     private final Map<String, NetworkReceive> deferredReceives = new HashMap<>();
     /** The requests whose append has been reported since the previous poll. */
     private final Queue<RequestContext> appendedRequests = new ConcurrentLinkedQueue<>();
-    /** The requests of tracked connections that have no response yet, including the requests of closed connections. */
-    private final Set<RequestContext> incompleteRequests = new HashSet<>();
+    /**
+     * The requests that have no response yet although their connection has been read again, even if it is closed by now. They are
+     * what pipelining adds to stock Kafka's one request per connection. A malformed request to which Kafka never responds is not
+     * among them, because it is never appended, and so remains the last request of its connection.
+     */
+    private final Set<Object> extraRequests = new HashSet<>();
     private long sweptAt = System.nanoTime();
 
     ProcessorPipeline(ProducePipelining pipelining, Selector selector, Deque<Object> responseQueue) {
@@ -62,7 +66,7 @@ final class ProcessorPipeline {
     void onReceived(Object request) throws Throwable {
         RequestContext context = pipelining.requests.context(request);
         RequestAndSize body = pipelining.requests.bodyAndSize(request);
-        boolean hasRoom = incompleteRequests.size() < MAX_INCOMPLETE_REQUESTS;
+        boolean hasRoom = extraRequests.size() < MAX_EXTRA_REQUESTS;
         Kind kind = hasRoom ? pipelining.classify(body.request) : Kind.OTHER;
 
         PipelinedConnection connection = connections.get(context.connectionId);
@@ -76,7 +80,7 @@ final class ProcessorPipeline {
         if (connection.pendingRequests() > 0) {
             pipelining.pipelinedRequests.increment();
         }
-        incompleteRequests.add(context);
+        connection.latestIncompleteRequest().ifPresent(extraRequests::add);
         boolean isPipelined = connection.addRequest(context, kind, body.size, System.nanoTime());
         if (isPipelined) {
             pipelining.awaitingAppend.put(context, this);
@@ -127,6 +131,7 @@ final class ProcessorPipeline {
             finishClosing(connectionId);
             if (!hasChannel(connectionId)) {
                 responseQueue.addAll(connection.heldResponses()); // Kafka updates the request metrics, and discards them.
+                connection.latestIncompleteRequest().ifPresent(pipelining.awaitingAppend::remove);
                 tracked.remove();
             }
         }
@@ -158,7 +163,7 @@ final class ProcessorPipeline {
         }
         Object request = (Object) hooks.requestOf.invokeExact(response);
         RequestContext context = pipelining.requests.context(request);
-        incompleteRequests.remove(context);
+        extraRequests.remove(context);
         // The append is still unreported if the handler has responded before it returned, or has never run.
         boolean wasAwaitingAppend = pipelining.awaitingAppend.remove(context) != null;
         if (wasAwaitingAppend) {

@@ -118,6 +118,40 @@ class ProcessorPipelineTest {
         assertEquals(Map.of(), pipelining.awaitingAppend);
     }
 
+    /** Kafka's handler throws for a request with null records. It never responds, and the muted connection stays open. */
+    @Test
+    void requestsWithoutAResponseDoNotSwitchPipeliningOff() throws Throwable {
+        for (int i = 0; i <= ProcessorPipeline.MAX_EXTRA_REQUESTS; i++) {
+            Object valid = receiveTwoRequests("hostile-" + i);
+            processor.hold(responseTo(valid));
+        }
+        produce(RELAYED);
+    }
+
+    @Test
+    void pipeliningPausesWhileTooManyRequestsWait() throws Throwable {
+        Object oldest = receiveTwoRequests("busy-0");
+        for (int i = 1; i < ProcessorPipeline.MAX_EXTRA_REQUESTS; i++) {
+            receiveTwoRequests("busy-" + i);
+        }
+        Object late = produceRequest(RELAYED, "late");
+        processor.onReceived(late);
+        assertFalse(pipelining.awaitingAppend.containsKey(pipelining.requests.context(late)), "the request is pipelined");
+
+        processor.hold(responseTo(oldest));
+        produce(RELAYED);
+    }
+
+    /** Reads and appends a request, and reads a second one. Returns the first request. */
+    private Object receiveTwoRequests(String connection) throws Throwable {
+        Object first = produceRequest(RELAYED, connection);
+        processor.onReceived(first);
+        pipelining.onAppended(first);
+        processor.resumeReads();
+        processor.onReceived(produceRequest(RELAYED, connection));
+        return first;
+    }
+
     @Test
     void aThrottledConnectionIsNotRead() throws Throwable {
         assertFalse(processor.handleMuteEvent(CONNECTION, ChannelMuteEvent.THROTTLE_STARTED), "Kafka handles an untracked connection");
@@ -214,9 +248,13 @@ class ProcessorPipelineTest {
     }
 
     private static Object produceRequest(String topic) throws ReflectiveOperationException {
+        return produceRequest(topic, CONNECTION);
+    }
+
+    private static Object produceRequest(String topic, String connection) throws ReflectiveOperationException {
         ProduceRequestData data = new ProduceRequestData().setAcks((short) -1);
         data.topicData().add(new ProduceRequestData.TopicProduceData().setName(topic));
-        RequestContext context = new RequestContext(new RequestHeader(ApiKeys.PRODUCE, PRODUCE_VERSION, "producer", 0), CONNECTION,
+        RequestContext context = new RequestContext(new RequestHeader(ApiKeys.PRODUCE, PRODUCE_VERSION, "producer", 0), connection,
                 InetAddress.getLoopbackAddress(), KafkaPrincipal.ANONYMOUS, new ListenerName("PLAINTEXT"), SecurityProtocol.PLAINTEXT,
                 ClientInformation.EMPTY, false);
         return Stubs.withFields(KAFKA.loadClass("kafka.network.RequestChannel$Request"),
