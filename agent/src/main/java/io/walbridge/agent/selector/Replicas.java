@@ -50,13 +50,9 @@ final class Replicas extends BrokerMetadata {
         kafkaSelector = config().getString("replica.selector.class");
     }
 
-    boolean hasKafkaSelector() {
-        return kafkaSelector != null;
-    }
-
     /** Whether replica.selector.class may redirect a consumer. Kafka's own class needs a rack, but another class may not. */
     boolean mayKafkaRedirect(ConsumerFetch consumer) {
-        return hasKafkaSelector() && (consumer.hasRack() || !kafkaSelector.equals(RackAwareReplicaSelector.class.getName()));
+        return kafkaSelector != null && (consumer.hasRack() || !kafkaSelector.equals(RackAwareReplicaSelector.class.getName()));
     }
 
     /** Returns this broker's zone, or "". */

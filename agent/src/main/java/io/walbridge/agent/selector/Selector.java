@@ -107,9 +107,9 @@ public final class Selector implements AutoCloseable {
         return nanoClock.getAsLong();
     }
 
-    /** Whether consumers can have been redirected, by this selector or by Kafka's. Once true, it stays true. */
+    /** Whether consumers can have been redirected by this selector. Once true, it stays true. */
     boolean isActive() {
-        return zones.wasSelectorEnabled() || replicas.hasKafkaSelector();
+        return zones.wasSelectorEnabled();
     }
 
     /**
@@ -202,8 +202,7 @@ public final class Selector implements AutoCloseable {
             }
             return readInfo;
         }
-        boolean mayFollowersHaveConsumers = zones.isSelectorEnabled() || replicas.hasKafkaSelector();
-        if (mayFollowersHaveConsumers && config.isWatermarkEnabled()) {
+        if (zones.isSelectorEnabled() && config.isWatermarkEnabled()) {
             return freshWatermark.refresh(partition, params, data, readInfo);
         }
         return readInfo;
@@ -233,11 +232,8 @@ public final class Selector implements AutoCloseable {
     /** Changes a Fetch request that this thread has built, if the thread is a replica fetcher. */
     void beforeFetch(FetchRequest request) {
         FetcherMonitor monitor = monitors.get();
-        if (monitor == null) {
-            return;
-        }
-        monitor.beforeFetch(request.data());
-        if (zones.isSelectorEnabled()) {
+        if (monitor != null && zones.isSelectorEnabled()) {
+            monitor.beforeFetch(request.data());
             Announcements.addTo(request);
         }
     }

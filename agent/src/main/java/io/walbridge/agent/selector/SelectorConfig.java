@@ -40,7 +40,7 @@ public final class SelectorConfig extends DynamicSettings {
                             + ". `walbridge status --cluster` shows the names and versions that consumers send.")
             .define(WATERMARK, Type.BOOLEAN, true, Importance.LOW,
                     "Whether followers that serve consumers learn the high watermark promptly, with up to twice as many replica "
-                            + "fetches. It also applies with `replica.selector.class`.");
+                            + "fetches.");
 
     private static final Logger LOG = LoggerFactory.getLogger(SelectorConfig.class);
 

@@ -93,6 +93,13 @@ class FetcherMonitorTest {
         assertEquals(1, broker.selector.status().getExtraFetches());
     }
 
+    /** The consumers of Kafka's own selector stay on the follower. */
+    @Test
+    void keepsTheWaitOnceTheSelectorIsDisabled() throws Throwable {
+        broker.reconfigure(Map.of(Zones.SELECTOR, "false"));
+        assertEquals(LONG_POLL_MS, broker.sendReplicaFetch().maxWait());
+    }
+
     @Test
     void keepsTheWaitWithoutConsumers() throws Throwable {
         broker.advance(Duration.ofMillis(1_500));

@@ -16,6 +16,10 @@ public final class FetcherEvents {
 
     private FetcherEvents() {}
 
+    public static boolean isRelayEnabled() {
+        return path != null;
+    }
+
     /** A Fetch request has been built, and is about to be sent. */
     public static void fetchBuilt(Object request) {
         ReplicaFetchers current = fetchers;

@@ -50,15 +50,15 @@ public final class RelayAdvice {
     private RelayAdvice() {}
 
     /**
-     * Makes PartitionFetchState.delay return zero for a backoff that has expired. From Kafka 4.0, a truncation copies this
-     * delay to the partition's new state, which restarts the backoff. After a leader change, acks=all requests then wait for
-     * another second. The relay makes such truncations common.
+     * Makes PartitionFetchState.delay return zero for a backoff that has expired, while the relay is enabled. From Kafka 4.0, a
+     * truncation copies this delay to the partition's new state, which restarts the backoff. After a leader change, acks=all
+     * requests then wait for another second. The relay makes such truncations common.
      */
     static final class CopyingBackoff {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.FieldValue("dueMs") Optional<Long> dueMs,
                          @Advice.Return(readOnly = false) Optional<Long> delay) {
-            if (dueMs.isPresent() && dueMs.get() <= System.currentTimeMillis()) {
+            if (FetcherEvents.isRelayEnabled() && dueMs.isPresent() && dueMs.get() <= System.currentTimeMillis()) {
                 delay = Optional.of(0L); // As in stock Kafka, it is still present.
             }
         }
