@@ -12,6 +12,7 @@ import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.broker.MetaProperties;
 import io.walbridge.agent.hook.HookCallException;
 import io.walbridge.agent.upload.UploadCursor;
+import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.Threads;
 import io.walbridge.proto.v1.SyncPartition;
 import org.apache.kafka.common.TopicPartition;
@@ -58,6 +59,7 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
     private final Object frozen;
     private final Map<TopicPartition, Upload> uploads = new ConcurrentHashMap<>();
     private final AtomicLong missingUploads = new AtomicLong();
+    private final LogThrottle throttle = new LogThrottle(Duration.ofMinutes(1));
     /** Raises high watermarks. That takes Kafka's locks and reads logs, so no thread that may block or be interrupted can do it. */
     private final Executor executor = Threads.onDemand(1, Threads.factory("walbridge-sync-", KafkaWatermarkCap.class.getClassLoader()));
 
@@ -120,8 +122,14 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
             return frozen;
         } catch (Throwable e) {
             // If this method threw, the advice would suppress the exception, and Kafka would commit the records.
-            LOG.debug("Cannot determine the limit of a high watermark", e);
+            logFrozen(log, e);
             return frozen;
+        }
+    }
+
+    private void logFrozen(Object log, Throwable cause) {
+        if (throttle.allows(cause.getClass())) {
+            LOG.warn("Cannot determine whether the synchronous backup has stored the records of {}, so their acks wait", log, cause);
         }
     }
 

@@ -3,8 +3,12 @@ package io.walbridge.agent.sync;
 
 import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.agent.worker.LogThrottle;
 import org.apache.kafka.common.config.ConfigException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
+import java.time.Duration;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
@@ -26,11 +30,14 @@ final class SyncTopics {
     /** The name of the resource that has the defaults of all brokers. */
     private static final String ALL_BROKERS = "";
 
+    private static final Logger LOG = LoggerFactory.getLogger(SyncTopics.class);
+
+    private final LogThrottle throttle = new LogThrottle(Duration.ofMinutes(1));
     private final String brokerId;
     private final Supplier<Object> image;
     private final BiFunction<Object, String, String> dynamicValue;
-    /** The value in the configuration that Kafka has applied. It counts if the metadata has no valid value. */
-    private List<Pattern> configured = List.of();
+    /** The value in the configuration that Kafka has applied. It counts if the metadata is unreadable, or has no valid value. */
+    private volatile List<Pattern> configured = List.of();
     private volatile Selection selection = new Selection(null, List.of(), Map.of());
 
     /** The patterns as of one image, and their results by topic, so that no append evaluates a regular expression again. */
@@ -74,8 +81,15 @@ final class SyncTopics {
     }
 
     private Selection current() {
-        Selection known = selection;
-        return known.image() == image.get() ? known : update();
+        try {
+            Selection known = selection;
+            return known.image() == image.get() ? known : update();
+        } catch (RuntimeException | Error e) {
+            if (throttle.allows(this)) {
+                LOG.warn("Cannot read {} from the metadata; using the value that Kafka has applied", BackupConfig.SYNC_TOPICS, e);
+            }
+            return new Selection(null, configured, new ConcurrentHashMap<>());
+        }
     }
 
     private synchronized Selection update() {

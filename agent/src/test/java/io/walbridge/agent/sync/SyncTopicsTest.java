@@ -8,11 +8,13 @@ import io.walbridge.agent.backup.BackupConfig;
 import org.junit.jupiter.api.Test;
 
 import java.util.Map;
+import java.util.Objects;
 
 class SyncTopicsTest {
     /** Stands for Kafka's ConfigurationsImage: the dynamic values by broker ID. The empty ID is the default of all brokers. */
     private Map<String, String> image = Map.of("2", "orders");
-    private final SyncTopics topics = new SyncTopics(1, () -> image, (each, broker) -> (String) ((Map<?, ?>) each).get(broker));
+    private final SyncTopics topics = new SyncTopics(1, () -> Objects.requireNonNull(image),
+            (each, broker) -> (String) ((Map<?, ?>) each).get(broker));
 
     @Test
     void theBrokersOwnValuePrecedesTheDefault() {
@@ -42,6 +44,23 @@ class SyncTopicsTest {
         assertTrue(topics.contains("orders"), "an invalid value must not drop the promise");
         topics.configure(Map.of());
         assertTrue(topics.isEmpty());
+    }
+
+    /** An exception would freeze the high watermarks of all topics. */
+    @Test
+    void theAppliedValueCountsIfTheMetadataIsUnreadable() {
+        topics.configure(Map.of());
+        image = null;
+        assertFalse(topics.contains("orders"));
+
+        image = Map.of();
+        topics.configure(Map.of(BackupConfig.SYNC_TOPICS, "orders"));
+        image = null;
+        assertTrue(topics.contains("orders"));
+        assertFalse(topics.contains("clicks"));
+
+        image = Map.of("", "clicks");
+        assertTrue(topics.contains("clicks"));
     }
 
     @Test
