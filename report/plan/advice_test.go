@@ -33,7 +33,6 @@ type producerCase struct {
 	partitions int
 	// maxMessageBytes has an element for each topic. The default is one topic with Kafka's default.
 	maxMessageBytes []int
-	isTransactional bool
 }
 
 // steps returns the producer's steps for an added latency of 30 ms, without their subjects.
@@ -52,9 +51,6 @@ func (p producerCase) steps() string {
 			c.Brokers[id] = cluster.Broker{Zone: "a"}
 			c.Partitions = append(c.Partitions, cluster.Partition{Topic: topic, Leader: id, Replicas: []int32{id}, Rate: p.partitionRate})
 			counters := ledger.Counters{ledger.RecordBytes: p.partitionRate, ledger.AcksAllBytes: p.partitionRate}
-			if p.isTransactional {
-				counters[ledger.TransactionalBytes] = p.partitionRate
-			}
 			rates.Add(ledger.Key{Direction: ledger.Produce, BrokerZone: "a", PeerZone: "b", Topic: topic, Client: client}, counters)
 		}
 	}
@@ -78,9 +74,6 @@ func TestProducerTuning(t *testing.T) {
 		"max_batch_size=524288":                                                      {library: "aiokafka 0.15.0", partitionRate: 4e6},
 		"allow batches of 524288 bytes (batch.size in most libraries)":               {partitionRate: 4e6},
 		"keep the default batch size, or at least kgo.ProducerBatchMaxBytes(131072)": {library: "kgo v1.22.3", partitionRate: 4e6},
-		"batch.size=524288 linger.ms=10; leave at least 600 ms between commits (commit.interval.ms in Kafka Streams)": {
-			library: java, partitionRate: 4e6, isTransactional: true,
-		},
 		"batch.size=524288 linger.ms=10; divide its load among at least 2 instances per zone, or do not relay its topics": {
 			library: java, partitionRate: 30e6,
 		},

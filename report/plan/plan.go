@@ -16,7 +16,7 @@ type plan struct {
 	result       *state
 	relayOptions []RelayOption
 	agentBenefit *Note
-	// notes explain why the relay is not among the actions.
+	// notes explain why the relay is not among the actions, or leaves out topics.
 	notes []Note
 }
 
@@ -102,6 +102,8 @@ func (p *plan) considerRelay(measured *state) {
 		p.relayOptions = choice.options
 	}
 
+	p.notes = p.result.transactionNotes(choice)
+
 	var reason string
 	switch {
 	case len(env.brokersWithoutAgent()) > 0:
@@ -110,6 +112,7 @@ func (p *plan) considerRelay(measured *state) {
 		p.add(p.result.relayAction(choice), choice.result)
 	case isWorthwhile:
 		reason = fmt.Sprintf("it would save %s, but some agents cannot run it", choice.describeSavings())
+	case len(p.notes) > 0: // That note is the reason.
 	case measured.chooseRelay().option.Saved > env.minActionSaving:
 		reason = "it would save money today, but too little after the actions have lowered the load"
 	default:

@@ -32,15 +32,12 @@ const (
 	maxRequestBytes = 1 << 20
 	// defaultBufferMemory is the Java client's default buffer.memory, in bytes.
 	defaultBufferMemory = 32 << 20
-
-	// latenciesPerCommit is the recommended time between two commits, in multiples of the latency of a request. A
-	// transactional producer then waits for its commits for about a tenth of the time.
-	latenciesPerCommit = 10
 )
 
-// waitsForFollowers reports whether a listed producer's flow uses acks=all. The relay does not slow any other producer.
+// waitsForFollowers reports whether a listed producer's flow uses acks=all without transactions. The relay does not slow a
+// producer with other acks, and the settings of a transactional producer do not follow from its rate.
 func (f flow) waitsForFollowers() bool {
-	return f.isListedProducer() && (f.rates[ledger.AcksAllBytes] > 0 || f.rates[ledger.TransactionalBytes] > 0)
+	return f.isListedProducer() && f.rates[ledger.AcksAllBytes] > 0 && f.rates[ledger.TransactionalBytes] == 0
 }
 
 // waitingProducers returns the producers that write to some topics with acks=all.
@@ -88,8 +85,7 @@ type producerLoad struct {
 	// partitions is the number of partitions in all topics of the producer.
 	partitions int
 	// batchSizeLimit is the largest batch size that is safe for all topics of the producer, in bytes.
-	batchSizeLimit  float64
-	isTransactional bool
+	batchSizeLimit float64
 	// isLingering is set if an earlier action has raised linger.ms, which the tuning must not lower again.
 	isLingering bool
 }
@@ -113,7 +109,6 @@ func (s *state) newProducerLoad(client ledger.Client, flows []flow, latencySecon
 		}
 		zones[zone] = true
 		topics[f.Topic] = true
-		load.isTransactional = load.isTransactional || f.rates[ledger.TransactionalBytes] > 0
 
 		p := s.placements[f.placement]
 		logRate := s.logRate(p)
@@ -144,9 +139,6 @@ func (s *state) newProducerLoad(client ledger.Client, flows []flow, latencySecon
 
 // window returns the number of batches that one partition can have in flight, which is also the number of requests per broker.
 func (p producerLoad) window() float64 {
-	if p.isTransactional { // The agent does not pipeline transactional requests.
-		return 1
-	}
 	return float64(max(1, p.client.Library.Traits().BatchesInFlight))
 }
 
@@ -175,12 +167,6 @@ func (p producerLoad) neededInstances() float64 {
 func (p producerLoad) addSteps(action *Action) {
 	producer := asProducer(p.client)
 	action.configure(producer, p.settingsStep())
-	if p.isTransactional {
-		milliseconds := math.Ceil(latenciesPerCommit*p.latencySeconds*10) * 100
-		action.configure(producer, Step{
-			Text: fmt.Sprintf("leave at least %.0f ms between commits (commit.interval.ms in Kafka Streams)", milliseconds),
-		})
-	}
 	if p.neededInstances() > p.instances {
 		action.configure(producer, Step{
 			Text: fmt.Sprintf("divide its load among at least %.0f instances per zone, or do not relay its topics", p.neededInstances()),

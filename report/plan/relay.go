@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"time"
@@ -29,12 +30,33 @@ type relayChoice struct {
 	result *state
 }
 
-// chooseRelay prices the relay with each setup, and chooses the best.
-func (s *state) chooseRelay() relayChoice {
+// transactionalTopics returns the topics that transactions write to, and that are not relayed already.
+func (s *state) transactionalTopics() topicSet {
+	topics := topicSet{}
+	for _, f := range s.flows {
+		if f.rates[ledger.TransactionalBytes] > 0 && !s.isRelayed(f.Topic) {
+			topics[f.Topic] = true
+		}
+	}
+	return topics
+}
+
+// chooseRelay prices the relay with each setup, and chooses the best. It leaves out the topics with transactions: their producers
+// keep up with a steady load, but a backlog can make a transaction exceed its timeout.
+func (s *state) chooseRelay() relayChoice { return s.chooseRelayWithout(s.transactionalTopics()) }
+
+func (s *state) chooseRelayWithout(directTopics topicSet) relayChoice {
+	candidates := s.cluster
+	candidates.Routing = map[string]cluster.Routing{}
+	maps.Copy(candidates.Routing, s.cluster.Routing)
+	for topic := range directTopics {
+		candidates.Routing[topic] = cluster.RoutingDisabled
+	}
+
 	var estimates []relaycost.Estimate
 	var choices []relayChoice
 	for _, setup := range s.env.relaySetups {
-		estimate := setup.Recommended(s.cluster)
+		estimate := setup.Recommended(candidates)
 		choice := relayChoice{topics: topicSet{}, result: s.clone()}
 		for key := range estimate.SavedShare {
 			if !s.isRelayed(key.Topic) {
@@ -63,6 +85,26 @@ func (s *state) chooseRelay() relayChoice {
 		best.option.NoSavingReason = estimates[len(estimates)-1].NoSavingReason
 	}
 	return best
+}
+
+// transactionNotes returns a note if the relay would save more than a choice does by also relaying topics with transactions.
+func (s *state) transactionNotes(choice relayChoice) []Note {
+	leftOut := s.transactionalTopics()
+	if len(leftOut) == 0 {
+		return nil
+	}
+	unrestricted := s.chooseRelayWithout(nil)
+	maps.DeleteFunc(leftOut, func(topic string, _ bool) bool { return !unrestricted.topics[topic] })
+	forgone := unrestricted.option.Saved - max(0, choice.option.Saved)
+	if len(leftOut) == 0 || forgone <= s.env.minActionSaving {
+		return nil
+	}
+	return []Note{{
+		Summary: fmt.Sprintf("The relay is not recommended for %s, which transactions write to. That leaves out a saving of %s a month.",
+			s.listByCost(leftOut), human.Dollars(forgone)),
+		Detail: "With a backlog, a transaction on a relayed topic can exceed transaction.timeout.ms, which stops its application. " +
+			"Its commits also delay those of other applications.",
+	}}
 }
 
 // bestRelay returns the index of the estimate to recommend. It has the operator's storage class, if any estimate does.
@@ -122,17 +164,12 @@ func (s *state) relayAction(choice relayChoice) Action {
 		action.addCaveat("Leave out any topic whose saving is not worth that latency.")
 	}
 	action.addCaveat("The brokers' hosts need spare CPU time for the daemons. On a CPU-bound host, the relay also slows down other topics.")
-	transactionalTopics := topicSet{}
-	for _, f := range s.flows {
-		if choice.topics[f.Topic] && f.rates[ledger.TransactionalBytes] > 0 {
-			transactionalTopics[f.Topic] = true
+
+	for _, topic := range s.transactionalTopics().sorted() {
+		if s.cluster.Routing[topic].IsSelected() {
+			action.Steps = append(action.Steps, Step{Text: fmt.Sprintf("Deselect %s, which transactions write to.", s.listByCost(topicSet{topic: true}))})
 		}
 	}
-	if len(transactionalTopics) > 0 {
-		action.addCaveat("Transactions write to %s. Their commits would wait for the bucket, and would delay the commits of other "+
-			"applications too, even on topics that are not relayed.", s.listByCost(transactionalTopics))
-	}
-
 	// The producers must be tuned before their topics are relayed, and must stay tuned until those topics are direct again.
 	choice.result.tuneProducers(&action, producers, addedLatency(choice.option.Estimate))
 	for _, warning := range choice.option.Warnings {
