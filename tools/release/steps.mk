@@ -61,7 +61,7 @@ RELEASE_STEPS += exporter
 step-exporter: ci-deps brokers
 	$(call go-step,./integration/daemon,TestExporter)
 
-# Client libraries during a stalled follower, a reassignment, a restart, a crash and disabling the selector;
+# Client libraries whose applications block; and during a stalled follower, a reassignment, a restart, a crash and disabling the selector;
 # and the replay of a compacted topic.
 RELEASE_STEPS += selector-clients
 step-selector-clients: need-root ci-deps brokers install-librdkafka install-consumers install-oldjava
@@ -157,6 +157,11 @@ NIGHTLY_STEPS += kafka-rotation
 step-kafka-rotation: KAFKA = $(KAFKA_OF_THE_DAY)
 step-kafka-rotation: need-root ci-deps brokers install-librdkafka
 	$(call go-step,./integration/relay ./integration/upload,TestHardenedCluster TestProducePipelining TestUploadEvents)
+
+# Raw requests to stock brokers and to brokers with the agent, with a new seed, on every Kafka version.
+NIGHTLY_STEPS += same-as-stock
+step-same-as-stock: brokers
+	$(call go-step,./integration/compat,TestSameAsStock)
 
 # Simulated clusters, with more seeds than in CI.
 NIGHTLY_STEPS += cluster-simulations
