@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sys/unix"
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
@@ -196,6 +199,8 @@ type consumer struct {
 	records, skipped, repeated atomic.Int64
 	// pauseNanos delays the next read of a program's output. The program blocks meanwhile, and stops polling.
 	pauseNanos atomic.Int64
+	// blocksRegularly makes the application stop reading for a while after every recordsPerBlock records.
+	blocksRegularly atomic.Bool
 
 	mu   sync.Mutex
 	next map[topicPartition]int64
@@ -210,8 +215,16 @@ type topicPartition struct {
 	partition int32
 }
 
+const recordsPerBlock = 2500
+
+// blockTimes are used in turn. A program blocks for up to half a second less at 1,000 records/s, because it first fills its pipe.
+var blockTimes = []time.Duration{1500 * time.Millisecond, 750 * time.Millisecond}
+
 // receive counts a record. The topics have no transactions, so their offsets are consecutive.
 func (co *consumer) receive(from topicPartition, offset int64) {
+	if n := int(co.records.Load()); co.blocksRegularly.Load() && n%recordsPerBlock == 0 {
+		time.Sleep(blockTimes[n/recordsPerBlock%len(blockTimes)])
+	}
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	co.offsets = append(co.offsets, offset)
@@ -304,12 +317,25 @@ func (c cluster) bootstrapServers() string { return strings.Join(c.Testbed.Clust
 // startProgram runs a consumer of selectorTopic in the follower zone.
 func (c cluster) startProgram(t *testing.T, library string, spec *process.Spec) *consumer {
 	co := c.newConsumer(t, library, c.Zones[followerZone])
-	spec.Stdout, spec.Enter = co, co.host.Enter
+	output, stdout, err := os.Pipe()
+	require.NoError(t, err)
+	defer stdout.Close()
+	// With the smallest pipe, the program blocks soon after the test has stopped reading.
+	_, err = unix.FcntlInt(output.Fd(), unix.F_SETPIPE_SZ, os.Getpagesize())
+	require.NoError(t, err)
+	spec.Stdout, spec.Enter = stdout, co.host.Enter
 	p, err := process.Start(*spec)
 	require.NoError(t, err)
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		defer output.Close()
+		_, copyErr := io.Copy(co, output)
+		assert.NoError(t, copyErr)
+	})
 	co.stop = sync.OnceFunc(func() {
 		assert.NoError(t, p.ExitErr())
 		p.Kill()
+		reading.Wait()
 	})
 	t.Cleanup(co.stop)
 	return co
