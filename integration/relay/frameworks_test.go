@@ -4,6 +4,7 @@ package relay_test
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"path/filepath"
 	"slices"
@@ -50,7 +51,10 @@ func TestFrameworks(t *testing.T) {
 			{"mirror", []string{"producer.override.batch.size=262144"}},
 		}},
 		{"streams", c.streamsCommand, []copyJob{
-			{"exactly-once", []string{"processing.guarantee=exactly_once_v2", "producer.batch.size=262144", "commit.interval.ms=1000"}},
+			{"exactly-once", []string{
+				"processing.guarantee=exactly_once_v2",
+				"producer.batch.size=262144", "commit.interval.ms=1000", "producer.transaction.timeout.ms=60000",
+			}},
 			{"at-least-once", []string{"producer.batch.size=262144"}},
 		}},
 	} {
@@ -100,14 +104,13 @@ func (c cluster) streamsCommand(_ *testing.T, jobs []copyJob) []string {
 	return args
 }
 
-// testCopyJob offers 0.6 MB/s, which is more than one default batch per round trip through a bucket.
+// testCopyJob offers 0.6 MB/s, which is more than one default batch per round trip through a bucket. It then offers a backlog of
+// 60 MB, which fills the producer's buffer.
 func (c cluster) testCopyJob(t *testing.T, topic string, job *process.Process) {
-	const rate = 300
+	const rate, recordBytes, backlog = 300, 2000, 30_000
 	output := "copy." + topic
-	input := c.produce(t, load.SteadyConfig{Topic: topic, Partitions: 1, Rate: rate, Bytes: 2000, Burst: 10, Acks: kgo.LeaderAck()})
-	// awaitCopy waits until the job has copied as many records as have been acknowledged so far.
-	awaitCopy := func() (copied [][sha256.Size]byte) {
-		produced := input.Acked()
+	input := c.produce(t, load.SteadyConfig{Topic: topic, Partitions: 1, Rate: rate, Bytes: recordBytes, Burst: 10, Acks: kgo.LeaderAck()})
+	awaitCopy := func(produced int) (copied [][sha256.Size]byte) {
 		require.NoError(t, job.Await(fixture.Deadline(t, 2*time.Minute), "the job has copied the records", func(context.Context) error {
 			time.Sleep(500 * time.Millisecond) // Each poll reads the whole topic.
 			copied = c.readCommitted(t, output)
@@ -116,13 +119,34 @@ func (c cluster) testCopyJob(t *testing.T, topic string, job *process.Process) {
 		return copied
 	}
 	input.awaitAcks(t, rate)
-	awaitCopy()
+	awaitCopy(input.Acked())
 	share := c.measureShare(t, output)
 	input.awaitAcks(t, 20*rate)
-	awaitCopy()
+	awaitCopy(input.Acked())
 	assert.GreaterOrEqual(t, share(), 0.8, "share of the output that was replicated through a bucket")
 	input.stop(t)
-	assert.True(t, slices.Equal(awaitCopy(), c.readCommitted(t, topic)), "the output has each record once, in order")
+	awaitCopy(input.Acked())
+
+	require.NoError(t, job.Pause())
+	c.writeRecords(t, topic, backlog, recordBytes)
+	require.NoError(t, job.Resume())
+	start := time.Now()
+	copied := awaitCopy(input.Acked() + backlog)
+	t.Logf("the backlog took %v", time.Since(start).Round(time.Second))
+	assert.True(t, slices.Equal(copied, c.readCommitted(t, topic)), "the output has each record once, in order")
+}
+
+// writeRecords writes records with random values as fast as it can.
+func (c cluster) writeRecords(t *testing.T, topic string, count, bytes int) {
+	client, err := kgo.NewClient(append(c.Client(), kgo.DefaultProduceTopic(topic))...)
+	require.NoError(t, err)
+	defer client.Close()
+	records := make([]*kgo.Record, count)
+	for i := range records {
+		records[i] = kgo.SliceRecord(make([]byte, bytes))
+		rand.Read(records[i].Value)
+	}
+	require.NoError(t, client.ProduceSync(fixture.Deadline(t, time.Minute), records...).FirstErr())
 }
 
 // readCommitted returns the hashes of the committed values of a topic with one partition.
