@@ -596,6 +596,7 @@ func TestRestoreWithADeadDisk(t *testing.T) {
 
 // A broker that starts with a dead disk creates blank logs for that disk's partitions on its other disks.
 func TestRestoreReplacesOnlyBlankLogs(t *testing.T) {
+	zeros := string(make([]byte, 4096))
 	for name, test := range map[string]struct {
 		create  func(s *scene, logDir string)
 		isBlank bool
@@ -603,7 +604,12 @@ func TestRestoreReplacesOnlyBlankLogs(t *testing.T) {
 		"empty first segment": {func(s *scene, logDir string) { s.addSegment(logDir, 0, "") }, true},
 		"no segment":          {func(s *scene, logDir string) { require.NoError(s.t, os.Mkdir(logDir, 0o755)) }, true},
 		"records":             {func(s *scene, logDir string) { s.addSegment(logDir, 0, "records") }, false},
-		"expired records":     {func(s *scene, logDir string) { s.addSegment(logDir, 10, "") }, false},
+		"preallocated":        {func(s *scene, logDir string) { s.addSegment(logDir, 0, zeros) }, true},
+		"preallocated, with a batch": {func(s *scene, logDir string) {
+			s.addSegment(logDir, 0, string(encodeBatch(0, "a"))+zeros)
+		}, false},
+		"preallocated, with expired records": {func(s *scene, logDir string) { s.addSegment(logDir, 10, zeros) }, false},
+		"expired records":                    {func(s *scene, logDir string) { s.addSegment(logDir, 10, "") }, false},
 		"records in a later segment": {func(s *scene, logDir string) {
 			s.addSegment(logDir, 0, "")
 			s.addSegment(logDir, 4, "records")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -12,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/walbridge/walbridge/server/format/recordbatch"
 )
 
 // Broker is a broker that may have lost disks.
@@ -74,12 +77,38 @@ func isBlank(dir, partition string) bool {
 		if filepath.Ext(file.Name()) != ".log" {
 			continue
 		}
-		info, err := file.Info()
-		if err != nil || info.Size() > 0 || file.Name() != firstSegment {
+		if file.Name() != firstSegment || !hasNoBatch(filepath.Join(dir, partition, firstSegment)) {
 			return false
 		}
 	}
 	return true
+}
+
+// hasNoBatch reports whether a segment is empty, or has only zeros in place of its first batch's header. With preallocate=true,
+// Kafka fills a new segment with zeros, and trims it only at a roll or a clean shutdown.
+func hasNoBatch(segment string) bool {
+	file, err := os.Open(segment)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	header, err := io.ReadAll(io.LimitReader(file, recordbatch.HeaderSize))
+	return err == nil && !slices.ContainsFunc(header, func(b byte) bool { return b != 0 })
+}
+
+// EnclosingLogDir returns the broker's log directory that is or contains a path, or "" if there is none. The path need not exist.
+func EnclosingLogDir(path string) (string, error) {
+	dir, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
+	}
+	for !hasFile(dir, metaFile) && !hasFile(dir, markerFile) {
+		if dir == filepath.Dir(dir) {
+			return "", nil
+		}
+		dir = filepath.Dir(dir)
+	}
+	return dir, nil
 }
 
 // IsUnfinished reports whether an earlier run has begun to restore a directory.
