@@ -7,12 +7,14 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/grpc"
 
@@ -42,6 +44,25 @@ func hideDefaults(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
 		cmd.Flags().Lookup(name).DefValue = "0"
 	}
+}
+
+// listTypes are the types of the flags that collect the values of all their occurrences.
+var listTypes = []string{"stringArray", "stringSlice", "stringToInt"}
+
+// checkRepeatedFlags returns a usage error if a command line repeats any other flag, of which pflag would keep only the last
+// value. It sets no flag, and leaves all other mistakes to Cobra.
+func checkRepeatedFlags(root *cobra.Command, args []string) (repeatErr error) {
+	cmd, flagArgs, _ := root.Find(args)
+	cmd.InitDefaultHelpFlag() // Otherwise pflag prints its own help.
+	isSet := map[string]bool{}
+	_ = cmd.Flags().ParseAll(flagArgs, func(flag *pflag.Flag, _ string) error {
+		if isSet[flag.Name] && !slices.Contains(listTypes, flag.Value.Type()) {
+			repeatErr = usageErrorf("--%s may be given only once", flag.Name)
+		}
+		isSet[flag.Name] = true
+		return nil
+	})
+	return repeatErr
 }
 
 func addTargetFlag(cmd *cobra.Command, target *daemonclient.Target) {

@@ -32,7 +32,7 @@ func (z *Zone) PrepareDisks(ctx context.Context, flags ...string) (output []byte
 }
 
 // Restore runs the command that the shipped systemd drop-in runs before a start, with the flags of the restore guide and
-// the additional ones. It returns the command's stdout.
+// the additional ones, which may replace --bootstrap-server. It returns the command's stdout.
 func (z *Zone) Restore(ctx context.Context, flags ...string) ([]byte, error) {
 	unit, err := readUnitSetting("kafka-restore.conf", "Requires")
 	if err != nil {
@@ -46,9 +46,9 @@ func (z *Zone) Restore(ctx context.Context, flags ...string) ([]byte, error) {
 		return nil, err
 	}
 	cluster := z.testbed.Cluster
-	documented := []string{
-		"--server-properties", z.Broker.PropertiesFile(), "--bootstrap-server", strings.Join(cluster.Addresses(), ","),
-		"--cluster-id", cluster.ID,
+	documented := []string{"--server-properties", z.Broker.PropertiesFile(), "--cluster-id", cluster.ID}
+	if !slices.Contains(flags, "--bootstrap-server") {
+		documented = append(documented, "--bootstrap-server", strings.Join(cluster.Addresses(), ","))
 	}
 	args := strings.Fields(command)[1:]
 	i := slices.Index(args, "$RESTORE_FLAGS")
