@@ -27,7 +27,7 @@ import (
 const fixtureCluster = "MkU3OEVBNTcwNTJENDM2Qg"
 
 // backupFixture is the backup of a cluster in three directories and an archive. The cluster stopped two hours ago, so no command
-// waits for its uploads.
+// waits for its uploads. After keepRunning, its pins are current.
 type backupFixture struct {
 	t               *testing.T
 	config, archive string
@@ -36,6 +36,8 @@ type backupFixture struct {
 	pins            *framev1.PinSet
 	// batches has the stored record batches.
 	batches [][]byte
+	// pinsSequence is the sequence number of the next pins object.
+	pinsSequence int
 }
 
 func newBackupFixture(t *testing.T) *backupFixture {
@@ -88,9 +90,17 @@ func (b *backupFixture) store(buckets []string, pin *framev1.Pin, count int32, a
 	return name
 }
 
-// storePins stores the current pins. Their sequence number is the number of stored batches.
+// keepRunning makes the pins current. The pin set's own time stays unset, so that still no command waits.
+func (b *backupFixture) keepRunning() {
+	for _, pin := range b.pins.Partitions {
+		pin.ReportedAtMs = time.Now().UnixMilli()
+	}
+}
+
+// storePins stores the current pins.
 func (b *backupFixture) storePins() {
-	writeObject(b.t, b.zones, fmt.Sprint(fixtureCluster, "/pins/1-", len(b.batches)), catalog.MarshalChecksummed(b.pins))
+	writeObject(b.t, b.zones, fmt.Sprint(fixtureCluster, "/pins/1-", b.pinsSequence), catalog.MarshalChecksummed(b.pins))
+	b.pinsSequence++
 }
 
 // startTarget starts an empty cluster with Kafka's default retention, and returns its address.
@@ -111,6 +121,7 @@ var guideAccidents = map[string]func(*backupFixture){
 		payments := b.addPartition("payments", 0)
 		b.store(nil, payments, 100, time.Hour)
 		b.store(b.zones, payments, 200, 0)
+		b.keepRunning()
 	},
 	"A topic is deleted": func(b *backupFixture) {
 		orders := b.addPartition("orders", 0)
@@ -157,10 +168,13 @@ func TestRecoveryGuide(t *testing.T) {
 			b.storePins()
 			const documentedAddress = "broker-1:9092"
 			address := startTarget(t)
+			documentedBuckets := strings.NewReplacer("file://"+b.zones[0], "s3://a", "file://"+b.zones[1], "s3://b", "file://"+b.zones[2], "s3://c",
+				"file://"+b.archive, "s3://archive")
 			for _, match := range blocks {
 				for transcript := range strings.SplitSeq(strings.ReplaceAll(match[1], documentedAddress, address), "\n$ ") {
 					command, want, _ := strings.Cut(transcript, "\n")
 					_, stdout, stderr := walbridge(t, append(strings.Fields(command)[1:], "--config", b.config)...)
+					stdout, stderr = documentedBuckets.Replace(stdout), documentedBuckets.Replace(stderr)
 					pattern := strings.ReplaceAll(regexp.QuoteMeta(normalize(want)), `\.\.\.`, ".*")
 					require.Regexp(t, "^"+pattern+"$", normalize(stdout+stderr), "%s\n%s%s", command, stdout, stderr)
 				}

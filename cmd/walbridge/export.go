@@ -11,7 +11,7 @@ import (
 	"github.com/walbridge/walbridge/server/config"
 )
 
-// missingRecords is the message of verify, export and replay when they exit with exitCorrupt.
+// missingRecords is the message of export and replay when they exit with exitCorrupt.
 const missingRecords = "data loss: records are or may be missing"
 
 func exportCommand() *cobra.Command {

@@ -2,12 +2,14 @@ package main
 
 import (
 	"errors"
-	"slices"
+	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/internal/command/recovery"
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/human"
 )
 
 // listOptions are the flags of list and verify.
@@ -27,8 +29,11 @@ that Kafka had at the printed time. This reads no records, and needs no daemon o
 		Example: "  walbridge backup list",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := o.list(cmd)
-			return err
+			listing, err := o.list(cmd)
+			if err != nil {
+				return err
+			}
+			return o.printLastLine(cmd.OutOrStdout(), fmt.Sprintf("Searched %s.", listing.Buckets))
 		},
 	}
 	o.backup.addFlags(cmd)
@@ -40,32 +45,43 @@ func verifyCommand() *cobra.Command {
 	var o listOptions
 	cmd := &cobra.Command{
 		Use:   "verify",
-		Short: "Check that a replay of each topic would be complete",
-		Long: `Print the same as walbridge backup list, and fail unless each topic is complete, expired or deselected.
+		Short: "Check that the backup is complete and running",
+		Long: `Print the same as walbridge backup list, and judge the topics that exist and are selected.
 
-Exit codes: 0 complete, 1 the buckets are unreadable or have no backup, 3 records are or may be missing.`,
+Exit codes: 0 complete, 1 the buckets are unreadable or have no backup, 3 incomplete or stopped.`,
 		Example: `  walbridge backup verify
   walbridge backup verify --read-data --output json`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			listing, err := o.list(cmd)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case listing.HasLoss():
-				return exitError{exitCorrupt, errors.New(missingRecords)}
-			case len(listing.Warnings) > 0:
-				return errors.New("some clusters were not verified; to verify only one, pass --cluster-id")
-			case !slices.ContainsFunc(listing.Topics, func(t recovery.ListedTopic) bool { return !t.Deselected }):
-				return errors.New("no topic is backed up")
 			}
-			return nil
+			topics, err := listing.Verify()
+			if err == nil {
+				result := fmt.Sprintf("OK: the backup of %s is complete. Searched %s.", human.Count(topics, "topic"), listing.Buckets)
+				return o.printLastLine(cmd.OutOrStdout(), result)
+			}
+			err = fmt.Errorf("%w. Searched %s", err, listing.Buckets)
+			if errors.Is(err, recovery.ErrAtRisk) {
+				return exitError{exitCorrupt, err}
+			}
+			return err
 		},
 	}
 	cmd.Flags().BoolVar(&o.readData, "read-data", false, "also read and decode every record, which finds corrupt data")
 	o.backup.addFlags(cmd)
 	o.output.addFlag(cmd)
 	return cmd
+}
+
+// printLastLine ends the text of a listing. The JSON document has the same information.
+func (o *listOptions) printLastLine(w io.Writer, line string) error {
+	if o.output == "json" {
+		return nil
+	}
+	_, err := fmt.Fprintln(w, line)
+	return err
 }
 
 // list prints the listing, and returns it.

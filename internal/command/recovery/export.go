@@ -20,6 +20,14 @@ type ExportOptions struct {
 
 // Export writes the selected partitions of a topic as segment files. The report is nil if it fails before writing.
 func (j Job) Export(ctx context.Context, o ExportOptions) (*Report, error) {
+	logDir, err := restore.EnclosingLogDir(o.Dir)
+	if err != nil {
+		return nil, err
+	}
+	if logDir != "" {
+		return nil, usageErrorf("%s is a broker's log directory, where exported files can make Kafka lose records: "+
+			"choose a --dir outside it, or use walbridge backup replay", logDir)
+	}
 	found, err := j.findTopics(ctx, o.Selection)
 	defer found.close()
 	if err != nil {
@@ -56,6 +64,6 @@ func (j Job) Export(ctx context.Context, o ExportOptions) (*Report, error) {
 	w, stopProgress := j.newWriter(topic.cluster.store, logs)
 	defer stopProgress()
 	report.Partitions, err = w.Write(ctx, logs)
-	report.setResult(err)
+	report.setResult(err, o.LeaderEpochs)
 	return report, err
 }

@@ -11,7 +11,7 @@ package recovery
 
 import (
 	"fmt"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
@@ -43,7 +43,7 @@ type Job struct {
 
 // Report is the result of a job and the JSON output of its command.
 type Report struct {
-	// OK is false if the job failed, or if records are or may be missing.
+	// OK is false if the job failed, if records are or may be missing, or if acknowledged records are superseded.
 	OK     bool `json:"ok"`
 	DryRun bool `json:"dry_run,omitempty"`
 	// Accepted reports that a restore is not OK, but lets the broker start because the operator has accepted the loss.
@@ -62,6 +62,32 @@ type Report struct {
 	Corrupt  int               `json:"corrupt"`
 	Problems []catalog.Problem `json:"problems"`
 	Error    string            `json:"error,omitempty"`
+	// Buckets is where the job has searched for records.
+	Buckets Buckets `json:"buckets,omitzero"`
+}
+
+// Buckets has the URLs of a job's buckets, without their secrets.
+type Buckets struct {
+	Zones []string `json:"zones"`
+	// Archive is empty if the configuration has none.
+	Archive string `json:"archive,omitempty"`
+}
+
+// String points out a missing archive, because the archived records then look lost.
+func (b Buckets) String() string {
+	zones := strings.Join(b.Zones, ", ")
+	if b.Archive == "" {
+		return zones + " (no archive is configured)"
+	}
+	return zones + " and the archive " + b.Archive
+}
+
+func (j Job) buckets() Buckets {
+	b := Buckets{Archive: backends.RedactURL(j.Config.Archive)}
+	for _, zone := range j.Config.Zones {
+		b.Zones = append(b.Zones, backends.RedactURL(zone.URL))
+	}
+	return b
 }
 
 // Loss is a reason why a partition may lack records.
@@ -80,26 +106,31 @@ func newReport(c *catalog.Catalog) *Report {
 	return &Report{Corrupt: c.Corrupt, Problems: problems, Partitions: []restore.Result{}}
 }
 
-// setResult sets OK and Error from the job's error and the report's other fields.
-func (r *Report) setResult(err error) {
+// setResult sets OK and Error from the job's error and the report's other fields. A partition whose acknowledged records are
+// superseded has two logs, so it is OK only if leaderEpochs, as in [Selection], has chosen one.
+func (r *Report) setResult(err error, leaderEpochs map[string]int) {
 	if err != nil {
 		r.Error = err.Error()
 	}
 	r.OK = err == nil && len(r.Losses) == 0
 	for _, p := range r.Partitions {
-		r.OK = r.OK && p.IsComplete()
+		_, isChosen := leaderEpochs[nameOf(p.Verdict)]
+		isAmbiguous := p.HasSupersededCommits() && !isChosen
+		r.OK = r.OK && p.IsComplete() && !isAmbiguous
 		r.EvidenceTime = earlier(r.EvidenceTime, p.EvidenceTime)
 	}
 }
 
-// setRestoreResult is like setResult, but also clears OK if acknowledged records are superseded, for example because the
-// broker has once started on an empty disk, or if the broker has a corrupt object. Starting it again would hide that loss,
-// whereas an export hides nothing.
+// setRestoreResult is like setResult, but also clears OK if the broker has a corrupt object. Starting it again would hide that
+// loss, whereas an export hides nothing.
 func (r *Report) setRestoreResult(err error) {
-	r.setResult(err)
-	if r.Corrupt > 0 || slices.ContainsFunc(r.Partitions, restore.Result.HasSupersededCommits) {
-		r.OK = false
-	}
+	r.setResult(err, nil)
+	r.OK = r.OK && r.Corrupt == 0
+}
+
+// nameOf returns the name of a verdict's partition, such as orders-3.
+func nameOf(v catalog.Verdict) string {
+	return catalog.Partition{Topic: v.Topic, ID: v.Partition}.String()
 }
 
 // earlier returns the earlier of two times. It ignores a zero time.

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/backup/replay"
@@ -21,6 +23,8 @@ type Listing struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Problems describes the first corrupt objects of each cluster.
 	Problems []catalog.Problem `json:"problems,omitempty"`
+	// Buckets is where the topics were searched.
+	Buckets Buckets `json:"buckets"`
 }
 
 // ListedTopic describes the backup of a topic.
@@ -28,23 +32,25 @@ type ListedTopic struct {
 	ClusterID string `json:"cluster_id"`
 	Topic     string `json:"topic"`
 	TopicID   string `json:"topic_id"`
-	// Deleted reports whether a broker has seen the topic's deletion, and Expired whether GC is deleting its records.
+	// Deleted reports whether the topic is known to be deleted, and Expired whether GC is deleting its records.
 	Deleted bool `json:"deleted"`
 	Expired bool `json:"expired"`
 	// Deselected reports whether the brokers no longer back it up.
 	Deselected bool `json:"deselected"`
+	// Stopped reports whether the topic is neither deleted nor deselected, and EvidenceTime is more than an hour old.
+	Stopped    bool `json:"stopped"`
 	Partitions int  `json:"partitions"`
 	// FirstUpload and LastUpload are the starts of time windows, so they can be a few minutes early.
 	FirstUpload time.Time `json:"first_upload,omitzero"`
 	LastUpload  time.Time `json:"last_upload,omitzero"`
 	// Bytes estimates the size of the record batches, without duplicates. It includes those that Kafka has deleted.
 	Bytes int64 `json:"bytes"`
-	// Complete reports whether a replay would return all records that were committed by EvidenceTime.
+	// Complete reports whether a replay would return all committed records that Kafka had at EvidenceTime.
 	Complete     bool      `json:"complete"`
 	EvidenceTime time.Time `json:"evidence_time,omitzero"`
 	// Incomplete has the partitions that are or may be missing records.
 	Incomplete []catalog.Verdict `json:"incomplete,omitempty"`
-	// Truncated has the partitions from which Kafka has truncated acknowledged records.
+	// Truncated has the partitions from which Kafka has or may have truncated acknowledged records.
 	Truncated []catalog.Verdict `json:"truncated,omitempty"`
 }
 
@@ -87,14 +93,27 @@ func (j Job) readRecords(ctx context.Context, cluster *storedCluster, topics []s
 }
 
 func (f *foundTopics) describe() *Listing {
-	listing := &Listing{Topics: []ListedTopic{}, Warnings: f.warnings}
+	listing := &Listing{Topics: []ListedTopic{}, Warnings: f.warnings, Buckets: f.buckets}
 	for _, cluster := range f.clusters {
 		listing.Problems = append(listing.Problems, cluster.catalog.Problems...)
 	}
 	for _, topic := range f.topics {
 		listing.Topics = append(listing.Topics, topic.describe())
 	}
+	for i := range listing.Topics {
+		topic := &listing.Topics[i]
+		isOld := !topic.EvidenceTime.IsZero() && f.started.Sub(topic.EvidenceTime) > catalog.LiveAge
+		if isOld && slices.ContainsFunc(listing.Topics, topic.isReplacedBy) {
+			topic.Deleted = true // The agents can miss a deletion, for example if the controllers are rebuilt.
+		}
+		topic.Stopped = isOld && topic.needsBackup()
+	}
 	return listing
+}
+
+// isReplacedBy reports whether another topic has had t's name since, in the same cluster.
+func (t ListedTopic) isReplacedBy(other ListedTopic) bool {
+	return other.ClusterID == t.ClusterID && other.Topic == t.Topic && other.EvidenceTime.After(t.EvidenceTime)
 }
 
 func (t storedTopic) describe() ListedTopic {
@@ -114,10 +133,11 @@ func (t storedTopic) describe() ListedTopic {
 		if !wasRead {
 			verdict = l.Plan()
 		}
-		if !verdict.IsComplete() {
-			listed.Incomplete = append(listed.Incomplete, verdict)
+		current, isShorter := l.Current(verdict)
+		if !current.IsComplete() {
+			listed.Incomplete = append(listed.Incomplete, current)
 		}
-		if verdict.HasSupersededCommits() {
+		if isShorter || verdict.HasSupersededCommits() {
 			listed.Truncated = append(listed.Truncated, verdict)
 		}
 		listed.EvidenceTime = earlier(listed.EvidenceTime, verdict.EvidenceTime)
@@ -127,10 +147,38 @@ func (t storedTopic) describe() ListedTopic {
 	return listed
 }
 
-// HasLoss reports whether any topic is incomplete, although it is neither expired nor deselected.
-func (l *Listing) HasLoss() bool { return slices.ContainsFunc(l.Topics, ListedTopic.hasLoss) }
+// needsBackup reports whether the topic exists and is selected. Verify judges only such topics.
+func (t ListedTopic) needsBackup() bool { return !t.Deleted && !t.Expired && !t.Deselected }
 
-func (t ListedTopic) hasLoss() bool { return !t.Complete && !t.Expired && !t.Deselected }
+func (t ListedTopic) hasLoss() bool { return !t.Complete && t.needsBackup() }
+
+// ErrAtRisk is the error of a backup that is incomplete or has stopped.
+var ErrAtRisk = errors.New("records are or may be missing from the backup")
+
+// Verify returns the number of topics that exist and are selected. The error wraps [ErrAtRisk] if the backup of such a topic is
+// incomplete or has stopped. Any other error means that the listing does not suffice for a verdict.
+func (l *Listing) Verify() (topics int, err error) {
+	var failures []string
+	for _, topic := range l.Topics {
+		switch {
+		case topic.Stopped:
+			failures = append(failures, topic.Topic+" has stopped")
+		case topic.hasLoss():
+			failures = append(failures, topic.Topic+" is incomplete")
+		case topic.needsBackup():
+			topics++
+		}
+	}
+	switch {
+	case len(failures) > 0:
+		return 0, fmt.Errorf("%w: %s", ErrAtRisk, human.List(failures))
+	case len(l.Warnings) > 0:
+		return 0, errors.New("some clusters were not verified; to verify only one, pass --cluster-id")
+	case !slices.ContainsFunc(l.Topics, func(t ListedTopic) bool { return !t.Deselected }):
+		return 0, errors.New("no topic is backed up")
+	}
+	return topics, nil
+}
 
 // WriteText writes one row for each topic, and then the losses.
 func (l *Listing) WriteText(w io.Writer) error {
@@ -144,17 +192,40 @@ func (l *Listing) WriteText(w io.Writer) error {
 	writeProblems(&notes, l.Problems)
 	for _, topic := range l.Topics {
 		if topic.hasLoss() {
-			for _, verdict := range topic.Incomplete {
-				writeLosses(&notes, verdict)
-			}
+			topic.writeIncomplete(&notes)
+		}
+		if topic.Stopped {
+			fmt.Fprintf(&notes, "STOPPED: %s: its backup has stopped since %s\n", topic.Topic, formatTime(topic.EvidenceTime))
 		}
 		for _, verdict := range topic.Truncated {
 			writeSuperseded(&notes, verdict)
+			if verdict.Doubt != "" {
+				fmt.Fprintf(&notes, "WARNING: %s: %s\n", nameOf(verdict), verdict.Doubt)
+			}
 		}
+	}
+	if slices.ContainsFunc(l.Topics, func(t ListedTopic) bool { return t.Stopped }) {
+		notes.WriteString("Run walbridge status --cluster to find the cause. To leave out a lost cluster, pass the running one's --cluster-id.\n")
 	}
 	writeWarnings(&notes, l.Warnings)
 	_, err := io.WriteString(w, notes.String())
 	return err
+}
+
+// writeIncomplete writes why a topic that exists is incomplete. A gap within the log of a running leader is no loss yet.
+func (t ListedTopic) writeIncomplete(w io.Writer) {
+	var inKafkaAt time.Time
+	for _, verdict := range t.Incomplete {
+		if t.Stopped || verdict.Doubt != "" {
+			writeLosses(w, verdict)
+			continue
+		}
+		writeGaps(w, "INCOMPLETE", verdict)
+		inKafkaAt = earlier(inKafkaAt, verdict.EvidenceTime)
+	}
+	if !inKafkaAt.IsZero() {
+		fmt.Fprintf(w, "Kafka still has these records, unless it has lost or deleted them since %s.\n", formatTime(inKafkaAt))
+	}
 }
 
 func (l *Listing) table() *console.Table {
@@ -163,6 +234,9 @@ func (l *Listing) table() *console.Table {
 		name := topic.Topic
 		if topic.Deleted {
 			name += " (deleted)"
+		}
+		if topic.Stopped {
+			name += " (stopped)"
 		}
 		state := formatTime(topic.EvidenceTime)
 		switch {

@@ -4,9 +4,11 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -24,6 +26,9 @@ func (s *replayScene) list(readData bool) *Listing {
 	require.NoError(s.t, err)
 	return listing
 }
+
+// hasLoss reports whether verify finds an incomplete topic. The pins of a scene are old, so each topic has also stopped.
+func (l *Listing) hasLoss() bool { return slices.ContainsFunc(l.Topics, ListedTopic.hasLoss) }
 
 func TestList(t *testing.T) {
 	s := newReplayScene(t, "a b c")
@@ -50,10 +55,10 @@ func TestExpiredTopicIsNoLoss(t *testing.T) {
 	for log, topics := range map[string]int{"a - c": 1, "- - -": 0} {
 		s := newReplayScene(t, log)
 		s.deleteTopic()
-		require.True(t, s.list(false).HasLoss())
+		require.False(t, s.list(false).Topics[0].Expired)
 		s.storeEarlierPins()
 		listing := s.list(false)
-		require.False(t, listing.HasLoss())
+		require.False(t, listing.hasLoss())
 		require.Len(t, listing.Topics, topics)
 		if topics > 0 {
 			report, text, err := s.replay()
@@ -69,16 +74,50 @@ func TestDeselectedTopicIsNoLoss(t *testing.T) {
 	s := newReplayScene(t, "a b -")
 	s.pins.Partitions[0].BackedUp = false
 	listing := s.list(false)
-	require.False(t, listing.HasLoss())
+	require.False(t, listing.hasLoss())
 	require.False(t, listing.Topics[0].Complete)
 
 	s.pins.Partitions = append(s.pins.Partitions, &framev1.Pin{TopicId: catalogtest.TopicID[:], Partition: 1, BackedUp: true})
-	require.True(t, s.list(false).HasLoss(), "only one of the leaders lacks the topic in its list")
+	require.True(t, s.list(false).hasLoss(), "only one of the leaders lacks the topic in its list")
 
 	s.pins.Partitions = nil
-	require.True(t, s.list(false).HasLoss(), "the pins are lost")
+	require.True(t, s.list(false).hasLoss(), "the pins are lost")
 	s.deleteTopic()
-	require.True(t, s.list(false).HasLoss(), "the pins of a deleted topic are lost")
+	require.False(t, s.list(false).hasLoss(), "the topic was deselected, and then deleted")
+}
+
+// A leader with a shorter log has uploaded nothing. Only the records that it has must be in the buckets.
+func TestVerifyAfterAFallenHighWatermark(t *testing.T) {
+	for name, test := range map[string]struct {
+		log            string
+		highWatermark  int64
+		committedEpoch int32
+		isComplete     bool
+	}{
+		"an empty disk":                  {log: "a b c", isComplete: true},
+		"a truncated record is missing":  {log: "a b - d", highWatermark: 2, isComplete: true},
+		"a remaining record is missing":  {log: "- b c d", highWatermark: 2},
+		"its last record is missing":     {log: "a - c d", highWatermark: 2},
+		"its own records are not stored": {log: "a b c d", highWatermark: 2, committedEpoch: 3},
+	} {
+		s := newReplayScene(t, test.log)
+		s.pinIdleLeader(test.highWatermark)
+		s.pins.Partitions[0].CommittedEpoch = test.committedEpoch
+		for _, readData := range []bool{false, true} {
+			require.Equal(t, test.isComplete, s.list(readData).Topics[0].Complete, name)
+		}
+	}
+}
+
+// The pins are recent when verify begins, but the buckets take hours to read.
+func TestSlowVerifyIsNotStopped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newReplayScene(t, "a")
+		s.pins.Partitions[0].ReportedAtMs = time.Now().UnixMilli()
+		s.before("checking", func() { time.Sleep(2 * time.Hour) })
+		_, err := s.list(true).Verify()
+		require.NoError(t, err)
+	})
 }
 
 func TestListWithAnUnreadableCluster(t *testing.T) {
@@ -88,9 +127,11 @@ func TestListWithAnUnreadableCluster(t *testing.T) {
 	require.True(t, listing.Topics[0].Complete)
 	require.Len(t, listing.Warnings, 1)
 
-	s.Topic = "other" // It may be in that cluster.
-	_, _, err := s.replay()
-	require.ErrorContains(t, err, "cluster blocked")
+	for _, s.Topic = range []string{catalogtest.Topic, "other"} { // Either may be in that cluster.
+		_, _, err := s.replay()
+		require.ErrorContains(t, err, "cluster blocked")
+		require.Empty(t, s.targetValues())
+	}
 }
 
 func TestListRequestsDoNotGrowWithTopics(t *testing.T) {
@@ -130,7 +171,7 @@ func TestListRequestsDoNotGrowWithTopics(t *testing.T) {
 		listing, err := s.job.List(t.Context(), readData)
 		require.NoError(t, err)
 		require.Len(t, listing.Topics, topics)
-		require.False(t, listing.HasLoss())
+		require.False(t, listing.hasLoss())
 		return requests.Load(), reads.Load()
 	}
 	few, _ := countRequests(1, false)

@@ -49,12 +49,16 @@ type model struct {
 	lastPass time.Time
 	// records counts all records, which are numbered.
 	records int
+	// truncates lets step truncate acknowledged records.
+	truncates bool
 }
 
 type modelBroker struct {
 	// open is a pool of objects, so that consecutive sections can be in different objects and windows.
 	open    [2]*modelObject
 	pinsDue time.Time
+	// isStopped reports whether its daemon is dead.
+	isStopped bool
 }
 
 type modelObject struct {
@@ -77,6 +81,8 @@ type modelTopic struct {
 	// resized is when the last partition was created.
 	resized time.Time
 	deleted time.Time
+	// isErased reports whether the records of the deleted topic were removed from the buckets early.
+	isErased bool
 }
 
 type modelPartition struct {
@@ -88,13 +94,22 @@ type modelPartition struct {
 	// ledger has the acknowledged records, indexed by offset.
 	ledger   []ledgerRecord
 	logStart int64
-	// committedEpoch is the leader epoch of the last record in the ledger.
-	committedEpoch int32
+	hasPin   bool
+	// truncated has the acknowledged records that the log has lost, until the log start offset passes them.
+	truncated []ledgerRecord
+	// mayLookTruncated reports whether the log was ever truncated, or has replaced an unacknowledged record at offset 0. The buckets
+	// cannot tell the second case from a start on an empty disk.
+	mayLookTruncated bool
 }
 
 type ledgerRecord struct {
-	value          string
+	value string
+	// baseOffset and epoch are those of the record's batch.
+	baseOffset     int64
+	epoch          int32
 	acked, deleted time.Time
+	// isConfirmed reports whether a later section of the same leader shows that the record was committed.
+	isConfirmed bool
 }
 
 func newModel(t *testing.T, seed uint64) *model {
@@ -109,9 +124,13 @@ func newModel(t *testing.T, seed uint64) *model {
 
 func pick[T any](random *rand.Rand, items []T) T { return items[random.IntN(len(items))] }
 
+func (m *model) liveTopics() []*modelTopic {
+	return slices.DeleteFunc(slices.Clone(m.topics), func(t *modelTopic) bool { return !t.deleted.IsZero() })
+}
+
 // step makes one random change, and lets some time pass.
 func (m *model) step(pause time.Duration) {
-	live := slices.DeleteFunc(slices.Clone(m.topics), func(t *modelTopic) bool { return !t.deleted.IsZero() })
+	live := m.liveTopics()
 	topic := pick(m.random, live)
 	partition := pick(m.random, topic.partitions)
 	isSettled := time.Since(topic.resized) > time.Minute // A partition that never had a pin is not complete.
@@ -121,12 +140,13 @@ func (m *model) step(pause time.Duration) {
 	case n < 6 && isSettled:
 		m.addPartition(topic)
 	case n < 9 && len(live) > 1 && isSettled:
-		topic.deleted = time.Now()
-		m.changePins(partition.leader)
-	case n < 16:
+		m.deleteTopic(topic)
+	case n < 16 && partition.hasPin: // Each election could delay the first pin.
 		m.elect(partition)
 	case n < 22:
 		m.deleteRecords(partition)
+	case n < 24 && m.truncates && len(partition.ledger) > 0:
+		m.truncate(partition, m.random.Int64N(int64(len(partition.ledger))))
 	default:
 		m.produce(partition, 1+m.random.IntN(3))
 	}
@@ -138,18 +158,24 @@ func (m *model) pass(d time.Duration) {
 	time.Sleep(d)
 	m.lastPass = time.Now()
 	for id := range m.brokers {
-		if !time.Now().Before(m.brokers[id].pinsDue) {
+		if !m.brokers[id].isStopped && !time.Now().Before(m.brokers[id].pinsDue) {
 			m.storePins(int32(id))
 		}
 	}
 }
 
-func (m *model) createTopic() {
+func (m *model) createTopic() *modelTopic {
 	topic := &modelTopic{name: fmt.Sprint("topic", len(m.topics)), id: catalog.TopicID{1, byte(len(m.topics))}}
 	m.topics = append(m.topics, topic)
 	for range 1 + m.random.IntN(3) {
 		m.addPartition(topic)
 	}
+	return topic
+}
+
+func (m *model) deleteTopic(topic *modelTopic) {
+	topic.deleted = time.Now()
+	m.changePins(topic.partitions[0].leader)
 }
 
 func (m *model) addPartition(topic *modelTopic) {
@@ -161,10 +187,30 @@ func (m *model) addPartition(topic *modelTopic) {
 
 // produce stores a batch, and then acknowledges it.
 func (m *model) produce(p *modelPartition, records int) {
-	for _, value := range m.upload(p, int64(len(p.ledger)), records) {
-		p.ledger = append(p.ledger, ledgerRecord{value: value, acked: time.Now()})
+	baseOffset := int64(len(p.ledger))
+	for _, value := range m.upload(p, baseOffset, records) {
+		p.ledger = append(p.ledger, ledgerRecord{value: value, baseOffset: baseOffset, epoch: p.epoch, acked: time.Now()})
 	}
-	p.committedEpoch = p.epoch
+}
+
+// committedEpoch returns the leader epoch of the last record in the ledger, or 0.
+func (p *modelPartition) committedEpoch() int32 {
+	if len(p.ledger) == 0 {
+		return 0
+	}
+	return p.ledger[len(p.ledger)-1].epoch
+}
+
+// truncate elects a leader that lacks the acknowledged batches from an offset on. It has an empty disk if it lacks the whole log.
+func (m *model) truncate(p *modelPartition, offset int64) {
+	end := p.ledger[offset].baseOffset
+	p.truncated = append(p.truncated, p.ledger[max(end, p.logStart):]...)
+	if end <= p.logStart {
+		end, p.logStart = 0, 0
+	}
+	p.ledger = p.ledger[:end]
+	p.mayLookTruncated = true
+	m.startEpoch(p)
 }
 
 // elect moves a partition's leadership. The old leader may have uploaded a record that it has not acknowledged.
@@ -172,6 +218,7 @@ func (m *model) elect(p *modelPartition) {
 	hasTail := m.random.IntN(2) == 0
 	if hasTail {
 		m.upload(p, int64(len(p.ledger)), 1)
+		p.mayLookTruncated = p.mayLookTruncated || len(p.ledger) == 0
 	}
 	m.startEpoch(p)
 	if hasTail {
@@ -184,7 +231,7 @@ func (m *model) startEpoch(p *modelPartition) {
 	end := int64(len(p.ledger))
 	p.leader = m.random.Int32N(modelBrokers)
 	p.epoch++
-	earlier := slices.DeleteFunc(slices.Clone(p.epochs), func(e *framev1.EpochStart) bool { return e.StartOffset == end })
+	earlier := slices.DeleteFunc(slices.Clone(p.epochs), func(e *framev1.EpochStart) bool { return e.StartOffset >= end })
 	p.epochs = append(earlier, &framev1.EpochStart{Epoch: p.epoch, StartOffset: end})
 	m.changePins(p.leader)
 }
@@ -194,6 +241,7 @@ func (m *model) deleteRecords(p *modelPartition) {
 		p.ledger[p.logStart].deleted = time.Now()
 		p.logStart++
 	}
+	p.truncated = slices.DeleteFunc(p.truncated, func(r ledgerRecord) bool { return r.baseOffset < p.logStart })
 	m.changePins(p.leader)
 }
 
@@ -202,6 +250,9 @@ func (m *model) upload(p *modelPartition, offset int64, records int) (values []s
 	for range records {
 		m.records++
 		values = append(values, fmt.Sprint("r", m.records))
+	}
+	for i, r := range p.ledger {
+		p.ledger[i].isConfirmed = r.isConfirmed || r.epoch == p.epoch
 	}
 	batch := encodeBatch(offset, strings.Join(values, "+"))
 	binary.BigEndian.PutUint32(batch[recordbatch.LeaderEpochAt:], uint32(p.epoch))
@@ -258,10 +309,11 @@ func (m *model) storePins(broker int32) {
 		}
 		for _, p := range topic.partitions {
 			if p.leader == broker {
+				p.hasPin = true
 				report.Partitions = append(report.Partitions, &framev1.Pin{
 					TopicId: topic.id[:], Topic: topic.name, Partition: p.id, PartitionCount: int32(len(topic.partitions)), BackedUp: true,
 					LeaderEpoch: p.epoch, LogStartOffset: p.logStart, FirstRequiredOffset: p.logStart, HighWatermark: int64(len(p.ledger)),
-					CommittedEpoch: p.committedEpoch, ReportedAtMs: report.GetReportedAtMs(),
+					CommittedEpoch: p.committedEpoch(), ReportedAtMs: report.GetReportedAtMs(),
 				})
 			}
 		}

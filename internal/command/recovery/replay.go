@@ -102,7 +102,7 @@ func (j Job) Replay(ctx context.Context, o ReplayOptions) (*Report, error) {
 	}
 	r := &replayRun{Job: j, options: o, target: target, source: source, report: report}
 	err = refusalAsUsage(r.run(ctx, int32(len(topic.Logs))))
-	report.setResult(err)
+	report.setResult(err, o.LeaderEpochs)
 	return report, err
 }
 

@@ -288,6 +288,9 @@ func (r restoration) fence(ctx context.Context, store catalog.Store, epoch int64
 // write writes the logs that the evidence calls for, and formats the directories. store may be nil if there are no logs.
 func (r restoration) write(ctx context.Context, store catalog.Store, found evidence) (*Report, error) {
 	logs, report := found.plan(r.broker)
+	if store != nil {
+		report.Buckets = r.buckets()
+	}
 	report.DryRun = r.DryRun
 	dirErr := r.broker.Check()
 	hasWork := len(logs) > 0 || len(report.Losses) > 0 || r.broker.IsUnfinished()
@@ -365,6 +368,7 @@ func (r restoration) rehearse(ctx context.Context) (*Report, error) {
 			report.addLoss(l.Partition, l.Doubt)
 		}
 	}
+	report.Buckets = r.buckets()
 	report.DryRun = true
 	report.Skipped = "the log directories are formatted. If they were lost, restore would write " + human.Count(len(logs), "partition")
 	report.setRestoreResult(nil)

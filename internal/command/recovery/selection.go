@@ -30,6 +30,9 @@ type foundTopics struct {
 	topics []storedTopic
 	// warnings names each cluster directory that could not be read.
 	warnings []string
+	buckets  Buckets
+	// started precedes the read of the pins. Their age is measured from it, because a search can take hours.
+	started time.Time
 }
 
 // storedCluster is the backup of one cluster.
@@ -50,9 +53,10 @@ type storedTopic struct {
 }
 
 // findTopics returns the topics with the name s.Topic, or all topics if that is empty. It searches the configured cluster, or else
-// all clusters. An unreadable cluster is an error only if no topic is found. The caller must close the result, even after an error.
+// all clusters. An unreadable cluster is an error if no topic is found, or if s names a topic, which may be that cluster's. The
+// caller must close the result, even after an error.
 func (j Job) findTopics(ctx context.Context, s Selection) (*foundTopics, error) {
-	found := &foundTopics{}
+	found := &foundTopics{buckets: j.buckets(), started: time.Now()}
 	clusters, err := j.clustersToSearch(ctx)
 	if err != nil {
 		return found, err
@@ -66,6 +70,10 @@ func (j Job) findTopics(ctx context.Context, s Selection) (*foundTopics, error) 
 	}
 	if len(found.topics) == 0 {
 		return found, firstErr
+	}
+	if firstErr != nil && s.Topic != "" {
+		return found, fmt.Errorf("%w; that cluster may have a topic %s too: run this command again, or choose a cluster with --cluster-id",
+			firstErr, s.Topic)
 	}
 	slices.SortFunc(found.topics, func(a, b storedTopic) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), a.lastUpload.Compare(b.lastUpload), slices.Compare(a.ID[:], b.ID[:]))
@@ -126,7 +134,7 @@ func (j Job) clustersToSearch(ctx context.Context) ([]string, error) {
 // choose returns the one topic that matches s.TopicID. If the user has to choose, the error lists the topics.
 func (f *foundTopics) choose(s Selection) (storedTopic, error) {
 	if len(f.topics) == 0 {
-		return storedTopic{}, fmt.Errorf("no data found for topic %s; walbridge backup list prints the topics", s.Topic)
+		return storedTopic{}, fmt.Errorf("no data found for topic %s in %s; walbridge backup list prints the topics", s.Topic, f.buckets)
 	}
 	matching := slices.DeleteFunc(slices.Clone(f.topics), func(t storedTopic) bool {
 		return s.TopicID != "" && s.TopicID != t.ID.String()
@@ -176,7 +184,7 @@ func (t storedTopic) selectLogs(s Selection) ([]catalog.Log, error) {
 // newReport returns the report of an export or a replay, with the problems of the search.
 func (f *foundTopics) newReport(topic storedTopic) *Report {
 	report := newReport(topic.cluster.catalog)
-	report.Warnings = f.warnings
+	report.Buckets = f.buckets
 	if topic.IsExpired {
 		report.addWarning("the topic was deleted more than one retention period ago, so GC is deleting its records")
 	}

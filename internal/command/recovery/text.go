@@ -57,6 +57,9 @@ func (r *Report) notes() string {
 		fmt.Fprintf(&notes, "POSSIBLE DATA LOSS: %s: %s\n", loss.Partition, loss.Reason)
 	}
 	writeWarnings(&notes, r.Warnings)
+	if !r.OK {
+		fmt.Fprintf(&notes, "Searched %s.\n", r.Buckets)
+	}
 	if r.Accepted {
 		fmt.Fprintf(&notes, "The loss is accepted. If the buckets have records that the logs lack, %s returns them.\n", ReplayCommand)
 	}
@@ -81,17 +84,21 @@ func writeWarnings(w io.Writer, warnings []string) {
 
 // writeLosses writes the reasons why a log is incomplete.
 func writeLosses(w io.Writer, v catalog.Verdict) {
-	for _, gap := range v.Missing {
-		fmt.Fprintf(w, "DATA LOSS: %s-%d: offsets %d to %d are missing: %s\n", v.Topic, v.Partition, gap.First, gap.Last, gap.Reason)
-	}
+	writeGaps(w, "DATA LOSS", v)
 	if v.Doubt != "" {
-		fmt.Fprintf(w, "POSSIBLE DATA LOSS: %s-%d: %s\n", v.Topic, v.Partition, v.Doubt)
+		fmt.Fprintf(w, "POSSIBLE DATA LOSS: %s: %s\n", nameOf(v), v.Doubt)
+	}
+}
+
+func writeGaps(w io.Writer, label string, v catalog.Verdict) {
+	for _, gap := range v.Missing {
+		fmt.Fprintf(w, "%s: %s: offsets %d to %d are missing: %s\n", label, nameOf(v), gap.First, gap.Last, gap.Reason)
 	}
 }
 
 // writeOmissions names the stored records that are not part of a log, or not committed.
 func writeOmissions(w io.Writer, p restore.Result) {
-	name := catalog.Partition{Topic: p.Topic, ID: p.Partition}
+	name := nameOf(p.Verdict)
 	writeSuperseded(w, p.Verdict)
 	for _, r := range p.Unconfirmed {
 		fmt.Fprintf(w, "WARNING: %s: the records at offsets %d to %d follow a gap, and are not known to be committed; export returns them with "+
@@ -103,7 +110,7 @@ func writeOmissions(w io.Writer, p restore.Result) {
 }
 
 func writeSuperseded(w io.Writer, v catalog.Verdict) {
-	name := catalog.Partition{Topic: v.Topic, ID: v.Partition}
+	name := nameOf(v)
 	for _, s := range v.Superseded {
 		fmt.Fprintf(w, "WARNING: %s: the records at offsets %d to %d are superseded; export and replay return them with "+
 			"--leader-epoch %s=%d\n", name, s.First, s.Last, name, s.LeaderEpoch)

@@ -34,6 +34,8 @@ type Log struct {
 
 	// isDeselected reports whether the leader has stopped uploading the partition.
 	isDeselected bool
+	// isTruncated reports whether the only Doubt is a fallen high watermark, below which the stored log is the leader's.
+	isTruncated bool
 	// retained is the first offset that GC must still have. Kafka may have deleted it within the retention period.
 	retained int64
 	// firstExpected is the lowest offset that can be missing.
@@ -78,7 +80,9 @@ func (c *Catalog) Log(p Partition) Log {
 		l.Doubt = NoPin
 	} else {
 		l.applyPin(pin)
-		l.Doubt = cmp.Or(l.truncationDoubt(pin), c.corruptionDoubt(pin))
+		truncation, corruption := l.truncationDoubt(pin), c.corruptionDoubt(pin)
+		l.Doubt = cmp.Or(truncation, corruption)
+		l.isTruncated = truncation != "" && corruption == "" && l.hasLastRecordOf(pin)
 	}
 	// GC leaves holes among the tiered records, and a broker would serve those holes instead of the remote records.
 	l.Offsets = storedlog.Range{First: max(l.Start, l.Released), Last: storedlog.MaxOffset}
@@ -121,6 +125,15 @@ func (l *Log) truncationDoubt(pin *framev1.Pin) string {
 	return ""
 }
 
+// hasLastRecordOf reports whether the stored log has the last record that a pin requires, or the pin requires none.
+func (l *Log) hasLastRecordOf(pin *framev1.Pin) bool {
+	last := pin.GetHighWatermark() - 1
+	if last < l.Released {
+		return true
+	}
+	return pin.GetCommittedEpoch() <= l.Newest.Leader.Epoch && l.Stored().Overlaps(storedlog.Range{First: last, Last: last})
+}
+
 // corruptionDoubt returns the reason why corruption may hide records that follow a pin, or "". Lost records that precede the pin
 // leave a gap, so an older corrupt object affects only the partitions that it has.
 func (c *Catalog) corruptionDoubt(pin *framev1.Pin) string {
@@ -149,11 +162,11 @@ func (l *Log) IncludeDeleted() {
 //
 // The log ends at the first gap above the known high watermark (ADR 50). Uploads complete out of order, so a crash can leave
 // such a gap. The synchronous backup has acknowledged nothing beyond it, and producers that retry would write their records out
-// of order if the log kept the later ones.
+// of order if the log kept the later ones. Like its pin, a former leader's high watermark counts only up to the next leader epoch.
 func (l *Log) Known() storedlog.Range {
 	committed := max(l.Start, l.Released, l.Committed, l.Offsets.First)
-	for _, highWatermark := range l.highWatermarks {
-		committed = max(committed, highWatermark)
+	for epoch, highWatermark := range l.highWatermarks {
+		committed = max(committed, min(highWatermark, l.EndOfEpoch(epoch)))
 	}
 	return storedlog.Range{First: l.Offsets.First, Last: min(l.Offsets.Last, l.End(committed)-1)}
 }

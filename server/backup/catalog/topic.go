@@ -46,8 +46,8 @@ func (t *Topic) update(later Topic) {
 // takes to store the pin of a new partition.
 var rereadDelays = []time.Duration{time.Second, 3 * time.Second, 8 * time.Second}
 
-// liveAge is the age of its newest window or pins up to which a cluster may be running. A wrong clock can only cause a false alarm.
-const liveAge = time.Hour
+// LiveAge is the age of a window or a pin up to which its writer may still be running.
+const LiveAge = time.Hour
 
 // ReadTopics is like Read, and returns the topics in no order. retention is the daemons' setting of that name.
 //
@@ -60,7 +60,7 @@ func (c *Catalog) ReadTopics(ctx context.Context, retention time.Duration) ([]To
 	}
 	topics := slices.Collect(maps.Values(byID))
 	for _, delay := range rereadDelays {
-		if time.Since(c.lastActivity) > liveAge || !slices.ContainsFunc(topics, Topic.looksIncomplete) {
+		if time.Since(c.lastActivity) > LiveAge || !slices.ContainsFunc(topics, Topic.looksIncomplete) {
 			break
 		}
 		select {

@@ -84,19 +84,28 @@ func (l *Log) Verdict(returned storedlog.Ranges, unreadable []Gap) Verdict {
 	}
 	expected := storedlog.Range{First: max(known.First, l.firstExpected), Last: known.Last}
 	for _, gap := range returned.Gaps(expected) {
-		v.Missing = append(v.Missing, Gap{Range: gap, Reason: l.explainGap(gap, unreadable, v.Superseded)})
+		v.Missing = append(v.Missing, Gap{Range: gap, Reason: l.explainGap(gap, unreadable)})
 	}
 	return v
 }
 
+// Current narrows a verdict to the log that Kafka has now, and reports whether that log is shorter than the stored one. That is
+// so after a truncation, until the new leader has uploaded a section. The truncated records then do not count as missing.
+func (l *Log) Current(v Verdict) (_ Verdict, isShorter bool) {
+	if !l.isTruncated {
+		return v, false
+	}
+	v.Doubt = ""
+	v.Missing = slices.DeleteFunc(slices.Clone(v.Missing), func(gap Gap) bool { return gap.First >= l.Committed })
+	return v, true
+}
+
 // explainGap returns the reason why offsets are missing.
-func (l *Log) explainGap(gap storedlog.Range, unreadable []Gap, superseded []Superseded) string {
+func (l *Log) explainGap(gap storedlog.Range, unreadable []Gap) string {
 	i, _ := slices.BinarySearchFunc(unreadable, gap.First, func(g Gap, offset int64) int { return cmp.Compare(g.Last, offset) })
 	switch {
 	case i < len(unreadable) && unreadable[i].Overlaps(gap):
 		return unreadable[i].Reason
-	case slices.ContainsFunc(superseded, func(s Superseded) bool { return s.Overlaps(gap) }):
-		return "truncated by a later leader"
 	case l.isDeselected && gap.Last == l.Committed-1:
 		return "the topic is no longer backed up"
 	}
