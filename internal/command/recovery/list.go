@@ -195,7 +195,7 @@ func (l *Listing) WriteText(w io.Writer) error {
 			topic.writeIncomplete(&notes)
 		}
 		if topic.Stopped {
-			fmt.Fprintf(&notes, "STOPPED: %s: its backup has stopped since %s\n", topic.Topic, formatTime(topic.EvidenceTime))
+			fmt.Fprintf(&notes, "STOPPED: %s: its backup has been stopped since %s\n", topic.Topic, formatTime(topic.EvidenceTime))
 		}
 		for _, verdict := range topic.Truncated {
 			writeSuperseded(&notes, verdict)
