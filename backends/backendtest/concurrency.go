@@ -42,8 +42,10 @@ func concurrency(t testing.TB, b backends.Bucket) {
 	}
 	for i := range 2 {
 		reading.Go(func() {
-			other := fmt.Sprintf("concurrency/1/deleted%d", i)
+			reads := 0
 			for content := range durable {
+				reads++
+				other := fmt.Sprintf("concurrency/1/deleted%d-%d", i, reads) // GCS allows one write per second to a name.
 				name, _, _ := bytes.Cut(content, []byte("\n"))
 				got := make([]byte, len(content))
 				assert.NoError(t, b.ReadAt(ctx, string(name), got, 0))

@@ -2,6 +2,7 @@ package backendtest
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -19,7 +20,7 @@ func contextDone(t testing.TB, b backends.Bucket) {
 	defer cancel()
 	p := pattern("p", 100)
 	Put(t, b, "ctx/old", p)
-	for _, ctx := range []context.Context{canceled, expired} {
+	for i, ctx := range []context.Context{canceled, expired} {
 		_, err := b.Create(ctx, "ctx/new")
 		require.ErrorIs(t, err, ctx.Err(), "Create")
 		require.ErrorIs(t, b.ReadAt(ctx, "ctx/old", make([]byte, 10), 0), ctx.Err(), "ReadAt")
@@ -31,9 +32,7 @@ func contextDone(t testing.TB, b backends.Bucket) {
 			require.False(t, exists(t, b, "ctx/old"), "Delete confirmed an object that still exists")
 		}
 
-		const name = "ctx/append"
-		wantDeleted(t, b, name)
-		w := MustCreate(t, b, name)
+		w := MustCreate(t, b, fmt.Sprint("ctx/append", i))
 		require.ErrorIs(t, Append(ctx, w, p), ctx.Err(), "Append")
 		wantAppendsFail(t, w)
 		MustClose(t, w)

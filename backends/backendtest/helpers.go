@@ -188,3 +188,19 @@ func WantError(t testing.TB, err, want error, msgAndArgs ...any) {
 		require.NotErrorIs(t, err, sentinel, msgAndArgs...)
 	}
 }
+
+// WantUnavailable requires every kind of operation to fail with an error that has no sentinel, so that no caller concludes
+// that the object name is stored, absent or deleted, or that the bucket is empty.
+func WantUnavailable(t testing.TB, b backends.Bucket, name string) {
+	t.Helper()
+	WantError(t, backends.Write(deadline(t), b, name, []byte("x")), ErrUnknown)
+	WantError(t, b.ReadAt(deadline(t), name, make([]byte, 1), 0), ErrUnknown)
+	WantError(t, b.ReadAt(deadline(t), name, nil, 0), ErrUnknown)
+	_, err := Names(deadline(t), b, "")
+	WantError(t, err, ErrUnknown)
+	_, err = b.Dirs(deadline(t), "")
+	WantError(t, err, ErrUnknown)
+	deleted, err := b.Delete(deadline(t), []string{name})
+	WantError(t, err, ErrUnknown)
+	require.Empty(t, deleted)
+}

@@ -33,7 +33,7 @@ func TestOpen(t *testing.T) {
 		{"regional", gcs.Regional, false, ""},
 		{"regional", gcs.Zonal, false, "location type region"},
 		{"regional", "dual", false, `mode "dual"`},
-		{"missing", "", false, "no bucket"},
+		{"missing", "", false, "bucket does not exist"},
 		{"", "", false, "no bucket name"},
 	} {
 		var log bytes.Buffer

@@ -89,6 +89,16 @@ func (s *Server) Restore(bucket string) {
 	s.buckets[bucket].lost = false
 }
 
+// DeleteBucket deletes a bucket with its objects.
+func (s *Server) DeleteBucket(bucket string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range s.buckets[bucket].objects {
+		s.remove(o)
+	}
+	delete(s.buckets, bucket)
+}
+
 var errLost = status.Error(codes.Unavailable, "injected: the bucket's zone is lost")
 
 // withFault runs an operation on the object name with its fault, if there is one. do is called with mu held.

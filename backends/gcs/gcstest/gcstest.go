@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/walbridge/walbridge/backends/latency"
@@ -49,11 +50,25 @@ type Options struct {
 	SizeLag time.Duration
 	// Quota is the capacity of each zonal bucket in bytes. Default: 1 TB, like the default quota of a zone.
 	Quota int64
+	// IdleTimeout ends a write stream that has had no request for that long. Default: never.
+	IdleTimeout time.Duration
+	// IdleCode is the status of such a stream. Default Aborted, with which the service ends idle read streams.
+	IdleCode codes.Code
+	// Rules are the settings of every bucket. The Server reports them, but does not apply them.
+	Rules Rules
 	// Discard keeps only the length of written data, for benchmarks: reads return zeros.
 	Discard bool
 	// InMemory connects clients without a socket, so that the Server and the SDK can run in a testing/synctest bubble.
 	// Clients must then use [Server.ClientOptions].
 	InMemory bool
+}
+
+// Rules are the settings of a bucket that delete or keep objects. The zero value has none.
+type Rules struct {
+	// ExpirationDays is the age at which a lifecycle rule deletes every object.
+	ExpirationDays      int32
+	SoftDeleteRetention time.Duration
+	Versioning          bool
 }
 
 // Latency is the simulated latency, in addition to the fake's real work.
@@ -91,6 +106,7 @@ type Server struct {
 	readHandles map[string]*object
 	streams     map[*writeStream]struct{}
 	counts      map[Op]int
+	connections []*droppableConn // only with Options.InMemory
 }
 
 // Start returns a running Server on a free port.
@@ -100,9 +116,11 @@ func Start(o Options) (*Server, error) {
 		return nil, err
 	}
 	o.FencedCode = cmp.Or(o.FencedCode, codes.Aborted)
+	o.IdleCode = cmp.Or(o.IdleCode, codes.Aborted)
+	pings := grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval})
 	s := &Server{
 		opts:        o,
-		grpc:        grpc.NewServer(grpc.MaxConcurrentStreams(maxStreams)),
+		grpc:        grpc.NewServer(grpc.MaxConcurrentStreams(maxStreams), pings),
 		listener:    l,
 		buckets:     map[string]*bucket{},
 		faults:      map[Op][]Fault{},
@@ -112,10 +130,10 @@ func Start(o Options) (*Server, error) {
 		counts:      map[Op]int{},
 	}
 	for _, name := range o.Zonal {
-		s.buckets[name] = &bucket{name: name, zonal: true, objects: map[string]*object{}}
+		s.buckets[name] = newBucket(name, true)
 	}
 	for _, name := range o.Regional {
-		s.buckets[name] = &bucket{name: name, objects: map[string]*object{}}
+		s.buckets[name] = newBucket(name, false)
 	}
 	s.grpc.RegisterService(&service, s)
 	go func() { _ = s.grpc.Serve(l) }() // returns after Stop.
@@ -142,7 +160,13 @@ func (s *Server) ClientOptions() []option.ClientOption {
 	if !isInMemory {
 		return ClientOptions(s.Address())
 	}
-	dial := func(ctx context.Context, _ string) (net.Conn, error) { return memory.DialContext(ctx) }
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		conn, err := memory.DialContext(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return s.addConnection(conn), nil
+	}
 	return append(ClientOptions("passthrough:///memory"), option.WithGRPCDialOption(grpc.WithContextDialer(dial)))
 }
 

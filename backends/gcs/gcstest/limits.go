@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"path"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
 
 // The service's limits, from https://cloud.google.com/storage/quotas and https://cloud.google.com/storage/docs/folders-overview.
-// The limits on request rates are soft, so tests inject them as faults.
+// The limits on a bucket's request rates are soft, so tests inject them as faults.
 const (
 	// maxFlatName is the maximum length of a name in a regional bucket, in bytes.
 	maxFlatName = 1024
@@ -19,7 +20,13 @@ const (
 	// maxFolderDepth is the maximum number of nested folders in a zonal bucket.
 	maxFolderDepth = 50
 	defaultQuota   = 1e12
+	// minCreateInterval is the minimum time between the creations of two objects with the same name.
+	minCreateInterval = time.Second
 )
+
+// minPingInterval is the shortest interval of keepalive pings that the Server accepts. The service's limit is undocumented,
+// but the SDK recommends 30 s.
+const minPingInterval = 20 * time.Second
 
 // checkName fails if the service would reject the name of a new object.
 func (b *bucket) checkName(name string) error {
@@ -32,6 +39,15 @@ func (b *bucket) checkName(name string) error {
 	case b.zonal && strings.Count(name, "/") > maxFolderDepth:
 		return status.Errorf(codes.InvalidArgument, "more than %d nested folders", maxFolderDepth)
 	}
+	return nil
+}
+
+// admitCreate counts the creation of an object, or fails if its name was created too recently. The caller holds mu.
+func (b *bucket) admitCreate(name string) error {
+	if time.Since(b.createdAt[name]) < minCreateInterval {
+		return status.Errorf(codes.ResourceExhausted, "object %q exceeded the rate limit for object mutation operations", name)
+	}
+	b.createdAt[name] = time.Now()
 	return nil
 }
 

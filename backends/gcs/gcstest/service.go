@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
@@ -86,9 +87,23 @@ func (s *Server) getBucket(ctx context.Context, req message) (message, error) {
 		if b.zonal {
 			resp.set("location_type", "zone").set("storage_class", "RAPID")
 		}
+		s.opts.Rules.addTo(resp)
 		return nil
 	})
 	return resp, err
+}
+
+// addTo adds the rules to the metadata of a bucket.
+func (r Rules) addTo(bucket message) {
+	bucket.set("versioning", newMessage("Bucket.Versioning").set("enabled", r.Versioning))
+	retention := message{durationpb.New(r.SoftDeleteRetention).ProtoReflect()}
+	bucket.set("soft_delete_policy", newMessage("Bucket.SoftDeletePolicy").set("retention_duration", retention))
+	if r.ExpirationDays > 0 {
+		rule := newMessage("Bucket.Lifecycle.Rule").
+			set("action", newMessage("Bucket.Lifecycle.Rule.Action").set("type", "Delete")).
+			set("condition", newMessage("Bucket.Lifecycle.Rule.Condition").set("age_days", r.ExpirationDays))
+		bucket.set("lifecycle", newMessage("Bucket.Lifecycle").add("rule", rule))
+	}
 }
 
 func (s *Server) getObject(ctx context.Context, req message) (resp message, err error) {

@@ -21,6 +21,12 @@ type bucket struct {
 	objects map[string]*object
 	// bytes is the total size of the objects.
 	bytes int64
+	// createdAt has the time of each name's last creation, even if the object has been deleted.
+	createdAt map[string]time.Time
+}
+
+func newBucket(name string, zonal bool) *bucket {
+	return &bucket{name: name, zonal: zonal, objects: map[string]*object{}, createdAt: map[string]time.Time{}}
 }
 
 type object struct {
@@ -47,7 +53,7 @@ func (s *Server) find(resource string) (*bucket, error) {
 	b := s.buckets[name]
 	switch {
 	case b == nil:
-		return nil, status.Errorf(codes.NotFound, "no bucket %q", name)
+		return nil, status.Error(codes.NotFound, "The specified bucket does not exist.") // These are the service's words.
 	case b.lost:
 		return nil, errLost
 	}
@@ -77,6 +83,9 @@ func (s *Server) create(b *bucket, name string, spec message) (*object, error) {
 		if want == 0 && old != nil || want != 0 && (old == nil || old.generation != want) {
 			return nil, status.Errorf(codes.FailedPrecondition, "object %q: its generation is not %d", name, want)
 		}
+	}
+	if err := b.admitCreate(name); err != nil {
+		return nil, err
 	}
 	if old != nil {
 		s.remove(old)

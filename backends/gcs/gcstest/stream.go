@@ -46,6 +46,8 @@ func (s *Server) bidiWrite(stream grpc.ServerStream) error {
 	go func() { received <- receiveAll(ctx, stream, requests) }()
 	for {
 		select {
+		case <-s.idleTimeout():
+			return status.Error(s.opts.IdleCode, "the stream was idle")
 		case req := <-requests:
 			if err := w.handleRequest(req); err != nil {
 				return err
@@ -66,6 +68,14 @@ func (s *Server) bidiWrite(stream grpc.ServerStream) error {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// idleTimeout returns a channel that receives after Options.IdleTimeout, or nil if streams never expire.
+func (s *Server) idleTimeout() <-chan time.Time {
+	if s.opts.IdleTimeout == 0 {
+		return nil
+	}
+	return time.After(s.opts.IdleTimeout)
 }
 
 func receiveAll(ctx context.Context, stream grpc.ServerStream, requests chan<- message) error {

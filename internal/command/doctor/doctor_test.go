@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/azure"
 	"github.com/walbridge/walbridge/backends/file/filetest"
-	"github.com/walbridge/walbridge/backends/gcs"
+	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 	"github.com/walbridge/walbridge/backends/registry"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
@@ -141,17 +142,37 @@ func TestAzureAccount(t *testing.T) {
 }
 
 func TestGCSRules(t *testing.T) {
-	ck := checker{config: &config.Config{Retention: config.Duration(36 * time.Hour)}}
-	ck.checkGCSRules("zone a", gcs.Rules{})
-	require.Empty(t, ck.findings)
-	ck.checkGCSRules("zone a", gcs.Rules{
-		Expirations: []time.Duration{24 * time.Hour, 48 * time.Hour}, SoftDeleteRetention: time.Hour, Versions: true,
-	})
-	var got []backends.Verdict
-	for _, f := range ck.findings {
-		got = append(got, f.Verdict)
+	for name, tc := range map[string]struct {
+		rules   gcstest.Rules
+		verdict backends.Verdict
+		want    string
+	}{
+		"none":             {},
+		"early expiration": {gcstest.Rules{ExpirationDays: 1}, backends.Problem, "a lifecycle rule deletes objects after 24h"},
+		"late expiration":  {gcstest.Rules{ExpirationDays: 2}, backends.Warning, "a lifecycle rule deletes objects after 48h"},
+		"soft delete":      {gcstest.Rules{SoftDeleteRetention: time.Hour}, backends.Warning, "billed for 1h"},
+		"versioning":       {gcstest.Rules{Versioning: true}, backends.Warning, "noncurrent versions"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server, err := gcstest.Start(gcstest.Options{Regional: []string{"bucket"}, Rules: tc.rules})
+			require.NoError(t, err)
+			defer server.Stop()
+			t.Setenv("STORAGE_EMULATOR_HOST_GRPC", server.Address())
+			c := config.Default()
+			c.Retention = config.Duration(36 * time.Hour)
+			c.Timeouts.Write = config.Duration(time.Minute) // A busy machine must not cause a finding.
+
+			findings := CheckBucket(t.Context(), c, config.Zone{Name: "a", URL: "gs://bucket"})
+			findings = slices.DeleteFunc(findings, func(f backends.Finding) bool { return f.Verdict == backends.OK })
+			if tc.want == "" {
+				require.Empty(t, findings)
+				return
+			}
+			require.Len(t, findings, 1)
+			require.Equal(t, tc.verdict, findings[0].Verdict)
+			require.Contains(t, fmt.Sprint(findings), tc.want)
+		})
 	}
-	require.Equal(t, []backends.Verdict{backends.Problem, backends.Warning, backends.Warning, backends.Warning}, got)
 }
 
 // A sidecar's image does not contain the jar.
