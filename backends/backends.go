@@ -128,7 +128,8 @@ var (
 	ErrDenied = errors.New("access denied")
 	// ErrName means that [CheckName] or [CheckDir] rejects the name.
 	ErrName = errors.New("invalid object name")
-	// ErrClosed is returned for an Append after Close or after a failed Append, and may be after a Seal.
+	// ErrClosed is returned for an Append after Close or after a failed Append. It is also returned if the store has ended the
+	// Writer since its last call, for example because of a Seal or because it was idle. A new Writer may then work.
 	ErrClosed = errors.New("writer closed")
 	// ErrTooLarge is returned for an Append that is longer than Caps.MaxAppend.
 	ErrTooLarge = errors.New("append exceeds the backend's size limit")

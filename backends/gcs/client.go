@@ -7,7 +7,9 @@ import (
 	"cloud.google.com/go/storage"
 	"github.com/googleapis/gax-go/v2"
 	"google.golang.org/api/option"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 )
 
@@ -23,11 +25,20 @@ const (
 	firstBackoff = 2 * time.Millisecond
 )
 
+// keepaliveParams replace a connection that has died silently, as when a NAT gateway loses its state. A deadline ends only the
+// call, and the kernel would keep the connection for a quarter of an hour. On Linux, Timeout also limits how long sent bytes may
+// stay unacknowledged. The values are those that the SDK recommends for its experimental.WithGRPCKeepalive.
+var keepaliveParams = keepalive.ClientParameters{Time: 30 * time.Second, Timeout: 20 * time.Second}
+
 // newClient returns a client with enough connections for maxStreams concurrent streams. The SDK's own metrics, which go
 // to Cloud Monitoring, are disabled, because the daemon has metrics for every zone.
 func newClient(ctx context.Context, maxStreams int, options []option.ClientOption) (*storage.Client, error) {
 	connections := (maxStreams + streamsPerConnection - 1) / streamsPerConnection
-	defaults := []option.ClientOption{option.WithGRPCConnectionPool(connections), storage.WithDisabledClientMetrics()}
+	defaults := []option.ClientOption{
+		option.WithGRPCConnectionPool(connections),
+		option.WithGRPCDialOption(grpc.WithKeepaliveParams(keepaliveParams)),
+		storage.WithDisabledClientMetrics(),
+	}
 	client, err := storage.NewGRPCClient(ctx, append(defaults, options...)...)
 	if err != nil {
 		return nil, err
@@ -42,5 +53,12 @@ func newClient(ctx context.Context, maxStreams int, options []option.ClientOptio
 
 // isRetryable reports whether the SDK should retry after err. It leaves throttling to the caller, which can slow down.
 func isRetryable(err error) bool {
-	return storage.ShouldRetry(err) && status.Code(err) != codes.ResourceExhausted
+	switch status.Code(err) {
+	case codes.ResourceExhausted:
+		return false
+	case codes.Aborted:
+		// The service aborts idle streams. It also aborts a stream after a takeover, but then rejects its write handle.
+		return true
+	}
+	return storage.ShouldRetry(err)
 }

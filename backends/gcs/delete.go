@@ -39,7 +39,7 @@ func (b *Bucket) deleteOne(ctx context.Context, name string) error {
 			err = errors.Join(err, finalizeErr)
 		}
 	}
-	if errors.Is(err, storage.ErrObjectNotExist) {
+	if isObjectMissing(err) {
 		return nil
 	}
 	return err

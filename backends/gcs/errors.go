@@ -2,9 +2,11 @@ package gcs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
+	"cloud.google.com/go/storage"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -37,6 +39,9 @@ func classify(ctx context.Context, err error) error {
 func sentinelOf(err error) error {
 	switch status.Code(err) {
 	case codes.NotFound:
+		if isBucketMissing(err) {
+			return nil
+		}
 		return backends.ErrNotFound
 	case codes.OutOfRange:
 		return backends.ErrRange
@@ -53,6 +58,16 @@ func sentinelOf(err error) error {
 		return backends.ErrChecksum
 	}
 	return nil
+}
+
+// isBucketMissing reports whether an error with the status NOT_FOUND concerns the bucket. Only the message tells that.
+func isBucketMissing(err error) bool {
+	return strings.Contains(err.Error(), "specified bucket does not exist")
+}
+
+// isObjectMissing reports whether the bucket exists, but the object does not.
+func isObjectMissing(err error) bool {
+	return errors.Is(err, storage.ErrObjectNotExist) && !isBucketMissing(err)
 }
 
 // isAlreadyExists reports whether an object was not created because its name is in use.

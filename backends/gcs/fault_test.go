@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"cloud.google.com/go/storage"
@@ -50,7 +51,7 @@ func TestCreateFaults(t *testing.T) {
 		"silent":             {silentBefore, context.DeadlineExceeded},
 		"lost ack":           {lostAck, context.DeadlineExceeded},
 		"redirect":           {redirect, nil},
-		"aborted":            {aborted, errAny},
+		"aborted":            {aborted, nil},
 		"clean end":          {cleanEnd, nil},
 		"clean end after":    {cleanEndAfter, backends.ErrExists},
 		"throttled":          {exhausted, backends.ErrThrottled},
@@ -85,8 +86,8 @@ func TestAppendFaults(t *testing.T) {
 		"silent":             {silentBefore, context.DeadlineExceeded},
 		"lost ack":           {lostAck, context.DeadlineExceeded},
 		"redirect":           {redirect, nil},
-		"aborted":            {aborted, errAny},
-		"aborted after":      {abortedAfter, errAny},
+		"aborted":            {aborted, nil},
+		"aborted after":      {abortedAfter, nil},
 		"clean end":          {cleanEnd, nil},
 		"clean end after":    {cleanEndAfter, nil},
 		"throttled":          {exhausted, backends.ErrThrottled},
@@ -122,49 +123,68 @@ func TestAppendFaults(t *testing.T) {
 	}
 }
 
-// If a stream is closed while its writer is in the pool, at most that writer fails.
+// A stream that is closed while its writer is in the pool is either reopened, or no failure of the bucket.
 func TestStaleStream(t *testing.T) {
 	for code, want := range map[codes.Code]error{
 		codes.Unavailable:        nil,
 		codes.Internal:           nil,
-		codes.Aborted:            errAny,
-		codes.FailedPrecondition: backends.ErrClosed, // The service reports a sealed object this way.
-		codes.Canceled:           errAny,
+		codes.Aborted:            nil,
 		codes.OK:                 nil,
+		codes.FailedPrecondition: backends.ErrClosed, // The service reports a sealed object this way.
+		codes.Canceled:           backends.ErrClosed,
+		codes.Unauthenticated:    backends.ErrClosed,
+		codes.ResourceExhausted:  backends.ErrClosed,
 	} {
 		t.Run(code.String(), func(t *testing.T) {
-			s, b := startAndOpen(t, "zonal")
-			w := backendtest.MustCreate(t, b, "a")
-			s.BreakStreams(code)
-			err := backendtest.Append(deadline(t), w, "x")
-			backendtest.WantError(t, err, want)
-			backendtest.MustClose(t, w)
-			if err == nil {
-				backendtest.WantContent(t, b, "a", "x")
-			} else {
-				backendtest.WantContent(t, b, "a", "")
-			}
+			synctest.Test(t, func(t *testing.T) {
+				s := start(t, gcstest.Options{InMemory: true})
+				b := open(t, s, gcs.Options{Bucket: "zonal"})
+				w := backendtest.MustCreate(t, b, "a")
+				s.BreakStreams(code)
+				time.Sleep(time.Second)
+				err := backendtest.Append(deadline(t), w, "x")
+				backendtest.WantError(t, err, want)
+				require.NotErrorIs(t, err, backends.ErrDenied)
+				backendtest.MustClose(t, w)
+				if err == nil {
+					backendtest.WantContent(t, b, "a", "x")
+				} else {
+					backendtest.WantContent(t, b, "a", "")
+				}
+			})
 		})
 	}
 }
 
 // If another client takes over an object, its writer's next Append fails and stores nothing.
 func TestTakenOver(t *testing.T) {
-	for _, code := range []codes.Code{codes.Aborted, codes.FailedPrecondition, codes.Canceled} {
+	for code, want := range map[codes.Code]error{
+		codes.Aborted:            errAny, // The SDK reconnects, and the service rejects its write handle.
+		codes.FailedPrecondition: backends.ErrClosed,
+		codes.Canceled:           backends.ErrClosed,
+	} {
 		t.Run(code.String(), func(t *testing.T) {
-			s := start(t, gcstest.Options{FencedCode: code})
-			b := open(t, s, gcs.Options{Bucket: "zonal"})
-			w := backendtest.MustCreate(t, b, "a")
-			backendtest.MustAppend(t, w, "old")
-			takeOver(t, s, "a", "new")
-			want := errAny
-			if code == codes.FailedPrecondition {
-				want = backends.ErrClosed
-			}
-			backendtest.WantError(t, backendtest.Append(deadline(t), w, "late"), want)
-			backendtest.MustClose(t, w)
-			backendtest.WantContent(t, b, "a", "oldnew")
+			synctest.Test(t, func(t *testing.T) {
+				s := start(t, gcstest.Options{FencedCode: code, InMemory: true})
+				b := open(t, s, gcs.Options{Bucket: "zonal"})
+				w := backendtest.MustCreate(t, b, "a")
+				backendtest.MustAppend(t, w, "old")
+				takeOver(t, s, "a", "new")
+				time.Sleep(time.Second)
+				backendtest.WantError(t, backendtest.Append(deadline(t), w, "late"), want)
+				backendtest.MustClose(t, w)
+				backendtest.WantContent(t, b, "a", "oldnew")
+			})
 		})
+	}
+}
+
+// A missing bucket is neither a missing object nor a deleted one.
+func TestVanishedBucket(t *testing.T) {
+	for _, bucket := range []string{"zonal", "regional"} {
+		s, b := startAndOpen(t, bucket)
+		s.DeleteBucket(bucket)
+		backendtest.WantUnavailable(t, b, "a")
 	}
 }
 

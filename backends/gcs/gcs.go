@@ -19,8 +19,9 @@
 // # Retries
 //
 // If a stream breaks, the SDK reopens it and sends the unconfirmed bytes again, a few times within milliseconds. After
-// any other error, the Writer is unusable, and its caller continues with another object. If the service does not respond,
-// a call waits until its context is done, so every call needs a deadline.
+// any other error, the Writer is unusable, and its caller continues with another object. If that happens between two
+// Appends, the next Append fails at once with backends.ErrClosed. If the service does not respond, a call waits until its
+// context is done, so every call needs a deadline.
 //
 // Two of the SDK's retries are disabled. It does not retry a throttled request, because the caller should slow down. It
 // does not repeat the write of a regional object, because it would find its own first attempt and report that the name is

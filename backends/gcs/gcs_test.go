@@ -1,7 +1,9 @@
 package gcs_test
 
 import (
+	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -78,6 +80,40 @@ func TestListFailsIfItCannotTellWhetherAnObjectIsEmpty(t *testing.T) {
 	names, err := backendtest.Names(t.Context(), b, "pins")
 	require.ErrorIs(t, err, backends.ErrDenied)
 	require.Empty(t, names)
+}
+
+// Twelve brokers' pins must be listed well within the quorum's timeout of 30 s, even if all are listed as empty.
+func TestListMeasuresInParallel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slowReads := gcstest.Latency{Open: 53 * time.Millisecond}
+		b := open(t, start(t, gcstest.Options{SizeLag: time.Hour, Latency: slowReads, InMemory: true}), gcs.Options{Bucket: "zonal"})
+		want := map[string]int64{}
+		for size := int64(1); size <= 12*25; size++ {
+			name := fmt.Sprint("pins/", size)
+			backendtest.Put(t, b, name, make([]byte, size))
+			want[name] = size
+		}
+		start := time.Now()
+		got := map[string]int64{}
+		for o, err := range b.List(t.Context(), "pins") {
+			require.NoError(t, err)
+			got[o.Name] = o.Size
+		}
+		require.Equal(t, want, got)
+		require.Less(t, time.Since(start), 2*time.Second)
+	})
+}
+
+func TestNameRateIsLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, start(t, gcstest.Options{InMemory: true}), gcs.Options{Bucket: "regional"})
+		backendtest.Put(t, b, "a", "1")
+		_, err := b.Delete(t.Context(), []string{"a"})
+		require.NoError(t, err)
+		require.ErrorIs(t, backends.Write(t.Context(), b, "a", []byte("2")), backends.ErrThrottled)
+		time.Sleep(time.Second)
+		backendtest.Put(t, b, "a", "2")
+	})
 }
 
 func TestFullQuota(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"cloud.google.com/go/storage"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/api/iterator"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -22,6 +23,9 @@ import (
 // that are read by their size, such as retention pins.
 const maxMeasured = 4 << 20
 
+// parallelMeasurements is how many such objects a listing reads at once. Each broker has about 25 pins in one directory.
+const parallelMeasurements = 32
+
 // List implements backends.Bucket. It skips names that backends.CheckName rejects, such as folder markers.
 //
 // A zonal bucket updates a size late, also after the writer has closed the object, and documents no bound for that delay
@@ -30,22 +34,50 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 	return func(yield func(backends.Object, error) bool) {
 		query := new(storage.Query)
 		_ = query.SetAttrSelection([]string{"Name", "Size"}) // It fails only for unknown attributes.
+		var unmeasured []backends.Object
 		var measureErr error
+		wantsMore := true
+		yieldMeasured := func() {
+			measureErr = b.measureAll(ctx, unmeasured)
+			wantsMore = measureErr == nil
+			for i := 0; wantsMore && i < len(unmeasured); i++ {
+				wantsMore = yield(unmeasured[i], nil)
+			}
+			unmeasured = nil
+		}
 		listErr := b.list(ctx, dir, query, func(o *storage.ObjectAttrs) bool {
 			name, isValid := objstore.Name(b.opts.Prefix, o.Name)
-			if !isValid {
-				return true
+			switch {
+			case !isValid:
+			case o.Size > 0 || !b.isZonal:
+				wantsMore = yield(backends.Object{Name: name, Size: o.Size}, nil)
+			default:
+				unmeasured = append(unmeasured, backends.Object{Name: name})
+				if len(unmeasured) == parallelMeasurements {
+					yieldMeasured()
+				}
 			}
-			size := o.Size
-			if size == 0 && b.isZonal {
-				size, measureErr = measure(ctx, b.reads.Object(o.Name))
-			}
-			return measureErr == nil && yield(backends.Object{Name: name, Size: size}, nil)
+			return wantsMore
 		})
+		if listErr == nil && wantsMore {
+			yieldMeasured()
+		}
 		if err := cmp.Or(listErr, measureErr); err != nil {
 			yield(backends.Object{}, b.wrapError(ctx, "list", dir, err))
 		}
 	}
+}
+
+// measureAll sets the sizes of the objects, which it reads in parallel.
+func (b *Bucket) measureAll(ctx context.Context, objects []backends.Object) error {
+	group, ctx := errgroup.WithContext(ctx)
+	for i, o := range objects {
+		group.Go(func() (err error) {
+			objects[i].Size, err = measure(ctx, b.reads.Object(b.fullName(o.Name)))
+			return err
+		})
+	}
+	return group.Wait()
 }
 
 // measure reads an object, and returns its size in bytes, but at most maxMeasured. An object that was deleted has the size 0.
@@ -54,7 +86,7 @@ func measure(ctx context.Context, object *storage.ObjectHandle) (int64, error) {
 	for size < maxMeasured { // The end of a stream need not be the end of the object.
 		n, err := discardRange(ctx, object, size, maxMeasured-size)
 		size += n
-		isEnd := status.Code(err) == codes.OutOfRange || errors.Is(err, storage.ErrObjectNotExist)
+		isEnd := status.Code(err) == codes.OutOfRange || isObjectMissing(err)
 		if err != nil && !isEnd {
 			return 0, err
 		}

@@ -48,7 +48,7 @@ func sealObject(ctx context.Context, object *storage.ObjectHandle) error {
 		finalizeErr = finalize(ctx, object)
 		attrs, err := object.Attrs(ctx)
 		switch {
-		case errors.Is(err, storage.ErrObjectNotExist):
+		case isObjectMissing(err):
 			return nil
 		case err != nil:
 			return err

@@ -120,6 +120,10 @@ func (w *zonalWriter) append(ctx context.Context, p []byte, _ uint32, off int64)
 
 // write sends p, and flushes unless the service has already confirmed that the object has want bytes.
 func (w *zonalWriter) write(p []byte, want int64) error {
+	if err := w.streamErr(); err != nil {
+		// The error is about the past, so it is not wrapped. It must not tell the caller that access is denied now, for example.
+		return fmt.Errorf("%w: the stream ended while it was idle: %s", backends.ErrClosed, err.Error())
+	}
 	if _, err := w.sdk.Write(p); err != nil {
 		return err
 	}
@@ -127,6 +131,12 @@ func (w *zonalWriter) write(p []byte, want int64) error {
 		return nil
 	}
 	_, err := w.sdk.Flush()
+	return err
+}
+
+// streamErr returns the error with which the stream has ended for good, or nil. It sends no request.
+func (w *zonalWriter) streamErr() error {
+	_, err := w.sdk.Write(nil)
 	return err
 }
 
@@ -138,7 +148,12 @@ func (w *zonalWriter) close(ctx context.Context, failed bool) error {
 	if failed {
 		return nil
 	}
-	err := w.runUntilDone(ctx, w.sdk.Close)
+	err := w.runUntilDone(ctx, func() error {
+		if w.streamErr() == nil {
+			return w.sdk.Close()
+		}
+		return nil // There is nothing left to close.
+	})
 	if err != nil && !isSealed(err) {
 		return w.bucket.wrapError(ctx, "close", w.name, err)
 	}
