@@ -138,9 +138,13 @@ func (o *op) end(err error) {
 	}
 }
 
-// recordFailure counts err against the zone, if it is such an error. The caller holds zone.mu.
+// recordFailure counts err against the zone, if it is such an error. A write that fails with an error of its object is no
+// evidence either way, so a probe decides. The caller holds zone.mu.
 func (o *op) recordFailure(err error) {
 	if !o.kind.countsAsFailure(err) {
+		if o.kind == opOpen || o.kind == opWrite {
+			o.zone.breaker.Suspect()
+		}
 		return
 	}
 	o.zone.breaker.RecordFailure(err)

@@ -3,6 +3,7 @@ package quorum
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"path"
 	"slices"
 	"sync"
@@ -76,7 +77,8 @@ const maxLeftovers = 100
 func (p *prober) probe(ctx context.Context) {
 	name := path.Join(probeDir, rand.Text())
 	// A read is cheaper, but only a write proves that a zone has recovered, or detects a full or read-only file system.
-	if p.breaker.State().Failures > 0 || p.bucket.Caps().FreeRequests {
+	state := p.breaker.State()
+	if state.Failures > 0 || state.IsSuspect() || p.bucket.Caps().FreeRequests {
 		p.probeWithWrite(ctx, name)
 	} else {
 		_ = p.probeWithRead(ctx, name)
@@ -122,6 +124,9 @@ func (p *prober) probeWithWrite(ctx context.Context, name string) {
 // can be listed may be full or read-only. A failed delete does not fail the probe.
 func writeAndDelete(ctx context.Context, bucket backends.Bucket, name string, size int64, leftovers []string, deleted chan<- struct{}) error {
 	if err := backends.Write(ctx, bucket, name, make([]byte, size)); err != nil {
+		if isObjectError(err) {
+			return errors.New(err.Error()) // The name and the Writer are new, so this error counts against the zone too.
+		}
 		return err
 	}
 	if _, err := bucket.Delete(ctx, leftovers); err == nil {

@@ -41,6 +41,36 @@ func TestIdleZoneDies(t *testing.T) {
 	}
 }
 
+// A zone whose writes keep failing is down, even if each error seems to concern only one object.
+func TestObjectErrorsOfEveryWrite(t *testing.T) {
+	for _, op := range []faulty.Op{faulty.Create, faulty.Append} {
+		for _, objectErr := range objectErrors {
+			t.Run(fmt.Sprint(op, ": ", objectErr), func(t *testing.T) {
+				inBubble(t, Options{}, func(t *testing.T, z *cluster) {
+					z.running(t)
+					z.plans[c].Set(faulty.Faults{Fail: 1, Err: objectErr}, op)
+					require.NoError(t, backends.Write(t.Context(), z, "x", []byte("x")))
+					time.Sleep(10 * time.Second)
+					require.ErrorContains(t, z.wantDown(c, true).LastError, objectErr.Error())
+				})
+			})
+		}
+	}
+}
+
+// The control: names that are really in use do not count against a zone.
+func TestConflictsLeaveZonesUp(t *testing.T) {
+	inBubble(t, Options{}, func(t *testing.T, z *cluster) {
+		z.running(t)
+		require.NoError(t, backends.Write(t.Context(), z, "x", []byte("x")))
+		for range 20 {
+			time.Sleep(100 * ms)
+			require.ErrorIs(t, backends.Write(t.Context(), z, "x", []byte("x")), backends.ErrExists)
+			require.NoError(t, z.wantDown(c, false).LastError)
+		}
+	})
+}
+
 // Occasional failures of a zone that is read but not written do not add up.
 func TestSporadicFailuresDoNotAccumulate(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, z *cluster) {

@@ -67,6 +67,9 @@ func (r *round) noQuorumError() error {
 	if count(r.errs, backends.ErrExists) > 0 {
 		f.is = append(f.is, backends.ErrExists) // One zone is enough: the name is in use.
 	}
+	if count(r.errs, backends.ErrClosed) > 0 {
+		f.is = append(f.is, backends.ErrClosed) // One zone is enough: a new object may reach a quorum.
+	}
 	f.is = append(f.is,
 		unanimous(r.errs, backends.ErrDenied, backends.ErrThrottled, backends.ErrNotFound, backends.ErrRange)...)
 	// If the caller's checksum is right, the bytes were corrupted in transit to a zone.
