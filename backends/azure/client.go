@@ -46,15 +46,34 @@ func newHTTPClient() *http.Client {
 	return &http.Client{Transport: t}
 }
 
+// requireRequestID rejects a response that would count as a success or as a missing blob, but is not the service's own, such as
+// a proxy's page. The service sends a request ID with every response.
+type requireRequestID struct{}
+
+// Do implements policy.Policy.
+func (requireRequestID) Do(request *policy.Request) (*http.Response, error) {
+	response, err := request.Next()
+	if err != nil {
+		return nil, err
+	}
+	isConclusive := response.StatusCode < http.StatusMultipleChoices || response.StatusCode == http.StatusNotFound
+	if isConclusive && response.Header.Get("X-Ms-Request-Id") == "" {
+		_ = response.Body.Close()
+		return nil, fmt.Errorf("check the endpoint and any HTTP proxy: the response with status %d is not from Azure Storage", response.StatusCode)
+	}
+	return response, nil
+}
+
 // connect creates the SDK's clients, and logs the identity that they use. It uses the account key if one is set, and
 // otherwise the SDK's default credential chain.
 func (b *Bucket) connect(ctx context.Context) error {
 	o := b.options
 	options := &service.ClientOptions{
 		ClientOptions: azcore.ClientOptions{
-			Transport: b.http,
-			Retry:     policy.RetryOptions{MaxRetries: -1}, // The backend uses internal/retry instead.
-			Telemetry: policy.TelemetryOptions{ApplicationID: "walbridge"},
+			Transport:        b.http,
+			PerRetryPolicies: []policy.Policy{requireRequestID{}},
+			Retry:            policy.RetryOptions{MaxRetries: -1}, // The backend uses internal/retry instead.
+			Telemetry:        policy.TelemetryOptions{ApplicationID: "walbridge"},
 		},
 		// Disable "Expect: 100-continue", which adds a round trip to each append after the service has throttled.
 		ExpectContinueBehavior: service.ExpectContinueOptions{Mode: service.ExpectContinueModeOff},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -156,7 +157,7 @@ func (d *diagnosis) checkHeadBucket(ctx context.Context) bool {
 	switch {
 	case actualRegion != "" && actualRegion != b.config.Region:
 		d.add(backends.Problem, "region", "the bucket is in %s, but the URL specifies %s", actualRegion, b.config.Region)
-	case errors.Is(err, backends.ErrNotFound):
+	case httpStatus(err) == http.StatusNotFound:
 		d.addWithRemedy(backends.Problem, "bucket", "create it, or correct the zone's url",
 			"there is no bucket %s in region %s", b.options.Bucket, b.config.Region)
 	case errors.Is(err, errBadCredentials):

@@ -167,6 +167,7 @@ func TestDiagnoseDenied(t *testing.T) {
 			network := newPipeListener()
 			store := map[string]bool{}
 			server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set("ETag", `"1"`)
 				switch {
 				case r.Method == method:
 					w.WriteHeader(http.StatusForbidden)

@@ -23,6 +23,11 @@ import (
 // errTruncated is returned for a body that is shorter than its Content-Length.
 var errTruncated = errors.New("the response was truncated")
 
+// errForeignResponse is returned for a response that reports success, but lacks a part that S3 always sends.
+var errForeignResponse = errors.New("check the endpoint and any HTTP proxy: the response is not from an S3 server")
+
+var errNoETag = fmt.Errorf("%w: it has no ETag", errForeignResponse)
+
 // invalidCredentialCodes are the S3 error codes that declare a request's credentials invalid.
 var invalidCredentialCodes = []string{
 	"ExpiredToken",
@@ -98,7 +103,7 @@ func isConnectionFailure(err error) bool {
 
 // sentinelByCode maps S3 error codes to the sentinels of package backends. It takes precedence over sentinelByStatus.
 var sentinelByCode = map[string]error{
-	"NoSuchBucket":                nil, // 404, but not a missing object
+	"NoSuchKey":                   backends.ErrNotFound, // The status 404 alone can mean the bucket, or come from a proxy.
 	"BadDigest":                   backends.ErrChecksum,
 	"InvalidDigest":               backends.ErrChecksum,
 	"XAmzContentChecksumMismatch": backends.ErrChecksum,
@@ -111,7 +116,6 @@ var sentinelByCode = map[string]error{
 var sentinelByStatus = map[int]error{
 	http.StatusUnauthorized:                 backends.ErrDenied,
 	http.StatusForbidden:                    backends.ErrDenied,
-	http.StatusNotFound:                     backends.ErrNotFound,
 	http.StatusPreconditionFailed:           backends.ErrExists,
 	http.StatusRequestedRangeNotSatisfiable: backends.ErrRange,
 	http.StatusTooManyRequests:              backends.ErrThrottled,

@@ -2,6 +2,7 @@ package s3
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -75,16 +76,31 @@ func (b *Bucket) visitPages(
 		var page *s3.ListObjectsV2Output
 		err := b.doWithRetries(ctx, func(ctx context.Context) (err error) {
 			page, err = b.client.ListObjectsV2(ctx, input)
-			return err
+			if err != nil {
+				return err
+			}
+			return checkPage(page)
 		})
 		if err != nil {
 			return err
 		}
 		wantsMore := visit(page)
-		if !wantsMore || page.NextContinuationToken == nil {
+		if !wantsMore || aws.ToString(page.NextContinuationToken) == "" {
 			return nil
 		}
 		input.ContinuationToken = page.NextContinuationToken
 	}
 	return ctx.Err()
+}
+
+// checkPage fails unless a page states whether and where the listing continues. The SDK also accepts an empty body or an HTML
+// page, as a listing without objects.
+func checkPage(page *s3.ListObjectsV2Output) error {
+	if page.IsTruncated == nil {
+		return fmt.Errorf("%w: it is no listing", errForeignResponse)
+	}
+	if *page.IsTruncated && aws.ToString(page.NextContinuationToken) == "" {
+		return fmt.Errorf("%w: the listing is truncated, but has no continuation token", errForeignResponse)
+	}
+	return nil
 }

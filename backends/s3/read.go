@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,10 +46,15 @@ func (b *Bucket) checkOffset(ctx context.Context, name string, off int64) error 
 	key := b.key(name)
 	return b.doWithRetries(ctx, func(ctx context.Context) error {
 		head, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b.options.Bucket, Key: &key})
-		if err != nil {
+		switch {
+		case httpStatus(err) == http.StatusNotFound:
+			// The response to a HEAD has no error code, so only a GET tells whether the object is what is missing.
+			return cmp.Or(b.get(ctx, name, make([]byte, 1), 0), err)
+		case err != nil:
 			return err
-		}
-		if head.ContentLength == nil || *head.ContentLength < off {
+		case head.ETag == nil:
+			return errNoETag
+		case head.ContentLength == nil || *head.ContentLength < off:
 			return backends.ErrRange
 		}
 		return nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"github.com/stretchr/testify/require"
@@ -27,6 +28,12 @@ func responseError(status int, code string) error {
 	return &awshttp.ResponseError{ResponseError: &smithyhttp.ResponseError{
 		Response: &smithyhttp.Response{Response: &http.Response{StatusCode: status, Header: http.Header{}}}, Err: err,
 	}}
+}
+
+func TestCheckPage(t *testing.T) {
+	require.NoError(t, checkPage(&s3.ListObjectsV2Output{IsTruncated: new(false), NextContinuationToken: new("")}))
+	require.NoError(t, checkPage(&s3.ListObjectsV2Output{IsTruncated: new(true), NextContinuationToken: new("a")}))
+	require.Error(t, checkPage(&s3.ListObjectsV2Output{IsTruncated: new(true)}))
 }
 
 func TestErrorClassification(t *testing.T) {
@@ -51,7 +58,7 @@ func TestErrorClassification(t *testing.T) {
 		{"400 of a HEAD", responseError(400, "BadRequest"), retry.StaleCredentials, retry.StaleCredentials, nil},
 		{"exists", responseError(412, "PreconditionFailed"), retry.Permanent, retry.Permanent, backends.ErrExists},
 		{"no key", responseError(404, "NoSuchKey"), retry.Permanent, retry.Permanent, backends.ErrNotFound},
-		{"404 of a HEAD", responseError(404, ""), retry.Permanent, retry.Permanent, backends.ErrNotFound},
+		{"404 without a code", responseError(404, ""), retry.Permanent, retry.Permanent, nil},
 		{"no bucket", responseError(404, "NoSuchBucket"), retry.Permanent, retry.Permanent, nil},
 		{"range", responseError(416, "InvalidRange"), retry.Permanent, retry.Permanent, backends.ErrRange},
 		{"digest", responseError(400, "BadDigest"), retry.Permanent, retry.Permanent, backends.ErrChecksum},

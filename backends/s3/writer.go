@@ -59,7 +59,10 @@ func (b *Bucket) put(ctx context.Context, u upload) error {
 		if err != nil {
 			return err
 		}
-		_ = response.Body.Close() // The object is stored.
+		_ = response.Body.Close()
+		if response.Header.Get("ETag") == "" {
+			return errNoETag
+		}
 		return nil
 	})
 }
@@ -97,6 +100,8 @@ func (b *Bucket) checkOwnStamp(ctx context.Context, u upload, existsErr error) e
 		return errors.New("the object existed and has been deleted since")
 	case err != nil:
 		return err
+	case head.ETag == nil:
+		return errNoETag
 	case head.Metadata[stampKey] != u.stamp:
 		return existsErr
 	case head.ContentLength == nil || *head.ContentLength != size:

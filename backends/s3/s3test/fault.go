@@ -50,6 +50,9 @@ const (
 	OKWithError     // 200, but the body is an InternalError
 	OKWithSlowDown  // 200, but the body is a SlowDown error after an XML declaration and white space
 	OKTruncated     // 200, but the connection is reset in the middle of an error body
+	ProxyPage       // 200 with an HTML page, as from a proxy
+	ProxyEmpty      // 200 without a body
+	ProxyNotFound   // 404 with an HTML page
 
 	// kindCount must remain the last constant.
 	kindCount
@@ -115,6 +118,9 @@ var errorResponses = map[Kind]apiError{
 	OKWithError:     {http.StatusOK, "InternalError", "We encountered an internal error."},
 }
 
+// pageStatuses has the status of each fault that responds with an HTML page.
+var pageStatuses = map[Kind]int{BadGateway: http.StatusBadGateway, ProxyPage: http.StatusOK, ProxyNotFound: http.StatusNotFound}
+
 // pass handles faults that do not execute the request. It reports whether to execute it.
 func (s *Server) pass(w http.ResponseWriter, r *http.Request, q request, fault Kind) bool {
 	if a, ok := errorResponses[fault]; ok {
@@ -127,10 +133,12 @@ func (s *Server) pass(w http.ResponseWriter, r *http.Request, q request, fault K
 		return false
 	}
 	switch fault {
-	case BadGateway:
+	case BadGateway, ProxyPage, ProxyNotFound:
 		_, _ = io.Copy(io.Discard, r.Body)
-		w.WriteHeader(http.StatusBadGateway)
+		w.WriteHeader(pageStatuses[fault])
 		fmt.Fprint(w, "<html>no S3 here</html>")
+	case ProxyEmpty:
+		_, _ = io.Copy(io.Discard, r.Body)
 	case BareBadRequest:
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.WriteHeader(http.StatusBadRequest)

@@ -19,6 +19,9 @@ import (
 
 const metadataPrefix = "X-Amz-Meta-"
 
+// etag is the entity tag of every object. In a directory bucket, it is no hash of the content.
+const etag = `"opaque"`
+
 func (s *Server) createSession(w http.ResponseWriter) {
 	n := s.last.Add(1)
 	c := aws.Credentials{
@@ -66,6 +69,7 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, q request, fault Ki
 			e.write(w, r)
 			return
 		}
+		w.Header().Set("ETag", etag)
 		w.Header().Set("X-Amz-Checksum-Crc32c", r.Header.Get("X-Amz-Checksum-Crc32c"))
 	})
 }
@@ -129,6 +133,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, q request, fault Ki
 		return
 	}
 	maps.Copy(w.Header(), o.metadata)
+	w.Header().Set("ETag", etag)
 	content, status := o.content, http.StatusOK
 	if ranged := r.Header.Get("Range"); ranged != "" && fault != NoRange {
 		first, last, ok := parseRange(ranged, int64(len(content)))
