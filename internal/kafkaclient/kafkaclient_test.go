@@ -94,6 +94,24 @@ func TestRenewedCertificate(t *testing.T) {
 	}
 }
 
+// An unresolved truststore is empty, which would mean the system's CAs.
+func TestReloadRejectsUnresolvedVariable(t *testing.T) {
+	ca := testca.New(t)
+	serverTLS := &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, "broker", "127.0.0.1").TLS}}
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.TLS(serverTLS))
+	require.NoError(t, err)
+	defer cluster.Close()
+	variables := write(t, "variables", []byte("ca="+write(t, "ca.pem", ca.CertPEM)))
+	properties := "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location=${file:" + variables + ":ca}\n" +
+		"config.providers=file\nconfig.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider\n"
+	client, err := kafkaclient.New(cluster.ListenAddrs()[0], write(t, "client.properties", []byte(properties)))
+	require.NoError(t, err)
+	defer client.Close()
+
+	require.NoError(t, os.Remove(variables))
+	require.ErrorContains(t, client.Ping(t.Context()), "ssl.truststore.location: ${file:")
+}
+
 func TestOAuth(t *testing.T) {
 	issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if id, secret, _ := r.BasicAuth(); id != "alice" || secret != "wonderland" || r.FormValue("scope") != "kafka" {

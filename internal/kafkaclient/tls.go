@@ -55,8 +55,9 @@ func (s *settings) dialTLS(ctx context.Context, network, address string) (net.Co
 		return nil, err
 	}
 	c, err := current.tlsClient()
+	err = cmp.Or(current.variableErr, err)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", s.file, cmp.Or(current.variableErr, err))
+		return nil, fmt.Errorf("%s: %w", s.file, err)
 	}
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
