@@ -22,7 +22,7 @@ type Stats struct {
 	Acquired uint64
 	// AcquiredWarm is the part of Acquired that was ready, so that Get did not wait.
 	AcquiredWarm uint64
-	// DiscardedExpired counts the items that reached MaxItemAge.
+	// DiscardedExpired counts the items that reached MaxItemAge, and those of DiscardReady.
 	DiscardedExpired uint64
 	// DiscardedClosed counts the items that were left over when Run ended.
 	DiscardedClosed uint64

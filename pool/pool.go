@@ -138,6 +138,19 @@ func (q *LoadingQueue[T]) Get(ctx context.Context) (T, error) {
 	return q.finishGet(start, value, isServed)
 }
 
+// DiscardReady discards the items that are ready, and so has them replaced. Call it if an item has become unusable while it
+// waited, for a cause that probably affects the others too.
+func (q *LoadingQueue[T]) DiscardReady() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, ready := range q.ready {
+		q.stats.DiscardedExpired++
+		q.discard(ready)
+	}
+	q.ready = nil
+	q.wake()
+}
+
 // enqueue returns the waiter of a new Get. If an item is ready, the waiter already has it.
 func (q *LoadingQueue[T]) enqueue(now time.Time) waiter[T] {
 	w := make(waiter[T], 1)

@@ -37,7 +37,14 @@ type gcsDaemon struct {
 
 // startOnGCS starts a daemon on the buckets a, b and c, and fills its pool. The buckets are zonal, except for those named.
 func startOnGCS(t *testing.T, regional ...string) gcsDaemon {
-	options := gcstest.Options{Zonal: []string{"a", "b", "c"}, Regional: regional, Latency: gcstest.Rapid, InMemory: true}
+	return startOnFake(t, gcstest.Options{Regional: regional})
+}
+
+// startOnFake is like startOnGCS, with more options for the fake.
+func startOnFake(t *testing.T, options gcstest.Options) gcsDaemon {
+	options.Zonal = []string{"a", "b", "c"}
+	options.Latency = gcstest.Rapid
+	options.InMemory = true
 	options.FencedCode = codes.FailedPrecondition
 	options.Latency.Append = latency.Model{Base: appendLatency}
 	server, err := gcstest.Start(options)

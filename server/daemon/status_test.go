@@ -2,8 +2,11 @@ package daemon_test
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
@@ -31,6 +34,34 @@ func TestStatusChecksIdleBuckets(t *testing.T) {
 	require.Equal(t, walbridgev1.ZoneState_ZONE_STATE_HEALTHY, status.GetZones()[0].GetState())
 	require.NotEqual(t, walbridgev1.ZoneState_ZONE_STATE_HEALTHY, status.GetZones()[1].GetState())
 	require.NotEmpty(t, status.GetZones()[1].GetLastError())
+}
+
+// The latency is that of the quorum, so one slow bucket does not raise it. It covers only the last minute.
+func TestStatusShowsSlowWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slow, warning = 250 * time.Millisecond, "slow writes delay synchronous acks"
+		r := startOn(t, bufconn.Listen(1<<20), nil)
+		statusAfterUploads := func() *walbridgev1.GetStatusResponse {
+			time.Sleep(time.Minute)
+			require.Nil(t, r.status(t).GetMeanWriteLatency())
+			for range 10 {
+				r.upload(t)
+			}
+			report := &walbridgev1.AgentReport{SyncPartitions: []*walbridgev1.SyncPartition{{Topic: "orders"}}}
+			_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{Report: report})
+			require.NoError(t, err)
+			return r.status(t)
+		}
+		r.plans[0].Set(faulty.Faults{Latency: faulty.Constant(slow)}, faulty.Append)
+		status := statusAfterUploads()
+		require.Zero(t, status.GetMeanWriteLatency().AsDuration())
+		require.NotContains(t, status.GetWarnings(), warning)
+
+		r.plans[1].Set(faulty.Faults{Latency: faulty.Constant(slow)}, faulty.Append)
+		status = statusAfterUploads()
+		require.Equal(t, slow, status.GetMeanWriteLatency().AsDuration())
+		require.Contains(t, status.GetWarnings(), warning)
+	})
 }
 
 // No upload needs the archive, so only a check notices that every recovery would fail.

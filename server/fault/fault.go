@@ -118,9 +118,11 @@ func listNames(untrusted []string) string {
 	return human.List(names)
 }
 
+// hostRemedy is the remedy for a host that delays synchronous acks.
+const hostRemedy = "if the other hosts are healthy, stop this broker or move its leaders to them"
+
 // stallRemedy ends a stall of the synchronous backup. It first names the remedy that keeps the backup.
-const stallRemedy = "if the other hosts are healthy, stop this broker or move its leaders to them; " +
-	"otherwise, to release the acks without a backup, remove their topics from walbridge.backup.sync.topics"
+const stallRemedy = hostRemedy + "; otherwise, to release the acks without a backup, remove their topics from walbridge.backup.sync.topics"
 
 func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 	var faults []Fault

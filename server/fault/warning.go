@@ -16,6 +16,7 @@ func FindWarnings(s *walbridgev1.GetStatusResponse) []Fault {
 		settingWarnings(s.GetAgent().GetState()),
 		zoneWarnings(s),
 		backupWarnings(s.GetAgent().GetReport()),
+		latencyWarnings(s),
 		gcWarnings(s.GetGc()),
 		gcLagWarnings(s.GetGc().GetLag().AsDuration()),
 	)
@@ -108,6 +109,26 @@ func backupWarnings(report *walbridgev1.AgentReport) []Fault {
 		})
 	}
 	return warnings
+}
+
+// latencyWarnings returns a warning if synchronous acks wait for slow writes. Such an ack can take several times as long as one write.
+func latencyWarnings(s *walbridgev1.GetStatusResponse) []Fault {
+	const (
+		// slowWrite is twice the latency of a regional bucket, which is the slowest kind.
+		slowWrite = 200 * time.Millisecond
+		// minWritesPerMinute keeps one slow write of a quiet broker from causing the warning.
+		minWritesPerMinute = 5
+	)
+	latency := s.GetMeanWriteLatency().AsDuration()
+	hasSyncPartitions := len(s.GetAgent().GetReport().GetSyncPartitions()) > 0
+	if !hasSyncPartitions || latency < slowWrite || s.GetWritesPerSecond()*60 < minWritesPerMinute {
+		return nil
+	}
+	return []Fault{{
+		Summary: "slow writes delay synchronous acks",
+		Detail:  fmt.Sprintf("slow writes delay synchronous acks: this host needs %d ms to reach a quorum of buckets", latency.Milliseconds()),
+		Remedy:  hostRemedy,
+	}}
 }
 
 // gcWarnings returns the first error of GC's last pass. A halted GC is a fault.

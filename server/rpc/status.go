@@ -89,6 +89,9 @@ func addStoreStatus(r *walbridgev1.GetStatusResponse, store *Store) {
 	r.WritesPerSecond = stats.FramesPerSecond
 	r.WriteBytesPerSecond = stats.BytesPerSecond
 	r.BytesWritten = stats.Bytes
+	if stats.FramesPerSecond > 0 {
+		r.MeanWriteLatency = durationpb.New(stats.MeanLatency)
+	}
 	r.Writers = &walbridgev1.WriterStatus{
 		Writers: uint32(stats.Writers), Busy: uint32(stats.Busy), Queued: uint32(stats.Queued),
 	}

@@ -74,6 +74,9 @@ func (v *statusView) addBackup(s *walbridgev1.GetStatusResponse) {
 		price = fmt.Sprintf("they cost %s a month, without storage", human.Dollars(s.GetWriteDollarsPerMonth()))
 	}
 	v.add("writes", "%.1f a second and %s in the last minute; %s", s.GetWritesPerSecond(), formatRate(s.GetWriteBytesPerSecond()), price)
+	if s.GetMeanWriteLatency() != nil {
+		v.add("latency", "%.1f ms per write, on average", s.GetMeanWriteLatency().AsDuration().Seconds()*1000)
+	}
 }
 
 // addSelections adds the topics that each setting selects.

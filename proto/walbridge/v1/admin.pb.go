@@ -190,9 +190,11 @@ type GetStatusResponse struct {
 	// What deserves attention, but leaves the daemon healthy, in one phrase each.
 	Warnings []string `protobuf:"bytes,29,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The archive's error in the check that GetStatusRequest.check_buckets asks for.
-	ArchiveError  string `protobuf:"bytes,30,opt,name=archive_error,json=archiveError,proto3" json:"archive_error,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ArchiveError string `protobuf:"bytes,30,opt,name=archive_error,json=archiveError,proto3" json:"archive_error,omitempty"`
+	// The mean time in which a quorum of buckets has stored a frame of the backup in the last minute. Unset without such a frame.
+	MeanWriteLatency *durationpb.Duration `protobuf:"bytes,31,opt,name=mean_write_latency,json=meanWriteLatency,proto3" json:"mean_write_latency,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -433,6 +435,13 @@ func (x *GetStatusResponse) GetArchiveError() string {
 		return x.ArchiveError
 	}
 	return ""
+}
+
+func (x *GetStatusResponse) GetMeanWriteLatency() *durationpb.Duration {
+	if x != nil {
+		return x.MeanWriteLatency
+	}
+	return nil
 }
 
 // AgentStatus is the last report of the broker's agent. What the agent has reported expires after five seconds.
@@ -2110,7 +2119,8 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x18walbridge/v1/admin.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x18walbridge/v1/agent.proto\x1a\x19walbridge/v1/health.proto\x1a\x1bwalbridge/v1/selector.proto\x1a\x18walbridge/v1/state.proto\x1a\x1awalbridge/v1/traffic.proto\"O\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\bR\x06topics\x12#\n" +
-	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\xd1\t\n" +
+	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\x9a\n" +
+	"\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2145,7 +2155,8 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x0fagent_connected\x18\x1b \x01(\bR\x0eagentConnected\x123\n" +
 	"\x16write_bytes_per_second\x18\x1c \x01(\x01R\x13writeBytesPerSecond\x12\x1a\n" +
 	"\bwarnings\x18\x1d \x03(\tR\bwarnings\x12#\n" +
-	"\rarchive_error\x18\x1e \x01(\tR\farchiveErrorB\x1a\n" +
+	"\rarchive_error\x18\x1e \x01(\tR\farchiveError\x12G\n" +
+	"\x12mean_write_latency\x18\x1f \x01(\v2\x19.google.protobuf.DurationR\x10meanWriteLatencyB\x1a\n" +
 	"\x18_write_dollars_per_month\"\xcd\x01\n" +
 	"\vAgentStatus\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
@@ -2375,50 +2386,51 @@ var file_walbridge_v1_admin_proto_depIdxs = []int32{
 	3,  // 5: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
 	9,  // 6: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
 	7,  // 7: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
-	26, // 8: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
-	24, // 9: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
-	27, // 10: walbridge.v1.AgentStatus.state:type_name -> walbridge.v1.AgentState
-	0,  // 11: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	24, // 12: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	24, // 13: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
-	25, // 14: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
-	8,  // 15: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	25, // 16: walbridge.v1.GCStatus.lag:type_name -> google.protobuf.Duration
-	24, // 17: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
-	14, // 18: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	15, // 19: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	12, // 20: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	13, // 21: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	11, // 22: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	28, // 23: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	29, // 24: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
-	25, // 25: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
-	10, // 26: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
-	30, // 27: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
-	22, // 28: walbridge.v1.RelayStatus.selectors:type_name -> walbridge.v1.RelayStatus.SelectorsEntry
-	31, // 29: walbridge.v1.TopicRoute.rule:type_name -> walbridge.v1.TopicRule
-	23, // 30: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	25, // 31: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	24, // 32: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	24, // 33: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	32, // 34: walbridge.v1.ListFramesResponse.index:type_name -> walbridge.frame.v1.FrameIndex
-	27, // 35: walbridge.v1.AgentResponse.state:type_name -> walbridge.v1.AgentState
-	9,  // 36: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
-	30, // 37: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
-	33, // 38: walbridge.v1.AgentResponse.ledger:type_name -> walbridge.v1.TrafficLedger
-	34, // 39: walbridge.v1.AgentResponse.selector:type_name -> walbridge.v1.SelectorStatus
-	34, // 40: walbridge.v1.RelayStatus.SelectorsEntry.value:type_name -> walbridge.v1.SelectorStatus
-	1,  // 41: walbridge.v1.AdminService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	16, // 42: walbridge.v1.AdminService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	18, // 43: walbridge.v1.AdminService.ListFrames:input_type -> walbridge.v1.ListFramesRequest
-	2,  // 44: walbridge.v1.AdminService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	17, // 45: walbridge.v1.AdminService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	19, // 46: walbridge.v1.AdminService.ListFrames:output_type -> walbridge.v1.ListFramesResponse
-	44, // [44:47] is the sub-list for method output_type
-	41, // [41:44] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	25, // 8: walbridge.v1.GetStatusResponse.mean_write_latency:type_name -> google.protobuf.Duration
+	26, // 9: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
+	24, // 10: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
+	27, // 11: walbridge.v1.AgentStatus.state:type_name -> walbridge.v1.AgentState
+	0,  // 12: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
+	24, // 13: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	24, // 14: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	25, // 15: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
+	8,  // 16: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
+	25, // 17: walbridge.v1.GCStatus.lag:type_name -> google.protobuf.Duration
+	24, // 18: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	14, // 19: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	15, // 20: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	12, // 21: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	13, // 22: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	11, // 23: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	28, // 24: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	29, // 25: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
+	25, // 26: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
+	10, // 27: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
+	30, // 28: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
+	22, // 29: walbridge.v1.RelayStatus.selectors:type_name -> walbridge.v1.RelayStatus.SelectorsEntry
+	31, // 30: walbridge.v1.TopicRoute.rule:type_name -> walbridge.v1.TopicRule
+	23, // 31: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	25, // 32: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	24, // 33: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	24, // 34: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
+	32, // 35: walbridge.v1.ListFramesResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	27, // 36: walbridge.v1.AgentResponse.state:type_name -> walbridge.v1.AgentState
+	9,  // 37: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
+	30, // 38: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
+	33, // 39: walbridge.v1.AgentResponse.ledger:type_name -> walbridge.v1.TrafficLedger
+	34, // 40: walbridge.v1.AgentResponse.selector:type_name -> walbridge.v1.SelectorStatus
+	34, // 41: walbridge.v1.RelayStatus.SelectorsEntry.value:type_name -> walbridge.v1.SelectorStatus
+	1,  // 42: walbridge.v1.AdminService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	16, // 43: walbridge.v1.AdminService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	18, // 44: walbridge.v1.AdminService.ListFrames:input_type -> walbridge.v1.ListFramesRequest
+	2,  // 45: walbridge.v1.AdminService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	17, // 46: walbridge.v1.AdminService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	19, // 47: walbridge.v1.AdminService.ListFrames:output_type -> walbridge.v1.ListFramesResponse
+	45, // [45:48] is the sub-list for method output_type
+	42, // [42:45] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_admin_proto_init() }

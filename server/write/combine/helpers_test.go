@@ -45,6 +45,7 @@ func section(partition, n int) frame.Section {
 type source func(context.Context) (combine.Object, error)
 
 func (s source) Get(ctx context.Context) (combine.Object, error) { return s(ctx) }
+func (source) DiscardReady()                                     {}
 
 // fixture is a running Combiner over a store in memory with injected faults.
 type fixture struct {

@@ -23,6 +23,8 @@ type Object struct {
 type Source interface {
 	// Get returns an object, which the caller must close. It does not block after ctx is done.
 	Get(ctx context.Context) (Object, error)
+	// DiscardReady replaces the objects that are already open.
+	DiscardReady()
 }
 
 // Opener opens objects for a pool, and discards unused ones.

@@ -23,12 +23,15 @@ type Stats struct {
 	Bytes uint64
 	// BytesPerSecond is the rate of those bytes in the last minute.
 	BytesPerSecond float64
+	// MeanLatency is the mean duration of the successful appends in the last minute, or 0 if there were none.
+	MeanLatency time.Duration
 }
 
 // counters holds the counters of Stats, which the writers update concurrently.
 type counters struct {
 	frames, bytes             atomic.Uint64
 	recentFrames, recentBytes minuteRate
+	recentAppendNanos         minuteRate
 }
 
 // minuteRate measures the rate of events in the last minute. It is safe for concurrent use.
@@ -102,6 +105,9 @@ func (c *Combiner) Stats() Stats {
 		FramesPerSecond: c.counters.recentFrames.perSecond(time.Now()),
 		Bytes:           c.counters.bytes.Load(),
 		BytesPerSecond:  c.counters.recentBytes.perSecond(time.Now()),
+	}
+	if stats.FramesPerSecond > 0 {
+		stats.MeanLatency = time.Duration(c.counters.recentAppendNanos.perSecond(time.Now()) / stats.FramesPerSecond).Round(time.Microsecond)
 	}
 	for _, q := range c.queues {
 		stats.Queued += q.length()
