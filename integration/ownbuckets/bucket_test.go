@@ -4,10 +4,12 @@ package ownbuckets_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -56,38 +58,34 @@ func (b bucket) open(ctx context.Context) (backends.Bucket, error) {
 	return registry.Open(ctx, b.url.String(), slog.New(slog.DiscardHandler))
 }
 
-// checkAccess uses each permission that a daemon needs.
-func (b bucket) checkAccess(ctx context.Context) error {
-	const name = "access"
-	client, err := b.open(ctx)
-	if err != nil {
-		return err
+// storageClass returns the kind of the bucket, given the capabilities of its client.
+func (b bucket) storageClass(caps backends.Caps) string {
+	switch {
+	case b.url.Scheme == "s3" && strings.HasSuffix(b.url.Host, "--x-s3"):
+		return "S3 Express One Zone"
+	case b.url.Scheme == "s3" && b.url.Query().Has("endpoint"):
+		return "S3-compatible"
+	case b.url.Scheme == "s3":
+		return "S3 Standard"
+	case b.url.Scheme == "gs" && caps.Seals:
+		return "GCS Rapid"
+	case b.url.Scheme == "gs":
+		return "GCS regional"
 	}
-	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	if err := backends.Write(ctx, client, name, []byte("x")); err != nil {
-		return err
-	}
-	if err := client.ReadAt(ctx, name, make([]byte, 1), 0); err != nil {
-		return err
-	}
-	return empty(ctx, client)
+	return b.url.Scheme
 }
 
-// testConformance runs the backends' conformance suite.
-func (b bucket) testConformance(t *testing.T) {
-	checks := 0
-	backendtest.Run(t, func(t *testing.T) backends.Bucket {
-		checks++
-		client, err := b.subdirectory(t, fmt.Sprint("check-", checks)).open(t.Context()) // Each check needs an empty bucket.
-		require.NoError(t, err)
-		return client
-	})
+// deleteAll deletes as many of the directories as it can.
+func deleteAll(buckets []bucket) error {
+	var errs []error
+	for _, b := range buckets {
+		errs = append(errs, b.delete())
+	}
+	return errors.Join(errs...)
 }
 
-// deleteAll deletes the directory. It has its own context, because the test's is done by then.
-func (b bucket) deleteAll() error {
+// delete deletes the directory.
+func (b bucket) delete() error {
 	if b.url.Scheme == "file" {
 		return os.RemoveAll(b.url.Path)
 	}
@@ -98,6 +96,10 @@ func (b bucket) deleteAll() error {
 		return err
 	}
 	defer client.Close()
+	// A request of a killed daemon can still complete, and so add an object after the first listing.
+	if empty(ctx, client) == nil {
+		return nil
+	}
 	return empty(ctx, client)
 }
 
