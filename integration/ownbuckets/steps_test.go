@@ -136,6 +136,7 @@ func (r *run) testConformance(t *testing.T, b bucket) {
 			t.Cleanup(func() {
 				if t.Failed() {
 					r.report.note("check: %s", check)
+					r.report.save(t)
 				}
 			})
 		}

@@ -314,3 +314,19 @@ func TestTimeoutIncludesPoolError(t *testing.T) {
 		require.ErrorContains(t, err, "zone a is unreachable")
 	})
 }
+
+// The relay's writers share their idle objects. If the store has closed them all, that costs one attempt.
+func TestClosedIdleObjectsCostOneAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const writers = 8
+		fx := start(t, mem.Options{Seals: true}, combine.Options{Writers: writers, ShareObjects: true, Rotation: combine.Rotation{Appends: 100}})
+		fx.delayAppends(time.Millisecond)
+		fx.startUploads(writers)
+		fx.callers.Wait()
+		require.Len(t, fx.objects(), writers)
+
+		require.NoError(t, fx.store.Seal(t.Context(), ""))
+		fx.upload(section(0, 50))
+		require.Equal(t, writers+2, fx.appends())
+	})
+}
