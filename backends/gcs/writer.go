@@ -120,9 +120,8 @@ func (w *zonalWriter) append(ctx context.Context, p []byte, _ uint32, off int64)
 
 // write sends p, and flushes unless the service has already confirmed that the object has want bytes.
 func (w *zonalWriter) write(p []byte, want int64) error {
-	if err := w.streamErr(); err != nil {
-		// The error is about the past, so it is not wrapped. It must not tell the caller that access is denied now, for example.
-		return fmt.Errorf("%w: the stream ended while it was idle: %s", backends.ErrClosed, err.Error())
+	if cause, hasEnded := w.streamEnd(); hasEnded {
+		return fmt.Errorf("%w: the stream ended while it was idle: %s", backends.ErrClosed, cause)
 	}
 	if _, err := w.sdk.Write(p); err != nil {
 		return err
@@ -134,10 +133,13 @@ func (w *zonalWriter) write(p []byte, want int64) error {
 	return err
 }
 
-// streamErr returns the error with which the stream has ended for good, or nil. It sends no request.
-func (w *zonalWriter) streamErr() error {
-	_, err := w.sdk.Write(nil)
-	return err
+// streamEnd reports whether the stream has ended for good, and why. It sends no request. The cause is only a text, because
+// it is about the past: it must not tell a caller that access is denied now, for example.
+func (w *zonalWriter) streamEnd() (cause string, hasEnded bool) {
+	if _, err := w.sdk.Write(nil); err != nil {
+		return err.Error(), true
+	}
+	return "", false
 }
 
 // close ends the stream, cleanly unless an append has failed. After a clean end, the service updates the object's metadata
@@ -149,10 +151,10 @@ func (w *zonalWriter) close(ctx context.Context, failed bool) error {
 		return nil
 	}
 	err := w.runUntilDone(ctx, func() error {
-		if w.streamErr() == nil {
-			return w.sdk.Close()
+		if _, hasEnded := w.streamEnd(); hasEnded {
+			return nil
 		}
-		return nil // There is nothing left to close.
+		return w.sdk.Close()
 	})
 	if err != nil && !isSealed(err) {
 		return w.bucket.wrapError(ctx, "close", w.name, err)
