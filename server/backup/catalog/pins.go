@@ -4,14 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
+
+// pinsConcurrency limits the brokers whose pins are read concurrently. A retired broker's pins stay forever.
+const pinsConcurrency = 16
 
 // topicName matches the names that Kafka allows, and the empty string. A restore names a directory after the topic.
 var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{0,249}$`)
@@ -124,32 +130,54 @@ func (l pinsListing) read(ctx context.Context, store Store) (*Pins, error) {
 		sets:       map[int32]*framev1.PinSet{},
 		authors:    map[*framev1.Pin]int32{},
 	}
-	for broker := range l.sequences {
-		if err := p.readLatest(ctx, store, broker); err != nil {
-			return nil, fmt.Errorf("read retention pins: %w", err)
+	brokers := slices.Sorted(maps.Keys(l.sequences))
+	results := make([]latestPins, len(brokers))
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(pinsConcurrency)
+	for i, broker := range brokers {
+		group.Go(func() (err error) {
+			results[i], err = l.readLatest(groupCtx, store, broker)
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, fmt.Errorf("read retention pins: %w", err)
+	}
+	for i, broker := range brokers {
+		p.isOutdated[broker] = results[i].isOutdated
+		if results[i].set != nil {
+			p.add(broker, results[i].set, results[i].isDurable)
 		}
 	}
 	return p, nil
 }
 
-// readLatest adds the pins from a broker's intact object with the highest sequence number, if there is such an object.
-func (p *Pins) readLatest(ctx context.Context, store Store, broker int32) error {
-	for _, sequence := range p.listing.sequences[broker] {
-		object := p.listing.objects[p.listing.name(broker, sequence)]
+// latestPins is a broker's intact pins object with the highest sequence number.
+type latestPins struct {
+	// set is nil if the broker has no intact object.
+	set                   *framev1.PinSet
+	isDurable, isOutdated bool
+}
+
+func (l pinsListing) readLatest(ctx context.Context, store Store, broker int32) (latestPins, error) {
+	var latest latestPins
+	for _, sequence := range l.sequences[broker] {
+		object := l.objects[l.name(broker, sequence)]
 		set, err := readPinSet(ctx, store, object)
 		if err == nil {
-			p.add(broker, set, object.DurableSize == object.Size)
+			latest.set = set
+			latest.isDurable = object.DurableSize == object.Size
 			break
 		}
 		if !IsLost(err) {
-			return err
+			return latestPins{}, err
 		}
 		// An interrupted write leaves an object that is empty, or that no quorum has.
 		if object.DurableSize > 0 && !errors.Is(err, backends.ErrNotFound) {
-			p.isOutdated[broker] = true
+			latest.isOutdated = true
 		}
 	}
-	return nil
+	return latest, nil
 }
 
 // readPinSet reads a pins object. Invalid pins count as a corrupt object; see [IsLost].
