@@ -15,17 +15,18 @@ import (
 func agedRows(t *trial) []Row {
 	const (
 		week       = "three brokers, one topic of 380 MB, S3 Express and an archive"
-		unarchived = "one broker, four writes per second, S3 Express"
+		unarchived = "one broker, 40 writes per second, S3 Express"
 	)
 	rows := []Row{
 		{Name: "backup.gc_dollars_per_month", Unit: "$/month", Note: "requests per broker, on the tenth day, with seven days of retention"},
+		{Name: "backup.gc_heap_mib_per_year", Unit: "MiB", Note: "live heap for one broker's archive of a year"},
 		{Name: "backup.week_restore_seconds", Unit: "s", Note: week},
 		{Name: "backup.week_replay_seconds", Unit: "s", Note: week},
 		{Name: "backup.unarchived_restore_seconds_per_day", Unit: "s", Note: unarchived},
 		{Name: "backup.unarchived_replay_seconds_per_day", Unit: "s", Note: unarchived},
 	}
 	command := exec.CommandContext(t.ctx, "go", "test", "-json", "-count=1", "-timeout=1h", "-short="+strconv.FormatBool(quick),
-		"-run=^(TestSteadyState|TestWeekOfBackup)$", "./server/gc", "./internal/command/recovery")
+		"-run=^(TestSteadyState|TestHeapPerYear|TestWeekOfBackup)$", "./server/gc", "./internal/command/recovery")
 	command.Stderr = os.Stderr
 	output, err := command.Output()
 	require.NoError(t, err, "%s", output)

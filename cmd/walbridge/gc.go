@@ -22,8 +22,8 @@ func gcCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gc",
 		Short: "Delete expired objects now, and show why the others are retained",
-		Long: `Run a garbage collection pass in the daemon. The daemon also runs one every minute, but only this
-one rewrites every object that has expired records.
+		Long: `Have the daemon rewrite every object that has expired records, and wait until it is done. The erasure
+continues after a timeout, and the next run waits for the same erasure.
 
 For each one-minute window of stored data, gc prints whether it is retained or expired, and why.`,
 		Example: "  walbridge backup gc --dry-run",
@@ -34,7 +34,7 @@ For each one-minute window of stored data, gc prints whether it is retained or e
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
 			defer cancel()
-			return o.run(ctx, cmd.OutOrStdout())
+			return o.run(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "list the windows without deleting objects")
@@ -44,11 +44,11 @@ For each one-minute window of stored data, gc prints whether it is retained or e
 	return cmd
 }
 
-func (o *gcOptions) run(ctx context.Context, w io.Writer) error {
+func (o *gcOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
 	conn, err := o.daemon.dial()
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	return backupgc.GC{Daemon: o.daemon.target, DryRun: o.dryRun, JSON: o.output == "json"}.Run(ctx, conn, w)
+	return backupgc.GC{Daemon: o.daemon.target, DryRun: o.dryRun, JSON: o.output == "json", Progress: stderr}.Run(ctx, conn, stdout)
 }

@@ -58,7 +58,7 @@ func (d *instance) newCollector(claimed uint32, repairer *repair.Repairer) (*gc.
 
 // gcReport converts the agent's retention pins, which mark the records that GC must keep. If pins is nil, the report
 // has no pin set, which tells GC that the pins are unknown.
-func gcReport(pins *walbridgev1.RetentionPins) gc.Report {
+func gcReport(pins *walbridgev1.RetentionPins, age time.Duration) gc.Report {
 	if pins == nil {
 		return gc.Report{}
 	}
@@ -66,5 +66,5 @@ func gcReport(pins *walbridgev1.RetentionPins) gc.Report {
 	for _, id := range pins.GetDeletedTopicIds() {
 		set.DeletedTopics = append(set.DeletedTopics, &framev1.DeletedTopic{TopicId: id})
 	}
-	return gc.Report{Pins: set, LiveBrokers: pins.GetLiveBrokers(), IsBackupDisabled: pins.GetBackupDisabled()}
+	return gc.Report{Pins: set, LiveBrokers: pins.GetLiveBrokers(), IsBackupDisabled: pins.GetBackupDisabled(), Age: age}
 }

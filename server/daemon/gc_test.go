@@ -1,6 +1,7 @@
 package daemon_test
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,6 +32,8 @@ func testGC(t *testing.T) {
 	time.Sleep(10 * time.Minute) // The earlier daemon's objects close.
 	windows, err := receiveAll(d.client.RunGC(t.Context(), &walbridgev1.RunGCRequest{}))
 	require.NoError(t, err)
+	require.EqualValues(t, 1, windows[0].GetProgress().GetWindows(), "the erasure covers the old window")
+	windows = slices.DeleteFunc(windows, func(r *walbridgev1.RunGCResponse) bool { return r.GetProgress() != nil })
 	require.Len(t, windows, 2, "only the relay's window is deleted")
 	for i, want := range []string{"pinned", "within retention"} {
 		require.Equal(t, "backup", windows[i].GetKind())
@@ -40,4 +43,5 @@ func testGC(t *testing.T) {
 	status := d.status(t).GetGc()
 	require.Len(t, status.GetZones(), 3)
 	require.Empty(t, status.GetHaltReason())
+	require.EqualValues(t, 2, status.GetWindows())
 }

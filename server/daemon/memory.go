@@ -7,6 +7,7 @@ import (
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/compact"
 	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/gc"
 )
 
 const (
@@ -41,6 +42,7 @@ func limitMemory(c *config.Config, isSupervised bool) error {
 	limit += int64(c.Relay.BufferSize)
 	limit += int64(c.Limits.InflightBytes)
 	limit += catalog.FetchMemory
+	limit += gc.Memory
 	limit += int64(len(c.Zones)) * config.MaxCopyBytes
 	if c.Archive != "" { // Otherwise compaction is rare, and garbage would usually fill its share.
 		limit += compact.Memory

@@ -18,6 +18,7 @@ func FindWarnings(s *walbridgev1.GetStatusResponse) []Fault {
 		backupWarnings(s.GetAgent().GetReport()),
 		gcWarnings(s.GetGc()),
 		gcLagWarnings(s.GetGc().GetLag().AsDuration()),
+		gcMemoryWarnings(s.GetGc()),
 	)
 }
 
@@ -136,5 +137,19 @@ func gcLagWarnings(lag time.Duration) []Fault {
 		Summary: "GC is behind",
 		Detail:  fmt.Sprintf("GC is %.0f minutes behind, so storage costs grow", lag.Minutes()),
 		Remedy:  "if the lag does not shrink, see WalbridgeGCStalled in the runbook",
+	}}
+}
+
+// gcMemoryWarnings returns a warning months before the backup's windows exceed GC's share of the daemon's memory.
+func gcMemoryWarnings(gc *walbridgev1.GCStatus) []Fault {
+	const warningShare = 0.75
+	share := float64(gc.GetWindows()) / float64(max(gc.GetMaxWindows(), 1))
+	if share < warningShare {
+		return nil
+	}
+	return []Fault{{
+		Summary: "the backup is too old for the daemon's memory",
+		Detail:  fmt.Sprintf("the backup's time windows take %.0f %% of GC's memory budget; beyond it, the daemon can run out of memory", 100*share),
+		Remedy:  "shorten the retention of the topics with the oldest backup, or move their history to Kafka's tiered storage",
 	}}
 }

@@ -135,7 +135,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 					crash.left.Store(int64(steps + 1))
 					crashing := New(fx.options(func(b backends.Bucket) backends.Bucket { return crashingBucket{b, crash} }))
 					_, _ = crashing.writePins(t.Context(), fx.report.Pins, released)
-					_, _ = crashing.Collect(t.Context())
+					_ = runPass(t, crashing)
 					killed = crash.left.Load() <= 0
 					all := []int64{0, 1, 2, 3, 4, 5}
 					require.Equal(t, all, fx.offsets()[0], "crash at call %d with outcome %d", steps+1, last)
@@ -144,8 +144,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 					_, err = next.writePins(t.Context(), fx.report.Pins, released)
 					require.NoError(t, err)
 					for range 2 { // The first pass may only finish a compaction.
-						_, err = next.Collect(t.Context())
-						require.NoError(t, err)
+						require.NoError(t, runPass(t, next))
 						time.Sleep(40 * time.Second)
 					}
 					require.Equal(t, map[int32][]int64{0: all, 1: all[4:]}, fx.offsets())

@@ -2,9 +2,9 @@ package gc
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
+	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
@@ -20,9 +20,23 @@ func (w Window) IsRelayed() bool { return w.Incarnation == incarnation.Relay }
 
 func (w Window) end() time.Time { return w.Time.Add(time.Minute) }
 
-// Compare orders windows by incarnation, then time. Clocks of different incarnations are not comparable.
-func (w Window) Compare(o Window) int {
-	return cmp.Or(cmp.Compare(w.Incarnation, o.Incarnation), w.Time.Compare(o.Time))
+// windowID identifies a broker's window. It takes half the memory of a Window, and a fifth of that of the directory's name.
+type windowID struct {
+	broker      int32
+	incarnation uint32
+	// start is Window.Time in Unix seconds.
+	start int64
+}
+
+func (id windowID) window() Window { return Window{id.incarnation, time.Unix(id.start, 0).UTC()} }
+
+func (id windowID) dir(cluster string) string {
+	return frame.WindowDir(cluster, id.broker, id.incarnation, id.window().Time)
+}
+
+// compare orders windows by broker, incarnation and time. Clocks of different incarnations are not comparable.
+func (id windowID) compare(o windowID) int {
+	return cmp.Or(cmp.Compare(id.broker, o.broker), cmp.Compare(id.incarnation, o.incarnation), cmp.Compare(id.start, o.start))
 }
 
 // State is the input of Decide.
@@ -43,9 +57,8 @@ type State struct {
 // Decision is the GC outcome for one window.
 type Decision struct {
 	Window
-	// Broker and Dir are set by the Collector.
+	// Broker is set by the Collector.
 	Broker int32
-	Dir    string
 	// Age is the time since the end of the window.
 	Age time.Duration
 	// Closed reports whether the window's objects accept no more writes.
@@ -59,17 +72,12 @@ type Decision struct {
 	Reason string
 }
 
-// Decide returns a Decision for each of a broker's windows, oldest first. It is a pure function.
-func Decide(s State, windows []Window) []Decision {
-	decisions := make([]Decision, len(windows))
-	for i, w := range slices.SortedFunc(slices.Values(windows), Window.Compare) {
-		if w.IsRelayed() {
-			decisions[i] = s.decideRelayed(w)
-		} else {
-			decisions[i] = s.decide(w)
-		}
+// Decide returns the Decision for a window. It is a pure function.
+func Decide(s State, w Window) Decision {
+	if w.IsRelayed() {
+		return s.decideRelayed(w)
 	}
-	return decisions
+	return s.decide(w)
 }
 
 // age returns the time since the end of a window. It trusts the clocks of earlier daemons, because no record expires by age: the
@@ -85,7 +93,7 @@ func (s State) age(w Window) time.Duration {
 func (s State) decide(w Window) Decision {
 	d := Decision{Window: w, Age: s.age(w)}
 	if s.Incarnation != 0 && w.Incarnation > s.Incarnation {
-		d.Reason = "written by a newer daemon incarnation"
+		d.Reason = newerIncarnation
 		return d
 	}
 	// An object that was opened at the end of the window accepts writes for another MaxOpenTime, so the window's newest
@@ -93,12 +101,17 @@ func (s State) decide(w Window) Decision {
 	mayBeOpenElsewhere := w.Incarnation != s.Incarnation && s.Now.Sub(s.Started) < s.MaxOpenTime
 	d.Closed = d.Age >= s.MaxOpenTime && !mayBeOpenElsewhere
 	d.IsOld = d.Closed && d.Age >= s.MinAge+s.MaxOpenTime
-	d.Reason = "within retention"
+	d.Reason = withinRetention
 	if d.IsOld {
 		d.Reason = notInspected
 	}
 	return d
 }
 
-// notInspected is the reason of an old window before its first inspection.
-const notInspected = "not compared with the retention pins yet"
+// The reasons of decisions that do not depend on a window's content.
+const (
+	withinRetention  = "within retention"
+	newerIncarnation = "written by a newer daemon incarnation"
+	notInspected     = "not compared with the retention pins yet"
+	notPinned        = "retention expired and not pinned"
+)

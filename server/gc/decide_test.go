@@ -79,13 +79,13 @@ func TestDecide(t *testing.T) {
 				Now: at(tc.now), Started: at("12:00"), Incarnation: own, MinAge: time.Hour,
 				MaxOpenTime: 3 * time.Minute,
 			}
-			got := Decide(f, tc.windows)
-			for i, d := range got {
-				require.Equal(t, tc.windows[i], d.Window)
+			for i, w := range tc.windows {
+				d := Decide(f, w)
+				require.Equal(t, w, d.Window)
 				require.Equal(t, tc.past[i], d.IsOld, "%v: %s", d.Window, d.Reason)
 				require.Equal(t, tc.past[i] && d.IsRelayed(), d.Expired, "only the pins can expire the backup")
 			}
-			require.Contains(t, got[0].Reason, tc.reason)
+			require.Contains(t, Decide(f, tc.windows[0]).Reason, tc.reason)
 		})
 	}
 }

@@ -7,7 +7,8 @@
 //  2. Delete: remove the relay's expired windows from each bucket, without reading them.
 //  3. Inspect: compare each of the backup's windows with the retention pins, which state the offsets that partitions still
 //     require. Delete the window if nothing in it was pinned within the retention period (ADR 49), and otherwise compact
-//     or archive it when that is due. A pass inspects only the windows that are due (schedule.go).
+//     or archive it when that is due. A pass inspects only the windows that are due (schedule.go), or that the operator has
+//     marked for erasure (erase.go).
 //
 // GC stores no state except the pins (pins.go) and summaries. It fails closed: data is retained whenever its content,
 // its pins or the daemon's right to delete is unknown. Only the relay's objects expire without a quorum (relayed.go).
@@ -17,8 +18,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -36,12 +39,30 @@ import (
 // Interval is the time between GC passes.
 const Interval = time.Minute
 
-// archiveEvery is the number of GC passes per archive listing. Archived data lives for days, and listings are billed.
-const archiveEvery = 60
+// GC's long periods. They are variables only so that a test can shorten the day.
+var (
+	// archiveEvery is the number of GC passes per archive listing. Archived data lives for days, and listings are billed.
+	archiveEvery = 60
+	// minWindowAge is the age at which a window of the backup is archived, and at which its data can first be deleted. It is also
+	// how long a broker must be down before another daemon adopts its archive. A shorter Options.Retention replaces it.
+	minWindowAge = time.Hour
+	// maxBackoff bounds the retries of a failed inspection, which may reread the whole window.
+	maxBackoff = time.Hour
+	// rewriteCost is the time for which storing a byte in S3 Express costs as much as rewriting it: $0.0032 per GB
+	// written, divided by $0.11 per GB-month, is about a day. A window is compacted once storing its expired data has
+	// cost as much as rewriting the rest.
+	rewriteCost = 24 * time.Hour
+	// handoverTime is how long a topic counts as stored after its windows. A broker that returns has that time to inspect them.
+	handoverTime = 24 * time.Hour
+)
 
-// minWindowAge is the age at which a window of the backup is archived, and at which its data can first be deleted. A shorter
-// Options.Retention replaces it.
-const minWindowAge = time.Hour
+const (
+	// MaxWindows is the number of the backup's windows that fit into Memory: those of two years of one broker. Beyond it, a daemon
+	// still tracks its own broker's windows, but no more of other brokers'.
+	MaxWindows = 2 * 365 * 24 * 60
+	// Memory is a Collector's memory use in bytes, for the schedule of MaxWindows and one listing of them.
+	Memory = 256 << 20
+)
 
 // deletesPerSecond limits object deletions per bucket. It is about ten times a busy broker's write rate.
 const deletesPerSecond = 2000
@@ -73,8 +94,7 @@ type Options struct {
 	Retention time.Duration
 	// MaxOpenTime is how long an object accepts writes after it is opened.
 	MaxOpenTime time.Duration
-	// Report returns the agent's last report, which Run stores as the broker's pins. Without one, only the pins
-	// in the buckets apply.
+	// Report returns the agent's last report, which Run stores as the broker's pins. Without one, the backup is retained.
 	Report func() Report
 	// OnRetained, if set, is called in each pass of Run with the data that should be in every zonal bucket.
 	OnRetained func(Retained)
@@ -110,7 +130,12 @@ type Report struct {
 	LiveBrokers []int32
 	// IsBackupDisabled is set if the broker selects no topic. The report then counts only if the cluster has had a backup.
 	IsBackupDisabled bool
+	// Age is the time since the report arrived. The agent of a stopped or fenced broker sends none.
+	Age time.Duration
 }
+
+// isCurrent reports whether the report describes a broker that is still live.
+func (r Report) isCurrent() bool { return r.Pins != nil && r.Age <= reportTTL }
 
 // Collector garbage-collects the objects of its own broker, and possibly those of brokers that are not live. It is safe
 // for concurrent use.
@@ -118,14 +143,21 @@ type Collector struct {
 	opts Options
 	// zones is Options.Zones, followed by the archive if one is configured.
 	zones     []*zone
-	inspector inspector
+	inspector *inspector
+	// maxWindows is MaxWindows, except in tests.
+	maxWindows int
 	// hasFoundPins reports whether the buckets have been seen to have any broker's pins.
 	hasFoundPins atomic.Bool
 
-	planMu sync.Mutex // guards own and adopted
+	// erasureRequests asks Run for a pass that begins or continues an erasure.
+	erasureRequests chan chan<- erasureStart
+
+	planMu sync.Mutex // guards own, adopted and conflicts
 	own    *brokerState
 	// adopted holds the brokers that are not live and whose data this daemon collects.
 	adopted map[int32]*brokerState
+	// conflicts has the time at which each conflict of the last pass was first found.
+	conflicts map[conflict]time.Time
 
 	mu sync.Mutex
 	// haltErr is the error of the last planning.
@@ -150,9 +182,11 @@ type brokerState struct {
 func New(opts Options) *Collector {
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	c := &Collector{
-		opts:      opts,
-		inspector: inspector{windows: map[string]*trackedWindow{}, storedUntil: map[catalog.TopicID]time.Time{}},
-		own:       &brokerState{id: opts.BrokerID, started: opts.Clock.Started(), incarnation: opts.Incarnation},
+		opts:            opts,
+		inspector:       newInspector(opts.Clock),
+		maxWindows:      MaxWindows,
+		erasureRequests: make(chan chan<- erasureStart),
+		own:             &brokerState{id: opts.BrokerID, started: opts.Clock.Started(), incarnation: opts.Incarnation},
 	}
 	for _, z := range opts.Zones {
 		c.zones = append(c.zones, newZone(z, deletesPerSecond))
@@ -176,15 +210,20 @@ func (c *Collector) Run(ctx context.Context) {
 	defer tick.Stop()
 	workers.Go(func() { c.runPinWrites(ctx) })
 	passes := 0
+	var erasureRequest chan<- erasureStart
 	for ctx.Err() == nil {
 		scope := zonesOnly
-		if passes%archiveEvery == 0 {
+		if passes%archiveEvery == 0 || erasureRequest != nil {
 			scope = zonesAndArchive
 		}
 		plan, err := c.plan(ctx, scope)
 		c.setError(ctx, &c.haltErr, err, "GC resumed", func() {
 			c.opts.Logger.Warn("GC is halted; expired objects are not being deleted", "err", err)
 		})
+		if erasureRequest != nil {
+			erasureRequest <- c.startErasure(plan, err)
+			erasureRequest = nil
+		}
 		if err == nil {
 			c.startPass(ctx, &workers, plan)
 			passes++
@@ -193,6 +232,7 @@ func (c *Collector) Run(ctx context.Context) {
 		}
 		select {
 		case <-tick.C:
+		case erasureRequest = <-c.erasureRequests:
 		case <-ctx.Done():
 		}
 	}
@@ -216,6 +256,9 @@ func (c *Collector) startPass(ctx context.Context, workers *sync.WaitGroup, plan
 		if !plan.zones[i].skipped {
 			startUnlessBusy(&z.busy, func() { _ = z.collect(ctx, plan.zones[i]) }) // Status reports the error.
 		}
+	}
+	if plan.checkCanErase() == nil {
+		plan.erasure = c.inspector.currentErasure()
 	}
 	startUnlessBusy(&c.inspector.busy, func() {
 		c.inspectDueWindows(ctx, plan)
@@ -245,33 +288,22 @@ func (c *Collector) setError(ctx context.Context, last *error, err error, resume
 	*last = err
 }
 
-// Collect runs one pass that inspects every window, and compacts those with expired sections whatever that costs. It
-// returns the executed plan, which is nil only if planning failed.
-func (c *Collector) Collect(ctx context.Context) (*Plan, error) {
-	plan, err := c.Plan(ctx)
-	if err != nil {
-		return nil, err
-	}
-	err = c.forEachZone(func(i int, z *zone) error {
-		z.busy.Lock() // Blocks for at most passTimeout.
-		defer z.busy.Unlock()
-		return z.collect(ctx, plan.zones[i])
-	})
-	c.inspector.busy.Lock()
-	defer c.inspector.busy.Unlock()
-	inspectErr := c.inspectAllWindows(ctx, plan)
-	return plan, errors.Join(err, plan.pinsErr, inspectErr)
-}
-
-// Plan is the work of one GC pass.
+// Plan is the work of one GC pass. The work on the backup's windows is in the inspector, because they are too many to copy.
 type Plan struct {
-	// Windows is sorted by broker, with the daemon's own broker last, and then oldest first.
-	Windows []Decision
+	// relayed has the decisions for the relay's windows.
+	relayed []Decision
 	// zones is indexed like Collector.zones.
 	zones []bucketPlan
-	// pins are the stored pins. They are empty, and so retain the whole backup, if they were not read or pinsErr is set.
-	pins     *catalog.PinHistory
-	pinsErr  error
+	// pins are the stored pins. They are empty, and so retain the whole backup, if they were not read, or if pinsErr or
+	// unconfirmedErr is set.
+	pins    *catalog.PinHistory
+	pinsErr error
+	// unconfirmedErr is set if the agent's report does not confirm the stored pins. Unlike pinsErr, it is no failure of GC.
+	unconfirmedErr error
+	// adoptionErr is set if the inspector lacks windows of the brokers that are not live.
+	adoptionErr error
+	// erasure is the erasure that the pass advances, or nil.
+	erasure  *erasure
 	retained Retained
 }
 
@@ -287,8 +319,7 @@ type bucketPlan struct {
 	skipped bool
 }
 
-// Plan lists all buckets and computes a pass without executing it. The reasons for the backup's windows are those of their last
-// inspection. It fails if this daemon is or may be superseded.
+// Plan lists all buckets and computes a pass without executing it. It fails if this daemon is or may be superseded.
 func (c *Collector) Plan(ctx context.Context) (*Plan, error) { return c.plan(ctx, zonesAndArchive) }
 
 func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
@@ -301,42 +332,61 @@ func (c *Collector) plan(ctx context.Context, scope listScope) (*Plan, error) {
 	}
 
 	plan := &Plan{zones: make([]bucketPlan, len(ownListings)), pins: &catalog.PinHistory{}}
-	report := c.report()
-	isLowestBroker := c.adoptBrokers(ctx, report.LiveBrokers)
-	if isLowestBroker { // This directory belongs to no broker, so one daemon is responsible for it.
-		plan.retained.Markers = []string{c.opts.ClusterID + "/pins"}
+	for i, l := range ownListings {
+		plan.zones[i].skipped = l.skipped
 	}
-	for _, id := range slices.Sorted(maps.Keys(c.adopted)) {
-		// A decommissioned broker keeps its directory forever, but gets no new windows.
-		if scope == zonesAndArchive || c.adopted[id].hasZonalWindows {
-			c.planBroker(plan, c.adopted[id], c.listBuckets(ctx, id, scope))
-		}
-	}
-	c.planBroker(plan, c.own, ownListings)
+	c.inspector.beginListing()
+	c.planBroker(plan, c.own, ownListings) // These windows come first, because other brokers get only the remaining memory.
 	c.planClaims(plan, ownListings)
+	ownWindows := plan.retained.Windows
+	plan.retained.Windows = nil
+	hasAdoptedAll := c.planAdoptedBrokers(ctx, plan, scope)
+	plan.retained.Windows = append(plan.retained.Windows, ownWindows...) // Repair begins at the end.
 	for _, z := range plan.zones[:len(c.opts.Zones)] {
 		plan.retained.Unreachable = append(plan.retained.Unreachable, z.err != nil)
 	}
+	if c.opts.Archive == nil {
+		c.inspector.completeListing(hasAdoptedAll, plan.adoptionErr)
+	} else if scope == zonesAndArchive {
+		c.inspector.completeListing(hasAdoptedAll, cmp.Or(plan.zones[len(c.opts.Zones)].err, plan.adoptionErr))
+	}
 
-	c.trackWindows(plan, report.Pins != nil)
-	if report.Pins != nil || c.inspector.hasWindows() {
+	if c.report().Pins != nil || c.inspector.hasWindows() {
 		c.planPins(ctx, plan)
 	}
 	c.inspector.markDue(plan.pins)
 	return plan, nil
 }
 
-// trackWindows passes the plan's windows to the inspector. The caller must hold c.planMu.
-func (c *Collector) trackWindows(plan *Plan, hasReport bool) {
-	c.inspector.track(plan.Windows, func(broker int32) bool { return broker == c.own.id || c.adopted[broker] != nil })
-	if c.opts.Archive == nil {
-		c.inspector.completeListing(plan.Windows, hasReport, nil)
-		return
+// minAge returns State.MinAge.
+func (c *Collector) minAge() time.Duration { return min(c.opts.Retention, minWindowAge) }
+
+// planAdoptedBrokers adds the brokers that are not live to the plan, if this daemon collects them. It returns false if the daemon
+// does not know which brokers are live, or has yet to adopt an archive. The caller must hold c.planMu.
+func (c *Collector) planAdoptedBrokers(ctx context.Context, plan *Plan, scope listScope) (hasAdoptedAll bool) {
+	live := c.report().LiveBrokers
+	isLowestBroker, err := c.adoptBrokers(ctx, live)
+	plan.adoptionErr = err
+	if isLowestBroker { // This directory belongs to no broker, so one daemon is responsible for it.
+		plan.retained.Markers = append(plan.retained.Markers, c.opts.ClusterID+"/pins")
 	}
-	archive := plan.zones[len(c.opts.Zones)]
-	if !archive.skipped {
-		c.inspector.completeListing(plan.Windows, hasReport, archive.err)
+	c.inspector.dropBrokers(func(broker int32) bool { return broker != c.own.id && c.adopted[broker] == nil })
+
+	hasAdoptedAll = len(live) > 0
+	for _, id := range slices.Sorted(maps.Keys(c.adopted)) {
+		broker := c.adopted[id]
+		brokerScope := scope
+		// The archive of a broker that only restarts would take memory and requests, and nothing in it is urgent.
+		if c.opts.Archive != nil && c.opts.Clock.Now().Sub(broker.started) < c.minAge() {
+			brokerScope = zonesOnly
+			hasAdoptedAll = false
+		}
+		// A decommissioned broker keeps its directory forever, but gets no new windows.
+		if brokerScope == zonesAndArchive || broker.hasZonalWindows {
+			c.planBroker(plan, broker, c.listBuckets(ctx, id, brokerScope))
+		}
 	}
+	return hasAdoptedAll
 }
 
 // planClaims plans the deletion of the claims of this broker's earlier incarnations. Only the latest claim is needed.
@@ -351,21 +401,12 @@ func (c *Collector) planClaims(plan *Plan, listings []listing) {
 	}
 }
 
-// planBroker adds a broker's windows to the plan.
+// planBroker adds a broker's windows to the plan and to the inspector.
 func (c *Collector) planBroker(plan *Plan, broker *brokerState, listings []listing) {
-	// zonesOf has the ascending indexes of the buckets that contain each window.
-	zonesOf := map[Window][]int{}
-	broker.hasZonalWindows = slices.ContainsFunc(listings[:len(c.opts.Zones)], func(l listing) bool {
-		return len(l.windows) > 0 || l.err != nil
-	})
+	zonalListings := listings[:len(c.opts.Zones)]
+	broker.hasZonalWindows = slices.ContainsFunc(zonalListings, func(l listing) bool { return len(l.windows) > 0 || l.err != nil })
 	for i, l := range listings {
-		if plan.zones[i].err == nil {
-			plan.zones[i].err = l.err
-		}
-		plan.zones[i].skipped = l.skipped
-		for _, w := range l.windows {
-			zonesOf[w] = append(zonesOf[w], i)
-		}
+		plan.zones[i].err = cmp.Or(plan.zones[i].err, l.err)
 	}
 	plan.retained.Markers = append(plan.retained.Markers, frame.Dir(c.opts.ClusterID, broker.id)+"/epochs")
 
@@ -373,33 +414,92 @@ func (c *Collector) planBroker(plan *Plan, broker *brokerState, listings []listi
 		Now:         c.opts.Clock.Now(),
 		Started:     broker.started,
 		Incarnation: broker.incarnation,
-		MinAge:      min(c.opts.Retention, minWindowAge),
+		MinAge:      c.minAge(),
 		MaxOpenTime: c.opts.MaxOpenTime,
 	}
-	for _, d := range Decide(state, slices.Collect(maps.Keys(zonesOf))) {
-		d.Broker = broker.id
-		d.Dir = frame.WindowDir(c.opts.ClusterID, broker.id, d.Incarnation, d.Time)
-		c.planWindow(plan, d, zonesOf[d.Window])
+	zonal := mergeWindows(zonalListings)
+	for _, id := range zonal {
+		c.planZonalWindow(plan, id, Decide(state, id.window()), zonalListings)
+	}
+	for _, archive := range listings[len(c.opts.Zones):] {
+		for _, id := range archive.windows {
+			if !containsWindow(zonal, id) && !id.window().IsRelayed() {
+				// The window was old when it was archived, whatever this daemon's clock and uptime are.
+				c.track(plan, id, Decision{Age: state.age(id.window()), Closed: true, IsOld: true})
+			}
+		}
 	}
 }
 
-// planWindow adds a decision to the plan. zoneIndexes are the ascending indexes of the buckets that contain the window.
-func (c *Collector) planWindow(plan *Plan, d Decision, zoneIndexes []int) {
-	isInZonalBucket := !c.isArchive(zoneIndexes[0])
-	if !isInZonalBucket { // The window was old when it was archived, whatever this daemon's clock and uptime are.
-		d.Closed = true
-		d.IsOld = true
+// planZonalWindow adds a window that at least one of the listings has.
+func (c *Collector) planZonalWindow(plan *Plan, id windowID, d Decision, listings []listing) {
+	if !d.IsRelayed() {
+		if d.Closed {
+			plan.retained.Windows = append(plan.retained.Windows, id.dir(c.opts.ClusterID))
+		}
+		c.track(plan, id, d)
+		return
+	}
+	d.Broker = id.broker
+	plan.relayed = append(plan.relayed, d)
+	for i, l := range listings {
+		if d.Expired && containsWindow(l.windows, id) {
+			plan.zones[i].windows = append(plan.zones[i].windows, id.dir(c.opts.ClusterID))
+		}
+	}
+}
+
+// track passes a window of the backup to the inspector, unless it is another broker's and does not fit into Memory.
+func (c *Collector) track(plan *Plan, id windowID, d Decision) {
+	limit := c.maxWindows
+	if id.broker == c.own.id {
+		limit = math.MaxInt
+	}
+	if !c.inspector.track(id, d, limit) {
+		plan.adoptionErr = errTooManyWindows
+	}
+}
+
+var errTooManyWindows = errors.New("the brokers that are down or retired have more windows than fit into memory, so some are not collected")
+
+// Decisions returns the decisions for the relay's windows in a plan, and then those for the backup's windows, by broker and oldest
+// first. The reason for a window of the backup is that of its last inspection.
+func (c *Collector) Decisions(plan *Plan) iter.Seq[Decision] {
+	return func(yield func(Decision) bool) {
+		for _, d := range plan.relayed {
+			if !yield(d) {
+				return
+			}
+		}
+		deleted := c.inspector.deletedBy(plan.erasure)
+		ids := append(c.inspector.ids(), deleted...)
+		slices.SortFunc(ids, windowID.compare)
+		for _, id := range slices.Compact(ids) {
+			if !yield(c.explain(id, plan.pins)) {
+				return
+			}
+		}
+	}
+}
+
+// explain returns the decision for a window of the backup. A window that is no longer tracked has been deleted.
+func (c *Collector) explain(id windowID, pins *catalog.PinHistory) Decision {
+	w, isTracked := c.inspector.get(id)
+	d := Decision{Window: id.window(), Broker: id.broker, Age: w.age, Closed: w.isClosed, IsOld: w.isOld}
+	switch {
+	case !isTracked:
+		d.Expired = true
+		d.Reason = notPinned
+	case !w.isOld && id.broker == c.own.id && id.incarnation > c.own.incarnation:
+		d.Reason = newerIncarnation
+	case !w.isOld:
+		d.Reason = withinRetention
+	case w.failures > 0:
+		d.Reason = c.inspector.errorOf(id).Error()
+	case w.last.isOld && w.last.watched.isSet():
+		d.Reason = explainPin(w.last.watched.entry(), pins)
+	default:
 		d.Reason = notInspected
 	}
-	if d.Expired {
-		for _, i := range zoneIndexes {
-			plan.zones[i].windows = append(plan.zones[i].windows, d.Dir)
-		}
-	} else {
-		d.apply(c.inspector.get(d.Dir))
-	}
-	if !d.IsRelayed() && d.Closed && isInZonalBucket {
-		plan.retained.Windows = append(plan.retained.Windows, d.Dir)
-	}
-	plan.Windows = append(plan.Windows, d)
+	return d
 }

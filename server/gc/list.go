@@ -35,12 +35,29 @@ var ErrSuperseded = errors.New("superseded by a newer daemon for this broker")
 // incarnation number.
 type listing struct {
 	// claims maps each incarnation to the length of its claim in bytes.
-	claims  map[uint32]int64
-	windows []Window
+	claims map[uint32]int64
+	// windows is sorted.
+	windows []windowID
 	// err is set if the listing is incomplete. windows is then nil, but claims may be set.
 	err error
 	// skipped is set for the archive in a pass that does not list it.
 	skipped bool
+}
+
+// mergeWindows returns the sorted union of the listings' windows.
+func mergeWindows(listings []listing) []windowID {
+	var merged []windowID
+	for _, l := range listings {
+		merged = append(merged, l.windows...)
+		slices.SortFunc(merged, windowID.compare)
+		merged = slices.Compact(merged)
+	}
+	return merged
+}
+
+func containsWindow(sorted []windowID, id windowID) bool {
+	_, found := slices.BinarySearchFunc(sorted, id, windowID.compare)
+	return found
 }
 
 // listBuckets lists a broker's data in the buckets concurrently. The result is indexed like c.zones.
@@ -55,6 +72,7 @@ func (c *Collector) listBuckets(ctx context.Context, broker int32, scope listSco
 			listings[i].windows = nil
 			listings[i].err = fmt.Errorf("zone %s: %w", z.Name, err)
 		}
+		slices.SortFunc(listings[i].windows, windowID.compare)
 		return nil
 	})
 	return listings
@@ -72,7 +90,7 @@ func (c *Collector) listBucket(ctx context.Context, z *zone, broker int32, l *li
 	defer cancel()
 	return catalog.Walk(ctx, z.Bucket, catalog.Root(c.opts.ClusterID, &broker), func(dir catalog.Dir) error {
 		if dir.Level == catalog.WindowLevel {
-			l.windows = append(l.windows, Window{Incarnation: dir.Incarnation, Time: dir.Window})
+			l.windows = append(l.windows, windowID{broker, dir.Incarnation, dir.Window.Unix()})
 		}
 		return nil
 	})
@@ -80,14 +98,14 @@ func (c *Collector) listBucket(ctx context.Context, z *zone, broker int32, l *li
 
 // adoptBrokers reports whether this daemon's broker is the live broker with the lowest ID. If so, it sets c.adopted to
 // the brokers that have a directory but are not live. A wrong decision is harmless, because two daemons may collect the
-// same broker.
-func (c *Collector) adoptBrokers(ctx context.Context, live []int32) (isLowest bool) {
+// same broker. After an error, c.adopted is unchanged.
+func (c *Collector) adoptBrokers(ctx context.Context, live []int32) (isLowest bool, err error) {
 	if len(live) == 0 || slices.Min(live) != c.opts.BrokerID {
 		c.adopted = nil
-		return false
+		return false, nil
 	}
 	adopted := map[int32]*brokerState{}
-	err := catalog.Walk(ctx, c.opts.Store, catalog.Root(c.opts.ClusterID, nil), func(dir catalog.Dir) error {
+	err = catalog.Walk(ctx, c.opts.Store, catalog.Root(c.opts.ClusterID, nil), func(dir catalog.Dir) error {
 		if dir.Level == catalog.ClusterLevel {
 			return nil
 		}
@@ -100,10 +118,11 @@ func (c *Collector) adoptBrokers(ctx context.Context, live []int32) (isLowest bo
 		}
 		return fs.SkipDir
 	})
-	if err == nil {
-		c.adopted = adopted
+	if err != nil {
+		return true, fmt.Errorf("list the brokers: %w", err)
 	}
-	return true
+	c.adopted = adopted
+	return true, nil
 }
 
 // checkNotSuperseded returns nil only if no newer incarnation can have a claim in a quorum. Unreachable buckets are

@@ -17,6 +17,8 @@ import (
 const (
 	// reportInterval is the time between two reports of the agent.
 	reportInterval = time.Second
+	// reportTTL is the age at which a report no longer shows which brokers are live.
+	reportTTL = 30 * time.Second
 	// changeInterval and changeBurst limit the writes of changed pins, because requests are billed.
 	changeInterval = 10 * time.Second
 	changeBurst    = 10
@@ -93,11 +95,15 @@ func (c *Collector) runPinWrites(ctx context.Context) {
 	}
 }
 
-// report returns the agent's last report, or the zero value in a cluster that has never had a backup.
+// report returns the agent's last report, or the zero value in a cluster that has never had a backup. The pins of an old
+// report remain valid, but its list of live brokers does not: the daemon would adopt a broker that has returned since.
 func (c *Collector) report() Report {
 	report := c.opts.Report()
 	if report.IsBackupDisabled && !c.hasFoundPins.Load() {
 		return Report{}
+	}
+	if !report.isCurrent() {
+		report.LiveBrokers = nil
 	}
 	return report
 }
@@ -145,16 +151,25 @@ func (c *Collector) readPins(ctx context.Context) (*catalog.PinHistory, error) {
 }
 
 // planPins reads the pins of all brokers, and plans the deletion of this broker's obsolete pins objects. GC acts only on
-// stored pins, so that a restore can distinguish expired records from lost ones.
+// stored pins, so that a restore can distinguish expired records from lost ones. The caller must hold c.planMu.
 func (c *Collector) planPins(ctx context.Context, plan *Plan) {
 	pins, err := c.readPins(ctx)
 	if err != nil {
 		plan.pinsErr = err
 		return
 	}
-	plan.pins = pins
 	obsolete := pins.Obsolete(c.opts.BrokerID)
 	for i := range c.opts.Zones {
 		plan.zones[i].objects = append(plan.zones[i].objects, obsolete...)
+	}
+
+	err = c.confirmPins(&pins.Latest)
+	switch {
+	case err == nil:
+		plan.pins = pins
+	case errors.Is(err, ErrRolledBack):
+		plan.pinsErr = err
+	default:
+		plan.unconfirmedErr = err
 	}
 }

@@ -3,13 +3,11 @@ package gc
 import (
 	"context"
 	"time"
-
-	"github.com/walbridge/walbridge/server/format/frame"
 )
 
 // decideRelayed returns the Decision for a window of the relay.
 func (s State) decideRelayed(w Window) Decision {
-	d := Decision{Window: w, Age: s.age(w), Reason: "within retention"}
+	d := Decision{Window: w, Age: s.age(w), Reason: withinRetention}
 	d.IsOld = d.Age >= s.MaxOpenTime+RelayedRetention
 	if d.IsOld {
 		d.Expired = true
@@ -41,9 +39,10 @@ func (c *Collector) collectRelayed(ctx context.Context) {
 	state := State{Now: c.opts.Clock.Now(), Started: c.own.started, MaxOpenTime: c.opts.MaxOpenTime}
 	_ = c.forEachZone(func(i int, z *zone) error { // The daemon already reports the missing quorum, and the next pass retries.
 		var plan bucketPlan
-		for _, w := range listings[i].windows {
+		for _, id := range listings[i].windows {
+			w := id.window()
 			if w.IsRelayed() && state.decideRelayed(w).Expired {
-				plan.windows = append(plan.windows, frame.WindowDir(c.opts.ClusterID, c.own.id, w.Incarnation, w.Time))
+				plan.windows = append(plan.windows, id.dir(c.opts.ClusterID))
 			}
 		}
 		return z.execute(ctx, plan)

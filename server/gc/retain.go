@@ -1,7 +1,6 @@
 package gc
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,106 +21,98 @@ const (
 	checkConcurrency = 8
 )
 
-// rewritePolicy determines whether an inspection may compact or archive a window.
+// rewritePolicy determines whether an inspection may delete, compact or archive a window.
 type rewritePolicy int
 
 const (
-	neverRewrite rewritePolicy = iota
+	// summarizeOnly is for a window that was not old when the pass read the pins, even if it is old by now.
+	summarizeOnly rewritePolicy = iota
+	neverRewrite
 	rewriteIfDue
-	// eraseExpired is for the operator's pass, which also erases the expired sections that are not worth a compaction.
+	// eraseExpired also erases the expired sections that are not worth a compaction.
 	eraseExpired
 )
 
 // inspectDueWindows inspects as many of the due windows as time allows. The caller must hold c.inspector.busy.
 func (c *Collector) inspectDueWindows(ctx context.Context, plan *Plan) {
-	due := c.inspector.dueWindows()
-	c.inspectQueue(ctx, plan, due.young, neverRewrite, 1)
+	due := c.inspector.dueWindows(plan.erasure)
+	c.inspectQueue(ctx, plan, due.young, summarizeOnly, 1)
 	c.inspectQueue(ctx, plan, due.checks, neverRewrite, checkConcurrency)
+	if plan.erasure != nil { // The operator is waiting, so the rewrites that the checks have found begin at once.
+		for _, id := range due.checks {
+			w, _ := c.inspector.get(id)
+			if w.isErasing && w.last.isUnerased() {
+				due.rewrites = append(due.rewrites, id)
+			}
+		}
+	}
 	c.inspectQueue(ctx, plan, due.rewrites, rewriteIfDue, 1)
 }
 
-func (c *Collector) inspectQueue(ctx context.Context, plan *Plan, queue []Decision, policy rewritePolicy, concurrency int) {
+func (c *Collector) inspectQueue(ctx context.Context, plan *Plan, queue []windowID, policy rewritePolicy, concurrency int) {
 	var running errgroup.Group
 	running.SetLimit(concurrency)
 	startTime := time.Now()
-	for _, d := range queue {
+	for _, id := range queue {
 		if ctx.Err() != nil || time.Since(startTime) > queueTimeout {
 			break // The next pass continues.
 		}
-		running.Go(func() error { return c.inspectAndRecord(ctx, plan, d, policy).err })
+		running.Go(func() error {
+			c.inspectAndRecord(ctx, plan, id, policy)
+			return nil
+		})
 	}
 	_ = running.Wait() // The inspector has recorded the errors.
 }
 
-// inspectAllWindows inspects the plan's closed windows, newest first, and updates their decisions. It continues after a
-// failure and returns the first error. The caller must hold c.inspector.busy.
-func (c *Collector) inspectAllWindows(ctx context.Context, plan *Plan) error {
-	var firstErr error
-	for i, d := range slices.Backward(plan.Windows) {
-		if d.IsRelayed() || !d.Closed {
-			continue
-		}
-		result := c.inspectAndRecord(ctx, plan, d, eraseExpired)
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		firstErr = cmp.Or(firstErr, result.err)
-		plan.Windows[i].apply(result)
-	}
-	return firstErr
-}
-
-// apply completes the decision for an old window with the result of an inspection.
-func (d *Decision) apply(result inspection) {
-	if d.IsOld && !d.Expired && result.isOld {
-		d.Expired = result.expired
-		d.Reason = result.reason
-	}
-}
-
 // inspectAndRecord inspects a window, and schedules its next inspection.
-func (c *Collector) inspectAndRecord(ctx context.Context, plan *Plan, d Decision, policy rewritePolicy) inspection {
-	result := c.inspector.get(d.Dir)
-	result.isOld = d.IsOld
-	result.err = nil
-	groups, err := c.inspect(ctx, plan, d, policy, &result)
+func (c *Collector) inspectAndRecord(ctx context.Context, plan *Plan, id windowID, policy rewritePolicy) {
+	w, isTracked := c.inspector.get(id)
+	if !isTracked || !w.isClosed { // A later plan has changed the window since it was queued.
+		return
+	}
+	if policy == rewriteIfDue && w.isErasing && plan.erasure != nil {
+		policy = eraseExpired
+	}
+	dir := id.dir(c.opts.ClusterID)
+	result := inspectionResult{inspection: w.last, erasure: plan.erasure}
+	result.isOld = w.isOld && policy != summarizeOnly
+	groups, err := c.inspect(ctx, plan, dir, policy, &result.inspection)
+	result.groups = groups
 	if err != nil {
-		result.err = fmt.Errorf("%s: %w", d.Dir, err)
-		result.reason = err.Error()
+		result.err = fmt.Errorf("%s: %w", dir, err)
 	}
 	if ctx.Err() == nil {
-		c.inspector.record(d.Dir, result, groups, c.opts.Retention)
+		c.inspector.record(id, result, c.opts.Retention)
 	}
-	return result
 }
 
 // inspect measures a window of the backup, and then deletes it, compacts it or stores its summary. It updates result even if it
 // fails, and returns the sections that the window still has.
 func (c *Collector) inspect(
-	ctx context.Context, plan *Plan, d Decision, policy rewritePolicy, result *inspection,
+	ctx context.Context, plan *Plan, dir string, policy rewritePolicy, result *inspection,
 ) ([]*framev1.SectionGroup, error) {
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
-	w, err := c.read(ctx, plan, d, result)
+	w, err := c.read(ctx, plan, dir, result)
 	if err != nil {
 		return nil, err
 	}
-	if d.IsOld && result.pinnedBytes == 0 {
+	if result.isOld && result.pinnedBytes == 0 {
 		if err := c.deleteObjects(ctx, plan, w.Window); err != nil {
 			return nil, err
 		}
 		result.expired = true
-		result.reason = "retention expired and not pinned"
 		return nil, nil
 	}
 
-	isDue := policy != neverRewrite && result.isRewriteDue(time.Now())
+	isDue := policy != neverRewrite && result.isRewriteDue(c.inspector.now())
 	isErasing := policy == eraseExpired && result.expiredBytes > 0
-	if d.IsOld && (isDue || isErasing) {
+	if result.isOld && (isDue || isErasing) {
 		if err := c.compact(ctx, plan, w.Window); err != nil {
 			return nil, err
 		}
-		w, err = c.read(ctx, plan, d, result)
+		w, err = c.read(ctx, plan, dir, result)
 		if err != nil {
 			return nil, err
 		}
@@ -139,15 +130,15 @@ type summarizedWindow struct {
 }
 
 // read lists and summarizes a window, and records its size and content in result.
-func (c *Collector) read(ctx context.Context, plan *Plan, d Decision, result *inspection) (summarizedWindow, error) {
-	all, err := catalog.ListWindow(ctx, c.opts.Store, d.Dir)
+func (c *Collector) read(ctx context.Context, plan *Plan, dir string, result *inspection) (summarizedWindow, error) {
+	all, err := catalog.ListWindow(ctx, c.opts.Store, dir)
 	if err != nil {
 		return summarizedWindow{}, err
 	}
 	hasArchive := c.opts.Archive != nil
 	archived := &catalog.Window{}
 	if hasArchive {
-		archived, err = catalog.ListWindow(ctx, c.opts.Archive.Bucket, d.Dir)
+		archived, err = catalog.ListWindow(ctx, c.opts.Archive.Bucket, dir)
 		if err != nil {
 			return summarizedWindow{}, err
 		}
@@ -161,7 +152,7 @@ func (c *Collector) read(ctx context.Context, plan *Plan, d Decision, result *in
 	}
 	isArchived := hasArchive && len(archived.Objects) == len(all.Objects)
 	result.needsArchiving = hasArchive && !isArchived
-	result.setContent(classifyContent(summary, plan.pins))
+	result.setContent(classifyContent(summary, plan.pins), c.inspector.now())
 	return summarizedWindow{Window: all, summary: summary, isArchived: isArchived}, nil
 }
 
@@ -181,11 +172,9 @@ func (c *Collector) summarizeExactly(ctx context.Context, w *catalog.Window) (*c
 
 // windowContent divides the sections of a window into those that the retention pins keep, and the others.
 type windowContent struct {
-	pinnedBytes, expiredBytes float64
-	// watched is a pinned section, or nil if there is none. The window cannot expire before the pins release that section.
-	watched *sectionEnd
-	// reason becomes the window's Decision.Reason.
-	reason string
+	pinnedBytes, expiredBytes float32
+	// watched is a pinned section, and is not set if there is none. The window cannot expire before the pins release that section.
+	watched sectionEnd
 }
 
 // classifyContent watches the group that has the middle one of the pinned bytes. On average, half of those bytes have expired when
@@ -196,17 +185,16 @@ func classifyContent(summary *catalog.Summary, pins *catalog.PinHistory) windowC
 	for _, group := range summary.Groups {
 		if pins.Retains(group.GetLastEntry()) {
 			pinned = append(pinned, group)
-			content.pinnedBytes += float64(group.GetBytes())
+			content.pinnedBytes += float32(group.GetBytes())
 		} else {
-			content.expiredBytes += float64(group.GetBytes())
+			content.expiredBytes += float32(group.GetBytes())
 		}
 	}
-	var bytes float64
+	var bytes float32
 	for _, group := range pinned {
-		bytes += float64(group.GetBytes())
+		bytes += float32(group.GetBytes())
 		if bytes >= content.pinnedBytes/2 {
 			content.watched = endOf(group.GetLastEntry())
-			content.reason = explainPin(group.GetLastEntry(), pins)
 			break
 		}
 	}

@@ -17,6 +17,8 @@ type Status struct {
 	Zones []ZoneStatus
 	// Lag is how long the most overdue work on a window of the backup has been due.
 	Lag time.Duration
+	// Windows counts the windows of the backup that this daemon collects. See MaxWindows.
+	Windows int
 	// WindowErr is non-nil while the retention pins cannot be stored or read, or a window cannot be summarized, compacted or
 	// deleted.
 	WindowErr error
@@ -37,12 +39,14 @@ type ZoneStatus struct {
 
 // Status returns the current status without I/O.
 func (c *Collector) Status() Status {
+	totals := c.inspector.totals()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	status := Status{
 		Retention: c.opts.Retention,
 		HaltErr:   c.haltErr,
-		Lag:       c.inspector.totals().lag,
+		Lag:       totals.lag,
+		Windows:   totals.windows,
 		WindowErr: cmp.Or(c.pinsErr, c.windowErr),
 	}
 	for _, z := range c.zones {
@@ -54,8 +58,9 @@ func (c *Collector) Status() Status {
 // totals aggregates the last inspections of all windows.
 type totals struct {
 	zonalBytes, archivedBytes int64
-	// lag is as in Status.
-	lag time.Duration
+	// lag and windows are as in Status.
+	lag     time.Duration
+	windows int
 	// err is the error of any window, or of the archive's listing.
 	err error
 }
@@ -63,15 +68,20 @@ type totals struct {
 func (n *inspector) totals() totals {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	now := time.Now()
-	sum := totals{err: n.listErr}
-	for _, w := range n.windows {
+	now := n.now()
+	sum := totals{windows: len(n.windows), err: n.listErr}
+	hasFailures := false
+	for id, w := range n.windows {
 		sum.zonalBytes += w.last.zonalBytes
 		sum.archivedBytes += w.last.archivedBytes
 		sum.lag = max(sum.lag, w.lag(now))
-		if sum.err == nil {
-			sum.err = w.last.err
+		if w.failures > 0 {
+			sum.err = cmp.Or(sum.err, n.errs[id])
+			hasFailures = true
 		}
+	}
+	if hasFailures {
+		sum.err = cmp.Or(sum.err, errInspection)
 	}
 	return sum
 }

@@ -26,7 +26,8 @@ type agentState struct {
 	reportedAt time.Time
 	// pins are the retention pins of the latest report that had any. A pin is the first offset of a partition that GC must
 	// retain (ADR 33).
-	pins *walbridgev1.RetentionPins
+	pins           *walbridgev1.RetentionPins
+	pinsReportedAt time.Time
 	// mismatch describes the last rejected call of an agent whose broker this daemon does not serve.
 	mismatch string
 	// rejectedAt has the time of the last rejection of each kind.
@@ -48,11 +49,11 @@ func (s *Service) ReportAgent(
 	return &walbridgev1.ReportAgentResponse{}, nil
 }
 
-// RetentionPins returns the pins that the agent reported last, or nil.
-func (s *Service) RetentionPins() *walbridgev1.RetentionPins {
+// RetentionPins returns the pins that the agent reported last, or nil, and the time since that report.
+func (s *Service) RetentionPins() (pins *walbridgev1.RetentionPins, age time.Duration) {
 	s.agent.mu.Lock()
 	defer s.agent.mu.Unlock()
-	return s.agent.pins
+	return s.agent.pins, time.Since(s.agent.pinsReportedAt)
 }
 
 // record takes ownership of a request, and removes the parts that the status does not show.
@@ -62,6 +63,7 @@ func (a *agentState) record(r *walbridgev1.ReportAgentRequest) {
 	report := r.GetReport()
 	if report.GetRetentionPins() != nil {
 		a.pins = report.RetentionPins
+		a.pinsReportedAt = time.Now()
 		report.RetentionPins = nil
 	}
 	a.request = r

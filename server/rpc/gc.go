@@ -10,21 +10,27 @@ import (
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
-// RunGC runs one GC pass, or only plans it for a dry run, and streams the decision for each window.
+// RunGC streams the progress of an erasure, or only plans a pass for a dry run, and then streams the decision for each window.
 func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreamingServer[walbridgev1.RunGCResponse]) error {
 	store := s.store.Load()
 	if store == nil {
 		return toStatus(errNotReady)
 	}
-	run := store.GC.Collect
+	var plan *gc.Plan
+	var gcErr error
 	if r.GetDryRun() {
-		run = store.GC.Plan
+		plan, gcErr = store.GC.Plan(stream.Context())
+	} else {
+		plan, gcErr = store.GC.Erase(stream.Context(), func(p gc.Progress) error {
+			return stream.Send(&walbridgev1.RunGCResponse{Progress: &walbridgev1.ErasureProgress{
+				Started: timestamppb.New(p.Started), Windows: uint32(p.Windows), RemainingWindows: uint32(p.Remaining),
+			}})
+		})
 	}
-	plan, gcErr := run(stream.Context())
 	if plan == nil {
 		return toStatus(gcErr)
 	}
-	for _, window := range plan.Windows {
+	for window := range store.GC.Decisions(plan) {
 		err := stream.Send(&walbridgev1.RunGCResponse{
 			BrokerId:    window.Broker,
 			Incarnation: window.Incarnation,
@@ -42,7 +48,9 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 
 // gcStatus converts the collector's status for GetStatus.
 func gcStatus(s gc.Status) *walbridgev1.GCStatus {
-	st := &walbridgev1.GCStatus{Retention: durationpb.New(s.Retention), Lag: durationpb.New(s.Lag)}
+	st := &walbridgev1.GCStatus{
+		Retention: durationpb.New(s.Retention), Lag: durationpb.New(s.Lag), Windows: uint32(s.Windows), MaxWindows: gc.MaxWindows,
+	}
 	if s.WindowErr != nil {
 		st.BackupError = s.WindowErr.Error()
 	}

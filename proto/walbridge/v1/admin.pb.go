@@ -793,7 +793,10 @@ type GCStatus struct {
 	// The error of any window of the backup, or of storing or reading the pins. Empty if there is none.
 	BackupError string `protobuf:"bytes,4,opt,name=backup_error,json=backupError,proto3" json:"backup_error,omitempty"`
 	// How long the most overdue deletion, archiving or other work on the backup has been due.
-	Lag           *durationpb.Duration `protobuf:"bytes,5,opt,name=lag,proto3" json:"lag,omitempty"`
+	Lag *durationpb.Duration `protobuf:"bytes,5,opt,name=lag,proto3" json:"lag,omitempty"`
+	// The time windows of the backup that the daemon collects, and how many fit into its memory budget.
+	Windows       uint32 `protobuf:"varint,6,opt,name=windows,proto3" json:"windows,omitempty"`
+	MaxWindows    uint32 `protobuf:"varint,7,opt,name=max_windows,json=maxWindows,proto3" json:"max_windows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -861,6 +864,20 @@ func (x *GCStatus) GetLag() *durationpb.Duration {
 		return x.Lag
 	}
 	return nil
+}
+
+func (x *GCStatus) GetWindows() uint32 {
+	if x != nil {
+		return x.Windows
+	}
+	return 0
+}
+
+func (x *GCStatus) GetMaxWindows() uint32 {
+	if x != nil {
+		return x.MaxWindows
+	}
+	return 0
 }
 
 // GCZoneStatus describes the deletion of expired objects in one bucket.
@@ -1697,7 +1714,7 @@ func (x *RunGCRequest) GetDryRun() bool {
 	return false
 }
 
-// RunGCResponse is the retention decision for one time window.
+// RunGCResponse is the retention decision for one time window, or has only `progress`.
 type RunGCResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The incarnation of the daemon that wrote the objects.
@@ -1710,7 +1727,8 @@ type RunGCResponse struct {
 	// Why the window has expired or is retained.
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The broker that stored the objects. A daemon may also collect the data of brokers that are gone.
-	BrokerId      int32 `protobuf:"varint,6,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
+	BrokerId      int32            `protobuf:"varint,6,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
+	Progress      *ErasureProgress `protobuf:"bytes,7,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1787,6 +1805,76 @@ func (x *RunGCResponse) GetBrokerId() int32 {
 	return 0
 }
 
+func (x *RunGCResponse) GetProgress() *ErasureProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+// ErasureProgress is sent at the start of a call, and whenever it has changed.
+type ErasureProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The erasure covers the records that had expired at this time.
+	Started *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=started,proto3" json:"started,omitempty"`
+	// The time windows that the erasure covers, and those that it has yet to check or rewrite.
+	Windows          uint32 `protobuf:"varint,2,opt,name=windows,proto3" json:"windows,omitempty"`
+	RemainingWindows uint32 `protobuf:"varint,3,opt,name=remaining_windows,json=remainingWindows,proto3" json:"remaining_windows,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *ErasureProgress) Reset() {
+	*x = ErasureProgress{}
+	mi := &file_walbridge_v1_admin_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ErasureProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ErasureProgress) ProtoMessage() {}
+
+func (x *ErasureProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_admin_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ErasureProgress.ProtoReflect.Descriptor instead.
+func (*ErasureProgress) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ErasureProgress) GetStarted() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Started
+	}
+	return nil
+}
+
+func (x *ErasureProgress) GetWindows() uint32 {
+	if x != nil {
+		return x.Windows
+	}
+	return 0
+}
+
+func (x *ErasureProgress) GetRemainingWindows() uint32 {
+	if x != nil {
+		return x.RemainingWindows
+	}
+	return 0
+}
+
 type ListFramesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only objects of this broker; unset means every broker of the cluster.
@@ -1802,7 +1890,7 @@ type ListFramesRequest struct {
 
 func (x *ListFramesRequest) Reset() {
 	*x = ListFramesRequest{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[17]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1814,7 +1902,7 @@ func (x *ListFramesRequest) String() string {
 func (*ListFramesRequest) ProtoMessage() {}
 
 func (x *ListFramesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[17]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1827,7 +1915,7 @@ func (x *ListFramesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFramesRequest.ProtoReflect.Descriptor instead.
 func (*ListFramesRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListFramesRequest) GetBrokerId() int32 {
@@ -1867,7 +1955,7 @@ type ListFramesResponse struct {
 
 func (x *ListFramesResponse) Reset() {
 	*x = ListFramesResponse{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[18]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1879,7 +1967,7 @@ func (x *ListFramesResponse) String() string {
 func (*ListFramesResponse) ProtoMessage() {}
 
 func (x *ListFramesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[18]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1892,7 +1980,7 @@ func (x *ListFramesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFramesResponse.ProtoReflect.Descriptor instead.
 func (*ListFramesResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListFramesResponse) GetObject() string {
@@ -1934,7 +2022,7 @@ type AgentRequest struct {
 
 func (x *AgentRequest) Reset() {
 	*x = AgentRequest{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[19]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2034,7 @@ func (x *AgentRequest) String() string {
 func (*AgentRequest) ProtoMessage() {}
 
 func (x *AgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[19]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2047,7 @@ func (x *AgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentRequest.ProtoReflect.Descriptor instead.
 func (*AgentRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AgentRequest) GetLedger() bool {
@@ -1998,7 +2086,7 @@ type AgentResponse struct {
 
 func (x *AgentResponse) Reset() {
 	*x = AgentResponse{}
-	mi := &file_walbridge_v1_admin_proto_msgTypes[20]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +2098,7 @@ func (x *AgentResponse) String() string {
 func (*AgentResponse) ProtoMessage() {}
 
 func (x *AgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_admin_proto_msgTypes[20]
+	mi := &file_walbridge_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +2111,7 @@ func (x *AgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentResponse.ProtoReflect.Descriptor instead.
 func (*AgentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AgentResponse) GetDenied() bool {
@@ -2177,14 +2265,17 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\fWriterStatus\x12\x18\n" +
 	"\awriters\x18\x01 \x01(\rR\awriters\x12\x12\n" +
 	"\x04busy\x18\x02 \x01(\rR\x04busy\x12\x16\n" +
-	"\x06queued\x18\x03 \x01(\rR\x06queued\"\xe6\x01\n" +
+	"\x06queued\x18\x03 \x01(\rR\x06queued\"\xa1\x02\n" +
 	"\bGCStatus\x127\n" +
 	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tretention\x12\x1f\n" +
 	"\vhalt_reason\x18\x02 \x01(\tR\n" +
 	"haltReason\x120\n" +
 	"\x05zones\x18\x03 \x03(\v2\x1a.walbridge.v1.GCZoneStatusR\x05zones\x12!\n" +
 	"\fbackup_error\x18\x04 \x01(\tR\vbackupError\x12+\n" +
-	"\x03lag\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x03lag\"\xa9\x01\n" +
+	"\x03lag\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x03lag\x12\x18\n" +
+	"\awindows\x18\x06 \x01(\rR\awindows\x12\x1f\n" +
+	"\vmax_windows\x18\a \x01(\rR\n" +
+	"maxWindows\"\xa9\x01\n" +
 	"\fGCZoneStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x0fdeleted_objects\x18\x02 \x01(\x04R\x0edeletedObjects\x12=\n" +
@@ -2268,14 +2359,19 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"read_bytes\x18\a \x01(\x04R\treadBytes\"'\n" +
 	"\fRunGCRequest\x12\x17\n" +
-	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xc8\x01\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\x83\x02\n" +
 	"\rRunGCResponse\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x122\n" +
 	"\x06window\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06window\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x18\n" +
 	"\aexpired\x18\x04 \x01(\bR\aexpired\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1b\n" +
-	"\tbroker_id\x18\x06 \x01(\x05R\bbrokerId\"t\n" +
+	"\tbroker_id\x18\x06 \x01(\x05R\bbrokerId\x129\n" +
+	"\bprogress\x18\a \x01(\v2\x1d.walbridge.v1.ErasureProgressR\bprogress\"\x8e\x01\n" +
+	"\x0fErasureProgress\x124\n" +
+	"\astarted\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12\x18\n" +
+	"\awindows\x18\x02 \x01(\rR\awindows\x12+\n" +
+	"\x11remaining_windows\x18\x03 \x01(\rR\x10remainingWindows\"t\n" +
 	"\x11ListFramesRequest\x12 \n" +
 	"\tbroker_id\x18\x01 \x01(\x05H\x00R\bbrokerId\x88\x01\x01\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
@@ -2328,7 +2424,7 @@ func file_walbridge_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_walbridge_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_walbridge_v1_admin_proto_goTypes = []any{
 	(ZoneState)(0),                // 0: walbridge.v1.ZoneState
 	(*GetStatusRequest)(nil),      // 1: walbridge.v1.GetStatusRequest
@@ -2348,77 +2444,80 @@ var file_walbridge_v1_admin_proto_goTypes = []any{
 	(*RelayZone)(nil),             // 15: walbridge.v1.RelayZone
 	(*RunGCRequest)(nil),          // 16: walbridge.v1.RunGCRequest
 	(*RunGCResponse)(nil),         // 17: walbridge.v1.RunGCResponse
-	(*ListFramesRequest)(nil),     // 18: walbridge.v1.ListFramesRequest
-	(*ListFramesResponse)(nil),    // 19: walbridge.v1.ListFramesResponse
-	(*AgentRequest)(nil),          // 20: walbridge.v1.AgentRequest
-	(*AgentResponse)(nil),         // 21: walbridge.v1.AgentResponse
-	nil,                           // 22: walbridge.v1.RelayStatus.SelectorsEntry
-	nil,                           // 23: walbridge.v1.RelayPeer.InlineBytesEntry
-	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 25: google.protobuf.Duration
-	(*AgentReport)(nil),           // 26: walbridge.v1.AgentReport
-	(*AgentState)(nil),            // 27: walbridge.v1.AgentState
-	(*RoutingConfig)(nil),         // 28: walbridge.v1.RoutingConfig
-	(*RelayHealth)(nil),           // 29: walbridge.v1.RelayHealth
-	(*ClientTraffic)(nil),         // 30: walbridge.v1.ClientTraffic
-	(TopicRule)(0),                // 31: walbridge.v1.TopicRule
-	(*v1.FrameIndex)(nil),         // 32: walbridge.frame.v1.FrameIndex
-	(*TrafficLedger)(nil),         // 33: walbridge.v1.TrafficLedger
-	(*SelectorStatus)(nil),        // 34: walbridge.v1.SelectorStatus
+	(*ErasureProgress)(nil),       // 18: walbridge.v1.ErasureProgress
+	(*ListFramesRequest)(nil),     // 19: walbridge.v1.ListFramesRequest
+	(*ListFramesResponse)(nil),    // 20: walbridge.v1.ListFramesResponse
+	(*AgentRequest)(nil),          // 21: walbridge.v1.AgentRequest
+	(*AgentResponse)(nil),         // 22: walbridge.v1.AgentResponse
+	nil,                           // 23: walbridge.v1.RelayStatus.SelectorsEntry
+	nil,                           // 24: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
+	(*AgentReport)(nil),           // 27: walbridge.v1.AgentReport
+	(*AgentState)(nil),            // 28: walbridge.v1.AgentState
+	(*RoutingConfig)(nil),         // 29: walbridge.v1.RoutingConfig
+	(*RelayHealth)(nil),           // 30: walbridge.v1.RelayHealth
+	(*ClientTraffic)(nil),         // 31: walbridge.v1.ClientTraffic
+	(TopicRule)(0),                // 32: walbridge.v1.TopicRule
+	(*v1.FrameIndex)(nil),         // 33: walbridge.frame.v1.FrameIndex
+	(*TrafficLedger)(nil),         // 34: walbridge.v1.TrafficLedger
+	(*SelectorStatus)(nil),        // 35: walbridge.v1.SelectorStatus
 }
 var file_walbridge_v1_admin_proto_depIdxs = []int32{
-	24, // 0: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
-	25, // 1: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
+	25, // 0: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
+	26, // 1: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
 	4,  // 2: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
 	5,  // 3: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
 	6,  // 4: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
 	3,  // 5: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
 	9,  // 6: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
 	7,  // 7: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
-	26, // 8: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
-	24, // 9: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
-	27, // 10: walbridge.v1.AgentStatus.state:type_name -> walbridge.v1.AgentState
+	27, // 8: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
+	25, // 9: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
+	28, // 10: walbridge.v1.AgentStatus.state:type_name -> walbridge.v1.AgentState
 	0,  // 11: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	24, // 12: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	24, // 13: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
-	25, // 14: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
+	25, // 12: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	25, // 13: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	26, // 14: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
 	8,  // 15: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	25, // 16: walbridge.v1.GCStatus.lag:type_name -> google.protobuf.Duration
-	24, // 17: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	26, // 16: walbridge.v1.GCStatus.lag:type_name -> google.protobuf.Duration
+	25, // 17: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
 	14, // 18: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
 	15, // 19: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
 	12, // 20: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
 	13, // 21: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
 	11, // 22: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	28, // 23: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	29, // 24: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
-	25, // 25: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
+	29, // 23: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	30, // 24: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
+	26, // 25: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
 	10, // 26: walbridge.v1.RelayStatus.sizing:type_name -> walbridge.v1.RelaySizing
-	30, // 27: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
-	22, // 28: walbridge.v1.RelayStatus.selectors:type_name -> walbridge.v1.RelayStatus.SelectorsEntry
-	31, // 29: walbridge.v1.TopicRoute.rule:type_name -> walbridge.v1.TopicRule
-	23, // 30: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	25, // 31: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	24, // 32: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	24, // 33: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	32, // 34: walbridge.v1.ListFramesResponse.index:type_name -> walbridge.frame.v1.FrameIndex
-	27, // 35: walbridge.v1.AgentResponse.state:type_name -> walbridge.v1.AgentState
-	9,  // 36: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
-	30, // 37: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
-	33, // 38: walbridge.v1.AgentResponse.ledger:type_name -> walbridge.v1.TrafficLedger
-	34, // 39: walbridge.v1.AgentResponse.selector:type_name -> walbridge.v1.SelectorStatus
-	34, // 40: walbridge.v1.RelayStatus.SelectorsEntry.value:type_name -> walbridge.v1.SelectorStatus
-	1,  // 41: walbridge.v1.AdminService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	16, // 42: walbridge.v1.AdminService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	18, // 43: walbridge.v1.AdminService.ListFrames:input_type -> walbridge.v1.ListFramesRequest
-	2,  // 44: walbridge.v1.AdminService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	17, // 45: walbridge.v1.AdminService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	19, // 46: walbridge.v1.AdminService.ListFrames:output_type -> walbridge.v1.ListFramesResponse
-	44, // [44:47] is the sub-list for method output_type
-	41, // [41:44] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	31, // 27: walbridge.v1.RelayStatus.clients:type_name -> walbridge.v1.ClientTraffic
+	23, // 28: walbridge.v1.RelayStatus.selectors:type_name -> walbridge.v1.RelayStatus.SelectorsEntry
+	32, // 29: walbridge.v1.TopicRoute.rule:type_name -> walbridge.v1.TopicRule
+	24, // 30: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	26, // 31: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	25, // 32: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	25, // 33: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
+	18, // 34: walbridge.v1.RunGCResponse.progress:type_name -> walbridge.v1.ErasureProgress
+	25, // 35: walbridge.v1.ErasureProgress.started:type_name -> google.protobuf.Timestamp
+	33, // 36: walbridge.v1.ListFramesResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	28, // 37: walbridge.v1.AgentResponse.state:type_name -> walbridge.v1.AgentState
+	9,  // 38: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
+	31, // 39: walbridge.v1.AgentResponse.clients:type_name -> walbridge.v1.ClientTraffic
+	34, // 40: walbridge.v1.AgentResponse.ledger:type_name -> walbridge.v1.TrafficLedger
+	35, // 41: walbridge.v1.AgentResponse.selector:type_name -> walbridge.v1.SelectorStatus
+	35, // 42: walbridge.v1.RelayStatus.SelectorsEntry.value:type_name -> walbridge.v1.SelectorStatus
+	1,  // 43: walbridge.v1.AdminService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	16, // 44: walbridge.v1.AdminService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	19, // 45: walbridge.v1.AdminService.ListFrames:input_type -> walbridge.v1.ListFramesRequest
+	2,  // 46: walbridge.v1.AdminService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	17, // 47: walbridge.v1.AdminService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	20, // 48: walbridge.v1.AdminService.ListFrames:output_type -> walbridge.v1.ListFramesResponse
+	46, // [46:49] is the sub-list for method output_type
+	43, // [43:46] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_admin_proto_init() }
@@ -2433,14 +2532,14 @@ func file_walbridge_v1_admin_proto_init() {
 	file_walbridge_v1_traffic_proto_init()
 	file_walbridge_v1_admin_proto_msgTypes[1].OneofWrappers = []any{}
 	file_walbridge_v1_admin_proto_msgTypes[11].OneofWrappers = []any{}
-	file_walbridge_v1_admin_proto_msgTypes[17].OneofWrappers = []any{}
+	file_walbridge_v1_admin_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_admin_proto_rawDesc), len(file_walbridge_v1_admin_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

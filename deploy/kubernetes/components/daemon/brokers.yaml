@@ -23,8 +23,8 @@ spec:
             httpGet: {path: /livez, port: daemon-metrics}
             timeoutSeconds: 5
           resources:
-            requests: {cpu: 500m, memory: 768Mi}
-            limits: {memory: 768Mi} # Do not limit the CPU: throttling causes timeouts, and followers then replicate directly.
+            requests: {cpu: 500m, memory: 1Gi}
+            limits: {memory: 1Gi} # Do not limit the CPU: throttling causes timeouts, and followers then replicate directly.
           securityContext:
             runAsNonRoot: true
             readOnlyRootFilesystem: true

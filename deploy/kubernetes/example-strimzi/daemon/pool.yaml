@@ -3,9 +3,9 @@ kind: KafkaNodePool
 metadata:
   name: brokers
 spec:
-  resources: # The daemon runs in the broker's container. Set these to your pool's memory plus at least 1.5Gi.
-    requests: {memory: 9.5Gi}
-    limits: {memory: 9.5Gi}
+  resources: # The daemon runs in the broker's container. Set these to your pool's memory plus at least 2Gi.
+    requests: {memory: 10Gi}
+    limits: {memory: 10Gi}
   template:
     pod:
       metadata:

@@ -1,0 +1,92 @@
+package gc
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog"
+)
+
+// rollbackDelay is how long a conflict must last before it is reported. Metadata reaches a live broker within seconds.
+const rollbackDelay = 5 * Interval
+
+// ErrRolledBack indicates that the stored pins are ahead of the cluster.
+var ErrRolledBack = errors.New("a cluster that was restored from snapshots needs a new bucket prefix")
+
+var errNoReport = errors.New("the agent has not reported its retention pins")
+
+// conflict is a partition that the broker leads according to its agent, but not according to the stored pins. They list the topic as
+// deleted, or have another leader with the same or a later epoch.
+type conflict struct {
+	partition catalog.Partition
+	// storedAtMs is the time of the stored pin. It keeps changing if another broker really leads the partition, while this broker
+	// has not noticed that it is fenced. Such a conflict therefore does not last.
+	storedAtMs int64
+}
+
+// findConflicts compares a broker's valid report with the stored pins.
+func findConflicts(broker int32, report *framev1.PinSet, stored *catalog.Pins) []conflict {
+	isReportedDeleted := map[catalog.TopicID]bool{}
+	for _, deleted := range report.GetDeletedTopics() {
+		isReportedDeleted[catalog.TopicID(deleted.GetTopicId())] = true
+	}
+	var conflicts []conflict
+	for _, pin := range report.GetPartitions() {
+		topic := catalog.TopicID(pin.GetTopicId())
+		if isReportedDeleted[topic] { // The agent still reports the topic's last pins.
+			continue
+		}
+		partition := catalog.Partition{Topic: pin.GetTopic(), TopicID: topic, ID: pin.GetPartition()}
+		latest := stored.Of(topic, pin.GetPartition())
+		hasLaterEpoch := latest.GetLeaderEpoch() > pin.GetLeaderEpoch()
+		hasOtherLeader := latest != nil && latest.GetLeaderEpoch() == pin.GetLeaderEpoch() && !stored.IsStoredBy(latest, broker)
+		if stored.IsDeleted(topic) {
+			conflicts = append(conflicts, conflict{partition: partition})
+		} else if hasLaterEpoch || hasOtherLeader {
+			conflicts = append(conflicts, conflict{partition, latest.GetReportedAtMs()})
+		}
+	}
+	return conflicts
+}
+
+// confirmPins returns nil if GC may act on the stored pins, because the agent's last report agrees with them. After a rollback of the
+// cluster, they would release records that Kafka has again.
+//
+// A conflict is normal just after a leader change, and while the broker is stopped or fenced. The error is ErrRolledBack only if a
+// live broker has had the same conflict for rollbackDelay. The caller must hold c.planMu.
+func (c *Collector) confirmPins(stored *catalog.Pins) error {
+	earlier := c.conflicts
+	c.conflicts = map[conflict]time.Time{}
+	if stored.IsEmpty() {
+		return nil
+	}
+	report := c.report()
+	if report.Pins == nil {
+		return errNoReport
+	}
+	if err := catalog.CheckPins(report.Pins); err != nil {
+		return fmt.Errorf("the agent's report is invalid: %w", err)
+	}
+	conflicts := findConflicts(c.opts.BrokerID, report.Pins, stored)
+	if len(conflicts) == 0 {
+		return nil
+	}
+
+	err := fmt.Errorf("the stored pins of %s are newer than the agent's last report", conflicts[0].partition)
+	if !report.isCurrent() {
+		return err
+	}
+	for _, found := range conflicts {
+		since, isKnown := earlier[found]
+		if !isKnown {
+			since = time.Now()
+		}
+		c.conflicts[found] = since
+		if time.Since(since) >= rollbackDelay && !errors.Is(err, ErrRolledBack) {
+			err = fmt.Errorf("the stored pins of %s are ahead of the cluster, so GC deletes no backup; %w", found.partition, ErrRolledBack)
+		}
+	}
+	return err
+}
