@@ -35,8 +35,6 @@ import (
 
 const (
 	cluster, broker = catalogtest.Cluster, catalogtest.Broker
-	// maxLateness is how long a window may exist after its last record has expired.
-	maxLateness = 2 * time.Hour
 	// defaultOpenTime is the daemon's MaxOpenTime with default settings.
 	defaultOpenTime = 190 * time.Second
 )
@@ -249,6 +247,8 @@ func (w *world) write(minute int) {
 
 // checkWindows checks that each window exists until it is due, and not much longer.
 func (w *world) checkWindows(minute int) {
+	// A window may exist for two hours after its last record has expired. The shortened day of -short allows half of that day.
+	maxLateness := min(2*time.Hour, time.Duration(w.day)*time.Minute/2)
 	for dir, dueMinute := range w.windows {
 		lateness := time.Duration(minute-dueMinute) * time.Minute
 		// The zonal buckets come first, because a window moves from them to the archive.
