@@ -22,8 +22,8 @@ func gcCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gc",
 		Short: "Delete expired objects now, and show why the others are retained",
-		Long: `Have the daemon rewrite every object that has expired records, and wait until it is done. The erasure
-continues after a timeout, and the next run waits for the same erasure.
+		Long: `Wait until the daemon has rewritten every object that has expired records. The erasure continues
+after a timeout, and the next run waits for it.
 
 For each one-minute window of stored data, gc prints whether it is retained or expired, and why.`,
 		Example: "  walbridge backup gc --dry-run",
