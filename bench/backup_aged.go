@@ -15,7 +15,7 @@ import (
 func agedRows(t *trial) []Row {
 	const (
 		week       = "three brokers, one topic of 380 MB, S3 Express and an archive"
-		unarchived = "one broker, 40 writes per second, S3 Express"
+		unarchived = "one broker, four writes per second, S3 Express"
 	)
 	rows := []Row{
 		{Name: "backup.gc_dollars_per_month", Unit: "$/month", Note: "requests per broker, on the tenth day, with seven days of retention"},

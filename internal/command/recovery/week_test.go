@@ -55,8 +55,8 @@ func TestWeekOfBackup(t *testing.T) {
 		require.Less(t, replay, 10*time.Second+windows*13*time.Millisecond)
 	})
 	t.Run("no archive", func(t *testing.T) {
-		minutes := sim.Size(2, 128)
-		backup := agedBackup{brokers: 1, minutes: minutes, zonalMinutes: minutes, writesPerMinute: 2400} // As the synchronous backup.
+		minutes := sim.Size(2, 256)
+		backup := agedBackup{brokers: 1, minutes: minutes, zonalMinutes: minutes, writesPerMinute: 240} // As the asynchronous backup.
 		restore, replay := backup.measure(t)
 		days := float64(minutes) / (24 * 60)
 		t.Attr("unarchived_restore_seconds_per_day", fmt.Sprint(restore.Seconds()/days))
