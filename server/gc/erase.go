@@ -31,7 +31,7 @@ func (e *erasure) fail(err error) { e.err = cmp.Or(e.err, err) }
 // prevent the next erasure.
 func (e *erasure) record(id windowID, result inspectionResult, isRetry bool) (isFinished bool) {
 	switch {
-	case result.err != nil && !isRetry:
+	case errors.Is(result.err, errChanged), result.err != nil && !isRetry:
 		return false
 	case result.err != nil:
 		e.fail(result.err)

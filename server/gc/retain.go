@@ -156,6 +156,9 @@ func (c *Collector) read(ctx context.Context, plan *Plan, dir string, result *in
 	return summarizedWindow{Window: all, summary: summary, isArchived: isArchived}, nil
 }
 
+// errChanged is temporary. It occurs while repair copies an object of the window, or another daemon compacts it.
+var errChanged = errors.New("the objects changed while they were read")
+
 // summarizeExactly returns a window's summary, or an error unless it describes exactly the listed objects.
 func (c *Collector) summarizeExactly(ctx context.Context, w *catalog.Window) (*catalog.Summary, error) {
 	summary, err := w.Summarize(ctx, c.opts.Store)
@@ -165,7 +168,7 @@ func (c *Collector) summarizeExactly(ctx context.Context, w *catalog.Window) (*c
 	case len(summary.Problems) > 0:
 		return nil, fmt.Errorf("the content is unknown: %s", summary.Problems[0].Error)
 	case !summary.IsExact:
-		return nil, errors.New("the objects changed while they were read")
+		return nil, errChanged
 	}
 	return summary, nil
 }
