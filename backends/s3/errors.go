@@ -26,6 +26,12 @@ var errTruncated = errors.New("the response was truncated")
 // errForeignResponse is returned for a response that reports success, but lacks a part that S3 always sends.
 var errForeignResponse = errors.New("check the endpoint and any HTTP proxy: the response is not from an S3 server")
 
+var errPage = fmt.Errorf("%w: it is a web page", errForeignResponse)
+
+// isPage reports whether a Content-Type is that of a web page. Web servers send ETags and ranges too, but no object that
+// Walbridge writes has this type.
+func isPage(contentType string) bool { return strings.HasPrefix(contentType, "text/html") }
+
 var errNoETag = fmt.Errorf("%w: it has no ETag", errForeignResponse)
 
 // invalidCredentialCodes are the S3 error codes that declare a request's credentials invalid.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/walbridge/walbridge/backends"
@@ -52,6 +53,8 @@ func (b *Bucket) checkOffset(ctx context.Context, name string, off int64) error 
 			return cmp.Or(b.get(ctx, name, make([]byte, 1), 0), err)
 		case err != nil:
 			return err
+		case isPage(aws.ToString(head.ContentType)):
+			return errPage
 		case head.ETag == nil:
 			return errNoETag
 		case head.ContentLength == nil || *head.ContentLength < off:
@@ -72,6 +75,9 @@ func (b *Bucket) get(ctx context.Context, name string, p []byte, off int64) erro
 	}
 	// If a server sends more than requested, closing early drops the connection.
 	defer response.Body.Close()
+	if isPage(response.Header.Get("Content-Type")) {
+		return errPage
+	}
 	objectSize, err := checkContentRange(response.Header.Get("Content-Range"), off, last)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/oklog/ulid/v2"
 
@@ -60,6 +61,9 @@ func (b *Bucket) put(ctx context.Context, u upload) error {
 			return err
 		}
 		_ = response.Body.Close()
+		if response.ContentLength != 0 && isPage(response.Header.Get("Content-Type")) { // Some stores give an empty body that type.
+			return errPage
+		}
 		if response.Header.Get("ETag") == "" {
 			return errNoETag
 		}
@@ -100,6 +104,8 @@ func (b *Bucket) checkOwnStamp(ctx context.Context, u upload, existsErr error) e
 		return errors.New("the object existed and has been deleted since")
 	case err != nil:
 		return err
+	case isPage(aws.ToString(head.ContentType)):
+		return errPage
 	case head.ETag == nil:
 		return errNoETag
 	case head.Metadata[stampKey] != u.stamp:

@@ -50,7 +50,7 @@ const (
 	OKWithError     // 200, but the body is an InternalError
 	OKWithSlowDown  // 200, but the body is a SlowDown error after an XML declaration and white space
 	OKTruncated     // 200, but the connection is reset in the middle of an error body
-	ProxyPage       // 200 with an HTML page, as from a proxy
+	ProxyPage       // 200 with an HTML page and its ETag, as from a proxy
 	ProxyEmpty      // 200 without a body
 	ProxyNotFound   // 404 with an HTML page
 
@@ -135,6 +135,7 @@ func (s *Server) pass(w http.ResponseWriter, r *http.Request, q request, fault K
 	switch fault {
 	case BadGateway, ProxyPage, ProxyNotFound:
 		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("ETag", `"page"`)
 		w.WriteHeader(pageStatuses[fault])
 		fmt.Fprint(w, "<html>no S3 here</html>")
 	case ProxyEmpty:
