@@ -145,9 +145,17 @@ func (o *op) recordFailure(err error) {
 		if o.kind == opOpen || o.kind == opWrite {
 			o.zone.breaker.Suspect()
 		}
+		if errors.Is(err, backends.ErrChecksum) || errors.Is(err, backends.ErrTooLarge) { // A smaller probe could succeed.
+			o.raiseProbeSize()
+		}
 		return
 	}
 	o.zone.breaker.RecordFailure(err)
+	o.raiseProbeSize()
+}
+
+// raiseProbeSize makes the next probes as large as the op, if that is a write. The caller holds zone.mu.
+func (o *op) raiseProbeSize() {
 	if o.kind == opWrite {
 		o.zone.failedBytes = min(max(o.zone.failedBytes, o.bytes), maxProbeBytes)
 	}

@@ -107,36 +107,42 @@ func TestIdleZoneCosts(t *testing.T) {
 type narrowBucket struct {
 	backends.Bucket
 	limit *atomic.Int64
+	err   error
 }
 
 func (b narrowBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
 	w, err := b.Bucket.Create(ctx, name)
-	return narrowWriter{w, b.limit}, err
+	return narrowWriter{w, b.limit, b.err}, err
 }
 
 type narrowWriter struct {
 	backends.Writer
 	limit *atomic.Int64
+	err   error
 }
 
 func (w narrowWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 	if int64(len(p)) > w.limit.Load() {
-		return errors.New("connection reset")
+		return w.err
 	}
 	return w.Writer.Append(ctx, p, crc)
 }
 
 // While large writes fail, neither probes nor small writes make a zone healthy. It then recovers without a large write of a caller.
 func TestOnlyLargeWritesFail(t *testing.T) {
-	for _, size := range []int{2000, 3 * maxProbeBytes} {
+	reset := errors.New("connection reset")
+	for _, tc := range []struct {
+		size int
+		err  error
+	}{{2000, reset}, {3 * maxProbeBytes, reset}, {2000, backends.ErrChecksum}, {2000, backends.ErrTooLarge}} {
 		synctest.Test(t, func(t *testing.T) {
 			var limit atomic.Int64
 			limit.Store(1500)
-			z := &cluster{t: t, Bucket: newTest(t, Options{}, narrowBucket{mem.New(mem.Options{}), &limit})}
+			z := &cluster{t: t, Bucket: newTest(t, Options{}, narrowBucket{mem.New(mem.Options{}), &limit, tc.err})}
 			z.running(t)
 			synctest.Wait()
 			for i := range 20 {
-				require.Error(t, backends.Write(t.Context(), z, fmt.Sprint("large/", i), make([]byte, size)))
+				require.Error(t, backends.Write(t.Context(), z, fmt.Sprint("large/", i), make([]byte, tc.size)))
 				z.put(fmt.Sprint("small/", i), frame(i))
 				time.Sleep(3 * time.Second)
 				if failures := i + 1; failures >= z.opts.BreakerFailures {
