@@ -59,11 +59,13 @@ func TestOwnBuckets(t *testing.T) {
 	}
 	c, err := config.Load(configFile, registry.Validate)
 	require.NoError(t, err)
+	const dirPattern = "^" + dirPrefix + "[A-Z0-9]+$"
 	switch {
 	case *deleteFlag != "":
-		require.Regexp(t, "^"+dirPrefix+"[A-Z0-9]+$", *deleteFlag, "-delete needs the directory of a run")
+		require.Regexp(t, dirPattern, *deleteFlag, "-delete needs the directory of a run")
 		require.NoError(t, deleteAll(bucketsOf(t, c, *deleteFlag)))
 	case *dirFlag != "":
+		require.Regexp(t, dirPattern, *dirFlag, "-dir needs the directory of a run") // The steps delete its content.
 		r := newRun(t, c, *dirFlag)
 		r.report = loadReport(t, *reportFlag)
 		r.runSteps(t)
