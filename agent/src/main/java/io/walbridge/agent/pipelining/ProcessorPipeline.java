@@ -16,12 +16,10 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.Deque;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
-import java.util.Set;
 import java.util.concurrent.ConcurrentLinkedQueue;
 
 /**
@@ -33,6 +31,8 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 final class ProcessorPipeline {
     /** While there are this many {@link #extraRequests}, further requests are not pipelined. It bounds the produce purgatory. */
     static final int MAX_EXTRA_REQUESTS = 4096;
+    /** Kafka never responds if it cannot serialize a response. This is twice the Java producer's default request timeout. */
+    static final Duration EXTRA_REQUEST_TTL = Duration.ofMinutes(1);
     /** How often the idle and the closed connections stop being tracked. */
     private static final Duration SWEEP_INTERVAL = Duration.ofSeconds(1);
 
@@ -49,10 +49,10 @@ final class ProcessorPipeline {
     private final Queue<RequestContext> appendedRequests = new ConcurrentLinkedQueue<>();
     /**
      * The requests that have no response yet although their connection has been read again, even if it is closed by now. They are
-     * what pipelining adds to stock Kafka's one request per connection. A malformed request to which Kafka never responds is not
-     * among them, because it is never appended, and so remains the last request of its connection.
+     * what pipelining adds to stock Kafka's one request per connection. A request whose handler has thrown is not among them, because
+     * it remains the last request of its connection. Each has the time of that next read.
      */
-    private final Set<Object> extraRequests = new HashSet<>();
+    private final Map<Object, Long> extraRequests = new HashMap<>();
     private long sweptAt = System.nanoTime();
 
     ProcessorPipeline(ProducePipelining pipelining, Selector selector, Deque<Object> responseQueue) {
@@ -80,7 +80,7 @@ final class ProcessorPipeline {
         if (connection.pendingRequests() > 0) {
             pipelining.pipelinedRequests.increment();
         }
-        connection.latestIncompleteRequest().ifPresent(extraRequests::add);
+        connection.latestIncompleteRequest().ifPresent(previous -> extraRequests.put(previous, System.nanoTime()));
         boolean isPipelined = connection.addRequest(context, kind, body.size, System.nanoTime());
         if (isPipelined) {
             pipelining.awaitingAppend.put(context, this);
@@ -117,8 +117,9 @@ final class ProcessorPipeline {
         }
     }
 
-    /** Stops tracking the connections that are idle or closed. */
-    private void sweep(long now) {
+    /** Stops tracking the connections that are idle or closed, and the requests that have expired. */
+    void sweep(long now) {
+        extraRequests.values().removeIf(since -> now - since >= EXTRA_REQUEST_TTL.toNanos());
         Iterator<Map.Entry<String, PipelinedConnection>> tracked = connections.entrySet().iterator();
         while (tracked.hasNext()) {
             Map.Entry<String, PipelinedConnection> entry = tracked.next();

@@ -36,6 +36,9 @@ public final class ProducePipelining extends DynamicSettings implements Pipelini
     /** The value that stands for acks=all in a Produce request. */
     private static final short ACKS_ALL = -1;
 
+    /** Kafka's limit for the name of a topic. */
+    private static final int MAX_TOPIC_LENGTH = 249;
+
     private static final Logger LOG = LoggerFactory.getLogger(ProducePipelining.class);
 
     /** The pipelined requests that a handler has yet to append, each with the pipeline of its network thread. */
@@ -127,6 +130,10 @@ public final class ProducePipelining extends DynamicSettings implements Pipelini
         // A transactional append can run after the handler has returned, once the coordinator has verified the transaction. The
         // append of the next request could then overtake it.
         if (produce.transactionalId() != null) {
+            return Kind.OTHER;
+        }
+        // Kafka may be unable to serialize a response with such a name.
+        if (produce.data().topicData().stream().anyMatch(topic -> topic.name().length() > MAX_TOPIC_LENGTH)) {
             return Kind.OTHER;
         }
         for (TopicProduceData topic : produce.data().topicData()) {

@@ -16,6 +16,8 @@ final class RecentBatches {
     static final int MAX_BATCHES = 20_000;
 
     final int leaderEpoch;
+    /** No lookup may read before this time, which is a value of the lookup's clock. */
+    long pausedUntil;
     /** Maps an offset to the batch that directly precedes it. The batches that no lookup has reached are missing. */
     private final NavigableMap<Long, Header> precedingBatches = new TreeMap<>();
     /** The log has no readable batch below this offset. */
@@ -31,8 +33,9 @@ final class RecentBatches {
         List<Header> readBelow(long offset);
     }
 
-    RecentBatches(int leaderEpoch) {
+    RecentBatches(int leaderEpoch, long now) {
         this.leaderEpoch = leaderEpoch;
+        pausedUntil = now;
     }
 
     /**

@@ -36,6 +36,8 @@ import java.util.function.LongSupplier;
 final class RetryLookup {
     /** How long one lookup may read. Meanwhile, the log's other producers can occupy all of the broker's request handlers. */
     static final Duration READ_TIMEOUT = Duration.ofMillis(250);
+    /** A default index interval has fewer batches, so it is never cut short, and each lookup that may read makes progress. */
+    private static final int HEADERS_PER_TIME_CHECK = 100;
 
     private static final Logger LOG = LoggerFactory.getLogger(RetryLookup.class);
 
@@ -70,9 +72,7 @@ final class RetryLookup {
             if (entry == null || !isOlderThanEntry(retry, entry)) {
                 return null;
             }
-            NavigableMap<Long, Object> segments = segmentsOf(log);
-            long deadline = nanoClock.getAsLong() + READ_TIMEOUT.toNanos();
-            Header original = cacheOf(log, retry).findBySequence(retry, offset -> readBelow(log, segments, offset, deadline));
+            Header original = findBySequence(log, retry);
             // A client can reuse sequence numbers for new records. It relies on Kafka's error then.
             if (original == null || !RecordBatches.hasContentOf(bytes, original)) {
                 return null;
@@ -87,6 +87,23 @@ final class RetryLookup {
         } catch (Throwable e) {
             logFailure(log, e);
             return null;
+        }
+    }
+
+    /** After a timeout, the log's lookups pause for as long again. The requests that have queued up meanwhile then pass quickly. */
+    private Header findBySequence(Object log, Header retry) throws Throwable {
+        NavigableMap<Long, Object> segments = segmentsOf(log);
+        RecentBatches cache = cacheOf(log, retry);
+        long start = nanoClock.getAsLong();
+        boolean isPaused = start - cache.pausedUntil < 0;
+        long deadline = isPaused ? start : start + READ_TIMEOUT.toNanos();
+        try {
+            return cache.findBySequence(retry, offset -> readBelow(log, segments, offset, deadline));
+        } catch (TimeoutException e) {
+            if (!isPaused) {
+                cache.pausedUntil = nanoClock.getAsLong() + READ_TIMEOUT.toNanos();
+            }
+            throw e;
         }
     }
 
@@ -108,7 +125,7 @@ final class RetryLookup {
         SoftReference<RecentBatches> reference = caches.get(log);
         RecentBatches cache = reference == null ? null : reference.get();
         if (cache == null || cache.leaderEpoch != retry.leaderEpoch()) {
-            cache = new RecentBatches(retry.leaderEpoch());
+            cache = new RecentBatches(retry.leaderEpoch(), nanoClock.getAsLong());
             caches.put(log, new SoftReference<>(cache));
         }
         return cache;
@@ -157,9 +174,8 @@ final class RetryLookup {
             if (headers.size() == RecentBatches.MAX_BATCHES) {
                 throw new IllegalStateException("the offset index is too sparse; lower index.interval.bytes");
             }
-            if (nanoClock.getAsLong() - deadline >= 0) {
-                throw new TimeoutException("Walbridge has searched the log for this batch for " + READ_TIMEOUT.toMillis()
-                        + " ms, and will continue when the producer retries");
+            if (headers.size() % HEADERS_PER_TIME_CHECK == 0 && nanoClock.getAsLong() - deadline >= 0) {
+                throw new TimeoutException("Walbridge needs more time to search the log for this batch, and continues at its retry");
             }
             ByteBuffer bytes = ByteBuffer.allocate(RecordBatches.HEADER_SIZE);
             hooks.readInto.invokeExact(records, (Object) bytes, position);

@@ -129,7 +129,16 @@ class ProcessorPipelineTest {
     }
 
     @Test
-    void pipeliningPausesWhileTooManyRequestsWait() throws Throwable {
+    void aRequestWithAnOverlongTopicIsNotPipelined() throws Throwable {
+        ProduceRequestData data = new ProduceRequestData().setAcks((short) -1);
+        data.topicData().add(new ProduceRequestData.TopicProduceData().setName(RELAYED));
+        data.topicData().add(new ProduceRequestData.TopicProduceData().setName("x".repeat(250)));
+        assertEquals(Kind.OTHER, pipelining.classify(new ProduceRequest(data, PRODUCE_VERSION)));
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true", "false"})
+    void pipeliningPausesWhileTooManyRequestsWait(boolean doesKafkaRespond) throws Throwable {
         Object oldest = receiveTwoRequests("busy-0");
         for (int i = 1; i < ProcessorPipeline.MAX_EXTRA_REQUESTS; i++) {
             receiveTwoRequests("busy-" + i);
@@ -138,7 +147,11 @@ class ProcessorPipelineTest {
         processor.onReceived(late);
         assertFalse(pipelining.awaitingAppend.containsKey(pipelining.requests.context(late)), "the request is pipelined");
 
-        processor.hold(responseTo(oldest));
+        if (doesKafkaRespond) {
+            processor.hold(responseTo(oldest));
+        } else {
+            processor.sweep(System.nanoTime() + ProcessorPipeline.EXTRA_REQUEST_TTL.toNanos());
+        }
         produce(RELAYED);
     }
 
