@@ -113,7 +113,7 @@ func (c *Collector) startErasure(plan *Plan, planErr error) erasureStart {
 	if err := plan.checkCanErase(); err != nil {
 		return erasureStart{err: fmt.Errorf("cannot erase now: %w", err)}
 	}
-	return erasureStart{plan: plan, erasure: c.inspector.beginErasure(plan.adoptionErr)}
+	return erasureStart{plan: plan, erasure: c.inspector.beginErasure(cmp.Or(plan.adoptionErr, plan.postponedErr))}
 }
 
 // checkCanErase returns an error if a pass could leave expired records in a window without noticing, because it has no pins, or

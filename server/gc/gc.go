@@ -18,6 +18,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"log/slog"
 	"maps"
@@ -158,6 +159,8 @@ type Collector struct {
 	adopted map[int32]*brokerState
 	// conflicts has the time at which each conflict of the last pass was first found.
 	conflicts map[conflict]time.Time
+	// rollbackErr stays set, because the conflict disappears whenever the broker stops leading the partition.
+	rollbackErr error
 
 	mu sync.Mutex
 	// haltErr is the error of the last planning.
@@ -302,6 +305,8 @@ type Plan struct {
 	unconfirmedErr error
 	// adoptionErr is set if the inspector lacks windows of the brokers that are not live.
 	adoptionErr error
+	// postponedErr is set if the archive of a broker that is not live has yet to be adopted.
+	postponedErr error
 	// erasure is the erasure that the pass advances, or nil.
 	erasure  *erasure
 	retained Retained
@@ -380,6 +385,8 @@ func (c *Collector) planAdoptedBrokers(ctx context.Context, plan *Plan, scope li
 		if c.opts.Archive != nil && c.opts.Clock.Now().Sub(broker.started) < c.minAge() {
 			brokerScope = zonesOnly
 			hasAdoptedAll = false
+			plan.postponedErr = fmt.Errorf("broker %d is down, and its archive is not collected before %s",
+				id, broker.started.Add(c.minAge()).UTC().Format(time.RFC3339))
 		}
 		// A decommissioned broker keeps its directory forever, but gets no new windows.
 		if brokerScope == zonesAndArchive || broker.hasZonalWindows {

@@ -13,7 +13,7 @@ import (
 const rollbackDelay = 5 * Interval
 
 // ErrRolledBack indicates that the stored pins are ahead of the cluster.
-var ErrRolledBack = errors.New("a cluster that was restored from snapshots needs a new bucket prefix")
+var ErrRolledBack = errors.New("a cluster that was restored from snapshots needs a new bucket prefix; otherwise, restart the daemon")
 
 var errNoReport = errors.New("the agent has not reported its retention pins")
 
@@ -55,8 +55,11 @@ func findConflicts(broker int32, report *framev1.PinSet, stored *catalog.Pins) [
 // cluster, they would release records that Kafka has again.
 //
 // A conflict is normal just after a leader change, and while the broker is stopped or fenced. The error is ErrRolledBack only if a
-// live broker has had the same conflict for rollbackDelay. The caller must hold c.planMu.
+// live broker has had the same conflict for rollbackDelay, and then until the daemon restarts. The caller must hold c.planMu.
 func (c *Collector) confirmPins(stored *catalog.Pins) error {
+	if c.rollbackErr != nil {
+		return c.rollbackErr
+	}
 	earlier := c.conflicts
 	c.conflicts = map[conflict]time.Time{}
 	if stored.IsEmpty() {
@@ -86,6 +89,7 @@ func (c *Collector) confirmPins(stored *catalog.Pins) error {
 		c.conflicts[found] = since
 		if time.Since(since) >= rollbackDelay && !errors.Is(err, ErrRolledBack) {
 			err = fmt.Errorf("the stored pins of %s are ahead of the cluster, so GC deletes no backup; %w", found.partition, ErrRolledBack)
+			c.rollbackErr = err
 		}
 	}
 	return err

@@ -36,6 +36,12 @@ func TestRollback(t *testing.T) {
 			}
 			return leader
 		}},
+		"the leaders move away after the alarm": {stored: deleted, isRetained: true, isRolledBack: true, report: func(uptime time.Duration) Report {
+			if uptime < 10*time.Minute {
+				return leader
+			}
+			return Report{Pins: pins(0)}
+		}},
 		"a deletion": {stored: deleted, report: always(Report{Pins: justDeleted})},
 		"a leader change": {stored: pins(2, 4, 4), report: func(uptime time.Duration) Report {
 			if uptime < 2*time.Minute { // The broker's metadata is far behind.
