@@ -25,6 +25,9 @@ type Listing struct {
 	Problems []catalog.Problem `json:"problems,omitempty"`
 	// Buckets is where the topics were searched.
 	Buckets Buckets `json:"buckets"`
+
+	// hasLiveCluster reports whether any daemon has recently stored something.
+	hasLiveCluster bool
 }
 
 // ListedTopic describes the backup of a topic.
@@ -96,6 +99,7 @@ func (f *foundTopics) describe() *Listing {
 	listing := &Listing{Topics: []ListedTopic{}, Warnings: f.warnings, Buckets: f.buckets}
 	for _, cluster := range f.clusters {
 		listing.Problems = append(listing.Problems, cluster.catalog.Problems...)
+		listing.hasLiveCluster = listing.hasLiveCluster || cluster.catalog.WasLiveAt(f.started)
 	}
 	for _, topic := range f.topics {
 		listing.Topics = append(listing.Topics, topic.describe())
@@ -176,6 +180,8 @@ func (l *Listing) Verify() (topics int, err error) {
 		return 0, errors.New("some clusters were not verified; to verify only one, pass --cluster-id")
 	case !slices.ContainsFunc(l.Topics, func(t ListedTopic) bool { return !t.Deselected }):
 		return 0, errors.New("no topic is backed up")
+	case topics == 0 && !l.hasLiveCluster: // A topic that was created since would be unknown.
+		return 0, fmt.Errorf("%w: the daemons have stored nothing for over an hour", ErrAtRisk)
 	}
 	return topics, nil
 }

@@ -60,7 +60,7 @@ func (c *Catalog) ReadTopics(ctx context.Context, retention time.Duration) ([]To
 	}
 	topics := slices.Collect(maps.Values(byID))
 	for _, delay := range rereadDelays {
-		if time.Since(c.lastActivity) > LiveAge || !slices.ContainsFunc(topics, Topic.looksIncomplete) {
+		if !c.WasLiveAt(time.Now()) || !slices.ContainsFunc(topics, Topic.looksIncomplete) {
 			break
 		}
 		select {
