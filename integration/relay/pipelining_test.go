@@ -239,9 +239,9 @@ func (s *pipeliningSuite) testMixedRequests(t *testing.T) {
 	}
 }
 
-// A network thread stops pipelining at 4,096 pending requests, which are 64 full pipelines.
+// A network thread stops pipelining at 4,096 pending requests, besides the one that stock Kafka allows each connection.
 func (s *pipeliningSuite) testNetworkThreadLimit(t *testing.T) {
-	const connections, depth = 64, 64
+	const connections, depth = 128, 1 + 32
 	last, requests := s.dial(t), times(depth, s.request("relayed", -1, 10))
 	start := logEnd(last, "relayed")
 	resume := s.pauseFollower(t)

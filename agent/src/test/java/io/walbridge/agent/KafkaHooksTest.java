@@ -11,14 +11,18 @@ import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.HookModule;
 import io.walbridge.agent.hook.KafkaVersion;
 import io.walbridge.agent.hook.StockKafka;
+import io.walbridge.agent.hook.Stubs;
 import io.walbridge.agent.hook.Weaver;
 import io.walbridge.agent.hook.WovenMethod;
+import io.walbridge.agent.relay.hooks.FetchPath;
+import io.walbridge.agent.relay.hooks.FetcherEvents;
 import io.walbridge.agent.relay.hooks.RelayAdvice;
 import net.bytebuddy.ByteBuddy;
 import net.bytebuddy.description.modifier.Visibility;
 import net.bytebuddy.dynamic.DynamicType;
 import net.bytebuddy.dynamic.loading.ByteArrayClassLoader;
 import net.bytebuddy.dynamic.loading.ClassLoadingStrategy;
+import net.bytebuddy.dynamic.loading.MultipleParentClassLoader;
 import net.bytebuddy.implementation.FixedValue;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.junit.jupiter.api.DynamicTest;
@@ -121,19 +125,31 @@ class KafkaHooksTest {
     }
 
     /** Kafka passes the delay to the state after a truncation, which starts it again. */
-    @ParameterizedTest
-    @CsvSource({"-1000, 0", "60000, 1000"})
-    void anExpiredBackoffHasNoDelayLeft(long dueInMs, long wantDelayMs) throws Exception {
+    @Test
+    void anExpiredBackoffHasNoDelayLeftWithTheRelay() throws Exception {
+        assertEquals(Optional.of(1000L), delayOfBackoff(-1000));
+        FetcherEvents.enableLeaderHooks((FetchPath) Stubs.withFields(FetchPath.class, Map.of()), null);
+        try {
+            assertEquals(Optional.of(0L), delayOfBackoff(-1000));
+            assertEquals(Optional.of(1000L), delayOfBackoff(60_000));
+        } finally {
+            FetcherEvents.disableLeaderHooks();
+        }
+    }
+
+    /** Returns what the woven Kafka reports as the delay of a backoff of 1,000 ms. */
+    private static Object delayOfBackoff(long dueInMs) throws Exception {
         WovenMethod hook = RelayAdvice.MODULE.methods().stream().filter(KafkaHooksTest::isBackoff).findAny().orElseThrow();
         String className = hook.method().owner().names().get(0);
         try (var stock = StockKafka.newest().loader();
              InputStream in = stock.getResourceAsStream(className.replace('.', '/') + ".class")) {
             byte[] woven = Weaver.weave(stock, className, in.readAllBytes(), List.of(hook));
-            Class<?> type = new ByteArrayClassLoader.ChildFirst(stock, Map.of(className, woven)).loadClass(className);
+            ClassLoader withAgent = new MultipleParentClassLoader(List.of(stock, FetcherEvents.class.getClassLoader()));
+            Class<?> type = new ByteArrayClassLoader.ChildFirst(withAgent, Map.of(className, woven)).loadClass(className);
             Optional<?> none = Optional.empty();
             Object state = Stream.of(type.getConstructors()).filter(c -> c.getParameterCount() == 8).findAny().orElseThrow()
                     .newInstance(none, 0L, none, 0, Optional.of(1000L), null, none, Optional.of(System.currentTimeMillis() + dueInMs));
-            assertEquals(Optional.of(wantDelayMs), type.getMethod("delay").invoke(state));
+            return type.getMethod("delay").invoke(state);
         }
     }
 
@@ -147,8 +163,7 @@ class KafkaHooksTest {
             try (InputStream stock = loader.getResourceAsStream(className.replace('.', '/') + ".class")) {
                 if (stock != null) {
                     byte[] classFile = Weaver.weave(loader, className, stock.readAllBytes(), List.of(woven));
-                    String callee = isBackoff(woven) ? "currentTimeMillis" : "io/walbridge/agent";
-                    return new String(classFile, StandardCharsets.ISO_8859_1).contains(callee);
+                    return new String(classFile, StandardCharsets.ISO_8859_1).contains("io/walbridge/agent");
                 }
             } catch (IOException e) {
                 throw new UncheckedIOException(e);
