@@ -18,7 +18,7 @@ type doctorOptions struct {
 	config  configFlags
 	verbose bool
 	output  outputFormat
-	timeout time.Duration
+	timeout timeoutFlag
 }
 
 func doctorCommand() *cobra.Command {
@@ -39,10 +39,7 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 		Example: "  runuser -u walbridge -- walbridge doctor",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if o.timeout <= 0 {
-				return usageErrorf("--timeout must be positive")
-			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
+			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout.Duration)
 			defer cancel()
 			ctx, stop := cancelOnHangup(ctx)
 			defer stop()
@@ -52,7 +49,7 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 	flags := cmd.Flags()
 	flags.BoolVar(&o.verbose, "verbose", false, "also list the checks that passed or were skipped")
 	flags.StringVar(&o.AgentJar, "agent", agentJar, "path of the agent jar")
-	flags.DurationVar(&o.timeout, "timeout", time.Minute, "timeout for the whole command")
+	o.timeout.addFlag(cmd, time.Minute)
 	o.config.addFlags(cmd)
 	addTargetFlag(cmd, &o.Daemon)
 	o.output.addFlag(cmd)

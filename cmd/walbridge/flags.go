@@ -198,6 +198,25 @@ func (f *outputFormat) newLogger(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, nil))
 }
 
+// timeoutFlag is the value of --timeout. It implements pflag.Value.
+type timeoutFlag struct{ time.Duration }
+
+func (f *timeoutFlag) addFlag(cmd *cobra.Command, defaultValue time.Duration) {
+	f.Duration = defaultValue
+	cmd.Flags().Var(f, "timeout", "timeout for the whole command")
+}
+
+func (f *timeoutFlag) Set(text string) error {
+	timeout, err := time.ParseDuration(text)
+	if err != nil || timeout <= 0 {
+		return errors.New("must be a positive duration, such as 30s")
+	}
+	f.Duration = timeout
+	return nil
+}
+
+func (f *timeoutFlag) Type() string { return "duration" }
+
 // timeFlag is an RFC 3339 timestamp or a duration before now. It implements pflag.Value.
 type timeFlag struct{ time.Time }
 

@@ -14,7 +14,7 @@ type gcOptions struct {
 	daemon  daemonFlags
 	dryRun  bool
 	output  outputFormat
-	timeout time.Duration
+	timeout timeoutFlag
 }
 
 func gcCommand() *cobra.Command {
@@ -29,16 +29,13 @@ For each one-minute window of stored data, gc prints whether it is retained or e
 		Example: "  walbridge backup gc --dry-run",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if o.timeout <= 0 {
-				return usageErrorf("--timeout must be positive")
-			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
+			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout.Duration)
 			defer cancel()
 			return o.run(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "list the windows without deleting objects")
-	cmd.Flags().DurationVar(&o.timeout, "timeout", time.Hour, "timeout for the whole command")
+	o.timeout.addFlag(cmd, time.Hour)
 	o.daemon.addFlags(cmd)
 	o.output.addFlag(cmd)
 	return cmd

@@ -98,7 +98,7 @@ func TestUsage(t *testing.T) {
 		{"status --target /run/w.sock", exitUsage, "must be unix:///path"},
 		{"status --target tcp://localhost:9476", exitUsage, "must be unix:///path"},
 		{"status --target unix:///" + strings.Repeat("x", 107), exitUsage, "at most 107 bytes, this one has 108"},
-		{"backup gc --timeout 0", exitUsage, "--timeout must be positive"},
+		{"backup gc --timeout 0", exitUsage, "must be a positive duration"},
 		{"status --target unix:///none --timeout 1m", exitFailed, "the daemon is not running: no socket at /none"},
 	} {
 		t.Run(tc.args, func(t *testing.T) { expect(t, tc.code, tc.want, strings.Fields(tc.args)...) })

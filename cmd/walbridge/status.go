@@ -19,7 +19,7 @@ type statusOptions struct {
 	kafka   kafkaFlags
 	output  outputFormat
 	cluster bool
-	timeout time.Duration
+	timeout timeoutFlag
 }
 
 func statusCommand() *cobra.Command {
@@ -43,9 +43,6 @@ Exit code 1 means that the relay or the backup has a problem, or that no daemon 
 			if o.cluster != (o.kafka.bootstrap != "") {
 				return usageErrorf("--cluster and --bootstrap-server must be used together")
 			}
-			if o.timeout <= 0 {
-				return usageErrorf("--timeout must be positive")
-			}
 			return o.run(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
@@ -53,12 +50,12 @@ Exit code 1 means that the relay or the backup has a problem, or that no daemon 
 	o.kafka.addFlags(cmd)
 	o.output.addFlag(cmd)
 	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "show the traffic between all brokers")
-	cmd.Flags().DurationVar(&o.timeout, "timeout", 5*time.Second, "timeout for the whole command")
+	o.timeout.addFlag(cmd, 5*time.Second)
 	return cmd
 }
 
 func (o *statusOptions) run(ctx context.Context, w io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, o.timeout)
+	ctx, cancel := context.WithTimeout(ctx, o.timeout.Duration)
 	defer cancel()
 	query := o.queryDaemon
 	if o.cluster {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestStatusUsage(t *testing.T) {
-	expect(t, exitUsage, "must be positive", "status", "--timeout", "0")
+	expect(t, exitUsage, "must be a positive duration", "status", "--timeout", "0")
 	expect(t, exitUsage, "must be unix", "status", "--target", "/run/w.sock")
 	expect(t, exitUsage, "1 to 65535", "status", "--cluster", "--bootstrap-server", "a:9092,b:99999")
 }
