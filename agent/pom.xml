@@ -57,10 +57,6 @@
     <!-- A separate name, so that a broker that starts during a build never loads the unshaded jar. -->
     <finalName>walbridge-agent-plain</finalName>
     <resources>
-      <!-- The notices that the libraries' own jars lack. -->
-      <resource>
-        <directory>src/main/resources</directory>
-      </resource>
       <!-- The table of client libraries, which the agent shares with the report. -->
       <resource>
         <directory>../report/library</directory>
@@ -71,12 +67,49 @@
       </resource>
     </resources>
     <plugins>
-      <!-- Lists the jar's libraries for tools/sbom. It leaves out the annotations, as the jar does. -->
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
         <version>3.8.1</version>
         <executions>
+          <!-- Adds the notices that the libraries' jars do not have in META-INF. -->
+          <execution>
+            <id>notices</id>
+            <phase>prepare-package</phase>
+            <goals>
+              <goal>unpack</goal>
+            </goals>
+            <configuration>
+              <artifactItems>
+                <!-- Only Netty's native jars have its NOTICE, and the licenses of the code that it embeds. -->
+                <artifactItem>
+                  <groupId>io.netty</groupId>
+                  <artifactId>netty-codec-native-quic</artifactId>
+                  <version>${netty.version}</version>
+                  <classifier>linux-x86_64</classifier>
+                  <includes>META-INF/NOTICE.txt,META-INF/license/*</includes>
+                  <outputDirectory>${project.build.outputDirectory}/META-INF/licenses/netty</outputDirectory>
+                  <fileMappers>
+                    <fileMapper implementation="org.codehaus.plexus.components.io.filemappers.FlattenFileMapper"/>
+                  </fileMappers>
+                </artifactItem>
+                <!-- Protocol Buffers has its license only in the headers of its .proto files. This is the shortest. -->
+                <artifactItem>
+                  <groupId>com.google.protobuf</groupId>
+                  <artifactId>protobuf-java</artifactId>
+                  <version>${protobuf.version}</version>
+                  <includes>google/protobuf/empty.proto</includes>
+                  <outputDirectory>${project.build.outputDirectory}/META-INF/licenses</outputDirectory>
+                  <fileMappers>
+                    <fileMapper implementation="org.codehaus.plexus.components.io.filemappers.MergeFileMapper">
+                      <targetName>protobuf-java</targetName>
+                    </fileMapper>
+                  </fileMappers>
+                </artifactItem>
+              </artifactItems>
+            </configuration>
+          </execution>
+          <!-- Lists the jar's libraries for tools/sbom. It leaves out the annotations, as the jar does. -->
           <execution>
             <phase>package</phase>
             <goals>
@@ -133,6 +166,14 @@
                   <artifact>com.google.guava:failureaccess</artifact>
                   <excludes>
                     <exclude>META-INF/LICENSE</exclude>
+                  </excludes>
+                </filter>
+                <filter>
+                  <artifact>io.netty:netty-codec-http</artifact>
+                  <excludes>
+                    <exclude>**/websocketx/**</exclude>
+                    <exclude>**/rtsp/**</exclude>
+                    <exclude>**/spdy/**</exclude>
                   </excludes>
                 </filter>
                 <filter>

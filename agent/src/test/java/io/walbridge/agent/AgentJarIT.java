@@ -24,6 +24,8 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.slf4j.LoggerFactory;
 
 import java.io.File;
@@ -87,6 +89,25 @@ class AgentJarIT {
     void containsOnlyOwnAndRelocatedClasses() {
         assertEquals(List.of(), files(jar)
                 .filter(name -> ALLOWED.stream().noneMatch(allowed -> allowed.matcher(name).matches())).toList());
+    }
+
+    @ParameterizedTest
+    @CsvSource({
+        "LICENSE, Apache License",
+        "NOTICE, Rafael Winterhalter",
+        "licenses/ASM, INRIA",
+        "licenses/netty/NOTICE.txt, The Netty Project",
+        "licenses/netty/LICENSE.slf4j.txt, QOS.ch",
+        "licenses/protobuf-java, Redistributions in binary form",
+    })
+    void carriesTheNoticesOfItsLibraries(String file, String text) throws IOException {
+        assertTrue(new String(read("META-INF/" + file)).contains(text));
+    }
+
+    @Test
+    void omitsTheUnusedPartsOfNetty() {
+        Pattern unused = Pattern.compile("/netty/handler/(proxy|codec/(compression|socksx?|rtsp|spdy|http/websocketx))/");
+        assertEquals(List.of(), files(jar).filter(unused.asPredicate()).toList());
     }
 
     @Test
