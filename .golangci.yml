@@ -67,6 +67,7 @@ linters:
             - github.com/walbridge/walbridge/internal/human
             - github.com/walbridge/walbridge/internal/shell
             - github.com/walbridge/walbridge/internal/sim
+            - github.com/walbridge/walbridge/internal/sleep
             - github.com/walbridge/walbridge/internal/topiclist
           deny:
             - {pkg: github.com/walbridge/walbridge/internal, desc: the daemon does not depend on the commands}
@@ -112,6 +113,7 @@ linters:
             - github.com/walbridge/walbridge/backends/breaker
             - github.com/walbridge/walbridge/backends/internal
             - github.com/walbridge/walbridge/backends/latency
+            - github.com/walbridge/walbridge/internal/sleep
           deny:
             - {pkg: github.com/walbridge/walbridge, desc: a backend or decorator depends only on the Bucket interface}
         backend-metrics:

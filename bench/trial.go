@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // trial is the scope of a measurement. As in a test, require aborts it, and its resources are released when it ends.
@@ -48,7 +48,7 @@ func (t *trial) scope(f func(*trial)) {
 }
 
 // sleep aborts the trial if it is interrupted.
-func (t *trial) sleep(d time.Duration) { require.NoError(t, await.Sleep(t.ctx, d)) }
+func (t *trial) sleep(d time.Duration) { require.NoError(t, sleep.For(t.ctx, d)) }
 
 // Errorf implements [require.TestingT].
 func (t *trial) Errorf(format string, args ...any) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // faultKind is the fault of one operation.
@@ -42,8 +44,10 @@ func (c *call) run(ctx context.Context, whole, part, corrupted step) error {
 		ctx, cancel = context.WithTimeout(ctx, c.timeout)
 		defer cancel()
 	}
-	if err := sleep(ctx, c.latency); err != nil {
-		return c.wrap(err)
+	if c.latency > 0 {
+		if err := sleep.For(ctx, c.latency); err != nil {
+			return c.wrap(err)
+		}
 	}
 	switch c.faultKind {
 	case fail:
@@ -87,20 +91,5 @@ func (c *call) flip(p []byte) {
 	if len(p) > 0 {
 		bit := c.at % uint64(8*len(p))
 		p[bit/8] ^= 1 << (bit % 8)
-	}
-}
-
-// sleep waits for d or ctx cancellation.
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/walbridge/walbridge/backends/internal/retry"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 const (
@@ -159,7 +160,7 @@ func (r *refresher) run(ctx context.Context) {
 		}
 		if err != nil {
 			r.recordFailure(err)
-			retry.Sleep(ctx, retry.Jitter(backoff))
+			_ = sleep.For(ctx, retry.Jitter(backoff))
 			backoff = min(2*backoff, fetchPause)
 			continue
 		}
@@ -224,7 +225,7 @@ func (r *refresher) sleepUntilRenewal(ctx context.Context, lifetime time.Duratio
 	if lifetime == 0 {
 		interval = reloadInterval
 	}
-	retry.Sleep(ctx, fetchPause)
+	_ = sleep.For(ctx, fetchPause)
 	select {
 	case <-time.After(interval - fetchPause):
 	case <-r.renewNow:

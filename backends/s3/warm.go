@@ -6,7 +6,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/walbridge/walbridge/backends/internal/retry"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // warmInterval is how often each kept connection is used, so that the servers do not close it as idle.
@@ -25,6 +25,6 @@ func (b *Bucket) keepWarm(ctx context.Context) {
 			})
 		}
 		group.Wait()
-		retry.Sleep(ctx, warmInterval)
+		_ = sleep.For(ctx, warmInterval)
 	}
 }

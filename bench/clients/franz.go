@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // franz is the driver for franz-go.
@@ -124,7 +124,7 @@ func (f *franz) commitTransactions(ctx context.Context, w Workload) (float64, er
 func pace(ctx context.Context, w Workload, op func(i int) error) error {
 	start := time.Now()
 	for i := range w.Count {
-		if err := await.Sleep(ctx, time.Duration(i)*time.Second/time.Duration(w.Rate)-time.Since(start)); err != nil {
+		if err := sleep.For(ctx, time.Duration(i)*time.Second/time.Duration(w.Rate)-time.Since(start)); err != nil {
 			return err
 		}
 		if err := op(i); err != nil {

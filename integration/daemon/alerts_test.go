@@ -22,6 +22,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/internal/feature"
+	"github.com/walbridge/walbridge/internal/sleep"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
@@ -304,7 +305,7 @@ func (h *monitoredHost) stopBroker() {
 
 // runAgent copies a section again and again, and reports a synchronous partition as stalled while that fails.
 func (h *monitoredHost) runAgent(ctx context.Context, client agenttest.Client) {
-	for sleep(ctx, 500*time.Millisecond) {
+	for sleep.For(ctx, 500*time.Millisecond) == nil {
 		if !h.hasAgent.Load() {
 			continue
 		}

@@ -26,6 +26,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/integration/harness/testca"
 	"github.com/walbridge/walbridge/integration/harness/upload"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // TestExporter lets Prometheus scrape the exporters of two clusters. One has the agent and the selector, the other is stock Kafka,
@@ -101,7 +102,7 @@ func testConstantLoad(t *testing.T, measured, stock *fixture.Cluster) {
 		servers[scrapeInterval] = startPrometheus(t, fixture.RepoPath(t, alertRules), scrapeInterval, exporters...)
 	}
 	fixture.Eventually(t, "the scrapes fill the longest window", func(ctx context.Context) error {
-		_ = await.Sleep(ctx, time.Second)
+		_ = sleep.For(ctx, time.Second)
 		scrapes := servers[15*time.Second].latest(t, `min(count_over_time(up[1h]))`)
 		return fixture.ErrorUnless(scrapes >= 6, "%v scrapes", scrapes)
 	})
@@ -172,7 +173,7 @@ func testRestartsAndChurn(t *testing.T, c *fixture.Cluster) {
 	steady.Go(func() {
 		client := producers.connect(t, "steady", 1)
 		defer client.Close()
-		for await.Sleep(ctx, 200*time.Millisecond) == nil {
+		for sleep.For(ctx, 200*time.Millisecond) == nil {
 			producers.send(t, client, 10_000)
 		}
 	})

@@ -21,11 +21,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
+	"github.com/walbridge/walbridge/internal/sleep"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -145,7 +145,7 @@ func startUploads(t *testing.T, d *daemon.Daemon) {
 	var group sync.WaitGroup
 	t.Cleanup(group.Wait)
 	group.Go(func() {
-		for sleep(t.Context(), time.Millisecond) {
+		for sleep.For(t.Context(), time.Millisecond) == nil {
 			if _, err := newUpload(1000).Do(t.Context(), d.Client()); err == nil {
 				uploaded.Add(1)
 			}
@@ -194,6 +194,3 @@ func httpStatus(t *testing.T, client *http.Client, url string) int {
 	require.NoError(t, response.Body.Close())
 	return response.StatusCode
 }
-
-// sleep returns false if ctx is canceled first.
-func sleep(ctx context.Context, d time.Duration) bool { return await.Sleep(ctx, d) == nil }

@@ -18,11 +18,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // recorder collects a client's latencies between two samples. It is safe for concurrent use.
@@ -110,7 +110,7 @@ func (c *zonedClients) startConsumers(ctx context.Context) error {
 func (c *zonedClients) consume(ctx context.Context, consumer sarama.ConsumerGroup) {
 	for {
 		err := consumer.Consume(ctx, []string{bulkTopic}, latencyHandler{&c.endToEnd})
-		if errors.Is(err, sarama.ErrClosedConsumerGroup) || await.Sleep(ctx, time.Second) != nil {
+		if errors.Is(err, sarama.ErrClosedConsumerGroup) || sleep.For(ctx, time.Second) != nil {
 			return
 		}
 	}

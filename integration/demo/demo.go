@@ -15,11 +15,11 @@ import (
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/artifact"
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/internal/sleep"
 	"github.com/walbridge/walbridge/server/cost"
 )
 
@@ -289,7 +289,7 @@ func (c *cluster) runPhase(ctx context.Context, s step) (p phase, err error) {
 // measure samples the load for the given time, and shows the progress under the label.
 func (c *cluster) measure(ctx context.Context, label string, length time.Duration) (samples []sample, err error) {
 	for range length / sampleInterval {
-		if err := errors.Join(await.Sleep(ctx, sampleInterval), c.bed.ExitErr(), c.orders.process.ExitErr()); err != nil {
+		if err := errors.Join(sleep.For(ctx, sampleInterval), c.bed.ExitErr(), c.orders.process.ExitErr()); err != nil {
 			return nil, err
 		}
 		s, err := c.sample(ctx)

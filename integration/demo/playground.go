@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/internal/shell"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 const (
@@ -145,13 +145,13 @@ The playground is ready. Press Ctrl-C to stop it and delete its files.
 
 // restartDaemons restarts each daemon that has exited, as systemd would, until ctx is done.
 func (c *cluster) restartDaemons(ctx context.Context) error {
-	for await.Sleep(ctx, time.Second) == nil {
+	for sleep.For(ctx, time.Second) == nil {
 		for _, zone := range c.bed.Zones {
 			if zone.Daemon.ExitErr() == nil {
 				continue
 			}
 			logf("the daemon of %s has exited; restarting it in %v", zone.Name, restartDelay)
-			if err := await.Sleep(ctx, restartDelay); err != nil {
+			if err := sleep.For(ctx, restartDelay); err != nil {
 				return err
 			}
 			// It becomes ready only when it has a quorum of buckets, which the user may have moved.

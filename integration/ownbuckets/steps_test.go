@@ -22,6 +22,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/internal/sleep"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/format/frame"
@@ -302,12 +303,12 @@ func (r *run) testArchive(t *testing.T) {
 		dir := frame.Dir(r.cluster.Cluster.ID, int32(z.Broker.ID))
 		r.report.requireNoError(t, await.Until(t.Context(), 6*time.Minute, "a window has moved to the archive", func(ctx context.Context) error {
 			if _, err := z.Daemon.Run(ctx, "backup", "gc"); err != nil {
-				return errors.Join(err, await.Sleep(ctx, 10*time.Second))
+				return errors.Join(err, sleep.For(ctx, 10*time.Second))
 			}
 			if r.hasArchivedWindow(t, dir) {
 				return nil
 			}
-			return errors.Join(fmt.Errorf("broker %d has none", z.Broker.ID), await.Sleep(ctx, 10*time.Second))
+			return errors.Join(fmt.Errorf("broker %d has none", z.Broker.ID), sleep.For(ctx, 10*time.Second))
 		}))
 	}
 }

@@ -18,11 +18,11 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/internal/sleep"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -190,7 +190,7 @@ func (g *guide) followWithRestart(t *testing.T, heading string) {
 func (g *guide) awaitRelayedFlows(t *testing.T, want int) {
 	t.Helper()
 	fixture.Eventually(t, "the status shows the relayed flows", func(ctx context.Context) error {
-		_ = await.Sleep(ctx, 2*time.Second) // kubectl takes CPU time from the brokers.
+		_ = sleep.For(ctx, 2*time.Second) // kubectl takes CPU time from the brokers.
 		out, err := g.Try(ctx, g.prelude+"in_cluster status --cluster --output json 2>/dev/null")
 		if err != nil {
 			return err

@@ -28,6 +28,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/internal/sim"
+	"github.com/walbridge/walbridge/internal/sleep"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
@@ -261,7 +262,7 @@ func awaitArchived(t *testing.T, c *fixture.Cluster, producer *load.Steady, arch
 			runGC()
 			objects, err := filepath.Glob(filepath.Join(archive, "*", strconv.Itoa(z.Broker.ID), "*", "*", "*"))
 			if len(objects) == 0 {
-				return errors.Join(fmt.Errorf("no objects of broker %d", z.Broker.ID), err, await.Sleep(ctx, 5*time.Second))
+				return errors.Join(fmt.Errorf("no objects of broker %d", z.Broker.ID), err, sleep.For(ctx, 5*time.Second))
 			}
 			return nil
 		}))

@@ -20,12 +20,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/internal/sleep"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/cost"
 )
@@ -162,7 +162,7 @@ func (c *billedCluster) awaitSmallBatches(t *testing.T, topic string) {
 	const minBytesPerRecord = 250 // A record takes about 212 bytes, and the header of a batch 61.
 	var size, end int64
 	fixture.Eventually(t, "the batches are small", func(ctx context.Context) error {
-		if err := await.Sleep(ctx, time.Second); err != nil {
+		if err := sleep.For(ctx, time.Second); err != nil {
 			return err
 		}
 		ends, err := c.Admin().ListEndOffsets(ctx, topic)
@@ -274,7 +274,7 @@ func recordSavings(t *testing.T, z *testbed.Zone, prices cost.Prices) *savingsHi
 			return err
 		}
 		h.samples = append(h.samples, savingsSample{at: time.Now(), dollars: h.saved(status.GetRelay())})
-		return await.Sleep(t.Context(), time.Second)
+		return sleep.For(t.Context(), time.Second)
 	})
 	return h
 }

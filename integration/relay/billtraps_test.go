@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/netns"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 const (
@@ -87,7 +87,7 @@ func (c *billedCluster) startRefetching(t *testing.T, name string) {
 		if _, err := request.RequestWith(t.Context(), client.Broker(leader)); err != nil {
 			return err
 		}
-		return await.Sleep(t.Context(), time.Until(start.Add(time.Duration(round)*time.Second/8)))
+		return sleep.For(t.Context(), time.Until(start.Add(time.Duration(round)*time.Second/8)))
 	})
 }
 

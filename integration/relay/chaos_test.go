@@ -26,6 +26,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/internal/sim"
+	"github.com/walbridge/walbridge/internal/sleep"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -222,7 +223,7 @@ func (s *schedule) toggleRoutes(t *testing.T, c cluster) (restore func()) {
 	stop := repeat(t, func(round int) error {
 		err := set([]string{direct, ""}[round%2])
 		changes++
-		_ = await.Sleep(toggling, interval) // Only restore interrupts it.
+		_ = sleep.For(toggling, interval) // Only restore interrupts it.
 		return err
 	})
 	return func() {

@@ -19,11 +19,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 const (
@@ -134,7 +134,7 @@ func (c *billedCluster) startCopyingOffsets(t *testing.T, topic string, groups .
 	for _, group := range groups {
 		repeat(t, func(int) error {
 			_ = c.copyOffsets(t.Context(), topic, group) // It can fail during the rolling restart.
-			return await.Sleep(t.Context(), time.Second)
+			return sleep.For(t.Context(), time.Second)
 		})
 	}
 	c.awaitCommits(t, groups...)
@@ -156,7 +156,7 @@ func (c *billedCluster) startBursts(t *testing.T, topic string, host *netns.Host
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	repeat(t, func(int) error {
-		err := await.Sleep(t.Context(), time.Until(time.Now().Truncate(burstPeriod).Add(burstPeriod)))
+		err := sleep.For(t.Context(), time.Until(time.Now().Truncate(burstPeriod).Add(burstPeriod)))
 		for range 240 {
 			client.Produce(t.Context(), &kgo.Record{Key: randomValue(8)(), Value: randomValue(10_000)()}, nil)
 		}
@@ -242,7 +242,7 @@ func checkMembersLocal(ctx context.Context, members []*member) error {
 		local, remote := m.host.Received()
 		before = append(before, consumerCounters{localBytes: local, crossAZBytes: remote})
 	}
-	if err := await.Sleep(ctx, burstPeriod); err != nil {
+	if err := sleep.For(ctx, burstPeriod); err != nil {
 		return err
 	}
 	for i, m := range members {

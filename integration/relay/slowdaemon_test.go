@@ -11,11 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // TestSlowDaemon lets a daemon run for 5 ms of every 100, as under a CPU limit. It still responds to heartbeats, but
@@ -43,8 +43,8 @@ func TestSlowDaemon(t *testing.T) {
 
 			slow, start := zones[tc.slowReplica], time.Now()
 			unthrottle := repeat(t, func(int) error {
-				return errors.Join(slow.Daemon.Pause(), await.Sleep(ctx, 95*time.Millisecond),
-					slow.Daemon.Resume(), await.Sleep(ctx, 5*time.Millisecond))
+				return errors.Join(slow.Daemon.Pause(), sleep.For(ctx, 95*time.Millisecond),
+					slow.Daemon.Resume(), sleep.For(ctx, 5*time.Millisecond))
 			})
 			defer unthrottle()
 			fixture.Eventually(t, "the leader reports a failing relay", func(ctx context.Context) error {
@@ -54,7 +54,7 @@ func TestSlowDaemon(t *testing.T) {
 			})
 			t.Logf("failure reported after %v", time.Since(start))
 			// Kafka shrinks an ISR within 1.5 times replica.lag.time.max.ms. This period also spans several retries.
-			require.NoError(t, await.Sleep(ctx, time.Until(start.Add(24*time.Second))))
+			require.NoError(t, sleep.For(ctx, time.Until(start.Add(24*time.Second))))
 			t.Logf("highest acks=all latency on the direct topic: %v", orders.MaxLatency(start))
 			unthrottle()
 			awaitRoute(t, zones[0], bulk.topic, true, topicKey)

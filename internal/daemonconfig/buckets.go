@@ -14,6 +14,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/sleep"
 	"github.com/walbridge/walbridge/server/config"
 )
 
@@ -60,9 +61,7 @@ func OpenZones(ctx context.Context, zones []config.Zone) []backends.Zone {
 func watchBucket(ctx context.Context, z backends.Zone) {
 	delay := slowResponse // A command that ends sooner needs no probe.
 	for {
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if sleep.For(ctx, delay) != nil {
 			return
 		}
 		delay = probeInterval

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/walbridge/walbridge/internal/sleep"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
@@ -47,9 +48,7 @@ func (d *instance) claimIncarnation(ctx context.Context) (uint32, bool) {
 			loggedAt = time.Now()
 			d.opts.Logger.Warn("waiting for a quorum of buckets; rejecting backup uploads", "err", err)
 		}
-		select {
-		case <-time.After(backoff):
-		case <-ctx.Done():
+		if sleep.For(ctx, backoff) != nil {
 			return 0, false
 		}
 		backoff = min(2*backoff, maxClaimBackoff)

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/sleep"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -87,9 +88,7 @@ func (m *routeMonitor) run(ctx context.Context) {
 			return
 		}
 		m.publish(summarizeRoutes(m.routes, m.allowsNAT))
-		select {
-		case <-time.After(m.interval()):
-		case <-ctx.Done():
+		if sleep.For(ctx, m.interval()) != nil {
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/sleep"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 )
@@ -67,9 +68,7 @@ func (c *Collector) runPinWrites(ctx context.Context) {
 	var last pinsWrite
 	var lastSearch time.Time
 	for {
-		select {
-		case <-time.After(reportInterval):
-		case <-ctx.Done():
+		if sleep.For(ctx, reportInterval) != nil {
 			return
 		}
 		if c.opts.Report().IsBackupDisabled && !c.hasFoundPins.Load() && time.Since(lastSearch) >= searchInterval {

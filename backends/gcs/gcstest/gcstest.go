@@ -185,14 +185,3 @@ func (s *Server) Count(op Op) int {
 	defer s.mu.Unlock()
 	return s.counts[op]
 }
-
-// pause waits for d or ctx cancellation.
-func pause(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}

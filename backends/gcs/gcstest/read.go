@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // maxMessage is the maximum payload of a message in bytes, as in the real service.
@@ -95,7 +97,7 @@ type readSpec struct{ bucket, name, handle string }
 
 // openStream simulates the authorization and the metadata lookup of a stream without a read handle.
 func (s *Server) openStream(stream grpc.ServerStream) {
-	pause(stream.Context(), s.opts.Latency.Open)
+	_ = sleep.For(stream.Context(), s.opts.Latency.Open)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.counts[Open]++
@@ -142,7 +144,7 @@ func (s *Server) readRange(stream grpc.ServerStream, spec readSpec, off, length 
 		r = byteRange{off: off, data: data, metadata: o.metadata(), handle: o.readHandle}
 		return nil
 	})
-	pause(stream.Context(), s.opts.Latency.Read.Sample(nil, len(r.data)))
+	_ = sleep.For(stream.Context(), s.opts.Latency.Read.Sample(nil, len(r.data)))
 	if r.metadata.Message != nil {
 		r.fault, err = err, nil
 	}

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // service describes google.storage.v2.Storage by hand; generated code would need the SDK's internal types.
@@ -123,7 +125,7 @@ const maxPage = 100
 
 // listObjects uses the last name of a page as its token.
 func (s *Server) listObjects(ctx context.Context, req message) (message, error) {
-	pause(ctx, s.opts.Latency.List)
+	_ = sleep.For(ctx, s.opts.Latency.List)
 	resp := newMessage("ListObjectsResponse")
 	err := s.call(ctx, List, "", func() error {
 		b, err := s.find(req.string("parent"))

@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // writeStream is one BidiWriteObject call: it creates or takes over one object, and appends to it.
@@ -62,7 +64,7 @@ func (s *Server) bidiWrite(stream grpc.ServerStream) error {
 			if w.bucket != nil && !w.appendable && !w.finished {
 				return status.Error(codes.InvalidArgument, "the stream ends before the object is finished")
 			}
-			pause(ctx, s.opts.Latency.Close)
+			_ = sleep.For(ctx, s.opts.Latency.Close)
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -164,7 +166,7 @@ func (w *writeStream) open(req message) error {
 		if !w.appendable {
 			return nil
 		}
-		pause(w.ctx, w.server.opts.Latency.Create)
+		_ = sleep.For(w.ctx, w.server.opts.Latency.Create)
 		if err := w.server.withFault(w.ctx, Create, resource.string("name"), w.create); err != nil {
 			return err
 		}

@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // create creates an appendable object. The caller holds mu.
@@ -110,7 +112,7 @@ func (w *writeStream) pauseForData() {
 	for _, p := range w.pending {
 		n += len(p)
 	}
-	pause(w.ctx, w.server.opts.Latency.Append.Sample(nil, n))
+	_ = sleep.For(w.ctx, w.server.opts.Latency.Append.Sample(nil, n))
 }
 
 // store appends the pending data to the object. The caller holds mu.
@@ -141,7 +143,7 @@ func (w *writeStream) finalize() error {
 	if err := w.flush(false); err != nil {
 		return err
 	}
-	pause(w.ctx, w.server.opts.Latency.Finalize)
+	_ = sleep.For(w.ctx, w.server.opts.Latency.Finalize)
 	if err := w.server.withFault(w.ctx, Finalize, w.object.name, w.seal); err != nil {
 		return err
 	}
@@ -165,9 +167,9 @@ func (w *writeStream) seal() error {
 
 // put creates a non-appendable object. It takes as long as creating and finalizing one.
 func (w *writeStream) put() error {
-	pause(w.ctx, w.server.opts.Latency.Create)
+	_ = sleep.For(w.ctx, w.server.opts.Latency.Create)
 	w.pauseForData()
-	pause(w.ctx, w.server.opts.Latency.Finalize)
+	_ = sleep.For(w.ctx, w.server.opts.Latency.Finalize)
 	err := w.server.withFault(w.ctx, Finalize, w.spec.message("resource").string("name"), func() error {
 		var crc uint32
 		for _, p := range w.pending {

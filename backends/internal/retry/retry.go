@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // MaxDuration limits an operation, including all its attempts.
@@ -85,18 +86,10 @@ func Do(ctx context.Context, attempt func(context.Context) (Class, error)) error
 		if time.Until(deadline) < delay {
 			return fmt.Errorf("deadline too close to retry: %w", err)
 		}
-		Sleep(ctx, delay)
+		_ = sleep.For(ctx, delay)
 		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
 // Jitter returns a random duration in [d/2, d), so that requests that failed together do not retry together.
 func Jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2) }
-
-// Sleep returns after d, or when ctx is done.
-func Sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}

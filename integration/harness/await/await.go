@@ -29,13 +29,3 @@ func Until(ctx context.Context, timeout time.Duration, condition string, check f
 		}
 	}
 }
-
-// Sleep waits for d, and returns ctx's error if ctx is done first.
-func Sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}

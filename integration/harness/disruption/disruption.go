@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // A Disruption is a named event that can stall the probe.
@@ -82,7 +82,7 @@ func restartDaemons(ctx context.Context, p *Probe) (Repair, error) {
 func pauseIdleDaemon(ctx context.Context, p *Probe) (Repair, error) {
 	resumeProbe := p.Pause()
 	defer resumeProbe()
-	if err := await.Sleep(ctx, 4*time.Second); err != nil {
+	if err := sleep.For(ctx, 4*time.Second); err != nil {
 		return nil, err
 	}
 	return PauseDaemon(ctx, p.bed, p.bed.Zones[LeaderZone])

@@ -20,8 +20,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/internal/sleep"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
@@ -34,7 +34,7 @@ const (
 
 func sendOversizedMessages(ctx context.Context, target Target) error {
 	client := newHTTP2Client(ctx, target.Daemon)
-	for sleep(ctx, attackInterval) {
+	for sleep.For(ctx, attackInterval) == nil {
 		postMessage(ctx, client, math.MaxUint32, zeroReader{})
 	}
 	return nil
@@ -50,7 +50,7 @@ func sendIncompleteMessages(ctx context.Context, target Target) error {
 		client := newHTTP2Client(ctx, target.Daemon)
 		for range streamsPerConnection {
 			group.Go(func() {
-				for ; ctx.Err() == nil; sleep(ctx, time.Second) {
+				for ; ctx.Err() == nil; _ = sleep.For(ctx, time.Second) {
 					postMessage(ctx, client, length, io.MultiReader(io.LimitReader(zeroReader{}, length-1), stalled))
 				}
 			})
@@ -73,10 +73,10 @@ func trickleUploads(ctx context.Context, target Target) error {
 		for i := range time.Duration(streamsPerConnection) {
 			group.Go(func() {
 				// Stagger the streams, so that the attacker's own CPU usage does not distort the latency.
-				for delay := i * time.Second / streamsPerConnection; sleep(ctx, delay); delay = time.Second {
+				for delay := i * time.Second / streamsPerConnection; sleep.For(ctx, delay) == nil; delay = time.Second {
 					stream, streamErr := client.CopyLogSegmentData(ctx)
 					for next := request[0]; streamErr == nil && stream.Send(next) == nil; next = request[1] {
-						streamErr = await.Sleep(ctx, time.Second)
+						streamErr = sleep.For(ctx, time.Second)
 					}
 				}
 			})
@@ -89,7 +89,7 @@ func trickleUploads(ctx context.Context, target Target) error {
 // holdIdleConnections opens 10,000 connections and then keeps replacing the oldest.
 func holdIdleConnections(ctx context.Context, target Target) error {
 	var open []net.Conn
-	for sleep(ctx, attackInterval) {
+	for sleep.For(ctx, attackInterval) == nil {
 		for range 50 {
 			conn, err := net.Dial("unix", target.Daemon.Socket())
 			if err != nil {
@@ -113,7 +113,7 @@ func cancelUploads(ctx context.Context, target Target) error {
 	if err != nil {
 		return err
 	}
-	for sleep(ctx, attackInterval) {
+	for sleep.For(ctx, attackInterval) == nil {
 		for range 20 {
 			call, cancel := context.WithCancel(ctx)
 			if stream, err := client.CopyLogSegmentData(call); err == nil {
@@ -155,7 +155,7 @@ func sendRandomBytes(ctx context.Context, target Target) error {
 	var key [32]byte
 	binary.BigEndian.PutUint64(key[:], target.Seed)
 	random := rand.NewChaCha8(key)
-	for sleep(ctx, attackInterval) {
+	for sleep.For(ctx, attackInterval) == nil {
 		data := make([]byte, 1+random.Uint64()%(64<<10))
 		_, _ = random.Read(data)
 		if random.Uint64()%2 == 0 {
@@ -184,7 +184,7 @@ func sendInvalidFields(ctx context.Context, target Target) error {
 		if !slices.Contains(rejected, status.Code(err)) {
 			accepted = append(accepted, fmt.Errorf("request %v was not rejected: %v", request, status.Convert(err)))
 		}
-		sleep(ctx, attackInterval)
+		_ = sleep.For(ctx, attackInterval)
 	}
 	invalidSection := &walbridgev1.SectionRange{Position: math.MaxUint32, Length: math.MaxUint32}
 	for ctx.Err() == nil && len(accepted) == 0 {
@@ -256,6 +256,3 @@ func (zeroReader) Read(p []byte) (int, error) {
 	clear(p)
 	return len(p), nil
 }
-
-// sleep returns false if ctx is canceled first.
-func sleep(ctx context.Context, d time.Duration) bool { return await.Sleep(ctx, d) == nil }

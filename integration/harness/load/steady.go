@@ -17,6 +17,7 @@ import (
 
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // SteadyConfig configures a [Steady]. Client, Topic and Partitions are required.
@@ -166,7 +167,7 @@ func (s *Steady) run(ctx, sending context.Context, p *steadyProducer) {
 	// Spread the producers over the interval.
 	due := time.Now().Add(interval * time.Duration(p.id) / time.Duration(s.cfg.Producers))
 	backlog := semaphore.NewWeighted(cmp.Or(int64(s.cfg.Backlog), math.MaxInt64))
-	for await.Sleep(sending, time.Until(due)) == nil && backlog.Acquire(sending, 1) == nil {
+	for sleep.For(sending, time.Until(due)) == nil && backlog.Acquire(sending, 1) == nil {
 		s.hold.RLock()
 		wait := s.send(ctx, p, s.cfg.Burst)
 		finish := func() {

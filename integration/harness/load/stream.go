@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // Stream produces a record to each of a topic's partitions every 10 ms, with producers of several kinds. It continues
@@ -41,7 +41,7 @@ func StartStream(brokers []string, topic string, partitions int, seed uint64) (*
 		s.clients = append(s.clients, client)
 	}
 	s.running.Go(func() {
-		for source := newSource(seed, "stream"); await.Sleep(ctx, 10*time.Millisecond) == nil; {
+		for source := newSource(seed, "stream"); sleep.For(ctx, 10*time.Millisecond) == nil; {
 			for _, p := range Partitions(partitions, topic) {
 				client := s.clients[source.rand.IntN(len(s.clients))]
 				client.TryProduce(context.Background(), source.record(p), s.complete)

@@ -10,6 +10,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // Faults affect a simulated bucket.
@@ -54,7 +55,7 @@ func (b *bucket) wait(ctx context.Context, model latency.Model, size int, salt i
 	if fault != nil {
 		size = 0
 	}
-	if !sleep(ctx, queued+model.Sample(random, size)) {
+	if sleep.For(ctx, queued+model.Sample(random, size)) != nil {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.requests.Canceled++

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/command/trial/cooldown"
+	"github.com/walbridge/walbridge/internal/sleep"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/pointer"
@@ -89,11 +90,11 @@ func (f *fetcher) run(ctx context.Context, daemons Daemons) {
 	l := f.leader
 	for {
 		r, pause := f.respond()
-		if pause > 0 && sleep(ctx, pause) || len(r.ends) == 0 && await(ctx, f.news) {
+		if pause > 0 && sleep.For(ctx, pause) == nil || len(r.ends) == 0 && await(ctx, f.news) {
 			continue
 		}
 		sent := time.Now()
-		if !sleep(ctx, l.scaled(hopTime)) {
+		if sleep.For(ctx, l.scaled(hopTime)) != nil {
 			return
 		}
 		var read int
@@ -101,9 +102,10 @@ func (f *fetcher) run(ctx context.Context, daemons Daemons) {
 		if len(r.pointers) > 0 {
 			read, err = daemons.Fetch(ctx, f.broker, r.pointers)
 		}
-		sleep(ctx, l.scaled(responseTime+time.Duration(r.inline+read)*byteTime))
+		_ = sleep.For(ctx, l.scaled(responseTime+time.Duration(r.inline+read)*byteTime))
 		f.receive(r, read, err)
-		if sleep(ctx, l.scaled(hopTime)); len(r.pointers) > 0 && err == nil {
+		_ = sleep.For(ctx, l.scaled(hopTime))
+		if len(r.pointers) > 0 && err == nil {
 			l.mu.Lock()
 			f.served.RoundMicros = append(f.served.RoundMicros, uint32(time.Since(sent).Microseconds()))
 			l.mu.Unlock()

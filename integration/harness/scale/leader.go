@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/walbridge/walbridge/internal/sleep"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
@@ -119,7 +120,7 @@ const primingReports = 30
 
 // Recv waits for the agent's next request to the leader's daemon. It is for one goroutine.
 func (l *Leader) Recv(ctx context.Context) (*walbridgev1.SessionRequest, error) {
-	if l.reports++; l.reports > primingReports && !sleep(ctx, reportInterval) {
+	if l.reports++; l.reports > primingReports && sleep.For(ctx, reportInterval) != nil {
 		return nil, ctx.Err()
 	}
 	l.mu.Lock()
@@ -190,7 +191,7 @@ func (l *Leader) Run(ctx context.Context, daemons Daemons) error {
 
 func (l *Leader) produce(ctx context.Context) {
 	const tick = 499_979 * time.Nanosecond // Its multiples do not coincide with those of the upload interval.
-	for left := l.arrivals; len(left) > 0 && sleep(ctx, max(l.scaled(tick), l.scaled(left[0].at)-time.Since(l.start))); {
+	for left := l.arrivals; len(left) > 0 && sleep.For(ctx, max(l.scaled(tick), l.scaled(left[0].at)-time.Since(l.start))) == nil; {
 		l.mu.Lock()
 		for now := time.Now(); len(left) > 0 && l.scaled(left[0].at) <= now.Sub(l.start); left = left[1:] {
 			p, topic := &l.partitions[left[0].partition], left[0].partition%topics
@@ -225,7 +226,7 @@ func (l *Leader) upload(ctx context.Context, daemons Daemons) {
 			copies.Go(func() error { l.copy(ctx, daemons, object, pacing.GetCopyPerReader()); return nil })
 			sections, queued = sections[count:], queued-taken
 		}
-		sleep(ctx, time.Duration(pacing.GetCopyIntervalMicros())*time.Microsecond-time.Since(start))
+		_ = sleep.For(ctx, time.Duration(pacing.GetCopyIntervalMicros())*time.Microsecond-time.Since(start))
 	}
 }
 
@@ -359,15 +360,6 @@ func wake(c chan struct{}) {
 func await(ctx context.Context, c chan struct{}) bool {
 	select {
 	case <-c:
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
 		return ctx.Err() == nil
 	case <-ctx.Done():
 		return false

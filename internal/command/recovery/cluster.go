@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walbridge/walbridge/internal/kafkaclient"
+	"github.com/walbridge/walbridge/internal/sleep"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/restore"
 )
@@ -102,10 +103,8 @@ func awaitCluster(ctx context.Context, cluster Cluster, isReady func(*clusterSta
 		if time.Now().After(deadline) || errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.Is(err, errOtherCluster) {
 			return nil, err
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := sleep.For(ctx, pollInterval); err != nil {
+			return nil, err
 		}
 	}
 }

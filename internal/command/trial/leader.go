@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/walbridge/walbridge/internal/sleep"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/cost/costmodel"
@@ -112,7 +113,7 @@ func (l *leader) produce(ctx context.Context, duration time.Duration, writes *sy
 	for result.elapsed < duration {
 		interval := time.Duration(l.pacing.Load().GetCopyIntervalMicros()) * time.Microsecond
 		due := min(result.elapsed+interval, duration)
-		if !sleep(ctx, due-time.Since(start)) {
+		if sleep.For(ctx, due-time.Since(start)) != nil {
 			break
 		}
 		result.elapsed = min(time.Since(start), duration)
@@ -229,7 +230,7 @@ func (s *session) Send(pacing *walbridgev1.SessionResponse) error {
 // Recv waits for the agent's next traffic report.
 func (s *session) Recv() (*walbridgev1.SessionRequest, error) {
 	s.reports++
-	if s.reports > primingReports && !sleep(s.ctx, reportInterval) {
+	if s.reports > primingReports && sleep.For(s.ctx, reportInterval) != nil {
 		return nil, s.ctx.Err()
 	}
 	batches := uint64(reportInterval / s.leader.batchInterval)

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/sleep"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/health"
@@ -39,7 +40,7 @@ func (t *Trial) runLoad(ctx context.Context, observer Observer, report *Report) 
 		l.followers = append(l.followers, newFollower(int32(id), t.newRelay(id), totals, &t.relayRequests))
 	}
 	stopRelays := t.startRelays(l)
-	sleep(ctx, warmUp)
+	_ = sleep.For(ctx, warmUp)
 
 	start := time.Now()
 	startCPU := t.env.cpuTime()
@@ -130,7 +131,7 @@ func (t *Trial) startRelays(l *leader) (stop func() error) {
 
 // showProgress reports the state of the load every second until ctx is done.
 func (t *Trial) showProgress(ctx context.Context, observer Observer, start time.Time, totals *followerTotals) {
-	for sleep(ctx, time.Second) {
+	for sleep.For(ctx, time.Second) == nil {
 		observer.OnStage(fmt.Sprintf("%v of %v: median delay %.0f ms, %.1f %% inline",
 			time.Since(start).Round(time.Second), t.opts.Duration,
 			totals.delays.distribution().P50, 100*totals.traffic().inlineShare()))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/sleep"
 	"github.com/walbridge/walbridge/server/config"
 )
 
@@ -140,7 +141,7 @@ func isRejection(err error) bool {
 // expire deletes expired objects until ctx is done. This limits the storage that a long trial uses, and what a killed
 // process leaves behind.
 func (v *inventory) expire(ctx context.Context, client backends.Bucket) {
-	for sleep(ctx, expiryInterval) {
+	for sleep.For(ctx, expiryInterval) == nil {
 		names := v.expiredNames()
 		if len(names) == 0 {
 			continue
@@ -173,14 +174,14 @@ func (v *inventory) deleteAll(ctx context.Context, client backends.Bucket) error
 	v.mu.Unlock()
 	if time.Now().Before(settledAt) {
 		_, _ = v.sweep(ctx, client) // The next sweep reports any objects that remain.
-		sleep(ctx, time.Until(settledAt))
+		_ = sleep.For(ctx, time.Until(settledAt))
 	}
 	for attempt := 1; ; attempt++ {
 		_, err := v.sweep(ctx, client)
 		if err == nil || attempt == deleteAttempts {
 			return err
 		}
-		sleep(ctx, deleteBackoff)
+		_ = sleep.For(ctx, deleteBackoff)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // sampledSizes cover the object sizes that the relay writes at the default latency targets, in bytes.
@@ -61,7 +62,7 @@ func (s *sampler) run(ctx context.Context, duration time.Duration) {
 			s.sample(roundCtx, i, fmt.Sprintf("%s/%d-%d", s.dir, round, size))
 		}
 		cancel()
-		sleep(ctx, sampleInterval(duration))
+		_ = sleep.For(ctx, sampleInterval(duration))
 	}
 }
 

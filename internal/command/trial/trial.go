@@ -253,13 +253,3 @@ func (t *Trial) deleteObjects(ctx context.Context) error {
 	group.Wait()
 	return errors.Join(errs...)
 }
-
-// sleep waits for d. It reports false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
-}

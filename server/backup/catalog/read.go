@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/sleep"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/frame"
@@ -146,10 +147,8 @@ func readWithRetry(ctx context.Context, read func() error) error {
 		if err == nil || IsLost(err) || attempt == maxAttempts {
 			return err
 		}
-		select {
-		case <-time.After(retryBackoff):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := sleep.For(ctx, retryBackoff); err != nil {
+			return err
 		}
 	}
 }

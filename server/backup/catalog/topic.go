@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/walbridge/walbridge/internal/sleep"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
@@ -63,10 +64,8 @@ func (c *Catalog) ReadTopics(ctx context.Context, retention time.Duration) ([]To
 		if !c.WasLiveAt(time.Now()) || !slices.ContainsFunc(topics, Topic.looksIncomplete) {
 			break
 		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := sleep.For(ctx, delay); err != nil {
+			return nil, err
 		}
 		byID, err = c.readTopics(ctx, retention)
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/internal/sleep"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/write/incarnation"
@@ -90,9 +91,7 @@ func (r *Repairer) isUnused(ctx context.Context, bucket *quorum.Bucket) bool {
 func (r *Repairer) RunRebuilds(ctx context.Context) {
 	state := &rebuildState{}
 	for {
-		select {
-		case <-time.After(checkInterval):
-		case <-ctx.Done():
+		if sleep.For(ctx, checkInterval) != nil {
 			return
 		}
 		incomplete, err := r.findIncomplete(ctx)
@@ -129,9 +128,7 @@ func (r *Repairer) RunRebuilds(ctx context.Context) {
 // it reports the bucket as incomplete, and returns. It also returns when ctx is canceled.
 func (r *Repairer) WatchOnlyBucket(ctx context.Context, claim string) {
 	for {
-		select {
-		case <-time.After(checkInterval):
-		case <-ctx.Done():
+		if sleep.For(ctx, checkInterval) != nil {
 			return
 		}
 		err := r.buckets[0].ReadAt(ctx, claim, make([]byte, 1), 0)

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/oklog/ulid/v2"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/internal/sleep"
 )
 
 // pageSize is the number of names in a response to S3's ListObjectsV2.
@@ -42,18 +42,6 @@ type ModeledBucket struct {
 // NewModeledBucket returns an empty bucket.
 func NewModeledBucket(profile latency.Profile) *ModeledBucket {
 	return &ModeledBucket{Profile: profile, objects: map[string]*mem.Bucket{}, subdirs: map[string]map[string]bool{}}
-}
-
-func wait(ctx context.Context, d time.Duration) error {
-	if d == 0 {
-		return ctx.Err()
-	}
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // Store adds an object without a request.
@@ -98,7 +86,7 @@ type modeledWriter struct {
 
 func (w modeledWriter) Append(ctx context.Context, p []byte, _ uint32) error {
 	w.bucket.Puts.Add(1)
-	if err := wait(ctx, w.bucket.Profile.Put.Sample(nil, len(p))); err != nil {
+	if err := sleep.For(ctx, w.bucket.Profile.Put.Sample(nil, len(p))); err != nil {
 		return err
 	}
 	return w.bucket.Store(w.name, p)
@@ -109,7 +97,7 @@ func (modeledWriter) Close(context.Context) error { return nil }
 // ReadAt implements backends.Bucket.
 func (b *ModeledBucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
 	b.Gets.Add(1)
-	if err := wait(ctx, b.Profile.Get.Sample(nil, len(p))); err != nil {
+	if err := sleep.For(ctx, b.Profile.Get.Sample(nil, len(p))); err != nil {
 		return err
 	}
 	b.mu.Lock()
@@ -176,7 +164,7 @@ func (b *ModeledBucket) Dirs(ctx context.Context, dir string) ([]string, error) 
 func (b *ModeledBucket) waitForPages(ctx context.Context, names int) error {
 	for range 1 + names/pageSize {
 		b.Lists.Add(1)
-		if err := wait(ctx, b.Profile.Get.Sample(nil, 0)); err != nil {
+		if err := sleep.For(ctx, b.Profile.Get.Sample(nil, 0)); err != nil {
 			return err
 		}
 	}
@@ -185,7 +173,7 @@ func (b *ModeledBucket) waitForPages(ctx context.Context, names int) error {
 
 // Delete implements backends.Bucket.
 func (b *ModeledBucket) Delete(ctx context.Context, names []string) ([]string, error) {
-	if err := wait(ctx, b.Profile.Put.Sample(nil, 0)); err != nil {
+	if err := sleep.For(ctx, b.Profile.Put.Sample(nil, 0)); err != nil {
 		return nil, err
 	}
 	b.mu.Lock()
