@@ -85,7 +85,7 @@ type outcome struct{ before, after bill }
 func (o outcome) saved() float64        { return o.before.total() - o.after.total() }
 func (o outcome) savedPercent() float64 { return 100 * o.saved() / o.before.total() }
 
-// outcomeOf compares the bill with the relay to that of stock Kafka.
-func outcomeOf(phases []phase, prices cost.Prices) outcome {
-	return outcome{monthlyBill(phases[stockPhase].sum(), prices), monthlyBill(phases[relayPhase].sum(), prices)}
+// outcomeOf compares the bill of a phase to that with stock settings.
+func outcomeOf(phases []phase, index int, prices cost.Prices) outcome {
+	return outcome{monthlyBill(phases[stockPhase].sum(), prices), monthlyBill(phases[index].sum(), prices)}
 }

@@ -12,10 +12,10 @@ import (
 
 // Vertical layout, in pixels from the top.
 const (
-	chartHeight               = 520
-	phaseLabelY               = 84       // phase labels
-	billTop, billBottom       = 164, 320 // bill
-	latencyTop, latencyBottom = 364, 484 // latency
+	chartHeight               = 548
+	phaseLabelY               = 112      // phase labels
+	billTop, billBottom       = 192, 348 // bill
+	latencyTop, latencyBottom = 392, 512 // latency
 )
 
 // directionColors has the color of each direction. The latencies of producers and consumers have the same ones.
@@ -27,16 +27,17 @@ func drawChart(store string, phases []phase, prices cost.Prices) string {
 	for _, p := range phases {
 		all = append(all, p.samples()...)
 	}
-	result := outcomeOf(phases, prices)
+	result := outcomeOf(phases, relayPhase, prices)
 	title := fmt.Sprintf("Three steps cut the cross-AZ bill by %.0f %%, from %s to %s a month",
 		result.savedPercent(), human.Dollars(result.before.total()), human.Dollars(result.after.total()))
-	subtitle := fmt.Sprintf("For %d MB/s with acks=all, RF=3 and three consumer groups, extrapolated from a tenth of that load. Buckets: %s.",
+	subtitle := fmt.Sprintf("%d MB/s, acks=all, RF=3 and three consumer groups; extrapolated from a tenth of that load, on %s",
 		modeledMBps, store)
 	c := chart.New(chartHeight, all[len(all)-1].end.Seconds(), title, subtitle)
 	drawBill(c, all, prices)
 	drawLatencies(c, all)
 	markPhases(c, phases)
 	markSavings(c, phases, prices)
+	markOrigins(c, phases)
 	c.Seconds(latencyBottom)
 	return c.String()
 }
@@ -99,6 +100,18 @@ func markPhases(c *chart.Chart, phases []phase) {
 		}
 		c.Text("strong", c.X(begin)+6, phaseLabelY, "start", p.name)
 	}
+}
+
+// markOrigins distinguishes the steps that stock Kafka also offers from the relay.
+func markOrigins(c *chart.Chart, phases []phase) {
+	const y = phaseLabelY - 22
+	heading := func(phaseBefore int, text string) {
+		begin := phases[phaseBefore].sum().end.Seconds()
+		c.Mark(begin, y-14, phaseLabelY-14)
+		c.Text("strong", c.X(begin)+6, y, "start", text)
+	}
+	heading(stockPhase, "Also in stock Kafka: KIP-1123, client.rack")
+	heading(selectorPhase, "Only with Walbridge")
 }
 
 // markSavings labels each step up to the relay with its bill and what it saves, after the cost of the buckets.

@@ -34,6 +34,7 @@ func TestChart(t *testing.T) {
 	require.NoError(t, err)
 	svg := drawChart("a store", phases, prices)
 	require.Regexp(t, `(?s)by 90 %, from \$0.49 to \$0.05 a month.*saves \$0.05.*saves \$0.24.*saves \$0.15`, svg)
+	require.Regexp(t, `(?s)Also in stock Kafka.*Only with Walbridge`, svg)
 	require.NoError(t, xml.Unmarshal([]byte(svg), new(struct{})))
 	require.NotContains(t, svg, "NaN", "the chart plots samples without records")
 	for _, want := range []string{"replication", "a &lt;bucket&gt; lost", "a store", "MB/s", "not relayed", "end to end"} {

@@ -53,10 +53,11 @@ const (
 	lowSaving = 70
 )
 
-// These are the indexes of two phases.
+// These are the indexes of three phases. Stock Kafka also offers the steps up to the selector.
 const (
-	stockPhase = 0
-	relayPhase = 3
+	stockPhase    = 0
+	selectorPhase = 2
+	relayPhase    = 3
 )
 
 // cluster holds the demo's brokers, object store and clients.
@@ -125,7 +126,7 @@ func (c *cluster) demonstrate(ctx context.Context, workDir string) (string, erro
 	if err != nil {
 		return "", err
 	}
-	result := outcomeOf(phases, c.prices)
+	result := outcomeOf(phases, relayPhase, c.prices)
 	verdict := "ok"
 	if result.savedPercent() < lowSaving {
 		status, _ := c.walbridge(ctx, "status", "--cluster").CombinedOutput() // It exits with 1 if the relay is failing.
@@ -148,6 +149,9 @@ func (c *cluster) demonstrate(ctx context.Context, workDir string) (string, erro
 	logf("the chart and the report are %s and bill.html next to it", chart)
 	logf("a month at %d MB/s costs $%.0f on stock Kafka; with KIP-1123 and Walbridge, $%.0f of cross-AZ traffic plus $%.0f for the buckets",
 		modeledMBps, result.before.total(), result.after.crossAZ, result.after.buckets)
+	withoutRelay := outcomeOf(phases, selectorPhase, c.prices).saved()
+	logf("stock Kafka also offers $%.0f of the saving, with KIP-1123 and client.rack in every consumer; the relay saves the other $%.0f",
+		withoutRelay, result.saved()-withoutRelay)
 	return fmt.Sprintf("%s records=%d lost=0 saved=%.0f%% net_saving=$%.0f/month", verdict, c.ackedRecords()+restored,
 		result.savedPercent(), result.saved()), nil
 }
@@ -248,7 +252,7 @@ func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []ph
 	logf(row, "", directions[0], directions[1], directions[2], ordersTopic+" producer", bulkTopic+" producer", bulkTopic+" consumer", "CPU busy")
 	for _, next := range []step{
 		{"stock settings", 0, savings.Start},
-		{"+ rack-aware producers", settleTime, func() error { return errors.Join(savings.Wait(), c.clients.setProducers(true)) }},
+		{"+ KIP-1123 producers", settleTime, func() error { return errors.Join(savings.Wait(), c.clients.setProducers(true)) }},
 		{"+ replica selector", settleTime, func() error { return c.configure(ctx, "walbridge.selector.enable", "true") }},
 		{"+ relay", relaySettleTime, func() error { return c.enableRelay(ctx) }},
 		{"one bucket lost", 0, func() error { return c.store.lose(c.bed.Zones[0]) }},
@@ -262,7 +266,7 @@ func (c *cluster) runPhases(ctx context.Context, reportFile string) (phases []ph
 		logf(row, p.name, rate(0), rate(1), rate(2), s.orders, s.bulk, s.consumer, fmt.Sprintf("%.0f %%", s.busyPercent()))
 		phases = append(phases, p)
 	}
-	logf("rack-aware producers are Kafka's own KIP-1123")
+	logf("KIP-1123 is Kafka's own rack-aware partitioning")
 	logf("each setting is measured after it has taken effect; the last row includes the moment at which the bucket fails")
 	return phases, c.logRoutes(ctx)
 }
