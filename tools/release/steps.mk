@@ -173,6 +173,11 @@ NIGHTLY_STEPS += unit-simulations
 step-unit-simulations: install-kafka
 	$(call command-step,tools/gotest -count=1 -timeout $(STEP_TIMEOUT) ./... && tools/mvn -ntp -Pfull verify)
 
+# The unit tests of `make test`, many times, in random order and with more threads than cores.
+NIGHTLY_STEPS += unit-repeats
+step-unit-repeats: build install-kafka
+	$(call command-step,tools/repeat 30 '^($(OMITTED_TESTS))$$')
+
 # 100,000 inputs for each parser.
 NIGHTLY_STEPS += fuzz
 step-fuzz:
