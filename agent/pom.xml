@@ -57,6 +57,10 @@
     <!-- A separate name, so that a broker that starts during a build never loads the unshaded jar. -->
     <finalName>walbridge-agent-plain</finalName>
     <resources>
+      <!-- For the notices that no artifact has: see RELEASING.md. -->
+      <resource>
+        <directory>src/main/resources</directory>
+      </resource>
       <!-- The table of client libraries, which the agent shares with the report. -->
       <resource>
         <directory>../report/library</directory>
