@@ -13,6 +13,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/config"
 )
 
 // maxReopenLatency is the limit for an ack that must wait until the pool has created a new object and checked the fence.
@@ -74,6 +75,12 @@ func testDeadConnections(t *testing.T) {
 		require.LessOrEqual(t, d.timeUpload(t), maxReopenLatency)
 	}
 	require.Empty(t, d.downZones(t))
+
+	// An object whose check of the fence has failed needs a read for each ack, but only until it expires.
+	time.Sleep(config.Default().MaxObjectOpenTime())
+	for range 20 {
+		require.Equal(t, appendLatency, d.timeUpload(t))
+	}
 }
 
 func testVanishedBucket(t *testing.T) {

@@ -46,7 +46,9 @@ func startOnFake(t *testing.T, options gcstest.Options) gcsDaemon {
 	options.Latency = gcstest.Rapid
 	options.InMemory = true
 	options.FencedCode = codes.FailedPrecondition
+	// The tests assert latencies, so the fake's must not be random.
 	options.Latency.Append = latency.Model{Base: appendLatency}
+	options.Latency.Read = latency.Model{Base: gcstest.Rapid.Read.Base}
 	server, err := gcstest.Start(options)
 	require.NoError(t, err)
 	t.Cleanup(server.Stop)
