@@ -49,7 +49,8 @@ func TestClientRackWithoutAgents(t *testing.T) {
 		require.Contains(t, b.words(), want)
 	}
 	require.NotContains(t, b.words(), "walbridge.selector")
-	require.Contains(t, b.AgentBenefit.Summary, "Its relay would also save about $405 a month")
+	require.Contains(t, b.AgentBenefit.Summary, "Its relay would also save up to $405 a month")
+	require.Contains(t, b.AgentBenefit.Detail, "does not suit topics with transactions")
 
 	b = withoutAgents(cluster.SelectorRackAware, cluster.Platform{}, groups)
 	require.Equal(t, "client_rack $180", b.savings())

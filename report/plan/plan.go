@@ -131,9 +131,10 @@ func describeAgentBenefit(relay relayChoice, isRelayWorthwhile bool) *Note {
 			"and consumers without a group, so that the report can also recommend compression and batching.",
 	}
 	if isRelayWorthwhile {
-		note.Summary += fmt.Sprintf(" Its relay would also save about %s.", relay.describeSavings())
+		note.Summary += fmt.Sprintf(" Its relay would also save up to %s.", relay.describeSavings())
 		note.Detail += fmt.Sprintf(" Many regions have no zonal buckets, such as S3 Express. The relay would replicate %s through %s buckets, and add about %.0f ms of latency to them.",
 			relay.result.listByCost(relay.topics), relay.option.Class, relay.option.AddedMS)
+		note.Detail += " It does not suit topics with transactions, which only the agent detects."
 	}
 	return note
 }

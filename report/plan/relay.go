@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/walbridge/walbridge/internal/human"
@@ -165,11 +166,6 @@ func (s *state) relayAction(choice relayChoice) Action {
 	}
 	action.addCaveat("The brokers' hosts need spare CPU time for the daemons. On a CPU-bound host, the relay also slows down other topics.")
 
-	for _, topic := range s.transactionalTopics().sorted() {
-		if s.cluster.Routing[topic].IsSelected() {
-			action.Steps = append(action.Steps, Step{Text: fmt.Sprintf("Deselect %s, which transactions write to.", s.listByCost(topicSet{topic: true}))})
-		}
-	}
 	// The producers must be tuned before their topics are relayed, and must stay tuned until those topics are direct again.
 	choice.result.tuneProducers(&action, producers, addedLatency(choice.option.Estimate))
 	for _, warning := range choice.option.Warnings {
@@ -178,7 +174,6 @@ func (s *state) relayAction(choice relayChoice) Action {
 	if !s.isRelayEnabled {
 		action.Steps = append(action.Steps, Step{Text: fmt.Sprintf("Create %s. Run the daemon on every broker host, with "+
 			"relay: {latency_target: %v} in its configuration.", choice.option.Buckets, choice.option.Target())})
-		action.addStep(s.env.tools.Set(cluster.RelayKey, "true"), s.env.tools.Set(cluster.RelayKey, "false"))
 	}
 	var unselectedPatterns []string
 	for _, topic := range choice.topics.sorted() {
@@ -189,7 +184,21 @@ func (s *state) relayAction(choice relayChoice) Action {
 	if len(unselectedPatterns) > 0 {
 		action.extendBrokerList(s.env, cluster.TopicsKey, unselectedPatterns)
 	}
+	if !s.isRelayEnabled {
+		action.addStep(s.enableRelayStep(), s.env.tools.Set(cluster.RelayKey, "false"))
+	}
 	return action
+}
+
+// enableRelayStep returns the step that enables the relay. It is a command only if that relays no topic with transactions.
+func (s *state) enableRelayStep() Step {
+	selected := s.transactionalTopics()
+	maps.DeleteFunc(selected, func(topic string, _ bool) bool { return !s.cluster.Routing[topic].IsSelected() })
+	if len(selected) == 0 {
+		return s.env.tools.Set(cluster.RelayKey, "true")
+	}
+	return Step{Text: fmt.Sprintf("Deselect %s, which transactions write to. Only then set %s=true.",
+		strings.Join(selected.sorted(), ", "), cluster.RelayKey)}
 }
 
 // retuneProducers tunes those of some producers that write to topics that are relayed already. An action needs that if it sends
