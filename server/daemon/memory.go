@@ -42,10 +42,11 @@ func limitMemory(c *config.Config, isSupervised bool) error {
 	limit += int64(c.Relay.BufferSize)
 	limit += int64(c.Limits.InflightBytes)
 	limit += catalog.FetchMemory
-	limit += gc.Memory
 	limit += int64(len(c.Zones)) * config.MaxCopyBytes
-	if c.Archive != "" { // Otherwise compaction is rare, and garbage would usually fill its share.
+	// Without an archive, compaction is rare and a backup is short, so only garbage would fill these shares.
+	if c.Archive != "" {
 		limit += compact.Memory
+		limit += gc.Memory
 	}
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(limit)
