@@ -28,7 +28,7 @@ func TestSavings(t *testing.T) {
 		want              string
 		alsoJSON          bool
 	}{
-		{name: "text", alsoJSON: true, racks: "us-east-1a us-east-1b us-east-1c", want: "would also save about $"},
+		{name: "text", alsoJSON: true, racks: "us-east-1a us-east-1b us-east-1c", want: "would also save up to $"},
 		{name: "CSV", racks: "us-east-1a us-east-1b us-east-1c", args: "--output csv", want: " topic,orders,,estimated,"},
 		{name: "measured", racks: "us-east-1a us-east-1b", args: "--latencies " + writeFile(t, validLatencies),
 			want: "uses measured bucket latencies"},

@@ -130,6 +130,9 @@ func (b *Bill) IsUpperBound() bool { return slices.ContainsFunc(b.Actions, Actio
 type environment struct {
 	// cluster is the measured cluster.
 	cluster cluster.Cluster
+	// topicListErr is not nil if it is unknown which topics the brokers' topic list selects.
+	topicListErr error
+
 	agents  *ledger.Measurement
 	network ledger.Network
 	// dollarsPerGB is the price of cross-AZ traffic, for the sender and the receiver together.

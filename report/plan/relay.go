@@ -190,15 +190,22 @@ func (s *state) relayAction(choice relayChoice) Action {
 	return action
 }
 
-// enableRelayStep returns the step that enables the relay. It is a command only if that relays no topic with transactions.
+// enableRelayStep returns the step that enables the relay. It is a command only if the topics with transactions are known to
+// stay direct.
 func (s *state) enableRelayStep() Step {
-	selected := s.transactionalTopics()
-	maps.DeleteFunc(selected, func(topic string, _ bool) bool { return !s.cluster.Routing[topic].IsSelected() })
-	if len(selected) == 0 {
+	var atRisk []string
+	for _, topic := range s.transactionalTopics().sorted() {
+		routing := s.cluster.Routing[topic]
+		isUnselected := routing == cluster.RoutingUnselected && s.env.topicListErr == nil
+		if topic != unlistedTopic && !isUnselected && !routing.IsAlwaysDirect() {
+			atRisk = append(atRisk, topic)
+		}
+	}
+	if len(atRisk) == 0 {
 		return s.env.tools.Set(cluster.RelayKey, "true")
 	}
-	return Step{Text: fmt.Sprintf("Deselect %s, which transactions write to. Only then set %s=true.",
-		strings.Join(selected.sorted(), ", "), cluster.RelayKey)}
+	return Step{Text: fmt.Sprintf("Make sure that the relay's settings do not select %s, which transactions write to. Only then set %s=true.",
+		strings.Join(atRisk, ", "), cluster.RelayKey)}
 }
 
 // retuneProducers tunes those of some producers that write to topics that are relayed already. An action needs that if it sends

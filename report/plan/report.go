@@ -106,7 +106,7 @@ func NewReport(in Input) *Report {
 	}
 	env.cluster.Partitions = in.Load.Partitions()
 	env.cluster.Assumptions = in.assumptions()
-	topicListErr := env.cluster.ApplyTopicList(in.Traffic.Setting(cluster.TopicsKey))
+	env.topicListErr = env.cluster.ApplyTopicList(in.Traffic.Setting(cluster.TopicsKey))
 	for _, setup := range relaycost.Setups(in.Cloud, in.Latencies) {
 		env.relaySetups = append(env.relaySetups, setup)
 	}
@@ -121,7 +121,7 @@ func NewReport(in Input) *Report {
 		Cloud:    in.Cloud.Name,
 		Prices:   in.Cloud.Prices,
 	}
-	r.addMeasurementNotes(in, topicListErr)
+	r.addMeasurementNotes(in, env.topicListErr)
 	r.Assumptions = r.describeAssumptions(env)
 	return r
 }
