@@ -3,40 +3,35 @@ package io.walbridge.agent;
 
 import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.DynamicConfig;
-import io.walbridge.agent.broker.ListSyntax;
 import io.walbridge.agent.pipelining.PipelineEvents;
-import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.RelayConfig;
-import org.apache.kafka.common.config.ConfigException;
 
 import java.util.Map;
 import java.util.Set;
 
 /**
- * Enables the lookup of retries once the broker's settings allow produce pipelining (ADR 20). It does not wait for a pipelined
- * request, because a retry can belong to a request that was pipelined before a restart, or by another leader.
+ * Enables the lookup of retries once the broker has a setting for a feature that pipelines produce requests (ADR 20). The setting's
+ * value does not matter: a retry can belong to a request that was pipelined before a restart, and the operator can have disabled the
+ * feature while the broker was down.
  */
 final class RetryLookupSwitch {
+    private static final Set<String> FEATURE_SWITCHES = Set.of(RelayConfig.ENABLE, BackupConfig.SYNC_TOPICS);
+
     private RetryLookupSwitch() {}
 
     /** Call it before the broker has applied its metadata. Kafka then delivers the dynamic settings before it accepts a request. */
     static void follow(DynamicConfig config) {
-        config.subscribe(Set.of(ProducePipelining.ENABLE, RelayConfig.ENABLE, BackupConfig.SYNC_TOPICS), RetryLookupSwitch::apply);
+        config.subscribe(FEATURE_SWITCHES, RetryLookupSwitch::apply);
         apply(config.properties());
     }
 
     private static void apply(Map<String, ?> properties) {
-        if (allowsPipelining(properties)) {
+        if (needsLookup(properties)) {
             PipelineEvents.enableRetryLookup();
         }
     }
 
-    static boolean allowsPipelining(Map<String, ?> properties) {
-        try {
-            boolean hasSyncTopics = !ListSyntax.parse(properties.get(BackupConfig.SYNC_TOPICS)).isEmpty();
-            return ProducePipelining.isEnabled(properties) && (hasSyncTopics || RelayConfig.isEnabled(properties));
-        } catch (ConfigException e) {
-            return false; // The feature logs the invalid value.
-        }
+    static boolean needsLookup(Map<String, ?> properties) {
+        return FEATURE_SWITCHES.stream().anyMatch(name -> properties.get(name) != null);
     }
 }

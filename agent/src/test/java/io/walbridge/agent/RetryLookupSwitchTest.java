@@ -17,19 +17,19 @@ class RetryLookupSwitchTest {
     @CsvSource(useHeadersInDisplayName = true, textBlock = """
             pipelining, relay, sync topics, expected
                       ,      ,            , false
-            true      , false, ''         , false
+            true      ,      ,            , false
                       , true ,            , true
                       ,      , orders     , true
-            false     , true , orders     , false
-                      , maybe,            , false
-                      , maybe, orders     , true
+                      , false,            , true
+                      ,      , ''         , true
+            false     , true , orders     , true
             """)
-    void needsPipeliningAndAFeatureThatUsesIt(String pipelining, String relay, String syncTopics, boolean expected) {
+    void needsASettingOfAFeatureThatPipelinesWhateverItsValue(String pipelining, String relay, String syncTopics, boolean expected) {
         Map<String, String> properties = new HashMap<>();
         properties.put(ProducePipelining.ENABLE, pipelining);
         properties.put(RelayConfig.ENABLE, relay);
         properties.put(BackupConfig.SYNC_TOPICS, syncTopics);
         properties.put(BackupConfig.TOPICS, ".*");
-        assertEquals(expected, RetryLookupSwitch.allowsPipelining(properties));
+        assertEquals(expected, RetryLookupSwitch.needsLookup(properties));
     }
 }

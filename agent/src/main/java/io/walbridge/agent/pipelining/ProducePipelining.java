@@ -117,7 +117,7 @@ public final class ProducePipelining extends DynamicSettings implements Pipelini
      *
      * @throws ConfigException if the value is invalid
      */
-    public static boolean isEnabled(Map<String, ?> properties) {
+    private static boolean isEnabled(Map<String, ?> properties) {
         Object value = properties.get(ENABLE);
         return (Boolean) DEFINITION.parse(value == null ? Map.of() : Map.of(ENABLE, value)).get(ENABLE);
     }
