@@ -388,12 +388,26 @@ const settlingTime = 20
 
 // checkErasure checks that erasures on all hosts remove the topics that were deleted before the calm days.
 func (h *history) checkErasure() {
-	h.run(day + settlingTime)
+	h.run(settlingTime)
+	h.clearFalseAlarms()
+	h.run(day)
 	h.eraseEverywhere()
 	h.run(10) // A window from a clock that was ahead is young again when its time comes, and the first erasure may have skipped it.
 	h.eraseEverywhere()
 	for _, c := range h.copies {
 		require.False(h.t, c.exists() && c.partition.topic.isDeletionStored, "%s still has the deleted %s", c.dir, c.partition)
+	}
+}
+
+// clearFalseAlarms restarts each daemon that reports a rollback, as its error advises. The daemon of a zombie cannot tell a rollback
+// from a new leader that has stopped. [history.run] checks that no other daemon reports one.
+func (h *history) clearFalseAlarms() {
+	for _, b := range h.liveHosts() {
+		if b.daemon != nil && errors.Is(b.daemon.collector.Status().WindowErr, gc.ErrRolledBack) {
+			require.True(h.t, b.daemon.wasZombie, "daemon %d reports a rollback", b.id)
+			h.note("daemon %d is restarted after a false alarm", b.id)
+			h.stopDaemon(b, 0)
+		}
 	}
 }
 
