@@ -22,6 +22,7 @@ class RetryLookupSwitchTest {
                       ,      , orders     , true
                       , false,            , true
                       ,      , ''         , true
+                      , maybe,            , true
             false     , true , orders     , true
             """)
     void needsASettingOfAFeatureThatPipelinesWhateverItsValue(String pipelining, String relay, String syncTopics, boolean expected) {
