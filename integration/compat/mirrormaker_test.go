@@ -74,6 +74,8 @@ func (c *configCluster) testMirrorMaker(t *testing.T, target *kafka.Broker) {
 			"source.cluster.alias="+alias, "source.cluster.bootstrap.servers="+c.broker.Address(),
 			"target.cluster.bootstrap.servers="+target.Address(), "replication.factor=1", "offset-syncs.topic.replication.factor=1",
 			"config.properties.exclude=message.*", // Kafka 4 has removed some of these.
+			// MirrorMaker can list the target before it shows a new topic, and ignores that topic's configuration until it lists again.
+			"refresh.topics.interval.seconds=1",
 			"use.defaults.from=source", "sync.topic.configs.interval.seconds=1"),
 	}})
 	require.NoError(t, err)
