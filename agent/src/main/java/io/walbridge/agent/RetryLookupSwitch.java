@@ -11,8 +11,8 @@ import java.util.Set;
 
 /**
  * Enables the lookup of retries once the broker has a setting for a feature that pipelines produce requests (ADR 20). The setting's
- * value does not matter: a retry can belong to a request that another leader pipelined, or this broker before a restart, and the
- * operator can have disabled the feature since.
+ * value does not matter, because a retry can arrive after the operator has disabled the feature. Its original request may have been
+ * pipelined by another leader, or by this broker before a restart.
  */
 final class RetryLookupSwitch {
     private static final Set<String> FEATURE_SWITCHES = Set.of(RelayConfig.ENABLE, BackupConfig.SYNC_TOPICS);
