@@ -67,7 +67,7 @@ const joinGroup = `
 java=(setpriv --groups nogroup "${java[@]}")
 `
 
-// TestReadmeBroker runs the section "On a broker" as printed, except for its directory and its port. It also makes typical
+// TestReadmeBroker runs the README's commands for a broker as printed, except for its directory and its port. It also makes typical
 // mistakes, for which doctor must name the remedy. writeRecord requires doctor to succeed.
 func TestReadmeBroker(t *testing.T) {
 	readme := readDocs(t)["README.md"]
