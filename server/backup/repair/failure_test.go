@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -15,15 +14,11 @@ import (
 )
 
 func (fx *fixture) startWith(failure *catalogtest.Failure) *Repairer {
-	var zones []backends.Zone
-	for i, s := range fx.stores {
-		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: failure.Wrap(s)})
+	var buckets []backends.Bucket
+	for _, s := range fx.stores {
+		buckets = append(buckets, failure.Wrap(s))
 	}
-	repairer, err := New(Options{
-		Zones: zones, Logger: slog.New(slog.NewTextHandler(&fx.log, nil)), ClusterID: cluster, WriteTimeout: 10 * time.Second, MaxOpenTime: time.Minute,
-	})
-	require.NoError(fx.t, err)
-	return repairer
+	return fx.startOn(buckets)
 }
 
 // Bucket a lacks two objects, or their last frames, in each of two windows. Repair must report what is still missing, and finish later.
@@ -71,6 +66,9 @@ func TestEachRequestOfARebuildFails(t *testing.T) {
 				cancel()
 			}()
 			repairer.RunRebuilds(ctx)
+			if strings.Contains(fx.log.String(), "bucket rebuild finished") { // The guide tells the operator to wait for this line.
+				require.True(t, fx.isComplete(0))
+			}
 			if fx.isComplete(0) {
 				require.Zero(t, fx.missing(0))
 				require.Equal(t, "pins", string(fx.read(0)[pins]))

@@ -83,6 +83,7 @@ func TestEmptiedBucketIsRebuilt(t *testing.T) {
 			time.Sleep(3 * time.Minute)
 			synctest.Wait()
 			require.True(t, fx.isComplete(0), fx.log.String())
+			require.Contains(t, fx.log.String(), "bucket rebuild finished")
 			require.Zero(t, fx.missing(0))
 			for _, name := range markers {
 				require.Contains(t, fx.read(0), cluster+name)
@@ -150,5 +151,43 @@ func TestFailingDaemonGivesUpTheRebuild(t *testing.T) {
 		go healthy.RunRebuilds(t.Context())
 		time.Sleep(2 * time.Minute)
 		require.True(t, fx.isComplete(0))
+	})
+}
+
+// busyBucket refuses to create one object, as if another writer were creating it.
+type busyBucket struct {
+	backends.Bucket
+	name  string
+	until time.Time
+}
+
+func (b busyBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
+	if name == b.name && time.Now().Before(b.until) {
+		return nil, backends.ErrExists
+	}
+	return b.Bucket.Create(ctx, name)
+}
+
+// The other writer may fail, so the bucket is not complete before the rebuild has seen the object.
+func TestRebuildWaitsForAConcurrentCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fx := newFixture(t, 1, mem.Options{})
+		fx.start().Bootstrap(t.Context())
+		first := fx.put(0, 1, 1, -1)
+		fx.put(1, 1, 1, -1)
+		fx.empty(0)
+		busy := busyBucket{Bucket: fx.stores[0], name: first, until: time.Now().Add(time.Hour)}
+		repairer := fx.startOn([]backends.Bucket{busy, fx.stores[1], fx.stores[2]})
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go repairer.RunRebuilds(ctx)
+
+		time.Sleep(30*time.Minute + time.Second)
+		require.False(t, fx.isComplete(0))
+		require.Equal(t, 1, fx.missing(0), "the rebuild continues with the other window")
+
+		time.Sleep(time.Hour)
+		require.True(t, fx.isComplete(0))
+		require.Zero(t, fx.missing(0))
 	})
 }

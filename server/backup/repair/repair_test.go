@@ -86,10 +86,19 @@ func (fx *fixture) put(minute int, frameCounts ...int) string {
 	return name
 }
 
+// start returns a Repairer whose buckets have the faults of fx.plans.
 func (fx *fixture) start() *Repairer {
-	var zones []backends.Zone
+	var buckets []backends.Bucket
 	for i, s := range fx.stores {
-		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: faulty.Wrap(s, fx.plans[i])})
+		buckets = append(buckets, faulty.Wrap(s, fx.plans[i]))
+	}
+	return fx.startOn(buckets)
+}
+
+func (fx *fixture) startOn(buckets []backends.Bucket) *Repairer {
+	var zones []backends.Zone
+	for i, b := range buckets {
+		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: b})
 	}
 	repairer, err := New(Options{
 		Zones: zones, Logger: slog.New(slog.NewTextHandler(&fx.log, nil)), Registerer: prometheus.NewRegistry(),
@@ -223,5 +232,6 @@ func TestFailuresDoNotBlockOtherRepairs(t *testing.T) {
 		}
 		require.ElementsMatch(t, []string{bad, other}, slices.Collect(maps.Keys(fx.read(2))), fx.log.String())
 		require.Equal(t, 1, fx.missing(2), "only the corrupt frame")
+		require.Contains(t, fx.log.String(), "repair failed")
 	})
 }
