@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -49,7 +51,13 @@ func TestReadCoalescing(t *testing.T) {
 // readOffsets returns the base offsets of a log's readable batches, and the lost chunks.
 func readOffsets(t *testing.T, store Store, l Log) (offsets []int64, lost []Chunk) {
 	t.Helper()
-	all := []Selection{{&l, storedlog.Range{Last: 1 << 60}}}
+	return readRange(t, store, l, storedlog.Range{Last: 1 << 60})
+}
+
+// readRange is readOffsets for some offsets of a log.
+func readRange(t *testing.T, store Store, l Log, selected storedlog.Range) (offsets []int64, lost []Chunk) {
+	t.Helper()
+	all := []Selection{{&l, selected}}
 	require.NoError(t, ReadBatches(t.Context(), store, all, func(_ int, c Chunk) error {
 		if c.Lost != nil {
 			lost = append(lost, c)
@@ -60,6 +68,62 @@ func readOffsets(t *testing.T, store Store, l Log) (offsets []int64, lost []Chun
 		return nil
 	}))
 	return offsets, lost
+}
+
+// putRecords stores a section that has one batch of one record for each offset from first to last.
+func putRecords(f *catalogtest.Fixture, mutate catalogtest.Mutation, first, last int64) {
+	var batches []byte
+	for offset := first; offset <= last; offset++ {
+		batches = append(batches, segmenttest.Batch(offset, 1, 0, 5)...)
+	}
+	f.PutFrame(mutate, f.Section(0, batches, first, last))
+}
+
+// With one record in a batch, every offset is the first or the last one of a batch, and many are those of a section or a window.
+func TestReadReturnsExactlyTheSelection(t *testing.T) {
+	f := catalogtest.New(t)
+	putRecords(f, nil, 0, 0)
+	putRecords(f, nil, 1, 3)
+	f.Opened = f.Opened.Add(time.Minute)
+	putRecords(f, nil, 4, 4)
+	f.Opened = f.Opened.Add(time.Minute)
+	putRecords(f, nil, 4, 5)
+	putRecords(f, nil, 6, 6)
+	all := []int64{0, 1, 2, 3, 4, 5, 6}
+	for first := range all {
+		for last := first; last < len(all); last++ {
+			offsets, lost := readRange(t, f.Quorum(), readLogs(t, f)[0], storedlog.Range{First: int64(first), Last: int64(last)})
+			require.Equal(t, all[first:last+1], offsets)
+			require.Empty(t, lost)
+		}
+	}
+}
+
+// Offset 2 was never stored, so the reader skips two separate losses at once.
+func TestReadReportsEveryLoss(t *testing.T) {
+	f := catalogtest.New(t)
+	putRecords(f, nil, 0, 0)
+	putRecords(f, catalogtest.Corrupt(0, 1, 2), 1, 1)
+	putRecords(f, catalogtest.Corrupt(0, 1, 2), 3, 3)
+	putRecords(f, nil, 4, 4)
+	offsets, lost := readOffsets(t, f.Quorum(), readLogs(t, f)[0])
+	require.Equal(t, []int64{0, 4}, offsets)
+	require.Len(t, lost, 2)
+	require.Equal(t, storedlog.Range{First: 1, Last: 1}, lost[0].Range)
+	require.Equal(t, storedlog.Range{First: 3, Last: 3}, lost[1].Range)
+}
+
+// After a power loss, the leader has written other records from offset 4 on. Only those offsets are in doubt.
+func TestReadReturnsWhatTwoVersionsHaveInCommon(t *testing.T) {
+	f := catalogtest.New(t)
+	for _, timestamp := range []int64{3, 4} {
+		batches := slices.Concat(catalogtest.Batch(0, 0), catalogtest.Batch(0, 2), segmenttest.Batch(4, 2, 0, timestamp))
+		f.PutFrame(nil, f.Section(0, batches, 0, 5))
+	}
+	offsets, lost := readOffsets(t, f.Quorum(), readLogs(t, f)[0])
+	require.Equal(t, []int64{0, 2}, offsets)
+	require.Len(t, lost, 1)
+	require.Equal(t, storedlog.Range{First: 4, Last: 5}, lost[0].Range)
 }
 
 // Compacted sections can exceed the read-ahead.

@@ -1,0 +1,47 @@
+package catalog
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
+)
+
+// Kafka has deleted the offsets 0 to 9. GC may delete them once a quorum has had that evidence for the retention period.
+func TestPinHistoryRetainsForThePeriod(t *testing.T) {
+	const retention = 100 * time.Second
+	released := MarshalChecksummed(&framev1.PinSet{Partitions: []*framev1.Pin{
+		{TopicId: catalogtest.TopicID[:], LogStartOffset: 10, FirstRequiredOffset: 10, BackedUp: true},
+	}})
+	for _, test := range []struct {
+		name string
+		// age is the number of seconds between the first evidence and the latest pins.
+		age int
+		// replicas are those of the first evidence.
+		replicas   [][]byte
+		isRetained bool
+	}{
+		{"the period has passed", 100, [][]byte{released, released}, false},
+		{"a second is left", 99, [][]byte{released, released}, true},
+		{"one bucket has the evidence", 100, [][]byte{released}, true},
+		{"one of two replicas is torn", 100, [][]byte{released, released[:1]}, true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			f := catalogtest.New(t)
+			for zone, replica := range test.replicas {
+				f.Put(zone, "c/pins/1-0", replica)
+			}
+			for zone := range f.Buckets {
+				f.Put(zone, fmt.Sprint("c/pins/1-", test.age), released)
+			}
+			history, err := ReadPinHistory(t.Context(), f.Quorum(), catalogtest.Cluster, retention)
+			require.NoError(t, err)
+			require.Equal(t, test.isRetained, history.Retains(f.Section(0, nil, 0, 9).Entry))
+			require.True(t, history.Retains(f.Section(0, nil, 0, 10).Entry), "Kafka still has offset 10")
+		})
+	}
+}
