@@ -331,10 +331,7 @@ func TestErasureDuringItsOwnMerge(t *testing.T) {
 		fx := newMergeFixture(t)
 		fx.putSmallMinutes(3)
 		fx.archiveMinutes(unwrapped)
-		opts := fx.options(unwrapped)
-		opts.Compactor = slowCompactor{opts.Compactor}
-		c := New(opts)
-		runInBackground(t, c)
+		c := fx.runWithSlowRewrites()
 		time.Sleep(20*time.Minute + 10*time.Second)
 		require.Equal(t, "1m 1m 1m", fx.periods())
 
@@ -344,6 +341,15 @@ func TestErasureDuringItsOwnMerge(t *testing.T) {
 		require.Zero(t, fx.count("SECRET"))
 		require.Equal(t, 3, fx.count("KEEP"))
 	})
+}
+
+// runWithSlowRewrites starts a Collector whose rewrites and merges take as long as those of a busy broker.
+func (fx *fixture) runWithSlowRewrites() *Collector {
+	opts := fx.options(unwrapped)
+	opts.Compactor = slowCompactor{opts.Compactor}
+	c := New(opts)
+	runInBackground(fx.t, c)
+	return c
 }
 
 // mergeAsAnotherDaemon moves the archive's minutes into their hour, by pins that retain everything. If keepsSummaries is set, it stops
@@ -375,10 +381,7 @@ func TestErasureWhileAnotherDaemonMerges(t *testing.T) {
 			fx := newMergeFixture(t)
 			fx.putSmallMinutes(10)
 			fx.archiveMinutes(unwrapped)
-			opts := fx.options(unwrapped)
-			opts.Compactor = slowCompactor{opts.Compactor}
-			c := New(opts)
-			runInBackground(t, c)
+			c := fx.runWithSlowRewrites()
 			time.Sleep(time.Second)
 
 			fx.expireSecret()
