@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -235,7 +236,9 @@ func startBackup(t *trial, cfg testbed.Config, layouts ...layout) *testbed.Testb
 	cfg.Dir = t.tempDir(testbed.TmpfsDir())
 	cfg.NoProxies, cfg.Benchmark = true, true
 	cfg.Upload = syncPrefix + ".*"
-	cfg.Kafka = kafka.Config{Options: []string{clients.OnlyC1}, Properties: map[string]string{"walbridge.backup.sync.topics": cfg.Upload}}
+	properties := map[string]string{"walbridge.backup.sync.topics": cfg.Upload}
+	maps.Copy(properties, cfg.Kafka.Properties)
+	cfg.Kafka = kafka.Config{Options: []string{clients.OnlyC1}, Properties: properties}
 	bed, err := testbed.Start(t.ctx, cfg)
 	require.NoError(t, err)
 	t.stopWith(bed.Close)

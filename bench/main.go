@@ -24,7 +24,7 @@ type group struct {
 
 var groups = []group{
 	{"relay", relayGroup}, {"backup", backupGroup}, {"daemon", daemonGroup}, {"clients", clientsGroup}, {"gcs", gcsGroup},
-	{"core", coreGroup}, {"stall", stallGroup}, {"cpu", cpuGroup}, {"producers", producersGroup},
+	{"core", coreGroup}, {"stall", stallGroup}, {"cpu", cpuGroup}, {"producers", producersGroup}, {"initial", initialGroup},
 }
 
 // isSelected reports whether a value of -only selects the group. The relay's benchmarks include those of the backup.
