@@ -296,18 +296,22 @@ func MarshalChecksummed(m proto.Message) []byte {
 	return binary.BigEndian.AppendUint32(b, backends.Checksum(b))
 }
 
+// VerifyChecksummed returns backends.ErrChecksum unless content is an intact result of [MarshalChecksummed].
+func VerifyChecksummed(content []byte) error {
+	messageBytes := len(content) - checksumBytes
+	if messageBytes < 0 || backends.Checksum(content[:messageBytes]) != binary.BigEndian.Uint32(content[messageBytes:]) {
+		return backends.ErrChecksum
+	}
+	return nil
+}
+
 // readMessage reads an object whose content is from MarshalChecksummed. It fails with backends.ErrChecksum if it is corrupt.
 func readMessage(ctx context.Context, store Store, o backends.Object, m proto.Message) error {
 	messageBytes := o.Size - checksumBytes
 	if messageBytes < 0 || messageBytes > maxMessageBytes {
 		return fmt.Errorf("%w: %s has %d bytes", backends.ErrChecksum, o.Name, o.Size)
 	}
-	b, err := store.ReadValid(ctx, o.Name, int(o.Size), 0, func(b []byte) error {
-		if backends.Checksum(b[:messageBytes]) != binary.BigEndian.Uint32(b[messageBytes:]) {
-			return backends.ErrChecksum
-		}
-		return nil
-	})
+	b, err := store.ReadValid(ctx, o.Name, int(o.Size), 0, VerifyChecksummed)
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func TestEachRequestOfARebuildFails(t *testing.T) {
 			fx.put(minute, 2, 2, -1)
 			fx.put(minute, 2, 1, 2)
 		}
-		require.NoError(t, backends.Write(t.Context(), fx.stores[1], pins, []byte("pins")))
+		require.NoError(t, backends.Write(t.Context(), fx.stores[1], pins, intactPins))
 		fx.empty(0)
 		rebuild := func(limit time.Duration) {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -71,7 +71,7 @@ func TestEachRequestOfARebuildFails(t *testing.T) {
 			}
 			if fx.isComplete(0) {
 				require.Zero(t, fx.missing(0))
-				require.Equal(t, "pins", string(fx.read(0)[pins]))
+				require.Equal(t, intactPins, fx.read(0)[pins])
 			}
 		}
 		failure.Begin()

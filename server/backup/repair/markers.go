@@ -6,6 +6,7 @@ import (
 	"path"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/backup/catalog"
 )
 
 // maxMarkerBytes bounds the size of a marker. A larger object was not written by Walbridge, and is not copied.
@@ -20,6 +21,7 @@ func (r *Repairer) repairMarkers(ctx context.Context, p Plan) error {
 		if err != nil {
 			return err
 		}
+		isPins := path.Base(dir) == "pins"
 		for name, size := range longestReplicas(listings) {
 			if size > maxMarkerBytes {
 				continue
@@ -29,11 +31,11 @@ func (r *Repairer) repairMarkers(ctx context.Context, p Plan) error {
 					continue
 				}
 				replicaSize, exists := markers[name]
-				// Only the name of a fence marker matters, so it must never be deleted. The pins need their content.
-				if exists && replicaSize < size && path.Base(dir) == "pins" {
-					copyErrs[i] = r.replaceMarker(ctx, name, size, i)
-				} else if !exists {
-					copyErrs[i] = r.copyMarker(ctx, name, size, i)
+				switch {
+				case isPins && replicaSize < size:
+					copyErrs[i] = r.copyPins(ctx, name, size, i, exists)
+				case !isPins && !exists:
+					copyErrs[i] = r.copyFenceMarker(ctx, name, size, i)
 				}
 			}
 		}
@@ -59,23 +61,45 @@ func (r *Repairer) listMarkers(ctx context.Context, dir string, unreachable []bo
 	return listings, nil
 }
 
-// replaceMarker is like copyMarker for a bucket in which an interrupted write has left a part of the marker.
-func (r *Repairer) replaceMarker(ctx context.Context, name string, size int64, zone int) error {
-	if _, err := r.buckets[zone].Delete(ctx, []string{name}); err != nil {
+// copyPins copies a pins object of the given size in bytes to the bucket with the index zone. hasPart reports whether an interrupted
+// write has left a part of the object in that bucket.
+//
+// It copies only intact pins. Readers ignore the remains of an interrupted write while no quorum has them. In a quorum, they would
+// count as the broker's latest pins, and as corrupt.
+func (r *Repairer) copyPins(ctx context.Context, name string, size int64, zone int, hasPart bool) error {
+	content, err := r.all.ReadValid(ctx, name, int(size), 0, catalog.VerifyChecksummed)
+	if catalog.IsLost(err) {
+		return nil
+	}
+	if err != nil {
 		return r.copyError(name, zone, err)
 	}
-	return r.copyMarker(ctx, name, size, zone)
+	if hasPart {
+		if _, err := r.buckets[zone].Delete(ctx, []string{name}); err != nil {
+			return r.copyError(name, zone, err)
+		}
+	}
+	return r.writeMarker(ctx, name, content, zone)
 }
 
-// copyMarker copies a marker of the given size in bytes from any bucket to the bucket with the index zone.
-func (r *Repairer) copyMarker(ctx context.Context, name string, size int64, zone int) (err error) {
-	content := []byte("\n") // An interrupted write leaves an empty marker, which counts too.
-	if size > 0 {
-		content, err = r.all.ReadValid(ctx, name, int(size), 0, nil)
+// copyFenceMarker copies a fence marker of the given size in bytes to the bucket with the index zone. Only its name matters, so the
+// remains of an interrupted write count too.
+func (r *Repairer) copyFenceMarker(ctx context.Context, name string, size int64, zone int) error {
+	if size == 0 {
+		return r.writeMarker(ctx, name, []byte("\n"), zone)
 	}
-	if err == nil {
-		err = backends.Write(ctx, r.buckets[zone], name, content)
+	content, err := r.all.ReadValid(ctx, name, int(size), 0, nil)
+	if errors.Is(err, backends.ErrNotFound) {
+		return nil
 	}
+	if err != nil {
+		return r.copyError(name, zone, err)
+	}
+	return r.writeMarker(ctx, name, content, zone)
+}
+
+func (r *Repairer) writeMarker(ctx context.Context, name string, content []byte, zone int) error {
+	err := backends.Write(ctx, r.buckets[zone], name, content)
 	if err == nil || errors.Is(err, backends.ErrExists) || errors.Is(err, backends.ErrNotFound) {
 		return nil // Its writer may have completed or deleted it meanwhile.
 	}

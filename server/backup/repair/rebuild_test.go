@@ -66,7 +66,7 @@ func TestEmptiedBucketIsRebuilt(t *testing.T) {
 			fx.put(0, frames, frames, -1)
 			fx.put(1, frames, -1, frames)
 			for _, name := range markers {
-				require.NoError(t, backends.Write(ctx, fx.stores[1], cluster+name, []byte("x")))
+				require.NoError(t, backends.Write(ctx, fx.stores[1], cluster+name, intactPins))
 			}
 
 			fx.empty(0)
