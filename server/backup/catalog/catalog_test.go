@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
+	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 )
@@ -225,4 +227,42 @@ func TestWalk(t *testing.T) {
 		return nil
 	}))
 	require.Equal(t, []string{"c", "c/1", "c/1/0000000007", "c/1/0000000007/20261201T1200", "c/2"}, visited)
+}
+
+// The buckets have another valid batch in the place of the uploaded one. Only the section's CRC shows that.
+func TestReadRejectsASubstitutedBatch(t *testing.T) {
+	f := catalogtest.New(t)
+	uploaded, substitute := segmenttest.Batch(0, 1, 0, 5), segmenttest.Batch(0, 1, 0, 4)
+	replace := func(_ int, object []byte) []byte { return bytes.Replace(object, uploaded, substitute, 1) }
+	f.PutFrame(replace, f.Section(0, uploaded, 0, 0))
+	offsets, lost := readOffsets(t, f.Quorum(), readLogs(t, f)[0])
+	require.Empty(t, offsets)
+	require.Len(t, lost, 1)
+	require.ErrorIs(t, lost[0].Lost, backends.ErrChecksum)
+}
+
+// A torn frame ends an object of a zonal bucket, because nobody has acknowledged it. In the archive, it is a loss.
+func TestTornFrame(t *testing.T) {
+	f := catalogtest.New(t)
+	var whole []byte
+	capture := func(_ int, object []byte) []byte {
+		whole = object
+		return nil
+	}
+	f.PutBatches(0, 0, 1, capture)
+	content := slices.Concat(whole, whole[:len(whole)-1])
+	for zone := range f.Buckets {
+		f.Put(zone, "torn", content)
+	}
+	for isArchived, want := range map[bool][]error{false: {nil}, true: {nil, backends.ErrChecksum}} {
+		object := backends.Object{Name: "torn", Size: int64(len(content)), IsArchived: isArchived}
+		var errs []error
+		for _, err := range Frames(t.Context(), f.Quorum(), object, frame.Whole) {
+			errs = append(errs, err)
+		}
+		require.Len(t, errs, len(want), "archived: %v", isArchived)
+		for i := range want {
+			require.ErrorIs(t, errs[i], want[i])
+		}
+	}
 }

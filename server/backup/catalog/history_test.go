@@ -45,3 +45,36 @@ func TestPinHistoryRetainsForThePeriod(t *testing.T) {
 		})
 	}
 }
+
+// An interrupted write leaves an empty object in every bucket. If such objects counted, GC would delete the broker's only pins.
+func TestEmptyPinsMakeNoPinsObsolete(t *testing.T) {
+	f := catalogtest.New(t)
+	for zone := range f.Buckets {
+		f.Put(zone, "c/pins/1-0", MarshalChecksummed(&framev1.PinSet{}))
+		f.Put(zone, "c/pins/1-200", nil)
+		f.Put(zone, "c/pins/1-400", nil)
+	}
+	history, err := ReadPinHistory(t.Context(), f.Quorum(), catalogtest.Cluster, 100*time.Second)
+	require.NoError(t, err)
+	require.Empty(t, history.Obsolete(1))
+}
+
+// The leader's newest pins are still being written. Readers use them, but GC must also honor the pins that a quorum has.
+func TestPinsThatOneBucketHas(t *testing.T) {
+	f := catalogtest.New(t)
+	releasing := func(firstRequired int64) []byte {
+		pin := &framev1.Pin{TopicId: catalogtest.TopicID[:], FirstRequiredOffset: firstRequired, BackedUp: true}
+		return MarshalChecksummed(&framev1.PinSet{Partitions: []*framev1.Pin{pin}})
+	}
+	for zone := range f.Buckets {
+		f.Put(zone, "c/pins/1-0", releasing(10))
+	}
+	f.Put(0, "c/pins/1-60", releasing(20))
+
+	pins, err := ReadPins(t.Context(), f.Quorum(), catalogtest.Cluster)
+
+	require.NoError(t, err)
+	require.EqualValues(t, 20, pins.Of(catalogtest.TopicID, 0).GetFirstRequiredOffset())
+	require.False(t, pins.Retains(f.Section(0, nil, 0, 9).Entry))
+	require.True(t, pins.Retains(f.Section(0, nil, 10, 19).Entry))
+}

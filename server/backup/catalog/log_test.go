@@ -1,0 +1,60 @@
+package catalog
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
+)
+
+// The leader of epoch 0 has uploaded the offsets 0 to 9. The leader of epoch 1 has uploaded nothing, and reports a high watermark of 6.
+// verify accepts such a truncated log, but only if the buckets have the new leader's last record.
+func TestTruncatedLogNeedsItsLastRecord(t *testing.T) {
+	const none = -1
+	for _, test := range []struct {
+		name           string
+		missingOffset  int64
+		firstRequired  int64
+		committedEpoch int32
+		hasCorruptPins bool
+		wantDoubt      string
+		isAccepted     bool
+	}{
+		{name: "all records are stored", missingOffset: none, wantDoubt: "has fallen", isAccepted: true},
+		{name: "a truncated record is missing", missingOffset: 7, wantDoubt: "has fallen", isAccepted: true},
+		{name: "the last record is missing", missingOffset: 5, wantDoubt: "has fallen"},
+		{name: "the only required record is missing", missingOffset: 5, firstRequired: 5, wantDoubt: "has fallen"},
+		{name: "no record is required", missingOffset: 5, firstRequired: 6, wantDoubt: "has fallen", isAccepted: true},
+		{name: "the new leader wrote the last record", missingOffset: 7, committedEpoch: 1, wantDoubt: "last leader are missing"},
+		{name: "it wrote the only required record", missingOffset: none, firstRequired: 5, committedEpoch: 1, wantDoubt: "last leader are missing"},
+		{name: "later pins are corrupt", missingOffset: none, hasCorruptPins: true, wantDoubt: "has fallen"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			f := catalogtest.New(t)
+			f.HighWatermark = new(int64(10))
+			for offset := range int64(10) {
+				if offset != test.missingOffset {
+					putRecords(f, nil, offset, offset)
+				}
+			}
+			pin := &framev1.Pin{
+				TopicId: catalogtest.TopicID[:], Topic: catalogtest.Topic, BackedUp: true,
+				LeaderEpoch: 1, CommittedEpoch: test.committedEpoch, FirstRequiredOffset: test.firstRequired, HighWatermark: 6,
+			}
+			storeReport(t, f, 1, 0, &framev1.PinSet{Partitions: []*framev1.Pin{pin}}, DeletionExpiry{})
+			if test.hasCorruptPins {
+				for zone := range f.Buckets {
+					f.Put(zone, "c/pins/1-100", []byte("corrupt"))
+				}
+			}
+
+			l := readLogs(t, f)[0]
+
+			require.Contains(t, l.Doubt, test.wantDoubt)
+			_, isAccepted := l.Current(Verdict{})
+			require.Equal(t, test.isAccepted, isAccepted)
+		})
+	}
+}
