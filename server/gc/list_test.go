@@ -27,6 +27,25 @@ func TestManyClaims(t *testing.T) {
 	require.Empty(t, names(t, f.Buckets[0], ""))
 }
 
+// Without the running daemon's claim, the next daemon could take the same incarnation, and neither would notice the other.
+func TestOnlyEarlierClaimsAreDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fx := newFixture(t, false)
+		earlier := incarnation.ClaimName(cluster, broker, catalogtest.Incarnation-1)
+		own := incarnation.ClaimName(cluster, broker, catalogtest.Incarnation)
+		unfinished := incarnation.ClaimName(cluster, broker, catalogtest.Incarnation+1)
+		for zone := range fx.Buckets {
+			fx.Put(zone, earlier, []byte("{}"))
+			fx.Put(zone, own, []byte("{}"))
+		}
+		fx.Put(0, unfinished, []byte("{}"))
+
+		require.NoError(t, runPasses(t, New(fx.options(unwrapped)), 0, 1))
+
+		require.ElementsMatch(t, []string{own, unfinished}, names(t, fx.Buckets[0], ""))
+	})
+}
+
 // Listing years of windows may take longer than claimsTimeout.
 func TestSlowWindowListing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
