@@ -28,7 +28,23 @@ type PinHistory struct {
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
 // ReadPinHistory reads two pins objects of every broker.
+//
+// A daemon deletes its oldest pins when it has newer ones, which can happen after the listing. ReadPinHistory then starts again, because
+// an erasure would overlook the expired records of a broker whose earlier pins are missing.
 func ReadPinHistory(ctx context.Context, store Store, cluster string, retention time.Duration) (*PinHistory, error) {
+	for range maxAttempts {
+		history, err := readPinHistoryOnce(ctx, store, cluster, retention)
+		if err != nil {
+			return nil, err
+		}
+		if !history.Latest.hasVanishedObject && !history.earlier.hasVanishedObject {
+			return history, nil
+		}
+	}
+	return nil, fmt.Errorf("read retention pins: the buckets list an object below %s/pins that they do not return", cluster)
+}
+
+func readPinHistoryOnce(ctx context.Context, store Store, cluster string, retention time.Duration) (*PinHistory, error) {
 	listing, err := listPins(ctx, store, cluster)
 	if err != nil {
 		return nil, err

@@ -1,12 +1,15 @@
 package catalog
 
 import (
+	"context"
 	"fmt"
+	"iter"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 )
@@ -57,6 +60,48 @@ func TestEmptyPinsMakeNoPinsObsolete(t *testing.T) {
 	history, err := ReadPinHistory(t.Context(), f.Quorum(), catalogtest.Cluster, 100*time.Second)
 	require.NoError(t, err)
 	require.Empty(t, history.Obsolete(1))
+}
+
+// staleListing returns an outdated result for its first listing.
+type staleListing struct {
+	Store
+	outdated []backends.Object
+}
+
+func (s *staleListing) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
+	outdated := s.outdated
+	s.outdated = nil
+	if outdated == nil {
+		return s.Store.List(ctx, dir)
+	}
+	return func(yield func(backends.Object, error) bool) {
+		for _, o := range outdated {
+			if !yield(o, nil) {
+				return
+			}
+		}
+	}
+}
+
+// During a slow listing, the leader's daemon writes new pins, and deletes its oldest ones. A history without earlier pins would retain
+// every record, and an erasure would then find nothing to do.
+func TestPinsVanishAfterTheirListing(t *testing.T) {
+	f := catalogtest.New(t)
+	released := MarshalChecksummed(&framev1.PinSet{Partitions: []*framev1.Pin{{TopicId: catalogtest.TopicID[:], FirstRequiredOffset: 10}}})
+	for zone := range f.Buckets {
+		f.Put(zone, "c/pins/1-100", released)
+		f.Put(zone, "c/pins/1-200", released)
+	}
+	size := int64(len(released))
+	store := &staleListing{Store: f.Quorum(), outdated: []backends.Object{
+		{Name: "c/pins/1-0", Size: size, DurableSize: size},
+		{Name: "c/pins/1-100", Size: size, DurableSize: size},
+	}}
+
+	history, err := ReadPinHistory(t.Context(), store, catalogtest.Cluster, 100*time.Second)
+
+	require.NoError(t, err)
+	require.False(t, history.Retains(f.Section(0, nil, 0, 9).Entry))
 }
 
 // The leader's newest pins are still being written. Readers use them, but GC must also honor the pins that a quorum has.
