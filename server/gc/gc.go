@@ -159,18 +159,20 @@ type pass struct {
 	bucketErrs map[*bucket]error
 	// agentErr is set if the agent has stopped reporting. The listing then has no other broker's windows.
 	agentErr error
+	// pinsWriteErr is set if this daemon cannot store its pins. The stored pins then lack Kafka's recent deletions.
+	pinsWriteErr error
 	// isErasing reports whether the pass works on an erasure.
 	isErasing bool
 }
 
 // obstacle returns the reason why the pass could overlook expired records, or nil.
 func (p *pass) obstacle() error {
-	return cmp.Or(p.listing.haltErr, p.pins.Err, p.listing.bucketErr(), p.agentErr)
+	return cmp.Or(p.listing.haltErr, p.pins.Err, p.listing.bucketErr(), p.agentErr, p.pinsWriteErr)
 }
 
 // runPass runs one pass. It reports whether the pass has advanced an erasure that is still unfinished.
 func (c *Collector) runPass(ctx context.Context) (hasAdvancedErasure bool) {
-	p := &pass{now: c.opts.Clock.Now()}
+	p := &pass{now: c.opts.Clock.Now(), pinsWriteErr: c.pins.WriteErr()}
 	report := c.pins.Report()
 	if report.Pins != nil && report.IsStale() {
 		p.agentErr = errSilentAgent
