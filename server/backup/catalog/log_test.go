@@ -58,3 +58,15 @@ func TestTruncatedLogNeedsItsLastRecord(t *testing.T) {
 		})
 	}
 }
+
+// The log started at offset 2 when offset 5 was uploaded. So the offsets 2 to 4 should be stored, even if Kafka has deleted them since.
+func TestLogKeepsItsEarliestStart(t *testing.T) {
+	for _, laterStart := range []int64{2, 5} {
+		f := catalogtest.New(t)
+		f.LogStart = 2
+		putRecords(f, nil, 5, 5)
+		f.LogStart = laterStart
+		putRecords(f, nil, 6, 6)
+		require.EqualValues(t, 2, readLogs(t, f)[0].retained, "the later log start offset is %d", laterStart)
+	}
+}
