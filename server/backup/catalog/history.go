@@ -41,7 +41,7 @@ func ReadPinHistory(ctx context.Context, store Store, cluster string, retention 
 			return history, nil
 		}
 	}
-	return nil, fmt.Errorf("read retention pins: the buckets list an object below %s/pins that they do not return", cluster)
+	return nil, fmt.Errorf("read retention pins: an object below %s/pins was gone after each of %d listings", cluster, maxAttempts)
 }
 
 func readPinHistoryOnce(ctx context.Context, store Store, cluster string, retention time.Duration) (*PinHistory, error) {
@@ -86,7 +86,8 @@ func (h *PinHistory) Retains(e *framev1.Entry) bool {
 // Obsolete returns the names of a broker's pins objects that no reader needs.
 //
 // It keeps the two newest durable objects, so that a concurrent listing cannot miss both. It also keeps the newest durable
-// object of each step, back to the first such object that is older than the retention period.
+// object of each step, back to the first such object that is one retention period older than the second newest object. A reader whose
+// listing lacks the newest object then still finds its earlier pins.
 func (h *PinHistory) Obsolete(broker int32) (names []string) {
 	listing := h.Latest.listing
 	sequences := listing.sequences[broker]
@@ -96,7 +97,7 @@ func (h *PinHistory) Obsolete(broker int32) (names []string) {
 		isNeeded := len(kept) < 2
 		if !isNeeded {
 			newer := kept[len(kept)-1]
-			coversRetention := sequences[0]-newer >= seconds(h.retention)
+			coversRetention := kept[1]-newer >= seconds(h.retention)
 			isNeeded = !coversRetention && sequence/step != newer/step
 		}
 		switch {

@@ -62,6 +62,19 @@ func TestEmptyPinsMakeNoPinsObsolete(t *testing.T) {
 	require.Empty(t, history.Obsolete(1))
 }
 
+// A reader has listed the pins just before the newest object was written. It is about to read the object of one period before that.
+func TestObsoletePinsSpareAConcurrentReader(t *testing.T) {
+	f := catalogtest.New(t)
+	for zone := range f.Buckets {
+		for _, sequence := range []int{0, 10, 20, 60, 110, 170} {
+			f.Put(zone, fmt.Sprint("c/pins/1-", sequence), MarshalChecksummed(&framev1.PinSet{}))
+		}
+	}
+	history, err := ReadPinHistory(t.Context(), f.Quorum(), catalogtest.Cluster, 100*time.Second)
+	require.NoError(t, err)
+	require.Equal(t, []string{"c/pins/1-0"}, history.Obsolete(1))
+}
+
 // staleListing returns an outdated result for its first listing.
 type staleListing struct {
 	Store
