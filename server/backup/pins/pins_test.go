@@ -3,6 +3,7 @@ package pins
 // Package gc tests the writes and the rollback guard by their effect on the records.
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -55,6 +56,26 @@ func TestRead(t *testing.T) {
 			})
 		})
 	}
+}
+
+// atomicOnly is a bucket that rejects each write that a crash could tear.
+type atomicOnly struct{ backends.Bucket }
+
+func (b atomicOnly) Create(ctx context.Context, name string) (backends.Writer, error) {
+	if !backends.IsAtomicWrite(ctx) {
+		return nil, backends.ErrDenied
+	}
+	return b.Bucket.Create(ctx, name)
+}
+
+// Pins that are torn in a quorum of buckets would count as corrupt, and stop a restore.
+func TestPinsAreWrittenAtomically(t *testing.T) {
+	f := catalogtest.New(t)
+	for zone, bucket := range f.Buckets {
+		f.Buckets[zone] = atomicOnly{bucket}
+	}
+	_, err := newKeeper(f.Quorum(), &Report{}).write(t.Context(), leaderOf(1), pinsWrite{}, catalog.DeletionExpiry{})
+	require.NoError(t, err)
 }
 
 // Retired brokers' pins stay forever. Read one after the other, they would take longer than requestTimeout.

@@ -141,7 +141,7 @@ func (k *Keeper) write(ctx context.Context, report *framev1.PinSet, last pinsWri
 		return pinsWrite{}, err
 	}
 	update := pins.Update(k.opts.BrokerID, report, minSequence, deletions)
-	if err := backends.Write(ctx, k.opts.Store, update.Name, update.Content); err != nil {
+	if err := backends.Write(backends.WithAtomicWrite(ctx), k.opts.Store, update.Name, update.Content); err != nil {
 		return pinsWrite{}, fmt.Errorf("store retention pins: %w", err)
 	}
 	return pinsWrite{sequence: update.Sequence, started: started, state: stateOf(report)}, nil

@@ -99,9 +99,19 @@ func (r *Repairer) copyFenceMarker(ctx context.Context, name string, size int64,
 }
 
 func (r *Repairer) writeMarker(ctx context.Context, name string, content []byte, zone int) error {
-	err := backends.Write(ctx, r.buckets[zone], name, content)
-	if err == nil || errors.Is(err, backends.ErrExists) || errors.Is(err, backends.ErrNotFound) {
-		return nil // Its writer may have completed or deleted it meanwhile.
+	err := backends.Write(backends.WithAtomicWrite(ctx), r.buckets[zone], name, content)
+	if err == nil || errors.Is(err, backends.ErrNotFound) { // Its writer may have deleted it meanwhile.
+		return nil
+	}
+	if errors.Is(err, backends.ErrExists) && r.hasMarker(ctx, name, zone) {
+		return nil
 	}
 	return r.copyError(name, zone, err)
+}
+
+// hasMarker reports whether a bucket is known to have a marker, which may be empty. ErrExists does not prove that: it can also mean that
+// another goroutine has begun a write, which may still fail.
+func (r *Repairer) hasMarker(ctx context.Context, name string, zone int) bool {
+	err := r.buckets[zone].ReadAt(ctx, name, make([]byte, 1), 0)
+	return err == nil || errors.Is(err, backends.ErrRange)
 }

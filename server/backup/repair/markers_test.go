@@ -55,6 +55,25 @@ func TestInterruptedPinsAreNotCopied(t *testing.T) {
 	}
 }
 
+// A repair pass of the same daemon has begun to write a fence marker, and may never finish. A rebuild must not count on that write.
+func TestUnfinishedCopyOfAMarkerIsNoSuccess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const dir = cluster + "/1/epochs"
+		fx := newFixture(t, 1, mem.Options{Appends: 1, CreateOnAppend: true}) // As S3.
+		require.NoError(t, backends.Write(t.Context(), fx.stores[1], dir+"/7-restore", []byte("{}")))
+		repairer := fx.start()
+		plan := Plan{Markers: []string{dir}, Unreachable: make([]bool, 3)}
+		unfinished, err := repairer.buckets[0].Create(t.Context(), dir+"/7-restore")
+		require.NoError(t, err)
+		require.Error(t, repairer.repairMarkers(t.Context(), plan))
+
+		require.NoError(t, unfinished.Close(t.Context()))
+		synctest.Wait()
+		require.NoError(t, repairer.repairMarkers(t.Context(), plan))
+		require.Contains(t, fx.read(0), dir+"/7-restore")
+	})
+}
+
 // A rebuild marks a bucket as complete once repairMarkers succeeds.
 func TestEachRequestOfAReplacementOfPinsFails(t *testing.T) {
 	const dir = cluster + "/pins"
