@@ -159,20 +159,22 @@ type pass struct {
 	bucketErrs map[*bucket]error
 	// agentErr is set if the agent has stopped reporting. The listing then has no other broker's windows.
 	agentErr error
-	// pinsWriteErr is set if this daemon cannot store its pins. The stored pins then lack Kafka's recent deletions.
-	pinsWriteErr error
+	// stalePinsErr is set if the stored pins of a live broker may lack records that it has deleted long ago.
+	stalePinsErr error
+	// relayErr is set if the relay's loop is failing. Its objects can have copies of expired records.
+	relayErr error
 	// isErasing reports whether the pass works on an erasure.
 	isErasing bool
 }
 
 // obstacle returns the reason why the pass could overlook expired records, or nil.
 func (p *pass) obstacle() error {
-	return cmp.Or(p.listing.haltErr, p.pins.Err, p.listing.bucketErr(), p.agentErr, p.pinsWriteErr)
+	return cmp.Or(p.listing.haltErr, p.pins.Err, p.listing.bucketErr(), p.agentErr, p.stalePinsErr, p.relayErr)
 }
 
 // runPass runs one pass. It reports whether the pass has advanced an erasure that is still unfinished.
 func (c *Collector) runPass(ctx context.Context) (hasAdvancedErasure bool) {
-	p := &pass{now: c.opts.Clock.Now(), pinsWriteErr: c.pins.WriteErr()}
+	p := &pass{now: c.opts.Clock.Now(), relayErr: c.relayErr()}
 	report := c.pins.Report()
 	if report.Pins != nil && report.IsStale() {
 		p.agentErr = errSilentAgent
@@ -193,6 +195,7 @@ func (c *Collector) runPass(ctx context.Context) (hasAdvancedErasure bool) {
 	isBackupUsed := c.pins.Report().Pins != nil || len(c.table.windows) > 0
 	if isBackupUsed {
 		p.pins = c.pins.Read(ctx)
+		p.stalePinsErr = p.pins.CheckRecent(report.LiveBrokers)
 	}
 	p.bucketErrs = c.deleteOldClaimsAndPins(ctx, p)
 	p.isErasing = c.table.erasure.isRunning() && p.obstacle() == nil

@@ -214,6 +214,7 @@ func (r runner) inspect(ctx context.Context, w *window) (*inspection, error) {
 
 	c := classify(summary.Groups, r.pins())
 	c.readAt = r.pass.now
+	c.hasTornFrame = summary.HasTornFrame
 	c.waste = float32(w.content.wasteAt(r.pass.now))
 	c.isEmpty = len(listed.Objects) == 0 && len(listed.Summaries) == 0
 	for _, object := range listed.Objects {

@@ -67,12 +67,14 @@ type content struct {
 	isEmpty bool
 	// hasExpiredRecords is also set if only the beginning of a section has expired.
 	hasExpiredRecords bool
+	// hasTornFrame reports whether an interrupted write has left a part of a frame. Its records are unknown, and may have expired.
+	hasTornFrame bool
 	// needsArchiving reports whether the window has objects in the zonal buckets, although there is an archive.
 	needsArchiving bool
 }
 
 // isClean reports whether a rewrite of the window in place would gain nothing.
-func (c content) isClean() bool { return !c.hasExpiredRecords && !c.needsArchiving }
+func (c content) isClean() bool { return !c.hasExpiredRecords && !c.hasTornFrame && !c.needsArchiving }
 
 // wasteAt returns the waste at a time after readAt.
 func (c content) wasteAt(t time.Time) float64 {

@@ -8,8 +8,12 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
-// historySteps is the number of pins objects that a broker keeps for one retention period.
-const historySteps = 24
+const (
+	// historySteps is the number of pins objects that a broker keeps for one retention period.
+	historySteps = 24
+	// historyDelay allows for the time between two writes of the pins, and for the difference between two hosts' clocks.
+	historyDelay = 5 * time.Minute
+)
 
 // PinHistory holds the latest pins, and the pins of one retention period ago. GC deletes only what both have released, so a
 // record stays in the backup for that period after Kafka has deleted it (ADR 10).
@@ -28,23 +32,7 @@ type PinHistory struct {
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
 // ReadPinHistory reads two pins objects of every broker.
-//
-// A daemon deletes its oldest pins when it has newer ones, which can happen after the listing. ReadPinHistory then starts again, because
-// an erasure would overlook the expired records of a broker whose earlier pins are missing.
 func ReadPinHistory(ctx context.Context, store Store, cluster string, retention time.Duration) (*PinHistory, error) {
-	for range maxAttempts {
-		history, err := readPinHistoryOnce(ctx, store, cluster, retention)
-		if err != nil {
-			return nil, err
-		}
-		if !history.Latest.hasVanishedObject && !history.earlier.hasVanishedObject {
-			return history, nil
-		}
-	}
-	return nil, fmt.Errorf("read retention pins: an object below %s/pins was gone after each of %d listings", cluster, maxAttempts)
-}
-
-func readPinHistoryOnce(ctx context.Context, store Store, cluster string, retention time.Duration) (*PinHistory, error) {
 	listing, err := listPins(ctx, store, cluster)
 	if err != nil {
 		return nil, err
@@ -81,6 +69,27 @@ func (l pinsListing) isDurable(broker int32, sequence int64) bool {
 // Retains reports whether the log may have had the records of a section within the retention period.
 func (h *PinHistory) Retains(e *framev1.Entry) bool {
 	return h.Latest.Retains(e) || h.earlier.Retains(e)
+}
+
+// CheckRecent returns an error if the history may lack records that a running broker has deleted long ago. That happens if the broker's
+// daemon or agent has been out of order, or if its earlier pins could not be read. Retains then accepts too much, which is safe for GC,
+// but an erasure would overlook those records.
+//
+// The earlier pins may be up to two retention periods old, because the history does not count the time for which a daemon was stopped.
+func (h *PinHistory) CheckRecent(broker int32, now time.Time) error {
+	sequences := h.Latest.listing.sequences[broker]
+	if len(sequences) == 0 {
+		return nil
+	}
+	reportedAt := h.earlier.ReportedAt(broker)
+	if isNewBroker := sequences[0]-sequences[len(sequences)-1] < seconds(h.retention); isNewBroker {
+		reportedAt = h.Latest.ReportedAt(broker)
+	}
+	if now.Sub(reportedAt) > 2*h.retention+historyDelay {
+		return fmt.Errorf("the stored retention pins of broker %d may lack its deletions; "+
+			"its agent and its daemon must be healthy for one retention period and five minutes before an erasure", broker)
+	}
+	return nil
 }
 
 // Obsolete returns the names of a broker's pins objects that no reader needs.

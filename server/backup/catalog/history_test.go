@@ -96,11 +96,14 @@ func (s *staleListing) List(ctx context.Context, dir string) iter.Seq2[backends.
 	}
 }
 
-// During a slow listing, the leader's daemon writes new pins, and deletes its oldest ones. A history without earlier pins would retain
-// every record, and an erasure would then find nothing to do.
+// During a slow listing, the leader's daemon writes new pins, and deletes its oldest ones. A history without earlier pins retains
+// every record, so an erasure must not rely on it.
 func TestPinsVanishAfterTheirListing(t *testing.T) {
 	f := catalogtest.New(t)
-	released := MarshalChecksummed(&framev1.PinSet{Partitions: []*framev1.Pin{{TopicId: catalogtest.TopicID[:], FirstRequiredOffset: 10}}})
+	now := time.Now()
+	released := MarshalChecksummed(&framev1.PinSet{
+		Partitions: []*framev1.Pin{{TopicId: catalogtest.TopicID[:], FirstRequiredOffset: 10}}, ReportedAtMs: now.UnixMilli(),
+	})
 	for zone := range f.Buckets {
 		f.Put(zone, "c/pins/1-100", released)
 		f.Put(zone, "c/pins/1-200", released)
@@ -112,9 +115,14 @@ func TestPinsVanishAfterTheirListing(t *testing.T) {
 	}}
 
 	history, err := ReadPinHistory(t.Context(), store, catalogtest.Cluster, 100*time.Second)
+	require.NoError(t, err)
+	require.True(t, history.Retains(f.Section(0, nil, 0, 9).Entry))
+	require.Error(t, history.CheckRecent(1, now))
 
+	history, err = ReadPinHistory(t.Context(), store, catalogtest.Cluster, 100*time.Second)
 	require.NoError(t, err)
 	require.False(t, history.Retains(f.Section(0, nil, 0, 9).Entry))
+	require.NoError(t, history.CheckRecent(1, now))
 }
 
 // The leader's newest pins are still being written. Readers use them, but GC must also honor the pins that a quorum has.

@@ -43,8 +43,6 @@ type Pins struct {
 	authors map[*framev1.Pin]int32
 	// isOutdated reports for each broker whether a newer object than that one is in a quorum of buckets, but corrupt.
 	isOutdated map[int32]bool
-	// hasVanishedObject reports whether an object that the listing has in a quorum of buckets was gone when it was read.
-	hasVanishedObject bool
 }
 
 type partitionKey struct {
@@ -148,7 +146,6 @@ func (l pinsListing) read(ctx context.Context, store Store) (*Pins, error) {
 	}
 	for i, broker := range brokers {
 		p.isOutdated[broker] = results[i].isOutdated
-		p.hasVanishedObject = p.hasVanishedObject || results[i].hasVanishedObject
 		if results[i].set != nil {
 			p.add(broker, results[i].set)
 		}
@@ -164,9 +161,8 @@ type latestPins struct {
 	// set is nil if the broker has no intact object.
 	set *framev1.PinSet
 	// durable is the latest intact object that is in a quorum of buckets, or nil. It differs from set while that is being written.
-	durable           *framev1.PinSet
-	isOutdated        bool
-	hasVanishedObject bool
+	durable    *framev1.PinSet
+	isOutdated bool
 }
 
 func (l pinsListing) readLatest(ctx context.Context, store Store, broker int32) (latestPins, error) {
@@ -186,9 +182,6 @@ func (l pinsListing) readLatest(ctx context.Context, store Store, broker int32) 
 			isCorrupt := object.DurableSize > 0 && !errors.Is(err, backends.ErrNotFound)
 			if isCorrupt && latest.set == nil {
 				latest.isOutdated = true
-			}
-			if isDurable && errors.Is(err, backends.ErrNotFound) {
-				latest.hasVanishedObject = true
 			}
 			continue
 		}

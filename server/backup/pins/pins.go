@@ -94,6 +94,19 @@ type Reading struct {
 	Obsolete []string
 }
 
+// CheckRecent returns the first error of [catalog.PinHistory.CheckRecent] for the live brokers. Without usable pins, it returns Err.
+func (r Reading) CheckRecent(liveBrokers []int32) error {
+	if r.Usable == nil {
+		return r.Err
+	}
+	for _, broker := range liveBrokers {
+		if err := r.Usable.CheckRecent(broker, time.Now()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Read reads the stored pins of all brokers, and confirms them against the agent's last report.
 func (k *Keeper) Read(ctx context.Context) Reading {
 	history, err := k.readHistory(ctx)
