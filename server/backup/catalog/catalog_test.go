@@ -280,6 +280,19 @@ func TestTornFrame(t *testing.T) {
 	}
 }
 
+// A power loss has left only a frame's header in one bucket, and zeros in another. That must not stop the recovery of the other frames.
+func TestTornAndZeroFilledReplicas(t *testing.T) {
+	f := catalogtest.New(t)
+	f.PutBatches(0, 0, 1, nil)
+	f.PutBatches(0, 2, 1, func(zone int, object []byte) []byte {
+		return [][]byte{object[:frame.HeaderSize], make([]byte, len(object)), nil}[zone]
+	})
+	c := New(catalogtest.Cluster, f.Quorum(), func(Partition) bool { return true })
+	require.NoError(t, c.Read(t.Context()))
+	require.Len(t, c.Logs(), 1)
+	require.Len(t, c.Problems, 1)
+}
+
 // Two partitions have different records with the same offsets and the same length.
 func TestFindBatchesOfOnePartition(t *testing.T) {
 	f := catalogtest.New(t)
