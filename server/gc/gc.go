@@ -159,7 +159,7 @@ type pass struct {
 	bucketErrs map[*bucket]error
 	// agentErr is set if the agent has stopped reporting. The listing then has no other broker's windows.
 	agentErr error
-	// stalePinsErr is set if the stored pins of a live broker may lack records that it has deleted long ago.
+	// stalePinsErr is set if the stored pins may lack records that a live broker has deleted long ago.
 	stalePinsErr error
 	// relayErr is set if the relay's loop is failing. Its objects can have copies of expired records.
 	relayErr error
@@ -195,7 +195,7 @@ func (c *Collector) runPass(ctx context.Context) (hasAdvancedErasure bool) {
 	isBackupUsed := c.pins.Report().Pins != nil || len(c.table.windows) > 0
 	if isBackupUsed {
 		p.pins = c.pins.Read(ctx)
-		p.stalePinsErr = p.pins.CheckRecent(report.LiveBrokers)
+		p.stalePinsErr = cmp.Or(c.pins.WriteErr(), p.pins.CheckRecent(report.LiveBrokers))
 	}
 	p.bucketErrs = c.deleteOldClaimsAndPins(ctx, p)
 	p.isErasing = c.table.erasure.isRunning() && p.obstacle() == nil

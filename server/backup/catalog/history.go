@@ -71,6 +71,19 @@ func (h *PinHistory) Retains(e *framev1.Entry) bool {
 	return h.Latest.Retains(e) || h.earlier.Retains(e)
 }
 
+// FillGaps copies the earlier pins that h lacks from a history that was read before it.
+//
+// Each broker's earlier pins are from a slightly different time. One retention period after a leader change, the former leader's may
+// therefore omit a partition that the new leader's do not have yet. Retains would then accept all records of that partition again.
+func (h *PinHistory) FillGaps(previous *PinHistory) {
+	for key, pin := range previous.earlier.durable {
+		if h.Latest.latest[key] != nil && h.earlier.durable[key] == nil {
+			h.earlier.latest[key] = pin
+			h.earlier.durable[key] = pin
+		}
+	}
+}
+
 // CheckRecent returns an error if the history may lack records that a running broker has deleted long ago. That happens if the broker's
 // daemon or agent has been out of order, or if its earlier pins could not be read. Retains then accepts too much, which is safe for GC,
 // but an erasure would overlook those records.
@@ -87,7 +100,7 @@ func (h *PinHistory) CheckRecent(broker int32, now time.Time) error {
 	}
 	if now.Sub(reportedAt) > 2*h.retention+historyDelay {
 		return fmt.Errorf("the stored retention pins of broker %d may lack its deletions; "+
-			"its agent and its daemon must be healthy for one retention period and five minutes before an erasure", broker)
+			"wait until its agent and its daemon have worked for five minutes longer than the setting retention", broker)
 	}
 	return nil
 }

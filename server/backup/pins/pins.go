@@ -63,12 +63,14 @@ type Keeper struct {
 	// writeErr points to the result of the last write.
 	writeErr atomic.Pointer[error]
 	guard    rollbackGuard
+	// lastUsable is the last history that Read has found usable. At first it is empty.
+	lastUsable *catalog.PinHistory
 }
 
 // New returns a Keeper. Call Run to start its writes.
 func New(opts Options) *Keeper {
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
-	return &Keeper{opts: opts}
+	return &Keeper{opts: opts, lastUsable: &catalog.PinHistory{}}
 }
 
 // Report returns the agent's last report, or the zero value in a cluster that has never had a backup. The pins of an old
@@ -116,6 +118,8 @@ func (k *Keeper) Read(ctx context.Context) Reading {
 	reading := Reading{Obsolete: history.Obsolete(k.opts.BrokerID)}
 	reading.Err = k.guard.confirm(k.opts.BrokerID, k.Report(), &history.Latest)
 	if reading.Err == nil {
+		history.FillGaps(k.lastUsable)
+		k.lastUsable = history
 		reading.Usable = history
 	}
 	return reading
