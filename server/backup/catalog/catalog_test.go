@@ -290,7 +290,7 @@ func TestTornAndZeroFilledReplicas(t *testing.T) {
 	c := New(catalogtest.Cluster, f.Quorum(), func(Partition) bool { return true })
 	require.NoError(t, c.Read(t.Context()))
 	require.Len(t, c.Logs(), 1)
-	require.Len(t, c.Problems, 1)
+	require.Empty(t, c.Problems, "the frame was never acknowledged")
 }
 
 // Two partitions have different records with the same offsets and the same length.

@@ -95,7 +95,7 @@ func (s *scanner) frame(position int64) (*Frame, error) {
 	err = s.read(b[HeaderSize:], position+HeaderSize, valid)
 	switch {
 	case errors.Is(err, backends.ErrRange): // A power loss can leave the header in one replica, and the frame's length in zeros in another.
-		return nil, corrupt(HeaderSize, "no replica has the whole frame of %d bytes", h.Size())
+		return nil, truncated(HeaderSize, "no replica has the whole frame of %d bytes", h.Size())
 	case err != nil:
 		return nil, err
 	}
