@@ -71,13 +71,19 @@ func (h *PinHistory) Retains(e *framev1.Entry) bool {
 	return h.Latest.Retains(e) || h.earlier.Retains(e)
 }
 
-// FillGaps copies the earlier pins that h lacks from a history that was read before it.
+// FillGaps copies the earlier pins of former leaders that h lacks from a history that was read before it.
 //
 // Each broker's earlier pins are from a slightly different time. One retention period after a leader change, the former leader's may
 // therefore omit a partition that the new leader's do not have yet. Retains would then accept all records of that partition again.
 func (h *PinHistory) FillGaps(previous *PinHistory) {
+	if len(h.earlier.sets) == 0 { // The history has started again, so the previous one may not apply.
+		return
+	}
 	for key, pin := range previous.earlier.durable {
-		if h.Latest.latest[key] != nil && h.earlier.durable[key] == nil {
+		isOfFormerLeader := pin.GetLeaderEpoch() < h.Latest.latest[key].GetLeaderEpoch()
+		stored := h.earlier.durable[key]
+		hasVanished := stored == nil || stored.GetLeaderEpoch() < pin.GetLeaderEpoch() // A retired broker's pins stay forever.
+		if isOfFormerLeader && hasVanished {
 			h.earlier.latest[key] = pin
 			h.earlier.durable[key] = pin
 		}
