@@ -86,8 +86,8 @@ func (s *scanner) frame(position int64) (*Frame, error) {
 		length = h.Size()
 		decode = Decode
 		valid = func(rest []byte) error {
-			_, err := Decode(append(bytes.Clone(s.head), rest...))
-			return err
+			_, decodeErr := Decode(append(bytes.Clone(s.head), rest...))
+			return decodeErr
 		}
 	}
 	b := make([]byte, length)
