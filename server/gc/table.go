@@ -44,7 +44,7 @@ func (t *table) update(id frame.Window, change func(*window)) {
 func (t *table) applyListing(l listing, now time.Time) {
 	t.removeOtherDaemonsWindows(l, now)
 	if l.hasAllTiers {
-		t.removeUnlistedWindows(l)
+		t.removeUnlistedWindows(l, now)
 	}
 	t.addListedWindows(l, now)
 }
@@ -60,14 +60,16 @@ func (t *table) removeOtherDaemonsWindows(l listing, now time.Time) {
 
 // removeUnlistedWindows removes a window only after an inspection has found it empty. Another daemon may have merged the window, and
 // that inspection makes this daemon look at the parent.
-func (t *table) removeUnlistedWindows(l listing) {
+//
+// Only old windows are merged. A young one vanishes when the pool discards its empty objects, which must not hold up an erasure.
+func (t *table) removeUnlistedWindows(l listing, now time.Time) {
 	for id, w := range t.windows {
 		if l.has(id) {
 			continue
 		}
 		if w.content.isEmpty {
 			delete(t.windows, id)
-		} else {
+		} else if w.isOld(now) {
 			t.markUninspected(id)
 		}
 	}
