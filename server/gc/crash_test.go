@@ -59,7 +59,7 @@ func (m crashingBucket) Create(ctx context.Context, name string) (backends.Write
 	if !alive {
 		err = errKilled
 	}
-	return crashingWriter{w, m.crashPoint}, err
+	return crashingWriter{w, m.crashPoint, m.Caps().IsSingleAppend()}, err
 }
 
 func (m crashingBucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
@@ -100,6 +100,8 @@ func (m crashingBucket) Delete(ctx context.Context, names []string) ([]string, e
 type crashingWriter struct {
 	backends.Writer
 	*crashPoint
+	// isAtomic reports whether the bucket stores an append as a whole or not at all, as the archive does.
+	isAtomic bool
 }
 
 func (m crashingWriter) Append(ctx context.Context, p []byte, crc uint32) error {
@@ -107,10 +109,10 @@ func (m crashingWriter) Append(ctx context.Context, p []byte, crc uint32) error 
 	switch {
 	case alive:
 		return m.Writer.Append(ctx, p, crc)
+	case last == notApplied, last == partlyApplied && m.isAtomic:
+		return errKilled
 	case last == partlyApplied:
 		p = p[:len(p)/2]
-	case last == notApplied:
-		return errKilled
 	}
 	_ = m.Writer.Append(ctx, p, backends.Checksum(p))
 	return errKilled
