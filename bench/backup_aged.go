@@ -1,17 +1,8 @@
 package main
 
-import (
-	"bytes"
-	"encoding/json"
-	"os"
-	"os/exec"
-	"strconv"
+import "strings"
 
-	"github.com/stretchr/testify/require"
-)
-
-// agedRows measures a backup that is days or years old, in virtual time. That requires testing/synctest, so the measurements are tests, which
-// report their results as attributes.
+// agedRows measures a backup that is days or years old, in virtual time.
 func agedRows(t *trial) []Row {
 	const (
 		week       = "three brokers, one topic of 380 MB, S3 Express and an archive"
@@ -41,24 +32,11 @@ func agedRows(t *trial) []Row {
 			Row{Name: backup.name + ".replay_heap_mib", Unit: "MiB", Note: backup.note},
 		)
 	}
-	command := exec.CommandContext(t.ctx, "go", "test", "-json", "-count=1", "-timeout=1h", "-short="+strconv.FormatBool(quick),
-		"-run=^(TestSteadyState|TestHeapPerYear|TestWeekOfBackup|TestTenYearsOfBackup)$", "./server/gc", "./internal/command/recovery")
-	command.Stderr = os.Stderr
-	output, err := command.Output()
-	require.NoError(t, err, "%s", output)
-
-	attributes := map[string]string{}
-	for line := range bytes.Lines(output) {
-		var event struct{ Action, Key, Value string }
-		require.NoError(t, json.Unmarshal(line, &event))
-		if event.Action == "attr" {
-			attributes["backup."+event.Key] = event.Value
-		}
-	}
+	results := runSimulations(t, "^(TestSteadyState|TestHeapPerYear|TestWeekOfBackup|TestTenYearsOfBackup)$",
+		"./server/gc", "./internal/command/recovery")
 	for i, row := range rows {
 		rows[i].Simulated = true
-		rows[i].Value, err = strconv.ParseFloat(attributes[row.Name], 64)
-		require.NoError(t, err, row.Name)
+		rows[i].Value = results.value(strings.TrimPrefix(row.Name, "backup."))
 	}
 	return rows
 }

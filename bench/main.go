@@ -16,20 +16,21 @@ import (
 	"github.com/walbridge/walbridge/bench/clients"
 )
 
-// group is a value of -only. Its files start with its name.
+// group is a value of -only. Its files start with its name. A name such as scale.recovery is that of a part of the subject scale,
+// which runs and is stored without the other parts.
 type group struct {
 	name string
 	run  func(*trial) []Row
 }
 
-var groups = []group{
+var groups = slices.Concat([]group{
 	{"relay", relayGroup}, {"backup", backupGroup}, {"daemon", daemonGroup}, {"clients", clientsGroup}, {"gcs", gcsGroup},
 	{"core", coreGroup}, {"stall", stallGroup}, {"cpu", cpuGroup}, {"producers", producersGroup}, {"initial", initialGroup},
-}
+}, scaleParts)
 
 // isSelected reports whether a value of -only selects the group. The relay's benchmarks include those of the backup.
 func (g group) isSelected(only string) bool {
-	return only == "" || only == g.name || only == "relay" && g.name == "backup"
+	return only == "" || only == g.name || strings.HasPrefix(g.name, only+".") || only == "relay" && g.name == "backup"
 }
 
 const resultsFile = "bench/results.json"
@@ -70,7 +71,7 @@ func run(ctx context.Context, only, output string) error {
 	for _, g := range groups {
 		names = append(names, g.name)
 	}
-	if only != "" && !slices.Contains(names, only) {
+	if !slices.ContainsFunc(groups, func(g group) bool { return g.isSelected(only) }) {
 		return fmt.Errorf("-only %q: must be one of %s", only, strings.Join(names, ", "))
 	}
 	write := writers[output]
@@ -86,6 +87,9 @@ func run(ctx context.Context, only, output string) error {
 		start := time.Now()
 		rows, err := runTrial(ctx, g.run)
 		logf("%s took %v", g.name, time.Since(start).Round(time.Second))
+		for i := range rows {
+			_, rows[i].Part, _ = strings.Cut(g.name, ".")
+		}
 		if err == nil && !quick {
 			err = storeRows(resultsFile, rows)
 		}

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// Row is one result. Its name starts with its subject and a dot. Only one group measures each subject.
+// Row is one result. Its name starts with its subject and a dot. Only one group measures each subject, or each part of one.
 type Row struct {
 	Name  string  `json:"name"`
 	Unit  string  `json:"unit"`
@@ -23,6 +23,10 @@ type Row struct {
 	// Simulated is set for a result in virtual time, in which computation takes no time. Otherwise real processes ran on this
 	// machine. The buckets are fakes in both cases.
 	Simulated bool `json:"simulated"`
+	// Extrapolated is set if the result was computed from a smaller input than the one that the row describes.
+	Extrapolated bool `json:"extrapolated,omitzero"`
+	// Floor is the best value that the buckets' latencies and limits allow, or zero if none is known.
+	Floor float64 `json:"floor,omitzero"`
 	// Baseline is the same quantity without Walbridge, or zero if there is none.
 	Baseline float64 `json:"baseline,omitzero"`
 	// Spread and BaselineSpread are the ranges of the rounds behind Value and Baseline. They are zero without several rounds.
@@ -35,6 +39,8 @@ type Row struct {
 	Busy float64 `json:"busy"`
 	// Note has the conditions of the measurement, such as the share of the bytes that used the store.
 	Note string `json:"note,omitzero"`
+	// Part is the part of the subject that has measured the row, if the subject has parts.
+	Part string `json:"part,omitzero"`
 	// Date is the day of a stored row, in UTC.
 	Date string `json:"date,omitzero"`
 }
@@ -93,6 +99,9 @@ func writeTable(w io.Writer, rows []Row) error {
 		if r.Baseline != 0 {
 			baseline = fmt.Sprintf("%s\t%.3g", formatValue(r.Baseline, r.BaselineSpread), r.Value/r.Baseline)
 		}
+		if r.Baseline == 0 && r.Floor != 0 {
+			baseline = fmt.Sprintf("floor %.4g\t%.3g", r.Floor, r.Value/r.Floor)
+		}
 		if r.Busy > maxBusy {
 			busy += " (no headroom)"
 		}
@@ -101,6 +110,9 @@ func writeTable(w io.Writer, rows []Row) error {
 			simulated, busy = "yes", "-"
 		}
 		note := r.Note
+		if r.Extrapolated {
+			note = "[extrapolated] " + note
+		}
 		if r.UnfinishedWarmUp > 0 {
 			note = fmt.Sprintf("[warm-up unfinished: JIT at %.2f cores] %s", r.UnfinishedWarmUp, note)
 		}
@@ -120,7 +132,8 @@ func (r Row) subject() string {
 	return subject
 }
 
-// storeRows adds rows to a results file, which need not exist. It removes all earlier rows about their subjects.
+// storeRows adds rows to a results file, which need not exist. It removes all earlier rows about their subjects, or about their
+// parts of them.
 func storeRows(path string, rows []Row) error {
 	var all []Row
 	stored, err := os.ReadFile(path)
@@ -131,7 +144,7 @@ func storeRows(path string, rows []Row) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	for _, r := range rows {
-		all = slices.DeleteFunc(all, func(old Row) bool { return old.subject() == r.subject() })
+		all = slices.DeleteFunc(all, func(old Row) bool { return old.subject() == r.subject() && old.Part == r.Part })
 	}
 	for _, r := range rows {
 		r.Date = time.Now().UTC().Format(time.DateOnly)

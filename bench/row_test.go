@@ -42,3 +42,23 @@ func TestTableShowsSpreadAndUnfinishedWarmUp(t *testing.T) {
 	require.Regexp(t, `20 \(10 to 30\) +s +5 \(4 to 6\) +4 .*warm-up unfinished: JIT at 0.50 cores`, lines[1])
 	require.Regexp(t, `15 \(5 to 25\) +s +- +- +no +0% *$`, lines[2])
 }
+
+func TestPartsAreSelectedAndStoredAlone(t *testing.T) {
+	part := group{name: "scale.recovery"}
+	require.True(t, part.isSelected("scale") && part.isSelected("scale.recovery"))
+	require.False(t, part.isSelected("scale.idle") || part.isSelected("sca"))
+
+	path := filepath.Join(t.TempDir(), "results.json")
+	require.NoError(t, storeRows(path, []Row{{Name: "scale.removed", Part: "a"}, {Name: "scale.other", Part: "b"}}))
+	require.NoError(t, storeRows(path, []Row{{Name: "scale.new", Part: "a"}}))
+	stored, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Regexp(t, `(?s)scale.new.*scale.other`, string(stored))
+	require.NotContains(t, string(stored), "scale.removed")
+}
+
+func TestTableShowsFloorAndExtrapolation(t *testing.T) {
+	var table strings.Builder
+	require.NoError(t, writeTable(&table, []Row{{Name: "scale.replay_s", Value: 90, Floor: 30, Extrapolated: true}}))
+	require.Regexp(t, `90 +floor 30 +3 .*\[extrapolated\]`, table.String())
+}
