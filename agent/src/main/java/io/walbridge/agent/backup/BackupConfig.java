@@ -38,8 +38,7 @@ public final class BackupConfig extends AbstractConfig {
                             + "a quorum of buckets has the records.")
             .define(BUFFER_BYTES, Type.LONG, 16L * 1024 * 1024, Range.atLeast(4L * READ_BYTES),
                     Importance.MEDIUM, "The memory for new records that were read from the logs but are not yet uploaded. "
-                            + "Reading pauses when it is full. Synchronous topics have a second buffer of this size, and older "
-                            + "records have 3/16 of it, but at least 3 MiB.")
+                            + "Reading pauses when it is full. Synchronous topics and older records each have another buffer of this size.")
             .define(SHUTDOWN_TIMEOUT_MS, Type.LONG, 3_000L, Range.between(0, 60_000), Importance.LOW,
                     "How long broker shutdown waits for the upload to catch up, before it gives up leadership and "
                             + "again before it closes the logs. It does not wait while upload requests are failing.");
@@ -77,11 +76,6 @@ public final class BackupConfig extends AbstractConfig {
 
     long bufferBytes() {
         return getLong(BUFFER_BYTES);
-    }
-
-    /** The memory for older records. It is small, because their uploads share the network with those that clients wait for. */
-    long backlogBytes() {
-        return Math.max(3L * READ_BYTES, bufferBytes() / 16 * 3);
     }
 
     Duration shutdownTimeout() {

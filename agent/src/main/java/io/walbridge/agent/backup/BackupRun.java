@@ -126,7 +126,7 @@ final class BackupRun {
     private static UploadEngine.Limits limits(BackupConfig config) {
         PoolConfig pools = config.pools();
         return new UploadEngine.Limits(pools.readers(), pools.combiners(), TASK_PARTITIONS, BackupConfig.READ_BYTES,
-                REQUEST_BYTES, pools.queuedSections(), config.bufferBytes(), config.backlogBytes());
+                REQUEST_BYTES, pools.queuedSections(), config.bufferBytes(), config.bufferBytes());
     }
 
     /** Loads the checkpoints and starts the threads. If this throws, the caller must call {@link #close}. */

@@ -5,11 +5,16 @@ import java.util.concurrent.atomic.AtomicLong;
 
 /** Limits the bytes that have been read from the logs but are not yet uploaded. Thread-safe. */
 final class MemoryBudget {
-    private final long maxBytes;
+    private volatile long maxBytes;
     private final AtomicLong reservedBytes = new AtomicLong();
 
     MemoryBudget(long maxBytes) {
         this.maxBytes = maxBytes;
+    }
+
+    /** Changes the limit. Existing reservations may exceed the new one. */
+    void resize(long bytes) {
+        maxBytes = bytes;
     }
 
     /** Reserves the bytes and returns true, unless they would exceed the limit. */

@@ -31,7 +31,7 @@ public final class UploadEngine {
      * @param requestBytes the maximum bytes of a request with several sections
      * @param queuedSections the capacity of the queue for the combiners
      * @param tailBufferBytes the memory for the records of the cursors that follow the log end
-     * @param backlogBufferBytes the memory for the records of the cursors that have an end
+     * @param backlogBufferBytes the most memory for the records of the cursors that have an end
      */
     public record Limits(int readers, int combiners, int taskPartitions, int readBytes, int requestBytes,
             int queuedSections, long tailBufferBytes, long backlogBufferBytes) {}

@@ -21,13 +21,6 @@ class BackupConfigTest {
     }
 
     @Test
-    void theBacklogsMemoryFollowsTheBuffer() {
-        assertEquals(3 << 20, new BackupConfig(Map.of()).backlogBytes());
-        assertEquals(3 << 20, new BackupConfig(Map.of(BackupConfig.BUFFER_BYTES, 4 << 20)).backlogBytes());
-        assertEquals(12 << 20, new BackupConfig(Map.of(BackupConfig.BUFFER_BYTES, 64 << 20)).backlogBytes());
-    }
-
-    @Test
     void theRelaysSwitchDoesNotEnableIt() {
         assertFalse(new BackupConfig(Map.of("remote.log.wal.storage.system.enable", "true")).enabled());
     }
