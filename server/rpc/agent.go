@@ -1,12 +1,14 @@
 package rpc
 
 import (
+	"bytes"
 	"context"
 	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/backup/audit"
 	"github.com/walbridge/walbridge/server/backup/fork"
@@ -17,6 +19,8 @@ const (
 	mismatchTTL = time.Minute
 	// reportTTL is how long a report counts. An agent reports every second, so after this time no agent is connected.
 	reportTTL = 5 * time.Second
+	// allPinsInterval is how often the agent must report the pins that have not changed. It bounds the age of a quiet partition's pin.
+	allPinsInterval = 10 * time.Second
 )
 
 // agentState holds what the broker's agent has last sent to [Service.ReportAgent]: its state, and the progress of its
@@ -30,6 +34,8 @@ type agentState struct {
 	// retain (ADR 6).
 	pins           *walbridgev1.RetentionPins
 	pinsReportedAt time.Time
+	// allPinsAt is when the agent has last reported all pins, and not only the changed ones. It is zero if request had no pins.
+	allPinsAt time.Time
 	// mismatch describes the last rejected call of an agent whose broker this daemon does not serve.
 	mismatch string
 	// rejectedAt has the time of the last rejection of each kind.
@@ -52,12 +58,13 @@ func (s *Service) ReportAgent(
 
 // report takes ownership of a request. Its pins count only if the broker is known to continue the history in the buckets.
 func (s *Service) report(r *walbridgev1.ReportAgentRequest) *walbridgev1.ReportAgentResponse {
+	isPartial := s.agent.completePins(r)
 	verdict, forkedFrom := s.broker.Fork.Observe(r)
 	if verdict != fork.Continues && r.GetReport() != nil {
 		r.Report.RetentionPins = nil
 	}
-	s.agent.record(r)
-	response := &walbridgev1.ReportAgentResponse{ForkedFrom: forkedFrom}
+	acceptsChangedPins := s.agent.record(r, isPartial)
+	response := &walbridgev1.ReportAgentResponse{ForkedFrom: forkedFrom, AcceptsChangedPins: acceptsChangedPins}
 	if store := s.store.Load(); store != nil {
 		response.Reupload = store.Auditor.Request()
 	}
@@ -82,18 +89,65 @@ func (s *Service) RetentionPins() (pins *walbridgev1.RetentionPins, age time.Dur
 	return s.agent.pins, time.Since(s.agent.pinsReportedAt)
 }
 
-// record takes ownership of a request, and removes the parts that the status does not show.
-func (a *agentState) record(r *walbridgev1.ReportAgentRequest) {
+// record takes ownership of a request, and removes the parts that the status does not show. It reports whether the next
+// request may have only the changed pins.
+func (a *agentState) record(r *walbridgev1.ReportAgentRequest, isPartial bool) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	report := r.GetReport()
-	if report.GetRetentionPins() != nil {
+	if report.GetRetentionPins() == nil {
+		a.allPinsAt = time.Time{}
+	} else {
+		if !isPartial {
+			a.allPinsAt = time.Now()
+		}
 		a.pins = report.RetentionPins
 		a.pinsReportedAt = time.Now()
 		report.RetentionPins = nil
 	}
 	a.request = r
 	a.reportedAt = time.Now()
+	return time.Since(a.allPinsAt) < allPinsInterval
+}
+
+// completePins replaces a request's changed pins with all pins, and reports whether it had any. It drops changes that do not follow the
+// recorded pins: those of another process, those after a report without pins, and those that arrive late.
+func (a *agentState) completePins(r *walbridgev1.ReportAgentRequest) (isPartial bool) {
+	changed := r.GetReport().GetChangedPins()
+	if changed == nil {
+		return false
+	}
+	r.Report.ChangedPins = nil
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	isSameProcess := bytes.Equal(r.GetProcess().GetId(), a.request.GetProcess().GetId())
+	if isSameProcess && !a.allPinsAt.IsZero() && changed.GetReportedAtMs() >= a.pins.GetReportedAtMs() {
+		changed.Partitions = mergePins(a.pins.GetPartitions(), changed.GetPartitions())
+		r.Report.RetentionPins = changed
+	}
+	return true
+}
+
+// mergePins returns the changed pins, and the earlier pins of all other partitions. It does not modify earlier, which GC may be reading.
+func mergePins(earlier, changed []*framev1.Pin) []*framev1.Pin {
+	if len(changed) == 0 {
+		return earlier
+	}
+	type key struct {
+		topicID   string
+		partition int32
+	}
+	isChanged := make(map[key]bool, len(changed))
+	for _, pin := range changed {
+		isChanged[key{string(pin.GetTopicId()), pin.GetPartition()}] = true
+	}
+	merged := make([]*framev1.Pin, 0, len(earlier))
+	for _, pin := range earlier {
+		if !isChanged[key{string(pin.GetTopicId()), pin.GetPartition()}] {
+			merged = append(merged, pin)
+		}
+	}
+	return append(merged, changed...)
 }
 
 // recordMismatch records that a request was rejected for its cluster id or broker id. It reports whether this is the first

@@ -813,9 +813,12 @@ type ReportAgentResponse struct {
 	// Set if the broker's cluster is a clone, or was restored from snapshots. The agent adds these to BrokerProcess.forked_from, for good.
 	ForkedFrom []string `protobuf:"bytes,1,rep,name=forked_from,json=forkedFrom,proto3" json:"forked_from,omitempty"`
 	// It is repeated in every response until a report has its id.
-	Reupload      *ReuploadRequest `protobuf:"bytes,2,opt,name=reupload,proto3" json:"reupload,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Reupload *ReuploadRequest `protobuf:"bytes,2,opt,name=reupload,proto3" json:"reupload,omitempty"`
+	// Whether the next report may have changed_pins instead of retention_pins. It is set if the daemon has taken the pins of this report,
+	// and has got all pins within the last ten seconds.
+	AcceptsChangedPins bool `protobuf:"varint,3,opt,name=accepts_changed_pins,json=acceptsChangedPins,proto3" json:"accepts_changed_pins,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ReportAgentResponse) Reset() {
@@ -860,6 +863,13 @@ func (x *ReportAgentResponse) GetReupload() *ReuploadRequest {
 		return x.Reupload
 	}
 	return nil
+}
+
+func (x *ReportAgentResponse) GetAcceptsChangedPins() bool {
+	if x != nil {
+		return x.AcceptsChangedPins
+	}
+	return false
 }
 
 // ReuploadRequest has the offsets that the agent has uploaded, but that the daemon's check has not found in the buckets. It replaces
@@ -1171,8 +1181,11 @@ type AgentReport struct {
 	ReuploadPending bool `protobuf:"varint,11,opt,name=reupload_pending,json=reuploadPending,proto3" json:"reupload_pending,omitempty"`
 	// Whether it has dropped a part of that request, for example after a leader change.
 	ReuploadInterrupted bool `protobuf:"varint,12,opt,name=reupload_interrupted,json=reuploadInterrupted,proto3" json:"reupload_interrupted,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// The same as retention_pins, but without the partitions whose pins have not changed since the previous report. The broker leads the
+	// same partitions as then. See ReportAgentResponse.accepts_changed_pins. GetStatus omits it.
+	ChangedPins   *RetentionPins `protobuf:"bytes,13,opt,name=changed_pins,json=changedPins,proto3" json:"changed_pins,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AgentReport) Reset() {
@@ -1287,6 +1300,13 @@ func (x *AgentReport) GetReuploadInterrupted() bool {
 		return x.ReuploadInterrupted
 	}
 	return false
+}
+
+func (x *AgentReport) GetChangedPins() *RetentionPins {
+	if x != nil {
+		return x.ChangedPins
+	}
+	return nil
 }
 
 // SyncPartition is a partition whose high watermark waits for the backup.
@@ -1663,11 +1683,12 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\x12ReportAgentRequest\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.walbridge.v1.AgentStateR\x05state\x125\n" +
-	"\aprocess\x18\x03 \x01(\v2\x1b.walbridge.v1.BrokerProcessR\aprocess\"q\n" +
+	"\aprocess\x18\x03 \x01(\v2\x1b.walbridge.v1.BrokerProcessR\aprocess\"\xa3\x01\n" +
 	"\x13ReportAgentResponse\x12\x1f\n" +
 	"\vforked_from\x18\x01 \x03(\tR\n" +
 	"forkedFrom\x129\n" +
-	"\breupload\x18\x02 \x01(\v2\x1d.walbridge.v1.ReuploadRequestR\breupload\"U\n" +
+	"\breupload\x18\x02 \x01(\v2\x1d.walbridge.v1.ReuploadRequestR\breupload\x120\n" +
+	"\x14accepts_changed_pins\x18\x03 \x01(\bR\x12acceptsChangedPins\"U\n" +
 	"\x0fReuploadRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x122\n" +
 	"\x06ranges\x18\x02 \x03(\v2\x1a.walbridge.v1.MissingRangeR\x06ranges\"\x8b\x01\n" +
@@ -1686,7 +1707,7 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\fbroker_epoch\x18\x02 \x01(\x03H\x00R\vbrokerEpoch\x88\x01\x01\x12\x1f\n" +
 	"\vforked_from\x18\x03 \x03(\tR\n" +
 	"forkedFromB\x0f\n" +
-	"\r_broker_epoch\"\xd0\x04\n" +
+	"\r_broker_epoch\"\x90\x05\n" +
 	"\vAgentReport\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x01(\rR\n" +
@@ -1704,7 +1725,8 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	" \x01(\x06R\n" +
 	"reuploadId\x12)\n" +
 	"\x10reupload_pending\x18\v \x01(\bR\x0freuploadPending\x121\n" +
-	"\x14reupload_interrupted\x18\f \x01(\bR\x13reuploadInterrupted\"~\n" +
+	"\x14reupload_interrupted\x18\f \x01(\bR\x13reuploadInterrupted\x12>\n" +
+	"\fchanged_pins\x18\r \x01(\v2\x1b.walbridge.v1.RetentionPinsR\vchangedPins\"~\n" +
 	"\rSyncPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x18\n" +
@@ -1810,18 +1832,19 @@ var file_walbridge_v1_agent_proto_depIdxs = []int32{
 	18, // 18: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
 	17, // 19: walbridge.v1.AgentReport.sync_partitions:type_name -> walbridge.v1.SyncPartition
 	19, // 20: walbridge.v1.AgentReport.rejected_sections:type_name -> walbridge.v1.RejectedSection
-	26, // 21: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
-	1,  // 22: walbridge.v1.AgentService.Session:input_type -> walbridge.v1.SessionRequest
-	9,  // 23: walbridge.v1.AgentService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	13, // 24: walbridge.v1.AgentService.ReportAgentInChunks:input_type -> walbridge.v1.ReportAgentInChunksRequest
-	8,  // 25: walbridge.v1.AgentService.Session:output_type -> walbridge.v1.SessionResponse
-	10, // 26: walbridge.v1.AgentService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	14, // 27: walbridge.v1.AgentService.ReportAgentInChunks:output_type -> walbridge.v1.ReportAgentInChunksResponse
-	25, // [25:28] is the sub-list for method output_type
-	22, // [22:25] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	18, // 21: walbridge.v1.AgentReport.changed_pins:type_name -> walbridge.v1.RetentionPins
+	26, // 22: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
+	1,  // 23: walbridge.v1.AgentService.Session:input_type -> walbridge.v1.SessionRequest
+	9,  // 24: walbridge.v1.AgentService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	13, // 25: walbridge.v1.AgentService.ReportAgentInChunks:input_type -> walbridge.v1.ReportAgentInChunksRequest
+	8,  // 26: walbridge.v1.AgentService.Session:output_type -> walbridge.v1.SessionResponse
+	10, // 27: walbridge.v1.AgentService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	14, // 28: walbridge.v1.AgentService.ReportAgentInChunks:output_type -> walbridge.v1.ReportAgentInChunksResponse
+	26, // [26:29] is the sub-list for method output_type
+	23, // [23:26] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_agent_proto_init() }

@@ -76,6 +76,9 @@ final class AgentReporter implements WorkerLoop.Step {
 
         /** Passes the daemon's request to the backup. */
         default void reupload(ReuploadRequest request) {}
+
+        /** Tells the backup that the daemon has the pins of the last report, so the next one needs only those that change. */
+        default void acknowledgePins() {}
     }
 
     /** @param config the KafkaConfig */
@@ -138,6 +141,9 @@ final class AgentReporter implements WorkerLoop.Step {
         try {
             ReportAgentResponse response = send(report);
             forkedBackups.add(response.getForkedFromList());
+            if (response.getAcceptsChangedPins()) {
+                source.acknowledgePins();
+            }
             if (response.hasReupload()) {
                 source.reupload(response.getReupload());
             }
@@ -156,7 +162,7 @@ final class AgentReporter implements WorkerLoop.Step {
                 LOG.warn("Cannot report the retention pins of {} partitions; GC retains their backup, and a recovery cannot tell whether "
                         + "it is complete. {}", report.getReport().getRetentionPins().getPartitionsCount(), e.getMessage());
             }
-            report.getReportBuilder().clearRetentionPins();
+            report.getReportBuilder().clearRetentionPins().clearChangedPins();
             return daemon.report(report.build(), REPORT_TIMEOUT);
         }
     }

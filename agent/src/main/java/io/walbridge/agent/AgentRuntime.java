@@ -296,6 +296,13 @@ final class AgentRuntime {
                 backup.reupload(request);
             }
         }
+
+        @Override
+        public void acknowledgePins() {
+            if (backup != null) {
+                backup.acknowledgePins();
+            }
+        }
     }
 
     /** Connects the accounting to the features that it reports on. */

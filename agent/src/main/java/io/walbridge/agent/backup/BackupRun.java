@@ -33,6 +33,7 @@ import java.util.Optional;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Predicate;
 
 /**
  * One run of the backup, from its start to its stop. It runs one {@link UploadEngine} for the records that clients wait for, and
@@ -74,7 +75,8 @@ final class BackupRun {
     private final List<UploadEngine> engines;
     private final UploadStatus status;
     private final LagHistory lagHistory = new LagHistory();
-    private volatile TopicSelection selection;
+    /** Whether a topic is selected for either kind of backup. Each new selection has a new object. */
+    private volatile Predicate<String> isSelected;
 
     /**
      * The state that outlives a run, so that the next run can resume.
@@ -93,7 +95,7 @@ final class BackupRun {
         this.storage = storage;
         this.cap = cap;
         this.retained = retained;
-        this.selection = config.selection();
+        this.isSelected = withSyncTopics(config.selection());
         LogThrottle throttle = new LogThrottle(LOG_PERIOD);
 
         // These parts determine where each partition's upload resumes.
@@ -104,7 +106,7 @@ final class BackupRun {
 
         // These parts add the consumer groups to the pins.
         reportsPins = config.storage().usesDaemon();
-        groups = new GroupReader(broker, this::isSelected, throttle);
+        groups = new GroupReader(broker, topic -> isSelected.test(topic), throttle);
         groupLoop = new WorkerLoop(groups, throttle);
         groupThread = threadFactory("walbridge-groups-").newThread(groupLoop);
 
@@ -142,7 +144,7 @@ final class BackupRun {
 
     /** Changes the topic selection asynchronously. */
     void select(TopicSelection topics) {
-        selection = topics;
+        isSelected = withSyncTopics(topics);
         registry.select(topics);
         dirtyPartitions.wake();
     }
@@ -173,18 +175,21 @@ final class BackupRun {
         status.unrestorable().limit(MAX_REPORTED_NAMES).forEach(report::addUnrestorable);
         status.rejectedSections().limit(MAX_REPORTED_NAMES).forEach(report::addRejectedSections);
         registry.describeReupload(report);
-        pins().ifPresent(report::setRetentionPins);
+        retained.pins().addTo(report, broker, backupState(), System.nanoTime());
         return report;
     }
 
-    /** Returns the retention pins, or empty if they are unknown. */
+    /** Returns all retention pins, or empty if they are unknown. */
     Optional<RetentionPins> pins() {
-        var backup = new PinReporter.Backup(this::isSelected, cap::selects, status.byLeader(), groups.snapshot());
-        return retained.pins().report(broker, backup, System.nanoTime());
+        return retained.pins().report(broker, backupState(), System.nanoTime());
     }
 
-    private boolean isSelected(String topic) {
-        return cap.selects(topic) || selection.matches(topic);
+    private PinReporter.Backup backupState() {
+        return new PinReporter.Backup(isSelected, cap::selects, registry.byLeader(), groups.snapshot());
+    }
+
+    private Predicate<String> withSyncTopics(TopicSelection selection) {
+        return topic -> cap.selects(topic) || selection.matches(topic);
     }
 
     /** Returns the positions for a checkpoint. If a partition has several, its latest position comes last. */

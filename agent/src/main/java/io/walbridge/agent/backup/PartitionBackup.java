@@ -34,6 +34,8 @@ final class PartitionBackup {
     private final AppendTimes appendTimes = new AppendTimes();
     /** The log end offset when the upload began. The log is restorable once it has been uploaded this far. */
     private volatile long initialLogEnd;
+    /** The log end offset at which the upload was last found to have caught up, or -1. */
+    private volatile long caughtUpAt = -1;
     private final long initialStart;
     private final SkippedRanges skipped = new SkippedRanges();
     private final Queue<UploadCursor> reuploads = new ConcurrentLinkedQueue<>();
@@ -140,10 +142,24 @@ final class PartitionBackup {
         return cursors().stream().mapToLong(UploadCursor::lag).sum();
     }
 
+    /** Whether the log is restorable, and nothing remains to be uploaded. Until the next append, that takes one read of the log end. */
+    boolean isCaughtUp() {
+        long logEnd = leader().logEndOffset();
+        if (logEnd == caughtUpAt && reuploads.isEmpty()) {
+            return true;
+        }
+        if (lag() > 0 || !isRestorable()) {
+            return false;
+        }
+        caughtUpAt = logEnd;
+        return true;
+    }
+
     /** Returns how long the tail's first missing record has been in the log. See {@link AppendTimes#sampleLag}. */
     Duration sampleTailLag(long nowNanos) {
-        long firstMissing = Math.max(tail.storedEnd(), leader().localLogStartOffset());
-        return appendTimes.sampleLag(nowNanos, firstMissing, tail.targetOffset());
+        long logEnd = tail.targetOffset();
+        long firstMissing = logEnd == caughtUpAt ? logEnd : Math.max(tail.storedEnd(), leader().localLogStartOffset());
+        return appendTimes.sampleLag(nowNanos, firstMissing, logEnd);
     }
 
     /** Whether the log can be restored from its start, except for recent appends. */

@@ -6,6 +6,7 @@ import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.frame.v1.TopicSettings;
+import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.RetentionPins;
 import io.walbridge.shim.ProtoMapping;
 import org.apache.kafka.common.TopicIdPartition;
@@ -25,7 +26,7 @@ import java.util.function.Predicate;
 /**
  * Computes the retention pins. A <em>pin</em> is the first offset of a partition that the daemon's GC must retain
  * (ADR 6). Every partition that this broker leads has a pin, because any of them may have been uploaded earlier, or by
- * another broker. Thread-safe.
+ * another broker. Most reports have only the pins that have changed. Thread-safe.
  */
 final class PinReporter {
     /** How long a deletion is reported. That outlasts an outage of the daemon, which stores it. */
@@ -46,11 +47,25 @@ final class PinReporter {
      * within seconds would have no stored pin, and so its backup would not be known to be complete.
      */
     private final Map<TopicIdPartition, Pin> lastPins = new LinkedHashMap<>();
+    /** What the last report of all pins has found, or null. */
+    private Baseline baseline;
+    /** Whether the daemon has the pins of the last report. */
+    private boolean isAcknowledged;
+
+    /** The partitions and the settings that apply until the metadata, the selection or the uploads change. */
+    private record Baseline(long version, Backup backup, List<PinInputs> partitions, Map<Uuid, TopicSettings> settings) {
+        boolean appliesTo(Broker broker, Backup current) {
+            return version == broker.leadershipVersion()
+                    && backup.isSelected().equals(current.isSelected())
+                    && backup.uploads().equals(current.uploads())
+                    && partitions.stream().allMatch(PinInputs::isValid);
+        }
+    }
 
     /**
      * The state of the backup at the time of a report.
      *
-     * @param isSelected whether a topic is selected for the backup, also for the synchronous one
+     * @param isSelected whether a topic is selected for the backup, also for the synchronous one. Another selection must be another object.
      * @param uploads the running uploads
      * @param groups is null if the backup is not running
      */
@@ -59,40 +74,84 @@ final class PinReporter {
         static final Backup DISABLED = new Backup(topic -> false, topic -> false, Map.of(), null);
     }
 
-    /**
-     * Returns the current pins. It returns empty while the controller has fenced the broker, because its metadata may then be stale,
-     * and once another process has replaced it.
-     */
+    /** Adds the pins to a report if they are known: only the changed ones if the daemon has the others, and otherwise all. */
+    synchronized void addTo(AgentReport.Builder report, Broker broker, Backup backup, long nowNanos) {
+        boolean mayOmitUnchanged = isAcknowledged && baseline != null && baseline.appliesTo(broker, backup);
+        isAcknowledged = false;
+        if (mayOmitUnchanged) {
+            newPins(broker, backup).map(pins -> addChanged(pins, broker, backup)).ifPresent(report::setChangedPins);
+        } else {
+            report(broker, backup, nowNanos).ifPresent(report::setRetentionPins);
+        }
+    }
+
+    /** Records that the daemon has the pins of the last report. */
+    synchronized void acknowledge() {
+        isAcknowledged = true;
+    }
+
+    /** Returns all current pins, or empty if they are unknown. */
     synchronized Optional<RetentionPins> report(Broker broker, Backup backup, long nowNanos) {
+        isAcknowledged = false;
+        return newPins(broker, backup).map(pins -> addAll(pins, broker, backup, nowNanos));
+    }
+
+    /**
+     * Returns a message without partitions. It returns empty while the controller has fenced the broker, because its metadata may then be
+     * stale, and once another process has replaced it.
+     */
+    private static Optional<RetentionPins.Builder> newPins(Broker broker, Backup backup) {
         long metadataOffset = broker.metadataOffset(); // It is read first, so that it precedes the registration of a replacement.
         List<Integer> liveBrokers = broker.liveBrokers();
         if (!broker.hasStarted() || broker.isReplaced() || !liveBrokers.contains(broker.id())) {
             return Optional.empty();
         }
-        RetentionPins.Builder pins = RetentionPins.newBuilder()
+        return Optional.of(RetentionPins.newBuilder()
                 .setReportedAtMs(System.currentTimeMillis())
                 .setMetadataOffset(metadataOffset)
-                .addAllLiveBrokers(liveBrokers);
+                .addAllLiveBrokers(liveBrokers)
+                .setBackupDisabled(Backup.DISABLED.equals(backup)));
+    }
+
+    private RetentionPins addAll(RetentionPins.Builder pins, Broker broker, Backup backup, long nowNanos) {
+        long version = broker.leadershipVersion();
         List<LeaderPartition> leaders = broker.leaderPartitions();
-        Map<Uuid, TopicSettings> settings = StoredSettings.read(broker, leaders, backup.isSelected(), backup.isSynchronous());
-        for (LeaderPartition leader : leaders) {
-            readPin(broker, leader, backup.isSelected().test(leader.id().topic()), backup.uploads().get(leader))
-                    .flatMap(pin -> withGroups(pin, leader, backup.groups()))
-                    .map(pin -> withSettings(pin, settings.get(leader.id().topicId())).build())
-                    .ifPresent(pin -> {
-                        pins.addPartitions(pin);
-                        lastPins.replace(leader.id(), pin);
-                    });
-        }
+        List<PinInputs> partitions = leaders.stream().map(leader -> new PinInputs(leader, backup.uploads().get(leader))).toList();
+        baseline = new Baseline(version, backup, partitions, StoredSettings.read(broker, leaders, backup.isSelected(), backup.isSynchronous()));
+        leaders.forEach(leader -> addPin(pins, broker, leader, backup));
         restoreStarts.forgetUnused();
         trackDeletions(broker.topicIds(), nowNanos);
-        missingSince.keySet().forEach(topic -> pins.addDeletedTopicIds(ProtoMapping.bytes(topic)));
         lastPins.forEach((partition, pin) -> {
             if (missingSince.containsKey(partition.topicId())) {
                 pins.addPartitions(pin);
             }
         });
-        return Optional.of(pins.build());
+        return withDeletions(pins);
+    }
+
+    /** A partition of __consumer_offsets always counts as changed, because its groups are read later than its offsets. */
+    private RetentionPins addChanged(RetentionPins.Builder pins, Broker broker, Backup backup) {
+        for (PinInputs partition : baseline.partitions()) {
+            if (partition.update() || partition.leader().id().topic().equals(GroupReader.OFFSETS_TOPIC)) {
+                addPin(pins, broker, partition.leader(), backup);
+            }
+        }
+        return withDeletions(pins);
+    }
+
+    private void addPin(RetentionPins.Builder pins, Broker broker, LeaderPartition leader, Backup backup) {
+        readPin(broker, leader, backup.isSelected().test(leader.id().topic()), backup.uploads().get(leader))
+                .flatMap(pin -> withGroups(pin, leader, backup.groups()))
+                .map(pin -> withSettings(pin, baseline.settings().get(leader.id().topicId())).build())
+                .ifPresent(pin -> {
+                    pins.addPartitions(pin);
+                    lastPins.replace(leader.id(), pin);
+                });
+    }
+
+    private RetentionPins withDeletions(RetentionPins.Builder pins) {
+        missingSince.keySet().forEach(topic -> pins.addDeletedTopicIds(ProtoMapping.bytes(topic)));
+        return pins.build();
     }
 
     /**

@@ -26,7 +26,7 @@ final class RestoreStarts {
     long get(LeaderPartition leader, long firstUntiered) {
         Key key = new Key(leader, firstUntiered);
         try {
-            Long known = usedBefore.get(key);
+            Long known = used.getOrDefault(key, usedBefore.get(key));
             long start = known != null ? known : leader.startOfAbortedTransactions(firstUntiered);
             used.put(key, start);
             return Math.max(leader.logStartOffset(), start);

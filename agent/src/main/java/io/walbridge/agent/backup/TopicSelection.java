@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.backup;
 
-import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.agent.broker.TopicPatterns;
 
 import java.util.List;
 import java.util.Optional;
@@ -9,15 +9,15 @@ import java.util.regex.Pattern;
 
 /** Selects the topics to back up: those that match a pattern, except the <em>ineligible</em> ones, which are compacted. */
 public final class TopicSelection {
-    private final List<Pattern> topics;
+    private final TopicPatterns topics;
 
     TopicSelection(List<Pattern> topics) {
-        this.topics = List.copyOf(topics);
+        this.topics = new TopicPatterns(topics);
     }
 
     /** No pattern selects an internal topic, so that a pattern for all topics raises no alert about them. */
     boolean matches(String topic) {
-        return !topic.startsWith("__") && TopicRules.matches(topics, topic);
+        return !topic.startsWith("__") && topics.matches(topic);
     }
 
     /** Returns why a selected topic cannot be uploaded, or empty if it can. */

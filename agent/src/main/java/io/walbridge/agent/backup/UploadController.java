@@ -116,11 +116,15 @@ public final class UploadController implements BackupMXBean {
         BackupRun running = manager;
         AgentReport.Builder report = running == null ? AgentReport.newBuilder() : running.report();
         if (!config.enabled()) { // An earlier backup still needs pins: GC acts on them, and they show that it is no longer complete.
-            retained.pins().report(broker, PinReporter.Backup.DISABLED, System.nanoTime())
-                    .ifPresent(pins -> report.setRetentionPins(pins.toBuilder().setBackupDisabled(true)));
+            retained.pins().addTo(report, broker, PinReporter.Backup.DISABLED, System.nanoTime());
         }
         cap.describe(broker).stream().limit(BackupRun.MAX_REPORTED_NAMES).forEach(report::addSyncPartitions);
         return Optional.of(report.build());
+    }
+
+    /** Lets the next report omit the pins that have not changed. Call it only if the daemon has accepted that after the last report. */
+    public void acknowledgePins() {
+        retained.pins().acknowledge();
     }
 
     /** Uploads the offsets again that the daemon has not found in the buckets. It has no effect while the backup is not running. */

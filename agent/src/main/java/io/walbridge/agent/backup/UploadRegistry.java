@@ -29,6 +29,7 @@ import java.util.NavigableMap;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.stream.Collectors;
 
 /**
  * Keeps one {@link PartitionBackup} for each selected partition that this broker leads. A <em>refresh</em> compares the
@@ -53,6 +54,7 @@ final class UploadRegistry {
 
     // The results of the last refresh, which other threads read without the lock.
     private volatile List<PartitionBackup> current = List.of();
+    private volatile Map<LeaderPartition, PartitionBackup> byLeader = Map.of();
     private volatile Map<String, String> ineligibleTopics = Map.of();
 
     // The remaining fields are guarded by this object's lock.
@@ -105,6 +107,11 @@ final class UploadRegistry {
     /** Returns the uploads as of the last refresh, in no particular order. */
     List<PartitionBackup> current() {
         return current;
+    }
+
+    /** Returns the same uploads by their partitions. The result is the same object until an upload starts or stops. */
+    Map<LeaderPartition, PartitionBackup> byLeader() {
+        return byLeader;
     }
 
     /** Returns the selected topics that cannot be uploaded, with the reasons. */
@@ -324,7 +331,11 @@ final class UploadRegistry {
             }
         });
         uploads.keySet().retainAll(kept);
-        current = List.copyOf(uploads.values());
+        List<PartitionBackup> remaining = List.copyOf(uploads.values());
+        if (!remaining.equals(current)) {
+            byLeader = remaining.stream().collect(Collectors.toMap(PartitionBackup::leader, upload -> upload));
+            current = remaining;
+        }
     }
 
     private void stopAndSavePosition(PartitionBackup upload) {

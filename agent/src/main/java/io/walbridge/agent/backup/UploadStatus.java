@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.backup;
 
-import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.upload.UploadCursor;
 import io.walbridge.agent.upload.UploadEngine;
 import io.walbridge.proto.v1.RejectedSection;
@@ -24,6 +23,11 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
         return registry.current().stream().filter(upload -> upload.leader().isStillLeader());
     }
 
+    /** Returns the active uploads that have something left to do. It is cheap for all others. */
+    private Stream<PartitionBackup> behind() {
+        return registry.current().stream().filter(upload -> !upload.isCaughtUp() && upload.leader().isStillLeader());
+    }
+
     int partitions() {
         return (int) active().count();
     }
@@ -33,7 +37,7 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
     }
 
     long lagRecords() {
-        return active().mapToLong(PartitionBackup::lag).sum();
+        return behind().mapToLong(PartitionBackup::lag).sum();
     }
 
     /** Returns the highest lag of any partition's new records. Each call is also a sample for the later ones. */
@@ -58,13 +62,9 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
                 .orElse(NOT_UPLOADED);
     }
 
-    Map<LeaderPartition, PartitionBackup> byLeader() {
-        return active().collect(Collectors.toMap(PartitionBackup::leader, upload -> upload));
-    }
-
     /** Returns the sorted names of the partitions that cannot currently be restored from the backup. */
     Stream<String> unrestorable() {
-        return active()
+        return behind()
                 .filter(upload -> !upload.isRestorable())
                 .map(UploadStatus::name)
                 .sorted();
@@ -72,7 +72,7 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
 
     /** Returns the first rejected section of each cursor that has one. */
     Stream<RejectedSection> rejectedSections() {
-        return active().flatMap(upload -> upload.cursors().stream()).flatMap(UploadStatus::rejectedSection);
+        return behind().flatMap(upload -> upload.cursors().stream()).flatMap(UploadStatus::rejectedSection);
     }
 
     private static Stream<RejectedSection> rejectedSection(UploadCursor cursor) {

@@ -11,6 +11,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -30,6 +31,10 @@ public final class KafkaBroker implements Broker {
     /** The ConfigurationsImage at the last call of {@link #leadershipVersion}. */
     private Object seenConfigs;
     private long configChanges;
+    private volatile LeaderIndex leaderIndex = new LeaderIndex(-1, Map.of());
+
+    /** The kafka.cluster.Partitions that this broker has led after a number of metadata deltas. */
+    private record LeaderIndex(long deltas, Map<Uuid, List<Object>> byTopic) {}
 
     private KafkaBroker(LogHooks hooks, Object replicaManager) throws IOException {
         this.hooks = hooks;
@@ -113,9 +118,43 @@ public final class KafkaBroker implements Broker {
 
     @Override
     public List<LeaderPartition> leaderPartitions() {
+        return wrapAll(metadata.leaderPartitions());
+    }
+
+    @Override
+    public List<LeaderPartition> leaderPartitions(Set<Uuid> topics) {
+        if (topics.isEmpty()) {
+            return List.of();
+        }
+        Map<Uuid, List<Object>> byTopic = leadersByTopic();
+        return wrapAll(topics.stream().flatMap(topic -> byTopic.getOrDefault(topic, List.of()).stream()).toList());
+    }
+
+    /** Lists the partitions again only after a metadata delta, because nothing else makes this broker a leader. */
+    private Map<Uuid, List<Object>> leadersByTopic() {
+        long deltas = BrokerEvents.deltasApplied();
+        LeaderIndex index = leaderIndex;
+        if (index.deltas() != deltas) {
+            Map<Uuid, List<Object>> byTopic = new HashMap<>();
+            for (Object partition : metadata.leaderPartitions()) {
+                byTopic.computeIfAbsent(HookCallException.call(() -> topicIdOf(partition)), topic -> new ArrayList<>()).add(partition);
+            }
+            index = new LeaderIndex(deltas, byTopic);
+            leaderIndex = index;
+        }
+        return index.byTopic();
+    }
+
+    /** Returns null if the partition has no log yet. */
+    private Uuid topicIdOf(Object partition) throws Throwable {
+        Object option = (Object) hooks.topicId.invokeExact(partition);
+        return (boolean) hooks.isDefined.invokeExact(option) ? (Uuid) (Object) hooks.get.invokeExact(option) : null;
+    }
+
+    private List<LeaderPartition> wrapAll(List<Object> partitions) {
         return HookCallException.call(() -> {
             List<LeaderPartition> leaders = new ArrayList<>();
-            for (Object partition : metadata.leaderPartitions()) {
+            for (Object partition : partitions) {
                 LeaderPartition leader = wrap(partition);
                 if (leader != null) {
                     leaders.add(leader);
@@ -125,24 +164,15 @@ public final class KafkaBroker implements Broker {
         });
     }
 
-    @Override
-    public List<LeaderPartition> leaderPartitions(Set<Uuid> topics) {
-        if (topics.isEmpty()) {
-            return List.of();
-        }
-        return leaderPartitions().stream().filter(leader -> topics.contains(leader.id().topicId())).toList();
-    }
-
     /** Binds a Partition to its current leader epoch and log. Returns null if its leadership has changed or is changing. */
     private LeaderPartition wrap(Object partition) throws Throwable {
         int leaderEpoch = (int) hooks.getLeaderEpoch.invokeExact(partition);
         Object logOption = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
-        Object topicIdOption = (Object) hooks.topicId.invokeExact(partition);
-        if (!(boolean) hooks.isDefined.invokeExact(logOption) || !(boolean) hooks.isDefined.invokeExact(topicIdOption)) {
+        Uuid topicId = topicIdOf(partition);
+        if (!(boolean) hooks.isDefined.invokeExact(logOption) || topicId == null) {
             return null;
         }
         TopicPartition name = (TopicPartition) (Object) hooks.topicPartition.invokeExact(partition);
-        Uuid topicId = (Uuid) (Object) hooks.get.invokeExact(topicIdOption);
         Object log = (Object) hooks.get.invokeExact(logOption);
         var leader = new KafkaLeaderPartition(hooks, partition, log, new TopicIdPartition(topicId, name), leaderEpoch);
         return leader.isStillLeader() ? leader : null;

@@ -321,6 +321,11 @@ public final class KafkaLeaderPartition implements LeaderPartition {
     }
 
     @Override
+    public Object configVersion() {
+        return logConfig();
+    }
+
+    @Override
     public boolean isCompacted() {
         return logConfig().getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
     }

@@ -77,6 +77,9 @@ public interface LeaderPartition {
     /** Returns the effective value of one of the topic's settings, as Kafka's tools accept it. */
     String setting(String key);
 
+    /** Returns an object that Kafka replaces when it applies a new configuration to the log. Compare it by identity. */
+    Object configVersion();
+
     /** Whether the topic's cleanup.policy includes compact. */
     boolean isCompacted();
 }

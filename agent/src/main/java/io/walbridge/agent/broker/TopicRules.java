@@ -12,7 +12,7 @@ import java.util.regex.PatternSyntaxException;
 
 /**
  * Decides whether a topic is selected for the relay. Two settings can select it: the topic's own configuration, and the broker's
- * list of topics. The topic's configuration takes precedence. Immutable.
+ * list of topics. The topic's configuration takes precedence. Thread-safe.
  */
 public final class TopicRules {
     /** The topic configuration of KIP-1176: true, false, or {@link #AUTO}. */
@@ -38,14 +38,14 @@ public final class TopicRules {
         NONE
     }
 
-    private final List<Pattern> topics;
+    private final TopicPatterns topics;
 
     /**
      * @param broker the broker's properties
      * @throws ConfigException if a pattern is not a regular expression
      */
     public TopicRules(Map<String, ?> broker) {
-        topics = patterns(broker, TOPICS);
+        topics = new TopicPatterns(patterns(broker, TOPICS));
     }
 
     /**
@@ -65,7 +65,7 @@ public final class TopicRules {
         } catch (ConfigException e) {
             return Rule.TOPIC_DISABLED;
         }
-        return matches(topics, topic) ? Rule.LISTED : Rule.NONE;
+        return topics.matches(topic) ? Rule.LISTED : Rule.NONE;
     }
 
     /**

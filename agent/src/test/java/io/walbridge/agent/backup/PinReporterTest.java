@@ -11,6 +11,7 @@ import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.frame.v1.TopicSettings;
+import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.RetentionPins;
 import io.walbridge.shim.ProtoMapping;
 import org.junit.jupiter.api.Test;
@@ -222,6 +223,71 @@ class PinReporterTest extends UploadTest {
         broker.deletedTopics.add(partition.id().topicId());
         assertEquals(List.of(), manager.pins().orElseThrow().getDeletedTopicIdsList());
         assertEquals(List.of(), pins());
+    }
+
+    @Test
+    void reportsOnlyTheChangedPinsOnceTheDaemonHasTheOthers() {
+        List<FakePartition> partitions = lead(3);
+        partitions.forEach(partition -> append(partition, random, 5));
+        PinReporter reporter = new PinReporter();
+        assertEquals(3, next(reporter, ALL_TOPICS).getRetentionPins().getPartitionsCount());
+        AgentReport quiet = next(reporter, ALL_TOPICS);
+        assertFalse(quiet.hasRetentionPins());
+        assertEquals(List.of(1), quiet.getChangedPins().getLiveBrokersList());
+        assertEquals(0, quiet.getChangedPins().getPartitionsCount());
+
+        partitions.get(0).deleteRecords(2);
+        append(partitions.get(2), random, 1);
+        List<Pin> changed = next(reporter, ALL_TOPICS).getChangedPins().getPartitionsList();
+        assertEquals(List.of(0, 2), changed.stream().map(Pin::getPartition).toList());
+        assertEquals(2, changed.get(0).getFirstRequiredOffset());
+        assertTrue(changed.get(0).hasSettings());
+        assertEquals(partitions.get(2).end(), changed.get(1).getHighWatermark());
+        assertEquals(0, next(reporter, ALL_TOPICS).getChangedPins().getPartitionsCount());
+    }
+
+    @Test
+    void reportsAllPinsAfterAnyOtherChange() {
+        List<FakePartition> partitions = lead(2);
+        PinReporter reporter = new PinReporter();
+        next(reporter, ALL_TOPICS);
+        reporter.addTo(AgentReport.newBuilder(), broker, ALL_TOPICS, 0);
+        assertEquals(2, next(reporter, ALL_TOPICS).getRetentionPins().getPartitionsCount(), "after a report without a response");
+        partitions.get(1).follow(2);
+        assertEquals(1, next(reporter, ALL_TOPICS).getRetentionPins().getPartitionsCount(), "after a leader change");
+        partitions.get(0).compact();
+        assertTrue(next(reporter, ALL_TOPICS).hasRetentionPins(), "after a change of the log's configuration");
+        assertTrue(next(reporter, PinReporter.Backup.DISABLED).getRetentionPins().getBackupDisabled(), "after a new selection");
+        assertTrue(next(reporter, PinReporter.Backup.DISABLED).getChangedPins().getBackupDisabled());
+        broker.replaced = true;
+        assertEquals(AgentReport.getDefaultInstance(), next(reporter, PinReporter.Backup.DISABLED));
+    }
+
+    /** The daemon's view, which consists of the changes, must end up like a report of all pins. */
+    @Test
+    void theChangedPinsFollowAnUpload() {
+        FakePartition partition = lead(1).get(0);
+        append(partition, random, 5);
+        storage.down = true;
+        start();
+        await(() -> status.partitions() == 1);
+        PinReporter reporter = new PinReporter();
+        var backup = new PinReporter.Backup(topic -> true, topic -> false, status.registry().byLeader(), null);
+        assertFalse(next(reporter, backup).getRetentionPins().getPartitions(0).hasWholeFromOffset());
+        storage.down = false;
+        awaitUploaded(partition);
+        Pin pin = next(reporter, backup).getChangedPins().getPartitions(0);
+        assertTrue(pin.hasWholeFromOffset());
+        assertEquals(partition.end(), pin.getUploaded().getEndOffset());
+        assertEquals(0, next(reporter, backup).getChangedPins().getPartitionsCount());
+    }
+
+    /** Returns a report that the daemon has accepted. */
+    private AgentReport next(PinReporter reporter, PinReporter.Backup backup) {
+        AgentReport.Builder report = AgentReport.newBuilder();
+        reporter.addTo(report, broker, backup, 0);
+        reporter.acknowledge();
+        return report.build();
     }
 
     private List<String> backedUpTopics() {

@@ -457,6 +457,11 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
+        public Object configVersion() {
+            return isCompacted();
+        }
+
+        @Override
         public boolean isCompacted() {
             synchronized (partition) {
                 return partition.compacted;
