@@ -67,9 +67,6 @@ func newBucket(ctx context.Context, o Options) (*Bucket, error) {
 	if b.usesSessions {
 		b.credentials = newRefresher("session of the directory bucket", b.createSession, o.Logger)
 	}
-	if err := b.resolveEndpoint(ctx); err != nil {
-		return nil, err
-	}
 	b.start()
 	return b, nil
 }
@@ -134,12 +131,8 @@ func tuneTransport(t *http.Transport) {
 // newHTTPClient returns a client with a transport of its own, whose connections Close can close. The transport is a copy
 // of that in cfg, which may have a CA bundle. The client does not follow redirects: they mean that the region is wrong.
 func newHTTPClient(cfg aws.Config) *http.Client {
-	transport := cfg.HTTPClient.(*awshttp.BuildableClient).GetTransport()
-	transport.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-		return dialBatchingTLS(ctx, transport, network, address)
-	}
 	return &http.Client{
-		Transport:     transport,
+		Transport:     cfg.HTTPClient.(*awshttp.BuildableClient).GetTransport(),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"strconv"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -67,18 +66,17 @@ func (b *Bucket) checkOffset(ctx context.Context, name string, off int64) error 
 // get fills p with one ranged GET. p must not be empty.
 func (b *Bucket) get(ctx context.Context, name string, p []byte, off int64) error {
 	last := off + int64(len(p)) - 1
-	byteRange := "bytes=" + strconv.FormatInt(off, 10) + "-" + strconv.FormatInt(last, 10)
-	header := http.Header{"Range": {byteRange}}
-	response, err := b.send(ctx, http.MethodGet, b.key(name), header, nil)
+	byteRange := fmt.Sprintf("bytes=%d-%d", off, last)
+	response, err := b.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.options.Bucket, Key: new(b.key(name)), Range: &byteRange})
 	if err != nil {
 		return err
 	}
 	// If a server sends more than requested, closing early drops the connection.
 	defer response.Body.Close()
-	if isPage(response.Header.Get("Content-Type")) {
+	if isPage(aws.ToString(response.ContentType)) {
 		return errPage
 	}
-	objectSize, err := checkContentRange(response.Header.Get("Content-Range"), off, last)
+	objectSize, err := checkContentRange(aws.ToString(response.ContentRange), off, last)
 	if err != nil {
 		return err
 	}
@@ -86,7 +84,7 @@ func (b *Bucket) get(ctx context.Context, name string, p []byte, off int64) erro
 		return fmt.Errorf("%w, after %d of %d bytes: %w", errTruncated, n, len(p), err)
 	}
 	if objectSize == int64(len(p)) {
-		return verifyChecksum(response.Header.Get(metadataPrefix+stampKey), p)
+		return verifyChecksum(response.Metadata[stampKey], p)
 	}
 	return nil
 }

@@ -89,11 +89,9 @@ type Bucket struct {
 	// usesSessions is set for a directory bucket, unless AWS_S3_DISABLE_EXPRESS_SESSION_AUTH is true.
 	usesSessions bool
 
-	// client sends all requests except PutObject and GetObject, which send builds itself for endpoint.
-	client   *s3.Client
-	endpoint endpoint
-	http     *http.Client
-	clock    *clock
+	client *s3.Client
+	http   *http.Client
+	clock  *clock
 
 	// identity holds the IAM credentials of the host, or of the assumed role.
 	identity *refresher

@@ -1,29 +1,31 @@
 package s3
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"strconv"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awsmiddleware "github.com/aws/aws-sdk-go-v2/aws/middleware"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/walbridge/walbridge/backends"
 )
 
-const (
-	// stampKey is the metadata key of an object's stamp; see newStamp.
-	stampKey = "walbridge"
-	// metadataPrefix turns a metadata key into the name of its header.
-	metadataPrefix = "X-Amz-Meta-"
-)
+// stampKey is the metadata key of an object's stamp; see newStamp.
+const stampKey = "walbridge"
 
 // newStamp returns an idempotency token for one Append: <ulid>-<8 hexadecimal digits>. The digits are the object's
 // CRC-32C, so that reads can verify it on any S3-compatible server.
@@ -53,44 +55,47 @@ type upload struct {
 // put creates an object.
 func (b *Bucket) put(ctx context.Context, u upload) error {
 	return b.doWithRetries(ctx, func(ctx context.Context) error {
-		response, err := b.send(ctx, http.MethodPut, u.key, b.putHeader(u), u.content)
+		output, err := b.client.PutObject(ctx, b.putInput(u), withUnsignedPayload)
 		if httpStatus(err) == http.StatusPreconditionFailed {
 			return b.checkOwnStamp(ctx, u, err)
 		}
 		if err != nil {
 			return err
 		}
-		_ = response.Body.Close()
+		response := awsmiddleware.GetRawResponse(output.ResultMetadata).(*smithyhttp.Response)
 		if response.ContentLength != 0 && isPage(response.Header.Get("Content-Type")) { // Some stores give an empty body that type.
 			return errPage
 		}
-		if response.Header.Get("ETag") == "" {
+		if output.ETag == nil {
 			return errNoETag
 		}
 		return nil
 	})
 }
 
-func (b *Bucket) putHeader(u upload) http.Header {
-	checksum := base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, u.crc))
-	header := http.Header{
-		"Content-Type":          {"application/octet-stream"},
-		"X-Amz-Checksum-Crc32c": {checksum},
+// withUnsignedPayload spares the SHA-256 of the body, which the SDK computes for an endpoint without TLS. The CRC-32C is signed.
+var withUnsignedPayload = s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware)
+
+// putInput returns the input of one attempt.
+func (b *Bucket) putInput(u upload) *s3.PutObjectInput {
+	input := &s3.PutObjectInput{
+		Bucket:         &b.options.Bucket,
+		Key:            &u.key,
+		Body:           bytes.NewReader(u.content),
+		ChecksumCRC32C: new(base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, u.crc))),
+		Metadata:       map[string]string{stampKey: u.stamp},
 	}
+	maps.Copy(input.Metadata, b.options.Metadata)
 	if u.isConditional {
-		header.Set("If-None-Match", "*")
-	}
-	header.Set(metadataPrefix+stampKey, u.stamp)
-	for key, value := range b.options.Metadata {
-		header.Set(metadataPrefix+key, value)
+		input.IfNoneMatch = new("*")
 	}
 	if b.options.KMSKey != "" {
-		header.Set("X-Amz-Server-Side-Encryption", "aws:kms")
-		header.Set("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", b.options.KMSKey)
+		input.ServerSideEncryption = types.ServerSideEncryptionAwsKms
+		input.SSEKMSKeyId = &b.options.KMSKey
 		// Without a Bucket Key, every PUT and GET also makes a request to KMS, which is billed.
-		header.Set("X-Amz-Server-Side-Encryption-Bucket-Key-Enabled", "true")
+		input.BucketKeyEnabled = new(true)
 	}
-	return header
+	return input
 }
 
 // checkOwnStamp is called after a PUT has failed with existsErr because the key exists. It returns nil if the object has
