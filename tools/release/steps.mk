@@ -108,6 +108,11 @@ RELEASE_STEPS += upload-faults
 step-upload-faults: brokers
 	$(call go-step,./integration/upload,TestNoHarm TestThirdPartyStorageManager)
 
+# A preferred election after ten minutes of imbalance, in the simulator.
+RELEASE_STEPS += late-election
+step-late-election: simulator
+	tools/simulate $(NEWEST) late-election
+
 # A steady load returns to normal after a disturbance: the backup on a real broker, and the relay and the selector in the simulator.
 # With RUN, only the Go test runs.
 RELEASE_STEPS += catch-up

@@ -32,7 +32,7 @@ public final class Main implements Callable<Integer> {
     private Report.Format format;
 
     @Option(names = "--measure", split = ",", paramLabel = "TABLE",
-            description = "Print the documentation's tables instead: stalls, loss (the acks=1 loss windows) or selector.")
+            description = "Print the documentation's tables instead: stalls, loss or elections (acks=1 loss windows), or selector.")
     private List<Measurements.Table> tables;
 
     @Option(names = "--benchmark", paramLabel = "FILE",

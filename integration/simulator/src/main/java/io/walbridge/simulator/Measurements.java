@@ -33,7 +33,7 @@ import java.util.stream.Stream;
 
 /** Measures the tables of the documentation in virtual time, and prints them as Markdown. */
 final class Measurements {
-    enum Table { STALLS, LOSS, SELECTOR }
+    enum Table { STALLS, LOSS, ELECTIONS, SELECTOR }
 
     private static final String TOPIC = "relayed";
     private static final TopicPartition PARTITION = new TopicPartition(TOPIC, 0);
@@ -41,7 +41,7 @@ final class Measurements {
     /** It lets the relay resume between two events, after its longest cooldown or backoff. */
     private static final Duration STALL_PAUSE = Duration.ofSeconds(6);
     private static final Duration STALL_EVENT_DURATION = Duration.ofSeconds(3);
-    private static final int CRASHES = 15;
+    private static final int LOSS_REPETITIONS = 15;
     private static final Duration LOSS_RECORD_INTERVAL = Duration.ofMillis(8);
     private static final Duration LOSS_PAUSE = Duration.ofSeconds(2);
 
@@ -82,7 +82,12 @@ final class Measurements {
     void print(Table table) throws IOException, InterruptedException {
         switch (table) {
             case STALLS -> printStalls();
-            case LOSS -> printLossWindows();
+            case LOSS -> printLossWindows("crashes of the leader", new Outages.CrashLeader(PARTITION));
+            case ELECTIONS -> {
+                printLossWindows("elections directly after a reassignment", new LeaderChanges.Election(PARTITION, 0, false));
+                System.out.println();
+                printLossWindows("elections 1.5 s after a reassignment", new LeaderChanges.Election(PARTITION, 0, true));
+            }
             case SELECTOR -> printSelectorCosts();
         }
         System.out.println();
@@ -152,31 +157,31 @@ final class Measurements {
         }
     }
 
-    private void printLossWindows() throws IOException, InterruptedException {
-        System.out.printf("The acknowledged acks=1 records lost in %d crashes of the leader, with a record every %d ms on average, "
-                + "simulated on Kafka %s. A window is the period of traffic that one crash loses.%n%n",
-                CRASHES, LOSS_RECORD_INTERVAL.toMillis(), kafka);
+    private void printLossWindows(String events, Fault event) throws IOException, InterruptedException {
+        System.out.printf("The acknowledged acks=1 records lost in %d %s, with a record every %d ms on average, "
+                + "simulated on Kafka %s. A window is the period of traffic that one event loses.%n%n",
+                LOSS_REPETITIONS, events, LOSS_RECORD_INTERVAL.toMillis(), kafka);
         printRow("replication", List.of("lost records", "mean window", "largest window"));
         printRow("---", List.of("---", "---", "---"));
         for (Setup setup : Setup.values()) {
-            LongSummaryStatistics lost = lostRecordsPerCrash(setup);
+            LongSummaryStatistics lost = lostRecordsPerEvent(event, setup);
             long intervalMs = LOSS_RECORD_INTERVAL.toMillis();
             printRow(setup.title, List.of(Long.toString(lost.getSum()),
                     String.format(Locale.ROOT, "%.1f ms", lost.getAverage() * intervalMs), lost.getMax() * intervalMs + " ms"));
         }
     }
 
-    private LongSummaryStatistics lostRecordsPerCrash(Setup setup) throws IOException, InterruptedException {
+    private LongSummaryStatistics lostRecordsPerEvent(Fault event, Setup setup) throws IOException, InterruptedException {
         PlanBuilder plan = new PlanBuilder("loss", setup.storage).topic(TOPIC, true)
                 .producer(new ProducerSpec("producer", Zone.A, TOPIC, false, ProducerSpec.Style.PIPELINED, LOSS_RECORD_INTERVAL, 1, 200));
         SplittableRandom random = new SplittableRandom(0);
-        for (int i = 0; i < CRASHES; i++) {
-            plan.fault(LOSS_PAUSE.plusMillis(random.nextInt(500)), new Outages.CrashLeader(PARTITION), Duration.ZERO);
+        for (int i = 0; i < LOSS_REPETITIONS; i++) {
+            plan.fault(LOSS_PAUSE.plusMillis(random.nextInt(500)), event, Duration.ZERO);
             plan.fault(Duration.ZERO, new LeaderChanges.PreferCurrentLeaders(), Duration.ZERO);
         }
         Outcome outcome = run(plan.build(), setup);
-        return outcome.timeline().stream().filter(entry -> entry.fault() instanceof Outages.CrashLeader).mapToLong(crash -> {
-            Interval period = new Interval(crash.interval().start().minus(LOSS_PAUSE), crash.interval().end());
+        return outcome.timeline().stream().filter(entry -> entry.fault().equals(event)).mapToLong(entry -> {
+            Interval period = new Interval(entry.interval().start().minus(LOSS_PAUSE.dividedBy(2)), entry.interval().end().plus(LOSS_PAUSE.dividedBy(2)));
             return outcome.lostRecords().stream().filter(record -> period.overlaps(Interval.instant(record.acknowledgedAt()))).count();
         }).summaryStatistics();
     }

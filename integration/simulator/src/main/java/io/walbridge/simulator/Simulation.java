@@ -58,7 +58,7 @@ final class Simulation {
     private static final Duration SETTLING_TIME = Duration.ofSeconds(1);
     /** The time between two checks of what the buckets return. */
     private static final Duration EXPORT_INTERVAL = Duration.ofSeconds(1);
-    private static final Duration TIME_LIMIT = Duration.ofMinutes(10);
+    private static final Duration TIME_LIMIT = Duration.ofMinutes(15);
     private static final Duration SUPERVISION_INTERVAL = Duration.ofMillis(200);
 
     private static final List<WeakReference<Cluster>> CLUSTERS = new ArrayList<>();

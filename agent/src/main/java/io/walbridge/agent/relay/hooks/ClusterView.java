@@ -8,7 +8,6 @@ import io.walbridge.agent.hook.HookCallException;
 import io.walbridge.agent.hook.HookMismatchException;
 import org.apache.kafka.common.TopicPartition;
 
-import java.time.Duration;
 import java.util.function.Consumer;
 
 /** Gives the relay the cluster metadata, and creates the objects through which the relay acts on Kafka. Thread-safe. */
@@ -38,10 +37,7 @@ public final class ClusterView extends BrokerMetadata {
 
     /** @param onTransactionMarker called on the appending thread after it has appended a transaction marker; must not block */
     public LeaderTraffic newLeaderTraffic(Consumer<TopicPartition> onTransactionMarker) {
-        // The controller elects preferred leaders at this interval. An election that is a minute overdue is no longer expected.
-        Duration imbalanceCheck = Duration.ofSeconds(config().getLong("leader.imbalance.check.interval.seconds"));
-        Duration maxImbalance = imbalanceCheck.plusMinutes(1);
-        return new LeaderTraffic(hooks, relay, replicaManager, maxImbalance, onTransactionMarker);
+        return new LeaderTraffic(hooks, relay, replicaManager, onTransactionMarker);
     }
 
     public FollowerLog newFollowerLog() {

@@ -4,7 +4,6 @@ package io.walbridge.agent.relay.hooks;
 import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.hook.HookCallException;
-import io.walbridge.agent.relay.hooks.LeaderChangeForecast.Assignment;
 import io.walbridge.proto.v1.TopicFollower;
 import io.walbridge.proto.v1.TopicRule;
 import io.walbridge.proto.v1.TopicTraffic;
@@ -32,7 +31,6 @@ public final class LeaderTraffic {
     private final LogHooks hooks;
     private final RelayHooks relay;
     private final Object replicaManager;
-    private final Duration maxImbalance;
     private final Consumer<TopicPartition> onTransactionMarker;
     /** The partitions that the latest sample has found. Only {@link #sample} adds entries. */
     private final Map<TopicPartition, PartitionState> partitions = new ConcurrentHashMap<>();
@@ -42,7 +40,6 @@ public final class LeaderTraffic {
         /** The bytes that have been appended since the previous sample. */
         final AtomicLong bytes = new AtomicLong();
         final AtomicLong appends = new AtomicLong();
-        final LeaderChangeForecast forecast = new LeaderChangeForecast(System.nanoTime());
         /** Whether the running sample has found the partition. The sample removes the partitions that it has not found. */
         boolean isInSample;
     }
@@ -60,16 +57,11 @@ public final class LeaderTraffic {
         }
     }
 
-    /**
-     * @param maxImbalance for how long a preferred leader election is expected once it is possible
-     * @param onTransactionMarker see {@link ClusterView#newLeaderTraffic}
-     */
-    LeaderTraffic(LogHooks hooks, RelayHooks relay, Object replicaManager, Duration maxImbalance,
-            Consumer<TopicPartition> onTransactionMarker) {
+    /** @param onTransactionMarker see {@link ClusterView#newLeaderTraffic} */
+    LeaderTraffic(LogHooks hooks, RelayHooks relay, Object replicaManager, Consumer<TopicPartition> onTransactionMarker) {
         this.hooks = hooks;
         this.relay = relay;
         this.replicaManager = replicaManager;
-        this.maxImbalance = maxImbalance;
         this.onTransactionMarker = onTransactionMarker;
     }
 
@@ -173,9 +165,7 @@ public final class LeaderTraffic {
         traffic.setBytes(traffic.getBytes() + bytes);
 
         Object registration = topic.registrations.get(name.partition());
-        boolean expectsLeaderChange = registration != null
-                && state.forecast.expectsLeaderChange(assignmentOf(registration), maxImbalance, System.nanoTime());
-        if (expectsLeaderChange) {
+        if (registration != null && assignmentOf(registration).expectsLeaderChange()) {
             traffic.addLeaderChangePartitions(name.partition());
         } else {
             traffic.setEligibleBytes(traffic.getEligibleBytes() + bytes);

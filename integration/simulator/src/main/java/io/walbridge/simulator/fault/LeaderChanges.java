@@ -52,23 +52,52 @@ public final class LeaderChanges {
 
         @Override
         public void inject(Injection injection) throws InterruptedException {
-            Operator.PartitionState state = injection.operator().describe(partition);
-            List<Integer> candidates = state.followers().stream().filter(state.isr()::contains).toList();
-            if (candidates.isEmpty() || injection.operator().isReassigning()) {
-                injection.note("skipped, because no follower is in sync or a reassignment is in progress");
+            if (!preferFollower(injection, partition, choice)) {
                 return;
             }
-            Integer successor = candidates.get(choice % candidates.size());
-            injection.note("from broker " + state.leader() + " to broker " + successor);
-            List<Integer> replicas = new ArrayList<>(state.replicas());
-            replicas.remove(successor);
-            replicas.add(0, successor);
-            injection.operator().reassign(partition, replicas);
             if (givesNotice) {
                 VirtualTime.sleep(NOTICE);
             }
             injection.operator().elect(ElectionType.PREFERRED, List.of(partition));
         }
+    }
+
+    /** Makes a follower the preferred leader, and elects it only after the fault's duration. */
+    public record LateElection(TopicPartition partition) implements Fault {
+        /** The producers pause until this long before the election, which saves CPU time. */
+        private static final Duration TRAFFIC_TIME = Duration.ofSeconds(10);
+
+        @Override
+        public Impact impact() {
+            return Impact.PLANNED_LEADER_CHANGE;
+        }
+
+        @Override
+        public void inject(Injection injection) throws InterruptedException {
+            injection.matched(preferFollower(injection, partition, 0) ? 1 : 0);
+            injection.workload().pause(partition.topic());
+            VirtualTime.sleep(injection.duration().minus(TRAFFIC_TIME));
+            injection.workload().resume(partition.topic());
+            VirtualTime.sleep(TRAFFIC_TIME);
+            injection.operator().elect(ElectionType.PREFERRED, List.of(partition));
+        }
+    }
+
+    /** Moves an in-sync follower to the front of the replicas, and returns whether that was possible. */
+    private static boolean preferFollower(Injection injection, TopicPartition partition, int choice) throws InterruptedException {
+        Operator.PartitionState state = injection.operator().describe(partition);
+        List<Integer> candidates = state.followers().stream().filter(state.isr()::contains).toList();
+        if (candidates.isEmpty() || injection.operator().isReassigning()) {
+            injection.note("skipped, because no follower is in sync or a reassignment is in progress");
+            return false;
+        }
+        Integer successor = candidates.get(choice % candidates.size());
+        injection.note("from broker " + state.leader() + " to broker " + successor);
+        List<Integer> replicas = new ArrayList<>(state.replicas());
+        replicas.remove(successor);
+        replicas.add(0, successor);
+        injection.operator().reassign(partition, replicas);
+        return true;
     }
 
     /**

@@ -6,6 +6,7 @@ import io.walbridge.simulator.cluster.Settings;
 import io.walbridge.simulator.cluster.Zone;
 import io.walbridge.simulator.fault.DiskFaults;
 import io.walbridge.simulator.fault.Fault;
+import io.walbridge.simulator.fault.LeaderChanges;
 import io.walbridge.simulator.fault.Outages;
 import io.walbridge.simulator.fault.RelayFaults;
 import io.walbridge.simulator.storage.DaemonConstants;
@@ -48,6 +49,15 @@ final class RelayScenarios {
                 .fault(Duration.ZERO, new RelayFaults.SuspendAgentThread(1, "walbridge-relay-scan", 0), Duration.ofSeconds(12))
                 .concurrently()
                 .fault(Duration.ofSeconds(2), new DiskFaults.MoveLog(1, new TopicPartition(TOPIC, 0)), Duration.ofSeconds(2))
+                .build();
+    }
+
+    /** An operator elects the preferred leader after ten minutes of imbalance. It may lose no more acks=1 records than on stock Kafka. */
+    static Plan lateElection() {
+        return new PlanBuilder("late-election", StorageKind.REGIONAL)
+                .topic(TOPIC, true)
+                .producer(new ProducerSpec("producer", Zone.A, TOPIC, false, ProducerSpec.Style.EVEN, Duration.ofMillis(12), 1, 1000))
+                .fault(Duration.ZERO, new LeaderChanges.LateElection(new TopicPartition(TOPIC, 0)), Duration.ofMinutes(10))
                 .build();
     }
 

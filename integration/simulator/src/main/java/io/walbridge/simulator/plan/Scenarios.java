@@ -34,7 +34,7 @@ final class Scenarios {
 
     /** Returns the scenarios that take minutes. They run only by name, in the release tier. */
     static List<Plan> slow() {
-        return List.of(RecoveryScenarios.triggerRecovery());
+        return List.of(RecoveryScenarios.triggerRecovery(), RelayScenarios.lateElection());
     }
 
     /**
