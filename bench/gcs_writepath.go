@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/pool"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/appender"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
@@ -23,10 +24,11 @@ func startGCSWritePath(t *trial, address string) gcsWritePath {
 	const appends = 32 // The default of combine.max_frames_per_object.
 	b := openGCS(t, address)
 	identity := frame.Identity{ClusterID: clusterID, BrokerID: brokerID, Incarnation: 1}
-	opener := &combine.Opener{Bucket: b, Identity: identity, Logger: slog.New(slog.DiscardHandler)}
-	queue := pool.New(pool.Options[combine.Object]{Load: opener.Open, Discard: opener.Discard, MinDepth: 16})
+	opener := &appender.Opener{Bucket: b, Identity: identity, Logger: slog.New(slog.DiscardHandler)}
+	queue := pool.New(pool.Options[appender.Object]{Load: opener.Open, Discard: opener.Discard, MinDepth: 16})
 	c, err := combine.New(combine.Options{
-		Identity: identity, Objects: queue, Caps: b.Caps(), Rotation: combine.Rotation{Appends: appends, Bytes: 1 << 30},
+		Identity: identity,
+		Appender: appender.Options{Objects: queue, Caps: b.Caps(), Rotation: appender.Rotation{Appends: appends, Bytes: 1 << 30}},
 	})
 	require.NoError(t, err)
 	t.background(func(ctx context.Context) error { queue.Run(ctx); return nil })

@@ -21,6 +21,7 @@ import (
 	"github.com/walbridge/walbridge/pool"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/appender"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
@@ -125,12 +126,12 @@ func TestCopyTakesFreshWriter(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, b := startAndOpen(t, "zonal")
 			identity := frame.Identity{ClusterID: "test", BrokerID: 1, Incarnation: 1}
-			opener := &combine.Opener{Bucket: b, Identity: identity}
-			queue := pool.New(pool.Options[combine.Object]{
-				Load: opener.Open, Discard: func(ctx context.Context, o combine.Object) { _ = o.Writer.Close(ctx) },
+			opener := &appender.Opener{Bucket: b, Identity: identity}
+			queue := pool.New(pool.Options[appender.Object]{
+				Load: opener.Open, Discard: func(ctx context.Context, o appender.Object) { _ = o.Writer.Close(ctx) },
 			})
 			c, err := combine.New(combine.Options{
-				Identity: identity, Objects: queue, Caps: b.Caps(), Writers: 1, AttemptTimeout: time.Second,
+				Identity: identity, Writers: 1, Appender: appender.Options{Objects: queue, Caps: b.Caps(), AttemptTimeout: time.Second},
 			})
 			require.NoError(t, err)
 			ctx, cancel := context.WithCancel(t.Context())

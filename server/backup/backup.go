@@ -16,13 +16,14 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/fence"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/appender"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
 // Writer is a combiner, the pool of open objects to which it appends frames, and the fence.
 type Writer struct {
 	*combine.Combiner
-	Objects *pool.LoadingQueue[combine.Object]
+	Objects *pool.LoadingQueue[appender.Object]
 	Guard   *fence.Guard
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/rpc"
+	"github.com/walbridge/walbridge/server/write/appender"
 	"github.com/walbridge/walbridge/server/write/combine"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
@@ -95,10 +96,10 @@ func (d *instance) newAuditor() *audit.Auditor {
 func (d *instance) newWriter(claimed uint32) (*backup.Writer, error) {
 	c := d.opts.Config
 	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: claimed}
-	registerer := combine.WithLabels(d.opts.Registerer, combine.Backup, combine.AllZones)
+	registerer := appender.WithLabels(d.opts.Registerer, appender.Backup, appender.AllZones)
 	guard := fence.NewGuard(fence.Broker{Zones: d.strictZones, Cluster: c.ClusterID, ID: c.BrokerID}, d.clock.Now)
-	opener := &combine.Opener{Bucket: d.zones, Identity: id, Create: guard.Create, Clock: d.clock, Logger: d.opts.Logger}
-	objects := pool.New(pool.Options[combine.Object]{
+	opener := &appender.Opener{Bucket: d.zones, Identity: id, Create: guard.Create, Clock: d.clock, Logger: d.opts.Logger}
+	objects := pool.New(pool.Options[appender.Object]{
 		MinDepth:   c.Pool.MinDepth,
 		MaxItemAge: c.MaxItemAge(),
 		Load:       opener.Open,
@@ -113,18 +114,20 @@ func (d *instance) newWriter(claimed uint32) (*backup.Writer, error) {
 	slowWrite := time.Duration(c.Timeouts.Write) / 4
 	combiner, err := combine.New(combine.Options{
 		Identity:           id,
-		Objects:            objects,
-		Caps:               d.zones.Caps(),
 		Writers:            d.opts.Writers,
 		Interval:           time.Duration(c.Combine.Linger),
 		BackgroundInterval: max(time.Duration(c.Combine.Linger), minBackgroundInterval),
 		MaxCopyBytes:       config.MaxCopyBytes,
 		FrameTimeout:       time.Duration(c.Timeouts.Copy),
-		AttemptTimeout:     attemptTimeout,
-		SlowWrite:          slowWrite,
-		Rotation:           combine.Rotation{Appends: c.Combine.MaxFramesPerObject, Age: time.Duration(c.Combine.ObjectAge)},
-		Logger:             d.opts.Logger,
-		Registerer:         registerer,
+		Appender: appender.Options{
+			Objects:        objects,
+			Caps:           d.zones.Caps(),
+			Rotation:       appender.Rotation{Appends: c.Combine.MaxFramesPerObject, Age: time.Duration(c.Combine.ObjectAge)},
+			AttemptTimeout: attemptTimeout,
+			SlowAppend:     slowWrite,
+			Logger:         d.opts.Logger,
+			Metrics:        appender.NewMetrics(registerer),
+		},
 	})
 	if err != nil {
 		return nil, err

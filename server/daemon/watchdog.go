@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/walbridge/walbridge/server/write/appender"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
@@ -16,7 +17,7 @@ const stuckAfter = 5 * time.Second
 func runWatchdog(ctx context.Context, heartbeats func() []combine.Heartbeat, opts Options) {
 	limit := time.Duration(opts.Config.Timeouts.Copy) + stuckAfter
 	isStuck := func(writer combine.Heartbeat) bool {
-		return writer.State != combine.Idle && time.Since(writer.Since) > limit
+		return writer.State != appender.Idle && time.Since(writer.Since) > limit
 	}
 	tick := time.Tick(opts.HeartbeatInterval)
 	hasLogged := false

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/write/appender"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
@@ -22,13 +23,13 @@ func TestWatchdog(t *testing.T) {
 			OnHeartbeat: func() { heartbeats.Add(1) }, HeartbeatInterval: time.Second,
 		}
 		var second atomic.Pointer[combine.Heartbeat] // The first writer is idle.
-		second.Store(&combine.Heartbeat{State: combine.Appending, Since: time.Now()})
+		second.Store(&combine.Heartbeat{State: appender.Appending, Since: time.Now()})
 		go runWatchdog(t.Context(), func() []combine.Heartbeat { return []combine.Heartbeat{{}, *second.Load()} }, opts)
 		time.Sleep(15*time.Second + 500*time.Millisecond)
 		require.EqualValues(t, 16, heartbeats.Load(), "while busy")
 		time.Sleep(time.Minute)
 		require.EqualValues(t, 16, heartbeats.Load(), "while stuck")
-		second.Store(&combine.Heartbeat{State: combine.Idle, Since: time.Now()})
+		second.Store(&combine.Heartbeat{State: appender.Idle, Since: time.Now()})
 		time.Sleep(10 * time.Second)
 		require.EqualValues(t, 26, heartbeats.Load(), "after recovery")
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/server/cost/costmodel"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
+	"github.com/walbridge/walbridge/server/relay/hedge"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
@@ -219,79 +220,44 @@ func (r *reader) decrypt(plain []byte, targets []target) ([]byte, error) {
 	return plain, nil
 }
 
-// response is the outcome of one request. It has either content or an error.
-type response struct {
-	content *buffer.Buffer
-	err     error
-}
-
 // readHedged returns a range of a frame. If the request is slow or fails, it sends a second request, within the hedge
 // budget. If no request succeeds, it returns the first error.
 func (r *reader) readHedged(ctx context.Context, part pointer.Pointer) (*buffer.Buffer, error) {
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	ctx, abandon := context.WithCancel(ctx)
-	defer abandon()
 	start := time.Now()
-	responses := make(chan response)
-	send := func() {
-		content, err := r.request(part)
-		select {
-		case responses <- response{content: content, err: err}:
-		case <-ctx.Done():
-			content.Free()
-		}
-	}
 	r.earnHedge()
-	hedge := time.NewTimer(r.hedgeDelay(part.Length))
-	defer hedge.Stop()
-
-	go send()
-	pending := 1
-	canHedge := true
-	var firstErr error
-	// If the first request has failed, no request is pending, and the loop waits for the timer to start the second.
-	for pending > 0 || canHedge {
-		select {
-		case got := <-responses:
-			pending--
-			if got.err == nil {
-				r.observeLatency(time.Since(start))
-				return got.content, nil
-			}
-			if firstErr == nil {
-				firstErr = got.err
-			}
-			// A throttled request must not be repeated at once, so its hedge keeps the normal delay.
-			if canHedge && !errors.Is(got.err, backends.ErrThrottled) {
-				if isPermanent(got.err) {
-					return nil, got.err
-				}
-				hedge.Reset(0)
-			}
-		case <-hedge.C:
-			canHedge = false
+	request := func() (*buffer.Buffer, error) { return r.request(part) }
+	content, err := hedge.Call[*buffer.Buffer]{
+		First: request,
+		Delay: r.hedgeDelay(part.Length),
+		Second: func() hedge.Request[*buffer.Buffer] {
 			if r.spendHedge() {
-				pending++
-				go send()
+				return request
 			}
-		case <-ctx.Done():
-			if firstErr != nil {
-				return nil, firstErr
-			}
-			return nil, ctx.Err()
-		}
+			return nil
+		},
+		OnFailure: reactToFailure,
+		Discard:   (*buffer.Buffer).Free,
+	}.Do(ctx)
+	if err == nil {
+		r.observeLatency(time.Since(start))
 	}
-	return nil, firstErr
+	return content, err
 }
 
-// isPermanent reports whether a second request would fail in the same way.
-func isPermanent(err error) bool {
-	return errors.Is(err, buffer.ErrExhausted) ||
-		errors.Is(err, backends.ErrNotFound) ||
-		errors.Is(err, backends.ErrRange) ||
-		errors.Is(err, backends.ErrDenied)
+// reactToFailure decides when a failed read is repeated.
+func reactToFailure(err error) hedge.Reaction {
+	switch {
+	case errors.Is(err, backends.ErrThrottled):
+		return hedge.AfterDelay
+	case errors.Is(err, buffer.ErrExhausted), errors.Is(err, backends.ErrNotFound), errors.Is(err, backends.ErrRange),
+		errors.Is(err, backends.ErrDenied):
+		return hedge.Never
+	default:
+		return hedge.AtOnce
+	}
 }
 
 // hedgeDelay returns how long a request for this many bytes may take before a second request starts.

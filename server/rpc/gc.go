@@ -9,7 +9,7 @@ import (
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/gc"
-	"github.com/walbridge/walbridge/server/write/combine"
+	"github.com/walbridge/walbridge/server/write/appender"
 )
 
 type gcStream = grpc.ServerStreamingServer[walbridgev1.RunGCResponse]
@@ -83,7 +83,7 @@ func gcStatus(s gc.Status) *walbridgev1.GCStatus {
 
 func kindOf(d gc.Decision) string {
 	if d.IsRelayed {
-		return combine.Relayed
+		return appender.Relayed
 	}
-	return combine.Backup
+	return appender.Backup
 }

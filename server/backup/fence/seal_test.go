@@ -27,7 +27,7 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/fence"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/write/combine"
+	"github.com/walbridge/walbridge/server/write/appender"
 )
 
 // These tests run the real SDK against the fake of GCS Rapid, in virtual time. A frame is one byte.
@@ -142,7 +142,7 @@ type host struct {
 	links  []*link
 	zones  *quorum.Bucket
 	guard  *fence.Guard
-	opener *combine.Opener
+	opener *appender.Opener
 }
 
 func (w *world) newHost() *host {
@@ -156,7 +156,7 @@ func (w *world) newHost() *host {
 	w.t.Cleanup(func() { require.NoError(w.t, h.zones.Close()) })
 	h.guard = fence.NewGuard(fence.Broker{Zones: h.zones, Cluster: cluster, ID: 1}, time.Now)
 	w.incarnations++
-	h.opener = &combine.Opener{
+	h.opener = &appender.Opener{
 		Bucket: h.zones, Create: h.guard.Create, Logger: slog.New(slog.DiscardHandler),
 		Identity: frame.Identity{ClusterID: cluster, BrokerID: 1, Incarnation: w.incarnations},
 	}
@@ -176,7 +176,7 @@ func (h *host) newQuorum() *quorum.Bucket {
 
 // object is an open object of a daemon.
 type object struct {
-	combine.Object
+	appender.Object
 	host   *host
 	length int64
 }

@@ -34,7 +34,7 @@ import (
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
-// Objects configures object naming and rotation. Zero values select the defaults of packages pool and combine.
+// Objects configures object naming and rotation. Zero values select the defaults of packages pool and appender.
 type Objects struct {
 	// Clock timestamps the objects' names.
 	Clock incarnation.Clock
@@ -54,7 +54,7 @@ type Options struct {
 	// Memory bounds the bytes that are being written.
 	Memory *buffer.Budget
 	Logger *slog.Logger
-	// Registerer registers the metrics of each zone's writer pool and combiner. Default: none.
+	// Registerer registers the metrics of each zone's writer pool and appender. Default: none.
 	Registerer prometheus.Registerer
 }
 

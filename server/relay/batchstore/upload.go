@@ -12,15 +12,13 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/health"
+	"github.com/walbridge/walbridge/server/relay/hedge"
 	"github.com/walbridge/walbridge/server/relay/pointer"
-	"github.com/walbridge/walbridge/server/write/combine"
 )
 
 const (
 	// InlineDelay is how long all uploads may be too small to store before followers stop waiting for them.
 	InlineDelay = 2 * time.Second
-	// maxAttempts is the number of requests for one frame: the first write, and a hedge.
-	maxAttempts = 2
 	// never is a delay that does not end.
 	never = time.Duration(math.MaxInt64)
 )
@@ -49,23 +47,12 @@ func (s *Store) Write(sections []Section) ([]pointer.Pointer, health.Reason) {
 		return nil, health.StoreUnavailable
 	}
 
-	// The requests can outlast this call, so the channel has room for all of their results.
-	successes := make(chan storedFrame, maxAttempts)
-	go func() {
-		defer s.release(admitted)
-		defer close(successes)
-		s.writeHedged(admitted, f, successes)
-	}()
-	select {
-	case stored, isStored := <-successes:
-		if !isStored {
-			return nil, health.StoreUnavailable
-		}
-		s.recordStored(start, upload)
-		return stored.pointers(key), ""
-	case <-time.After(s.opts.Policy.Timeout(admitted.bytes)):
+	stored, err := s.writeHedged(admitted, f)
+	if err != nil { // The zones have recorded their errors.
 		return nil, health.StoreUnavailable
 	}
+	s.recordStored(start, upload)
+	return stored.pointers(f.Index.Entries, key), ""
 }
 
 // describeUpload returns the input of the cost model: the bytes of the sections, and the requests that it takes to write
@@ -189,60 +176,61 @@ func (s *Store) recordStored(start time.Time, upload costmodel.Upload) {
 
 // storedFrame is the result of a successful write.
 type storedFrame struct {
-	combine.Result
+	extent   frame.Extent
 	zoneName string
 }
 
 // pointers returns a pointer to each section of the frame.
-func (f storedFrame) pointers(key frame.Key) []pointer.Pointer {
+func (f storedFrame) pointers(entries []*framev1.Entry, key frame.Key) []pointer.Pointer {
 	// The frame's data starts with its first section, after the header and the index.
-	dataStart := f.Entries[0].Position
+	dataStart := entries[0].Position
 	object := &pointer.Object{
 		Zone:         f.zoneName,
-		ID:           f.Extent.Object,
-		DataPosition: f.Extent.Position + int64(dataStart),
+		ID:           f.extent.Object,
+		DataPosition: f.extent.Position + int64(dataStart),
 		Key:          key,
 	}
-	pointers := make([]pointer.Pointer, len(f.Entries))
-	for i, section := range f.Entries {
+	pointers := make([]pointer.Pointer, len(entries))
+	for i, section := range entries {
 		pointers[i] = pointer.Pointer{Object: object, Position: int(section.Position - dataStart), Length: int(section.Length)}
 	}
 	return pointers
 }
 
 // writeHedged writes the frame to the admitted zone. If that request is slow or fails, it sends a second request, if
-// possible to another zone. It sends each success to successes, and returns when both requests have ended. The slower
-// request is not canceled, because its outcome determines its bucket's health.
-func (s *Store) writeHedged(admitted admission, f *frame.Frame, successes chan<- storedFrame) {
-	writeTo := func(z *zone) error {
-		ctx, cancel := context.WithTimeout(context.Background(), s.opts.Policy.Timeout(admitted.bytes))
-		defer cancel()
-		result, err := z.write(backends.WithoutRetries(ctx), f) // The hedge replaces the retry of a slow request.
-		s.countWriteRequest()
-		if err == nil {
-			successes <- storedFrame{Result: result, zoneName: z.name}
+// possible to another zone. It releases the admission when both requests have ended, which can be after it has returned.
+// The outcome of the slower request still determines its bucket's health.
+func (s *Store) writeHedged(admitted admission, f *frame.Frame) (storedFrame, error) {
+	timeout := s.opts.Policy.Timeout(admitted.bytes)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	var requests sync.WaitGroup
+	writeTo := func(z *zone) hedge.Request[storedFrame] {
+		requests.Add(1)
+		return func() (storedFrame, error) {
+			defer requests.Done()
+			requestCtx, cancelRequest := context.WithTimeout(context.Background(), timeout)
+			defer cancelRequest()
+			extent, err := z.write(backends.WithoutRetries(requestCtx), f) // The hedge replaces the retry of a slow request.
+			s.countWriteRequest()
+			return storedFrame{extent: extent, zoneName: z.name}, err
 		}
-		return err
 	}
-	var hedgeDone sync.WaitGroup
-	hedgeDone.Add(1)
-	hedge := time.AfterFunc(admitted.hedgeDelay, func() {
-		defer hedgeDone.Done()
-		second := s.chooseZone(admitted.zone)
-		if second != nil && s.spendHedge() {
-			_ = writeTo(second) // The zone records the error.
-		}
-	})
-
-	err := writeTo(admitted.zone)
-	hasHedgeStarted := !hedge.Stop()
-	if !hasHedgeStarted {
-		if err == nil {
-			return
-		}
-		hedge.Reset(0)
-	}
-	hedgeDone.Wait()
+	stored, err := hedge.Call[storedFrame]{
+		First: writeTo(admitted.zone),
+		Delay: admitted.hedgeDelay,
+		Second: func() hedge.Request[storedFrame] {
+			if second := s.chooseZone(admitted.zone); second != nil && s.spendHedge() {
+				return writeTo(second)
+			}
+			return nil
+		},
+	}.Do(ctx)
+	go func() {
+		requests.Wait()
+		s.release(admitted)
+	}()
+	return stored, err
 }
 
 func (s *Store) countWriteRequest() {

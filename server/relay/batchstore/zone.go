@@ -14,12 +14,11 @@ import (
 	"github.com/walbridge/walbridge/pool"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/write/combine"
+	"github.com/walbridge/walbridge/server/write/appender"
 )
 
 const (
-	// maxParallelWrites bounds the concurrent writes. Further uploads are sent inline, because a queued write would time
-	// out and count against a healthy bucket.
+	// maxParallelWrites bounds the concurrent writes. Further uploads are sent inline.
 	maxParallelWrites = 32
 	// maxFramesPerObject applies to buckets that support appends. On GCS Rapid, a follower's first read of an object is
 	// slow, because it has no read handle. For a follower that needs one frame in n, those first reads are a fraction
@@ -36,8 +35,8 @@ type zone struct {
 	identity frame.Identity
 	// probeTimeout covers a small write and a small read.
 	probeTimeout time.Duration
-	objects      *pool.LoadingQueue[combine.Object]
-	combiner     *combine.Combiner
+	objects      *pool.LoadingQueue[appender.Object]
+	appender     *appender.Appender
 	breaker      *breaker.Breaker
 
 	mu sync.Mutex
@@ -49,29 +48,26 @@ type zone struct {
 
 func newZone(target backends.Zone, opts *Options) (*zone, error) {
 	logger := opts.Logger.With("zone", target.Name)
-	registerer := combine.WithLabels(opts.Registerer, combine.Relayed, target.Name)
-	opener := &combine.Opener{Bucket: target.Bucket, Identity: opts.Identity, Clock: opts.Objects.Clock, Logger: logger}
+	registerer := appender.WithLabels(opts.Registerer, appender.Relayed, target.Name)
+	opener := &appender.Opener{Bucket: target.Bucket, Identity: opts.Identity, Clock: opts.Objects.Clock, Logger: logger}
 	// An object's name has 80 random bits and is used once: a retry or a hedge takes another object from a pool.
 	// Followers authenticate what they read, so they would also detect an overwritten object.
-	openUnique := func(ctx context.Context) (combine.Object, error) {
+	openUnique := func(ctx context.Context) (appender.Object, error) {
 		return opener.Open(backends.WithUniqueName(ctx))
 	}
-	objects := pool.New(pool.Options[combine.Object]{
+	objects := pool.New(pool.Options[appender.Object]{
 		Load:       openUnique,
 		Discard:    opener.Discard,
 		MinDepth:   minPooledObjects,
 		MaxItemAge: opts.Objects.MaxItemAge,
 		Registerer: registerer,
 	})
-	combiner, err := combine.New(combine.Options{
-		Identity:     opts.Identity,
-		Objects:      objects,
-		Caps:         target.Bucket.Caps(),
-		Writers:      maxParallelWrites,
-		ShareObjects: true,
-		Rotation:     combine.Rotation{Appends: maxFramesPerObject, Age: opts.Objects.Age},
-		Logger:       logger,
-		Registerer:   registerer,
+	frames, err := appender.New(appender.Options{
+		Objects:  objects,
+		Caps:     target.Bucket.Caps(),
+		Rotation: appender.Rotation{Appends: maxFramesPerObject, Age: opts.Objects.Age},
+		Logger:   logger,
+		Metrics:  appender.NewMetrics(registerer),
 	})
 	if err != nil {
 		return nil, err
@@ -82,7 +78,7 @@ func newZone(target backends.Zone, opts *Options) (*zone, error) {
 		identity:     opts.Identity,
 		probeTimeout: 2 * opts.Policy.Timeout(0),
 		objects:      objects,
-		combiner:     combiner,
+		appender:     frames,
 		breaker:      newBreaker(logger),
 	}, nil
 }
@@ -104,37 +100,41 @@ func newBreaker(logger *slog.Logger) *breaker.Breaker {
 
 // run writes frames and probes the bucket until ctx is done.
 func (z *zone) run(ctx context.Context) {
-	// The pool has its own context, because it must outlive the combiner that uses it.
+	// The pool has its own context, because it must outlive the appender that uses it.
 	poolCtx, stopPool := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
 	running.Go(func() { z.objects.Run(poolCtx) })
 	noRoutineProbes := func() time.Duration { return never }
 	running.Go(func() { z.breaker.RunProbes(ctx, z.probe, noRoutineProbes) })
-	z.combiner.Run(ctx)
+	z.appender.Run(ctx)
 	stopPool()
 	running.Wait()
 }
 
 // write stores the frame, and records the outcome in the circuit breaker.
-func (z *zone) write(ctx context.Context, f *frame.Frame) (combine.Result, error) {
-	result, err := z.store(ctx, f)
+func (z *zone) write(ctx context.Context, f *frame.Frame) (frame.Extent, error) {
+	extent, err := z.store(ctx, f)
+	if err == nil {
+		err = ctx.Err() // A backend may complete a request although its context is done.
+	}
 	switch {
 	case err == nil:
 		z.breaker.RecordSuccess()
-	case errors.Is(err, combine.ErrClosed): // The daemon is shutting down, which is not the bucket's failure.
+	case errors.Is(err, appender.ErrClosed): // The daemon is shutting down, which is not the bucket's failure.
 	default:
 		z.breaker.RecordFailure(err)
 	}
-	return result, err
+	return extent, err
 }
 
 // store counts a billable write, and performs it.
-func (z *zone) store(ctx context.Context, f *frame.Frame) (combine.Result, error) {
+func (z *zone) store(ctx context.Context, f *frame.Frame) (frame.Extent, error) {
 	z.mu.Lock()
 	z.frames++
 	z.bytes += f.Header.DataLength
 	z.mu.Unlock()
-	return z.combiner.Write(ctx, f)
+	result, err := z.appender.Append(ctx, f, appender.Unobserved)
+	return result.Extent, err
 }
 
 // probe closes the circuit breaker if the bucket works, and otherwise opens it.
@@ -166,14 +166,14 @@ func (z *zone) writeAndRead(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("probe: %w", err)
 	}
-	result, err := z.store(ctx, f)
+	extent, err := z.store(ctx, f)
 	if err != nil {
 		return fmt.Errorf("probe: %w", err)
 	}
 
 	read := make([]byte, len(written))
-	name := result.Extent.Object.Name(z.identity.ClusterID)
-	position := result.Extent.Position + int64(result.Entries[0].Position)
+	name := extent.Object.Name(z.identity.ClusterID)
+	position := extent.Position + int64(f.Index.Entries[0].Position)
 	if err := z.bucket.ReadAt(ctx, name, read, position); err != nil {
 		return fmt.Errorf("probe: read: %w", err)
 	}

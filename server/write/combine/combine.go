@@ -1,19 +1,13 @@
-// Package combine is the write path of the backup and the relay. It combines concurrent uploads into one frame, stores the
-// frame with one append to an object, and returns the location of each upload's sections. Package frame defines frames
-// and sections.
+// Package combine is the backup's queue of uploads. It combines concurrent uploads into one frame, has package appender store
+// the frame, and returns the location of each upload's sections. Package frame defines frames and sections.
 //
 // An upload takes these steps:
 //
 //  1. It waits in a queue until one interval after the queue's previous write, or until the uploads fill a frame
 //     (queue.go). The uploads that leave the queue together are a batch, which is unrelated to Kafka's record batches.
 //     Each [Urgency] has its own queue and writers, so a waiting client never waits for the bytes of a backlog.
-//  2. One of the queue's writers encodes the batch as a frame (writer.go).
-//  3. The writer appends the frame to an open object. That is an idle object with room (idle.go), or a new one from a
-//     pool of pre-warmed objects (objects.go).
-//  4. If the append fails, the writer closes the object and retries with another object (retry.go). After a timeout, the
-//     uploads return to the queue instead, which then lets fewer bytes be written at a time (window.go).
-//
-// The relay encodes its own frames, so its uploads are not combined.
+//  2. One of the queue's writers encodes the batch as a frame, and passes it to its appender (writer.go).
+//  3. After a timeout, the uploads return to the queue, which then lets fewer bytes be written at a time (window.go).
 package combine
 
 import (
@@ -25,6 +19,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/appender"
 )
 
 var (
@@ -32,13 +27,6 @@ var (
 	ErrClosed = errors.New("combiner closed")
 	// ErrFull is returned if MaxQueued uploads are waiting. The upload is not stored.
 	ErrFull = errors.New("too many uploads queued")
-)
-
-const (
-	// maxClosing is the maximum number of objects that are being closed. At the limit, a writer waits for a close to end.
-	maxClosing = 256
-	// closeTimeout limits the closing of an object, which happens in the background.
-	closeTimeout = 5 * time.Second
 )
 
 // Urgency states whether anybody waits for an upload.
@@ -57,13 +45,8 @@ type Combiner struct {
 	// emptyFrameBytes is the size of a frame without sections.
 	emptyFrameBytes int64
 	// queues is indexed by Urgency.
-	queues  []*queue
-	writers []*writer
-	// closeSlots is a semaphore that limits the objects that are being closed.
-	closeSlots chan struct{}
-	// unclosed counts the objects that writers have taken from the pool, until each is closed.
-	unclosed sync.WaitGroup
-	metrics  *metrics
+	queues   []*queue
+	writers  []*writer
 	counters counters
 }
 
@@ -83,9 +66,6 @@ type Result struct {
 // New returns a Combiner. Run starts it.
 func New(opts Options) (*Combiner, error) {
 	opts = opts.withDefaults()
-	if opts.Caps.Appends < 1 || opts.Caps.MaxAppend < 1 {
-		return nil, fmt.Errorf("combine: bucket does not support appends: %+v", opts.Caps)
-	}
 	if err := opts.Identity.Validate(); err != nil {
 		return nil, fmt.Errorf("combine: %w", err)
 	}
@@ -93,32 +73,32 @@ func New(opts Options) (*Combiner, error) {
 	if err != nil {
 		return nil, fmt.Errorf("combine: %w", err)
 	}
-	c := &Combiner{
-		opts:            opts,
-		emptyFrameBytes: emptyFrameBytes,
-		closeSlots:      make(chan struct{}, maxClosing),
-		metrics:         newMetrics(opts.Registerer),
-	}
-	c.addQueue(opts.Interval)
+	c := &Combiner{opts: opts, emptyFrameBytes: emptyFrameBytes}
+	intervals := []time.Duration{Awaited: opts.Interval}
 	if opts.BackgroundInterval > 0 {
-		c.addQueue(opts.BackgroundInterval)
+		intervals = append(intervals, opts.BackgroundInterval)
+	}
+	for _, interval := range intervals {
+		if err := c.addQueue(interval); err != nil {
+			return nil, fmt.Errorf("combine: %w", err)
+		}
 	}
 	return c, nil
 }
 
 // addQueue adds the queue and the writers of the next Urgency.
-func (c *Combiner) addQueue(interval time.Duration) {
-	limit := newWindow(c.opts.Writers, c.opts.MaxFrameBytes-c.emptyFrameBytes, c.opts.SlowWrite)
+func (c *Combiner) addQueue(interval time.Duration) error {
+	limit := newWindow(c.opts.Writers, c.opts.MaxFrameBytes-c.emptyFrameBytes, c.opts.Appender.SlowAppend)
 	q := newQueue(interval, limit, c.opts.MaxQueued)
 	c.queues = append(c.queues, q)
-	// With ShareObjects, the writers use one list of idle objects. Otherwise each writer has its own list.
-	var idle *idleObjects
 	for range c.opts.Writers {
-		if idle == nil || !c.opts.ShareObjects {
-			idle = &idleObjects{closeObject: c.closeAsync}
+		own, err := appender.New(c.opts.Appender)
+		if err != nil {
+			return err
 		}
-		c.writers = append(c.writers, &writer{Combiner: c, queue: q, idle: idle, since: time.Now()})
+		c.writers = append(c.writers, &writer{Combiner: c, queue: q, appender: own, since: time.Now()})
 	}
+	return nil
 }
 
 // Run writes uploads until ctx is done. Then it cancels the appends in progress, fails all remaining uploads with
@@ -127,6 +107,7 @@ func (c *Combiner) Run(ctx context.Context) {
 	var writers sync.WaitGroup
 	for _, w := range c.writers {
 		writers.Go(func() { w.run(ctx) })
+		writers.Go(func() { w.appender.Run(ctx) })
 	}
 	writers.Wait()
 	for _, q := range c.queues {
@@ -134,7 +115,6 @@ func (c *Combiner) Run(ctx context.Context) {
 			r.complete(Result{}, ErrClosed)
 		}
 	}
-	c.unclosed.Wait()
 }
 
 // Copy stores sections in one frame, in order, and returns when the frame is durable. It fails at once if a section is
@@ -153,7 +133,7 @@ func (c *Combiner) Copy(ctx context.Context, sections []frame.Section, urgency U
 	if err != nil {
 		return Result{}, fmt.Errorf("upload: %w", err)
 	}
-	return c.queues[urgency].submit(ctx, &request{sections: sections, sectionCount: len(sections), size: size, staleAt: c.staleAt(ctx)})
+	return c.queues[urgency].submit(ctx, &request{sections: sections, size: size, staleAt: c.staleAt(ctx)})
 }
 
 // staleAt returns the value of request.staleAt for an upload that begins now.
@@ -163,18 +143,6 @@ func (c *Combiner) staleAt(ctx context.Context) time.Time {
 		timeout = min(timeout, time.Until(deadline))
 	}
 	return time.Now().Add(timeout * 3 / 4)
-}
-
-// Write is like an Awaited Copy for a frame that the caller has encoded with the Combiner's identity. It stores the
-// frame as it is, without copying. The frame must never change afterwards.
-//
-// If ctx is from [backends.WithoutRetries], an append may take until the deadline. Only an append that fails sooner is repeated.
-func (c *Combiner) Write(ctx context.Context, f *frame.Frame) (Result, error) {
-	if f.Size() > c.opts.Caps.MaxAppend {
-		return Result{}, fmt.Errorf("upload: frame of %d bytes, at most %d: %w",
-			f.Size(), c.opts.Caps.MaxAppend, backends.ErrTooLarge)
-	}
-	return c.queues[Awaited].submit(ctx, &request{encoded: f, sectionCount: len(f.Index.Entries), size: f.Size(), staleAt: c.staleAt(ctx)})
 }
 
 // checkSections validates the sections, and returns how many bytes they add to a frame. Valid sections can be encoded, so
@@ -194,24 +162,8 @@ func (c *Combiner) checkSections(sections []frame.Section) (size int64, err erro
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", backends.ErrTooLarge, err)
 	}
-	if size > c.opts.Caps.MaxAppend {
-		return 0, fmt.Errorf("frame of %d bytes, at most %d: %w", size, c.opts.Caps.MaxAppend, backends.ErrTooLarge)
+	if size > c.opts.Appender.Caps.MaxAppend {
+		return 0, fmt.Errorf("frame of %d bytes, at most %d: %w", size, c.opts.Appender.Caps.MaxAppend, backends.ErrTooLarge)
 	}
 	return size - c.emptyFrameBytes, nil
-}
-
-// closeAsync closes an object in the background. It blocks while maxClosing objects are being closed.
-func (c *Combiner) closeAsync(object *openObject) {
-	c.closeSlots <- struct{}{}
-	go func() {
-		defer c.unclosed.Done()
-		defer func() { <-c.closeSlots }()
-		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
-		defer cancel()
-		if err := object.Writer.Close(ctx); err != nil {
-			// The failure is harmless, because the appended bytes are already durable.
-			name := object.ID.Name(c.opts.Identity.ClusterID)
-			c.opts.Logger.Debug("cannot close object", "op", "close", "object", name, "err", err)
-		}
-	}()
 }

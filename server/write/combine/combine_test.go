@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/appender"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
@@ -141,23 +142,6 @@ func TestFramesAreBounded(t *testing.T) {
 	})
 }
 
-func TestEncodedFramesAreNotCombined(t *testing.T) {
-	withCombiner(t, combine.Options{Writers: 1}, func(t *testing.T, fx *fixture) {
-		fx.delayAppends(5 * ms)
-		for i := range 3 {
-			encoded, err := frame.Encode(identity, []frame.Section{section(i, 50)})
-			require.NoError(t, err)
-			fx.callers.Go(func() {
-				result, err := fx.Write(t.Context(), encoded)
-				assert.NoError(t, err)
-				fx.checkStored(result, section(i, 50))
-			})
-			fx.startUploads(1)
-		}
-		fx.callers.Wait()
-	})
-}
-
 func TestCopyRejectsInvalidSections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := start(t, mem.Options{MaxAppend: 5000}, combine.Options{MaxCopyBytes: 8000})
@@ -226,7 +210,7 @@ func TestCancelRemovesQueuedUpload(t *testing.T) {
 
 // An append continues when its callers cancel; otherwise the object would be lost.
 func TestCancelKeepsObjectUsable(t *testing.T) {
-	opts := combine.Options{Writers: 1, Rotation: combine.Rotation{Appends: 100}}
+	opts := combine.Options{Writers: 1, Appender: longLived}
 	withCombiner(t, opts, func(t *testing.T, fx *fixture) {
 		fx.delayAppends(100 * ms)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -238,11 +222,11 @@ func TestCancelKeepsObjectUsable(t *testing.T) {
 }
 
 func TestWriterIsIdleAfterAllCallersCancel(t *testing.T) {
-	objects := source(func(ctx context.Context) (combine.Object, error) {
+	objects := source(func(ctx context.Context) (appender.Object, error) {
 		<-ctx.Done()
-		return combine.Object{}, ctx.Err()
+		return appender.Object{}, ctx.Err()
 	})
-	withCombiner(t, combine.Options{Writers: 1, Interval: 2 * ms, Objects: objects}, func(t *testing.T, fx *fixture) {
+	withCombiner(t, combine.Options{Writers: 1, Interval: 2 * ms, Appender: appender.Options{Objects: objects}}, func(t *testing.T, fx *fixture) {
 		require.Error(t, fx.tryFor(ms)) // It starts an interval.
 		var cancels [2]context.CancelFunc
 		for i := range cancels {
@@ -252,7 +236,7 @@ func TestWriterIsIdleAfterAllCallersCancel(t *testing.T) {
 		}
 		time.Sleep(2 * ms)
 		for i, want := range []combine.Heartbeat{
-			{State: combine.Opening, Since: time.Now().Add(-ms)}, {State: combine.Idle, Since: time.Now()},
+			{State: appender.Opening, Since: time.Now().Add(-ms)}, {State: appender.Idle, Since: time.Now()},
 		} {
 			cancels[i]()
 			synctest.Wait()

@@ -17,6 +17,7 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/appender"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
@@ -25,6 +26,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const ms = time.Millisecond
 
 var identity = frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 7}
+
+// longLived lets an object take many frames.
+var longLived = appender.Options{Rotation: appender.Rotation{Appends: 100}}
 
 // section returns a section of n bytes in two chunks, identified by its partition and its content.
 func section(partition, n int) frame.Section {
@@ -42,10 +46,10 @@ func section(partition, n int) frame.Section {
 }
 
 // source adapts a function to a Source without pre-warming.
-type source func(context.Context) (combine.Object, error)
+type source func(context.Context) (appender.Object, error)
 
-func (s source) Get(ctx context.Context) (combine.Object, error) { return s(ctx) }
-func (source) DiscardReady()                                     {}
+func (s source) Get(ctx context.Context) (appender.Object, error) { return s(ctx) }
+func (source) DiscardReady()                                      {}
 
 // fixture is a running Combiner over a store in memory with injected faults.
 type fixture struct {
@@ -63,9 +67,9 @@ func start(t *testing.T, store mem.Options, opts combine.Options) *fixture {
 	t.Helper()
 	fx := &fixture{t: t, store: mem.New(store), plan: faulty.NewPlan(1), started: time.Now()}
 	bucket := faulty.Wrap(fx.store, fx.plan)
-	opts.Identity, opts.Caps = identity, bucket.Caps()
-	if opts.Objects == nil {
-		opts.Objects = source((&combine.Opener{Bucket: bucket, Identity: identity}).Open)
+	opts.Identity, opts.Appender.Caps = identity, bucket.Caps()
+	if opts.Appender.Objects == nil {
+		opts.Appender.Objects = source((&appender.Opener{Bucket: bucket, Identity: identity}).Open)
 	}
 	c, err := combine.New(opts)
 	require.NoError(t, err)

@@ -16,15 +16,11 @@ import (
 // the uploads of a backlog do not wait.
 const fullFrameBytes = 1_000_000
 
-// request is one upload in progress: a call of Copy or Write.
+// request is one upload in progress: a call of Copy.
 type request struct {
 	// ctx is the caller's context.
 	ctx      context.Context
 	sections []frame.Section
-	// encoded is the frame of a call of Write. Such a request has no sections, and is not combined with others.
-	encoded *frame.Frame
-	// sectionCount is the number of the frame's index entries that belong to this request.
-	sectionCount int
 	// size is how many bytes the sections add to a frame, including their index entries.
 	size int64
 	// staleAt is when the request has used three quarters of its time. While the window limits the writes, a stale request is
@@ -252,8 +248,7 @@ func (q *queue) takeBatch(now time.Time) (batch []*request, delay time.Duration)
 	count := 1
 	bytes := q.waiting[0].size
 	for _, next := range q.waiting[1:] {
-		isEncoded := q.waiting[0].encoded != nil || next.encoded != nil
-		if isEncoded || bytes+next.size > q.window.batchBytes() {
+		if bytes+next.size > q.window.batchBytes() {
 			break
 		}
 		bytes += next.size

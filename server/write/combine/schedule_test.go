@@ -19,6 +19,7 @@ import (
 	"github.com/walbridge/walbridge/internal/sim"
 	"github.com/walbridge/walbridge/pool"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/appender"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
@@ -119,16 +120,19 @@ func (s *schedule) start() (stop func()) {
 	var err error
 	s.bucket, err = quorum.New(zones, quorum.Options{Quorum: quorumSize, MaxStragglerBytes: int64(1000 + s.intN(100_000))})
 	require.NoError(s.t, err)
-	opener := &combine.Opener{Bucket: s.bucket, Identity: identity, Logger: slog.New(slog.DiscardHandler)}
-	objects := pool.New(pool.Options[combine.Object]{
+	opener := &appender.Opener{Bucket: s.bucket, Identity: identity, Logger: slog.New(slog.DiscardHandler)}
+	objects := pool.New(pool.Options[appender.Object]{
 		Load: opener.Open, Discard: opener.Discard, MinDepth: 1 + s.intN(3), LoadConcurrency: 1 + s.intN(8),
 		MaxItemAge: time.Second + s.duration(20*time.Second),
 	})
 	s.Combiner, err = combine.New(combine.Options{
-		Identity: identity, Objects: objects, Caps: s.bucket.Caps(), ShareObjects: s.intN(2) == 0,
-		Writers: 1 + s.intN(4), Interval: s.duration(15 * ms), BackgroundInterval: 1 + s.duration(250*ms),
+		Identity: identity,
+		Writers:  1 + s.intN(4), Interval: s.duration(15 * ms), BackgroundInterval: 1 + s.duration(250*ms),
 		MaxFrameBytes: int64(500 + s.intN(5000)),
-		Rotation:      combine.Rotation{Appends: 1 + s.intN(5), Bytes: int64(1 + s.intN(10_000)), Age: s.duration(time.Second) + 1},
+		Appender: appender.Options{
+			Objects: objects, Caps: s.bucket.Caps(),
+			Rotation: appender.Rotation{Appends: 1 + s.intN(5), Bytes: int64(1 + s.intN(10_000)), Age: s.duration(time.Second) + 1},
+		},
 	})
 	require.NoError(s.t, err)
 	stopZones := run(s.t, func(ctx context.Context) { _ = s.bucket.Run(ctx) })

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/walbridge/walbridge/server/write/appender"
 )
 
 // Stats is a snapshot of a Combiner. Its counters start at New.
@@ -85,26 +87,10 @@ func (r *minuteRate) perSecond(now time.Time) float64 {
 	return float64(events) / float64(len(r.seconds))
 }
 
-// State is a writer's current activity.
-type State int
-
-// The states of a writer.
-const (
-	Idle       State = iota // waiting for uploads
-	Encoding                // encoding a frame
-	Opening                 // waiting for an open object
-	Appending               // appending the frame
-	BackingOff              // waiting for the next attempt
-)
-
-func (s State) String() string {
-	return [...]string{"idle", "encoding", "opening", "appending", "backing off"}[s]
-}
-
 // Heartbeat is the state of a writer and when it began. A writer that is in any state but Idle for longer than
 // FrameTimeout is stuck in a store call that ignores its context.
 type Heartbeat struct {
-	State State
+	State appender.State
 	Since time.Time
 }
 
@@ -131,7 +117,7 @@ func (c *Combiner) Stats() Stats {
 		stats.Queued += q.length()
 	}
 	for _, heartbeat := range c.Heartbeats() {
-		if heartbeat.State != Idle {
+		if heartbeat.State != appender.Idle {
 			stats.Busy++
 		}
 	}

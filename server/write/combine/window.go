@@ -12,7 +12,7 @@ const (
 	fastGrowthDivisor = 2
 	slowGrowthDivisor = 64
 
-	// calmFactor times [Options.SlowWrite] without a slow write open the window fully, however little was written.
+	// calmFactor times [appender.Options.SlowAppend] without a slow write open the window fully, however little was written.
 	calmFactor = 20
 )
 
@@ -22,7 +22,7 @@ const (
 // It starts fully open, and then limits nothing. A timeout closes it to minWindowBytes, and successful writes open it again.
 // It is not safe for concurrent use.
 type window struct {
-	// slowWrite is [Options.SlowWrite].
+	// slowWrite is [appender.Options.SlowAppend].
 	slowWrite time.Duration
 	writers   int64
 	// maxBytes is the size at which the window is fully open: a full frame for each writer.

@@ -15,6 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/internal/sleep"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/appender"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
@@ -66,13 +67,13 @@ type busyAgent struct {
 }
 
 func startBehind(t *testing.T, l *link) *fixture {
-	opener := &combine.Opener{Bucket: mem.New(mem.Options{}), Identity: identity}
-	objects := source(func(ctx context.Context) (combine.Object, error) {
+	opener := &appender.Opener{Bucket: mem.New(mem.Options{}), Identity: identity}
+	objects := source(func(ctx context.Context) (appender.Object, error) {
 		object, err := opener.Open(ctx)
 		object.Writer = linkWriter{Writer: object.Writer, link: l}
 		return object, err
 	})
-	return start(t, mem.Options{}, combine.Options{Objects: objects, SlowWrite: bucketTimeout / 4})
+	return start(t, mem.Options{}, combine.Options{Appender: appender.Options{Objects: objects, SlowAppend: bucketTimeout / 4}})
 }
 
 func startBusyAgent(t *testing.T, l *link) *busyAgent {

@@ -18,6 +18,7 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/write/appender"
 	"github.com/walbridge/walbridge/server/write/combine"
 )
 
@@ -34,7 +35,7 @@ func TestFailedAppendIsRetriedOnNewObject(t *testing.T) {
 		"response dropped": {DropResponse: 1},
 	} {
 		t.Run(desc, func(t *testing.T) {
-			withCombiner(t, combine.Options{Rotation: combine.Rotation{Appends: 100}}, func(t *testing.T, fx *fixture) {
+			withCombiner(t, combine.Options{Appender: longLived}, func(t *testing.T, fx *fixture) {
 				fx.upload(section(0, 50)) // The writer has an object with one frame.
 				fx.plan.Set(faults, faulty.Append)
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
@@ -124,23 +125,23 @@ func TestRotation(t *testing.T) {
 	const size = 1000
 	for desc, tc := range map[string]struct {
 		store    mem.Options
-		rotation combine.Rotation
+		rotation appender.Rotation
 		pause    time.Duration
 		want     []int // number of frames in each object
 	}{
 		"default":       {want: []int{1, 1, 1, 1, 1, 1}},
-		"appends":       {rotation: combine.Rotation{Appends: 4}, want: []int{2, 4}},
-		"bytes":         {rotation: combine.Rotation{Appends: 100, Bytes: 2 * size}, want: []int{2, 2, 2}},
-		"age":           {rotation: combine.Rotation{Appends: 100, Age: 25 * ms}, pause: 10 * ms, want: []int{3, 3}},
-		"store's limit": {store: mem.Options{Appends: 3}, rotation: combine.Rotation{Appends: 100}, want: []int{3, 3}},
+		"appends":       {rotation: appender.Rotation{Appends: 4}, want: []int{2, 4}},
+		"bytes":         {rotation: appender.Rotation{Appends: 100, Bytes: 2 * size}, want: []int{2, 2, 2}},
+		"age":           {rotation: appender.Rotation{Appends: 100, Age: 25 * ms}, pause: 10 * ms, want: []int{3, 3}},
+		"store's limit": {store: mem.Options{Appends: 3}, rotation: appender.Rotation{Appends: 100}, want: []int{3, 3}},
 		"one-shot store": {
-			store: mem.Options{Appends: 1, CreateOnAppend: true}, rotation: combine.Rotation{Appends: 100},
+			store: mem.Options{Appends: 1, CreateOnAppend: true}, rotation: appender.Rotation{Appends: 100},
 			want: []int{1, 1, 1, 1, 1, 1},
 		},
 	} {
 		t.Run(desc, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				fx := start(t, tc.store, combine.Options{Writers: 1, Rotation: tc.rotation})
+				fx := start(t, tc.store, combine.Options{Writers: 1, Appender: appender.Options{Rotation: tc.rotation}})
 				frames, ends := map[string]int{}, map[string]int64{}
 				for i := range 6 {
 					x := fx.upload(section(i, size)).Extent
@@ -159,45 +160,22 @@ func TestRotation(t *testing.T) {
 }
 
 func TestIdleWriterRotatesByAge(t *testing.T) {
-	for _, share := range []bool{false, true} {
-		opts := combine.Options{Writers: 3, ShareObjects: share, Rotation: combine.Rotation{Appends: 100, Age: time.Second}}
-		withCombiner(t, opts, func(t *testing.T, fx *fixture) {
-			fx.delayAppends(ms)
-			fx.startUploads(3)
-			fx.callers.Wait()
-			time.Sleep(998 * ms)
-			require.Zero(t, fx.plan.Count(faulty.CloseWriter), "ShareObjects=%t", share)
-			time.Sleep(5 * ms)
-			require.Equal(t, 3, fx.plan.Count(faulty.CloseWriter), "ShareObjects=%t", share)
-		})
-	}
-}
-
-// After a burst, a light load stays on one object. The other objects expire although that one is in use.
-func TestSharedObjectIsReused(t *testing.T) {
-	opts := combine.Options{Writers: 8, ShareObjects: true, Rotation: combine.Rotation{Appends: 1000, Age: time.Second}}
+	opts := combine.Options{Writers: 3, Appender: appender.Options{Rotation: appender.Rotation{Appends: 100, Age: time.Second}}}
 	withCombiner(t, opts, func(t *testing.T, fx *fixture) {
 		fx.delayAppends(ms)
-		fx.startUploads(8)
+		fx.startUploads(3)
 		fx.callers.Wait()
-		require.Len(t, fx.objects(), 8, "overlapping appends need an object each")
-
-		var used []string
-		for fx.elapsed() < 1500*ms {
-			used = append(used, name(fx.upload(section(0, 50))))
-			time.Sleep(10 * ms)
-		}
-		require.Len(t, slices.Compact(used), 2, "one object of the burst, and its successor")
-		require.Equal(t, 8, fx.plan.Count(faulty.CloseWriter))
-		fx.stop()
-		require.Equal(t, 9, fx.plan.Count(faulty.CloseWriter))
+		time.Sleep(998 * ms)
+		require.Zero(t, fx.plan.Count(faulty.CloseWriter))
+		time.Sleep(5 * ms)
+		require.Equal(t, 3, fx.plan.Count(faulty.CloseWriter))
 	})
 }
 
-// The backup does not share objects, because its slowest bucket would then miss frames.
+// With a single writer, and so a single object, the slowest bucket misses frames.
 func TestTakingTurnsKeepsASlowBucketInTheQuorum(t *testing.T) {
 	const frames = 100
-	framesInSlowBucket := func(share bool) (count int) {
+	framesInSlowBucket := func(writers int) (count int) {
 		synctest.Test(t, func(t *testing.T) {
 			var zones []backends.Zone
 			var plan *faulty.Plan
@@ -210,8 +188,10 @@ func TestTakingTurnsKeepsASlowBucketInTheQuorum(t *testing.T) {
 			require.NoError(t, err)
 			defer bucket.Close()
 			c, err := combine.New(combine.Options{
-				Identity: identity, Caps: bucket.Caps(), ShareObjects: share, Rotation: combine.Rotation{Appends: 32},
-				Objects: source((&combine.Opener{Bucket: bucket, Identity: identity}).Open),
+				Identity: identity, Writers: writers, Appender: appender.Options{
+					Caps: bucket.Caps(), Rotation: appender.Rotation{Appends: 32},
+					Objects: source((&appender.Opener{Bucket: bucket, Identity: identity}).Open),
+				},
 			})
 			require.NoError(t, err)
 			defer run(t, c.Run)()
@@ -221,12 +201,12 @@ func TestTakingTurnsKeepsASlowBucketInTheQuorum(t *testing.T) {
 				time.Sleep(10 * ms)
 			}
 			count = plan.Count(faulty.Append)
-			t.Logf("ShareObjects=%t: the slow bucket has %d of %d frames", share, count, frames)
+			t.Logf("%d writers: the slow bucket has %d of %d frames", writers, count, frames)
 		})
 		return count
 	}
-	require.Equal(t, frames, framesInSlowBucket(false))
-	require.Less(t, framesInSlowBucket(true), frames)
+	require.Equal(t, frames, framesInSlowBucket(4))
+	require.Less(t, framesInSlowBucket(1), frames)
 }
 
 // Uploads do not wait for closes. A close that hangs costs no time until very many do.
@@ -244,37 +224,16 @@ func TestCloseIsInTheBackground(t *testing.T) {
 
 func TestNewRejectsInvalidOptions(t *testing.T) {
 	for _, caps := range []backends.Caps{{}, {Appends: 1}, {MaxAppend: 1}} {
-		_, err := combine.New(combine.Options{Identity: identity, Caps: caps})
+		_, err := combine.New(combine.Options{Identity: identity, Appender: appender.Options{Caps: caps}})
 		require.Error(t, err, caps)
 	}
-	_, err := combine.New(combine.Options{Caps: backends.Caps{Appends: 1, MaxAppend: 1 << 20}})
+	_, err := combine.New(combine.Options{Appender: appender.Options{Caps: backends.Caps{Appends: 1, MaxAppend: 1 << 20}}})
 	require.Error(t, err, "without an identity")
-}
-
-func TestOpenerNamesAndDiscards(t *testing.T) {
-	fx := &fixture{t: t, store: mem.New(mem.Options{})}
-	o := &combine.Opener{Bucket: fx.store, Identity: identity}
-	names := map[string]bool{}
-	for range 100 {
-		object, err := o.Open(t.Context())
-		require.NoError(t, err)
-		n := object.ID.Name(identity.ClusterID)
-		cluster, id, err := frame.ParseName(n)
-		require.NoError(t, err)
-		require.Equal(t, object.ID, id)
-		require.Equal(t, identity, frame.Identity{ClusterID: cluster, BrokerID: id.Broker, Incarnation: id.Incarnation})
-		require.Contains(t, fx.objects(), n)
-		names[n] = true
-		o.Discard(t.Context(), object)
-		require.Empty(t, fx.objects())
-		require.Error(t, object.Writer.Append(t.Context(), []byte("x"), backends.Checksum([]byte("x"))))
-	}
-	require.Len(t, names, 100)
 }
 
 func TestMetrics(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
-	withCombiner(t, combine.Options{Writers: 1, Registerer: reg}, func(t *testing.T, fx *fixture) {
+	withCombiner(t, combine.Options{Writers: 1, Appender: appender.Options{Metrics: appender.NewMetrics(reg)}}, func(t *testing.T, fx *fixture) {
 		fx.upload(section(0, 50))
 		fx.plan.Set(faulty.Faults{Fail: 1, Err: backends.ErrThrottled}, faulty.Append)
 		time.AfterFunc(ms, func() { fx.plan.Set(faulty.Faults{Fail: 1, Err: backends.ErrDenied}, faulty.Append) })
@@ -303,30 +262,14 @@ func TestMetrics(t *testing.T) {
 
 // If a caller's deadline expires while no object is available, the error includes the cause.
 func TestTimeoutIncludesPoolError(t *testing.T) {
-	emptyPool := source(func(ctx context.Context) (combine.Object, error) {
+	emptyPool := source(func(ctx context.Context) (appender.Object, error) {
 		<-ctx.Done()
 		time.Sleep(ms) // As on a busy machine.
-		return combine.Object{}, fmt.Errorf("%w; last load: zone a is unreachable", ctx.Err())
+		return appender.Object{}, fmt.Errorf("%w; last load: zone a is unreachable", ctx.Err())
 	})
-	withCombiner(t, combine.Options{Objects: emptyPool}, func(t *testing.T, fx *fixture) {
+	withCombiner(t, combine.Options{Appender: appender.Options{Objects: emptyPool}}, func(t *testing.T, fx *fixture) {
 		err := fx.tryFor(time.Second)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorContains(t, err, "zone a is unreachable")
-	})
-}
-
-// The relay's writers share their idle objects. If the store has closed them all, that costs one attempt.
-func TestClosedIdleObjectsCostOneAttempt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const writers = 8
-		fx := start(t, mem.Options{Seals: true}, combine.Options{Writers: writers, ShareObjects: true, Rotation: combine.Rotation{Appends: 100}})
-		fx.delayAppends(time.Millisecond)
-		fx.startUploads(writers)
-		fx.callers.Wait()
-		require.Len(t, fx.objects(), writers)
-
-		require.NoError(t, fx.store.Seal(t.Context(), ""))
-		fx.upload(section(0, 50))
-		require.Equal(t, writers+2, fx.appends())
 	})
 }

@@ -1,4 +1,4 @@
-package combine
+package appender
 
 import (
 	"errors"

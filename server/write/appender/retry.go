@@ -1,4 +1,4 @@
-package combine
+package appender
 
 import (
 	"errors"
@@ -28,6 +28,13 @@ func attemptTimeout(left, limit time.Duration) time.Duration {
 	timeout := max(left/2, minAttemptTimeout)
 	return min(timeout, left, limit)
 }
+
+type timeoutError struct{ error }
+
+func (e timeoutError) Unwrap() error { return e.error }
+
+// IsTimeout reports whether err is that of an append that has failed after [Options.SlowAppend].
+func IsTimeout(err error) bool { return errors.As(err, &timeoutError{}) }
 
 // permanentErrors are not retried. A quorum bucket returns them only if they prevent a quorum.
 var permanentErrors = []error{

@@ -1,4 +1,4 @@
-package combine
+package appender
 
 import (
 	"slices"
@@ -6,7 +6,15 @@ import (
 	"time"
 )
 
-// idleObjects is a stack of objects that have room for more frames, and that no writer is appending to. It closes an
+// openObject is an object that has left the pool, with the usage that decides on its rotation.
+type openObject struct {
+	Object
+	expiresAt time.Time
+	appends   int
+	length    int64
+}
+
+// idleObjects is a stack of objects that have room for more frames, and that have no append in progress. It closes an
 // object that expires while it is idle. It is safe for concurrent use.
 type idleObjects struct {
 	// closeObject is called without mu, because it can block.
@@ -21,7 +29,7 @@ type idleObject struct {
 	expiry *time.Timer
 }
 
-// push takes over an object from its writer.
+// push takes over an object after an append.
 func (s *idleObjects) push(object *openObject) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,7 +41,7 @@ func (s *idleObjects) push(object *openObject) {
 	s.stack = append(s.stack, idleObject{object: object, expiry: expiry})
 }
 
-// pop hands the most recently used object to a writer. It returns nil if there is none.
+// pop removes the most recently used object, and returns it. It returns nil if there is none.
 func (s *idleObjects) pop() *openObject {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +55,7 @@ func (s *idleObjects) pop() *openObject {
 	return latest.object
 }
 
-// remove takes an object off the stack. It reports false if a writer has taken the object first.
+// remove takes an object off the stack. It reports false if pop has taken the object first.
 func (s *idleObjects) remove(object *openObject) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
