@@ -7,9 +7,12 @@ package compact
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,6 +35,8 @@ const (
 	Timeout = 10 * time.Minute
 	// frameBytes is the target size of new frames, and the limit of the objects that are read concurrently.
 	frameBytes = 32 << 20
+	// waitingShare divides frameBytes to give the memory of the small partitions that wait for a later frame.
+	waitingShare = 4
 	// Memory is a Compactor's memory use in bytes, for source data, the sections to keep, and a frame and its
 	// verification.
 	Memory = 4 * frameBytes
@@ -104,13 +109,9 @@ type Sources struct {
 func (c *Compactor) Compact(
 	ctx context.Context, sources Sources, dir string, keep func(*framev1.Entry) bool,
 ) (created []string, err error) {
-	cluster, target, err := frame.ParseWindow(dir)
+	out, err := c.newOutput(dir, keep)
 	if err != nil {
 		return nil, err
-	}
-	out := &output{
-		Compactor: c, cluster: cluster, target: target, keep: keep,
-		inventory: inventory{}, lineages: map[catalog.LineageKey][]*framev1.EpochStart{},
 	}
 	if err := out.addObjects(ctx, sources.Objects); err != nil {
 		return out.created, err
@@ -118,8 +119,19 @@ func (c *Compactor) Compact(
 	if out.sectionsRead < sources.Sections {
 		return out.created, fmt.Errorf("%w: only %d of %d sections could be read", backends.ErrChecksum, out.sectionsRead, sources.Sections)
 	}
-	err = out.flush(ctx)
+	err = out.finish(ctx)
 	return out.created, err
+}
+
+func (c *Compactor) newOutput(dir string, keep func(*framev1.Entry) bool) (*output, error) {
+	cluster, target, err := frame.ParseWindow(dir)
+	if err != nil {
+		return nil, err
+	}
+	return &output{
+		Compactor: c, cluster: cluster, target: target, keep: keep,
+		written: inventory{}, unwritten: inventory{}, lineages: map[catalog.LineageKey][]*framev1.EpochStart{},
+	}, nil
 }
 
 // addObjects adds the sections of objects, which it reads concurrently.
@@ -187,8 +199,11 @@ type output struct {
 	// lineages has the leader epoch histories of the pending sections, which share them.
 	lineages map[catalog.LineageKey][]*framev1.EpochStart
 	// newestMs is the time of the newest source object so far, in Unix milliseconds. New objects take that time.
-	newestMs  uint64
-	inventory inventory
+	newestMs uint64
+	// written has the sections of the new objects that have been verified. Only those make another section a duplicate.
+	written inventory
+	// unwritten has the kept sections until written contains them. It does not depend on what happens to the pending sections.
+	unwritten inventory
 	// created lists the new objects, including any whose write has failed.
 	created []string
 }
@@ -205,27 +220,29 @@ func (o *output) addFrame(ctx context.Context, source frame.ObjectID, f *frame.F
 		}
 		data := dropLeadingBatches(e, f.Entry(i), o.keep)
 		if o.pendingBytes+int64(len(data)) > o.frameBytes {
-			if err := o.flush(ctx); err != nil {
+			// The sections that wait must leave room for this one.
+			if err := o.flush(ctx, min(o.frameBytes/waitingShare, o.frameBytes-int64(len(data)))); err != nil {
 				return err
 			}
 		}
-		o.shareLineage(e)
+		key := leaderKeyOf(e)
+		o.unwritten.add(key, e)
 		// The copy lets the rest of the frame be freed.
-		o.pending = append(o.pending, frame.Section{Entry: e, Chunks: [][]byte{bytes.Clone(data)}})
-		o.pendingBytes += int64(len(data)) + entryBytes
+		o.addPending(frame.Section{Entry: e, Chunks: [][]byte{bytes.Clone(data)}}, key.lineage)
 	}
 	return nil
 }
 
-// shareLineage replaces an entry's leader epoch history with an equal one of a pending section, or else counts its memory.
-func (o *output) shareLineage(e *framev1.Entry) {
-	key := catalog.LineageKeyOf(e)
-	if shared, isKnown := o.lineages[key]; isKnown {
-		e.Lineage = shared
+// addPending adds a section. If a pending section has an equal leader epoch history, they share it.
+func (o *output) addPending(s frame.Section, lineage catalog.LineageKey) {
+	o.pending = append(o.pending, s)
+	o.pendingBytes += int64(s.Entry.GetLength()) + entryBytes
+	if shared, isKnown := o.lineages[lineage]; isKnown {
+		s.Entry.Lineage = shared
 		return
 	}
-	o.lineages[key] = e.GetLineage()
-	o.pendingBytes += int64(len(e.GetLineage())) * epochBytes
+	o.lineages[lineage] = s.Entry.GetLineage()
+	o.pendingBytes += int64(len(s.Entry.GetLineage())) * epochBytes
 }
 
 // dropLeadingBatches returns a verified section without the first batches that keep rejects, and updates its entry. A joined
@@ -260,14 +277,24 @@ func describeBatches(e *framev1.Entry, baseOffset int64, section []byte) {
 	}
 }
 
-// flush writes the pending sections as new objects. The caller must hold o.mu, unless all reads have ended.
-func (o *output) flush(ctx context.Context) error {
-	sections, err := o.inventory.merge(o.pending)
+// flush writes the pending sections as new objects. The smallest partitions stay pending, up to waitingBytes in all, so that a small
+// partition is in few objects however many the large ones fill (ADR 21). The caller must hold o.mu, unless all reads have ended.
+func (o *output) flush(ctx context.Context, waitingBytes int64) error {
+	merged, err := o.written.merge(o.pending)
 	o.pending = nil
 	o.pendingBytes = 0
 	clear(o.lineages)
 	if err != nil {
 		return err
+	}
+	isWaiting := smallestPartitions(merged, waitingBytes)
+	var sections []frame.Section
+	for _, s := range merged {
+		if isWaiting[catalog.PartitionOf(s.Entry)] {
+			o.addPending(s, catalog.LineageKeyOf(s.Entry))
+		} else {
+			sections = append(sections, s)
+		}
 	}
 	for len(sections) > 0 {
 		count := sectionsPerFrame(sections)
@@ -276,14 +303,47 @@ func (o *output) flush(ctx context.Context) error {
 		}
 		sections = sections[count:]
 	}
+	maps.DeleteFunc(o.unwritten, func(key leaderKey, kept coverage) bool { return o.written[key].contains(kept) })
 	return nil
 }
+
+// finish writes all pending sections. It fails unless the new objects then have every kept offset and high watermark.
+func (o *output) finish(ctx context.Context) error {
+	if err := o.flush(ctx, 0); err != nil {
+		return err
+	}
+	for key := range o.unwritten {
+		return fmt.Errorf("the copy lacks records of %s because of a bug, so the sources must stay", key.partition)
+	}
+	return nil
+}
+
+// smallestPartitions returns the set of the smallest partitions whose sections together fit into some memory.
+func smallestPartitions(sections []frame.Section, memory int64) map[catalog.Partition]bool {
+	sizes := map[catalog.Partition]int64{}
+	for _, s := range sections {
+		sizes[catalog.PartitionOf(s.Entry)] += int64(s.Entry.GetLength()) + int64(entryMemory(s.Entry))
+	}
+	bySize := func(a, b catalog.Partition) int { return cmp.Or(cmp.Compare(sizes[a], sizes[b]), a.Compare(b)) }
+	smallest := map[catalog.Partition]bool{}
+	for _, p := range slices.SortedFunc(maps.Keys(sizes), bySize) {
+		memory -= sizes[p]
+		if memory < 0 {
+			break
+		}
+		smallest[p] = true
+	}
+	return smallest
+}
+
+// entryMemory returns the approximate memory use of a decoded entry that has its own leader epoch history.
+func entryMemory(e *framev1.Entry) int { return entryBytes + len(e.GetLineage())*epochBytes }
 
 // sectionsPerFrame returns how many of the first sections fit into maxIndexMemory. It is at least 1.
 func sectionsPerFrame(sections []frame.Section) int {
 	memory := 0
 	for i, s := range sections {
-		memory += entryBytes + len(s.Entry.GetLineage())*epochBytes
+		memory += entryMemory(s.Entry)
 		if memory > maxIndexMemory {
 			return max(i, 1)
 		}
@@ -309,6 +369,9 @@ func (o *output) write(ctx context.Context, sections []frame.Section) error {
 		if err := writeAndVerify(ctx, z.Bucket, name, f.Bytes, readBuffer); err != nil {
 			return fmt.Errorf("zone %s: %w", z.Name, err)
 		}
+	}
+	for _, s := range sections {
+		o.written.add(leaderKeyOf(s.Entry), s.Entry)
 	}
 	return nil
 }

@@ -18,16 +18,28 @@ import (
 // maxSectionBytes bounds a joined section. A section is the unit of a read, and of the loss after corruption.
 const maxSectionBytes = 1 << 20
 
-// inventory records what a rewrite has copied from each leader, so that it can drop duplicates.
-type inventory map[leaderKey]copied
+// inventory records the offsets of sections, for each leader that has uploaded them.
+type inventory map[leaderKey]coverage
 
-type copied struct {
+type coverage struct {
 	offsets storedlog.Ranges
-	// highWatermark is the highest one of the copied sections.
+	// highWatermark is the highest one of the sections.
 	highWatermark int64
 }
 
-// merge returns the sections that add something to the inventory, and records them in it. The result is sorted by partition and
+// add records the section of an entry, which has the given key.
+func (inv inventory) add(key leaderKey, e *framev1.Entry) {
+	known := inv[key]
+	inv[key] = coverage{known.offsets.Add(offsets(e)), max(known.highWatermark, frame.HighWatermark(e))}
+}
+
+// contains reports whether c has everything that other has.
+func (c coverage) contains(other coverage) bool {
+	hasGaps := func(r storedlog.Range) bool { return len(c.offsets.Gaps(r)) > 0 }
+	return c.highWatermark >= other.highWatermark && !slices.ContainsFunc(other.offsets, hasGaps)
+}
+
+// merge returns the sections that add something to the inventory, which it does not change. The result is sorted by partition and
 // offset, and consecutive sections are joined. It shares the entries' leader epoch histories.
 //
 // If a broker has stored the same offsets with different bytes before and after a restart, merge returns both versions as they are,
@@ -41,16 +53,22 @@ func (inv inventory) merge(sections []frame.Section) ([]frame.Section, error) {
 	var merged []frame.Section
 	// openKey is the key of the last merged section, if another section may be joined to it.
 	var openKey leaderKey
+	// seen is the inventory with the merged sections, for their leaders.
+	seen := inventory{}
 	for i, s := range sections {
 		key := leaderKeyOf(s.Entry)
-		known := inv[key]
+		known, isSeen := seen[key]
+		if !isSeen {
+			known = coverage{slices.Clone(inv[key].offsets), inv[key].highWatermark}
+			seen[key] = known
+		}
 		hasNewOffsets := len(known.offsets.Gaps(offsets(s.Entry))) > 0
 		highWatermark := frame.HighWatermark(s.Entry)
 		// A repeated upload with a higher high watermark may be the only evidence that records were committed.
 		if !hasNewOffsets && highWatermark <= known.highWatermark {
 			continue
 		}
-		inv[key] = copied{known.offsets.Add(offsets(s.Entry)), max(known.highWatermark, highWatermark)}
+		seen.add(key, s.Entry)
 
 		isOpen := key == openKey && !isInConflict[i]
 		switch {

@@ -50,7 +50,11 @@ func TestMerge(t *testing.T) {
 			}
 			merged, err := inv.merge(sample)
 			require.NoError(t, err)
+			unrecorded, err := inv.merge(sample)
+			require.NoError(t, err)
+			require.Len(t, unrecorded, len(merged), "sections that wait for a later frame are no duplicates")
 			for _, s := range merged {
+				inv.add(leaderKeyOf(s.Entry), s.Entry)
 				require.Len(t, slices.Concat(s.Chunks...), int(s.Entry.Length))
 				require.Equal(t, s.Entry.Crc32C, backends.Checksum(slices.Concat(s.Chunks...)))
 			}
