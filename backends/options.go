@@ -8,6 +8,7 @@ type (
 	withoutRetriesKey struct{}
 	uniqueNameKey     struct{}
 	atomicWriteKey    struct{}
+	onThrottledKey    struct{}
 )
 
 // WithoutRetries returns a context for a caller that hedges and retries its requests itself. A backend may then give
@@ -44,4 +45,17 @@ func WithAtomicWrite(parent context.Context) context.Context {
 // IsAtomicWrite reports whether ctx is derived from [WithAtomicWrite].
 func IsAtomicWrite(ctx context.Context) bool {
 	return ctx.Value(atomicWriteKey{}) != nil
+}
+
+// OnThrottled returns a context with which a backend calls notify for each throttled request that it is going to repeat. The caller
+// can then slow down before an operation fails. notify must be safe for concurrent use.
+func OnThrottled(parent context.Context, notify func()) context.Context {
+	return context.WithValue(parent, onThrottledKey{}, notify)
+}
+
+// NotifyThrottled calls the function of [OnThrottled], if ctx has one.
+func NotifyThrottled(ctx context.Context) {
+	if notify, ok := ctx.Value(onThrottledKey{}).(func()); ok {
+		notify()
+	}
 }

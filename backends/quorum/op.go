@@ -83,6 +83,9 @@ func (z *zone) begin(ctx context.Context, kind opKind, operation string, bytes i
 	if kind == opOpen || kind == opWrite {
 		z.written = true
 	}
+	if z.opts.MaxReads > 0 {
+		ctx = backends.OnThrottled(ctx, z.recordThrottling)
+	}
 	o := &op{zone: z, kind: kind, operation: operation, bytes: bytes, timeout: timeout, report: report}
 	o.ctx, o.cancel = context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	o.watchdog = time.AfterFunc(timeout+z.opts.Grace, o.abandon)
@@ -109,6 +112,9 @@ func (o *op) abandon() {
 func (o *op) end(err error) {
 	if err != nil && !isObjectError(err) && o.ctx.Err() == context.DeadlineExceeded {
 		err = fmt.Errorf("%w after %v", errTimeout, o.timeout)
+	}
+	if errors.Is(err, backends.ErrThrottled) {
+		o.zone.recordThrottling()
 	}
 	o.zone.hasFailedPermanently.Store(err != nil && backends.IsPermanent(err) && !isObjectError(err))
 	err = o.wrap(err)

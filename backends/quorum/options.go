@@ -50,6 +50,10 @@ type Options struct {
 	// MaxOps limits, per zone, the operations in progress, including stragglers, and so the goroutines that a hung store can
 	// block. At the limit the zone gets no more operations. Default 1024.
 	MaxOps int
+	// MaxReads paces the reads and listings of a caller that starts thousands at once. At most this many run at a time, and fewer while
+	// the buckets throttle them. The others wait, which does not count against their timeouts. Unless all buckets are zonal or local,
+	// the rate is also limited to RegionalReadsPerSecond. Default: no pacing.
+	MaxReads int
 
 	// BreakerFailures is the number of consecutive failures after which a zone is down. Default 5.
 	BreakerFailures int
@@ -125,8 +129,8 @@ func (o Options) check(zones []backends.Zone) error {
 			return fmt.Errorf("quorum: %s is %v, want a positive duration", name, d)
 		}
 	}
-	if o.MaxStragglerBytes < 0 || o.MaxOps < 0 || o.BreakerFailures < 0 {
-		return fmt.Errorf("quorum: MaxStragglerBytes, MaxOps or BreakerFailures is negative")
+	if o.MaxStragglerBytes < 0 || o.MaxOps < 0 || o.MaxReads < 0 || o.BreakerFailures < 0 {
+		return fmt.Errorf("quorum: MaxStragglerBytes, MaxOps, MaxReads or BreakerFailures is negative")
 	}
 	return nil
 }

@@ -39,6 +39,11 @@ func (b *Bucket) withPatience(ctx context.Context, attempt func() error) error {
 // withPatientReadQuorum is withReadQuorum within withPatience. It returns the error of read's last call if that was conclusive.
 func (b *Bucket) withPatientReadQuorum(ctx context.Context, operation string, read func(awaitAll bool) ([]*zone, error)) error {
 	return b.withPatience(ctx, func() error {
+		done, err := b.pace(ctx)
+		if err != nil {
+			return fmt.Errorf("quorum: %s: %w", operation, err)
+		}
+		defer done()
 		var readErr error
 		quorumErr := b.withReadQuorum(ctx, operation, func(awaitAll bool) (responded []*zone) {
 			responded, readErr = read(awaitAll)

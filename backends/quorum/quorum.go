@@ -27,6 +27,7 @@ type state struct {
 	opts            Options
 	zones           []*zone // the local one first
 	metrics         *metrics
+	pacer           *pacer   // nil without Options.MaxReads
 	writers         sync.Map // name -> *writer, until the writer's last goroutine exits
 	underReplicated atomic.Uint64
 	closed          atomic.Bool
@@ -68,6 +69,9 @@ func New(zones []backends.Zone, opts Options) (*Bucket, error) {
 	}
 	b := &Bucket{state: &state{opts: opts}}
 	b.metrics = newMetrics(b)
+	if opts.MaxReads > 0 {
+		b.pacer = newPacer(opts.MaxReads)
+	}
 	for _, z := range LocalFirst(zones, opts.Local) {
 		b.zones = append(b.zones, newZone(z, &b.opts, b.metrics))
 	}

@@ -32,6 +32,8 @@ type zone struct {
 	isUnsealed atomic.Bool
 	// hasFailedPermanently reports whether backends.IsPermanent holds for the failure of the latest operation.
 	hasFailedPermanently atomic.Bool
+	// lastThrottled is when the bucket last throttled a request, or nil.
+	lastThrottled atomic.Pointer[time.Time]
 
 	mu sync.Mutex
 	// written is true once the zone has been written to. Until then, a successful read closes the breaker.

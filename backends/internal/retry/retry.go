@@ -81,6 +81,9 @@ func Do(ctx context.Context, attempt func(context.Context) (Class, error)) error
 			return err
 		}
 
+		if class == Throttled {
+			backends.NotifyThrottled(ctx)
+		}
 		failures++
 		delay := policy.Jittered(failures)
 		if time.Until(deadline) < delay {
