@@ -35,6 +35,10 @@ const (
 	patience = time.Minute
 )
 
+// maxReads limits the reads and listings that run at a time, in the zonal buckets and again in the archive. A regional bucket needs
+// about 200 to reach its request rate.
+const maxReads = 384
+
 // Job holds the dependencies of a command. All fields are required.
 type Job struct {
 	Config *config.Config
@@ -167,6 +171,8 @@ func (j Job) openStore() (catalog.Store, error) {
 	c := j.Config
 	buckets := j.Open(c.Buckets()) // The archive, if there is one, follows the zones.
 	options := quorum.Options{ReadTimeout: requestTimeout, HedgeDelay: hedgeDelay, BulkTimeout: bulkTimeout, Patience: patience}
+	// A request can take a connection to each bucket. The other half of the open files is for the command's output.
+	options.MaxReads = max(min(maxReads, restore.OpenFileLimit()/2/len(buckets)), 1)
 
 	zoneOptions := options
 	zoneOptions.Quorum = c.Quorum

@@ -63,8 +63,9 @@ type Writer struct {
 	// resume reuses the files of an interrupted run.
 	resume bool
 
-	// roots is valid during Write.
+	// roots and files are valid during Write.
 	roots logRoots
+	files activeFiles
 	store catalog.Store
 	bytes atomic.Int64
 }
@@ -78,30 +79,40 @@ func NewWriter(store catalog.Store) *Writer { return &Writer{store: store} }
 // Bytes returns the number of bytes written so far. It may be called concurrently with Write.
 func (w *Writer) Bytes() int64 { return w.bytes.Load() }
 
-// groupSize is the number of partitions processed together. Larger groups coalesce more reads.
-const groupSize = 256
-
 // Write writes the logs, and returns a Result for each. Lost sections are reported in Result.Missing, not as an error.
+// It reads the records of all logs together, because they share their objects.
 func (w *Writer) Write(ctx context.Context, logs []Log) ([]Result, error) {
 	roots, err := openRoots(logs)
 	defer roots.close()
 	if err != nil {
 		return nil, err
 	}
-	w.roots = roots
+	w.roots, w.files = roots, newActiveFiles(len(logs))
 	results := make([]Result, len(logs))
+	partitions, err := w.openPartitions(logs)
+	if err != nil {
+		return results, err
+	}
+	defer func() {
+		for _, p := range partitions {
+			p.segments.abort()
+		}
+	}()
+	if err := w.writeRecords(ctx, partitions); err != nil {
+		return results, err
+	}
 	var finishing errgroup.Group
 	finishing.SetLimit(concurrency)
-	var writeErr error
-	for start := 0; start < len(logs); start += groupSize {
-		end := min(start+groupSize, len(logs))
-		writeErr = w.writeGroup(ctx, &finishing, logs[start:end], results[start:end])
-		if writeErr != nil {
-			break
-		}
+	for i, p := range partitions {
+		finishing.Go(func() error {
+			if err := p.finish(w.Private); err != nil {
+				return fmt.Errorf("%s: %w", p.log, err)
+			}
+			results[i] = p.result()
+			return nil
+		})
 	}
-	finishErr := finishing.Wait()
-	return results, errors.Join(writeErr, finishErr)
+	return results, finishing.Wait()
 }
 
 // logRoots maps each Log.Dir to the open directory.
@@ -151,18 +162,13 @@ func (p *partitionWriter) unwritten() catalog.Selection {
 	return selection
 }
 
-// writeGroup writes logs whose records are read together. It leaves the last fsyncs and the results to goroutines in
-// finishing, so that they overlap with the next group's reads.
-func (w *Writer) writeGroup(ctx context.Context, finishing *errgroup.Group, logs []Log, results []Result) error {
-	partitions, err := w.openPartitions(logs)
-	if err != nil {
-		return err
-	}
+// writeRecords appends the unwritten records of the partitions to their segments.
+func (w *Writer) writeRecords(ctx context.Context, partitions []*partitionWriter) error {
 	selections := make([]catalog.Selection, len(partitions))
 	for i, p := range partitions {
 		selections[i] = p.unwritten()
 	}
-	readErr := catalog.ReadBatches(ctx, w.store, selections, func(i int, c catalog.Chunk) error {
+	return catalog.ReadBatches(ctx, w.store, selections, func(i int, c catalog.Chunk) error {
 		p := partitions[i]
 		if c.Lost != nil {
 			p.unreadable = append(p.unreadable, catalog.Gap{Range: c.Range, Reason: c.Lost.Error()})
@@ -173,23 +179,6 @@ func (w *Writer) writeGroup(ctx context.Context, finishing *errgroup.Group, logs
 		}
 		return nil
 	})
-	if readErr != nil {
-		for _, p := range partitions {
-			p.segments.abort()
-		}
-		return readErr
-	}
-	for i, p := range partitions {
-		finishing.Go(func() error {
-			defer p.segments.abort()
-			if err := p.finish(w.Private); err != nil {
-				return fmt.Errorf("%s: %w", p.log, err)
-			}
-			results[i] = p.result()
-			return nil
-		})
-	}
-	return nil
 }
 
 // openPartitions opens the directories of the logs concurrently.
@@ -222,7 +211,7 @@ func (w *Writer) open(l *Log) (*segmentWriter, error) {
 		if string(metadata) == l.metadata() { // Otherwise the partition is unfinished, or its topic was recreated.
 			dir = l.String()
 		}
-		segments, err := openSegments(root, dir, segmentBytes)
+		segments, err := openSegments(root, dir, segmentBytes, w.files)
 		if err != nil && !errors.Is(err, errDamaged) {
 			return nil, err
 		}
@@ -238,7 +227,7 @@ func (w *Writer) open(l *Log) (*segmentWriter, error) {
 			return nil, err
 		}
 	}
-	return openSegments(root, l.partialName(), segmentBytes)
+	return openSegments(root, l.partialName(), segmentBytes, w.files)
 }
 
 // canReuse reports whether the segments of an earlier run are still valid. They are not if they lack stored records:

@@ -19,8 +19,9 @@ import (
 // an interrupted run can resume after the last one.
 type segmentWriter struct {
 	// root confines all files to the parent of dir, even if its owner has planted symbolic links.
-	root *os.Root
-	dir  string
+	root  *os.Root
+	dir   string
+	files activeFiles
 	// segmentBytes is the topic's segment.bytes.
 	segmentBytes int64
 	// next is the log end offset.
@@ -35,7 +36,7 @@ type segmentWriter struct {
 	openTransactions map[int64]int64
 
 	// file is the active segment, or nil.
-	file *os.File
+	file segmentFile
 	out  *bufio.Writer
 	// baseOffset is the first offset of the active segment.
 	baseOffset int64
@@ -46,15 +47,12 @@ type segmentWriter struct {
 // partialSuffix marks incomplete files and directories.
 const partialSuffix = ".partial"
 
-// writeBufferBytes is the size of the buffer of an active segment.
-const writeBufferBytes = 128 << 10
-
 // openSegments returns a writer that continues after the complete segments in dir.
-func openSegments(root *os.Root, dir string, segmentBytes int64) (*segmentWriter, error) {
+func openSegments(root *os.Root, dir string, segmentBytes int64, active activeFiles) (*segmentWriter, error) {
 	if err := root.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	s := &segmentWriter{root: root, dir: dir, segmentBytes: segmentBytes, openTransactions: map[int64]int64{}}
+	s := &segmentWriter{root: root, dir: dir, files: active, segmentBytes: segmentBytes, openTransactions: map[int64]int64{}}
 	files, err := fs.ReadDir(root.FS(), dir)
 	if err != nil {
 		return nil, err
@@ -84,7 +82,7 @@ func (s *segmentWriter) load(path string) error {
 		return err
 	}
 	defer f.Close()
-	file := bufio.NewReaderSize(f, writeBufferBytes)
+	file := bufio.NewReaderSize(f, maxBufferBytes)
 	headerBytes := make([]byte, recordbatch.HeaderSize)
 	for {
 		_, err := io.ReadFull(file, headerBytes)
@@ -95,7 +93,7 @@ func (s *segmentWriter) load(path string) error {
 		if err != nil || !isValid || header.BaseOffset < s.next {
 			return errDamaged
 		}
-		crc := crc32.New(crc32.MakeTable(crc32.Castagnoli))
+		crc := crc32.New(castagnoli)
 		_, _ = crc.Write(headerBytes[recordbatch.AttributesAt:]) // A hash returns no error.
 		_, err = io.CopyN(crc, file, int64(header.Size-len(headerBytes)))
 		if err != nil || crc.Sum32() != header.CRC {
@@ -152,12 +150,12 @@ func (s *segmentWriter) path() string {
 func (s *segmentWriter) roll(baseOffset int64) error {
 	s.baseOffset = baseOffset
 	s.size = 0
-	file, err := s.root.Create(s.path() + partialSuffix)
+	file, err := s.files.create(s.root, s.path()+partialSuffix)
 	if err != nil {
 		return err
 	}
 	s.file = file
-	s.out = bufio.NewWriterSize(file, writeBufferBytes)
+	s.out = bufio.NewWriterSize(file, s.files.bufferBytes)
 	return nil
 }
 
@@ -166,8 +164,8 @@ func (s *segmentWriter) finish() error {
 	if s.file == nil {
 		return nil
 	}
-	err := errors.Join(s.out.Flush(), s.file.Sync(), s.file.Close())
-	s.file = nil
+	err := errors.Join(s.out.Flush(), s.file.Finish())
+	s.file, s.out = nil, nil
 	if err != nil {
 		return err
 	}
@@ -177,7 +175,7 @@ func (s *segmentWriter) finish() error {
 // abort leaves a partial segment for the next run to replace.
 func (s *segmentWriter) abort() {
 	if s.file != nil {
-		_ = s.file.Close()
+		s.file.Abort()
 		s.file = nil
 	}
 }
