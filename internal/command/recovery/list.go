@@ -68,7 +68,7 @@ type PartitionOffset struct {
 
 // List describes all topics in the buckets. It reads no records unless readData is set.
 func (j Job) List(ctx context.Context, readData bool) (*Listing, error) {
-	found, err := j.findTopics(ctx, Selection{})
+	found, err := j.findTopics(ctx, Selection{readsNoRecords: !readData})
 	defer found.close()
 	if err != nil {
 		return nil, err

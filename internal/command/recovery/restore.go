@@ -225,8 +225,10 @@ func (r restoration) takeOver(ctx context.Context, store catalog.Store, cluster 
 	}
 
 	isLost := map[catalog.Partition]bool{}
+	lostTopics := map[string]bool{}
 	for _, p := range cluster.lostPartitions(r.broker) {
 		isLost[p.id()] = true
+		lostTopics[p.Topic] = true
 	}
 	if len(isLost) > 0 && !r.DryRun {
 		if err := r.fence(ctx, store, cluster.nextBrokerEpoch); err != nil {
@@ -238,6 +240,10 @@ func (r restoration) takeOver(ctx context.Context, store catalog.Store, cluster 
 		storedTopics[p.Topic] = true
 		return isLost[p]
 	})
+	found.stored.HasTopic = func(name string) bool {
+		storedTopics[name] = true
+		return lostTopics[name]
+	}
 	defer r.showIndexing(found.stored)()
 	if err := found.stored.Read(ctx); err != nil {
 		return evidence{}, fmt.Errorf("read object indexes: %w", err)

@@ -21,6 +21,8 @@ type Selection struct {
 	Partition int32
 	// LeaderEpochs maps partition names, such as orders-3, to the last leader epoch whose uploads are used.
 	LeaderEpochs map[string]int
+	// readsNoRecords is set if the command needs only verdicts and sizes.
+	readsNoRecords bool
 }
 
 // foundTopics is the result of a search of the buckets.
@@ -89,6 +91,10 @@ func (f *foundTopics) addCluster(ctx context.Context, j Job, s Selection) error 
 	}
 	c := catalog.New(j.Config.ClusterID, store, func(p catalog.Partition) bool { return s.Topic == "" || p.Topic == s.Topic })
 	c.LeaderEpochs = s.LeaderEpochs
+	c.OmitsLocations = s.readsNoRecords
+	if s.Topic != "" {
+		c.HasTopic = func(name string) bool { return name == s.Topic }
+	}
 	cluster := &storedCluster{id: j.Config.ClusterID, store: store, catalog: c}
 	f.clusters = append(f.clusters, cluster)
 

@@ -24,14 +24,20 @@ type TieredBucket struct {
 
 // Dirs implements backends.Bucket. It returns the directories of both tiers.
 func (b *TieredBucket) Dirs(ctx context.Context, dir string) ([]string, error) {
-	zonal, err := b.Bucket.Dirs(ctx, dir)
+	all, _, err := b.DirsByTier(ctx, dir)
+	return all, err
+}
+
+// DirsByTier is like Dirs, and also returns those of the directories that the zonal buckets have.
+func (b *TieredBucket) DirsByTier(ctx context.Context, dir string) (all, zonal []string, err error) {
+	zonal, err = b.Bucket.Dirs(ctx, dir)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	archived, err := b.Archive.Dirs(ctx, dir)
-	dirs := slices.Concat(zonal, archived)
-	slices.Sort(dirs)
-	return slices.Compact(dirs), err
+	all = slices.Concat(zonal, archived)
+	slices.Sort(all)
+	return slices.Compact(all), zonal, err
 }
 
 // List implements backends.Bucket. It lists the zonal buckets first, and then the archive.
@@ -42,7 +48,17 @@ func (b *TieredBucket) List(ctx context.Context, dir string) iter.Seq2[backends.
 				return
 			}
 		}
-		for o, err := range b.Archive.List(ctx, dir) {
+		Only{b.Archive}.List(ctx, dir)(yield)
+	}
+}
+
+// Only reads the archive without the zonal buckets. That suffices for data which has left them, because it never returns.
+type Only struct{ *quorum.Bucket }
+
+// List implements backends.Bucket.
+func (b Only) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
+	return func(yield func(backends.Object, error) bool) {
+		for o, err := range b.Bucket.List(ctx, dir) {
 			o.IsArchived = true
 			if !yield(o, err) || err != nil {
 				return

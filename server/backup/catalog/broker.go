@@ -10,14 +10,14 @@ import (
 const backgroundConcurrency = 8
 
 // ReadBroker indexes one broker's own copy of the partitions that it leads. Its logs have the pins that the broker's agent has reported
-// before the call. They give verdicts, but cannot be read, and have no size.
+// before the call. They give verdicts, but cannot be read.
 func ReadBroker(ctx context.Context, store Store, cluster string, broker int32, reported map[Partition]*framev1.Pin) (*Catalog, error) {
 	stored, err := ReadPins(ctx, store, cluster)
 	if err != nil {
 		return nil, err
 	}
 	c := New(cluster, store, func(p Partition) bool { return reported[p] != nil })
-	c.root, c.concurrency, c.omitsSpans = Root(cluster, &broker), backgroundConcurrency, true
+	c.root, c.concurrency, c.OmitsLocations = Root(cluster, &broker), backgroundConcurrency, true
 	c.Pins = &Pins{latest: map[partitionKey]*framev1.Pin{}}
 	for _, pin := range reported {
 		key := keyOfPin(pin)

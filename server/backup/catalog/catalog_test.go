@@ -32,7 +32,8 @@ func TestReadCoalescing(t *testing.T) {
 		{section("b", maxReadBytes+2, 9), section("a", 0, 10)}, // Storage order differs from log order.
 	}
 	var got []string
-	for s := nextRead(logs); s != nil; s = nextRead(logs) {
+	plan := newReadPlan(logs, func(int) bool { return false })
+	for s := plan.next(); s != nil; s = plan.next() {
 		read := fmt.Sprintf("%s %d-%d:", s.object, s.start, s.end)
 		for _, p := range s.parts {
 			read += fmt.Sprintf(" %d@%d", p.log, p.Section.Position)

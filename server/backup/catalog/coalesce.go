@@ -3,10 +3,12 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"sync"
+	"time"
 
-	"golang.org/x/sync/semaphore"
-
+	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 )
 
@@ -15,26 +17,25 @@ const (
 	maxReadBytes = 4 << 20
 	// maxGap is the number of unneeded bytes that are worth reading to save a request. They take less time and CPU.
 	maxGap = 256 << 10
-	// maxReads limits the reads that are started ahead of their use.
-	maxReads = 64
-	// maxReadAheadBytes limits the bytes of those reads. More would saturate a slow network and trigger hedged reads.
-	// A larger section is read alone.
-	maxReadAheadBytes = 32 << 20
 )
 
 // coalescedRead is one ranged read that covers several sections.
 type coalescedRead struct {
 	object     string
+	isArchived bool
 	start, end int64
 	parts      []partData
-	// done is closed once the parts' bytes and errors are set.
-	done chan struct{}
+	// duration is how long the read has taken.
+	duration time.Duration
+	// used is closed once the parts have been used. earlier has that channel of the previous read of each of their logs.
+	used    chan struct{}
+	earlier []chan struct{}
 }
 
 // partData is the result of reading a part.
 type partData struct {
 	storedlog.Part
-	// log is the index of the part's log in the argument of readParts.
+	// log is the index of the part's log in the argument of newReadPlan.
 	log int
 	// bytes holds the whole section that contains the part, unless err is set.
 	bytes []byte
@@ -42,56 +43,64 @@ type partData struct {
 }
 
 // readParts calls use for the parts of each log in order, and stops if use fails. Nearby sections are read ahead with
-// one request, even across logs.
-func readParts(ctx context.Context, store Store, logs [][]storedlog.Part, use func(partData) error) error {
+// one request, even across logs. A slow request delays only its own logs.
+func readParts(ctx context.Context, store Store, plan *readPlan, ahead *readAhead, use func(partData) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	memory := semaphore.NewWeighted(maxReadAheadBytes)
-	// The reads run concurrently, and queue keeps them in the order in which they were planned.
-	queue := make(chan *coalescedRead, maxReads)
+	ready := make(chan *coalescedRead)
 	go func() {
-		defer close(queue)
-		for {
-			r := nextRead(logs)
-			if r == nil {
-				return
-			}
-			if err := memory.Acquire(ctx, r.weight()); err != nil {
-				return
-			}
-			select {
-			case queue <- r:
-				go r.run(ctx, store)
-			case <-ctx.Done():
-			}
+		var reads sync.WaitGroup
+		for r := plan.next(); r != nil && ahead.acquire(ctx, r.end-r.start) == nil; r = plan.next() {
+			reads.Go(func() {
+				r.run(ctx, store)
+				r.sendInOrder(ctx, ready)
+			})
 		}
+		reads.Wait()
+		close(ready)
 	}()
-	for r := range queue {
-		<-r.done
+	for r := range ready {
 		for _, p := range r.parts {
 			if err := use(p); err != nil {
 				return err
 			}
 		}
-		memory.Release(r.weight())
+		close(r.used)
+		ahead.release(r.end-r.start, r.duration)
 	}
 	return ctx.Err()
 }
 
-// weight returns the bytes that the read takes from the read-ahead budget.
-func (r *coalescedRead) weight() int64 { return min(r.end-r.start, maxReadAheadBytes) }
+// sendInOrder sends the read once the earlier parts of its logs have been used.
+func (r *coalescedRead) sendInOrder(ctx context.Context, ready chan<- *coalescedRead) {
+	for _, used := range r.earlier {
+		select {
+		case <-used:
+		case <-ctx.Done():
+			return
+		}
+	}
+	select {
+	case ready <- r:
+	case <-ctx.Done():
+	}
+}
 
 // run reads the parts. If the coalesced read fails or is corrupt, it rereads single sections from any bucket.
 func (r *coalescedRead) run(ctx context.Context, store Store) {
-	defer close(r.done)
-	data, readErr := store.ReadValid(ctx, r.object, int(r.end-r.start), r.start, nil)
-	// outageErr is the first reread error that is not permanent. It fails the remaining parts at once, because retrying
-	// each of them would take minutes.
-	var outageErr error
+	start := time.Now()
+	data, readErr := tierOf(store, r.isArchived).ReadValid(ctx, r.object, int(r.end-r.start), r.start, nil)
+	r.duration = time.Since(start)
+	// commonErr fails the remaining parts at once. It is the absence of the object, or the first reread error that is not permanent,
+	// because retrying each part would take minutes.
+	var commonErr error
+	if errors.Is(readErr, backends.ErrNotFound) {
+		commonErr = readErr
+	}
 	for i := range r.parts {
 		part := &r.parts[i]
-		if outageErr != nil {
-			part.err = outageErr
+		if commonErr != nil {
+			part.err = commonErr
 			continue
 		}
 		if readErr == nil {
@@ -103,49 +112,90 @@ func (r *coalescedRead) run(ctx context.Context, store Store) {
 		}
 		part.bytes, part.err = readSection(ctx, store, part.Section)
 		if part.err != nil && !IsLost(part.err) {
-			outageErr = part.err
+			commonErr = part.err
 		}
 	}
 }
 
-// nextRead plans the next read and removes its parts from logs. It returns nil if none are left. A broker's partitions
-// share objects, so reading in storage order advances all logs at a similar pace.
-func nextRead(logs [][]storedlog.Part) *coalescedRead {
-	first := firstInStorageOrder(logs)
-	if first == nil {
+// readPlan divides the parts of logs among reads. A broker's partitions share objects, so reading in storage order advances all logs at a
+// similar pace.
+type readPlan struct {
+	// logs has the parts that no read has yet.
+	logs [][]storedlog.Part
+	// isStopped reports whether a log's remaining parts are no longer needed.
+	isStopped func(log int) bool
+	// unplanned has the indexes of the logs that are not empty, in the storage order of their first parts.
+	unplanned queue[int]
+	// lastUsed has the channel coalescedRead.used of each log's latest read.
+	lastUsed []chan struct{}
+}
+
+func newReadPlan(logs [][]storedlog.Part, isStopped func(log int) bool) *readPlan {
+	p := &readPlan{logs: logs, isStopped: isStopped, lastUsed: make([]chan struct{}, len(logs))}
+	p.unplanned.isBefore = func(a, b int) bool { return isStoredBefore(logs[a][0].Section, logs[b][0].Section) }
+	for i := range logs {
+		p.enqueue(i)
+	}
+	return p
+}
+
+func (p *readPlan) enqueue(log int) {
+	if len(p.logs[log]) > 0 {
+		p.unplanned.add(log)
+	}
+}
+
+// next plans the next read. It returns nil if no parts are left.
+func (p *readPlan) next() *coalescedRead {
+	var r *coalescedRead
+	// candidates are the logs whose first part the read may reach.
+	var candidates []int
+	for p.unplanned.Len() > 0 {
+		s := p.logs[p.unplanned.first()][0].Section
+		if r != nil && (s.Object != r.object || s.Position >= r.start+maxReadBytes) {
+			break
+		}
+		log := p.unplanned.removeFirst()
+		if p.isStopped(log) {
+			continue
+		}
+		if r == nil {
+			r = &coalescedRead{object: s.Object, isArchived: s.IsArchived, start: s.Position, end: endPosition(s), used: make(chan struct{})}
+		}
+		candidates = append(candidates, log)
+	}
+	if r == nil {
 		return nil
 	}
-	r := &coalescedRead{object: first.Object, start: first.Position, end: endPosition(first), done: make(chan struct{})}
-	r.extend(logs)
-	for i := range logs {
-		for len(logs[i]) > 0 && r.wouldCover(logs[i][0].Section, r.end) {
-			r.parts = append(r.parts, partData{Part: logs[i][0], log: i})
-			logs[i] = logs[i][1:]
-		}
+	p.extend(r, candidates)
+	for _, log := range candidates {
+		p.assign(r, log)
+		p.enqueue(log)
 	}
 	return r
 }
 
-// firstInStorageOrder compares the next section of each log, and returns the first by its object's time and its position. It
-// returns nil if all logs are empty.
-func firstInStorageOrder(logs [][]storedlog.Part) *storedlog.Section {
-	var first *storedlog.Section
-	for _, parts := range logs {
-		if len(parts) == 0 {
-			continue
-		}
-		if first == nil || isStoredBefore(parts[0].Section, first) {
-			first = parts[0].Section
-		}
+// assign moves the leading parts of a log that a read covers to that read.
+func (p *readPlan) assign(r *coalescedRead, log int) {
+	count := len(r.parts)
+	for len(p.logs[log]) > 0 && r.wouldCover(p.logs[log][0].Section, r.end) {
+		r.parts = append(r.parts, partData{Part: p.logs[log][0], log: log})
+		p.logs[log] = p.logs[log][1:]
 	}
-	return first
+	if len(r.parts) == count {
+		return
+	}
+	if previous := p.lastUsed[log]; previous != nil {
+		r.earlier = append(r.earlier, previous)
+	}
+	p.lastUsed[log] = r.used
 }
 
-// extend moves the end of the read past the following sections of all logs, within maxReadBytes and maxGap.
-func (r *coalescedRead) extend(logs [][]storedlog.Part) {
+// extend moves the end of a read past the following sections of some logs, within maxReadBytes and maxGap.
+func (p *readPlan) extend(r *coalescedRead, logs []int) {
 	var nearby []*storedlog.Section
-	for _, parts := range logs {
-		for _, part := range parts {
+	for _, log := range logs {
+		for _, part := range p.logs[log] {
 			if !r.wouldCover(part.Section, r.start+maxReadBytes) {
 				break
 			}

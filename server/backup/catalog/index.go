@@ -3,9 +3,11 @@ package catalog
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
+	"github.com/walbridge/walbridge/server/format/frame"
 )
 
 // partitionIndex accumulates the summaries of one partition.
@@ -17,6 +19,8 @@ type partitionIndex struct {
 	highWatermarks map[int32]int64
 	// firstOffset is the lowest offset that a section has, or states as the log start offset.
 	firstOffset int64
+	// firstUpload and lastUpload are the first and the last minute of the windows.
+	firstUpload, lastUpload time.Time
 }
 
 func newPartitionIndex() *partitionIndex {
@@ -30,11 +34,22 @@ type offsetGroup struct {
 	offsets storedlog.Ranges
 }
 
+// indexedWindow is a window as it was when it was indexed.
+type indexedWindow struct {
+	dir string
+	// listing identifies the objects that the window's stored summary has described. It is zero if there was none.
+	listing listingHash
+	// isArchived reports whether the zonal buckets had nothing of the window.
+	isArchived bool
+}
+
 // span records that a window contains offsets of a range, although not necessarily all of them. The objects of adjacent
 // windows are written concurrently, so their spans overlap.
 type span struct {
 	storedlog.Range
-	window string
+	window *indexedWindow
+	// absentFrom is that of the span's group in the window's summary.
+	absentFrom uint64
 	// offsets is the number of the range's offsets that the window has.
 	offsets int64
 	// sections and bytes estimate how much of the window's data belongs to the range.
@@ -61,15 +76,36 @@ func (x *partitionIndex) add(g *framev1.SectionGroup, offsets storedlog.Ranges) 
 	}
 }
 
+// recordUpload records that a window has sections of the partition.
+func (x *partitionIndex) recordUpload(w frame.Window) {
+	if x.firstUpload.IsZero() || w.Start.Before(x.firstUpload) {
+		x.firstUpload = w.Start
+	}
+	if lastMinute := w.End().Add(-time.Minute); lastMinute.After(x.lastUpload) {
+		x.lastUpload = lastMinute
+	}
+}
+
+// joinSpans replaces the spans with one that has their totals, but locates nothing.
+func (x *partitionIndex) joinSpans() {
+	total := span{Range: x.spans[0].Range}
+	for _, s := range x.spans {
+		total.First, total.Last = min(total.First, s.First), max(total.Last, s.Last)
+		total.offsets += s.offsets
+		total.bytes += s.bytes
+	}
+	x.spans = append(make([]span, 0, 2), total) // An earlier result of sortedSpans must not change.
+}
+
 // addSpans covers the offsets of a group with spans, starting a new span after each large gap. The group's sections and
 // bytes are divided among the spans in proportion to their offsets.
-func (x *partitionIndex) addSpans(window string, g *framev1.SectionGroup, offsets storedlog.Ranges) {
+func (x *partitionIndex) addSpans(window *indexedWindow, g *framev1.SectionGroup, offsets storedlog.Ranges) {
 	var offsetsInGroup int64
 	for _, r := range offsets {
 		offsetsInGroup += r.Len()
 	}
 	for len(offsets) > 0 {
-		s := span{Range: offsets[0], window: window}
+		s := span{Range: offsets[0], window: window, absentFrom: g.GetAbsentFrom()}
 		for len(offsets) > 0 {
 			next := offsets[0]
 			gap := next.First - s.Last

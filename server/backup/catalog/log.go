@@ -9,7 +9,6 @@ import (
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
-	"github.com/walbridge/walbridge/server/format/frame"
 )
 
 // Log is the stored log of one partition, with the evidence of the offsets that the partition had.
@@ -53,6 +52,8 @@ type Log struct {
 	highWatermarks map[int32]int64
 	// spans locates the offsets for ReadBatches. It is sorted by first offset.
 	spans []span
+	// firstUpload and lastUpload are the results of Uploads.
+	firstUpload, lastUpload time.Time
 }
 
 // NoPin is the [Log.Doubt] of a partition without a pin.
@@ -78,6 +79,7 @@ func (c *Catalog) Log(p Partition) Log {
 		l.Sections = index.sections()
 		l.Log = storedlog.Build(l.Sections)
 		l.spans = index.sortedSpans()
+		l.firstUpload, l.lastUpload = index.firstUpload, index.lastUpload
 		l.highWatermarks = index.highWatermarks
 		l.retained = index.firstOffset
 	} else {
@@ -225,16 +227,4 @@ func (l *Log) Bytes(offsets storedlog.Range) int64 {
 }
 
 // Uploads returns the first and the last minute of the windows that have sections of the log. Both are zero if there are none.
-func (l *Log) Uploads() (first, last time.Time) {
-	for _, s := range l.spans {
-		_, window, _ := frame.ParseWindow(s.window) // The catalog contains only valid names.
-		if first.IsZero() || window.Start.Before(first) {
-			first = window.Start
-		}
-		lastMinute := window.End().Add(-time.Minute)
-		if lastMinute.After(last) {
-			last = lastMinute
-		}
-	}
-	return first, last
-}
+func (l *Log) Uploads() (first, last time.Time) { return l.firstUpload, l.lastUpload }

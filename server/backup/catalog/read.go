@@ -27,7 +27,7 @@ const (
 func Frames(
 	ctx context.Context, store Store, object backends.Object, depth frame.Depth,
 ) iter.Seq2[frame.Scanned, error] {
-	r := &objectReader{ctx: ctx, store: store, Object: object, readAhead: indexScanReadAhead}
+	r := &objectReader{ctx: ctx, store: tierOf(store, object.IsArchived), Object: object, readAhead: indexScanReadAhead}
 	if depth == frame.Whole {
 		r.readAhead = fullScanReadAhead
 	}
@@ -155,7 +155,9 @@ func IsLost(err error) bool {
 
 // readSection returns a section's bytes after verifying every record batch.
 func readSection(ctx context.Context, store Store, s *storedlog.Section) ([]byte, error) {
-	return store.ReadValid(ctx, s.Object, int(s.Length), s.Position, func(p []byte) error { return verifySection(s, p) })
+	return tierOf(store, s.IsArchived).ReadValid(ctx, s.Object, int(s.Length), s.Position, func(p []byte) error {
+		return verifySection(s, p)
+	})
 }
 
 // verifySection verifies that the bytes are the record batches that the section's entry describes.

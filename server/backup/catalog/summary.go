@@ -51,7 +51,12 @@ func (s *Summary) Sections() (sections int64) {
 
 // SummaryName returns the name of the summary of exactly these objects. It contains a hash of their names and sizes, so
 // any change to the window makes readers ignore the earlier summaries.
-func (w *Window) SummaryName() string {
+func (w *Window) SummaryName() string { return fmt.Sprintf("%s/%s%x", w.Dir, summaryPrefix, w.hash()) }
+
+// listingHash identifies the names and sizes of a window's objects.
+type listingHash [summaryHashBytes]byte
+
+func (w *Window) hash() listingHash {
 	hash := sha256.New()
 	var line []byte
 	for _, o := range w.Objects {
@@ -61,16 +66,30 @@ func (w *Window) SummaryName() string {
 		line = append(line, '\n')
 		hash.Write(line)
 	}
-	return fmt.Sprintf("%s/%s%x", w.Dir, summaryPrefix, hash.Sum(nil)[:summaryHashBytes])
+	return listingHash(hash.Sum(nil))
+}
+
+// summaryBytes returns the size of the window's largest summary object, or 0.
+func (w *Window) summaryBytes() (bytes int64) {
+	for _, o := range w.Summaries {
+		bytes = max(bytes, o.Size)
+	}
+	return bytes
 }
 
 // Summarize returns the stored summary of the window. If that is missing, stale or unreadable, it reads the index of
 // every frame instead.
 func (w *Window) Summarize(ctx context.Context, store Store) (*Summary, error) {
-	if stored := w.readStoredSummary(ctx, store); stored != nil {
+	return w.summarize(ctx, store, nil)
+}
+
+// summarize is like Summarize, but may omit the groups of the topics that hasTopic rejects, unless that is nil.
+func (w *Window) summarize(ctx context.Context, store Store, hasTopic func(string) bool) (*Summary, error) {
+	if stored := w.readStoredSummary(ctx, store, hasTopic); stored != nil {
 		return stored, nil
 	}
 	builder := summaryBuilder{
+		objects:   w.Objects,
 		byKey:     map[groupKey]*framev1.SectionGroup{},
 		offsets:   map[*framev1.SectionGroup]storedlog.Ranges{},
 		byLineage: map[LineageKey][]*framev1.SectionGroup{},
@@ -88,15 +107,21 @@ func (w *Window) Summarize(ctx context.Context, store Store) (*Summary, error) {
 }
 
 // readStoredSummary returns the stored summary that matches the listing, or nil if it is absent or unusable.
-func (w *Window) readStoredSummary(ctx context.Context, store Store) *Summary {
+func (w *Window) readStoredSummary(ctx context.Context, store Store, hasTopic func(string) bool) *Summary {
 	name := w.SummaryName()
 	for _, o := range w.Summaries {
 		if o.Name != name {
 			continue
 		}
-		var stored framev1.WindowSummary
-		err := readMessage(ctx, store, o, &stored)
+		message, err := readChecksummed(ctx, store, o)
 		if err != nil {
+			continue
+		}
+		if hasTopic != nil {
+			message = withoutOtherTopics(message, hasTopic)
+		}
+		var stored framev1.WindowSummary
+		if proto.Unmarshal(message, &stored) != nil {
 			continue
 		}
 		restoreLineages(stored.GetGroups())
@@ -153,6 +178,8 @@ func lowestLogStart(g *framev1.SectionGroup) int64 {
 
 // summaryBuilder combines the entries of a window's frames into section groups.
 type summaryBuilder struct {
+	// objects is the window's listing.
+	objects []backends.Object
 	// lineages is in the order of first appearance. byLineage has their groups, in the same order.
 	lineages  []LineageKey
 	byLineage map[LineageKey][]*framev1.SectionGroup
@@ -162,6 +189,8 @@ type summaryBuilder struct {
 
 func (b *summaryBuilder) addFrame(o backends.Object, f frame.Scanned) {
 	isDurable := f.Position+f.Size() <= o.DurableSize
+	// An object that the listing lacks makes the summary inexact, so that it is never stored.
+	position, _ := slices.BinarySearchFunc(b.objects, o, compareNames)
 	for _, e := range f.Index.GetEntries() {
 		key := keyOf(e, isDurable)
 		siblings := b.byLineage[key.lineage]
@@ -173,6 +202,7 @@ func (b *summaryBuilder) addFrame(o backends.Object, f frame.Scanned) {
 		group := b.byKey[key]
 		if group == nil {
 			group = &framev1.SectionGroup{Durable: isDurable, LowestLogStartOffset: new(e.GetLogStartOffset())}
+			group.AbsentFrom = 1<<min(len(b.objects), objectBits) - 1
 			b.byKey[key] = group
 			b.byLineage[key.lineage] = append(siblings, group)
 		}
@@ -182,6 +212,7 @@ func (b *summaryBuilder) addFrame(o backends.Object, f frame.Scanned) {
 			group.LastEntry = e
 		}
 		group.LastEntry.LogStartOffset = max(e.GetLogStartOffset(), previous.GetLogStartOffset())
+		group.AbsentFrom &^= objectBit(position)
 		group.Sections++
 		group.Bytes += int64(e.GetLength())
 		if e.GetRestorable() {
@@ -190,6 +221,12 @@ func (b *summaryBuilder) addFrame(o backends.Object, f frame.Scanned) {
 		}
 	}
 }
+
+// objectBits is the size of SectionGroup.AbsentFrom.
+const objectBits = 64
+
+// objectBit returns the bit of SectionGroup.AbsentFrom for the object at a position of a window's listing.
+func objectBit(position int) uint64 { return 1 << (position % objectBits) }
 
 // finish encodes the offsets of each group, and returns the groups. Those with the same lineage are adjacent.
 func (b *summaryBuilder) finish() (groups []*framev1.SectionGroup) {
@@ -315,16 +352,25 @@ func VerifyChecksummed(content []byte) error {
 
 // readMessage reads an object whose content is from MarshalChecksummed. It fails with backends.ErrChecksum if it is corrupt.
 func readMessage(ctx context.Context, store Store, o backends.Object, m proto.Message) error {
-	messageBytes := o.Size - checksumBytes
-	if messageBytes < 0 || messageBytes > maxMessageBytes {
-		return fmt.Errorf("%w: %s has %d bytes", backends.ErrChecksum, o.Name, o.Size)
-	}
-	b, err := store.ReadValid(ctx, o.Name, int(o.Size), 0, VerifyChecksummed)
+	message, err := readChecksummed(ctx, store, o)
 	if err != nil {
 		return err
 	}
-	if err := proto.Unmarshal(b[:messageBytes], m); err != nil {
+	if err := proto.Unmarshal(message, m); err != nil {
 		return fmt.Errorf("%w: %s: %w", backends.ErrChecksum, o.Name, err)
 	}
 	return nil
+}
+
+// readChecksummed is like readMessage, but returns the encoded message.
+func readChecksummed(ctx context.Context, store Store, o backends.Object) ([]byte, error) {
+	messageBytes := o.Size - checksumBytes
+	if messageBytes < 0 || messageBytes > maxMessageBytes {
+		return nil, fmt.Errorf("%w: %s has %d bytes", backends.ErrChecksum, o.Name, o.Size)
+	}
+	content, err := tierOf(store, o.IsArchived).ReadValid(ctx, o.Name, int(o.Size), 0, VerifyChecksummed)
+	if err != nil {
+		return nil, err
+	}
+	return content[:messageBytes], nil
 }

@@ -39,11 +39,13 @@ func ListWindow(ctx context.Context, b backends.Bucket, dir string) (*Window, er
 			w.Objects = append(w.Objects, o)
 		}
 	}
-	slices.SortFunc(w.Objects, func(x, y backends.Object) int { return strings.Compare(x.Name, y.Name) })
+	slices.SortFunc(w.Objects, compareNames)
 	// A listing can return the same name more than once.
 	w.Objects = slices.CompactFunc(w.Objects, func(x, y backends.Object) bool { return x.Name == y.Name })
 	return w, nil
 }
+
+func compareNames(x, y backends.Object) int { return strings.Compare(x.Name, y.Name) }
 
 // IsWindowObject reports whether an object in a window's directory is a data object or a summary.
 func IsWindowObject(name string) bool {
@@ -106,16 +108,21 @@ func (w *Window) scan(
 	ctx context.Context, store Store, visit func(backends.Object, frame.Scanned) error,
 ) (scanResult, error) {
 	s := &windowScan{store: store, visit: visit, visited: map[string]bool{}}
-	if err := s.scanNew(ctx, w); err != nil {
+	return s.run(ctx, w)
+}
+
+// run is Window.scan. It omits the objects that s has already visited.
+func (s *windowScan) run(ctx context.Context, w *Window) (scanResult, error) {
+	if err := s.scanNew(ctx, w.Objects); err != nil {
 		return scanResult{}, err
 	}
 	for {
 		deletedBefore := s.deleted
-		latest, err := ListWindow(ctx, store, w.Dir)
+		latest, err := ListWindow(ctx, s.store, w.Dir)
 		if err != nil {
 			return scanResult{}, err
 		}
-		if err := s.scanNew(ctx, latest); err != nil {
+		if err := s.scanNew(ctx, latest.Objects); err != nil {
 			return scanResult{}, err
 		}
 		if s.deleted == deletedBefore {
@@ -131,6 +138,9 @@ type windowScan struct {
 	store Store
 	// visited is the set of object names whose scan has started.
 	visited map[string]bool
+	// memory, unless it is nil, is shared with the scans of other windows. Each object takes indexBytes of it.
+	memory     *indexBudget
+	indexBytes int64
 
 	// mu serializes the calls to visit, and guards the fields after it.
 	mu       sync.Mutex
@@ -141,10 +151,10 @@ type windowScan struct {
 }
 
 // scanNew scans the objects that have not been visited.
-func (s *windowScan) scanNew(ctx context.Context, w *Window) error {
+func (s *windowScan) scanNew(ctx context.Context, objects []backends.Object) error {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(objectConcurrency)
-	for _, o := range w.Objects {
+	for _, o := range objects {
 		if s.visited[o.Name] || groupCtx.Err() != nil {
 			continue
 		}
@@ -169,6 +179,13 @@ func (s *windowScan) scanNew(ctx context.Context, w *Window) error {
 
 // scanObject visits the frames of an object. A frame whose index contradicts the object's name counts as corrupt.
 func (s *windowScan) scanObject(ctx context.Context, o backends.Object) error {
+	if s.memory != nil {
+		release, err := s.memory.reserve(ctx, min(o.Size, s.indexBytes))
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
 	cluster, id, _ := frame.ParseName(o.Name)
 	for f, err := range Frames(ctx, s.store, o, frame.IndexOnly) {
 		if err != nil {

@@ -495,8 +495,11 @@ type SectionGroup struct {
 	RepeatsLineage bool `protobuf:"varint,6,opt,name=repeats_lineage,json=repeatsLineage,proto3" json:"repeats_lineage,omitempty"`
 	// The lowest log_start_offset of the sections. It is unset if it equals that of last_entry.
 	LowestLogStartOffset *int64 `protobuf:"varint,7,opt,name=lowest_log_start_offset,json=lowestLogStartOffset,proto3,oneof" json:"lowest_log_start_offset,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// The window's data objects that have none of the sections. Bit n, counted from the least significant one, stands for all objects whose
+	// position in name order is n, modulo 64. A clear bit says nothing.
+	AbsentFrom    uint64 `protobuf:"fixed64,8,opt,name=absent_from,json=absentFrom,proto3" json:"absent_from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SectionGroup) Reset() {
@@ -574,6 +577,13 @@ func (x *SectionGroup) GetRepeatsLineage() bool {
 func (x *SectionGroup) GetLowestLogStartOffset() int64 {
 	if x != nil && x.LowestLogStartOffset != nil {
 		return *x.LowestLogStartOffset
+	}
+	return 0
+}
+
+func (x *SectionGroup) GetAbsentFrom() uint64 {
+	if x != nil {
+		return x.AbsentFrom
 	}
 	return 0
 }
@@ -1374,7 +1384,7 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\"I\n" +
 	"\rWindowSummary\x128\n" +
-	"\x06groups\x18\x01 \x03(\v2 .walbridge.frame.v1.SectionGroupR\x06groups\"\xb6\x02\n" +
+	"\x06groups\x18\x01 \x03(\v2 .walbridge.frame.v1.SectionGroupR\x06groups\"\xd7\x02\n" +
 	"\fSectionGroup\x128\n" +
 	"\n" +
 	"last_entry\x18\x01 \x01(\v2\x19.walbridge.frame.v1.EntryR\tlastEntry\x12\x1f\n" +
@@ -1384,7 +1394,9 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\bsections\x18\x04 \x01(\x03R\bsections\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12'\n" +
 	"\x0frepeats_lineage\x18\x06 \x01(\bR\x0erepeatsLineage\x12:\n" +
-	"\x17lowest_log_start_offset\x18\a \x01(\x03H\x00R\x14lowestLogStartOffset\x88\x01\x01B\x1a\n" +
+	"\x17lowest_log_start_offset\x18\a \x01(\x03H\x00R\x14lowestLogStartOffset\x88\x01\x01\x12\x1f\n" +
+	"\vabsent_from\x18\b \x01(\x06R\n" +
+	"absentFromB\x1a\n" +
 	"\x18_lowest_log_start_offset\"\xf8\x01\n" +
 	"\x06PinSet\x127\n" +
 	"\n" +

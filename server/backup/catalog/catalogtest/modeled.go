@@ -31,6 +31,8 @@ type ModeledBucket struct {
 	Profile latency.Profile
 	// Lists, Gets and Puts count the requests. Deletes are free.
 	Lists, Gets, Puts atomic.Int64
+	// BytesRead counts the bytes that the reads have requested.
+	BytesRead atomic.Int64
 
 	mu sync.Mutex
 	// objects has the objects of each directory, without those of its subdirectories.
@@ -97,6 +99,7 @@ func (modeledWriter) Close(context.Context) error { return nil }
 // ReadAt implements backends.Bucket.
 func (b *ModeledBucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
 	b.Gets.Add(1)
+	b.BytesRead.Add(int64(len(p)))
 	if err := sleep.For(ctx, b.Profile.Get.Sample(nil, len(p))); err != nil {
 		return err
 	}
@@ -207,7 +210,7 @@ func (b *ModeledBucket) Seal(context.Context, string) error { return nil }
 
 // Caps implements backends.Bucket.
 func (b *ModeledBucket) Caps() backends.Caps {
-	return backends.Caps{Appends: 1, MaxAppend: math.MaxInt32}
+	return backends.Caps{Appends: 1, MaxAppend: math.MaxInt32, Zonal: b.Profile == latency.Express}
 }
 
 // Close implements backends.Bucket.

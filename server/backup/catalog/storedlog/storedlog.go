@@ -83,6 +83,8 @@ type Section struct {
 	Position int64
 	// Durable reports whether the section is in a quorum of buckets.
 	Durable bool
+	// IsArchived reports whether Object is known to be in the archive.
+	IsArchived bool
 }
 
 // Offsets returns the offsets of the section's batches.

@@ -1,0 +1,228 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/walbridge/walbridge/backends"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
+	"github.com/walbridge/walbridge/server/format/frame"
+)
+
+// scanRequest selects the sections of a window that a cursor needs.
+type scanRequest struct {
+	cursor  *cursor
+	offsets storedlog.Range
+	// window and absentFrom are those of the span. They are unset in a request for a parent.
+	window     *indexedWindow
+	absentFrom uint64
+}
+
+// matches reports whether the cursor needs the section of an entry of its partition. Sections of a leader that is newer
+// than the cursor's log are ignored, because the log's epoch history does not describe them.
+func (r scanRequest) matches(e *framev1.Entry) bool {
+	return e.GetRestorable() &&
+		e.GetLeaderEpoch() <= r.cursor.Log.Newest.Leader.Epoch &&
+		e.GetBaseOffset() <= r.offsets.Last &&
+		e.GetLastOffset() >= r.offsets.First
+}
+
+// windowRequests holds the requests for one window, by partition.
+type windowRequests map[Partition][]scanRequest
+
+// planStep removes the next spans from the cursors, and returns them as requests by window. Taking the windows in
+// storage order advances all cursors at a similar pace.
+func planStep(cursors []*cursor) map[string]windowRequests {
+	unscanned := queue[*cursor]{isBefore: func(a, b *cursor) bool { return compareByTime(a.spans[0].window.dir, b.spans[0].window.dir) < 0 }}
+	for _, c := range cursors {
+		if len(c.spans) > 0 {
+			unscanned.add(c)
+		}
+	}
+	windows := map[string]windowRequests{}
+	var sections int64
+	var dir string
+	for unscanned.Len() > 0 && (sections < maxStepSections || unscanned.first().spans[0].window.dir == dir) {
+		c := unscanned.removeFirst()
+		dir = c.spans[0].window.dir
+		if windows[dir] == nil {
+			windows[dir] = windowRequests{}
+		}
+		for len(c.spans) > 0 && c.spans[0].window.dir == dir {
+			next := c.spans[0]
+			c.spans = c.spans[1:]
+			offsets, _ := next.Intersect(c.Range)
+			request := scanRequest{cursor: c, offsets: offsets, window: next.window, absentFrom: next.absentFrom}
+			windows[dir][c.Log.Partition] = append(windows[dir][c.Log.Partition], request)
+			sections += next.sections
+		}
+		if len(c.spans) > 0 {
+			unscanned.add(c)
+		}
+	}
+	return windows
+}
+
+// scanStep scans the windows of the next spans, and adds the sections that it finds to the cursors. GC may have merged a window that has
+// changed since it was indexed, so scanStep then scans that window's parent, and then the parent's parent.
+func scanStep(ctx context.Context, store Store, cursors []*cursor) error {
+	l := &locator{store: store, memory: newIndexBudget()}
+	windows := planStep(cursors)
+	for len(windows) > 0 {
+		changed, err := l.scanWindows(ctx, windows)
+		if err != nil {
+			return err
+		}
+		windows = requestsForParents(changed)
+	}
+	return nil
+}
+
+// requestsForParents returns one request for each parent and cursor, which covers the cursor's requests for the parent's children.
+func requestsForParents(windows map[string]windowRequests) map[string]windowRequests {
+	parents := map[string]windowRequests{}
+	for dir, byPartition := range windows {
+		parent := parentDir(dir)
+		if parent == "" {
+			continue
+		}
+		if parents[parent] == nil {
+			parents[parent] = windowRequests{}
+		}
+		for _, requests := range byPartition {
+			for _, request := range requests {
+				parents[parent].include(scanRequest{cursor: request.cursor, offsets: request.offsets})
+			}
+		}
+	}
+	return parents
+}
+
+// include extends the request of the same cursor so that it covers r, or adds r if the cursor has no request yet.
+func (w windowRequests) include(r scanRequest) {
+	partition := r.cursor.Log.Partition
+	i := slices.IndexFunc(w[partition], func(other scanRequest) bool { return other.cursor == r.cursor })
+	if i < 0 {
+		w[partition] = append(w[partition], r)
+		return
+	}
+	offsets := &w[partition][i].offsets
+	offsets.First = min(offsets.First, r.offsets.First)
+	offsets.Last = max(offsets.Last, r.offsets.Last)
+}
+
+// locator scans windows for the sections that cursors need.
+type locator struct {
+	store  Store
+	memory *indexBudget
+	// mu guards the cursors.
+	mu sync.Mutex
+}
+
+// scanWindows scans windows concurrently. It returns those that may have changed since they were indexed.
+func (l *locator) scanWindows(ctx context.Context, windows map[string]windowRequests) (changed map[string]windowRequests, _ error) {
+	changed = map[string]windowRequests{}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(windowConcurrency)
+	for dir, requests := range windows {
+		group.Go(func() error {
+			isUnchanged, err := l.scanWindow(ctx, dir, requests)
+			if !isUnchanged {
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				changed[dir] = requests
+			}
+			return err
+		})
+	}
+	return changed, group.Wait()
+}
+
+// scanWindow scans a window, and reports whether that still has the objects that its indexed summary has described. If so, it reads only
+// the objects in which the summary has the requested sections.
+func (l *locator) scanWindow(ctx context.Context, dir string, requests windowRequests) (isUnchanged bool, _ error) {
+	indexed, absentFrom := requests.indexed()
+	store := tierOf(l.store, indexed.isArchived)
+	w, err := ListWindow(ctx, store, dir)
+	if err != nil {
+		return false, err
+	}
+	// Both an object's index and the window's summary have about one entry for each partition.
+	s := &windowScan{store: store, visited: map[string]bool{}, memory: l.memory, indexBytes: max(w.summaryBytes(), indexScanReadAhead)}
+	s.visit = func(o backends.Object, f frame.Scanned) error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		requests.addSections(o, f)
+		return nil
+	}
+	if w.hash() == indexed.listing {
+		if err := s.scanNew(ctx, withoutAbsent(w.Objects, absentFrom)); err != nil {
+			return false, err
+		}
+		if s.deleted == 0 && len(s.problems) == 0 {
+			return true, nil
+		}
+	}
+	result, err := s.run(ctx, w)
+	if len(result.problems) > 0 {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		requests.recordProblem(result.problems[0])
+	}
+	return false, err
+}
+
+// indexed returns the window as it was indexed, and the bits of the objects that no request needs. Both are zero unless all requests
+// come from the same summary.
+func (w windowRequests) indexed() (_ indexedWindow, absentFrom uint64) {
+	var common *indexedWindow
+	absentFrom = ^uint64(0)
+	for _, requests := range w {
+		for _, request := range requests {
+			common = cmp.Or(common, request.window)
+			if request.window == nil || request.window != common {
+				return indexedWindow{}, 0
+			}
+			absentFrom &= request.absentFrom
+		}
+	}
+	return *common, absentFrom
+}
+
+// withoutAbsent returns the objects of a window's listing whose bits are clear.
+func withoutAbsent(objects []backends.Object, absentFrom uint64) (needed []backends.Object) {
+	for position, o := range objects {
+		if absentFrom&objectBit(position) == 0 {
+			needed = append(needed, o)
+		}
+	}
+	return needed
+}
+
+// addSections adds the sections of a frame to the cursors that need them.
+func (w windowRequests) addSections(o backends.Object, f frame.Scanned) {
+	for _, e := range f.Index.GetEntries() {
+		for _, request := range w[PartitionOf(e)] {
+			if request.matches(e) {
+				c := request.cursor
+				c.sections = c.histories.Append(c.sections, e, o.Name, f.Position)
+				c.sections[len(c.sections)-1].IsArchived = o.IsArchived
+			}
+		}
+	}
+}
+
+// recordProblem records a corrupt object for all requests, because it may have held any of the window's offsets.
+func (w windowRequests) recordProblem(problem Problem) {
+	for _, requests := range w {
+		for _, request := range requests {
+			request.cursor.recordFailure(request.offsets, fmt.Errorf("%w: %s", backends.ErrChecksum, problem.Error))
+		}
+	}
+}
