@@ -26,11 +26,13 @@ type group struct {
 var groups = slices.Concat([]group{
 	{"relay", relayGroup}, {"backup", backupGroup}, {"daemon", daemonGroup}, {"clients", clientsGroup}, {"gcs", gcsGroup},
 	{"core", coreGroup}, {"stall", stallGroup}, {"cpu", cpuGroup}, {"producers", producersGroup}, {"initial", initialGroup},
+	{"backup.years", backupYearsPart},
 }, scaleParts)
 
 // isSelected reports whether a value of -only selects the group. The relay's benchmarks include those of the backup.
 func (g group) isSelected(only string) bool {
-	return only == "" || only == g.name || strings.HasPrefix(g.name, only+".") || only == "relay" && g.name == "backup"
+	subject, _, _ := strings.Cut(g.name, ".")
+	return only == "" || only == g.name || only == subject || only == "relay" && subject == "backup"
 }
 
 const resultsFile = "bench/results.json"

@@ -3,10 +3,8 @@ package recovery
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"iter"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -20,14 +18,12 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/latency"
-	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/internal/sim"
 	"github.com/walbridge/walbridge/internal/sleep"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/replay/replaytest"
-	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
@@ -75,7 +71,7 @@ type mergedBackup struct {
 }
 
 const (
-	mergedBrokers = 3
+	mergedBrokers, partitionsPerBroker = 3, 7
 	// mergedBytesPerMinute makes 1 GB in a year of three brokers.
 	mergedBytesPerMinute = 634
 	mergedBatchBytes     = 16 << 10
@@ -165,15 +161,11 @@ func (m *mergedBackup) storeWindow(w frame.Window, ends *[partitionsPerBroker]in
 		}
 	}
 
-	store, err := quorum.New([]backends.Zone{{Name: "first", Bucket: buckets[0]}}, quorum.Relaxed)
-	require.NoError(m.t, err)
-	listed, err := catalog.ListWindow(m.t.Context(), store, w.Dir(catalogtest.Cluster))
-	require.NoError(m.t, err)
-	summary, err := listed.Summarize(m.t.Context(), store)
-	require.NoError(m.t, err)
+	var targets []backends.Bucket
 	for _, b := range buckets {
-		require.NoError(m.t, b.Store(listed.SummaryName(), summary.Marshal()))
+		targets = append(targets, b)
 	}
+	storeSummary(m.t, readerOf(m.t, buckets[0]), w.Dir(catalogtest.Cluster), targets)
 }
 
 // batchOf returns a record batch of about the given size.
@@ -187,16 +179,13 @@ func (m *mergedBackup) batchOf(size int) []byte {
 
 // measure returns the seconds that each command takes, and the heap of those that copy records.
 func (m *mergedBackup) measure() map[string]float64 {
+	var zones []backends.Zone
+	for i, b := range m.buckets {
+		zones = append(zones, backends.Zone{Name: fmt.Sprint(i), Bucket: b})
+	}
 	figures := map[string]float64{}
 	run := func(name string, job *Job, command func()) {
-		job.Config.ClusterID = catalogtest.Cluster
-		job.Config.Archive = "archive"
-		job.Open = func(zones []config.Zone) (opened []backends.Zone) {
-			for i := range zones {
-				opened = append(opened, backends.Zone{Name: fmt.Sprint(i), Bucket: m.buckets[i]})
-			}
-			return opened
-		}
+		useZones(job, zones)
 		start := time.Now()
 		figures[name+"_heap_mib"] = peakHeapMiB(m.t, command)
 		figures[name+"_s"] = time.Since(start).Seconds()
@@ -211,12 +200,7 @@ func (m *mergedBackup) measure() map[string]float64 {
 
 	restore := newScene(m.t)
 	restore.pin = nil
-	restore.cluster.partitions = nil
-	for id := range int32(partitionsPerBroker) {
-		p := partition(catalogtest.Topic, -1, 1)
-		p.Partition = id
-		restore.cluster.partitions = append(restore.cluster.partitions, p)
-	}
+	restore.losePartitions(partitionsPerBroker)
 	run("restore", &restore.job, func() {
 		ok, output := restore.restore()
 		require.True(m.t, ok, output)
@@ -252,24 +236,18 @@ func discardRecords(t *testing.T, cluster *kfake.Cluster) {
 	})
 }
 
-// peakHeapMiB returns by how much a command raises the live heap, which it measures every ten seconds. Each sample stops the virtual
+// peakHeapMiB returns by how much a command raises the live heap, which it measures every two seconds. Each sample stops the virtual
 // time for a whole collection. The runtime's own figure would also count everything that is allocated during a collection.
 func peakHeapMiB(t *testing.T, command func()) (peak float64) {
-	liveMiB := func() float64 {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return float64(stats.HeapAlloc) / (1 << 20)
-	}
-	before := liveMiB()
+	before := liveHeapMiB()
 	ctx, cancel := context.WithCancel(t.Context())
 	var sampler sync.WaitGroup
 	defer sampler.Wait()
 	defer cancel()
 	sampler.Go(func() {
-		for sleep.For(ctx, 10*time.Second) == nil {
+		for sleep.For(ctx, 2*time.Second) == nil {
 			synctest.Wait()
-			peak = max(peak, liveMiB()-before)
+			peak = max(peak, liveHeapMiB()-before)
 		}
 	})
 	command()
@@ -291,11 +269,7 @@ func (o *computedObject) size() int64 {
 }
 
 func (o *computedObject) section(i int) []byte {
-	section := bytes.Repeat(o.batch, o.batchesPerSection)
-	for n := range o.batchesPerSection {
-		binary.BigEndian.PutUint64(section[n*len(o.batch):], uint64(o.baseOffsets[i]+int64(n))) // The batch's CRC omits the offset.
-	}
-	return section
+	return repeatBatch(o.batch, o.baseOffsets[i], o.batchesPerSection)
 }
 
 // readAt fills p with bytes that the object has.
