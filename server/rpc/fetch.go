@@ -94,7 +94,7 @@ func (b *byteRange) finish() error {
 	return nil
 }
 
-// fetchBackup reads one section at a time, and keeps it within the fetcher's memory budget until it is sent.
+// fetchBackup reads neighboring sections together, and keeps them within the fetcher's memory budget until they are sent.
 func (s *Service) fetchBackup(ctx context.Context, r *walbridgev1.FetchLogSegmentRequest, stream fetchStream) error {
 	requested := requestedRange(r)
 	send := func(section []byte) error {
@@ -105,33 +105,64 @@ func (s *Service) fetchBackup(ctx context.Context, r *walbridgev1.FetchLogSegmen
 		}
 		return nil
 	}
-	for _, section := range r.GetSections() {
-		extent, err := frame.ParseExtent(r.GetLocations()[section.GetLocationIndex()])
+	for remaining := r.GetSections(); len(remaining) > 0; {
+		location := remaining[0].GetLocationIndex()
+		count := slices.IndexFunc(remaining, func(s *walbridgev1.SectionRange) bool { return s.GetLocationIndex() != location })
+		if count < 0 {
+			count = len(remaining)
+		}
+		extent, err := frame.ParseExtent(r.GetLocations()[location])
 		if err != nil {
 			// The error of ParseExtent shows the bytes, which can include a key.
 			return fmt.Errorf("%w: locations[%d] is not from a daemon, or differs in durability from the first; "+
-				"configure the same storage manager on all brokers", errInvalid, section.GetLocationIndex())
+				"configure the same storage manager on all brokers", errInvalid, location)
 		}
-		if err := s.fetchSection(ctx, extent, section, send); err != nil {
+		if err := s.fetchFrame(ctx, extent, remaining[:count], send); err != nil {
 			return err
 		}
+		remaining = remaining[count:]
 	}
 	return requested.finish()
 }
 
-// fetchSection calls use with a section of the frame at extent. If the frame's object no longer exists and the section has a
-// topic id, fetchSection searches for the same batches by their offsets.
-func (s *Service) fetchSection(ctx context.Context, extent frame.Extent, r *walbridgev1.SectionRange, use func([]byte) error) error {
-	ref := catalog.SectionRef{Position: r.GetPosition(), Length: r.GetLength(), TopicID: r.GetTopicId(), Partition: r.GetPartition()}
-	err := s.fetcher.Fetch(ctx, extent, ref, use)
-	if !errors.Is(err, backends.ErrNotFound) || len(ref.TopicID) != len(catalog.TopicID{}) {
-		return err
+// fetchFrame calls use with some sections of the frame at extent. If the frame's object no longer exists, it searches for the
+// remaining sections.
+func (s *Service) fetchFrame(ctx context.Context, extent frame.Extent, sections []*walbridgev1.SectionRange, use func([]byte) error) error {
+	refs := make([]catalog.SectionRef, len(sections))
+	for i, r := range sections {
+		refs[i] = catalog.SectionRef{Position: r.GetPosition(), Length: r.GetLength(), TopicID: r.GetTopicId(), Partition: r.GetPartition()}
 	}
-	return s.fetcher.FetchMoved(ctx, catalog.Moved{
-		Object:    extent.Object.Name(s.Identity().ClusterID),
-		TopicID:   catalog.TopicID(ref.TopicID),
-		Partition: ref.Partition,
-		Offsets:   storedlog.Range{First: r.GetBaseOffset(), Last: r.GetLastOffset()},
-		Length:    int64(ref.Length),
-	}, use)
+	for done := 0; done < len(refs); {
+		count, err := s.fetcher.FetchNeighbors(ctx, extent, refs[done:], use)
+		done += count
+		if errors.Is(err, backends.ErrNotFound) {
+			return s.fetchMoved(ctx, extent, sections[done:], err, use)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fetchMoved searches for the batches of sections by their offsets. It returns notFound for a section without a topic id.
+func (s *Service) fetchMoved(
+	ctx context.Context, extent frame.Extent, sections []*walbridgev1.SectionRange, notFound error, use func([]byte) error,
+) error {
+	for _, r := range sections {
+		if len(r.GetTopicId()) != len(catalog.TopicID{}) {
+			return notFound
+		}
+		err := s.fetcher.FetchMoved(ctx, catalog.Moved{
+			Object:    extent.Object.Name(s.Identity().ClusterID),
+			TopicID:   catalog.TopicID(r.GetTopicId()),
+			Partition: r.GetPartition(),
+			Offsets:   storedlog.Range{First: r.GetBaseOffset(), Last: r.GetLastOffset()},
+			Length:    int64(r.GetLength()),
+		}, use)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

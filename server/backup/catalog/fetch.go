@@ -26,6 +26,10 @@ const (
 	maxIndexBytes = 16 << 20
 	// indexReadAhead covers the header and index of a frame with up to about 100 sections in one request.
 	indexReadAhead = 16 << 10
+	// maxRunBytes bounds a read of several sections.
+	maxRunBytes = 4 << 20
+	// maxSkippedBytes bounds the bytes between the sections of one read. Reading them takes about as long as one more request.
+	maxSkippedBytes = 1 << 20
 	// memoryTimeout bounds the wait for the memory budget.
 	memoryTimeout = 5 * time.Second
 )
@@ -63,7 +67,7 @@ func indexEntryOf(e *framev1.Entry) indexEntry {
 	}
 }
 
-// Fetcher reads single sections with checksummed ranged reads. It is safe for concurrent use.
+// Fetcher reads sections with checksummed ranged reads. It is safe for concurrent use.
 //
 // A section's checksum is in the frame's index, and a restarted broker fetches one section per partition. Fetcher
 // caches indexes, because rereading them would be quadratic in the number of partitions (ADR 1). It caches no data.
@@ -94,15 +98,90 @@ func NewFetcher(cluster string, store Store) *Fetcher {
 //
 // Fetch fails with ErrNoSection, ErrFull, the error of use, or an error of the store that names object and offset.
 func (f *Fetcher) Fetch(ctx context.Context, extent frame.Extent, ref SectionRef, use func([]byte) error) error {
+	_, err := f.FetchNeighbors(ctx, extent, []SectionRef{ref}, use)
+	return err
+}
+
+// FetchNeighbors is like Fetch for the first of some sections, and for as many of the following ones as one read should cover. It returns
+// the number of sections that use has got, also after an error. use gets them in order, and one call may have several sections.
+func (f *Fetcher) FetchNeighbors(ctx context.Context, extent frame.Extent, refs []SectionRef, use func([]byte) error) (int, error) {
 	index, err := f.index(ctx, extent)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	entry, err := findEntry(index, ref)
+	run, err := neighborsOf(index, refs)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	return f.read(ctx, extent.Object.Name(f.cluster), extent.Position+int64(entry.position), int64(entry.length), entry.verify, use)
+	err = f.readRun(ctx, extent, run, use)
+	if err == nil {
+		return len(run.entries), nil
+	}
+	if !errors.Is(err, backends.ErrChecksum) || len(run.entries) == 1 {
+		return 0, err
+	}
+	for i, entry := range run.entries { // Each bucket may have another corrupt section.
+		if err := f.readRun(ctx, extent, sectionRun{}.with(entry), use); err != nil {
+			return i, err
+		}
+	}
+	return len(run.entries), nil
+}
+
+// sectionRun has the sections of one read, in the caller's order. They lie in [start, end) of their frame.
+type sectionRun struct {
+	entries           []indexEntry
+	start, end, bytes int64
+}
+
+func (r sectionRun) with(e indexEntry) sectionRun {
+	start, end := int64(e.position), int64(e.position)+int64(e.length)
+	if len(r.entries) > 0 {
+		start, end = min(start, r.start), max(end, r.end)
+	}
+	return sectionRun{entries: append(r.entries, e), start: start, end: end, bytes: r.bytes + int64(e.length)}
+}
+
+// neighborsOf returns the longest run at the start of refs. It has at least one section.
+func neighborsOf(index []indexEntry, refs []SectionRef) (run sectionRun, _ error) {
+	for i, ref := range refs {
+		entry, err := findEntry(index, ref)
+		if err != nil {
+			return run, err
+		}
+		longer := run.with(entry)
+		if span := longer.end - longer.start; i > 0 && (span > maxRunBytes || span-longer.bytes > maxSkippedBytes) {
+			break
+		}
+		run = longer
+	}
+	return run, nil
+}
+
+// readRun verifies the run's sections, but not the bytes between them. It passes consecutive sections to use together.
+func (f *Fetcher) readRun(ctx context.Context, extent frame.Extent, run sectionRun, use func([]byte) error) error {
+	valid := func(data []byte) error {
+		for _, e := range run.entries {
+			if err := e.verify(data[int64(e.position)-run.start:][:e.length]); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return f.read(ctx, extent.Object.Name(f.cluster), extent.Position+run.start, run.end-run.start, valid, func(data []byte) error {
+		from := int64(run.entries[0].position) - run.start
+		to := from
+		for _, e := range run.entries {
+			if position := int64(e.position) - run.start; position != to {
+				if err := use(data[from:to]); err != nil {
+					return err
+				}
+				from, to = position, position
+			}
+			to += int64(e.length)
+		}
+		return use(data[from:to])
+	})
 }
 
 // findEntry returns the entry that ref identifies, or an error that wraps ErrNoSection.

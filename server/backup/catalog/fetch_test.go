@@ -154,3 +154,52 @@ func TestFetchMemoryIsBounded(t *testing.T) {
 		require.InDelta(t, maxIndexBytes/32/len(index), len(fetcher.indexes), 1)
 	})
 }
+
+// fetchNeighbors returns the number of sections that one call has served, and fails the test unless their bytes are right.
+func fetchNeighbors(t *testing.T, f *Fetcher, x frame.Extent, refs []SectionRef) (int, error) {
+	var got, want []byte
+	count, err := f.FetchNeighbors(t.Context(), x, refs, func(b []byte) error {
+		got = append(got, b...)
+		return nil
+	})
+	for _, ref := range refs[:count] {
+		want = fmt.Appendf(want, "%0300d", ref.Partition)
+	}
+	require.Equal(t, string(want), string(got))
+	return count, err
+}
+
+func TestFetchReadsNeighborsTogether(t *testing.T) {
+	f := catalogtest.New(t)
+	x, refs := putSections(f, 15_000, nil)
+	store := &countingStore{Store: f.Quorum()}
+	fetcher := NewFetcher(catalogtest.Cluster, store)
+	require.NoError(t, fetchSection(t, fetcher, x, refs[0]))
+	for name, tc := range map[string]struct {
+		refs []SectionRef
+		want int
+	}{
+		"consecutive":          {refs[:1000], 1000},
+		"in any order":         {[]SectionRef{refs[7], refs[8], refs[2], refs[2], refs[900]}, 5},
+		"far apart":            {[]SectionRef{refs[0], refs[1], refs[5000], refs[2]}, 2},
+		"more than one buffer": {refs, maxRunBytes / 300},
+	} {
+		store.reads.Store(0)
+		count, err := fetchNeighbors(t, fetcher, x, tc.refs)
+		require.NoError(t, err, name)
+		require.Equal(t, tc.want, count, name)
+		require.EqualValues(t, 1, store.reads.Load(), name)
+	}
+}
+
+func TestFetchCombinesTheIntactSectionsOfAllBuckets(t *testing.T) {
+	f := catalogtest.New(t)
+	x, refs := putSections(f, 5, func(zone int, object []byte) []byte {
+		object[len(object)-1] ^= 1
+		object[len(object)-1-300*(1+zone)] ^= 1
+		return object
+	})
+	count, err := fetchNeighbors(t, NewFetcher(catalogtest.Cluster, f.Quorum()), x, refs)
+	require.ErrorIs(t, err, backends.ErrChecksum, "no bucket has the last section")
+	require.Equal(t, 4, count)
+}
