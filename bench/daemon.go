@@ -169,29 +169,38 @@ func (r *rig) counters(t *trial) rigCounters {
 }
 
 func startRig(t *trial, leader *scale.Leader) *rig {
-	r, dir := &rig{Leader: leader}, t.tempDir(testbed.TmpfsDir())
+	r := &rig{Leader: leader}
 	r.batch = segmenttest.BatchOf(make([]byte, r.BatchSize-segmenttest.Overhead), 0, 1, 0, 0)
+	r.buckets, r.daemons = startDaemons(t, r.TimeScale)
+	r.startSession(t)
+	t.sleep(time.Second) // The leader's daemon opens its writers.
+	return r
+}
+
+// startDaemons starts a fake S3 Express bucket and a daemon in each of three zones.
+func startDaemons(t *trial, timeScale int) (buckets []*s3test.Server, daemons []*daemon.Daemon) {
+	dir := t.tempDir(testbed.TmpfsDir())
 	certificate, bundle := testca.New(t).Issue(t, "buckets", "127.0.0.1"), filepath.Join(dir, "buckets.pem")
 	require.NoError(t, os.WriteFile(bundle, certificate.CertPEM, 0o644))
 	cfg := daemon.Config{ClusterID: scale.ClusterID, URLs: map[string]string{}, Env: []string{
 		"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey, "AWS_CA_BUNDLE=" + bundle,
 	}}
-	if r.TimeScale > 1 {
+	if timeScale > 1 {
 		var err error
-		cfg.Binary, err = artifact.ScaledDaemon(r.TimeScale)
+		cfg.Binary, err = artifact.ScaledDaemon(timeScale)
 		require.NoError(t, err)
 	}
 	for i := range int32(3) {
 		bucket, err := s3test.Start(s3test.Options{
 			Bucket: fmt.Sprintf("walbridge--use1-az%d--x-s3", i+1), Certificate: &certificate.TLS,
-			Profile: latency.Express.Scaled(r.TimeScale), Keep: 256 << 20,
+			Profile: latency.Express.Scaled(timeScale), Keep: 256 << 20,
 		})
 		require.NoError(t, err)
 		t.stopWith(bucket.Close)
-		r.buckets = append(r.buckets, bucket)
+		buckets = append(buckets, bucket)
 		cfg.URLs[scale.Rack(scale.LeaderID+i)] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", bucket.Bucket(), s3test.Region, bucket.URL())
 	}
-	for i := range r.buckets {
+	for i := range buckets {
 		cfg.BrokerID = scale.LeaderID + i
 		rack := scale.Rack(int32(cfg.BrokerID))
 		cfg.Dir, cfg.YAML = filepath.Join(dir, rack), "local_zone: "+rack+"\n"
@@ -199,11 +208,9 @@ func startRig(t *trial, leader *scale.Leader) *rig {
 		require.NoError(t, err)
 		t.stopWith(d.Close)
 		require.NoError(t, d.Start(t.ctx))
-		r.daemons = append(r.daemons, d)
+		daemons = append(daemons, d)
 	}
-	r.startSession(t)
-	t.sleep(time.Second) // The leader's daemon opens its writers.
-	return r
+	return buckets, daemons
 }
 
 // records returns the record batches of a section.
